@@ -5,13 +5,13 @@
     clippy::indexing_slicing,
     clippy::print_stdout,
     clippy::print_stderr,
-    reason = "a test that is a program"
+    reason = "this test program prints its results and may panic"
 )]
 
 #[path = "story/campaign/mod.rs"]
 mod campaign;
 #[path = "story/support"]
-#[allow(dead_code, reason = "the stories use the rest")]
+#[allow(dead_code, reason = "the other helpers are used by the end-to-end tests")]
 mod support {
     mod clock;
     mod disk;
@@ -35,20 +35,22 @@ use clap::{CommandFactory, Parser, value_parser};
 
 use self::campaign::Campaign;
 
-/// Kills, stops and restores real programs, troubles their disks and clocks, and counts what that costs. Ends with 0 if nothing.
+/// Kill, freeze and restore real processes, inject disk and clock faults, and check for data loss.
+///
+/// Exits with status 0 if all checks pass.
 #[derive(Debug, Parser)]
 #[command(bin_name = "cargo campaign")]
 struct Args {
-    /// How many cycles, each with one to three faults
+    /// Number of cycles, each with one to three faults
     #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u32).range(1..1 << 30))]
     cycles: u32,
-    /// What the faults are drawn from [default: the time]
+    /// Random seed for choosing faults [default: the current time]
     #[arg(long)]
     seed: Option<u64>,
     /// The number of the first cycle
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..1 << 30))]
     first: u32,
-    /// Wards side by side
+    /// Number of wards to run in parallel
     #[arg(long, default_value_t = 8, value_parser = value_parser!(u32).range(1..=100))]
     jobs: u32,
     /// Print the result as one JSON object
@@ -56,7 +58,7 @@ struct Args {
     json: bool,
 }
 
-/// `cargo test` starts this program too, with what it has to say to tests.
+/// Whether any campaign flag was given. `cargo test` also runs this program, with test harness arguments only.
 fn is_meant() -> bool {
     let command = Args::command();
     let mut flags = command.get_arguments().filter_map(clap::Arg::get_long).chain(["help"]);
@@ -66,7 +68,7 @@ fn is_meant() -> bool {
 fn main() -> ExitCode {
     if !is_meant() {
         eprintln!(
-            "The crash campaign's share runs with the stories. All of it: cargo campaign --cycles 1000"
+            "A short crash campaign runs with the end-to-end tests. For the full one: cargo campaign --cycles 1000"
         );
         return ExitCode::SUCCESS;
     }

@@ -1,10 +1,10 @@
-//! An alarm on its way to a person, with real programs: offered, passed on, taken; and a gateway that dies in the middle.
+//! Alarm escalation and acceptance, including across a gateway crash.
 
 use serde_json::{Value, json};
 
 use crate::support::Ward;
 
-/// A ward in which somebody's heart stops after a while, and two nurses are on duty. Each has a PIN.
+/// Starts a ward with two nurses on duty and a wearable that simulates a cardiac arrest.
 fn ward() -> (Ward, crate::support::Program) {
     let ward = Ward::open();
     ward.ask(&["patient", "add", "Patient A", "--room", "9"]);
@@ -26,7 +26,7 @@ fn heart(step: &Value) -> Value {
 }
 
 #[test]
-fn an_alarm_is_offered_passed_on_and_taken_by_a_named_person_also_when_the_gateway_dies_in_between() {
+fn alarm_escalation_and_owner_survive_a_crash() {
     let (mut ward, _wearable) = ward();
     let asked = ward.gateway().wait(&heart(&json!({"with": "asked", "who": "Ann"})));
     let number = asked["alarm"].to_string();
@@ -34,24 +34,24 @@ fn an_alarm_is_offered_passed_on_and_taken_by_a_named_person_also_when_the_gatew
         ward.ask(&["alarm", "reject", &number, "--as", "Ann"])["call"],
         json!({"with": "asked", "who": "Bob"})
     );
-    // The answer waits for the disk only for a moment.
+    // The command can return before its write commits, so wait for the journal before crashing.
     ward.has_recorded(&heart(&json!({"with": "asked", "who": "Bob"})));
     ward.crash_and_restart();
     let alarm = |ward: &Ward| {
         let alarms = ward.ask(&["alarms"]);
         let found = alarms.as_array().unwrap().iter().find(|alarm| alarm["condition"] == "no_heartbeat");
-        found.unwrap_or_else(|| panic!("it is gone: {alarms}")).clone()
+        found.unwrap_or_else(|| panic!("the asystole alarm is missing: {alarms}")).clone()
     };
     assert_eq!(
         (alarm(&ward)["alarm"].to_string(), &alarm(&ward)["call"]["who"]),
         (number.clone(), &json!("Bob"))
     );
 
-    // Without a name nobody has it; who is not asked needs a PIN; who is asked takes it, and then it is theirs alone.
-    ward.verb(&["alarm", "accept", &number]).ended(64, &["say who takes it"]);
+    // Accepting requires a name, and a PIN unless the alarm is calling that nurse. Only one nurse can accept.
+    ward.verb(&["alarm", "accept", &number]).ended(64, &["name the staff member who is responding"]);
     ward.verb(&["alarm", "accept", &number, "--as", "Ann"]).ended(64, &["PIN of Ann"]);
     assert_eq!(ward.ask(&["alarm", "accept", &number, "--as", "Bob"])["state"], "ack");
-    ward.verb(&["alarm", "accept", &number, "--as", "Ann"]).ended(1, &["Bob has taken it already"]);
+    ward.verb(&["alarm", "accept", &number, "--as", "Ann"]).ended(1, &["Bob has already accepted this alarm"]);
     ward.has_recorded(&heart(&json!({"with": "taken"})));
     ward.crash_and_restart();
     assert_eq!((&alarm(&ward)["owner"], &alarm(&ward)["state"]), (&json!("Bob"), &json!("ack")));
@@ -63,7 +63,7 @@ fn an_alarm_is_offered_passed_on_and_taken_by_a_named_person_also_when_the_gatew
 }
 
 #[test]
-fn who_means_an_alert_is_told_so_and_a_silence_is_short() {
+fn alarm_with_text_suggests_alert_and_silence_is_capped() {
     let ward = Ward::open();
     ward.verb(&["alarm", "Fire"]).ended(64, &["gateway alert \"Fire\""]);
     assert_eq!(ward.ask(&["silence", "--for", "1h"]), 120_000);
@@ -71,13 +71,13 @@ fn who_means_an_alert_is_told_so_and_a_silence_is_short() {
 }
 
 #[test]
-fn limits_of_a_patient_are_changed_by_who_may_and_say_what_they_do() {
+fn alarm_limits_are_set_and_validated() {
     let ward = Ward::open();
     ward.ask(&["patient", "add", "Patient A"]);
     let limits = ward.ask(&["limits", "p001", "--hr", "45..130", "--temp", "..38,5"]);
     assert_eq!(limits["limits"]["heart_rate"]["range"], "45..130");
     assert_eq!(limits["limits"]["temperature"]["range"], "..38.5");
     assert_eq!(ward.ask(&["limits", "P001", "--profile", "minute"])["limits"]["systolic"]["held_ms"], 60_000);
-    ward.verb(&["limits", "P001", "--spo2", "100..90"]).ended(64, &["the lower first"]);
+    ward.verb(&["limits", "P001", "--spo2", "100..90"]).ended(64, &["lower limit first"]);
     ward.verb(&["limits", "P009"]).ended(1, &["P009"]);
 }

@@ -1,4 +1,4 @@
-//! Somebody unpacks a box, presses its button, and tells it with a phone which network to join.
+//! Wi-Fi setup of a gateway or wearable from a phone, through the device's hotspot.
 
 use std::{
     fs,
@@ -40,7 +40,7 @@ impl Phone {
         Self { cookie: between(&answer, "set-cookie: ", ";").into(), ..phone }
     }
 
-    /// Posts a form, or without one looks at the page; checks the answer.
+    /// Posts `form`, or fetches the page if `form` is empty, and checks the response's status and text.
     #[track_caller]
     fn sends(&self, form: &[(&str, &str)], status: u16, part: &str) -> String {
         let escaped = |text: &str| text.bytes().map(|byte| format!("%{byte:02x}")).collect::<String>();
@@ -66,7 +66,8 @@ impl Phone {
         assert!(!answer.contains(passphrase));
     }
 
-    /// A port of this process outlives its closing while another story's child is between fork and exec; it resets who came then.
+    /// Whether the setup page is closed. A connection reset counts: another test's child process can keep the listening
+    /// socket open between fork and exec.
     fn finds_nobody(&self) -> bool {
         let Ok(mut page) = TcpStream::connect(self.page) else { return true };
         page.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -105,7 +106,7 @@ fn passphrase_of(ward: &Ward) -> String {
     passphrase
 }
 
-/// The TCP ports at which a program listens.
+/// Counts the TCP ports on which a program is listening.
 fn ports(program: &Program) -> usize {
     let open = fs::read_dir(format!("/proc/{}/fd", program.id())).unwrap();
     let open: Vec<_> = open.filter_map(|file| fs::read_link(file.ok()?.path()).ok()).collect();
@@ -117,7 +118,7 @@ fn ports(program: &Program) -> usize {
 }
 
 #[test]
-fn a_box_waits_for_its_button_joins_the_network_that_is_typed_and_tells_no_passphrase() {
+fn appliance_joins_network_without_leaking_passphrases() {
     let mut ward =
         Ward::launched(Spot::new(), &["env", "VITALWARD_LOG=trace"], &["--appliance", "--web", "off"]);
     let label = passphrase_of(&ward);
@@ -150,7 +151,7 @@ fn a_box_waits_for_its_button_joins_the_network_that_is_typed_and_tells_no_passp
 }
 
 #[test]
-fn the_page_is_for_one_phone_that_knows_the_label_and_for_no_other_site() {
+fn setup_page_requires_label_one_phone_and_same_origin() {
     let ward = Ward::open_with(&["--appliance"]);
     let (label, others) = (passphrase_of(&ward), passphrase_of(&Ward::open_with(&["--appliance"])));
     let network = [("name", "Ward7"), ("passphrase", "correct horse")];
@@ -174,7 +175,7 @@ fn the_page_is_for_one_phone_that_knows_the_label_and_for_no_other_site() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_hotspot_is_open_at_9_59_and_closed_at_10_00_however_often_the_button_is_pressed() {
+async fn hotspot_closes_after_ten_minutes_despite_more_presses() {
     #[derive(Debug)]
     struct Seconds(AtomicU64);
     impl TimeSource for Seconds {
@@ -200,7 +201,7 @@ async fn the_hotspot_is_open_at_9_59_and_closed_at_10_00_however_often_the_butto
 }
 
 #[test]
-fn a_gateway_that_is_no_appliance_has_no_hotspot_and_no_label() {
+fn hotspot_and_label_require_appliance_mode() {
     let ward = Ward::open();
     ward.verb(&["hotspot", "open"]).ended(1, &["--appliance"]);
     ward.verb(&["label", ward.spot.path().join("l.svg").to_str().unwrap()]).ended(1, &["--appliance"]);
@@ -208,7 +209,7 @@ fn a_gateway_that_is_no_appliance_has_no_hotspot_and_no_label() {
 }
 
 #[test]
-fn neither_the_button_nor_damaged_files_keep_a_gateway_from_its_patients() {
+fn hotspot_and_its_damaged_files_do_not_block_patients() {
     let mut ward = Ward::open_with(&["--appliance"]);
     let phone = Phone::let_in(&ward.ask(&["hotspot", "open"]), &passphrase_of(&ward));
     let _first = ward.pair("P001", &[]);
@@ -229,7 +230,8 @@ fn neither_the_button_nor_damaged_files_keep_a_gateway_from_its_patients() {
     ward.pair("P002", &[]);
 }
 
-/// Notes what it is asked, blabs, and takes only the key of IEEE 802.11's test vector (network `IEEE`, passphrase `password`).
+/// A mock radio program that records its calls and echoes its input to stderr. It accepts only the key of the IEEE
+/// 802.11 test vector (network `IEEE`, passphrase `password`).
 const RADIO: &str = r#"#!/bin/sh
 printf '%s ' "$@" >> "$0.calls"
 tee "$0.$1" >&2
@@ -240,7 +242,7 @@ esac
 "#;
 
 #[test]
-fn a_makers_radio_gets_secrets_only_on_its_input_and_names_stay_names() {
+fn radio_program_gets_secrets_on_stdin_and_encoded_names() {
     let spot = Spot::new();
     let program = spot.path().join("radio");
     let noted = |what: &str| fs::read_to_string(program.with_extension(what)).unwrap();
@@ -269,7 +271,7 @@ fn a_makers_radio_gets_secrets_only_on_its_input_and_names_stay_names() {
 }
 
 #[test]
-fn a_wearable_joins_the_newer_of_a_typed_network_and_its_pairings_and_a_factory_reset_forgets_both() {
+fn wearable_joins_newest_network_until_factory_reset() {
     let ward = Ward::open();
     let [key, label] = ["maker", "label.svg"].map(|name| ward.spot.path().join(name).display().to_string());
     let run = |line: &[&str]| ward.spot.run("wearable", line).ended(0, &[]);

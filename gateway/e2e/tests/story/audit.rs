@@ -1,4 +1,4 @@
-//! Nobody edits quietly who read what: the gateway names the row, and so does the patient's computer.
+//! Journal tampering: both the gateway and the patient client must identify the modified row.
 
 use std::fs;
 
@@ -14,7 +14,8 @@ use crate::{
     vitals::more_acknowledgements,
 };
 
-/// A ward in which doctor Ann has read the vitals of P001 and P002, and P001's computer knows it; the number of that row.
+/// Starts a ward in which doctor Ann has read the vitals of P001 and P002. Also returns P001's client and the number of
+/// the journal row for that read, which the client has verified.
 fn read_by_ann() -> (Ward, Program, u64) {
     let ward = Ward::open();
     let add = ward.spot.command("gateway", &["staff", "add", "Ann", "--role", "doctor", "--pin", "-"]);
@@ -28,7 +29,7 @@ fn read_by_ann() -> (Ward, Program, u64) {
     }
     ward.has_recorded(&json!({"event": "read", "patient": "P002"}));
     let rows = ward.ask(&["audit", "list", "--patient", "P001", "--person", "Ann"]);
-    assert_eq!(rows.as_array().unwrap().len(), 1, "the same again is no new row: {rows}");
+    assert_eq!(rows.as_array().unwrap().len(), 1, "a repeated read must not add a row: {rows}");
     let told = of_patient(&ward);
     told.ended(0, &[]);
     let own = &told.json()["rows"];
@@ -44,7 +45,7 @@ fn of_patient(ward: &Ward) -> Said {
     ward.spot.run("patient", &["audit", "--id", "P001", "--json"])
 }
 
-/// As an auditor does, on a machine without a gateway.
+/// Verifies a journal export on a machine without a gateway, as an auditor would.
 fn check_alone(file: &str, more: &[&str]) -> Said {
     Spot::new().run("gateway", &[&["audit", "verify", file, "--json"], more].concat())
 }
@@ -54,7 +55,7 @@ fn end(program: Program) {
     program.end().ended(0, &[]);
 }
 
-/// Stops the gateway, and with its database key writes Bob for Ann into a row.
+/// Stops the gateway and uses its database key to replace Ann with Bob in journal row `n`.
 fn blame_bob(ward: &mut Ward, n: u64) -> Connection {
     end(ward.take_gateway());
     let db = Connection::open(ward.folder().join("ward.db")).unwrap();
@@ -68,7 +69,7 @@ fn blame_bob(ward: &mut Ward, n: u64) -> Connection {
     db
 }
 
-/// Makes every hash of chain and tree fit again.
+/// Recomputes the journal's hash chain and Merkle tree to match the modified rows.
 fn rebuild(db: &Connection) {
     let mut rows = db.prepare("SELECT n, doctor, time, salt, happening FROM journal ORDER BY n").unwrap();
     let rows = rows.query_map([], |row| {
@@ -104,7 +105,7 @@ fn assert_patient_names(ward: &Ward, n: u64) {
 }
 
 #[test]
-fn a_changed_row_is_named_by_the_gateway_and_by_the_patient_whether_their_programs_run_or_not() {
+fn modified_row_is_detected_online_and_offline() {
     let (mut ward, patient, n) = read_by_ann();
     assert_eq!(verified(&ward, &[], 0), json!([]));
     end(patient);
@@ -118,18 +119,18 @@ fn a_changed_row_is_named_by_the_gateway_and_by_the_patient_whether_their_progra
     assert_patient_names(&ward, n);
     let said = ward.spot.run("patient", &["audit"]).text();
     assert!(said.contains(&format!("Entry {n} was CHANGED")), "{said}");
-    // The program finds what the verb has kept.
+    // The patient app shows the finding that `patient audit` stored.
     let screen = Program::attended(ward.spot.command("patient", &["--plain"]));
     screen.wait_for("the alarm", |line| line.as_str().is_some_and(|line| line.contains("WAS CHANGED")));
 }
 
 #[test]
-fn a_row_that_is_changed_under_a_rebuilt_chain_and_tree_raises_the_alarm_at_the_next_login() {
+fn rebuilt_journal_is_detected_at_next_login() {
     let (mut ward, patient, n) = read_by_ann();
     let kept = ward.spot.path().join("kept.jsonl").display().to_string();
     ward.ask(&["audit", "export", "--out", &kept]);
     rebuild(&blame_bob(&mut ward, n));
-    assert_eq!(verified(&ward, &[], 0), json!([]), "the disk alone knows nothing");
+    assert_eq!(verified(&ward, &[], 0), json!([]), "the rebuilt journal must be self-consistent");
     let findings = verified(&ward, &["--against", &kept], 1);
     assert_eq!(
         (&findings[0], &findings[1]["what"]),
@@ -143,7 +144,7 @@ fn a_row_that_is_changed_under_a_rebuilt_chain_and_tree_raises_the_alarm_at_the_
     assert!(verified(&ward, &[], 1)[0]["witness"].as_str().unwrap().starts_with("P001's computer"));
     assert_eq!(ward.alert(&["Still heard"]).0, 0);
 
-    // Both remember, and the staff is told once.
+    // The dispute survives a restart of both programs and is journalled only once.
     end(patient);
     ward.crash_and_restart();
     let patient = ward.patient("P001", &[]);
@@ -159,14 +160,14 @@ fn a_row_that_is_changed_under_a_rebuilt_chain_and_tree_raises_the_alarm_at_the_
 }
 
 #[test]
-fn a_restore_is_told_as_what_it_is() {
+fn restore_is_not_reported_as_tampering() {
     let (mut ward, patient, n) = read_by_ann();
     let [stick, kept] = ["stick", "kept.jsonl"].map(|name| ward.spot.path().join(name).display().to_string());
     fs::create_dir(&stick).unwrap();
     ward.ask(&["backup", &stick]);
     let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
     ward.ask(&["backup", "--now"]);
-    // The backup has no more than this.
+    // Unplug the backup drive, so that the backup lacks all later rows.
     let away = format!("{stick}-away");
     fs::rename(&stick, &away).unwrap();
     ward.ask(&["limits", "P001"]);
@@ -188,7 +189,7 @@ fn a_restore_is_told_as_what_it_is() {
         (&json!(n), &json!("lost"))
     );
     let printed = ward.spot.run("patient", &["audit", "--id", "P001"]).text();
-    assert!(printed.contains("before that MAY BE MISSING"), "{printed}");
+    assert!(printed.contains("before then MAY BE MISSING"), "{printed}");
     ward.gateway().wait(&json!({"event": "audit", "step": "disputed", "restored": true}));
     assert_eq!(ward.ask(&["status"])["audit_disputed"], Value::Null);
     assert_eq!(verified(&ward, &[], 0), json!([]));
@@ -196,7 +197,7 @@ fn a_restore_is_told_as_what_it_is() {
         assert!(ward.verb(&verb).text().contains("RESTORED from a copy"));
     }
     assert_eq!(verified(&ward, &["--against", &kept], 3)[0]["what"], "lost");
-    // The files alone tell the same, once the journal is as long as it was.
+    // Comparing two exports gives the same finding, once the journal has regrown past its former length.
     let size = check_alone(&kept, &[]).json()["head"]["size"].as_u64().unwrap();
     while ward.ask(&["audit", "list", "--last", "1"])[0]["n"].as_u64().unwrap() <= size {
         ward.ask(&["patient", "add", "One More"]);
@@ -222,14 +223,14 @@ fn a_restore_is_told_as_what_it_is() {
     assert_eq!(
         verified(&ward, &["--against", &kept], 3)[0]["what"],
         "lost",
-        "also without the restore's row"
+        "the finding must remain after the restore event is archived"
     );
     let record = crate::export::exported(&ward, "P001", "record.jsonl", &[]);
     assert!(crate::export::entries(&record, "left_out")[0]["why"].as_str().unwrap().contains("audit"));
 }
 
 #[test]
-fn rows_leave_the_disk_for_a_file_and_stay_provable() {
+fn archived_rows_remain_verifiable() {
     let (mut ward, patient, n) = read_by_ann();
     end(patient);
     let [early, file] =
@@ -238,7 +239,7 @@ fn rows_leave_the_disk_for_a_file_and_stay_provable() {
     ward.ask(&["clinic", "--name", "Clinic"]);
     let read = ward.ask(&["audit", "list", "--patient", "P001", "--person", "ann"]);
     let readings = ward.ask(&["audit", "list", "--patient", "P001", "--readings"]);
-    assert_eq!(readings, read, "not that P001 was admitted and paired");
+    assert_eq!(readings, read, "--readings must omit admission and pairing");
     let bare = format!("{early}.head");
     ward.ask(&["audit", "export", "--head-only", "--out", &bare]);
     ward.ask(&["clinic", "--name", "Clinic West"]);
@@ -255,21 +256,21 @@ fn rows_leave_the_disk_for_a_file_and_stay_provable() {
     let elsewhere = |key: &str| Spot::new().run("gateway", &["audit", "verify", &file, "--gateway-key", key]);
     elsewhere(&key).ended(0, &[]);
     elsewhere(&"0".repeat(32)).ended(1, &["NOT PROVED"]);
-    // An auditor who has only the file sees what the gateway listed.
+    // Listing the export offline gives the same rows as the gateway listed.
     let listed = |more: &[&str]| Spot::new().run("gateway", &[&["audit", "list", &file], more].concat());
     assert_eq!(read[0]["n"], n);
     assert_eq!(listed(&["--patient", "P001", "--person", "ann", "--json"]).json(), &read);
     assert!(listed(&["--patient", "P001"]).text().contains("Ann"));
-    assert!(listed(&["--patient", "P077"]).text().contains("no row fits"));
-    assert!(listed(&["--patient", "P001"]).text().contains("NOT LISTED: who saw P001 among all beds"));
+    assert!(listed(&["--patient", "P077"]).text().contains("no matching rows"));
+    assert!(listed(&["--patient", "P001"]).text().contains("NOT LISTED: who saw P001 in the overview of the ward"));
     assert!(listed(&["--last", "1"]).text().contains("older rows"));
     assert_eq!(listed(&["--patient", "P001", "--readings", "--json"]).json(), &readings);
-    // And that each export continues the one before, whether it has its rows again or not.
+    // An auditor can verify that each export continues the previous one, whether or not their rows overlap.
     let next = format!("{file}.next");
     ward.ask(&["audit", "export", "--out", &next]);
     check_alone(&file, &["--against", &early, "--against", &bare]).ended(0, &[]);
     check_alone(&next, &["--against", &file]).ended(0, &[]);
-    check_alone(&next, &["--against", &bare]).ended(1, &["the rows between"]);
+    check_alone(&next, &["--against", &bare]).ended(1, &["the rows in between"]);
     check_alone(&file, &["--against", &next]).ended(1, &["the later file first"]);
     fs::write(&file, fs::read_to_string(&file).unwrap().replace("Ann", "Bob")).unwrap();
     listed(&[]).ended(1, &["NOT PROVED"]);
@@ -279,7 +280,7 @@ fn rows_leave_the_disk_for_a_file_and_stay_provable() {
 }
 
 #[test]
-fn a_patient_is_shown_who_watched_their_ecg() {
+fn patient_audit_shows_who_viewed_the_ecg() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &[]);
@@ -288,7 +289,7 @@ fn a_patient_is_shown_who_watched_their_ecg() {
     ward.has_recorded(&json!({"event": "waveform_asked"}));
     let told = of_patient(&ward);
     assert_eq!(told.text().matches("watched your ECG").count(), 1, "{told:?}");
-    // After a discharge the list stays, and nobody is sent for a new code.
+    // After discharge the access log stays readable, and the message gives discharge as a likely cause.
     end(patient);
     ward.ask(&["patient", "discharge", "P001", "--yes"]);
     let told = ward.spot.run("patient", &["audit", "--id", "P001"]);
@@ -296,7 +297,7 @@ fn a_patient_is_shown_who_watched_their_ecg() {
 }
 
 #[test]
-fn an_earlier_export_under_another_key_is_said_to_be_so() {
+fn verify_reports_export_signed_with_another_key() {
     let ward = Ward::open();
     let [first, second, third] =
         ["1", "2", "3"].map(|name| ward.spot.path().join(name).display().to_string());
@@ -312,7 +313,7 @@ fn an_earlier_export_under_another_key_is_said_to_be_so() {
 }
 
 #[test]
-fn a_released_patient_program_goes_on_and_the_released_past_is_in_the_tree() {
+fn released_client_and_journal_work_with_the_merkle_tree() {
     for release in releases::all() {
         let ward = Ward::launched(releases::unpacked(&release), &[], &[]);
         let today = ward.patient("P001", &[]);

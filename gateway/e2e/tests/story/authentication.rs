@@ -1,4 +1,4 @@
-//! Who gets in, and what everybody else is told.
+//! Client authentication, and the errors that rejected clients receive.
 
 use std::process::Command;
 
@@ -6,11 +6,11 @@ use serde_json::json;
 
 use crate::support::{Spot, Ward, ward::in_group};
 
-/// What every story of a wrong gateway must say.
+/// The error that every client must report when it reaches the wrong gateway.
 const STRANGER: &str = "This is NOT the gateway that you paired with. Nothing was sent.";
 
 #[test]
-fn a_wrong_doctor_id_is_refused_and_nothing_is_stored() {
+fn wrong_doctor_id_is_refused_and_nothing_is_stored() {
     let ward = Ward::open();
     let code = ward.code(&["--patient", "P001"]);
     let elsewhere = Spot::new();
@@ -18,7 +18,7 @@ fn a_wrong_doctor_id_is_refused_and_nothing_is_stored() {
     let said = elsewhere.run("patient", &[&line[..], &["--pair", &code]].concat());
     said.ended(78, &["belongs to D001, not to D002. Nothing was stored."]);
     assert!(!elsewhere.path().join("patient-P001/identity.json").exists());
-    assert_eq!(ward.ask(&["patients"]), json!([]), "who never logged in is not paired");
+    assert_eq!(ward.ask(&["patients"]), json!([]), "a client that never logged in must not be paired");
 
     let patient = ward.pair("P001", &[]);
     patient.signal("TERM");
@@ -31,7 +31,7 @@ fn a_wrong_doctor_id_is_refused_and_nothing_is_stored() {
 }
 
 #[test]
-fn an_unpaired_patient_is_told_how_to_pair() {
+fn unpaired_clients_explain_how_to_pair() {
     let ward = Ward::open();
     let said = ward.patient("P001", &[]).end();
     said.ended(
@@ -44,7 +44,7 @@ fn an_unpaired_patient_is_told_how_to_pair() {
 }
 
 #[test]
-fn a_patient_whom_the_gateway_forgot_is_told_how_to_pair_and_the_refusal_is_noted() {
+fn revoked_login_is_logged_and_explains_how_to_pair() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     patient.signal("TERM");
@@ -68,7 +68,7 @@ fn a_patient_whom_the_gateway_forgot_is_told_how_to_pair_and_the_refusal_is_note
 }
 
 #[test]
-fn another_gateway_at_the_same_address_gets_nothing() {
+fn clients_send_nothing_to_an_impostor_gateway() {
     let mut ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
@@ -76,7 +76,7 @@ fn another_gateway_at_the_same_address_gets_nothing() {
     let own = ward.ask(&["status"]);
     ward.take_gateway().kill();
 
-    // Same doctor, same ports, another data folder.
+    // The impostor has the same doctor id and ports, but its own data directory and keys.
     let stranger = Spot::new();
     let line =
         ["--id", "D001", "--headless", "--listen", &ward.patients, "--wearable-listen", &ward.wearables];
@@ -87,7 +87,7 @@ fn another_gateway_at_the_same_address_gets_nothing() {
     patient.end().ended(1, &[STRANGER]);
     let refused = wearable.wait(&json!({"event": "refused"}));
     assert!(refused["reason"].as_str().unwrap().starts_with(STRANGER), "{refused}");
-    // Nobody on the network can end a wearable: it goes on sampling until its person stops it.
+    // An unauthenticated peer cannot make a wearable exit: it runs until it is stopped locally.
     wearable.signal("TERM");
     wearable.end().ended(0, &[]);
 
@@ -95,23 +95,23 @@ fn another_gateway_at_the_same_address_gets_nothing() {
     let status = ask("status");
     assert_ne!(status["gateway"], own["gateway"]);
     for id in [&status, &own].map(|status| status["gateway"].as_str().unwrap()) {
-        assert!(&id[13..15] == "-4" && "89ab".contains(&id[19..20]), "no UUID of version 4: {id}");
+        assert!(&id[13..15] == "-4" && "89ab".contains(&id[19..20]), "not a version 4 UUID: {id}");
     }
     assert_eq!((&status["samples_stored"], &status["patients_paired"]), (&json!(0), &json!(0)));
     assert_eq!(ask("patients"), json!([]));
     gateway.kill();
 
-    // With their own gateway back, nothing is missing.
+    // When the real gateway returns, no samples are missing.
     ward.start();
     in_group(&ward.patient("P001", &[]));
     let wearable = ward.wearable("W1", &["--samples", "1"]);
-    assert_eq!(wearable.end().code, Some(0), "what was kept is delivered");
+    assert_eq!(wearable.end().code, Some(0), "the buffered samples must be delivered");
     let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
     crate::vitals::has_no_gap(&stored);
 }
 
 #[test]
-fn a_revoked_patient_is_out_at_once_and_counts_no_more() {
+fn revoked_patient_is_disconnected_and_gets_no_alerts() {
     let ward = Ward::open();
     let stays = ward.pair("P001", &[]);
     let goes = ward.pair("P002", &[]);
@@ -121,13 +121,13 @@ fn a_revoked_patient_is_out_at_once_and_counts_no_more() {
     assert_eq!((exit, &report["recipients"], &report["decrypted"]), (0, &json!(1), &json!(1)));
     stays.wait(&json!({"event": "alert", "text": "For those who belong here"}));
     let said = goes.end();
-    said.ended(78, &["The clinic has taken this computer off its list", "gateway pair --patient P002"]);
+    said.ended(78, &["The clinic has removed this computer's access", "gateway pair --patient P002"]);
     assert!(said.lines.iter().all(|line| line["event"] != "alert"), "{said:?}");
     ward.verb(&["revoke", "--patient", "P002"]).ended(1, &["no patient called P002 is paired"]);
 }
 
 #[test]
-fn a_revoked_wearable_stops_and_keeps_its_samples() {
+fn revoked_wearable_exits_and_keeps_its_samples() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     ward.pair_wearable("Watch", "P001", &["--speed", "0", "--samples", "1"]).end().ended(0, &[]);
@@ -141,7 +141,7 @@ fn a_revoked_wearable_stops_and_keeps_its_samples() {
     assert!(journal.as_array().unwrap().iter().any(|row| row["lost"] == true), "{journal}");
     wearable
         .end()
-        .ended(78, &["does not take this wearable (any more)", "The samples taken so far are kept."]);
+        .ended(78, &["has revoked this wearable", "The samples taken so far are kept."]);
     assert_eq!(ward.ask(&["wearables"]), json!([]));
     ward.ask(&["patient", "add", "New", "--patient", "P777"]);
     for (list, said) in
@@ -151,7 +151,7 @@ fn a_revoked_wearable_stops_and_keeps_its_samples() {
         assert!(listed.contains(said), "{listed}");
     }
     ward.wearable("Watch", &[]).end().ended(78, &["not paired yet"]);
-    // Outside a session nobody vouches for a refusal, so it ends nothing.
+    // A refusal outside a session is unauthenticated, so the wearable keeps running.
     let line = ["--name", "Watch", "--gateway", &ward.wearables, "--headless"];
     let copied = copy.start("wearable", &line);
     let refused = copied.wait(&json!({"event": "refused"}));
@@ -161,12 +161,12 @@ fn a_revoked_wearable_stops_and_keeps_its_samples() {
 }
 
 #[test]
-fn a_second_program_with_the_same_identity_is_kept_out() {
+fn only_one_client_can_use_an_identity() {
     let ward = Ward::open();
     let first = ward.pair("P001", &[]);
     ward.patient("P001", &[]).end().ended(69, &["in use by another running program"]);
 
-    // A copy of the folder on another computer has the same keys: one of the two must go, and says so.
+    // A copy of the data directory has the same keys. Its login ends the first session, with an explanation.
     let copy = Spot::new();
     let from = ward.spot.path().join("patient-P001");
     let copied = Command::new("cp").arg("-a").arg(from).arg(copy.path()).status().unwrap();

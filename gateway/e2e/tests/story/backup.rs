@@ -1,4 +1,4 @@
-//! The backup that nobody has to think of, on a disk that comes, goes, gets full and hangs.
+//! Automatic backups, including to a drive that is full or hangs.
 
 use std::{
     fs::{self, File},
@@ -18,7 +18,7 @@ use crate::{
     support::{Spot, Ward},
 };
 
-/// Who may log in, as the copy has it, opened with what stands on paper.
+/// Opens the backup with the recovery key and returns the ids of its active clients.
 fn paired(place: &Path, words: &str) -> Vec<String> {
     let key = words.parse::<RecoveryKey>().unwrap().copy_key();
     let database = place.join("vitalward-D001/ward.db");
@@ -40,7 +40,7 @@ fn paired(place: &Path, words: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_backup_is_set_up_once_and_the_words_on_paper_open_it() {
+fn backup_updates_automatically_and_opens_with_recovery_key() {
     let mut ward = Ward::open();
     let place = ward.spot.path().join("stick");
     fs::create_dir(&place).unwrap();
@@ -50,7 +50,7 @@ fn a_backup_is_set_up_once_and_the_words_on_paper_open_it() {
         (&Value::Null, &json!(true))
     );
     ward.verb(&["backup", "--now"]).ended(1, &["no backup is set up"]);
-    ward.verb(&["backup", "nowhere"]).ended(1, &["is no folder"]);
+    ward.verb(&["backup", "nowhere"]).ended(1, &["is not a directory"]);
 
     let patient = ward.pair("P001", &[]);
     let stick = place.to_str().unwrap();
@@ -64,25 +64,25 @@ fn a_backup_is_set_up_once_and_the_words_on_paper_open_it() {
     let words = key["words"].as_str().unwrap();
     assert_eq!(paired(&place, words), ["P001"]);
 
-    // Nobody asks for this copy.
+    // A pairing triggers a backup automatically.
     ward.pair("P002", &[]);
     let has_both = || paired(&place, words) == ["P001", "P002"];
-    assert!((0..1_000).any(|_| has_both()), "a pairing is not copied by itself");
+    assert!((0..1_000).any(|_| has_both()), "the pairing did not trigger a backup");
     ward.verb(&["revoke", "--patient", "P001"]).ended(0, &[]);
     assert_eq!(ward.ask(&["backup", "--now"])["trouble"], Value::Null);
     ward.take_gateway().kill();
     assert_eq!(paired(&place, key["qr"].as_str().unwrap()), ["P002"]);
 
     ward.start();
-    assert!(ward.ask(&["status"])["last_backup"].is_string(), "it is known after a restart");
+    assert!(ward.ask(&["status"])["last_backup"].is_string(), "the last backup time must survive a restart");
     let journal = ward.verb(&["journal"]).text();
-    assert!(journal.contains("the backup goes to") && !journal.contains(&words[..12]), "{journal}");
+    assert!(journal.contains("set the backup location to") && !journal.contains(&words[..12]), "{journal}");
     drop(patient);
 }
 
 #[test]
-fn a_stick_that_is_full_is_said_and_the_copy_stays_until_there_is_room() {
-    let Some(namespace) = namespace() else { return skipped("the story of the full stick") };
+fn full_backup_drive_is_reported_and_keeps_the_last_backup() {
+    let Some(namespace) = namespace() else { return skipped("the full backup drive test") };
     let spot = Spot::new();
     let stick = spot.path().join("stick");
     fs::create_dir(&stick).unwrap();
@@ -98,7 +98,7 @@ fn a_stick_that_is_full_is_said_and_the_copy_stays_until_there_is_room() {
     ward.pair("P001", &[]);
     ward.verb(&["backup", "--now"]).ended(1, &[]);
     ward.gateway().wait(&json!({"event": "backup", "step": "fails"}));
-    assert_eq!(ward.ask(&["status"])["storage"], "ok", "its own disk has room");
+    assert_eq!(ward.ask(&["status"])["storage"], "ok", "the gateway's own disk is not full");
     let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
     assert_eq!(paired(Path::new(&inside), &words), Vec::<String>::new());
     fs::remove_file(filler).unwrap();
@@ -108,18 +108,18 @@ fn a_stick_that_is_full_is_said_and_the_copy_stays_until_there_is_room() {
 }
 
 #[test]
-fn a_backups_disk_that_hangs_holds_up_neither_alerts_nor_the_gateways_end() {
+fn hung_backup_drive_blocks_neither_alerts_nor_shutdown() {
     let mut ward = Ward::open();
     let place = ward.spot.path().join("stick");
     fs::create_dir(&place).unwrap();
     ward.ask(&["backup", place.to_str().unwrap()]);
-    // Whoever reads a pipe that nobody writes to waits for ever.
+    // Simulate a hung disk: reading a FIFO that has no writer blocks for ever.
     let pipe = place.join("pipe");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     fs::rename(&pipe, place.join("vitalward-D001/gateway.json")).unwrap();
     let patient = ward.pair("P001", &[]);
     let is_stuck = || !ward.ask(&["status"])["backup"]["copying"].is_null();
-    assert!((0..1_000).any(|_| is_stuck()), "the pairing is not copied by itself");
+    assert!((0..1_000).any(|_| is_stuck()), "the pairing did not trigger a backup");
     assert_eq!(ward.alert(&["The oxygen is off"]).0, 0);
     patient.wait(&json!({"event": "alert"}));
     ward.gateway().signal("TERM");

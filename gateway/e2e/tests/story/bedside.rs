@@ -1,4 +1,4 @@
-//! `wearable --protocol ascon`, and a hospital's programs in Python, with a real broker and gateway.
+//! MQTT monitors (`wearable --protocol ascon` and a Python implementation) with a real broker and gateway.
 
 use std::{fs, process::Command};
 
@@ -16,14 +16,14 @@ fn names(object: &Value) -> String {
     names.join(" ")
 }
 
-/// Of the newest sample.
+/// Returns the values of the patient's newest sample.
 fn values(ward: &Ward, patient: &str) -> Vec<f64> {
     let samples = ward.ask(&["vitals", patient, "--last", "1"]);
     samples[0]["quantities"].as_array().unwrap().iter().filter_map(|one| one["value"].as_f64()).collect()
 }
 
 #[test]
-fn with_the_printed_commands_fifteen_patients_are_on_the_ward_and_the_broker_sees_only_ciphertext() {
+fn printed_commands_connect_15_monitors_with_encryption() {
     let Some(site) = Site::open("") else { return };
     let line = "wearable --protocol ascon --patients 15";
     assert!(site.does("gateway broker setup DIR").text().contains(&format!("  {line}\n")));
@@ -58,7 +58,7 @@ fn with_the_printed_commands_fifteen_patients_are_on_the_ward_and_the_broker_see
 }
 
 #[test]
-fn unencrypted_readings_are_taken_under_the_profile_development_only() {
+fn unencrypted_readings_require_development_profile() {
     let Some(site) = Site::open("") else { return };
     let devices = site.start("wearable --protocol ascon --unencrypted --speed 5");
     devices.wait(&json!({"event": "sent", "encrypted": false}));
@@ -71,7 +71,7 @@ fn unencrypted_readings_are_taken_under_the_profile_development_only() {
 }
 
 #[test]
-fn a_simulated_patient_who_deteriorates_leaves_the_usual_limits_and_the_next_stays_within() {
+fn deteriorate_flag_affects_only_the_chosen_patients() {
     let Some(site) = Site::open("") else { return };
     let line = "wearable --protocol ascon --patients 2 --deteriorate 1 --speed 200 --samples";
     site.does(&format!("{line} 0"));
@@ -85,7 +85,7 @@ fn a_simulated_patient_who_deteriorates_leaves_the_usual_limits_and_the_next_sta
 }
 
 #[test]
-fn a_simulated_device_takes_its_rotated_key_and_loses_nothing_while_the_broker_is_away() {
+fn monitor_survives_key_rotation_during_broker_outage() {
     let Some(mut site) = Site::open("") else { return };
     let ward = site.ward(&[]);
     site.key(&ward, "provision");
@@ -111,7 +111,7 @@ fn a_simulated_device_takes_its_rotated_key_and_loses_nothing_while_the_broker_i
 }
 
 #[test]
-fn the_backlog_of_simulated_devices_is_bounded_and_ten_thousand_are_carried() {
+fn simulator_bounds_its_backlog_and_runs_10000_monitors() {
     let Some(mut site) = installed().map(|_| Site::set_up("")) else { return };
     let devices = site.start("wearable --protocol ascon --patients 2 --speed 1000 --samples 301");
     devices.wait(&json!({"event": "backlog_full"}));
@@ -121,8 +121,8 @@ fn the_backlog_of_simulated_devices_is_bounded_and_ten_thousand_are_carried() {
         .wait(&json!({"event": "ended", "sent": 10_000}));
 }
 
-/// `peer.py` in a role, if Python has its packages.
-#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+/// Starts `peer.py` in `role`. Returns `None` if its Python packages are missing.
+#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 fn peer(site: &Site, role: &str) -> Option<Program> {
     let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
     let imports = Command::new(&python).args(["-c", "import ascon, paho.mqtt.enums"]).output();
@@ -140,7 +140,7 @@ fn peer(site: &Site, role: &str) -> Option<Program> {
 }
 
 #[test]
-fn what_python_seals_and_publishes_over_tls_1_2_is_stored() {
+fn gateway_stores_readings_from_python_over_tls_1_2() {
     let Some(site) = Site::open("") else { return };
     let ward = site.ward(&[]);
     site.key(&ward, "provision");
@@ -154,7 +154,7 @@ fn what_python_seals_and_publishes_over_tls_1_2_is_stored() {
 }
 
 #[test]
-fn python_opens_what_the_simulator_publishes_and_finds_the_exact_envelope() {
+fn python_decrypts_simulator_envelopes() {
     let Some(site) = Site::open("") else { return };
     let Some(backend) = peer(&site, "backend") else { return };
     backend.wait(&json!({"subscribed": "TLSv1.2"}));

@@ -1,6 +1,7 @@
-//! The board: the wearable's firmware on an emulated Cortex-M3, with its button, thermometer, EEPROMs and card, and the real
-//! gateway. `.ci/board` builds loader and image and names them; without these stories are skipped, and say so.
-#![expect(clippy::print_stdout, reason = "a skip and the measured memory are read in the gate's output")]
+//! Runs the wearable firmware on an emulated Cortex-M3 (with button, thermometer, EEPROMs and SD card) against a real
+//! gateway. `.ci/board` builds the loader and image and sets the environment variables; without them, the tests print
+//! SKIP.
+#![expect(clippy::print_stdout, reason = "skips and memory use are printed for the CI log")]
 
 mod update;
 
@@ -21,30 +22,30 @@ use crate::{
 
 const QEMU: &str = "VITALWARD_QEMU";
 const IMAGE: &str = "VITALWARD_BOARD_ELF";
-/// Of 64 KiB: what is static, the heap's arena in it, and the stack at its deepest.
+/// Budget for static data (including the heap arena) plus peak stack use, out of 64 KiB of RAM.
 const RAM_BUDGET: usize = 48 * 1024;
-/// AT24C512.
+/// Capacity of an AT24C512 EEPROM.
 const EEPROM_BYTES: usize = 64 * 1024;
 const CARD_BYTES: usize = 1024 * 1024;
 
-/// A board on a bench. Its EEPROMs and its card stay when it is switched off.
+/// The emulator and the board's EEPROMs and SD card, which persist across power cycles.
 struct Bench {
     qemu: OsString,
-    /// The application as it was built, an ELF file.
+    /// Path of the application's ELF file.
     image: PathBuf,
     place: Spot,
 }
 
-/// A board with power.
+/// A running emulated board.
 struct Board {
     console: Program,
-    /// Sends what people do to the board, reads the answers.
+    /// QEMU control (QMP) socket, used to press the button and set the temperature.
     hands: UnixStream,
     answers: BufReader<UnixStream>,
 }
 
 impl Bench {
-    /// None where there is no emulator or no image; then it says why.
+    /// Prints SKIP and returns `None` if the emulator or image is not configured.
     fn new(story: &str) -> Option<Self> {
         let [qemu, image] = [QEMU, IMAGE].map(|name| {
             let given = std::env::var_os(name);
@@ -69,7 +70,7 @@ impl Bench {
         self.place.path().join("card")
     }
 
-    /// The emulator with the card in its slot. Nothing survives the test, whatever becomes of it.
+    /// Builds the QEMU command with the SD card attached. A timeout ends QEMU even if the test crashes.
     fn machine(&self, image: &Path) -> Command {
         let mut command = Command::new("timeout");
         command.args(["600", "setpriv", "--pdeathsig", "KILL"]).arg(&self.qemu);
@@ -79,11 +80,11 @@ impl Bench {
         command
     }
 
-    /// Switches the board on with this image in its flash, its serial line led to a gateway.
+    /// Boots `image`, with the board's serial link connected to `gateway`.
     fn power_on(&self, image: &Path, gateway: &str) -> Board {
         let (host, port) = gateway.rsplit_once(':').unwrap();
         let qmp = self.place.path().join("qmp");
-        // Of the last run.
+        // Remove the previous run's socket.
         std::fs::remove_file(&qmp).ok();
         let link = format!("socket,id=link,host={host},port={port},reconnect=1");
         let hands = format!("unix:{},server=on,wait=off", qmp.display());
@@ -99,7 +100,7 @@ impl Bench {
             command.args(["-drive", &drive, "-device", &chip]);
         }
         let console = Program::start(command, None);
-        console.wait_for("its warning", |line| said(line).contains("TEST ONLY"));
+        console.wait_for("the test-only warning", |line| said(line).contains("TEST ONLY"));
         let hands = UnixStream::connect(&qmp).unwrap();
         let answers = BufReader::new(hands.try_clone().unwrap());
         let mut board = Board { console, hands, answers };
@@ -113,7 +114,7 @@ impl Board {
     fn answer(&mut self, key: &str) {
         loop {
             let mut line = String::new();
-            assert!(self.answers.read_line(&mut line).unwrap() > 0, "QEMU is there");
+            assert!(self.answers.read_line(&mut line).unwrap() > 0, "QEMU closed the control socket");
             let answer: Value = serde_json::from_str(&line).unwrap();
             assert!(answer.get("error").is_none(), "{answer}");
             if answer.get(key).is_some() {
@@ -128,15 +129,15 @@ impl Board {
         self.answer("return");
     }
 
-    /// The button goes down or comes up.
+    /// Presses or releases the button.
     fn button(&mut self, down: bool) {
         let key = json!({"type": "key", "data": {"down": down, "key": {"type": "qcode", "data": "ctrl"}}});
         self.ask("input-send-event", &json!({"events": [key]}));
     }
 
-    /// Holds the button as long as opens the pairing window.
+    /// Holds the button long enough to open the pairing window.
     fn hold_button(&mut self) {
-        // QEMU's line is low until it was let go once; the board waits for that.
+        // In QEMU the button reads as pressed until its first release, which the firmware waits for.
         self.button(true);
         self.button(false);
         self.says("button: released");
@@ -146,7 +147,7 @@ impl Board {
         self.says("button: released");
     }
 
-    /// Pairs it for P001, by its button and its code.
+    /// Pairs the board for P001, using the button and the code that the board prints.
     fn pair(&mut self, ward: &Ward) {
         self.hold_button();
         let code = self.says("code: ");
@@ -154,20 +155,20 @@ impl Board {
         self.says("paired with D001");
     }
 
-    /// What its thermometer feels, thousandths of a degree.
+    /// Sets the thermometer's reading, in thousandths of a degree Celsius.
     fn set_temperature(&mut self, thousandths: i32) {
         let place = "/machine/peripheral/thermometer";
         self.ask("qom-set", &json!({"path": place, "property": "temperature", "value": thousandths}));
     }
 
-    /// The rest of the next line that begins so.
+    /// Waits for a console line that starts with `beginning` and returns the rest of the line.
     #[track_caller]
     fn says(&self, beginning: &str) -> String {
         let line = self.console.wait_for(beginning, |line| said(line).starts_with(beginning));
         said(&line)[beginning.len()..].trim().to_owned()
     }
 
-    /// Waits for so many more acknowledged samples.
+    /// Waits for `count` more sample acknowledgements.
     #[track_caller]
     fn acknowledges(&self, count: usize) {
         for _ in 0..count {
@@ -175,7 +176,7 @@ impl Board {
         }
     }
 
-    /// The plug is pulled. It must have kept to its budget until then.
+    /// Cuts the power and asserts that memory use stayed within budget.
     fn power_off(self) {
         let lines = self.console.kill().lines;
         let memory = lines.iter().rev().find_map(|line| said(line).strip_prefix("memory: ")).unwrap();
@@ -196,7 +197,7 @@ fn waiting(line: &str) -> Option<u64> {
     line.strip_prefix("samples that wait: ")?.parse().ok()
 }
 
-/// A quantity of the newest sample.
+/// Returns the named quantity from P001's newest sample.
 fn newest(ward: &Ward, name: &str) -> Value {
     let vitals = ward.ask(&["vitals", "--patient", "P001", "--last", "1"]);
     assert_eq!(vitals[0]["simulated"], true, "{vitals}");
@@ -205,8 +206,8 @@ fn newest(ward: &Ward, name: &str) -> Value {
 }
 
 #[test]
-fn the_board_is_paired_by_its_button_tells_a_fever_and_loses_nothing_when_its_plug_is_pulled() {
-    let Some(bench) = Bench::new("the board's life") else { return };
+fn board_pairs_measures_and_keeps_samples_over_power_loss() {
+    let Some(bench) = Bench::new("the board lifecycle test") else { return };
     let mut ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let mut board = bench.power_on(&bench.image, &ward.wearables);
@@ -223,17 +224,17 @@ fn the_board_is_paired_by_its_button_tells_a_fever_and_loses_nothing_when_its_pl
     board.acknowledges(3);
     assert_eq!(newest(&ward, "skin temperature")["value"], 39.5);
 
-    // No gateway, and then no power.
+    // Stop the gateway so that samples queue up, then cut the board's power.
     ward.take_gateway().kill();
     board.console.wait_for("samples that wait", |line| waiting(said(line)) >= Some(5));
     board.power_off();
     let board = bench.power_on(&bench.image, &ward.wearables);
     board.says("start 2, ");
-    let kept = board.console.wait_for("what it kept", |line| waiting(said(line)).is_some());
+    let kept = board.console.wait_for("the number of stored samples", |line| waiting(said(line)).is_some());
     let kept = waiting(said(&kept)).unwrap();
     assert!(kept >= 5, "{kept}");
     ward.start();
-    // Without its button, and what waited comes first.
+    // The board reconnects without a button press and uploads its backlog first.
     board.says("session with D001");
     while board.says("acknowledged: ").parse::<u64>().unwrap() <= kept + 8 {}
     let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);

@@ -1,4 +1,4 @@
-//! Whom an alert reaches, when, how often, and what is said of those whom it does not reach.
+//! Alert delivery: recipients, expiry, duplicates, and the report of patients who were not reached.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::support::{Program, Spot, Ward, until, ward::in_group};
 
-/// The texts of the alerts that a patient's program showed as new.
+/// Returns the texts of the alerts that a patient client showed, excluding repeats.
 fn shown(patient: &Program) -> Vec<String> {
     let new = patient.all(&json!({"event": "alert", "repeated": false}));
     new.iter().map(|alert| alert["text"].as_str().unwrap().to_owned()).collect()
@@ -17,12 +17,12 @@ fn alert_with(text: &str) -> Value {
 }
 
 #[test]
-fn an_alert_for_one_patient_reaches_no_other() {
+fn targeted_alert_reaches_only_its_recipient() {
     let ward = Ward::open();
     let [first, second] = ["P001", "P002"].map(|id| ward.pair(id, &[]));
     let (exit, report) = ward.alert(&["Your mother is here", "--to", "P002"]);
     assert_eq!((exit, &report["recipients"], &report["decrypted"]), (0, &json!(1), &json!(1)));
-    assert_eq!(report["epoch"], Value::Null, "not under the group's key");
+    assert_eq!(report["epoch"], Value::Null, "a targeted alert must not use the group key");
     second.wait(&alert_with("Your mother is here"));
     let (exit, _) = ward.alert(&["To all"]);
     assert_eq!(exit, 0);
@@ -31,7 +31,7 @@ fn an_alert_for_one_patient_reaches_no_other() {
 }
 
 #[test]
-fn an_alert_can_be_called_off_where_it_was_heard() {
+fn cancellation_reaches_only_the_original_recipients() {
     let ward = Ward::open();
     let [first, second] = ["P001", "P002"].map(|id| ward.pair(id, &[]));
     let (_, report) = ward.alert(&["Fire", "--to", "P001"]);
@@ -44,7 +44,7 @@ fn an_alert_can_be_called_off_where_it_was_heard() {
     assert_eq!(earlier["cancelled_by"], cancelling["alert"]);
     ward.alert(&["To all"]);
     second.wait(&alert_with("To all"));
-    assert_eq!(shown(&second), ["To all"], "it was never told of the fire");
+    assert_eq!(shown(&second), ["To all"], "P002 must get neither the alert nor its cancellation");
     let (_, report) = ward.alert(&["Gas", "--to", "P002"]);
     ward.alert(&["--cancel", report["alert"].as_str().unwrap()]);
     second.wait(&alert_with("Called off: \"Gas\""));
@@ -54,7 +54,7 @@ fn an_alert_can_be_called_off_where_it_was_heard() {
 }
 
 #[test]
-fn an_absent_patient_gets_what_it_missed_unless_it_expired() {
+fn offline_patient_receives_missed_alerts_unless_expired() {
     let ward = Ward::open();
     let present = ward.pair("P001", &[]);
     let absent = ward.pair("P002", &[]);
@@ -83,7 +83,7 @@ fn an_absent_patient_gets_what_it_missed_unless_it_expired() {
 }
 
 #[test]
-fn a_patient_who_missed_a_hundred_alerts_gets_them_all() {
+fn offline_patient_receives_100_missed_alerts() {
     let ward = Ward::open();
     ward.pair("P001", &[]).kill();
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P001"}));
@@ -102,7 +102,7 @@ fn a_patient_who_missed_a_hundred_alerts_gets_them_all() {
 }
 
 #[test]
-fn an_alert_is_shown_once_though_the_patients_program_is_killed() {
+fn alert_is_shown_once_across_a_client_crash() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     let (exit, _) = ward.alert(&["Before the crash"]);
@@ -113,7 +113,7 @@ fn an_alert_is_shown_once_though_the_patients_program_is_killed() {
     assert_eq!(exit, 3);
     let patient = ward.patient("P001", &[]);
     let session = patient.wait(&json!({"event": "session"}));
-    assert_eq!(session["resumed"], true, "its ticket was on the disk");
+    assert_eq!(session["resumed"], true, "the session ticket must survive the crash");
     patient.wait(&alert_with("During it"));
     let (exit, _) = ward.alert(&["After it"]);
     assert_eq!(exit, 0);
@@ -122,13 +122,13 @@ fn an_alert_is_shown_once_though_the_patients_program_is_killed() {
 }
 
 #[test]
-fn a_patients_program_that_hangs_makes_nobody_wait_and_is_dropped_and_comes_back() {
+fn hung_client_delays_no_others_and_reconnects() {
     let ward = Ward::open();
     let others = ["P001", "P002", "P003"].map(|id| ward.pair(id, &[]));
     let hung = ward.pair("P004", &[]);
     hung.signal("STOP");
     assert_eq!(ward.alert(&["Out, now", "--wait", "0ms"]).0, 3);
-    // The others did not wait: they have it before the gateway gives the fourth up.
+    // The other three patients receive the alert before the hung client times out.
     let report = until("three receipts", || ward.ask(&["alerts"])[0].clone(), |it| it["decrypted"] == 3);
     assert_eq!(report["recipients"], 4);
     assert_eq!(report["missing"], json!([{"patient": "P004", "reason": "connected, no receipt yet"}]));
@@ -148,16 +148,16 @@ fn a_patients_program_that_hangs_makes_nobody_wait_and_is_dropped_and_comes_back
 }
 
 #[test]
-fn a_session_that_the_doctor_ended_cannot_be_resumed_with_a_kept_token() {
+fn session_ended_by_doctor_cannot_be_resumed() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
-    // A thief's copy of the patient's folder, ticket included.
+    // Simulate a stolen copy of the patient's data directory, including the session ticket.
     let copy = Spot::new();
     let from = ward.spot.path().join("patient-P001");
     assert!(Command::new("cp").arg("-a").arg(from).arg(copy.path()).status().unwrap().success());
     assert_eq!(ward.ask(&["disconnect-all"]), 1);
     patient.end().ended(0, &[]);
-    // The token goes with this row, later than the event line.
+    // The token is deleted with this journal row, which commits after the event line is printed.
     ward.has_recorded(&json!({"event": "disconnected", "client": "P001"}));
     let returning = ward.patient_at(&copy, "P001", &[]);
     returning.wait(&json!({"event": "session", "resumed": false}));
@@ -166,7 +166,7 @@ fn a_session_that_the_doctor_ended_cannot_be_resumed_with_a_kept_token() {
 }
 
 #[test]
-fn ending_all_sessions_leaves_patients_out_and_wearables_in() {
+fn disconnect_all_ends_patient_but_not_wearable_sessions() {
     let ward = Ward::open();
     let patients = ["P001", "P002"].map(|id| ward.pair(id, &[]));
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "10"]);
@@ -183,6 +183,6 @@ fn ending_all_sessions_leaves_patients_out_and_wearables_in() {
     assert_eq!((exit, &report["recipients"], &report["decrypted"]), (3, &json!(2), &json!(0)));
     let patient = ward.patient("P001", &[]);
     let session = patient.wait(&json!({"event": "session"}));
-    assert_eq!(session["resumed"], false, "the doctor ended that session for good");
+    assert_eq!(session["resumed"], false, "a session ended by the doctor must not resume");
     patient.wait(&alert_with("Is anybody there"));
 }

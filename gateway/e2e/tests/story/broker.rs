@@ -1,4 +1,4 @@
-//! `gateway broker`: what a real mosquitto does with the folder.
+//! Runs a real mosquitto with the configuration that `gateway broker` generates.
 
 use std::{fs, os::unix::fs::MetadataExt};
 
@@ -7,9 +7,9 @@ use serde_json::json;
 use crate::support::{Program, SetClock, site::Site};
 
 const S_CLIENT: &str = "openssl s_client -connect localhost:PORT -CAfile DIR/certs/ca.crt";
-/// A topic, but for the patient's number.
+/// A patient's topic, without the trailing patient number.
 const TOPIC: &str = "hospital/hospital_1/ward/ward_1/patient/patient_";
-/// A second address of loopback stands for the network.
+/// A second loopback address stands in for the clinic's network.
 const NETWORK: &str = "--network 127.0.0.2";
 const DEVICE: &str = "DIR/devices/hospital_1_patient_1";
 
@@ -17,7 +17,7 @@ fn holding(files: &str) -> String {
     format!("-h 127.0.0.2 --cert {files}.crt --key {files}.key")
 }
 
-/// What is said against a message. MQTT 5 tells of a refusal, 3.1.1 does not.
+/// Publishes a message and returns the error output. Uses MQTT 5, because 3.1.1 does not report rejections.
 fn objection(site: &Site, login: &str, patient: u32) -> String {
     let line = format!(
         "mosquitto_pub -V 5 -q 1 -r -p PORT --cafile DIR/certs/ca.crt -t {TOPIC}{patient} -m x {login}"
@@ -26,7 +26,7 @@ fn objection(site: &Site, login: &str, patient: u32) -> String {
 }
 
 #[test]
-fn the_broker_takes_tls_1_2_and_1_3_only_and_nobody_trusts_it_by_another_authority() {
+fn broker_requires_tls_1_2_and_clients_verify_its_ca() {
     let Some(site) = Site::open("") else { return };
     for (purpose, name) in
         [("sslserver -verify_hostname localhost -verify_ip ::1", "server"), ("sslclient", "client")]
@@ -39,17 +39,17 @@ fn the_broker_takes_tls_1_2_and_1_3_only_and_nobody_trusts_it_by_another_authori
         let said = site.does(&format!("{S_CLIENT} {flag}")).text();
         assert!(said.contains(version) && said.contains("Verify return code: 0 (ok)"), "{said}");
     }
-    // At its usual level the client would give up by itself.
+    // At its default security level, OpenSSL would reject TLS 1.1 before the broker could.
     site.run(&format!("{S_CLIENT} -tls1_1 -cipher ALL:@SECLEVEL=0")).ended(1, &["alert protocol version"]);
     site.logs("unsupported protocol");
     assert_eq!(site.read("mosquitto.conf").matches("\nlistener ").count(), 1);
 
     site.does("gateway broker setup other --port PORT");
-    site.run("wearable --protocol ascon --broker-dir other").ended(78, &["signed by nobody known here"]);
+    site.run("wearable --protocol ascon --broker-dir other").ended(78, &["not signed by a trusted CA"]);
 }
 
 #[test]
-fn on_loopback_only_the_simulators_login_may_write() {
+fn only_the_simulator_may_publish_on_loopback() {
     let Some(site) = Site::open("") else { return };
     let login = |user: &str| format!("-u {user} -P {}", site.read(&format!("{user}.password")));
     for refused in ["", "-u simulator", "-u simulator -P wrong", &login("gateway")] {
@@ -66,7 +66,7 @@ fn on_loopback_only_the_simulators_login_may_write() {
 }
 
 #[test]
-fn in_the_network_a_device_needs_its_certificate_writes_its_own_topic_alone_and_can_be_shut_out() {
+fn device_certificate_allows_one_topic_until_revoked() {
     let Some(site) = Site::open(NETWORK) else { return };
     site.does(&format!("gateway broker allow DIR {TOPIC}1 {TOPIC}2"));
     site.does("gateway broker setup other");
@@ -100,18 +100,18 @@ fn in_the_network_a_device_needs_its_certificate_writes_its_own_topic_alone_and_
     site.does("gateway broker revoke DIR hospital_1_patient_1");
     site.reload();
     connected.types("x");
-    connected.wait_for("that it may not", |line| line.to_string().contains("Not authorized"));
+    connected.wait_for("the authorisation error", |line| line.to_string().contains("Not authorized"));
 
     site.does(&format!("gateway broker allow DIR {TOPIC}1"));
     site.reload();
-    assert_ne!(objection(&site, &holding("hospital_1_patient_1"), 1), "", "what it had before stays revoked");
+    assert_ne!(objection(&site, &holding("hospital_1_patient_1"), 1), "", "the old certificate must stay revoked");
     site.logs("certificate verify failed");
     assert_eq!(objection(&site, &holding(DEVICE), 1), "");
     assert_eq!(objection(&site, &holding("DIR/devices/hospital_1_patient_2"), 2), "");
 }
 
 #[test]
-fn certificates_are_renewed_while_devices_and_gateway_stay_connected() {
+fn certificate_renewal_keeps_clients_connected() {
     let Some(site) = Site::open(NETWORK) else { return };
     site.does(&format!("gateway broker allow DIR {TOPIC}1"));
     site.reload();
@@ -123,7 +123,7 @@ fn certificates_are_renewed_while_devices_and_gateway_stay_connected() {
     for device in &devices {
         device.wait(&json!({"event": "sent"}));
     }
-    // As from another machine, where the broker wants a certificate.
+    // Connect the gateway through the network listener, which requires a client certificate.
     let remote_gateway = "[[mqtt]]\nbroker = 'mqtts://127.0.0.2:PORT'\nca = 'certs/ca.crt'\nsubscribe = 'hospital/#'\n\
                           keys = 'device_keys.json'\ncertificate = 'certs/client.crt'\ncertificate_key = 'certs/client.key'";
     fs::write(site.file("gateway.toml"), remote_gateway.replace("PORT", &site.port.to_string())).unwrap();
@@ -149,7 +149,7 @@ fn certificates_are_renewed_while_devices_and_gateway_stay_connected() {
 }
 
 #[test]
-fn readings_wait_for_a_gateway_without_a_login_over_a_restart_and_a_reload_of_the_broker() {
+fn queue_for_anonymous_gateway_survives_broker_restart() {
     let Some(mut site) = Site::open("") else { return };
     let settings = site.read("gateway.toml").replace("\nuser", "\n#").replace("\npassword_file", "\n#");
     fs::write(site.file("gateway.toml"), settings).unwrap();
@@ -167,7 +167,7 @@ fn readings_wait_for_a_gateway_without_a_login_over_a_restart_and_a_reload_of_th
 }
 
 #[test]
-fn setting_up_again_keeps_secrets_and_own_lines_and_renews_what_ends_soon() {
+fn repeated_setup_keeps_secrets_and_renews_certificates() {
     let mut site = Site::set_up(NETWORK);
     for (name, own) in
         [("mosquitto.conf", "log_type all\n"), ("acl", "user own\n"), ("gateway.toml", "# own\n")]
@@ -198,17 +198,17 @@ fn setting_up_again_keeps_secrets_and_own_lines_and_renews_what_ends_soon() {
 }
 
 #[test]
-fn what_would_do_harm_to_a_brokers_folder_is_refused_with_what_to_do() {
+fn harmful_broker_commands_are_refused_with_a_remedy() {
     let site = Site::set_up("");
     site.does("mv DIR/certs/ca.key mosquitto.conf");
     for (line, code, mend) in [
-        ("setup .", 78, "is left alone"),
-        ("setup DIR", 78, "ca.key is missing; put it back"),
+        ("setup .", 78, "will not be overwritten"),
+        ("setup DIR", 78, "ca.key is missing; restore it"),
         ("setup DIR --network 0.0.0.0", 78, "another port"),
         ("setup DIR --network 0.0.0.0:7", 78, "add --name"),
         ("renew nowhere", 78, "first: gateway broker setup"),
         ("revoke DIR ../certs/ca", 78, "has no certificate here"),
-        ("allow DIR hospital/h/ward/+/patient/p", 64, "whole topic"),
+        ("allow DIR hospital/h/ward/+/patient/p", 64, "full topic"),
     ] {
         site.run(&format!("gateway broker {line}")).ended(code, &[mend]);
     }

@@ -1,5 +1,4 @@
-//! A wearable in somebody's hand: its button, its switch, its clumsy wire and its power, pressed and pulled over the
-//! control socket while the real gateway looks on.
+//! Operates a wearable's button, switch, network and power through `wearable ctl`, against a real gateway.
 
 use serde_json::{Value, json};
 
@@ -8,7 +7,7 @@ use crate::{
     vitals::{has_no_gap, numbers},
 };
 
-/// Does something to a wearable, and waits until it is done.
+/// Runs a `wearable ctl` command and asserts that it succeeds.
 #[track_caller]
 fn ctl(ward: &Ward, name: &str, words: &str) {
     let said = try_ctl(ward, name, words);
@@ -25,7 +24,7 @@ fn status(ward: &Ward, name: &str) -> Value {
     ward.spot.run("wearable", &["ctl", "--name", name, "--json", "status"]).json().clone()
 }
 
-/// A wearable that nobody paired yet, with somebody beside it.
+/// Starts an unpaired wearable that waits for its button to be pressed.
 #[track_caller]
 fn unpaired(ward: &Ward, name: &str) -> Program {
     let wearable = ward.wearable(name, &["--button", "--create"]);
@@ -38,7 +37,7 @@ fn vitals(ward: &Ward) -> Value {
 }
 
 #[test]
-fn a_held_button_shows_a_code_that_pairs_at_the_gateway() {
+fn holding_the_button_shows_a_working_pairing_code() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let wearable = unpaired(&ward, "W1");
@@ -57,11 +56,11 @@ fn a_held_button_shows_a_code_that_pairs_at_the_gateway() {
 }
 
 #[test]
-fn without_a_window_on_both_sides_nobody_is_paired() {
+fn pairing_requires_an_open_window_on_both_sides() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let wearable = unpaired(&ward, "W1");
-    // A window at the gateway only: the device takes no code, a short press opens nothing.
+    // With a pairing window open only on the gateway, the device rejects the code. A short press opens none.
     let code = ward.code(&["--wearable", "--patient", "P001"]);
     ctl(&ward, "W1", &format!("code {code}"));
     wearable.wait_for("no window", |line| {
@@ -69,7 +68,7 @@ fn without_a_window_on_both_sides_nobody_is_paired() {
     });
     ctl(&ward, "W1", "button press");
     assert_eq!(status(&ward, "W1")["mode"], "Unprovisioned");
-    // A window at the device only: its code is not open at the gateway.
+    // With a pairing window open only on the device, the gateway does not know the device's code.
     ctl(&ward, "W1", "button hold 2.1");
     wearable.wait(&json!({"event": "code"}));
     ward.gateway().wait_for("an unknown code", |line| {
@@ -77,18 +76,18 @@ fn without_a_window_on_both_sides_nobody_is_paired() {
     });
     assert_eq!(status(&ward, "W1")["mode"], "PairingOpen");
     assert_eq!(ward.ask(&["wearables"]), json!([]));
-    // Both: paired.
+    // With a window open on both sides, pairing succeeds.
     ctl(&ward, "W1", &format!("code {code}"));
     wearable.wait(&json!({"event": "paired"}));
 }
 
 #[test]
-fn a_replaced_gateway_is_refused_until_its_wearable_is_paired_again_and_no_sample_is_lost() {
+fn pairing_with_a_replacement_gateway_loses_no_samples() {
     let mut ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     ward.pair_wearable("W1", "P001", &["--samples", "3", "--speed", "0"]).end().ended(0, &[]);
     ward.take_gateway().kill();
-    // Another installation at the same addresses.
+    // Start a different gateway installation on the same addresses.
     let elsewhere = Spot::new();
     let folder = elsewhere.path().join("other").display().to_string();
     let line = ["--id", "D001", "--headless", "--data-dir", &folder, "--listen", &ward.patients];
@@ -119,7 +118,7 @@ fn a_replaced_gateway_is_refused_until_its_wearable_is_paired_again_and_no_sampl
 }
 
 #[test]
-fn the_offline_scenario_keeps_everything_and_delivers_it_in_order() {
+fn offline_samples_are_delivered_in_order() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     // The network is off from second 60 to 180.
@@ -137,7 +136,7 @@ fn the_offline_scenario_keeps_everything_and_delivers_it_in_order() {
 }
 
 #[test]
-fn power_that_fails_in_the_middle_of_writes_loses_no_sample_that_was_kept() {
+fn power_cuts_during_writes_lose_no_stored_samples() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--button", "--speed", "20"]);
@@ -153,9 +152,10 @@ fn power_that_fails_in_the_middle_of_writes_loses_no_sample_that_was_kept() {
     let said = wearable.end();
     said.ended(0, &[]);
     let mut stored = numbers(&vitals(&ward));
-    assert!(stored.is_sorted_by(|newer, older| newer > older), "nothing twice: {stored:?}");
+    assert!(stored.is_sorted_by(|newer, older| newer > older), "samples are duplicated or out of order: {stored:?}");
     stored.reverse();
-    // Numbers that a cut left in doubt are never used, and told; what was being written may be missing, too.
+    // Sequence numbers skipped after a power cut are reported as gaps. Each cut may also lose the one sample that was
+    // being written.
     let told = |number: u64| {
         let mut gaps = said.lines.iter().filter(|line| line["event"] == "gap" && line["reason"] == "restart");
         gaps.any(|gap| (gap["first"].as_u64()..=gap["last"].as_u64()).contains(&Some(number)))
@@ -178,7 +178,7 @@ fn nineteen_samples_a_second_are_all_acknowledged() {
 }
 
 #[test]
-fn a_change_of_the_intervals_at_the_gateway_reaches_the_wearable_and_stays() {
+fn interval_settings_reach_the_wearable_and_survive_reboot() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--button"]);
@@ -194,7 +194,7 @@ fn a_change_of_the_intervals_at_the_gateway_reaches_the_wearable_and_stays() {
 }
 
 #[test]
-fn a_wearable_without_post_quantum_suite_says_which_it_uses() {
+fn wearable_reports_its_cipher_suite() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     for (name, suite) in [("W2", "2"), ("W3", "3"), ("W4", "4,2")] {
@@ -206,13 +206,13 @@ fn a_wearable_without_post_quantum_suite_says_which_it_uses() {
 }
 
 #[test]
-fn a_wearable_that_is_told_to_stop_has_ended_when_the_verb_has() {
+fn ctl_stop_returns_after_the_wearable_has_stopped() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--button", "--speed", "10"]);
     wearable.wait(&json!({"event": "acknowledged"}));
     ctl(&ward, "W1", "stop");
-    // Its folder is free again, and its process ends as one whose person said so.
+    // The data directory is unlocked at once, and the stopped process exits with status 0.
     let again = ward.wearable("W1", &["--button"]);
     again.wait(&json!({"event": "session", "resumed": false}));
     wearable.end().ended(0, &[]);
@@ -222,17 +222,17 @@ fn a_wearable_that_is_told_to_stop_has_ended_when_the_verb_has() {
 }
 
 #[test]
-fn words_that_mean_nothing_and_a_wearable_that_does_not_run_are_told() {
+fn ctl_reports_invalid_commands_and_stopped_wearables() {
     let ward = Ward::open();
     let _wearable = unpaired(&ward, "W1");
-    try_ctl(&ward, "W1", "fly").ended(64, &["\"fly\" is no word that it knows", "wearable ctl words"]);
-    try_ctl(&ward, "W1", "scenario flood").ended(1, &["there is: normal, desaturation"]);
+    try_ctl(&ward, "W1", "fly").ended(64, &["\"fly\" is not a valid command", "wearable ctl words"]);
+    try_ctl(&ward, "W1", "scenario flood").ended(1, &["choose from: normal, desaturation"]);
     std::fs::create_dir(ward.spot.path().join("wearable-W9")).unwrap();
-    try_ctl(&ward, "W9", "status").ended(69, &["no wearable W9 runs here"]);
+    try_ctl(&ward, "W9", "status").ended(69, &["wearable W9 is not running here"]);
 }
 
 #[test]
-fn a_fleet_is_paired_once_and_all_its_samples_are_acknowledged() {
+fn fleet_pairs_once_and_delivers_all_samples() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let codes = ward.spot.path().join("codes");

@@ -1,4 +1,4 @@
-//! A device whose firmware is written in C: the example of the C interface, compiled by gcc, against the real gateway.
+//! Compiles the C library's example device with gcc and runs it against a real gateway.
 
 use std::{
     path::{Path, PathBuf},
@@ -18,9 +18,9 @@ use crate::{
     vitals::has_no_gap,
 };
 
-/// The example, compiled and linked with the library as docs/makers.md says.
+/// Path of the example program, compiled and linked as described in docs/makers.md.
 static DEVICE: LazyLock<PathBuf> = LazyLock::new(|| {
-    // With its own features these are compiled once more; optimising them would take longer than the stories.
+    // The C library's features force a rebuild of these crates. Optimising them would take longer than the tests.
     let quickly = ["vitalward-protocol", "wearable-core"]
         .map(|package| format!("--config=profile.dev.package.{package}.opt-level=0"));
     let folder = built(&["--package", "wearable-capi", "--lib", &quickly[0], &quickly[1]]);
@@ -43,7 +43,7 @@ fn address(of: &str) -> (&str, &str) {
 }
 
 #[test]
-fn a_device_in_c_pairs_sends_its_samples_and_goes_on_after_a_restart() {
+fn c_device_pairs_uploads_and_continues_after_restart() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let (host, port) = address(&ward.wearables);
@@ -66,17 +66,17 @@ fn a_device_in_c_pairs_sends_its_samples_and_goes_on_after_a_restart() {
     let vitals = ward.ask(&["vitals", "--patient", "P001", "--last", "100"]);
     assert_eq!(has_no_gap(&vitals), 10);
     assert!(vitals.as_array().unwrap().iter().all(|sample| sample["simulated"] == true), "{vitals}");
-    assert!(vitals.to_string().contains("finger off"), "a reason travels like a value: {vitals}");
+    assert!(vitals.to_string().contains("finger off"), "the reason for a missing value must be stored: {vitals}");
 
     let said = ward.spot.run(device, &[host, port, storage]);
     said.ended(0, &[]);
     assert!(said.text().contains("up to number 20"), "{said:?}");
     let vitals = ward.ask(&["vitals", "--patient", "P001", "--last", "100"]);
-    assert_eq!(has_no_gap(&vitals), 20, "numbers are never used twice");
+    assert_eq!(has_no_gap(&vitals), 20, "sequence numbers must not be reused");
 }
 
 #[test]
-fn flutter_in_the_raw_ecg_of_a_c_device_raises_an_alarm_with_the_beats_before_it() {
+fn c_device_flutter_raises_alarm_with_preceding_ecg() {
     let (device, ward) = (DEVICE.to_str().unwrap(), Ward::open());
     let _patient = ward.pair("P001", &[]);
     let (host, port) = address(&ward.wearables);
@@ -93,7 +93,7 @@ fn flutter_in_the_raw_ecg_of_a_c_device_raises_an_alarm_with_the_beats_before_it
     };
     let number = until("the alarm", fibrillation, Option::is_some).unwrap();
     let ecg =
-        until("its strip", || ward.ask(&["alarm", "show", &number])["ecg"].take(), |ecg| !ecg.is_null());
+        until("the alarm's ECG strip", || ward.ask(&["alarm", "show", &number])["ecg"].take(), |ecg| !ecg.is_null());
     assert!(ecg["onset_s"].as_f64() > Some(5.0) && ecg["simulated"] == true, "{ecg}");
     let samples: Vec<i64> =
         ecg["samples"].as_array().unwrap().iter().filter_map(serde_json::Value::as_i64).collect();
@@ -103,7 +103,7 @@ fn flutter_in_the_raw_ecg_of_a_c_device_raises_an_alarm_with_the_beats_before_it
 }
 
 #[test]
-fn the_example_passes_the_check_while_it_runs_and_the_check_ends_when_it_is_gone() {
+fn check_device_passes_c_example_and_stops_when_it_exits() {
     let (device, spot) = (DEVICE.to_str().unwrap(), Spot::new());
     let only = ["--only", "lost-ack,two-acks,future-ack,altered", "--only", "old-image", "--wait", "10s"];
     let (checking, gateway, code) = check_device(&only);

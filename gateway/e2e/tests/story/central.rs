@@ -1,4 +1,4 @@
-//! A region's centre on its ordinary days: what it shows, to whom, and whom it believes.
+//! The central server in normal operation: its web interface, access control and isolation of clinics.
 
 use std::{fs, path::Path};
 
@@ -18,7 +18,7 @@ use crate::support::{
 
 const OF_SOUTH: &str = "SELECT count(*) FROM samples WHERE clinic = 'south' AND week <= now()";
 
-/// Status and body. Cookies are kept, as a browser would.
+/// Returns a request's HTTP status and body. Cookies persist between calls.
 fn curl(spot: &Spot, url: &str, more: &[&str]) -> (u16, String) {
     let mut curl = spot.command(
         "curl",
@@ -30,7 +30,7 @@ fn curl(spot: &Spot, url: &str, more: &[&str]) -> (u16, String) {
     (body.split_off(body.len() - 3).parse().unwrap(), body)
 }
 
-/// Whoever has the certificate of `south` calls a node of the centre itself, and so passes by all that runs in the clinic.
+/// Uses the `south` clinic's certificate to send invalid data directly to a central NATS node, bypassing its gateway.
 fn south_misbehaves(region: &Region, north: &Clinic) {
     let file = |name| Some(region.stage.settings_of("south").with_file_name(name));
     let login = Login {
@@ -44,12 +44,12 @@ fn south_misbehaves(region: &Region, north: &Clinic) {
     batch.samples[0].sample.quantities[0].unit = "a\0b".into();
     batch.samples[0].sample.taken.wall = Some(protocol::time::UnixMillis(u64::MAX));
     let odd = batch.encode().unwrap();
-    // The same sample in another life, which dates it a month earlier.
+    // The same sample from another incarnation, dated a month earlier.
     let mut again = region::Batch { life: 1, ..batch.clone() };
     again.samples[0].sample.taken.wall = None;
     again.samples[0].received.0 -= 30 * 86_400_000;
     let again = again.encode().unwrap();
-    // One of a patient whom it has erased, and one that is too old.
+    // One sample for an erased patient, and one that is past retention.
     let mut late = region::Batch { life: 2, ..made_up(0, 2, batch.made) };
     late.samples[0].patient = "P009".parse().unwrap();
     late.samples[1].received.0 -= 400 * 86_400_000;
@@ -77,11 +77,11 @@ fn south_misbehaves(region: &Region, north: &Clinic) {
     let stolen = region.stage.path().join("south.toml");
     let settings = fs::read_to_string(region.stage.settings()).unwrap();
     fs::write(&stolen, settings.replace("\"central.", "\"clinics/south/clinic.")).unwrap();
-    region.spot.run("central", &["status", "--config", stolen.to_str().unwrap()]).ended(1, &["no primary"]);
+    region.spot.run("central", &["status", "--config", stolen.to_str().unwrap()]).ended(1, &["cannot connect to a PostgreSQL primary"]);
 }
 
 #[test]
-fn the_region_sees_beds_and_who_has_an_alarm_but_no_name_and_nothing_of_an_erased_patient() {
+fn central_shows_alarms_without_names_or_erased_patients() {
     let Some(region) = Region::open() else { return };
     let mut north = region.north(Spot::new());
     north.ward.ask(&["clinic", "--name", "<b>North</b>"]);
@@ -111,13 +111,13 @@ fn the_region_sees_beds_and_who_has_an_alarm_but_no_name_and_nothing_of_an_erase
         |page: &str| page.split("<dd>").skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
     let page = north.until("the alarm and a number are shown", || {
         Some(get("/clinic/north", &[]).1)
-            .filter(|page| page.contains("CALLS FOR HELP (Ann has it)") && has_number(page))
+            .filter(|page| page.contains("CALL FOR HELP (Ann has it)") && has_number(page))
     });
     assert!(page.contains("SIMULATED") && page.contains("&lt;b&gt;North") && !page.contains("Qu"), "{page}");
     assert!(get("/", &[]).1.contains("Ann has it") && get("/clinic/west", &[]).0 == 404);
 
     south_misbehaves(&region, &north);
-    for cause in ["damaged", "no happening"] {
+    for cause in ["damaged", "invalid journal event"] {
         region
             .central()
             .wait_for(cause, |line| line["clinic"] == "south" && line["reason"].to_string().contains(cause));
@@ -126,7 +126,7 @@ fn the_region_sees_beds_and_who_has_an_alarm_but_no_name_and_nothing_of_an_erase
         region.central().wait(&json!({"event": "note", "clinic": "south", "kind": kind}));
     }
     north.sends_while(|| {});
-    region.has_all_once(&north, "another clinic sends rubbish");
+    region.has_all_once(&north, "another clinic sends invalid data");
     assert_eq!(
         region.stage.ask("SELECT clinic, refused FROM clinics ORDER BY 1").unwrap(),
         "north|0\nsouth|2"
@@ -150,7 +150,7 @@ fn the_region_sees_beds_and_who_has_an_alarm_but_no_name_and_nothing_of_an_erase
 }
 
 #[test]
-fn a_clinic_whose_clock_is_days_ahead_or_years_behind_loses_nothing_and_is_told_on() {
+fn wrong_clinic_clock_is_reported_and_loses_no_records() {
     let Some(mut region) = Region::open() else { return };
     let [clinics, centres] = [SetClock::new(), SetClock::new()];
     centres.set(86_400, 0);
@@ -161,7 +161,7 @@ fn a_clinic_whose_clock_is_days_ahead_or_years_behind_loses_nothing_and_is_told_
         clinics.set(days * 86_400, 0);
         north.sends_while(|| {});
         region.has_all_once(&north, &format!("a clock is off by {days} days"));
-        let clinic: Value = north.until("the centre tells of the clock", || {
+        let clinic: Value = north.until("the central server reports the clock offset", || {
             Some(region.status()["clinics"][0].clone())
                 .filter(|clinic| clinic["worries"].to_string().contains(said))
         });
@@ -175,7 +175,7 @@ fn a_clinic_whose_clock_is_days_ahead_or_years_behind_loses_nothing_and_is_told_
 }
 
 #[test]
-fn one_command_shows_a_region_and_leaves_nothing_behind() {
+fn central_demo_runs_and_cleans_up() {
     if !is_installed() {
         return;
     }
@@ -183,7 +183,7 @@ fn one_command_shows_a_region_and_leaves_nothing_behind() {
     let demo = spot.start("central", &["demo"]);
     demo.wait_within(
         3 * PATIENCE,
-        &json!("Two clinics send SIMULATED vitals; in each, a heart stops after 20 s."),
+        &json!("Two clinics send SIMULATED vitals; in each, one patient has a cardiac arrest after 20 s."),
     );
     let last_word = |begin: &str| {
         let line = demo.wait_for(begin, |line| line.as_str().is_some_and(|line| line.starts_with(begin)));
@@ -194,7 +194,7 @@ fn one_command_shows_a_region_and_leaves_nothing_behind() {
     let ward = Ward::open_with(&["--config", &yours]);
     ward.gateway().wait(&json!({"event": "central", "connected": true}));
     let region = || curl(&spot, &web, &["-H", &format!("Authorization: Bearer {token}")]);
-    until("all three have been heard", region, |(code, page)| {
+    until("all three clinics are listed", region, |(code, page)| {
         *code == 200 && ["North clinic", "South practice", "yours"].iter().all(|one| page.contains(one))
     });
     assert!(spot.run("central", &["status", "--config", &settings]).text().contains("of 3 nodes"));
@@ -209,12 +209,12 @@ fn one_command_shows_a_region_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn settings_that_would_send_vitals_in_the_clear_or_as_anybody_are_refused() {
+fn plaintext_nats_and_wildcard_clinic_names_are_refused() {
     let spot = Spot::new();
     let file = spot.path().join("gateway.toml");
     for (settings, mend) in [
-        ("clinic = 'north'\nnats = ['nats://127.0.0.1:1']", "write tls://"),
-        ("clinic = '*'\nnats = ['nats://127.0.0.1:1']\nallow_plain = true", "small letters"),
+        ("clinic = 'north'\nnats = ['nats://127.0.0.1:1']", "use tls://"),
+        ("clinic = '*'\nnats = ['nats://127.0.0.1:1']\nallow_plain = true", "lower-case letters"),
     ] {
         fs::write(&file, format!("[central]\n{settings}")).unwrap();
         spot.run("gateway", &["--id", "D001", "--headless", "--config", file.to_str().unwrap()])

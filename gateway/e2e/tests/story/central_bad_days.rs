@@ -1,4 +1,5 @@
-//! Bad days of a region's centre, with real NATS and PostgreSQL in the layout of `deploy/central`. Each prints its counts.
+//! Central server failures, with real NATS and PostgreSQL set up as in `deploy/central`. Each test prints its record
+//! counts.
 
 use std::{fs, process::Command};
 
@@ -28,7 +29,7 @@ use crate::{
 
 const DAY: u64 = 86_400_000;
 
-/// The node that leads the stream, once all three have all of it.
+/// Waits until the stream is current on all three NATS nodes, and returns its leader.
 #[track_caller]
 fn leader(region: &Region, clinic: &Clinic) -> usize {
     clinic.until("three nodes have the stream", || {
@@ -38,7 +39,7 @@ fn leader(region: &Region, clinic: &Clinic) -> usize {
 }
 
 #[test]
-fn nothing_is_lost_or_doubled_when_the_leader_of_nats_is_killed_or_two_of_three_nodes() {
+fn records_arrive_once_when_nats_nodes_are_killed() {
     let Some(mut region) = Region::open() else { return };
     let settings = region.stage.settings_of("north");
     fs::write(&settings, fs::read_to_string(&settings).unwrap() + "[metrics]\nlisten = '127.0.0.1:0'")
@@ -53,10 +54,10 @@ fn nothing_is_lost_or_doubled_when_the_leader_of_nats_is_killed_or_two_of_three_
     north.is_connected(false);
     north.sends_while(|| {});
     north
-        .until("the ward says what waits", || (north.centre()["unsent"].as_u64() >= Some(300)).then_some(()));
-    assert!(north.ward.verb(&["status"]).text().contains("The ward goes on, and keeps all for it"));
-    north.until("the centre says what is wrong", || {
-        region.status()["stream_trouble"].to_string().contains("most nodes of NATS must run").then_some(())
+        .until("the gateway reports its backlog", || (north.centre()["unsent"].as_u64() >= Some(300)).then_some(()));
+    assert!(north.ward.verb(&["status"]).text().contains("Monitoring continues, and records will be sent later"));
+    north.until("the central server reports the stream failure", || {
+        region.status()["stream_trouble"].to_string().contains("a majority of NATS nodes must be running").then_some(())
     });
     let metrics = format!("http://{}/metrics", north.ward.ask(&["status"])["metrics"].as_str().unwrap());
     let page = north.ward.spot.run("curl", &["-s", "--noproxy", "*", "-m", "15", &metrics]).text();
@@ -68,11 +69,11 @@ fn nothing_is_lost_or_doubled_when_the_leader_of_nats_is_killed_or_two_of_three_
 }
 
 #[test]
-fn nothing_is_lost_or_doubled_when_central_or_the_primary_is_killed_or_the_stream_forgets() {
+fn records_arrive_once_after_server_crashes_and_stream_loss() {
     let Some(mut region) = Region::open() else { return };
     let mut north = region.north(Spot::new());
     let is_in_the_stream = |north: &Clinic| {
-        let behind = north.until("the stream has it", || {
+        let behind = north.until("the records are in the stream", || {
             Some(north.centre()).filter(|centre| {
                 centre["unsent"].as_u64() < Some(10) && centre["behind"].as_u64() >= Some(300)
             })
@@ -82,9 +83,9 @@ fn nothing_is_lost_or_doubled_when_central_or_the_primary_is_killed_or_the_strea
 
     let second = region.spot.start("central", &["--config", region.stage.settings().to_str().unwrap()]);
     second
-        .wait_for("that it stands by", |line| line["trouble"].to_string().contains("another central writes"));
+        .wait_for("the second server to stand by", |line| line["trouble"].to_string().contains("another central is writing"));
 
-    // It dies between its rows and their commit: the story holds the table of cursors.
+    // Lock the cursor table, so that the server is killed after inserting rows but before committing.
     let hold = "BEGIN; SET LOCAL statement_timeout = '120s'; LOCK lives IN SHARE MODE; DO $$ BEGIN
                 WHILE NOT EXISTS (SELECT FROM pg_class WHERE relname = 'go_on') LOOP PERFORM pg_sleep(0.05); END LOOP; END $$; COMMIT";
     let Region { central, stage, .. } = &mut region;
@@ -104,9 +105,9 @@ fn nothing_is_lost_or_doubled_when_central_or_the_primary_is_killed_or_the_strea
     region.central().wait_for("trouble", |line| line["trouble"].to_string().contains("promote the standby"));
     region.stage.promote().unwrap();
     region.has_all_once(&north, "kill -9 of the primary");
-    assert_eq!(region.status()["clinics"][0]["holes"], 0, "so far the stream was enough");
+    assert_eq!(region.status()["clinics"][0]["holes"], 0, "the gateway must not have had to resend yet");
 
-    north.until("all is answered", || (north.centre()["behind"].as_u64() < Some(10)).then_some(()));
+    north.until("the backlog is cleared", || (north.centre()["behind"].as_u64() < Some(10)).then_some(()));
     region.central = None;
     north.sends_while(|| {});
     is_in_the_stream(&north);
@@ -122,7 +123,7 @@ fn nothing_is_lost_or_doubled_when_central_or_the_primary_is_killed_or_the_strea
 }
 
 #[test]
-fn nothing_is_lost_or_doubled_when_the_network_splits() {
+fn records_arrive_once_after_a_network_partition() {
     const INSIDE: &str = "STORY_HAS_OWN_NETWORK";
     if std::env::var_os(INSIDE).is_some() {
         return split();
@@ -156,7 +157,7 @@ fn nothing_is_lost_or_doubled_when_the_network_splits() {
     }
 }
 
-/// Packets vanish without a word. The table that takes the rules is there only in the story's own namespace.
+/// Partitions the network by silently dropping packets. The nftables table exists only in the test's own namespace.
 fn split() {
     let nft = |rule: &str| assert!(Command::new("nft").arg(rule).status().unwrap().success());
     let cut = |ports: &[u16]| {
@@ -171,7 +172,7 @@ fn split() {
 
     north.sends_while(|| cut(&ports.leaves));
     north.is_connected(false);
-    north.until("the centre says that it hears nothing", || {
+    north.until("the central server marks the clinic as silent", || {
         (region.status()["clinics"][0]["silent"] == true).then_some(())
     });
     nft("flush chain inet split cut");
@@ -184,7 +185,7 @@ fn split() {
     region.has_all_once(&north, "all nodes and databases are cut off from each other");
 }
 
-/// Stores samples as the ward does when they come: one every 10 s since a time, each batch when its last one was taken.
+/// Stores `count` samples taken 10 s apart from `since`. Each batch is received at the time of its last sample.
 fn came(ledger: &Ledger<'_>, device: DeviceId, first: u64, count: u64, since: u64) {
     let sample = |n: u64| Sample {
         seq: Seq(first + n),
@@ -200,8 +201,8 @@ fn came(ledger: &Ledger<'_>, device: DeviceId, first: u64, count: u64, since: u6
     }
 }
 
-/// What the store of a stopped gateway would have after a long time: 100 samples that retention has deleted, 50 of a month ago, and a
-/// week's; all but the last hour's in sealed files.
+/// Stops the gateway and adds history to its store: 100 samples deleted by retention, 50 from a month ago, and a full
+/// week. All but the last hour are in sealed files. Returns the number that remain.
 fn a_week_passes(ward: &mut Ward, device: DeviceId) -> u64 {
     const WEEK: u64 = 7 * DAY / 10_000;
     let now = Clock::start().now().wall;
@@ -237,7 +238,7 @@ fn while_stopped(ward: &mut Ward, work: impl AsyncFnOnce(&Store)) {
 }
 
 #[test]
-fn after_a_week_without_the_centre_it_has_every_record_once_also_when_a_restored_gateway_sends_it_all_again()
+fn week_of_backlog_arrives_once_even_after_a_restore()
 {
     let Some(mut region) = Region::open() else { return };
     let mut north = region.north(Spot::new());
@@ -252,19 +253,20 @@ fn after_a_week_without_the_centre_it_has_every_record_once_also_when_a_restored
     north.ward.ask(&["limits", "P001", "--hr", "45..130"]);
     north.ward.ask(&["patient", "add", "One"]);
     north.wake();
-    north.until("the ward says what waits", || {
+    north.until("the gateway reports its backlog", || {
         (north.centre()["behind"].as_u64() >= Some(60_480)).then_some(())
     });
     (0..3).for_each(|node| region.stage.start_node(node).unwrap());
-    region.has_all_once(&north, "a week without the centre");
+    region.has_all_once(&north, "a week without the central server");
     assert_eq!(region.number("SELECT count(*) FROM readings WHERE value = 36.6 AND boot = 3000"), 60_480);
     let gone = region.central().wait(&json!({"event": "gap", "clinic": "north"}))["gone"]["samples"]
         .as_u64()
         .unwrap();
-    // With the few of P001 that had not gone out, or whose cursor was not written yet.
+    // The count includes a few of P001's samples that were unsent, or whose cursor was not yet saved.
     assert!((100..150).contains(&gone) && north.centre()["gone"].as_u64() >= Some(100), "{gone}");
 
-    // The machine dies. Its backup has the week unsent, and its journal goes on with numbers that the centre has.
+    // Restore a copy in which the week is still unsent. Its new journal rows reuse numbers that the central server
+    // has.
     north.ward.take_gateway().kill();
     fs::remove_dir_all(&folder).and_then(|()| fs::rename(&copy, &folder)).unwrap();
     begin_life(&folder);
@@ -273,35 +275,35 @@ fn after_a_week_without_the_centre_it_has_every_record_once_also_when_a_restored
     north.ward.ask(&["patient", "add", "Another"]);
     north.wake();
     north.is_connected(true);
-    north.until("it has caught up", || (north.centre()["behind"].as_u64() < Some(10)).then_some(()));
+    north.until("the gateway has caught up", || (north.centre()["behind"].as_u64() < Some(10)).then_some(()));
     region.has_all_once(&north, "a restored gateway sends the week again");
     let worries = region.status()["clinics"][0]["worries"].to_string();
     assert!(
-        worries.contains("P003 was admitted twice") && worries.contains("were deleted there"),
+        worries.contains("P003 was admitted twice") && worries.contains("were deleted on the gateway"),
         "{worries}"
     );
     assert_eq!(region.number("SELECT count(*) FROM journal WHERE event = 'limits'"), 2);
-    assert!(region.number("SELECT count(*) - count(DISTINCT n) FROM journal") > 0, "one number, two rows");
+    assert!(region.number("SELECT count(*) - count(DISTINCT n) FROM journal") > 0, "rows of different incarnations may share a number");
     assert_eq!(region.number("SELECT count(*) - count(DISTINCT (device, boot, seq)) FROM samples"), 0);
 
-    // It hears of a later copy, and takes over while it runs. That life inherits the week.
+    // The gateway is superseded, then takes over again while running. The new incarnation must not resend the week.
     while_stopped(&mut north.ward, async |store| {
         store.write(|ledger| ledger.hear_life(Clock::start().now().wall)).await.unwrap();
     });
     north.ward.start();
     north.ward.gateway().wait(&json!({"event": "central", "connected": true}));
     let worries = || region.status()["clinics"][0]["worries"].to_string();
-    until("the centre says so", worries, |worries| worries.contains("OLD COPY"));
+    until("the central server reports the superseded gateway", worries, |worries| worries.contains("SUPERSEDED"));
     let holes = region.number("SELECT holes FROM clinics");
     north.ward.ask(&["take-over", "--yes"]);
     north.wake();
-    north.until("a third life", || (region.number("SELECT count(*) FROM lives") == 3).then_some(()));
+    north.until("a third incarnation", || (region.number("SELECT count(*) FROM lives") == 3).then_some(()));
     region.has_all_once(&north, "a gateway takes over");
     assert_eq!(region.number("SELECT holes FROM clinics"), holes);
 
     region.set("keep = '10d'\n");
     region.central().wait(&json!({"event": "dropped"}));
-    north.until("the month-old samples go", || {
+    north.until("the month-old samples are deleted", || {
         (region.number("SELECT count(*) FROM samples WHERE boot = 2000") == 0).then_some(())
     });
     assert_eq!(region.number("SELECT count(*) FROM samples WHERE boot = 3000"), 60_480);

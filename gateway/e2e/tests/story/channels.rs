@@ -1,4 +1,4 @@
-//! ntfy and mail with real servers, webhooks with a stand-in; rotas and quiet hours.
+//! Notifications through real ntfy and SMTP servers and a mock webhook receiver; rotas and quiet hours.
 
 use std::{fs, process::Command};
 
@@ -13,7 +13,7 @@ use crate::support::{
     until,
 };
 
-/// Token, password and key.
+/// The test secret, used as token, password and signing key.
 const SECRET: &str = "U0lNVUxBVEVEIHNlY3JldCBvZiBhIHN0b3J5";
 const NTFY_TOKEN: &str = "tk_simulated0token0of0a0story000";
 
@@ -48,21 +48,21 @@ fn wears(ward: &Ward) -> Program {
     ward.pair_wearable("W1", "P001", &["--button"])
 }
 
-/// Jörg calls for help; the alarm's number.
+/// Calls for help with the wearable's button and returns the alarm number.
 fn call(ward: &Ward) -> String {
     ward.spot.run("wearable", &["ctl", "--name", "W1", "button", "twice"]).ended(0, &[]);
     ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}))["alarm"].to_string()
 }
 
-/// A server that lets in nobody but who has the token in `ntfy.token`, and its address.
-#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+/// Starts an ntfy server that requires the token in `ntfy.token`, and returns it with its URL.
+#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 fn ntfy(spot: &Spot) -> Option<(Program, String)> {
     if Command::new("ntfy").arg("--help").output().is_err() {
         eprintln!("SKIP: there is no ntfy on the path: micromamba create -p DIR -c conda-forge ntfy");
         return None;
     }
     let (address, folder) = (format!("127.0.0.1:{}", free_port()), spot.path().display());
-    // The hash is of no password.
+    // The password hash is a dummy that matches no password.
     let settings = json!({
         "listen-http": address, "log-format": "json", "log-file": "/dev/stdout",
         "auth-file": format!("{folder}/users.db"), "auth-default-access": "deny-all",
@@ -71,11 +71,11 @@ fn ntfy(spot: &Spot) -> Option<(Program, String)> {
     fs::write(spot.path().join("ntfy.yml"), settings.to_string()).unwrap();
     fs::write(spot.path().join("ntfy.token"), NTFY_TOKEN).unwrap();
     let server = spot.start("ntfy", &["serve", "--config", &format!("{folder}/ntfy.yml")]);
-    server.wait_for("it listens", |line| line.to_string().contains("Listening on"));
+    server.wait_for("ntfy to listen", |line| line.to_string().contains("Listening on"));
     Some((server, format!("http://{address}")))
 }
 
-/// A phone that follows a topic.
+/// Subscribes to an ntfy topic, as a phone would.
 fn subscribe(spot: &Spot, url: &str, topic: &Value) -> Program {
     let (bearer, stream) =
         (format!("Authorization: Bearer {NTFY_TOKEN}"), format!("{url}/{}/json", topic.as_str().unwrap()));
@@ -85,7 +85,7 @@ fn subscribe(spot: &Spot, url: &str, topic: &Value) -> Program {
 }
 
 #[test]
-fn an_arrest_during_a_network_gap_reaches_ntfy_after_the_reconnect() {
+fn arrest_while_offline_reaches_ntfy_after_reconnect() {
     let spot = Spot::new();
     let Some((_server, url)) = ntfy(&spot) else { return };
     let ward = ward(spot.clone(), &format!("[ntfy]\nserver = '{url}'\ntoken_file = 'ntfy.token'"));
@@ -120,7 +120,7 @@ fn an_arrest_during_a_network_gap_reaches_ntfy_after_the_reconnect() {
 }
 
 #[test]
-fn in_a_rota_gap_an_alarm_rings_through_quiet_hours_and_repeats() {
+fn alarm_in_rota_gap_overrides_quiet_hours_and_repeats() {
     let (spot, clock) = (Spot::new(), SetClock::new());
     let Some((_server, url)) = ntfy(&spot) else { return };
     let ward = ward(spot.with(&clock), &format!("[ntfy]\nserver = '{url}'\ntoken_file = 'ntfy.token'"));
@@ -143,7 +143,7 @@ fn in_a_rota_gap_an_alarm_rings_through_quiet_hours_and_repeats() {
 }
 
 #[test]
-fn quiet_hours_keep_ntfy_quiet_until_the_rota_puts_somebody_on_duty() {
+fn quiet_hours_suppress_ntfy_until_on_duty() {
     let (spot, clock) = (Spot::new(), SetClock::new());
     let Some((_server, url)) = ntfy(&spot) else { return };
     let ward = ward(spot.with(&clock), &format!("[ntfy]\nserver = '{url}'\ntoken_file = 'ntfy.token'"));
@@ -184,13 +184,13 @@ fn quiet_hours_keep_ntfy_quiet_until_the_rota_puts_somebody_on_duty() {
     clock.set(2 * 3_600, 0);
     ward.gateway().wait(&json!({"event": "duty", "who": "Ann", "on": false, "by": {"person": "the rota"}}));
 
-    // What is urgent wakes her.
+    // A high-priority alarm overrides quiet hours.
     call(&ward);
-    assert!(phone.wait(&json!({"priority": 5}))["title"].as_str().unwrap().contains("CALLS FOR HELP"));
+    assert!(phone.wait(&json!({"priority": 5}))["title"].as_str().unwrap().contains("CALL FOR HELP"));
 }
 
 #[test]
-fn a_webhook_gets_every_row_that_it_asked_for_in_order_and_signed_after_an_outage_and_a_crash() {
+fn webhook_gets_signed_events_in_order_after_an_outage() {
     let hook = StandIn::start(take);
     let text = format!(
         "[[webhook]]\nname = 'archive'\nurl = '{}/in?a=b'\nsecret_file = 'secret'\nevents = ['staff']",
@@ -200,7 +200,7 @@ fn a_webhook_gets_every_row_that_it_asked_for_in_order_and_signed_after_an_outag
     let mut ward = ward(Spot::new(), &text);
     let down =
         ward.gateway().wait(&json!({"event": "channel", "channel": "webhook archive", "step": "down"}));
-    assert!(down["trouble"].as_str().unwrap().contains("no redirect is followed"));
+    assert!(down["trouble"].as_str().unwrap().contains("redirects are not followed"));
     ward.ask(&["duty", "Ann", "on"]);
     ward.ask(&["staff", "add", "Bob", "--role", "nurse"]);
     ward.crash_and_restart();
@@ -219,11 +219,11 @@ fn a_webhook_gets_every_row_that_it_asked_for_in_order_and_signed_after_an_outag
             ("/in?a=b", &format!("v1,{}", STANDARD.encode(tag)))
         );
     }
-    assert_eq!(ward.ask(&["channel", "test", "archive"])[0]["answer"], "it answers 200 OK");
+    assert_eq!(ward.ask(&["channel", "test", "archive"])[0]["answer"], "the server returned 200 OK");
 }
 
 #[test]
-fn an_alarm_is_mailed_through_a_real_server_with_starttls_and_a_password() {
+fn alarm_email_uses_starttls_and_a_password() {
     let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
     if !Command::new(&python).args(["-c", "import aiosmtpd"]).output().is_ok_and(|ran| ran.status.success()) {
         return eprintln!("SKIP: {python} cannot import aiosmtpd: pip install -r .ci/requirements.txt");
@@ -237,17 +237,17 @@ fn an_alarm_is_mailed_through_a_real_server_with_starttls_and_a_password() {
     let more = "from = 'ward@ward.invalid'\nuser = 'ward'\npassword_file = 'secret'\nca = 'ca.pem'";
     let mut ward = ward(spot, &format!("[mail]\nserver = 'smtp+starttls://127.0.0.1:{port}'\n{more}"));
     ward.verb(&["channel", "add", "Ann", "mail", "a@ward.invalid\r\nBcc: b@ward.invalid"])
-        .ended(64, &["one mailbox"]);
+        .ended(64, &["one email address"]);
     ward.ask(&["channel", "add", "Ann", "mail", "ann@ward.invalid", "--names"]);
     assert_eq!(ward.ask(&["channel", "test", "Ann"])[0]["answer"], "the mail server says 250 queued");
     server.wait(&json!({"subject": "Test"}));
     let (_wearable, alarm) = (wears(&ward), call(&ward));
     let mail = server.wait(&json!({"rcpt": ["ann@ward.invalid"]}));
     assert!(
-        mail["subject"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALLS FOR HELP"),
+        mail["subject"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALL FOR HELP"),
         "{mail}"
     );
-    assert!(!mail["text"].as_str().unwrap().contains("CALLS FOR HELP"), "the subject says that: {mail}");
+    assert!(!mail["text"].as_str().unwrap().contains("CALL FOR HELP"), "the body must not repeat the subject: {mail}");
     ward.ask(&["alarm", "accept", &alarm, "--as", "Ann"]);
     println!("{mail}\n{}", server.wait(&json!({"in-reply-to": mail["message-id"]})));
     fs::write(ward.spot.path().join("secret"), "another").unwrap();
@@ -257,12 +257,12 @@ fn an_alarm_is_mailed_through_a_real_server_with_starttls_and_a_password() {
 }
 
 #[test]
-fn settings_that_cannot_work_or_are_unfit_for_patients_are_refused_without_showing_a_secret() {
+fn invalid_channel_settings_are_refused_without_leaks() {
     let (spot, server) = (Spot::new(), StandIn::start(take));
     let url = &server.url;
     for (text, said) in [
         (format!("[telegram]\napi = '{url}'\ntoken = '{SECRET}'"), "token_file"),
-        (format!("[telegram]\napi = '{url}'\ntoken_file = '{SECRET}'"), "names no file"),
+        (format!("[telegram]\napi = '{url}'\ntoken_file = '{SECRET}'"), "cannot read the file"),
         (
             format!("[[webhook]]\nname = 'a'\nurl = '{url}'\nsecret_file = 'secret'\nevents = ['alarms']"),
             "events: ",

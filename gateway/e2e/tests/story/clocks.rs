@@ -1,4 +1,4 @@
-//! A computer that sleeps and clocks that are set: nothing old looks new, and no emergency is missed.
+//! System suspend and clock changes must neither make stale data look current nor lose an alert.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ use crate::{
 
 const HOUR: u64 = 3_600;
 
-/// P001 as `gateway patients` tells it.
+/// Returns P001's entry from `gateway patients`.
 fn bed(ward: &Ward) -> Value {
     ward.ask(&["patients"])[0].clone()
 }
@@ -23,13 +23,13 @@ fn live(ward: &Ward, wearable: &Program) {
 }
 
 #[test]
-fn after_a_night_asleep_nothing_of_last_evening_is_current_and_everybody_is_reached() {
+fn resume_from_suspend_marks_vitals_stale_and_reconnects() {
     let clock = SetClock::new();
     let ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &[]);
     live(&ward, &wearable);
-    // The first look in the morning comes before anything from the wearable.
+    // Freeze the wearable, so that the first query after the suspend precedes any new sample.
     wearable.signal("STOP");
     clock.set(0, 8 * HOUR);
     let morning = bed(&ward);
@@ -47,7 +47,7 @@ fn after_a_night_asleep_nothing_of_last_evening_is_current_and_everybody_is_reac
 }
 
 #[test]
-fn an_alert_that_waited_while_the_patient_s_computer_slept_is_as_old_as_it_is() {
+fn alert_age_includes_time_in_suspend() {
     let (ward, clock) = (Ward::open(), SetClock::new());
     let computer = Spot::new().with(&clock);
     let patient = pair(&ward, &computer, "patient");
@@ -60,7 +60,7 @@ fn an_alert_that_waited_while_the_patient_s_computer_slept_is_as_old_as_it_is() 
 }
 
 #[test]
-fn after_the_gateway_s_clock_was_set_vitals_are_right_and_current_within_seconds() {
+fn vitals_recover_quickly_after_a_gateway_clock_change() {
     let clock = SetClock::new();
     let ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
     let _patient = ward.pair("P001", &[]);
@@ -69,7 +69,7 @@ fn after_the_gateway_s_clock_was_set_vitals_are_right_and_current_within_seconds
     for by in [-90, 3_600, 0] {
         clock.set(by, 0);
         let is_told = |bed: Value| bed["clock_was_set"] == true;
-        assert!((0..1_000).any(|_| is_told(bed(&ward))), "set by {by} s, and nobody says so");
+        assert!((0..1_000).any(|_| is_told(bed(&ward))), "the clock change of {by} s was not reported");
         let acknowledged = || wearable.all(&json!({"event": "acknowledged"})).len();
         let before = acknowledged();
         let offset = |sample: &Value| {
@@ -88,7 +88,7 @@ fn after_the_gateway_s_clock_was_set_vitals_are_right_and_current_within_seconds
     }
 }
 
-/// Patients' programs of today and of each release.
+/// Returns the patient client of each release and of the current build.
 fn programs() -> Vec<String> {
     let released = releases::all().into_iter().map(|release| release.join("patient").display().to_string());
     released.chain(["patient".to_owned()]).collect()
@@ -102,7 +102,7 @@ fn pair(ward: &Ward, spot: &Spot, program: &str) -> Program {
     patient
 }
 
-/// An emergency is read as it was broadcast. What is sent again, when the clocks may have been compared, has no epoch.
+/// Asserts that the patient decrypts the original broadcast. A copy resent after a clock comparison has no epoch.
 #[track_caller]
 fn reads_the_first_sending(ward: &Ward, patient: &Program, program: &str) {
     let (exit, report) = ward.alert(&["Leave the building"]);
@@ -112,7 +112,7 @@ fn reads_the_first_sending(ward: &Ward, patient: &Program, program: &str) {
 }
 
 #[test]
-fn an_emergency_is_read_though_the_patient_s_computer_was_just_set_ahead_by_25_hours() {
+fn alert_arrives_after_patient_clock_jumps_25_hours_ahead() {
     for program in programs() {
         let (ward, clock) = (Ward::open(), SetClock::new());
         let computer = Spot::new().with(&clock);
@@ -123,7 +123,7 @@ fn an_emergency_is_read_though_the_patient_s_computer_was_just_set_ahead_by_25_h
 }
 
 #[test]
-fn an_emergency_is_read_though_the_gateway_s_clock_just_fell_back_by_two_days() {
+fn alert_arrives_after_gateway_clock_jumps_two_days_back() {
     for program in programs() {
         let (clock, computer) = (SetClock::new(), Spot::new());
         let ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
@@ -134,7 +134,7 @@ fn an_emergency_is_read_though_the_gateway_s_clock_just_fell_back_by_two_days() 
 }
 
 #[test]
-fn a_patient_whose_clock_is_wrong_reads_why_and_gets_emergencies_all_the_same() {
+fn patient_with_wrong_clock_is_warned_and_gets_alerts() {
     for program in programs() {
         let (ward, clock) = (Ward::open_with(&["--clock-tolerance", "20s"]), SetClock::new());
         let computer = Spot::new().with(&clock);
@@ -162,7 +162,7 @@ fn a_patient_whose_clock_is_wrong_reads_why_and_gets_emergencies_all_the_same() 
 }
 
 #[test]
-fn a_gateway_that_starts_with_a_wrong_clock_says_so_and_its_emergencies_reach_everybody() {
+fn gateway_with_wrong_clock_warns_and_delivers_alerts() {
     let clock = SetClock::new();
     let mut ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
     let computer = Spot::new();
@@ -175,12 +175,12 @@ fn a_gateway_that_starts_with_a_wrong_clock_says_so_and_its_emergencies_reach_ev
         .collect();
     patients.iter().for_each(in_group);
     assert_eq!(ward.ask(&["status"])["gateway_clock_ahead_ms"], Value::Null);
-    // A power cut, and no network to ask for the time.
+    // Simulate a restart after a power cut, with no time server available.
     ward.take_gateway().kill();
     clock.set(-10_800, 0);
     ward.start();
     for patient in &patients {
-        patient.wait_until("a session with the gateway that is back", |lines| {
+        patient.wait_until("a session with the restarted gateway", |lines| {
             (lines.iter().filter(|line| line["event"] == "group").count() >= 2).then_some(())
         });
     }
@@ -193,7 +193,7 @@ fn a_gateway_that_starts_with_a_wrong_clock_says_so_and_its_emergencies_reach_ev
 }
 
 #[test]
-fn a_wearable_that_was_paired_while_the_gateway_ran_two_days_ahead_stays_live_and_gets_its_time_back() {
+fn wearable_paired_under_a_fast_clock_recovers_its_time() {
     for version in versions() {
         let clock = SetClock::new();
         clock.set(172_800, 0);

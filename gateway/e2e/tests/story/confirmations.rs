@@ -1,4 +1,4 @@
-//! Where a terminal asks for a confirmation, a script succeeds with a warning and the safe outcome.
+//! Commands that prompt for confirmation in a terminal must, in a script, warn and take the safe outcome.
 
 use jiff::{Timestamp, ToSpan, Zoned, tz::TimeZone};
 use serde_json::json;
@@ -50,12 +50,12 @@ fn standby_revocation_and_discharge_name_an_unanswered_alarm() {
         "patient discharge P001 --yes",
     ] {
         ward.verb(&command.split(' ').collect::<Vec<_>>())
-            .ended(0, &["ALARM at this moment", "stay latched"]);
+            .ended(0, &["ACTIVE ALARM", "stay latched"]);
     }
 }
 
 #[test]
-fn a_child_is_admitted_with_a_warning_and_observed_without_a_score() {
+fn child_is_admitted_with_a_warning_and_gets_no_news2() {
     let (ward, now) = ward();
     let born = format!("{}-01-01", now.year() - 3);
     ward.verb(&["patient", "add", "Patient B", "--born", &born]).ended(0, &["limits are for adults"]);
@@ -65,7 +65,7 @@ fn a_child_is_admitted_with_a_warning_and_observed_without_a_score() {
 }
 
 #[test]
-fn reminder_times_and_unmonitored_signs_are_set_without_a_question() {
+fn reminders_and_unmonitored_signs_need_no_confirmation() {
     let (ward, _) = ward();
     let times = ward.ask(&["alarm", "times", "--remind-high", "2m", "--no-data", "1m"]);
     assert_eq!(
@@ -76,7 +76,7 @@ fn reminder_times_and_unmonitored_signs_are_set_without_a_question() {
 }
 
 #[test]
-fn alarms_of_a_patient_without_devices_are_named_and_a_cut_list_says_so() {
+fn alarm_lists_name_the_patient_and_report_truncation() {
     let (ward, _) = ward();
     let observed = ward.verb(&["observe", "P001", "--hr", "0", "--resp", "0"]).text();
     assert!(

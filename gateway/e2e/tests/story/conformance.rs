@@ -1,4 +1,4 @@
-//! What makers' devices are held to, our own wearable first.
+//! Runs the manufacturers' conformance check against the simulated wearable.
 
 use std::{process::Command, time::Duration};
 
@@ -10,20 +10,20 @@ use crate::support::{
     program::{Program, path_of},
 };
 
-/// `gateway check-device` on a free port, its address and code.
+/// Starts `gateway check-device` on a free port, and returns it with its address and pairing code.
 pub(crate) fn check_device(more: &[&str]) -> (Program, String, Pairing) {
     let mut command = Command::new(path_of("gateway"));
     command.args(["check-device", "--listen", "127.0.0.1:0", "--json"]).args(more);
     let checking = Program::start(command, None);
-    let listening = checking.wait_for("where it listens", |line| line.get("listening").is_some());
+    let listening = checking.wait_for("the listening address", |line| line.get("listening").is_some());
     let code = listening["code"].as_str().unwrap().parse().unwrap();
     (checking, listening["listening"].as_str().unwrap().to_owned(), Pairing::Enter(code))
 }
 
 #[test]
-fn our_wearable_passes_every_gateway_that_check_device_plays() {
+fn simulated_wearable_passes_every_conformance_case() {
     let (checking, gateway, code) = check_device(&[]);
-    // A maker's, so that it takes images at all.
+    // Only a device created by `wearable factory` accepts firmware images.
     let spot = Spot::new();
     let at = |name: &str| spot.path().join(name).to_str().unwrap().to_owned();
     spot.run("wearable", &["firmware", "keygen", "--out", &at("maker")]).ended(0, &[]);
@@ -32,7 +32,7 @@ fn our_wearable_passes_every_gateway_that_check_device_plays() {
     spot.run("wearable", &[&line[..], &more].concat()).ended(0, &[]);
     let config = DeviceConfig {
         pairing: Some(code),
-        // A minute in the field.
+        // Shortened from the default of one minute.
         refused_wait: Duration::from_millis(200),
         ..DeviceConfig::new("W001".parse().unwrap(), gateway, spot.path().join("wearable"))
     };
@@ -63,7 +63,7 @@ fn our_wearable_passes_every_gateway_that_check_device_plays() {
         if name == "old-image" {
             assert!(
                 row["seen"].as_str().unwrap().contains("is not signed"),
-                "it looked at the signature: {row}"
+                "the device must check the signature: {row}"
             );
         }
     }

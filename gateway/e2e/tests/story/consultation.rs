@@ -1,4 +1,4 @@
-//! Patients and doctors write to each other.
+//! Conversations between patients and doctors.
 
 use std::fs;
 
@@ -13,7 +13,7 @@ use crate::{
 
 const HOUR: u64 = 3_600;
 
-/// A patient's program with somebody who types.
+/// Starts a patient client that accepts commands on stdin, and waits for its login.
 pub(crate) fn at_home(ward: &Ward, id: &str, more: &[&str]) -> Program {
     let patient = Program::attended(ward.spot.command("patient", &ward.patient_line(id, more)));
     in_group(&patient);
@@ -24,7 +24,7 @@ pub(crate) fn newly_paired(ward: &Ward, id: &str) -> Program {
     at_home(ward, id, &["--pair", &ward.code(&["--patient", id]), "--create"])
 }
 
-/// A file that is a JPEG by its first bytes; its path and content.
+/// Writes a file of noise with a JPEG signature, and returns its path and content.
 pub(crate) fn picture(ward: &Ward, name: &str, size: u32) -> (String, Vec<u8>) {
     let noise = (0..size).map(|n| n.wrapping_mul(2_654_435_761).to_be_bytes()[1]);
     let (path, bytes): (_, Vec<u8>) =
@@ -33,7 +33,7 @@ pub(crate) fn picture(ward: &Ward, name: &str, size: u32) -> (String, Vec<u8>) {
     (path.display().to_string(), bytes)
 }
 
-/// The file that has come with a message.
+/// Waits for the attachment of the message with this text and returns its content.
 fn received(patient: &Program, text: &str) -> Vec<u8> {
     let whole =
         patient.wait_for("the file", |line| line["text"] == text && line["attachment"]["complete"] == true);
@@ -61,7 +61,7 @@ pub(crate) fn as_member(ward: &Ward, name: &str, verb: &[&str]) -> Said {
 }
 
 #[test]
-fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
+fn journal_records_every_read_of_a_week_long_conversation() {
     let clock = SetClock::new();
     let ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
     let happens = |step: &str| ward.gateway().wait(&json!({"event": "consultation", "step": step}));
@@ -72,7 +72,7 @@ fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
     let (mut patient, neighbour) = (newly_paired(&ward, "P001"), newly_paired(&ward, "P002"));
     as_member(&ward, "Night", &["access", "grant", "Day", "P001"]).ended(0, &[]);
 
-    // Monday night.
+    // Monday night: the patient sends a photo, and the night doctor replies.
     let (wound, photo) = picture(&ward, "wound.jpg", 3_000_000);
     patient.types(&json!({"say": "Is this infected?", "attach": wound}).to_string());
     happens("file_came");
@@ -90,7 +90,7 @@ fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
     patient.signal("TERM");
     patient.end().ended(0, &[]);
 
-    // Wednesday, while the patient is away.
+    // Wednesday: the day doctor writes while the patient is offline.
     clock.set(0, 36 * HOUR);
     let both = as_member(&ward, "Day", &["messages", "P001"]).json().clone();
     assert_eq!(texts(&both), ["Is this infected?", "No. Keep it dry."]);
@@ -99,7 +99,7 @@ fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
         json!(["Night", "read", null])
     );
     for verb in [&["messages", "P001"][..], &["vitals", "P001"], &["access", "grant", "Other", "P001"]] {
-        as_member(&ward, "Other", verb).ended(1, &["Other was not given P001"]);
+        as_member(&ward, "Other", verb).ended(1, &["Other has no access to P001"]);
     }
     assert_eq!(as_member(&ward, "Other", &["patients"]).json().as_array().unwrap().len(), 1);
     for text in ["Meant for somebody else", "Come on Monday"] {
@@ -107,7 +107,7 @@ fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
     }
     as_member(&ward, "Day", &["messages", "P001", "--withdraw", "3"]).ended(0, &[]);
 
-    // Friday: nobody answers.
+    // Friday: an unanswered question raises an alarm.
     clock.set(0, 90 * HOUR);
     let mut patient = at_home(&ward, "P001", &[]);
     patient.wait(&json!({"text": "Come on Monday"}));
@@ -117,12 +117,12 @@ fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
     let handover = ward.spot.path().join("handover.html");
     as_member(&ward, "Day", &["handover", "--html", handover.to_str().unwrap()]).ended(0, &[]);
     let handover = fs::read_to_string(handover).unwrap();
-    assert!(handover.contains("Waits for an answer since") && !handover.contains("bleeds"));
+    assert!(handover.contains("Awaiting reply since") && !handover.contains("bleeds"));
     clock.set(0, 95 * HOUR);
     ward.gateway()
         .wait(&json!({"event": "alarm", "condition": "question", "priority": "low", "step": "began"}));
 
-    // Sunday: only the other doctor is there.
+    // Sunday: a doctor outside the care team uses emergency access.
     clock.set(0, 140 * HOUR);
     as_member(&ward, "Other", &["access", "emergency", "P001", "--reason", "came in with a fever"])
         .ended(0, &[]);
@@ -134,7 +134,7 @@ fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
     ward.gateway().wait(&json!({"event": "alarm", "condition": "question", "step": "ended"}));
     patient.wait(&json!({"kind": "emergency_access", "by": "Other", "text": "came in with a fever"}));
     clock.set(0, 168 * HOUR);
-    as_member(&ward, "Other", &["messages", "P001"]).ended(1, &["not given"]);
+    as_member(&ward, "Other", &["messages", "P001"]).ended(1, &["has no access"]);
 
     ward.has_recorded(&json!({"event": "access", "step": "emergency"}));
     let audit = ward.spot.start("gateway", &["follow", "--reader", "audit", "--after", "0"]);
@@ -179,7 +179,7 @@ fn a_week_of_a_wound_and_the_journal_says_exactly_who_read_what() {
 }
 
 #[test]
-fn what_a_backup_lacks_comes_back_from_the_patients_computer() {
+fn messages_missing_from_backup_are_recovered_from_client() {
     let mut ward = Ward::open();
     let stick = ward.spot.path().join("stick");
     fs::create_dir(&stick).unwrap();
@@ -215,7 +215,7 @@ fn what_a_backup_lacks_comes_back_from_the_patients_computer() {
 }
 
 #[test]
-fn a_released_program_gets_each_text_once_as_a_notice_and_the_sender_sees_that() {
+fn released_client_gets_each_message_once_as_a_notice() {
     for release in releases::named(releases::FIRST) {
         let ward = Ward::open();
         ward.ask(&["patient", "add", "NAME"]);
@@ -230,7 +230,7 @@ fn a_released_program_gets_each_text_once_as_a_notice_and_the_sender_sees_that()
         );
         old.wait(&json!({"event": "alert", "text": "The clinic: first"}));
         ward.verb(&["message", "second", "--to", "P001", "--attach", &path]).ended(0, &[]);
-        old.wait_for("the second", |line| {
+        old.wait_for("the second message", |line| {
             line["text"].as_str().is_some_and(|text| text.contains("second\n(With a picture"))
         });
         ward.gateway().wait(&json!({"event": "consultation", "step": "read", "last": 2}));
@@ -240,7 +240,7 @@ fn a_released_program_gets_each_text_once_as_a_notice_and_the_sender_sees_that()
             json!(["cannot_answer", true, "read"])
         );
         assert!(ward.verb(&["messages", "P001"]).text().contains("cannot answer"));
-        assert_eq!(ward.ask(&["alerts"]), json!([]), "all staff can read these");
+        assert_eq!(ward.ask(&["alerts"]), json!([]), "confidential messages must not be listed as alerts");
         old.signal("TERM");
         old.end();
 
@@ -251,7 +251,7 @@ fn a_released_program_gets_each_text_once_as_a_notice_and_the_sender_sees_that()
 }
 
 #[test]
-fn a_full_disk_keeps_nobody_from_a_patient_in_an_emergency_and_the_patient_is_told_afterwards() {
+fn emergency_access_works_on_full_disk_and_notifies_later() {
     if namespace().is_none() {
         return skipped("an emergency access on a full disk");
     }
@@ -268,8 +268,8 @@ fn a_full_disk_keeps_nobody_from_a_patient_in_an_emergency_and_the_patient_is_to
     let (disk, filler) = (rustix::fs::statvfs(&folder).unwrap(), ward.seen_folder().join("half"));
     fs::write(filler, vec![7; usize::try_from(disk.f_bavail * disk.f_frsize * 2 / 3).unwrap()]).unwrap();
     let (small, _) = picture(&ward, "a.jpg", 9);
-    ward.verb(&["message", "--to", "P001", "--attach", &small]).ended(1, &["too little room for files"]);
-    assert_eq!(ward.ask(&["status"])["storage"], "ok", "files stop long before vitals do");
+    ward.verb(&["message", "--to", "P001", "--attach", &small]).ended(1, &["too little disk space for attachments"]);
+    assert_eq!(ward.ask(&["status"])["storage"], "ok", "attachments must be refused before vitals are");
 
     let make_room = fill_while(&ward, || drop(ward.verb(&["message", &"x".repeat(3_000), "--to", "P001"])));
     as_nurse(&["access", "emergency", "P001", "--reason", "found on the floor"]).ended(0, &[]);

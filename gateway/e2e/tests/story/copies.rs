@@ -1,4 +1,4 @@
-//! Wearables whose memory is an older copy, or is on two devices: today's and those that are out there.
+//! Current and released wearables whose memory was rolled back or cloned.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use crate::{
     vitals::{acknowledged, more_acknowledgements, numbers},
 };
 
-/// Today's wearable and the released ones.
+/// Returns `None` for the current build, followed by each release directory.
 pub(crate) fn versions() -> Vec<Option<PathBuf>> {
     std::iter::once(None).chain(releases::all().into_iter().map(Some)).collect()
 }
@@ -29,7 +29,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn a_wearable_that_is_set_back_to_an_older_copy_of_its_memory_loses_nothing() {
+fn rolled_back_wearable_loses_no_samples() {
     for version in versions() {
         let ward = Ward::open();
         let _patient = ward.pair("P001", &[]);
@@ -46,7 +46,7 @@ fn a_wearable_that_is_set_back_to_an_older_copy_of_its_memory_loses_nothing() {
         assert_eq!(forty(&[]), 80);
         std::fs::remove_dir_all(&folder).unwrap();
         copy(&kept, &folder);
-        assert_eq!(forty(&[]), 80, "the same numbers, and each acknowledged");
+        assert_eq!(forty(&[]), 80, "the reused sequence numbers must be acknowledged");
         ward.gateway().wait(&json!({"event": "renumbered", "patient": "P001"}));
         let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "1000"]);
         let expected: Vec<u64> = (41..=80).rev().chain((1..=80).rev()).collect();
@@ -56,7 +56,7 @@ fn a_wearable_that_is_set_back_to_an_older_copy_of_its_memory_loses_nothing() {
 }
 
 #[test]
-fn of_two_copies_of_a_wearable_one_stays_in_session_and_the_gateway_says_that_there_are_two() {
+fn cloned_wearable_is_reported_and_one_session_stays() {
     for version in versions() {
         let ward = Ward::open();
         let _patient = ward.pair("P001", &[]);
@@ -69,7 +69,7 @@ fn of_two_copies_of_a_wearable_one_stays_in_session_and_the_gateway_says_that_th
         let copies = [&folder, &other]
             .map(|folder| start(&ward, version.as_deref(), &["--data-dir", folder.to_str().unwrap()]));
         let refused = || {
-            ward.gateway().wait_for("that there are two", |line| {
+            ward.gateway().wait_for("the clone to be refused", |line| {
                 line["event"] == "refused"
                     && line["reason"].as_str().unwrap().contains("second device with the same keys")
             })
@@ -80,9 +80,9 @@ fn of_two_copies_of_a_wearable_one_stays_in_session_and_the_gateway_says_that_th
         let before = sessions();
         assert!(before <= 4, "{before} sessions");
         refused();
-        assert_eq!(sessions(), before, "one stays");
+        assert_eq!(sessions(), before, "the clones must stop displacing each other");
         assert_eq!(ward.ask(&["wearables"])[0]["copied"], true);
-        // It goes; the other has kept what it measured.
+        // Kill the connected clone. The other one then uploads everything that it buffered.
         let stays = |copy: &Program| {
             let lines = copy.wait_until("a session", |lines| Some(lines.to_vec()));
             let last = lines
@@ -102,7 +102,7 @@ fn of_two_copies_of_a_wearable_one_stays_in_session_and_the_gateway_says_that_th
 }
 
 #[test]
-fn a_wearable_whose_dead_connections_stay_open_at_the_gateway_is_never_locked_out() {
+fn stale_connections_do_not_lock_out_a_wearable() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let wire = Proxy::to(&ward.wearables);

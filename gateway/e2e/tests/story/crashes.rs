@@ -1,4 +1,4 @@
-//! The share of the crash campaign that every change passes, and that its counts can rise.
+//! A short crash campaign for CI, and tests that the campaign's checks detect failures.
 
 use std::{collections::BTreeSet, sync::Mutex};
 
@@ -19,13 +19,13 @@ fn counts(account: &Account, record: &Record) -> BTreeSet<Count> {
 }
 
 #[test]
-fn every_kind_of_fault_costs_no_sample_and_no_emergency() {
+fn no_kind_of_fault_loses_samples_or_alerts() {
     let rounds = Mutex::new(Vec::new());
     let campaign = Campaign { seed: 1, cycles: 1..1 + u32::try_from(KINDS.len()).unwrap(), jobs: 3 };
     let report = campaign.run(|_, round| rounds.lock().unwrap().extend(round.cloned()));
     assert!(report.failures.is_empty(), "{report}");
     assert_eq!((report.cycles as usize, report.faults.len()), (KINDS.len(), KINDS.len()));
-    // What real programs said is understood: taken away, it is missed.
+    // Remove real samples and alerts from the results, to prove that the checks would notice their loss.
     for (mut account, mut record) in rounds.into_inner().unwrap() {
         record.samples[0].truncate(record.samples[0].len() - 2);
         account.patients[0].shown.clear();
@@ -33,7 +33,7 @@ fn every_kind_of_fault_costs_no_sample_and_no_emergency() {
     }
 }
 
-/// A wearable measures these and is told that they are stored, if it is.
+/// Simulates measuring these samples and, if `is_stored`, storing and acknowledging them.
 fn measure(account: &mut Account, record: &mut Record, numbers: &[u64], is_stored: bool) {
     for seq in numbers {
         let value = account.wearables[0].samples.len().to_string();
@@ -49,7 +49,7 @@ fn fire() -> Value {
     json!({"event": "alert", "text": "Fire", "repeated": false})
 }
 
-/// Five samples and an emergency, all as it should be; backup and copies were made after the third sample.
+/// A fault-free history of five samples and one alert. The backup and copies were made after the third sample.
 fn sound() -> (Account, Record) {
     let (mut account, mut record) = Default::default();
     measure(&mut account, &mut record, &[1, 2, 3], true);
@@ -69,7 +69,7 @@ fn rises(wanted: &[Count], tamper: impl FnOnce(&mut Account, &mut Record)) {
     assert_eq!(counts(&account, &record), wanted.iter().copied().collect());
 }
 
-/// A sample is taken out of the record, with a gap that says so or without.
+/// Removes a sample from the gateway's record, optionally adding a gap event to the journal.
 fn lose(record: &mut Record, seq: u64, is_told: bool) {
     record.samples[0].retain(|(stored, _)| *stored != seq);
     let gap = json!({"event": "gap", "patient": "P001", "first": seq, "last": seq});
@@ -77,7 +77,7 @@ fn lose(record: &mut Record, seq: u64, is_told: bool) {
 }
 
 #[test]
-fn each_count_rises_when_account_or_record_is_tampered_with() {
+fn each_failure_count_detects_its_discrepancy() {
     rises(&[], |_, _| ());
     rises(&[Count::SamplesLost], |_, record| lose(record, 2, true));
     rises(&[Count::SamplesLost, Count::SamplesUntold], |_, record| lose(record, 2, false));
@@ -93,7 +93,7 @@ fn each_count_rises_when_account_or_record_is_tampered_with() {
 }
 
 #[test]
-fn a_fault_excuses_only_what_it_made_unavoidable_and_only_if_that_is_told() {
+fn faults_excuse_only_unavoidable_and_reported_losses() {
     let restored = |account: &mut Account, record: &mut Record| {
         account.gateway_is_restored(&record.samples);
         record.journal.push(json!({"event": "restored", "reaches": "2026-01-01T00:00:00Z"}));
@@ -112,7 +112,7 @@ fn a_fault_excuses_only_what_it_made_unavoidable_and_only_if_that_is_told() {
         measure(account, record, &[6], false);
         restored(account, record);
     });
-    // Lost by something else, before the restore.
+    // A restore does not excuse a sample that was already lost.
     rises(&[Count::SamplesLost], |account, record| {
         lose(record, 4, true);
         restored(account, record);
@@ -163,10 +163,10 @@ fn a_fault_excuses_only_what_it_made_unavoidable_and_only_if_that_is_told() {
 }
 
 #[test]
-fn an_emergency_whose_line_died_with_the_patient_s_program_is_told_at_its_next_start() {
+fn unread_alert_is_reported_after_a_client_crash() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
-    // With its receipt the gateway sends it no more, whether or not anybody got the line.
+    // After the receipt, the gateway does not resend the alert, even if the client's event line was lost.
     let (exit, report) = ward.alert(&["Leave the building", "--wait", "30s"]);
     assert_eq!(exit, 0, "{report:#}");
     patient.kill();
@@ -177,7 +177,7 @@ fn an_emergency_whose_line_died_with_the_patient_s_program_is_told_at_its_next_s
 }
 
 #[test]
-fn an_emergency_that_nobody_has_read_comes_again_to_a_computer_that_was_put_back_from_a_copy() {
+fn unread_alert_is_resent_to_a_rolled_back_client() {
     let ward = Ward::open();
     let [own, copy] = ["patient-P001", "copy"].map(|name| ward.spot.path().join(name).display().to_string());
     ward.pair("P001", &[]).kill();

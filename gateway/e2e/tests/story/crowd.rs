@@ -1,4 +1,4 @@
-//! Many patients: everybody who is there receives every broadcast.
+//! Broadcasts to many patients: every connected client must receive every alert.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -16,7 +16,7 @@ use tokio::{sync::mpsc, time::timeout};
 
 use crate::support::{Ward, program::PATIENCE};
 
-/// Raises many alerts without waiting for receipts, as fast as the gateway takes them.
+/// Sends alerts as fast as the gateway accepts them, without waiting for receipts.
 pub(crate) fn raise_alerts(ward: &Ward, alerts: Vec<(String, Option<String>)>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
@@ -63,7 +63,7 @@ fn ten_patients_receive_every_broadcast() {
     assert!(ward.ask(&["alerts"]).as_array().unwrap().iter().all(|alert| ids(alert) == Some(10)));
 }
 
-/// What an agent told the test: its number, and the text of an alert, or that it can open broadcasts.
+/// An agent's number, with an alert's text, or `None` once the agent has the group key.
 type Told = (usize, Option<String>);
 
 #[test]
@@ -73,7 +73,7 @@ fn a_hundred_patients_receive_every_broadcast() {
     let homes = tempfile::tempdir().unwrap();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let (tell, mut told) = mpsc::channel::<Told>(1_024);
-    // Agents in this process: the programs around them are in the other stories.
+    // The patient agents run in this process; other tests cover the full program.
     let commands = runtime.block_on(async {
         let mut control = Client::connect(&ward.folder()).await.unwrap();
         let mut commands = Vec::new();

@@ -1,4 +1,5 @@
-//! The database key under a passphrase, a systemd credential and a PKCS#11 token; a change that is killed; a secret that is lost.
+//! Database key protection by passphrase, systemd credential and PKCS#11 token, including interrupted changes and lost
+//! secrets.
 
 use std::{
     fs::{self, Permissions},
@@ -25,7 +26,7 @@ const PASSPHRASE: &str = "five words drawn by chance, and then more of them than
 const SOFTHSM: &str = "/usr/lib/softhsm/libsofthsm2.so";
 const START: &str = "--id D001 --listen 127.0.0.1:0 --wearable-listen 127.0.0.1:0 --web off";
 
-/// A gateway that is stopped, with a patient in its database and in its backup.
+/// A stopped gateway with one patient in its database and its backup.
 struct Clinic {
     ward: Ward,
     recovery_key: String,
@@ -53,7 +54,7 @@ impl Clinic {
         fs::set_permissions(path, Permissions::from_mode(0o600)).unwrap();
     }
 
-    /// A command line in the home folder; variables may stand before it.
+    /// Starts a command line in the home directory. The line may begin with environment assignments.
     fn start(&self, line: &str) -> Program {
         let gateway = path_of("gateway");
         let word = |word| if word == "gateway" { gateway.to_str().unwrap() } else { word };
@@ -68,7 +69,7 @@ impl Clinic {
         self.start(line).end()
     }
 
-    /// Started like this, it has its patient and calls its protection so; gives its journal.
+    /// Starts the gateway with `line`, checks its patient and reported key protection, and returns its journal.
     #[track_caller]
     fn serves(&self, line: &str, protection: &str) -> String {
         let gateway = self.start(&format!("{line} --headless {START}"));
@@ -86,7 +87,7 @@ impl Clinic {
         self.run(&format!("{line} --headless {START}")).ended(78, parts);
     }
 
-    /// A rotation with this secret leaves a key that the sealed file of before does not give.
+    /// Rotates the database key and asserts that the previous sealed key file no longer opens the database.
     #[track_caller]
     fn rotates(&self, before: &str, after: &str) {
         let sealed = self.ward.folder().join("database.key.sealed");
@@ -99,7 +100,7 @@ impl Clinic {
         fs::write(&sealed, new).unwrap();
     }
 
-    /// The way out when the secret is lost.
+    /// Restores the backup with the recovery key, which is the remedy for a lost secret.
     fn is_restored(&self) {
         fs::rename(self.ward.folder(), self.ward.spot.path().join("away")).unwrap();
         restoring(&self.ward, &self.recovery_key, &[]).end().ended(0, &[]);
@@ -108,7 +109,7 @@ impl Clinic {
 }
 
 #[test]
-fn under_a_passphrase_a_gateway_starts_with_it_alone_and_its_backup_is_the_way_out() {
+fn passphrase_is_required_to_start_but_not_to_restore() {
     let clinic = Clinic::new();
     clinic.put("short", "clinic");
     clinic.put("other", "five words drawn by choice");
@@ -124,7 +125,7 @@ fn under_a_passphrase_a_gateway_starts_with_it_alone_and_its_backup_is_the_way_o
     clinic.put("service/vitalward-database-passphrase", PASSPHRASE);
     let journal = clinic.serves("CREDENTIALS_DIRECTORY=service gateway", "passphrase");
     assert!(
-        journal.contains("what protects the database key: passphrase") && !journal.contains("cut off"),
+        journal.contains("database key protection: passphrase") && !journal.contains("interrupted"),
         "{journal}"
     );
     assert_eq!(journal.matches("the database has a new key").count(), 2, "{journal}");
@@ -137,7 +138,7 @@ fn under_a_passphrase_a_gateway_starts_with_it_alone_and_its_backup_is_the_way_o
     clinic.is_restored();
 }
 
-/// A command in a terminal of its own.
+/// A gateway command running in a pseudo-terminal.
 struct Window {
     script: Child,
     shown: String,
@@ -175,7 +176,7 @@ impl Window {
 }
 
 #[test]
-fn a_passphrase_is_typed_unseen_also_for_a_gateway_that_goes_into_the_background() {
+fn typed_passphrase_stays_hidden_from_screen_and_proc() {
     let clinic = Clinic::new();
     let mut window = Window::open(&clinic, "database-key passphrase --id D001");
     window.answers("New passphrase: ", PASSPHRASE);
@@ -185,10 +186,10 @@ fn a_passphrase_is_typed_unseen_also_for_a_gateway_that_goes_into_the_background
 
     let mut window = Window::open(&clinic, &format!("--plain {START}"));
     window.answers("Passphrase of the database: ", &PASSPHRASE[..64]);
-    window.shows("That is not it.");
+    window.shows("Wrong passphrase or PIN; try again.");
     window.answers("Passphrase of the database: ", PASSPHRASE);
     let answers = std::iter::repeat_with(|| clinic.run("gateway status --json")).take(4_000);
-    let status = answers.into_iter().find(|said| said.code == Some(0)).expect("it answers").json().clone();
+    let status = answers.into_iter().find(|said| said.code == Some(0)).expect("the gateway did not start").json().clone();
     let seen =
         ["cmdline", "environ"].map(|file| fs::read(format!("/proc/{}/{file}", status["pid"])).unwrap());
     clinic.run("gateway stop --yes").ended(0, &[]);
@@ -201,10 +202,10 @@ fn a_passphrase_is_typed_unseen_also_for_a_gateway_that_goes_into_the_background
 }
 
 #[test]
-fn a_service_keeps_its_credential_when_the_key_is_rotated_and_can_be_given_another() {
+fn credential_survives_key_rotation_and_can_be_replaced() {
     let clinic = Clinic::new();
     let (key, service) = (clinic.ward.folder().join("database.key"), "CREDENTIALS_DIRECTORY=service");
-    // As earlier releases have it: the credential is the key.
+    // Start with the layout of earlier releases, in which the credential is the database key itself.
     let first = fs::read_to_string(&key).unwrap();
     clinic.put("service/vitalward-database-key", &first);
     fs::remove_file(&key).unwrap();
@@ -231,10 +232,10 @@ fn a_service_keeps_its_credential_when_the_key_is_rotated_and_can_be_given_anoth
 }
 
 #[test]
-fn under_a_token_a_gateway_needs_token_and_pin_and_its_backup_is_the_way_out() {
+fn token_and_pin_are_required_to_start_but_not_to_restore() {
     if !Path::new(SOFTHSM).exists() {
         let skipped =
-            "\n*** SKIP: the story of the PKCS#11 token needs SoftHSM2 (apt-get install softhsm2) ***\n\n";
+            "\n*** SKIP: the PKCS#11 token test needs SoftHSM2 (apt-get install softhsm2) ***\n\n";
         return std::io::stderr().write_all(skipped.as_bytes()).unwrap();
     }
     let clinic = Clinic::new();
@@ -266,16 +267,16 @@ fn under_a_token_a_gateway_needs_token_and_pin_and_its_backup_is_the_way_out() {
     clinic.rotates("", "--secret-file pin");
     clinic.put("service/vitalward-database-pin", "4071");
     let journal = clinic.serves("CREDENTIALS_DIRECTORY=service gateway", "PKCS#11 token");
-    assert!(journal.contains("what protects the database key: PKCS#11 token"), "{journal}");
+    assert!(journal.contains("database key protection: PKCS#11 token"), "{journal}");
 
-    // Another token of the same name and PIN.
+    // A different token with the same label and PIN must not unlock the database.
     new_token();
     clinic.refuses("gateway --secret-file pin", &["has no key \"vitalward-D001\"", "gateway restore"]);
     clinic.is_restored();
 }
 
 #[test]
-fn a_change_of_the_protection_that_is_killed_at_any_sync_leaves_a_database_that_opens_and_a_row_in_the_journal()
+fn protection_change_survives_a_kill_at_every_sync()
  {
     let clinic = Clinic::new();
     let folder = clinic.ward.folder();
@@ -302,17 +303,17 @@ fn a_change_of_the_protection_that_is_killed_at_any_sync_leaves_a_database_that_
                 "{change}, sync {syncs}"
             );
             drop(data_dir);
-            if found.protection.contains("key is that of before") && !std::mem::replace(&mut is_told, true) {
+            if found.protection.contains("key has not been rotated yet") && !std::mem::replace(&mut is_told, true) {
                 let journal = clinic.serves("gateway --secret-file words", found.protection);
-                assert!(journal.contains("a change of the key was cut off"), "{journal}");
+                assert!(journal.contains("a key change was interrupted"), "{journal}");
             }
             protections.insert(found.protection);
             fs::remove_dir_all(&folder).unwrap();
             clinic.run("cp -a before gateway-D001").ended(0, &[]);
             syncs += 1;
-            assert!(syncs < 100, "{change} never ends well");
+            assert!(syncs < 100, "{change} never succeeded");
         }
-        assert!(protections.len() > 1, "it was killed before and after: {protections:?}");
+        assert!(protections.len() > 1, "kills must fall both before and after the change: {protections:?}");
         clinic.run("rm -r before").ended(0, &[]);
     }
     assert!(is_told);

@@ -1,4 +1,4 @@
-//! A patient is erased: who has every key that is left finds nothing of them.
+//! Patient erasure: no trace of the record may remain, even for an attacker who holds all remaining keys.
 
 use std::{fs, path::Path};
 
@@ -15,17 +15,17 @@ use crate::{
 };
 
 const PAGE: usize = 4_096;
-/// How P001's row of `sample_keys` begins: without a former key, and with one.
+/// The first bytes of P001's row in `sample_keys`, without and with a previous key.
 const KEY_ROWS: [&[u8]; 2] = [b"\x04\x15\x4c\x0cP001", b"\x04\x15\x4c\x4cP001"];
 
-/// Every page in a folder's database and its log, decrypted without SQLite: also what that would not show any more.
+/// Decrypts every page of the database and its write-ahead log directly, including deleted data that SQLite would hide.
 fn decrypted(folder: &Path, key: &[u8]) -> Vec<u8> {
     let key = DecryptingKey::cbc(UnboundCipherKey::new(&AES_256, key).unwrap()).unwrap();
     let (database, log) = (fs::read(folder.join("ward.db")).unwrap(), fs::read(folder.join("ward.db-wal")));
     let log = log.unwrap_or_default();
     let frames = log.get(32..).unwrap_or_default().chunks_exact(24 + PAGE).map(|frame| &frame[24..]);
     let plain = |page: &[u8]| {
-        // It ends with its IV and a MAC.
+        // The last 80 bytes of a page hold its IV and MAC.
         let (mut text, iv) =
             (page[..PAGE - 80].to_vec(), <[u8; 16]>::try_from(&page[PAGE - 80..][..16]).unwrap());
         key.decrypt(&mut text, DecryptionContext::Iv128(iv.into())).unwrap();
@@ -50,7 +50,7 @@ fn key_of_p001(ward: &Ward) -> Vec<u8> {
 }
 
 #[test]
-fn an_erased_patient_is_found_neither_in_the_database_nor_in_the_backup_and_the_ward_goes_on() {
+fn erasure_wipes_only_that_patient_from_database_and_backup() {
     let mut ward = Ward::open();
     let (stick, away) = (ward.spot.path().join("stick"), ward.spot.path().join("away"));
     fs::create_dir(&stick).unwrap();
@@ -92,14 +92,14 @@ fn an_erased_patient_is_found_neither_in_the_database_nor_in_the_backup_and_the_
     let after = samples("0").lines;
     assert!(after.starts_with(&before) && after.iter().all(|row| row["patient"] == "P002"));
     ward.crash_and_restart();
-    assert!(ward.verb(&["status"]).text().contains("STILL HAS what was erased of P001"));
+    assert!(ward.verb(&["status"]).text().contains("STILL HAS the erased records of P001"));
     fs::rename(&away, &stick).unwrap();
     assert_eq!(ward.ask(&["backup", "--now"])["erased_patients"], json!([]));
     assert!(found(&in_backup()) == 0 && find(&in_backup(), b"Neighbour").is_some());
     let again = ward.ask(&["erase", "P001"]);
     assert_eq!((&again["wiped"], &again["in_backup"]), (&json!(true), &json!(false)));
 
-    // Nobody becomes P001 again, and their computer gets no further with what it keeps.
+    // The id P001 cannot be reused, and the patient's client can no longer log in.
     for verb in [
         &["patient", "add", "New", "--patient", "p001"][..],
         &["pair", "P001"],
@@ -112,12 +112,12 @@ fn an_erased_patient_is_found_neither_in_the_database_nor_in_the_backup_and_the_
     ward.patient("P001", &[]).wait(&json!({"event": "refused"}));
 
     more_acknowledgements(&others, 2);
-    assert_eq!(ward.ask(&["alerts"]).as_array().unwrap().len(), 1, "the one to all");
+    assert_eq!(ward.ask(&["alerts"]).as_array().unwrap().len(), 1, "only the ward-wide alert must remain");
     let proof = ward.spot.path().join("proof.jsonl");
     fs::write(&proof, ward.spot.command("gateway", &["alerts", "export", &to_all]).output().unwrap().stdout)
         .unwrap();
     ward.ask(&["alerts", "verify", proof.to_str().unwrap()]);
-    assert!(fs::read_to_string(&proof).unwrap().contains("P001"), "a proof leaves no recipient out");
+    assert!(fs::read_to_string(&proof).unwrap().contains("P001"), "the proof must still list every recipient");
     ward.verb(&["journal", "--verify"]).ended(0, &[]);
     ward.has_recorded(&json!({"event": "patient_erased", "patient": "P001"}));
     assert!(!entries(&exported(&ward, "P002", "p2.jsonl", &[]), "sample").is_empty());
@@ -134,7 +134,7 @@ fn an_erased_patient_is_found_neither_in_the_database_nor_in_the_backup_and_the_
 }
 
 #[test]
-fn a_gateway_that_is_killed_while_it_erases_finishes_by_itself() {
+fn erasure_completes_after_a_crash() {
     let mut ward = Ward::open();
     let _stay = a_stay(&ward);
     let key = key_of_p001(&ward);
@@ -144,12 +144,12 @@ fn a_gateway_that_is_killed_while_it_erases_finishes_by_itself() {
     ward.crash_and_restart();
     let is_wiped =
         || [&b"Quirinus"[..], b"stitch", &key].iter().all(|trace| find(&own(&ward), trace).is_none());
-    until("it is wiped", || ward.ask(&["status"]), |status| status["storage"] == "ok" && is_wiped());
+    until("the erased data is wiped", || ward.ask(&["status"]), |status| status["storage"] == "ok" && is_wiped());
     assert_eq!(ward.ask(&["patient", "list"]), json!([]));
 }
 
 #[test]
-fn a_patient_of_a_release_is_erased() {
+fn released_patient_data_can_be_erased() {
     for release in releases::all() {
         let ward = upgraded(&release);
         let (key, others) = (key_of_p001(&ward), ward.ask(&["vitals", "P002", "--last", "1000000"]));
@@ -165,7 +165,7 @@ fn a_patient_of_a_release_is_erased() {
         let erased = said.json();
         assert_eq!(erased["in_backup"], !is_first);
         assert!(erased["samples"].as_u64() > Some(0) && erased["name"].is_null(), "{erased}");
-        // Its samples were rows of JSON.
+        // The first release stored samples as JSON rows, so search for a JSON key too.
         assert_eq!((find(&own(&ward), &key), find(&own(&ward), b"\"mantissa\"")), (None, None));
         assert_eq!(ward.ask(&["vitals", "P002", "--last", "1000000"]), others);
         ward.verb(&["journal", "--verify"]).ended(0, &[]);

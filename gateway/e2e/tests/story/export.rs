@@ -1,4 +1,4 @@
-//! A patient's record leaves the gateway as a file.
+//! Exports of a patient's record with `gateway export`.
 
 use std::{
     fs,
@@ -22,7 +22,7 @@ pub(crate) const NAME: &str = "=1+1 Zoë <b>Quirinus</b>";
 pub(crate) const QUESTION: &str = "@SUM(1;2) is the \"stitch\" <script>loose</script>?";
 const PHONE: &str = "+4930012345";
 
-/// P001 has had some of everything. Their computer and their wearable, and the picture that they sent.
+/// Admits P001 and creates every kind of record entry. Returns the patient client, the wearable and the uploaded photo.
 pub(crate) fn a_stay(ward: &Ward) -> (Program, Program, Vec<u8>) {
     ward.ask(&[
         "patient",
@@ -52,7 +52,7 @@ pub(crate) fn a_stay(ward: &Ward) -> (Program, Program, Vec<u8>) {
     ward.ask(&["alarm", "accept", &called["alarm"].to_string()]);
     patient.types("over");
     ward.gateway().wait(&json!({"event": "alarm", "condition": "help", "step": "ended"}));
-    // Some in a file, some not yet.
+    // Compact in between, so that some samples are in a sealed file and others in the database.
     more_acknowledgements(&wearable, 2);
     ward.ask(&["compact"]);
     more_acknowledgements(&wearable, 2);
@@ -86,7 +86,7 @@ fn has_samples(file: &Path, newest_first: &Value) {
 }
 
 #[test]
-fn the_whole_record_of_a_patient_who_has_left_is_in_a_file_of_each_kind() {
+fn discharged_patient_is_exported_in_every_format() {
     let ward = Ward::open();
     let (_patient, _wearable, photo) = a_stay(&ward);
     ward.ask(&["patient", "discharge", "P001", "--yes"]);
@@ -140,8 +140,8 @@ fn the_whole_record_of_a_patient_who_has_left_is_in_a_file_of_each_kind() {
         "&lt;script&gt;loose",
         "SIMULATED",
         "<small>NEWS2 ",
-        "CALLS FOR HELP",
-        "taken after",
+        "CALL FOR HELP",
+        "accepted after",
     ] {
         assert!(page.contains(part), "{part}");
     }
@@ -149,7 +149,7 @@ fn the_whole_record_of_a_patient_who_has_left_is_in_a_file_of_each_kind() {
 }
 
 #[test]
-fn an_export_takes_the_place_of_no_file_and_leaves_no_half_of_one() {
+fn failed_export_neither_overwrites_nor_leaves_files() {
     let ward = Ward::open();
     let _stay = a_stay(&ward);
     let folder = ward.spot.path().join("out");
@@ -158,10 +158,10 @@ fn an_export_takes_the_place_of_no_file_and_leaves_no_half_of_one() {
         ward.verb(&[&["export", patient, "--out", folder.join(name).to_str().unwrap()], more].concat())
     };
     fs::write(folder.join("a.jsonl"), "mine").unwrap();
-    export("P001", "a.jsonl", &[]).ended(1, &["there already", "--overwrite"]);
+    export("P001", "a.jsonl", &[]).ended(1, &["already exists", "--overwrite"]);
     export("P001", "a.txt", &[]).ended(64, &["--format"]);
-    export("P001", "none/a.csv", &[]).ended(1, &["folder is not there"]);
-    export("P001", "b.csv", &["--since", "1h", "--until", "2h"]).ended(64, &["before --since"]);
+    export("P001", "none/a.csv", &[]).ended(1, &["directory does not exist"]);
+    export("P001", "b.csv", &["--since", "1h", "--until", "2h"]).ended(64, &["later than --since"]);
     export("P009", "a.jsonl", &["--overwrite"]).ended(1, &["no patient P009"]);
     assert_eq!(
         (fs::read_dir(&folder).unwrap().count(), fs::read(folder.join("a.jsonl")).unwrap()),
@@ -176,11 +176,11 @@ fn an_export_takes_the_place_of_no_file_and_leaves_no_half_of_one() {
         "{said:?}"
     );
     assert_eq!(entries(&folder.join("a.jsonl"), "left_out")[0]["damaged"], true);
-    assert!(!entries(&folder.join("a.jsonl"), "sample").is_empty(), "those that came later");
+    assert!(!entries(&folder.join("a.jsonl"), "sample").is_empty(), "samples after the damaged file must be exported");
 }
 
 #[test]
-fn nobody_gets_by_an_export_what_they_may_not_read() {
+fn export_respects_access_permissions() {
     let ward = Ward::open();
     ward.ask(&["patient", "add", "Ann"]);
     ward.ask(&["message", "Confidential", "--to", "P001"]);
@@ -203,7 +203,7 @@ fn nobody_gets_by_an_export_what_they_may_not_read() {
     ward.has_recorded(
         &json!({"event": "record_exported", "conversation": false, "by": {"person": "Office"}}),
     );
-    export("Other").ended(1, &["Other was not given P001"]);
+    export("Other").ended(1, &["Other has no access to P001"]);
     export("Tools").ended(1, &["may only be done by"]);
     ward.has_recorded(
         &json!({"event": "access", "step": "refused", "verb": "export", "by": {"person": "Other"}}),
@@ -211,7 +211,7 @@ fn nobody_gets_by_an_export_what_they_may_not_read() {
     as_member(&ward, "Own", &["erase", "P001", "--yes"]).ended(1, &["may only be done by: administrator"]);
 }
 
-/// A gateway with what a release wrote, when all of it is taken over.
+/// Starts the current gateway on a release's data and waits for the migration to finish.
 pub(crate) fn upgraded(release: &Path) -> Ward {
     let ward = Ward::launched(releases::unpacked(release), &[], &[]);
     ward.ask(&["compact"]);
@@ -219,7 +219,7 @@ pub(crate) fn upgraded(release: &Path) -> Ward {
 }
 
 #[test]
-fn what_a_release_wrote_is_exported() {
+fn released_data_can_be_exported() {
     for release in releases::all() {
         let ward = upgraded(&release);
         let file = exported(&ward, "P001", "record.jsonl", &[]);
@@ -228,14 +228,15 @@ fn what_a_release_wrote_is_exported() {
     }
 }
 
-/// The cells of a table as LibreOffice reads it in a language, with all its guessing switched on: each with its type.
+/// Imports a CSV file into LibreOffice with a locale and all type detection enabled. Returns the sheet as XML.
 fn in_a_spreadsheet(table: &Path, language: u32) -> String {
     let folder = table.with_file_name("");
     let converted = Command::new("timeout")
         .args(["120", "soffice", "--headless", "--convert-to", "fods", "--outdir"])
         .args([&folder, table])
         .arg(format!("-env:UserInstallation=file://{}office", folder.display()))
-        // Tabs, commas and semicolons, as its dialog offers; quotes; UTF-16; from the first row; special numbers; formulas.
+        // Filter options: tab, comma and semicolon separators (the dialog's defaults), double quotes, UTF-16, start at
+        // row 1, detect special numbers, evaluate formulas.
         .arg(format!("--infilter=CSV:9/44/59,34,65535,1,,{language},false,true,false,false,false,0,true"))
         .output();
     assert!(converted.as_ref().is_ok_and(|said| said.status.success()), "{converted:?}");
@@ -245,10 +246,10 @@ fn in_a_spreadsheet(table: &Path, language: u32) -> String {
 }
 
 #[test]
-fn spreadsheets_in_english_german_and_french_read_the_same_numbers_times_and_texts() {
+fn csv_imports_identically_in_english_german_and_french() {
     if Command::new("soffice").arg("--version").output().is_err() {
         let skipped =
-            "\n*** SKIPPED: the story of the spreadsheets needs soffice (libreoffice-calc-nogui) ***\n\n";
+            "\n*** SKIPPED: the spreadsheet test needs soffice (libreoffice-calc-nogui) ***\n\n";
         return io::stderr().write_all(skipped.as_bytes()).unwrap();
     }
     let ward = Ward::open();

@@ -1,4 +1,4 @@
-//! A hospital's system reads a patient as FHIR, over HTTPS and from a file; two validators of others judge all of it.
+//! FHIR over HTTPS and as an export, checked by two third-party validators.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -25,7 +25,8 @@ use crate::{
 const MINUTE: u64 = 60_000;
 const DAY: u64 = 24 * 60 * MINUTE;
 
-/// Every night of a year, a sample each 5 minutes, of the second half each 10; some are lost. Blood pressure in the evening.
+/// Generates a year of nightly samples with gaps: every 5 minutes, then every 10 in the second half. Blood pressure is
+/// taken each evening.
 fn a_year(first: u64) -> Vec<Sample> {
     let nights =
         (0..365).flat_map(|day| (0..480).step_by(if day < 180 { 5 } else { 10 }).map(move |at| (day, at)));
@@ -56,7 +57,7 @@ fn a_year(first: u64) -> Vec<Sample> {
     samples.collect()
 }
 
-/// Into the store of a gateway that does not run: half of the samples from each device, and an ECG for an alarm.
+/// Writes samples (half per device) and an alarm's ECG directly to a stopped gateway's store.
 fn keep(folder: &Path, devices: [DeviceId; 2], samples: &[Sample], alarm: u64) {
     let data_dir = DataDir::open(folder).unwrap();
     let key = gateway::keyfile::obtain(&data_dir).unwrap().key;
@@ -90,7 +91,8 @@ fn keep(folder: &Path, devices: [DeviceId; 2], samples: &[Sample], alarm: u64) {
     });
 }
 
-/// How many of each kind or profile, and what is wrong; `None`: the validators are not here.
+/// Runs the FHIR validators and returns their errors and counts per type and profile, or `None` if they are not
+/// installed.
 fn judged(ward: &Ward, resources: &[Value]) -> Option<Value> {
     let tools = crate::support::validators()?;
     let file = ward.spot.path().join("judged.ndjson");
@@ -101,7 +103,7 @@ fn judged(ward: &Ward, resources: &[Value]) -> Option<Value> {
     Some(serde_json::from_slice(&ran.stdout).unwrap())
 }
 
-/// The values of an Observation, each with its time.
+/// Returns the (time, value) pairs of a FHIR Observation.
 fn values(one: &Value) -> Vec<(f64, f64)> {
     let ms =
         |time: &Value| time.as_str().unwrap().parse::<jiff::Timestamp>().unwrap().as_millisecond() as f64;
@@ -117,7 +119,7 @@ fn values(one: &Value) -> Vec<(f64, f64)> {
 }
 
 #[test]
-fn a_year_of_a_patient_and_all_that_is_served_as_fhir_pass_both_validators() {
+fn exported_and_served_fhir_passes_both_validators() {
     let mut ward = Ward::open_with(&WEB);
     let (patient, wearable, _) = a_stay(&ward);
     let second = ward.pair_wearable("W2", "P001", &["--speed", "20"]);

@@ -1,4 +1,4 @@
-//! New firmware from its maker's desk to a wearable that runs it, and what a wearable does not take.
+//! Firmware updates from signing to installation, and the images that a wearable must refuse.
 
 use std::sync::mpsc;
 
@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 
 use crate::support::{Program, Proxy, Ward, fits, proxy::Way, until};
 
-/// A file below the story's home.
+/// Returns the path of a file in the test's home directory.
 fn at(ward: &Ward, name: &str) -> String {
     ward.spot.path().join(name).to_str().unwrap().to_owned()
 }
 
-/// A signed image of version `version`, by a maker whose key is made here if it is not there.
+/// Signs a firmware image, first creating the manufacturer's key if necessary.
 #[track_caller]
 fn image(ward: &Ward, maker: &str, hardware: &str, version: u32) -> String {
     let (key, body) = (at(ward, maker), at(ward, "body"));
@@ -26,7 +26,7 @@ fn image(ward: &Ward, maker: &str, hardware: &str, version: u32) -> String {
     file
 }
 
-/// A wearable that the maker made, paired at this address.
+/// Creates a wearable with `wearable factory` and pairs it with the gateway at this address.
 #[track_caller]
 fn made(ward: &Ward, gateway: &str) -> Program {
     let (key, label) = (at(ward, "maker"), at(ward, "label.svg"));
@@ -44,18 +44,18 @@ fn publish(ward: &Ward, file: &str) {
     ward.verb(&["firmware", "publish", file]).ended(0, &[]);
 }
 
-/// Waits until the gateway knows this of the wearable's firmware.
+/// Waits until the wearable's status on the gateway matches `wanted`.
 #[track_caller]
 fn is_told(ward: &Ward, wanted: &Value) {
     until(&wanted.to_string(), || ward.ask(&["wearables"]), |all| fits(&all[0]["status"], wanted));
 }
 
 #[test]
-fn a_wearable_takes_its_makers_new_firmware_even_when_it_is_killed_half_way() {
+fn firmware_update_completes_after_a_kill_mid_transfer() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let second = image(&ward, "maker", "vitalward-sim", 2);
-    // The wire keeps the end of the image back: the kill is half way, however late it comes.
+    // The proxy withholds the end of the image, so that the kill always interrupts the transfer.
     let (holds, held) = mpsc::channel::<()>();
     let wire = Proxy::tampering(&ward.wearables, move |way, before, _| {
         if way == Way::ToClient && before > 30_000 {
@@ -75,18 +75,18 @@ fn a_wearable_takes_its_makers_new_firmware_even_when_it_is_killed_half_way() {
     wearable.wait(&json!({"event": "update", "state": "confirmed", "version": 2}));
     let devices = ward.ask(&["provision", "list"]);
     let device = devices.as_array().unwrap().iter().find(|device| device["name"] == "SN-1").unwrap();
-    assert!(device["errors"].as_u64().unwrap() <= 1, "the kill is an error, the restart is none: {device}");
+    assert!(device["errors"].as_u64().unwrap() <= 1, "the restart for the update must not count as an error: {device}");
     wearable.signal("TERM");
     wearable.end().ended(0, &[]);
 
     let wearable = ward.wearable("SN-1", &["--speed", "20"]);
     wearable.wait(&json!({"event": "acknowledged"}));
     is_told(&ward, &json!({"firmware_version": 2}));
-    assert!(wearable.all(&json!({"event": "update"})).is_empty(), "what runs is not offered again");
+    assert!(wearable.all(&json!({"event": "update"})).is_empty(), "the running version must not be offered again");
 }
 
 #[test]
-fn a_wearable_refuses_what_another_maker_signed_and_what_is_for_other_hardware() {
+fn firmware_with_wrong_signer_or_hardware_is_not_installed() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     image(&ward, "maker", "lm3s6965", 9);

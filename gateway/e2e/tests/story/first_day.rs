@@ -1,11 +1,11 @@
-//! A nurse's first day: people with names, one without a computer, a heart that stops, and an emergency that somebody has not read.
+//! Basic nursing workflows: admission, an asystole alarm, unread alerts and discharge.
 
 use serde_json::json;
 
 use crate::support::{Ward, ward::in_group};
 
 #[test]
-fn a_nurse_sees_a_stopped_heart_and_who_has_not_read_an_emergency() {
+fn nurse_sees_asystole_and_who_has_not_read_an_alert() {
     let ward = Ward::open();
     ward.ask(&["clinic", "--name", "Clinic", "--phone", "030 1234"]);
     let enter = |name: &str, room: &str| ward.ask(&["patient", "add", name, "--room", room])["id"].clone();
@@ -14,12 +14,12 @@ fn a_nurse_sees_a_stopped_heart_and_who_has_not_read_an_emergency() {
         ["P001", "P002", "P003"]
     );
     let _reader = ward.pair("P001", &["--acknowledge"]);
-    // An id is found in any case.
+    // Patient ids are matched case-insensitively.
     let code = ward.code(&["--patient", "p002"]);
     let other = ward.patient("P002", &["--pair", &code, "--create"]);
     in_group(&other);
 
-    // No computer is needed to be monitored.
+    // A patient can be monitored without a patient client.
     let stops = ward.spot.path().join("stops.toml");
     let scenario = "format = \"vitalward-scenario 1\"\ntitle = \"The heart stops\"\n[[timeline]]\nat = 1\ndo = \"heart stop\"\n";
     std::fs::write(&stops, scenario).unwrap();
@@ -52,12 +52,12 @@ fn a_nurse_sees_a_stopped_heart_and_who_has_not_read_an_emergency() {
         "{said}"
     );
 
-    // Nothing that is written or sent on names people.
+    // The journal, which other systems follow, must not contain patients' names.
     assert!(!ward.verb(&["journal", "--json"]).text().contains("Patient "));
 }
 
 #[test]
-fn who_comes_while_a_message_to_all_is_valid_gets_it() {
+fn new_patient_receives_unexpired_announcement() {
     let ward = Ward::open();
     let _present = ward.pair("P001", &[]);
     let said = ward.verb(&["message", "Visitors from 3 to 5", "--yes", "--json"]);
@@ -65,7 +65,7 @@ fn who_comes_while_a_message_to_all_is_valid_gets_it() {
     let id = said.json()["alert"].as_str().unwrap();
     let proof = ward.spot.path().join("receipts.jsonl").display().to_string();
     ward.verb(&["alerts", "export", id, "--out", &proof]).ended(0, &[]);
-    ward.verb(&["alerts", "export", id, "--out", &proof]).ended(1, &["is there already"]);
+    ward.verb(&["alerts", "export", id, "--out", &proof]).ended(1, &["already exists"]);
     for verb in [&["alerts"][..], &["alerts", "verify", &proof]] {
         let said = ward.verb(verb).text();
         assert!(said.contains(&format!("  announcement  {id}")), "{said}");
@@ -77,7 +77,7 @@ fn who_comes_while_a_message_to_all_is_valid_gets_it() {
 }
 
 #[test]
-fn a_discharged_patient_hears_nothing_any_more_and_an_id_is_not_given_again() {
+fn discharge_revokes_client_and_reserves_the_id() {
     let ward = Ward::open();
     ward.ask(&["patient", "add", "Patient A", "--born", "1950-02-01"]);
     let patient = ward.pair("P001", &[]);
@@ -85,10 +85,10 @@ fn a_discharged_patient_hears_nothing_any_more_and_an_id_is_not_given_again() {
     assert!(ward.ask(&["patient", "move", "p001", "14"])["standby_until"].is_string());
     ward.verb(&["patient", "discharge", "p001"]).ended(64, &["nothing was done. Discharge", "add --yes"]);
     assert!(ward.ask(&["patient", "discharge", "p001", "--yes"])["discharged"].is_string());
-    patient.end().ended(78, &["taken this computer off its list"]);
+    patient.end().ended(78, &["removed this computer's access"]);
     assert_eq!(ward.ask(&["patients"]), json!([]));
     assert_eq!(ward.ask(&["patient", "add", "Patient B"])["id"], "P002");
-    ward.verb(&["patient", "add", "Patient B", "--patient", "P001"]).ended(1, &["P001 was Patient A"]);
+    ward.verb(&["patient", "add", "Patient B", "--patient", "P001"]).ended(1, &["P001 belonged to Patient A"]);
     let everybody = ward.ask(&["patient", "list"]);
     assert_eq!((&everybody[0]["room"], &everybody[1]["name"]), (&json!("14"), &json!("Patient B")));
 }

@@ -1,4 +1,4 @@
-//! A patient calls for help, and somebody with a name comes; or nobody can, and the patient reads whom to telephone.
+//! Calls for help: the patient sees who responds, or the clinic's telephone number if the gateway is unreachable.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::support::{Program, Ward, ward::in_group};
 
-/// P001 at a computer whose keys a program presses, and Ann and Bob on duty.
+/// Starts a ward with Ann and Bob on duty, and a client for P001 that accepts commands on stdin.
 fn ward() -> (Ward, Program) {
     let ward = Ward::open();
     for nurse in ["Ann", "Bob"] {
@@ -26,7 +26,7 @@ fn help(state: &str) -> Value {
 }
 
 #[test]
-fn a_patient_who_calls_for_help_is_answered_by_a_named_person() {
+fn call_for_help_survives_crash_and_names_the_responder() {
     let (mut ward, mut patient) = ward();
     patient.types("help");
     patient.wait(&help("heard"));
@@ -35,7 +35,7 @@ fn a_patient_who_calls_for_help_is_answered_by_a_named_person() {
     let number = ward.gateway().wait(&alarm)["alarm"].to_string();
     ward.has_recorded(&alarm);
     ward.crash_and_restart();
-    assert_eq!(ward.ask(&["alarms"])[0]["text"], "CALLS FOR HELP");
+    assert_eq!(ward.ask(&["alarms"])[0]["text"], "CALL FOR HELP");
     ward.ask(&["alarm", "accept", &number, "--as", "Ann"]);
     patient.wait(&json!({"event": "help", "state": "coming", "by": "Ann"}));
     patient.types("over");
@@ -44,7 +44,7 @@ fn a_patient_who_calls_for_help_is_answered_by_a_named_person() {
 }
 
 #[test]
-fn two_presses_on_a_wearable_call_for_help_and_the_patients_screen_says_who_comes() {
+fn double_press_on_wearable_calls_for_help() {
     let (ward, patient) = ward();
     let wearable = ward.pair_wearable("W1", "P001", &["--button"]);
     ward.ask(&["settings", "--wearable", "W1", "--sample", "300s", "--upload", "300s"]);
@@ -56,18 +56,18 @@ fn two_presses_on_a_wearable_call_for_help_and_the_patients_screen_says_who_come
 }
 
 #[test]
-fn with_the_gateway_gone_the_patient_reads_the_clinics_number_within_ten_seconds() {
+fn undelivered_call_shows_clinic_phone_within_ten_seconds() {
     let (mut ward, mut patient) = ward();
     patient.types("help");
     patient.wait(&help("heard"));
     patient.types("over");
     patient.wait(&help("over"));
-    // It neither answers nor closes the connection.
+    // A frozen gateway neither responds nor closes the connection.
     ward.gateway().signal("STOP");
     patient.types("help");
     let lost = json!({"event": "help", "state": "not_reached", "phone": "030 1234"});
     patient.wait_within(Duration::from_secs(10), &lost);
-    // It goes on trying, and says when it got through.
+    // The client keeps retrying and reports when the call is delivered.
     ward.crash_and_restart();
     patient.wait(&help("heard"));
     assert_eq!(ward.ask(&["alarms"])[0]["condition"], "help");

@@ -1,5 +1,4 @@
-//! Every hop from a patient to the clinic can be lost without a word: a program is killed, stands still, or its link is cut. Who is at
-//! the other end notices within 10 s.
+//! Gateway and clients must detect within 10 s that their peer was killed, frozen or cut off.
 
 use std::{thread, time::Duration};
 
@@ -7,10 +6,10 @@ use serde_json::json;
 
 use crate::support::{Program, Proxy, Ward, ward::in_group};
 
-/// What is promised.
+/// The documented limit for detecting a lost peer.
 const NOTICED: Duration = Duration::from_secs(10);
 
-/// How a program is lost to who is at the other end of `wire`.
+/// The ways in which a peer can be lost.
 #[derive(Debug, Clone, Copy)]
 enum Loss {
     Killed,
@@ -28,7 +27,7 @@ impl Loss {
     }
 }
 
-/// A patient's program and a wearable, each with a wire of its own to the gateway.
+/// A patient client and a wearable, each connected to the gateway through its own proxy.
 struct Home {
     ward: Ward,
     clients: [(Program, Proxy); 2],
@@ -54,7 +53,7 @@ impl Home {
     }
 }
 
-/// The gateway is lost to a patient's program and to a wearable.
+/// Asserts that the patient client and the wearable both detect the loss of the gateway.
 fn both_notice(loss: Loss) {
     let home = Home::open();
     for (_, wire) in &home.clients {
@@ -67,13 +66,13 @@ fn both_notice(loss: Loss) {
     });
 }
 
-/// A patient's program and a wearable are lost to the gateway: two alarms, whose text a nurse understands.
+/// Asserts that losing the patient client and the wearable raises an alarm for each.
 fn the_gateway_notices(loss: Loss) {
     let home = Home::open();
     for (client, wire) in &home.clients {
         loss.of(client, wire);
     }
-    // A computer has a grace period.
+    // The alarm for an offline patient client has a 30 s grace period.
     for (condition, within) in [("no_data", NOTICED), ("computer_lost", NOTICED + Duration::from_secs(30))] {
         let alarm = json!({"event": "alarm", "patient": "P001", "condition": condition, "priority": "low", "step": "began"});
         home.ward.gateway().wait_within(within, &alarm);
@@ -81,26 +80,26 @@ fn the_gateway_notices(loss: Loss) {
     let alarms = home.ward.ask(&["alarms"]);
     let said: Vec<&str> =
         alarms.as_array().unwrap().iter().map(|alarm| alarm["text"].as_str().unwrap()).collect();
-    assert!(said.contains(&"no data") && said.contains(&"computer off"), "{alarms}");
+    assert!(said.contains(&"no data") && said.contains(&"app offline"), "{alarms}");
 }
 
 #[test]
-fn the_gateway_notices_that_a_patient_s_programs_were_killed() {
+fn gateway_detects_killed_clients() {
     the_gateway_notices(Loss::Killed);
 }
 
 #[test]
-fn the_gateway_notices_that_a_patient_s_programs_stand_still() {
+fn gateway_detects_frozen_clients() {
     the_gateway_notices(Loss::Stopped);
 }
 
 #[test]
-fn the_gateway_notices_that_a_patient_s_links_are_cut() {
+fn gateway_detects_cut_links() {
     the_gateway_notices(Loss::Cut);
 }
 
 #[test]
-fn a_patient_without_monitoring_calls_somebody_after_the_time_that_was_set_and_not_before() {
+fn no_data_alarm_becomes_urgent_after_the_configured_time() {
     let home = Home::open();
     home.ward.ask(&["alarm", "times", "--no-data", "8s"]);
     let (wearable, wire) = &home.clients[1];
@@ -112,16 +111,16 @@ fn a_patient_without_monitoring_calls_somebody_after_the_time_that_was_set_and_n
 }
 
 #[test]
-fn a_patient_and_a_wearable_notice_that_the_gateway_was_killed() {
+fn clients_detect_a_killed_gateway() {
     both_notice(Loss::Killed);
 }
 
 #[test]
-fn a_patient_and_a_wearable_notice_that_the_gateway_stands_still() {
+fn clients_detect_a_frozen_gateway() {
     both_notice(Loss::Stopped);
 }
 
 #[test]
-fn a_patient_and_a_wearable_notice_that_their_link_to_the_gateway_is_cut() {
+fn clients_detect_a_cut_link() {
     both_notice(Loss::Cut);
 }

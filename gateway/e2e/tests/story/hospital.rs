@@ -1,4 +1,4 @@
-//! A hospital's devices send through a real broker.
+//! MQTT monitors that send through a real broker.
 
 use hospital::{Bed, Vitals, envelope::Content};
 use protocol::time::UnixMillis;
@@ -14,7 +14,7 @@ fn value<'a>(sample: &'a Value, name: &str) -> &'a Value {
     sample["quantities"].as_array().unwrap().iter().find(|quantity| quantity["name"] == name).unwrap()
 }
 
-/// Of all stored samples, the oldest first.
+/// Returns the heart rates of the patient's stored samples, oldest first.
 fn heart_rates(ward: &Ward, patient: &str) -> Vec<f64> {
     let mut stored = ward.ask(&["vitals", patient, "--last", "5000"]).as_array().unwrap().clone();
     stored.sort_by_key(|sample| sample["seq"].as_u64());
@@ -26,7 +26,7 @@ fn worries(ward: &Ward) -> String {
 }
 
 #[test]
-fn a_patient_whom_nobody_has_entered_appears_with_all_values_and_the_broker_reads_none() {
+fn encrypted_reading_admits_patient_and_stores_all_values() {
     let device = Device::new(1);
     let Some(mut hospital) = Hospital::open(&[&device], "", &[]) else { return };
     let capture = hospital.broker.subscribe("#");
@@ -59,7 +59,7 @@ fn a_patient_whom_nobody_has_entered_appears_with_all_values_and_the_broker_read
 }
 
 #[test]
-fn wrong_messages_are_dropped_counted_and_audited_and_hold_up_no_good_one() {
+fn invalid_messages_are_dropped_counted_and_journalled() {
     let (device, other) = (Device::new(1), Device::new(2));
     let Some(hospital) = Hospital::open(&[&device, &other], "", &[]) else { return };
     let good = device.sealed(&vitals(70));
@@ -86,19 +86,19 @@ fn wrong_messages_are_dropped_counted_and_audited_and_hold_up_no_good_one() {
     let counts: Vec<_> =
         status["hospital"]["dropped"].as_array().unwrap().iter().map(|one| one["count"].clone()).collect();
     assert_eq!(counts, [2, 1_001, 1_001, 1_001, 1_001, 1_001, 1_001]);
-    assert_eq!(ward.ask(&["patient", "list"]).as_array().unwrap().len(), 1, "no wrong message makes a bed");
+    assert_eq!(ward.ask(&["patient", "list"]).as_array().unwrap().len(), 1, "an invalid message must not admit a patient");
     ward.has_recorded(
         &json!({"event": "dropped", "reason": "unknown_device", "devices": ["hospital_1_patient_3"]}),
     );
     assert!(
         ward.gateway().all(&json!({"event": "dropped"})).len() <= 2 * wrong.len(),
-        "a flood fills no journal"
+        "a flood must not fill the journal"
     );
-    assert_eq!(ward.gateway().all(&json!({"event": "mqtt"})).len(), 1, "and ends no connection");
+    assert_eq!(ward.gateway().all(&json!({"event": "mqtt"})).len(), 1, "a flood must not end the broker connection");
 }
 
 #[test]
-fn over_crashes_every_message_is_stored_once_and_none_can_be_replayed() {
+fn messages_are_stored_once_across_crashes_and_replays() {
     let (device, last) = (Device::new(1), Device::new(2));
     let Some(mut hospital) = Hospital::open(&[&device, &last], "", &[]) else { return };
     let began = now().0 - 3_600_000;
@@ -112,11 +112,11 @@ fn over_crashes_every_message_is_stored_once_and_none_can_be_replayed() {
         hospital.ward.has_stored("patient_1", 1);
     }
     hospital.stores("patient_2", last.sealed(&vitals(70)));
-    assert!(worries(&hospital.ward).contains("hospital_1_patient_1 come too old"));
+    assert!(worries(&hospital.ward).contains("hospital_1_patient_1 arrive too old"));
     assert_eq!(
         hospital.ward.ask(&["patients"])[0]["vitals_current"],
         false,
-        "what waited is not what is so now"
+        "delayed readings must not count as current"
     );
     hospital.ward.crash_and_restart();
     hospital.publish(messages);
@@ -126,7 +126,7 @@ fn over_crashes_every_message_is_stored_once_and_none_can_be_replayed() {
 }
 
 #[test]
-fn a_falling_pressure_a_failing_heart_and_no_breath_raise_alarms_with_the_usual_limits() {
+fn shock_readings_raise_alarms_with_default_limits() {
     let device = Device::new(1);
     let Some(hospital) = Hospital::open(&[&device], "", &[]) else { return };
     let alarms = ["mean_pressure_low", "heart_rate_low", "respiration_low"]
@@ -141,7 +141,7 @@ fn a_falling_pressure_a_failing_heart_and_no_breath_raise_alarms_with_the_usual_
 }
 
 #[test]
-fn after_a_restart_news2_does_not_go_back_to_a_pressure_that_a_monitor_has_superseded() {
+fn news2_ignores_superseded_observations_after_restart() {
     let device = Device::new(1);
     let Some(mut hospital) = Hospital::open(&[&device], "", &[]) else { return };
     hospital.stores("patient_1", device.sealed(&vitals(70)));
@@ -167,7 +167,7 @@ fn after_a_restart_news2_does_not_go_back_to_a_pressure_that_a_monitor_has_super
 }
 
 #[test]
-fn two_hospitals_may_use_one_id_and_a_device_that_is_left_on_admits_nobody_again() {
+fn monitors_map_to_the_right_patient_and_never_readmit() {
     let (one, entered) = (Device::new(1), Device::new(2));
     let namesake = Device { bed: Bed::new("hospital_2", "ward_1", "patient_1").unwrap(), ..Device::new(1) };
     let Some(hospital) = Hospital::open(&[&one, &namesake, &entered], "", &[]) else { return };
@@ -185,11 +185,11 @@ fn two_hospitals_may_use_one_id_and_a_device_that_is_left_on_admits_nobody_again
     assert!(!worries(ward).contains("gateway keys assign"));
     hospital.stores("P007", entered.sealed(&vitals(62)));
     assert_eq!([heart_rates(ward, "Patient_2"), heart_rates(ward, "P007")], [[60.0], [62.0]]);
-    ward.verb(&["keys", "assign", one.name(), "P007"]).ended(1, &["Take it from them first"]);
+    ward.verb(&["keys", "assign", one.name(), "P007"]).ended(1, &["Unassign it first"]);
 }
 
 #[test]
-fn a_clock_that_runs_ahead_keeps_nobody_off_the_ward_and_is_told() {
+fn future_timestamps_are_accepted_with_a_warning() {
     let device = Device::new(1);
     let Some(hospital) = Hospital::open(&[&device], "", &[]) else { return };
     let ahead = |minutes: u64| {
@@ -205,9 +205,9 @@ fn a_clock_that_runs_ahead_keeps_nobody_off_the_ward_and_is_told() {
 }
 
 #[test]
-fn while_the_disk_is_full_the_broker_keeps_all_and_the_bed_shows_what_is_so_now() {
+fn full_disk_keeps_readings_live_and_queued_on_the_broker() {
     if namespace().is_none() {
-        return skipped("a hospital's device and a full disk");
+        return skipped("the MQTT monitor test with a full disk");
     }
     let device = Device::new(1);
     let Some(hospital) = Hospital::with(&[&device], "", |options| on_a_small_disk(Spot::new(), options))
@@ -216,7 +216,7 @@ fn while_the_disk_is_full_the_broker_keeps_all_and_the_bed_shows_what_is_so_now(
     };
     let ward = &hospital.ward;
     hospital.stores("patient_1", device.sealed(&vitals(60)));
-    // More than the broker gives without an acknowledgement.
+    // Publish more messages than the broker delivers without acknowledgement.
     let make_room = fill_while(ward, || hospital.publish((0..50).map(|_| device.sealed(&vitals(70)))));
     let is_shown = |_| {
         hospital.publish([device.sealed(&vitals(80))]);
@@ -229,7 +229,7 @@ fn while_the_disk_is_full_the_broker_keeps_all_and_the_bed_shows_what_is_so_now(
 }
 
 #[test]
-fn tls_1_2_is_for_brokers_alone() {
+fn gateway_uses_tls_1_2_only_with_brokers() {
     let device = Device::new(1);
     let Some(Hospital { ward, broker, .. }) = Hospital::open(&[&device], "", &["--web", "127.0.0.1:0"])
     else {

@@ -1,4 +1,4 @@
-//! Strangers, broken programs and people with time on their hands, against the real listeners.
+//! Connection floods, slow clients, malformed frames and replays against the gateway's listeners.
 
 use std::{
     io::{ErrorKind, Read, Write},
@@ -19,10 +19,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::support::{Program, Proxy, Spot, Ward, until, ward::in_group};
 
-/// A stranger's connection is closed by then, whatever it says or leaves unsaid.
+/// The gateway must close any unauthenticated connection within this time.
 const STRANGERS_LIMIT: Duration = Duration::from_secs(15);
 
-/// Waits until the other side closes, and gives what it said before.
+/// Reads until the peer closes the connection, and returns the bytes received.
 #[track_caller]
 fn read_to_close(stream: &mut TcpStream) -> Vec<u8> {
     stream.set_read_timeout(Some(STRANGERS_LIMIT)).unwrap();
@@ -30,12 +30,12 @@ fn read_to_close(stream: &mut TcpStream) -> Vec<u8> {
     match stream.read_to_end(&mut said) {
         Ok(_) => {}
         Err(error) if error.kind() == ErrorKind::ConnectionReset => {}
-        Err(error) => panic!("the gateway did not close a stranger's connection: {error}"),
+        Err(error) => panic!("the gateway did not close an unauthenticated connection: {error}"),
     }
     said
 }
 
-/// The ward works: a newcomer pairs and logs in, and a broadcast reaches everybody.
+/// Asserts that a new patient can pair and that a broadcast reaches all patients.
 #[track_caller]
 fn still_works(ward: &Ward, id: &str) -> Program {
     let patient = ward.pair(id, &[]);
@@ -45,18 +45,18 @@ fn still_works(ward: &Ward, id: &str) -> Program {
     patient
 }
 
-/// Raises how many files this process and those that it starts may have open.
+/// Raises the open-file limit of this process and its future children.
 fn allow_many_files() {
     let own = std::process::id().to_string();
     let raised = Command::new("prlimit").args(["--pid", &own, "--nofile=8192:"]).output();
-    // It may be enough as it is; otherwise the connections will fail.
+    // Ignore a failure: the limit may already be high enough, and otherwise the connections will fail.
     raised.ok();
 }
 
 #[test]
-fn a_thousand_silent_connections_keep_nobody_out_and_are_closed() {
+fn idle_connection_flood_does_not_block_clients() {
     allow_many_files();
-    // As on a fresh Debian: 1024 files by default, more if the program asks.
+    // As on a default Debian system, the soft limit is 1024 files and the program must raise it.
     let launcher = ["prlimit", "--nofile=1024:8192"];
     let ward = Ward::launched(Spot::new(), &launcher, &[]);
     let clock = Clock::start();
@@ -66,7 +66,7 @@ fn a_thousand_silent_connections_keep_nobody_out_and_are_closed() {
     let begin = clock.now().mono;
     let second = still_works(&ward, "P002");
     let waited = clock.now().mono.since(begin);
-    assert!(waited < Duration::from_secs(8), "a newcomer had to wait {waited:?} among strangers");
+    assert!(waited < Duration::from_secs(8), "a new patient waited {waited:?} during the flood");
     let wearable = ward.pair_wearable("W1", "P002", &[]);
     wearable.wait(&json!({"event": "acknowledged"}));
     assert!(first.all(&json!({"event": "disconnected"})).is_empty());
@@ -75,27 +75,27 @@ fn a_thousand_silent_connections_keep_nobody_out_and_are_closed() {
     }
     assert!(second.all(&json!({"event": "disconnected"})).is_empty());
     let most = ward.gateway().memory("VmHWM");
-    assert!(most < 300_000, "{most} kB at the most");
+    assert!(most < 300_000, "peak memory was {most} kB");
 }
 
 #[test]
-fn a_full_house_answers_verbs_and_sends_alerts() {
+fn commands_and_alerts_work_at_the_connection_limit() {
     let ward = Ward::launched(Spot::new(), &["prlimit", "--nofile=60:60"], &[]);
     let patient = ward.pair("P001", &[]);
-    // More than fit; those beyond wait until the first are closed.
+    // Exceed the connection limit. The excess connections wait until earlier ones are closed.
     let _silent: Vec<TcpStream> = (0..60).map(|_| TcpStream::connect(&ward.wearables).unwrap()).collect();
-    until("it fills up", || ward.ask(&["status"]), |status| status["connections_free"] == 0);
+    until("all connection slots are in use", || ward.ask(&["status"]), |status| status["connections_free"] == 0);
     let said = ward.verb(&["status"]).text();
-    assert!(said.contains("0 of 12 places for connections are free"), "{said}");
+    assert!(said.contains("0 of 12 connection slots are free"), "{said}");
     let (exit, report) = ward.alert(&["Heard in a full house"]);
     assert_eq!(exit, 0, "{report:#}");
     patient.wait(&json!({"event": "alert", "text": "Heard in a full house"}));
 }
 
 #[test]
-fn slow_talkers_are_closed_though_they_never_stop() {
+fn trickled_logins_time_out() {
     let ward = Ward::open();
-    // A TLS hello, and a login's frame, byte by byte.
+    // Send a TLS hello and a login frame one byte at a time.
     let tls = [&[0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03][..], &[7; 500]].concat();
     let hello = frame::encode(Opcode::Hello, &[1; 600]);
     let clock = Clock::start();
@@ -106,7 +106,7 @@ fn slow_talkers_are_closed_though_they_never_stop() {
             let begin = clock.now().mono;
             for byte in bytes.into_iter().cycle() {
                 let mut buffer = [0; 64];
-                // The pause between two bytes is the wait for an answer that does not come.
+                // The read timeout provides the delay between bytes.
                 let closed = match stream.read(&mut buffer) {
                     Ok(0) => true,
                     Ok(_) => false,
@@ -115,7 +115,7 @@ fn slow_talkers_are_closed_though_they_never_stop() {
                 if closed || stream.write_all(&[byte]).is_err() {
                     break;
                 }
-                assert!(clock.now().mono.since(begin) < STRANGERS_LIMIT, "a slow talker is still there");
+                assert!(clock.now().mono.since(begin) < STRANGERS_LIMIT, "a slow login was not closed");
             }
             clock.now().mono.since(begin)
         })
@@ -124,13 +124,13 @@ fn slow_talkers_are_closed_though_they_never_stop() {
     still_works(&ward, "P001");
     for talker in talkers {
         let lasted = talker.join().expect("closed in time");
-        assert!(lasted > Duration::from_secs(5), "a slow but honest login has its time: {lasted:?}");
+        assert!(lasted > Duration::from_secs(5), "a slow login was closed too early: {lasted:?}");
     }
     let refusals = ward.ask(&["refusals"]).to_string();
     assert!(refusals.contains("login not complete in time"), "{refusals}");
 }
 
-/// Strangers' first words on a port without TLS, and which check must refuse them.
+/// Invalid opening messages: description, bytes and the expected reason for refusal.
 fn first_words() -> Vec<(&'static str, Vec<u8>, &'static str)> {
     let length = |length: u32| length.to_be_bytes().to_vec();
     vec![
@@ -166,7 +166,7 @@ fn first_words() -> Vec<(&'static str, Vec<u8>, &'static str)> {
 }
 
 #[test]
-fn nonsense_is_refused_with_an_error_and_noted() {
+fn malformed_frames_are_refused_and_logged() {
     let ward = Ward::open();
     let words = first_words();
     for (what, bytes, check) in &words {
@@ -178,7 +178,7 @@ fn nonsense_is_refused_with_an_error_and_noted() {
         let check = if *what == "a TLS hello" { "speaks TLS; this is the wearables' port" } else { check };
         assert!(refusal["reason"].as_str().unwrap().contains(check), "{what}: {refusal}");
     }
-    // The same inside TLS, where patients are.
+    // Send the same messages inside TLS, on the patient port.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     for (what, bytes, check) in &words {
         let said = runtime.block_on(async {
@@ -195,7 +195,7 @@ fn nonsense_is_refused_with_an_error_and_noted() {
         let refusal = &ward.ask(&["refusals", "--last", "1"])[0];
         assert!(refusal["reason"].as_str().unwrap().contains(check), "inside TLS, {what}: {refusal}");
     }
-    // Without TLS nothing of it is looked at, but that it is no TLS.
+    // Without TLS, the patient port rejects the connection before parsing any frame.
     for (what, bytes, _) in &words {
         let mut stream = TcpStream::connect(&ward.patients).unwrap();
         stream.write_all(bytes).unwrap();
@@ -210,7 +210,7 @@ fn nonsense_is_refused_with_an_error_and_noted() {
 }
 
 #[test]
-fn a_program_on_the_wrong_port_gets_nowhere_and_says_so() {
+fn client_on_the_wrong_port_reports_it() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let code = ward.code(&["--wearable", "--patient", "P001"]);
@@ -226,7 +226,7 @@ fn a_program_on_the_wrong_port_gets_nowhere_and_says_so() {
 }
 
 #[test]
-fn a_recorded_login_played_again_opens_nothing() {
+fn replayed_login_is_refused() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     ward.pair_wearable("W1", "P001", &["--samples", "1"]).end().ended(0, &[]);
@@ -251,13 +251,13 @@ fn a_recorded_login_played_again_opens_nothing() {
     }
     assert_eq!(ward.gateway().all(&json!({"event": "session"})).len(), sessions);
     crate::vitals::more_acknowledgements(&wearable, 1);
-    assert!(wearable.all(&json!({"event": "disconnected"})).is_empty(), "its session was not disturbed");
+    assert!(wearable.all(&json!({"event": "disconnected"})).is_empty(), "the replay must not end the real session");
     assert!(ward.ask(&["vitals", "--patient", "P001", "--last", "1"])[0]["seq"].as_u64() >= samples);
     crate::vitals::has_no_gap(&ward.ask(&["vitals", "--patient", "P001", "--last", "1000"]));
 }
 
 #[test]
-fn a_patient_that_never_reads_is_dropped_and_nobody_waits_for_it() {
+fn client_that_never_reads_is_dropped_and_delays_no_others() {
     let ward = Arc::new(Ward::open());
     let others = ["P001", "P002", "P003"].map(|id| ward.pair(id, &[]));
     let stuck = ward.pair("P666", &[]);
@@ -268,7 +268,7 @@ fn a_patient_that_never_reads_is_dropped_and_nobody_waits_for_it() {
     let stuck = ward.spot.start("patient", &line);
     in_group(&stuck);
     wire.stop_reading();
-    // It says that it is there, but takes nothing any more: sockets and queue fill up.
+    // The client keeps sending keep-alives but reads nothing, so its socket buffers and queue fill up.
     let before = ward.gateway().memory("VmHWM");
     let text = "x".repeat(4_000);
     let flooding = {
@@ -278,16 +278,16 @@ fn a_patient_that_never_reads_is_dropped_and_nobody_waits_for_it() {
             crate::crowd::raise_alerts(&ward, alerts);
         })
     };
-    ward.gateway().wait_for("that it does not read", |line| {
+    ward.gateway().wait_for("the full queue to be reported", |line| {
         line["event"] == "refused"
             && line["client"] == "P666"
             && line["reason"] == "peer does not read; its queue is full"
     });
-    // Half of the time after which the gateway gives up a peer that does not read.
+    // Wait only half of the gateway's timeout for a peer that does not read.
     let (exit, report) = ward.alert(&["Out, now", "--wait", "5s"]);
     assert_eq!((exit, &report["recipients"], &report["decrypted"]), (3, &json!(4), &json!(3)), "{report:#}");
     assert_eq!(report["missing"][0]["patient"], "P666");
-    assert!(report["last_ms"].as_u64().unwrap() < 5_000, "the others did not wait: {report:#}");
+    assert!(report["last_ms"].as_u64().unwrap() < 5_000, "the other patients must not be delayed: {report:#}");
     for patient in &others {
         patient.wait(&json!({"event": "alert", "text": "Out, now"}));
         assert!(patient.all(&json!({"event": "disconnected"})).is_empty());
@@ -295,7 +295,7 @@ fn a_patient_that_never_reads_is_dropped_and_nobody_waits_for_it() {
     flooding.join().unwrap();
     let grown = ward.gateway().memory("VmHWM").saturating_sub(before);
     assert!(grown < 100_000, "the gateway grew by {grown} kB");
-    // When the wire is sound again, it comes back and misses nothing.
+    // When the proxy forwards again, the client reconnects and receives the missed alert.
     wire.read_again();
     let late: Value = stuck.wait(&json!({"event": "alert", "text": "Out, now"}));
     assert_eq!(late["repeated"], false);

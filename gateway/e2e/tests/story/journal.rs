@@ -1,4 +1,4 @@
-//! What happened, told once to other systems that follow, however long they were away.
+//! `gateway follow` delivers each event and sample exactly once, however long the reader was offline.
 
 use serde_json::{Value, json};
 
@@ -10,14 +10,14 @@ use crate::{
 
 const WEEK: i64 = 7 * 24 * 3_600;
 
-/// What another system has not dealt with yet. It has when it asks again.
+/// Returns the rows of a stream that the reader has not received yet, and advances its cursor.
 fn news(ward: &Ward, stream: &str) -> Vec<Value> {
     let said = ward.verb(&["follow", "--reader", "archive", "--stream", stream, "--once"]);
     said.ended(0, &[]);
     said.lines
 }
 
-/// Event lines that the journal keeps, without what only one of both says.
+/// Normalises event lines or journal rows for comparison, dropping events and fields that only one of them has.
 fn happenings(lines: &[Value]) -> Vec<Value> {
     let goes_by = |line: &&Value| {
         let passing = ["listening", "vitals", "waveform", "started", "stopping"];
@@ -36,10 +36,10 @@ fn happenings(lines: &[Value]) -> Vec<Value> {
 }
 
 #[test]
-fn a_reader_that_was_away_for_a_week_and_a_full_disk_gets_everything_once() {
+fn reader_gets_every_row_once_after_full_disk_and_a_week() {
     let clock = SetClock::new();
     let Some(ward) = on_a_small_disk(Spot::new().with(&clock), &[]) else {
-        return skipped("the story of the reader that was away");
+        return skipped("the offline reader test");
     };
     let first = news(&ward, "journal");
     assert_eq!(first[0]["event"], "started");
@@ -65,7 +65,7 @@ fn a_reader_that_was_away_for_a_week_and_a_full_disk_gets_everything_once() {
     ward.gateway().wait(&json!({"event": "disconnected", "kind": "wearable"}));
     let told = |lines: &[Value]| happenings(lines).len();
     let (mut lines, mut rows) = (Vec::new(), Vec::new());
-    // What could not be written at its time is tried again once a second.
+    // Pending writes are retried once a second, so poll until the journal has caught up.
     assert!((0..1_000).any(|_| {
         lines = ward.gateway().all(&json!({}));
         rows.extend(news(&ward, "journal"));
@@ -79,11 +79,11 @@ fn a_reader_that_was_away_for_a_week_and_a_full_disk_gets_everything_once() {
     assert!(samples.len() as u64 >= seen && samples.is_sorted_by(|a, b| a < b), "{samples:?}");
 
     ward.verb(&["journal", "--verify"]).ended(0, &[]);
-    assert_eq!(happenings(&rows), happenings(&lines), "event lines and journal tell the same");
+    assert_eq!(happenings(&rows), happenings(&lines), "the journal must match the event lines");
 }
 
 #[test]
-fn a_reader_gets_everything_once_from_a_gateway_that_is_killed_again_and_again() {
+fn reader_gets_every_row_once_across_gateway_crashes() {
     let mut ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "50"]);

@@ -1,4 +1,4 @@
-//! The life of a device's key.
+//! Provisioning, rotation, revocation and transfer of MQTT monitors' keys.
 
 use std::{fs, os::unix::fs::PermissionsExt};
 
@@ -10,14 +10,14 @@ use crate::support::{
     hospital::{Device, Hospital, key_file, vitals},
 };
 
-/// The device with the key that a verb prints.
+/// Runs a `gateway keys` command and returns the device with the key that it printed.
 fn rekeyed(ward: &Ward, device: &Device, verb: &[&str]) -> Device {
     let keys = keyfile::parse(&ward.ask(&[&["keys"], verb, &[device.name()]].concat()).to_string()).unwrap();
     Device { key: keys[&device.bed.device].key.clone(), ..device.clone() }
 }
 
 #[test]
-fn a_stolen_key_opens_one_device_until_it_is_revoked_and_never_again() {
+fn stolen_key_works_for_one_device_until_revoked() {
     let (robbed, other) = (Device::new(1), Device::new(2));
     let Some(mut hospital) = Hospital::open(&[&robbed, &other], "", &[]) else { return };
     hospital.stores("patient_1", robbed.sealed(&vitals(70)));
@@ -27,13 +27,13 @@ fn a_stolen_key_opens_one_device_until_it_is_revoked_and_never_again() {
 
     hospital.ward.ask(&["observe", "patient_1", "--bp", "60/30"]);
     let revoked = hospital.ward.verb(&["keys", "revoke", robbed.name(), "--json"]);
-    revoked.ended(0, &["patient_1: ALARM at this moment"]);
+    revoked.ended(0, &["patient_1: ACTIVE ALARM"]);
     assert_eq!(revoked.json()[0]["status"], "revoked");
     hospital.drops("revoked", robbed.sealed(&vitals(40)));
     hospital.ward.has_recorded(&json!({"event": "key", "step": "revoked", "device": robbed.name()}));
     hospital.stores("patient_2", other.sealed(&vitals(70)));
 
-    // The settings still name the file in which it is active.
+    // The configured key file still lists the key as active; neither a restart nor an import may revive it.
     hospital.ward.crash_and_restart();
     let file = hospital.broker.spot.path().join("device_keys.json");
     assert_eq!(
@@ -47,7 +47,7 @@ fn a_stolen_key_opens_one_device_until_it_is_revoked_and_never_again() {
 }
 
 #[test]
-fn after_a_rotation_the_old_key_is_taken_for_its_grace_and_no_longer() {
+fn rotated_key_is_accepted_only_during_its_grace_period() {
     let first = Device::new(1);
     let Some(mut hospital) = Hospital::open(&[&first], "", &[]) else { return };
     let before = first.sealed(&vitals(70));
@@ -57,7 +57,7 @@ fn after_a_rotation_the_old_key_is_taken_for_its_grace_and_no_longer() {
     hospital.stores("patient_1", first.sealed(&vitals(71)));
     hospital.drops("replay", before);
     assert!(hospital.ward.verb(&["keys", "list"]).text().contains("has not used its new key; old key until"));
-    hospital.ward.verb(&["keys", "rotate", first.name()]).ended(1, &["still sends with the key before"]);
+    hospital.ward.verb(&["keys", "rotate", first.name()]).ended(1, &["still uses its previous key"]);
     hospital.stores("patient_1", second.sealed(&vitals(72)));
     let [waited, overtaken] = [72, 40].map(|rate| second.sealed(&vitals(rate)));
 
@@ -72,7 +72,7 @@ fn after_a_rotation_the_old_key_is_taken_for_its_grace_and_no_longer() {
 }
 
 #[test]
-fn keys_go_into_a_private_file_and_from_there_to_another_gateway() {
+fn keys_transfer_between_gateways_through_a_private_file() {
     let (ward, other) = (Ward::open(), Ward::open());
     let path = ward.spot.path().join("backend_keys.json");
     let file = path.to_str().unwrap();
@@ -108,6 +108,6 @@ fn keys_go_into_a_private_file_and_from_there_to_another_gateway() {
         ..Device::new(2)
     };
     fs::write(file, key_file(&[&Device::new(1), &twin])).unwrap();
-    other.verb(&["keys", "import", file]).ended(64, &["would get a key of h_1"]);
-    assert_eq!(other.ask(&["keys", "export"]).as_object().unwrap().len(), 3, "all or none");
+    other.verb(&["keys", "import", file]).ended(64, &["would share a key with h_1"]);
+    assert_eq!(other.ask(&["keys", "export"]).as_object().unwrap().len(), 3, "a failed import must add no keys");
 }

@@ -1,4 +1,4 @@
-//! Programs look after keys over HTTPS, each with the token of a role.
+//! Key management over HTTPS with bearer tokens, for each role.
 
 use serde_json::json;
 
@@ -9,7 +9,7 @@ use crate::support::{
 };
 
 #[test]
-fn technicians_and_administrators_look_after_keys_and_doctors_and_nurses_only_list_them() {
+fn only_technicians_and_administrators_can_manage_keys() {
     let ward = Ward::open_with(&WEB);
     let https = Https::to(&ward);
     for (n, role) in ["technician", "administrator", "doctor", "nurse"].into_iter().enumerate() {
@@ -36,13 +36,13 @@ fn technicians_and_administrators_look_after_keys_and_doctors_and_nurses_only_li
 }
 
 #[test]
-fn a_bearer_changes_nothing_but_keys_and_a_screen_with_the_same_token_not_even_those() {
+fn token_can_change_only_keys_and_only_as_a_bearer() {
     let ward = Ward::open_with(&WEB);
     let (https, token) = (Https::to(&ward), token(&ward, "administrator", "1h"));
     let (_, said) = https.post("/api/add_staff", &token, &json!({"name": "A", "role": "nurse"}));
     assert_eq!(said["code"], "show_again");
     assert_eq!(https.post("/api/keys", &token, &json!({})).0, 200);
-    assert_eq!(https.post("/api/keys", "", &json!({})).0, 401, "a bearer is given no cookie");
+    assert_eq!(https.post("/api/keys", "", &json!({})).0, 401, "a bearer request must not create a session cookie");
     assert_eq!(https.post("/enter", "", &json!({"token": token})).0, 200);
     assert_eq!(https.post("/api/keys_export", "", &json!({"devices": []})).1["code"], "show_again");
     ward.ask(&["token", "revoke", "1"]);

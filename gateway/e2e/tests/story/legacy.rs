@@ -1,4 +1,4 @@
-//! Old Pico boxes at their port.
+//! Legacy Pico devices on the gateway's legacy port.
 
 use std::{
     fs,
@@ -20,7 +20,7 @@ use crate::support::{
 
 const ONE: &str = "patients = { box1 = 'P001' }";
 
-/// The oldest first.
+/// Returns the patient's stored samples, oldest first.
 fn stored(ward: &Ward, patient: &str) -> Vec<Value> {
     ward.ask(&["vitals", "--patient", patient, "--last", "5000"])
         .as_array()
@@ -31,7 +31,7 @@ fn stored(ward: &Ward, patient: &str) -> Vec<Value> {
         .collect()
 }
 
-/// In millivolts.
+/// Returns the patient's stored pulse signal values, in millivolts.
 fn pulses(ward: &Ward, patient: &str) -> Vec<u32> {
     let pulse =
         |sample: &Value| sample["quantities"][2]["text"].as_str().unwrap().replace('.', "").parse().unwrap();
@@ -51,7 +51,7 @@ fn is_hung_up_on(mut stream: &TcpStream) {
     assert!(matches!(read, Ok(0) | Err(std::io::ErrorKind::ConnectionReset)), "{read:?}");
 }
 
-/// The box sends at its own pace until this is dropped.
+/// Sends records at the device's normal rate until the returned handle is dropped.
 pub(crate) fn sending(pico: PicoBox, temperature: &'static str) -> mpsc::Sender<()> {
     let (on, off) = mpsc::channel();
     thread::spawn(move || {
@@ -62,7 +62,7 @@ pub(crate) fn sending(pico: PicoBox, temperature: &'static str) -> mpsc::Sender<
 }
 
 #[test]
-fn the_captures_are_stored_whole_and_flagged_when_they_come_again() {
+fn captured_traffic_is_stored_and_flagged_when_replayed() {
     let Some(keys) = captured("DEVICES_KEYS.txt") else { return };
     let patients =
         "allow_sample_keys = true\npatients = { iot_med_dev_01 = 'P001', iot_med_dev_02 = 'P002' }";
@@ -89,7 +89,7 @@ fn the_captures_are_stored_whole_and_flagged_when_they_come_again() {
 }
 
 #[test]
-fn no_port_is_open_until_the_settings_say_where() {
+fn legacy_port_is_closed_unless_configured() {
     let sockets = |ward: &Ward| {
         let listening = ward.spot.run("ss", &["-Hltnp"]).text();
         listening.matches(&format!("pid={},", ward.gateway().id())).count()
@@ -103,7 +103,7 @@ fn no_port_is_open_until_the_settings_say_where() {
 }
 
 #[test]
-fn an_unknown_box_is_refused_then_imported_then_given_to_one_patient_after_another() {
+fn unknown_device_can_be_imported_assigned_and_reassigned() {
     let ward = Ward::with_legacy(&keys(1..2), ONE);
     let stranger = ward.pico(2);
     stranger.send(0..1);
@@ -132,18 +132,18 @@ fn an_unknown_box_is_refused_then_imported_then_given_to_one_patient_after_anoth
         ward.ask(&["revoke", "box2", "--yes"]);
         ward.gateway().wait(&json!({"event": "legacy", "step": "waiting", "name": "box2"}));
     }
-    ward.verb(&["legacy", "assign", "box1", "P002"]).ended(1, &["box1 is P001's"]);
+    ward.verb(&["legacy", "assign", "box1", "P002"]).ended(1, &["box1 is assigned to P001"]);
     ward.ask(&["legacy", "remove", "box2", "--yes"]);
     is_hung_up_on(&pico.stream);
     assert!(ward.gateway().all(&json!({"event": "gap"})).is_empty());
 }
 
 #[test]
-fn a_bad_record_is_counted_and_the_connection_goes_on() {
+fn bad_record_is_counted_without_closing_the_connection() {
     let ward = Ward::with_legacy(&keys(1..2), ONE);
     let pico = ward.pico(1);
     pico.send_json(&record("nan", 0));
-    is_refused(&ward, "Temp is no decimal number");
+    is_refused(&ward, "Temp is not a decimal number");
     pico.send(1..3);
     pico.send_json(&record("36.600", 3).replace("Acel_z", "z"));
     pico.send(4..5);
@@ -154,27 +154,27 @@ fn a_bad_record_is_counted_and_the_connection_goes_on() {
     assert_eq!(ward.gateway().all(&json!({"event": "refused"})).len(), 1, "the journal is not flooded");
     (0..20).for_each(|n| pico.send_json(&record("", n)));
     until(
-        "it is named",
+        "the status lists the device as unreadable",
         || ward.ask(&["status"]),
         |status| status["legacy"]["unreadable"] == json!(["box1"]),
     );
 }
 
 #[test]
-fn sample_keys_clear_text_and_a_device_too_many_are_refused_and_silent_strangers_keep_nobody_out() {
+fn sample_keys_plaintext_and_excess_devices_are_refused() {
     let sample = r#"{"id":"sample", "key":"BBBBBBBBBBBBBBBB", "iv":"AAAAAAAAAAAAAAAA"}"#;
     let ward = Ward::with_legacy(&(keys(1..3) + sample), &format!("{ONE}\nmax_connections = 1"));
     let (key, clear) = (pico::Key::new([b'B'; 16], [b'A'; 16]), record("36.600", 0));
     let connect = |_| TcpStream::connect(ward.legacy()).unwrap();
     for (sent, words) in
-        [(pico::stream::encode(&clear, &key, pico::Encoding::Device), "sample key"), (clear, "clear JSON")]
+        [(pico::stream::encode(&clear, &key, pico::Encoding::Device), "sample key"), (clear, "unencrypted JSON")]
     {
         connect(0).write_all(sent.as_bytes()).unwrap();
         is_refused(&ward, words);
     }
     ward.ask(&["legacy", "assign", "sample", "P001"]);
     assert!(
-        ward.ask(&["status"])["worries"].to_string().contains("sample has a sample key and is not let in")
+        ward.ask(&["status"])["worries"].to_string().contains("sample has a sample key and is refused")
     );
     let _silent: Vec<_> = (0..50).map(connect).collect();
     let pico = ward.pico(1);
@@ -185,7 +185,7 @@ fn sample_keys_clear_text_and_a_device_too_many_are_refused_and_silent_strangers
 }
 
 #[test]
-fn a_box_that_sends_has_a_wave_and_alarms_and_is_not_displaced_by_a_second_with_its_key() {
+fn active_device_is_monitored_and_not_displaced_by_a_clone() {
     let ward = Ward::with_legacy(&keys(1..2), ONE);
     let on = sending(ward.pico(1), "41.500");
     ward.has_stored("P001", 1);
@@ -201,7 +201,7 @@ fn a_box_that_sends_has_a_wave_and_alarms_and_is_not_displaced_by_a_second_with_
     let piece = wave.wait(&json!({"signal": "pulse", "unit": "V", "origin": "insecure link"}));
     assert_eq!(piece["samples"][0].as_u64().unwrap() + 1, piece["first"]);
     ward.verb(&["settings", "--wearable", "box1", "--sample", "30s", "--upload", "30s"])
-        .ended(1, &["can be told nothing"]);
+        .ended(1, &["cannot receive commands"]);
 
     let second = ward.pico(1);
     second.send(9_000..9_010);
@@ -214,9 +214,9 @@ fn a_box_that_sends_has_a_wave_and_alarms_and_is_not_displaced_by_a_second_with_
 }
 
 #[test]
-fn after_the_first_start_the_database_counts_and_numbers_go_on() {
+fn keys_assignments_and_numbering_persist_across_restarts() {
     let mut ward = Ward::with_legacy(&keys(1..3), "patients = { box1 = 'P001', box2 = 'P002' }");
-    // The first is left open, as by a box that lost its power.
+    // The first connection stays open, as if the device had lost power.
     let before = ward.pico(1);
     before.send(0..5);
     ward.has_stored("P001", 5);
@@ -226,7 +226,7 @@ fn after_the_first_start_the_database_counts_and_numbers_go_on() {
     after.send(7..10);
     after.send_json("{}");
     is_refused(&ward, "a record of box1");
-    // They are read, and not due for the disk yet.
+    // Records 7 to 9 are received but not yet written, so the shutdown must flush them.
     let gateway = ward.take_gateway();
     gateway.signal("TERM");
     gateway.end().ended(0, &[]);
@@ -243,11 +243,11 @@ fn after_the_first_start_the_database_counts_and_numbers_go_on() {
 }
 
 #[test]
-fn what_comes_while_the_disk_is_full_is_shown_and_stored_when_there_is_room() {
+fn records_are_shown_on_full_disk_and_stored_later() {
     let spot = Spot::new();
     let settings = spot.legacy_settings(&keys(1..2), ONE);
     let Some(ward) = on_a_small_disk(spot, &["--config", &settings]) else {
-        return skipped("an old device and a full disk");
+        return skipped("the legacy device test with a full disk");
     };
     let on = sending(ward.pico(1), "36.600");
     ward.has_stored("P001", 1);
@@ -267,13 +267,13 @@ fn what_comes_while_the_disk_is_full_is_shown_and_stored_when_there_is_room() {
 }
 
 #[test]
-fn wrong_settings_end_the_start_with_what_to_mend() {
+fn invalid_legacy_settings_prevent_start_up() {
     let twins = keys(1..2) + &keys(1..2).replace("box1", "box2").replace("5uJa", "0002");
     for (keys, settings, words) in [
         (twins, "[legacy]", "box1 and box2 would have the same key"),
         (keys(1..2) + "{", "[legacy]", "keys.txt: line 2"),
         (keys(1..2), "[legacy]\npatients = { box7 = 'P001' }", "box7"),
-        (keys(1..2), "require_post_quantum = true\n[legacy]", "old devices cannot meet"),
+        (keys(1..2), "require_post_quantum = true\n[legacy]", "legacy devices cannot meet"),
     ] {
         let spot = Spot::new();
         let file = spot.path().join("gateway.toml");

@@ -1,4 +1,4 @@
-//! Two copies of a gateway at once: the clinic works with a restored one, and somebody switches the old machine on again.
+//! Two incarnations of a gateway at once: a restored one, and the superseded primary switched on again.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use crate::{
     vitals::{has_no_gap, more_acknowledgements},
 };
 
-/// What restoring a backup does besides putting the files back.
+/// Starts a new incarnation in a stopped gateway's store, as a restore does.
 pub(crate) fn begin_life(folder: &Path) {
     let data_dir = DataDir::open(folder).unwrap();
     let key = keyfile::obtain(&data_dir).unwrap().key;
@@ -24,7 +24,7 @@ pub(crate) fn begin_life(folder: &Path) {
     });
 }
 
-/// The ward goes on from a backup; the old machine, which has the same, is on again as well.
+/// Restarts `ward` as a new incarnation, and returns a running copy of the previous one.
 fn restored(ward: &mut Ward) -> Ward {
     ward.gateway().signal("TERM");
     ward.take_gateway().end().ended(0, &[]);
@@ -42,7 +42,7 @@ fn wait_for_reason(program: &Program, part: &str) -> Value {
 }
 
 #[test]
-fn of_two_copies_of_a_gateway_clients_follow_the_restored_one_and_the_old_one_says_that_it_is_old() {
+fn clients_reject_the_superseded_primary() {
     let mut ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &[]);
@@ -51,7 +51,7 @@ fn of_two_copies_of_a_gateway_clients_follow_the_restored_one_and_the_old_one_sa
     in_group(&patient);
     more_acknowledgements(&wearable, 1);
 
-    // The network leads them to the old machine.
+    // Point the clients at the superseded primary.
     patient.kill();
     wearable.kill();
     let wearable_at =
@@ -59,7 +59,7 @@ fn of_two_copies_of_a_gateway_clients_follow_the_restored_one_and_the_old_one_sa
     let (patient, wearable) = (old.patient_at(&ward.spot, "P001", &[]), wearable_at(&old.wearables));
     wait_for_reason(
         &patient,
-        "This gateway is an old copy. Your clinic has worked on another machine since 20",
+        "This gateway is an old copy: your clinic moved to another server on 20",
     );
     wait_for_reason(&wearable, "an old copy: the clinic has worked on another machine since 20");
     let replaced = old.gateway().wait(&json!({"event": "replaced"}));
@@ -79,11 +79,11 @@ fn of_two_copies_of_a_gateway_clients_follow_the_restored_one_and_the_old_one_sa
             (&status["replaced_since"], &status["patients_connected"]),
             (&replaced["since"], &json!(0))
         );
-        assert!(old.verb(&["status"]).text().contains("WARNING     this gateway is an OLD COPY"));
-        old.verb(&["alert", "Fire", "--yes"]).ended(1, &["OLD COPY", "gateway take-over"]);
-        assert!(old.verb(&["journal"]).text().contains("OLD COPY"));
+        assert!(old.verb(&["status"]).text().contains("WARNING     this gateway is SUPERSEDED"));
+        old.verb(&["alert", "Fire", "--yes"]).ended(1, &["SUPERSEDED", "gateway take-over"]);
+        assert!(old.verb(&["journal"]).text().contains("SUPERSEDED"));
         for reads in [&["alarms"][..], &["patients", "--json"], &["audit", "list"]] {
-            old.verb(reads).ended(0, &["WARNING: this gateway is an OLD COPY"]);
+            old.verb(reads).ended(0, &["WARNING: this gateway is a SUPERSEDED PRIMARY"]);
         }
         old.crash_and_restart();
     }
@@ -97,13 +97,13 @@ fn of_two_copies_of_a_gateway_clients_follow_the_restored_one_and_the_old_one_sa
 }
 
 #[test]
-fn a_person_can_say_that_the_old_copy_is_the_right_one() {
+fn superseded_primary_can_take_over_again() {
     let mut ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     let old = restored(&mut ward);
     in_group(&patient);
     patient.kill();
-    ward.verb(&["take-over"]).ended(1, &["no other copy has taken its place"]);
+    ward.verb(&["take-over"]).ended(1, &["no other copy has superseded it"]);
     let patient = old.patient_at(&ward.spot, "P001", &[]);
     old.gateway().wait(&json!({"event": "replaced"}));
     assert_eq!(patient.wait(&json!({"event": "waiting"}))["retry_ms"], 5_000);

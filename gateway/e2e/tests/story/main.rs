@@ -1,10 +1,10 @@
-//! Stories: the real programs on loopback, each test one sentence that a user may rely on. Nothing sleeps to wait:
-//! event lines are awaited. Run them with `cargo stories`.
+//! End-to-end tests of the real programs on loopback. They wait for event lines instead of sleeping. Run them with
+//! `cargo e2e`.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::indexing_slicing,
-    reason = "clippy.toml allows them in tests; these are the tests' helpers"
+    reason = "clippy.toml allows these in tests, but not in test helpers"
 )]
 
 mod alarms;

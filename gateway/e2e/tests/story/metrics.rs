@@ -1,4 +1,4 @@
-//! `/metrics` and `/health` of a real gateway. Who may ask is in `port`; rules and dashboard are in `prometheus`.
+//! The gateway's `/metrics` and `/health`. `port` tests access control; `prometheus` tests the rules and dashboard.
 
 mod port;
 mod prometheus;
@@ -22,7 +22,7 @@ use crate::{
 };
 
 const SETTINGS: &str = "[metrics]\nlisten = '127.0.0.1:0'\n";
-/// In the order of a reading's values.
+/// Gauge names, in the same order as a reading's values.
 const GAUGES: [&str; 11] = [
     "heart_rate_bpm",
     "spo2_percent",
@@ -48,11 +48,11 @@ fn connect(address: &str) -> TcpStream {
     stream
 }
 
-/// Status and body.
+/// Sends an HTTP request and returns the status and body.
 fn ask(address: &str, request: &str, headers: &str) -> (u16, String) {
     let (mut stream, mut answer) = (connect(address), String::new());
     stream.write_all(format!("{request} HTTP/1.0\r\n{headers}\r\n\r\n").as_bytes()).unwrap();
-    // A request that was not read to its end is followed by a reset.
+    // Ignore read errors: the server resets the connection if it did not read the whole request.
     stream.read_to_string(&mut answer).ok();
     (answer[9..12].parse().unwrap(), answer.split_once("\r\n\r\n").unwrap().1.into())
 }
@@ -87,7 +87,7 @@ impl Page {
     }
 }
 
-/// With clocks that can be set, and values that are current for 130 s: they outlast a busy machine.
+/// Starts a ward with metrics and an adjustable clock. Values stay current for 130 s, to tolerate a busy machine.
 fn open(devices: &[&Device], more: &str) -> Option<(Hospital, SetClock)> {
     let (clock, settings) = (SetClock::new(), format!("interval = '30s'\n{SETTINGS}{more}"));
     Some((
@@ -98,13 +98,13 @@ fn open(devices: &[&Device], more: &str) -> Option<(Hospital, SetClock)> {
     ))
 }
 
-/// For a gateway that has slept for so many seconds.
+/// Dates a reading `seconds` ahead, to match a gateway whose clock was advanced.
 fn later(seconds: u64, vitals: Vitals) -> Vitals {
     Vitals { time: Some(UnixMillis(now().0 + seconds * 1_000)), ..vitals }
 }
 
 #[test]
-fn a_value_has_a_series_while_it_is_current_and_no_person_is_named() {
+fn series_show_only_current_values_and_no_names() {
     let device = Device::new(1);
     let Some((hospital, clock)) = open(&[&device], "") else { return };
     let ward = &hospital.ward;
@@ -139,7 +139,7 @@ fn a_value_has_a_series_while_it_is_current_and_no_person_is_named() {
 }
 
 #[test]
-fn a_paired_wearable_has_series_too_and_they_say_that_it_is_simulated() {
+fn wearable_series_are_labelled_simulated() {
     let ward = port::open(SETTINGS, &[]);
     let _patient = ward.pair("P001", &[]);
     let _wearable = ward.pair_wearable("Quokka", "P001", &["--speed", "20"]);
@@ -149,11 +149,11 @@ fn a_paired_wearable_has_series_too_and_they_say_that_it_is_simulated() {
         Page::of(&ward)
     });
     assert!(!pages.find(|page| page.0.contains(series)).unwrap().0.contains("Quokka"));
-    assert_eq!(health(&ward).0, 200, "it needs no broker");
+    assert_eq!(health(&ward).0, 200, "a gateway without a broker must be healthy");
 }
 
 #[test]
-fn counters_move_by_reason_and_neither_strangers_nor_topics_multiply_series() {
+fn failures_are_counted_by_reason_with_bounded_series() {
     let device = Device::new(1);
     let Some((hospital, clock)) = open(&[&device], "") else { return };
     let good = device.sealed(&vitals(70));
@@ -184,11 +184,11 @@ fn counters_move_by_reason_and_neither_strangers_nor_topics_multiply_series() {
         .has("processing_latency_ms_count 2")
         .has("heart_rate_bpm{BED} 71");
     clock.set(0, 600);
-    assert!(Page::of(&hospital.ward).0.contains(r#"ward="Süd 2""#), "a move is followed later");
+    assert!(Page::of(&hospital.ward).0.contains(r#"ward="Süd 2""#), "the ward label must eventually follow the topic");
 }
 
 #[test]
-fn every_bed_is_counted_once_and_health_fails_with_its_cause_when_the_broker_is_gone() {
+fn health_counts_beds_and_reports_a_lost_broker() {
     let devices: Vec<_> = (1..=60).map(Device::new).collect();
     let Some((mut hospital, _clock)) = open(&Vec::from_iter(&devices), "") else { return };
     hospital.publish(devices.iter().map(|device| device.sealed(&vitals(70))));
@@ -205,16 +205,16 @@ fn every_bed_is_counted_once_and_health_fails_with_its_cause_when_the_broker_is_
 }
 
 #[test]
-fn health_says_that_the_disk_is_full() {
+fn health_reports_a_full_disk() {
     let spot = Spot::new();
     let file = port::write(&spot, SETTINGS, "");
     let Some(ward) = storage::on_a_small_disk(spot, &["--config", &file]) else {
-        return storage::skipped("the story of health on a full disk");
+        return storage::skipped("the health test with a full disk");
     };
     let _patient = ward.pair("P001", &[]);
     let _wearable = ward.pair_wearable("W1", "P001", &["--speed", "100"]);
     let _make_room = storage::fill(&ward);
-    // What still fits into the database's log makes it well for a moment.
+    // A write that still fits in the write-ahead log makes storage look healthy briefly, so retry.
     while health(&ward).1["causes"] != json!(["storage_full"]) {
         ward.gateway().wait(&json!({"event": "storage", "health": "full"}));
     }

@@ -1,4 +1,4 @@
-//! The bridge to MQTT, with a real mosquitto.
+//! Publishing to MQTT, with a real mosquitto broker.
 
 use std::{fs, io::Write, net::TcpStream, ops::Range};
 
@@ -38,14 +38,14 @@ fn payload(line: &str) -> &str {
     line.split('|').nth(1).unwrap()
 }
 
-/// All that a subscriber of [`PULSE`] has got when the last one came, in millivolts.
+/// Waits for the value `last` on [`PULSE`] and returns all values received, in millivolts.
 #[track_caller]
 fn pulses(subscriber: &Subscriber, last: u32) -> Vec<u32> {
     let lines = subscriber.until(&format!("|{}.{:03}|", last / 1_000, last % 1_000));
     lines.iter().map(|line| payload(line).replace('.', "").parse().unwrap()).collect()
 }
 
-/// The first records since the start.
+/// Sends records and waits until they are stored. They must be the first since the gateway started.
 fn store(ward: &Ward, pulses: Range<u32>) {
     let count = pulses.len() as u64;
     ward.pico(1).send(pulses);
@@ -53,7 +53,7 @@ fn store(ward: &Ward, pulses: Range<u32>) {
 }
 
 #[test]
-fn a_broker_gets_what_the_old_server_gave_it() {
+fn pico_topics_match_the_legacy_server_capture() {
     let Some((golden, broker)) = captured("golden_mqtt.txt").zip(Mosquitto::new()) else { return };
     let (keys, all) = (captured("DEVICES_KEYS.txt").unwrap(), broker.subscribe("#"));
     broker.open();
@@ -83,7 +83,7 @@ fn a_broker_gets_what_the_old_server_gave_it() {
 }
 
 #[test]
-fn each_broker_has_its_own_form_and_pace_and_only_old_devices_are_picos() {
+fn brokers_are_independent_and_pico_topics_omit_wearables() {
     let Some((late, double)) = Mosquitto::new().zip(Mosquitto::new()) else { return };
     let (of_late, of_double) = (late.subscribe("#"), double.subscribe("#"));
     double.open();
@@ -102,7 +102,7 @@ fn each_broker_has_its_own_form_and_pace_and_only_old_devices_are_picos() {
 }
 
 #[test]
-fn a_dead_broker_misses_nothing_since_it_was_set_up_through_crashes_and_packing() {
+fn offline_broker_catches_up_after_crashes_and_compaction() {
     let Some(mut broker) = Mosquitto::new() else { return };
     let mut ward = ward_with("");
     store(&ward, 0..10);
@@ -125,9 +125,9 @@ fn a_dead_broker_misses_nothing_since_it_was_set_up_through_crashes_and_packing(
     broker.open();
     is_connected(&ward, true);
     assert_eq!(pulses(&subscriber, 329), Vec::from_iter(10..330));
-    assert_eq!(ward.gateway().all(&json!({"event": "mqtt"})).len(), 2, "not one for each call");
+    assert_eq!(ward.gateway().all(&json!({"event": "mqtt"})).len(), 2, "reconnection attempts must not each be reported");
 
-    // Neither an orderly stop nor a broker that dies while nothing is on its way repeats anything.
+    // Neither a clean shutdown nor a broker crash while idle causes duplicates.
     stop(&mut ward);
     ward.start();
     is_connected(&ward, true);
@@ -142,12 +142,12 @@ fn a_dead_broker_misses_nothing_since_it_was_set_up_through_crashes_and_packing(
 }
 
 #[test]
-fn a_cut_in_the_middle_loses_nothing_and_repeats_one_stretch_at_most() {
+fn dropped_connection_repeats_at_most_one_batch() {
     let Some(broker) = Mosquitto::new() else { return };
     let (mut ward, subscriber) = (ward_with(&broker.settings("pico")), broker.subscribe(PULSE));
     store(&ward, 0..520);
     ward.take_gateway().kill();
-    // About 370 records.
+    // Cut the connection after about 370 records.
     broker.open_for(140_000);
     ward.start();
     let pulses = pulses(&subscriber, 519);
@@ -156,7 +156,8 @@ fn a_cut_in_the_middle_loses_nothing_and_repeats_one_stretch_at_most() {
     assert_eq!((runs[0][0], runs[1][0]), (0, 250));
 }
 
-/// `ca.pem`, and signed by it `broker.pem` and `client.pem` with their keys; `other.pem` has signed nothing.
+/// Writes the CA `ca.pem`, the certificates `broker.pem` and `client.pem` with their keys, and an unrelated CA
+/// `other.pem`.
 fn make_certificates(spot: &Spot) {
     let write = |name: String, pem: String| fs::write(spot.path().join(name), pem).unwrap();
     let [ca, _] = ["ca", "other"].map(|name| {
@@ -176,7 +177,7 @@ fn make_certificates(spot: &Spot) {
 }
 
 #[test]
-fn tls_password_and_client_certificate_get_in_and_what_does_not_is_told_why() {
+fn broker_authentication_works_and_failures_are_explained() {
     let Some(mut broker) = Mosquitto::new() else { return };
     let folder = broker.spot.path().to_owned();
     make_certificates(&broker.spot);
@@ -201,10 +202,10 @@ fn tls_password_and_client_certificate_get_in_and_what_does_not_is_told_why() {
     is_connected(&ward, true);
     broker.subscribe("#").until("vitalward/D001/status|online");
     for (right, wrong, words) in [
-        ("right", "wrong", "mend user and password_file"),
-        ("ca.pem", "other.pem", "signed by nobody known"),
+        ("right", "wrong", "check user and password_file"),
+        ("ca.pem", "other.pem", "not signed by a trusted CA"),
         ("127.0.0.1", "localhost", "not valid for name"),
-        ("certificate", "#", "wants a client certificate"),
+        ("certificate", "#", "requires a client certificate"),
     ] {
         fs::write(&file, good.replace(right, wrong)).unwrap();
         ward.crash_and_restart();
@@ -215,7 +216,7 @@ fn tls_password_and_client_certificate_get_in_and_what_does_not_is_told_why() {
 }
 
 #[test]
-fn a_mistake_in_the_settings_ends_the_start_and_says_what_to_mend() {
+fn invalid_mqtt_settings_prevent_start_up() {
     let (spot, nobody) = (Spot::new(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
     make_certificates(&spot);
     let file = spot.path().join("gateway.toml");
@@ -226,14 +227,14 @@ fn a_mistake_in_the_settings_ends_the_start_and_says_what_to_mend() {
     let with = |more: &str| good.clone() + more;
     for (settings, words) in [
         (good.replace("mqtts:", "mqtt:").replace("ca = ", "#"), "allow_plain = true"),
-        (good.replace("mqtts://", ""), "broker is written like"),
+        (good.replace("mqtts://", ""), "broker must be a URL like"),
         (good.replace("//", "//ward:sesame@"), "password_file"),
         (good.replace("'ward'", "'all'"), "home-assistant"),
         (good.replace("ca.pem", "client.key"), "must be a certificate"),
         (with("password = 'sesame'"), "password_file"),
         (with("user = 'a'\npassword_file = 'missing'"), "missing"),
         (with("certificate = 'client.pem'"), "set both"),
-        (with("certificate = 'client.pem'\ncertificate_key = 'broker.key'"), "its key"),
+        (with("certificate = 'client.pem'\ncertificate_key = 'broker.key'"), "must match it"),
         (with("double_slash = true"), "pico"),
         (with(&good), "number 2"),
     ] {
@@ -245,7 +246,7 @@ fn a_mistake_in_the_settings_ends_the_start_and_says_what_to_mend() {
 }
 
 #[test]
-fn the_ward_has_samples_alarms_and_a_state_that_does_not_go_stale_unsaid() {
+fn ward_topics_publish_samples_alarms_and_staleness() {
     let Some(broker) = Mosquitto::new() else { return };
     broker.open();
     let (all, ward) = (broker.subscribe("#"), ward_with(&broker.settings("ward")));
@@ -269,7 +270,7 @@ fn the_ward_has_samples_alarms_and_a_state_that_does_not_go_stale_unsaid() {
 }
 
 #[test]
-fn a_gateway_that_is_gone_is_offline_and_an_old_copy_stays_so() {
+fn stopped_or_superseded_gateway_is_marked_offline() {
     let Some(broker) = Mosquitto::new() else { return };
     broker.open();
     let (status, mut ward) = (broker.subscribe("vitalward/D001/status"), ward_with(&broker.settings("ward")));
@@ -289,12 +290,12 @@ fn a_gateway_that_is_gone_is_offline_and_an_old_copy_stays_so() {
         store.close().await;
     });
     ward.start();
-    assert!(is_connected(&ward, false).to_string().contains("old copy"));
+    assert!(is_connected(&ward, false).to_string().contains("superseded"));
     assert_eq!(status.lines(0).len(), 4);
 }
 
 #[test]
-fn home_assistant_finds_a_bed_also_at_a_broker_that_forgot_and_loses_it_at_its_discharge() {
+fn home_assistant_discovery_is_republished_until_discharge() {
     const CONFIG: &str = "homeassistant/sensor/vitalward_D001_P001/body_temperature/config";
     let Some(mut broker) = Mosquitto::new() else { return };
     let mut ward = ward_with(&(broker.settings("home-assistant") + &broker.settings("ward")));
@@ -313,12 +314,12 @@ fn home_assistant_finds_a_bed_also_at_a_broker_that_forgot_and_loses_it_at_its_d
         let mut of_beds = lines.iter().filter(|line| line.starts_with("vitalward-ha/D001/beds"));
         assert!(
             of_beds.all(|line| line.starts_with(state) && line.ends_with("|r0")),
-            "no past, nothing kept"
+            "only the current state may be published, without the retain flag"
         );
     }
     drop(sends);
 
-    // The run that can tell the broker has never seen this bed.
+    // Discharge while the broker is unreachable, so that a later run that never saw the bed must clear its topics.
     broker.open_for(0);
     ward.crash_and_restart();
     ward.ask(&["patient", "discharge", "P001", "--yes"]);

@@ -1,4 +1,4 @@
-//! One bad night: the disk fills during an emergency, the clock jumps an hour, the machine sleeps until the morning.
+//! Combined faults: the disk fills during an alert, the clock jumps an hour, and the machine suspends for eight hours.
 
 use std::{fs::File, os::fd::AsRawFd};
 
@@ -13,7 +13,7 @@ use crate::{
 const HOUR: i64 = 3_600;
 const BEDS: [&str; 2] = ["P001", "P002"];
 
-/// What the tile of each bed shows: the number of a sample that is current, or `--`.
+/// Each bed's latest sample number, or `None` if its vitals are not current.
 type Tiles = [Option<u64>; 2];
 const BLANK: Tiles = [None, None];
 
@@ -22,17 +22,17 @@ fn tiles(ward: &Ward) -> Tiles {
     [0, 1].map(|n| beds[n]["last_vitals"]["seq"].as_u64().filter(|_| beds[n]["vitals_current"] == true))
 }
 
-/// Looks until each tile shows what was measured after `before`. Until then it may be blank, but never show what is `old`.
+/// Polls until every bed shows a sample newer than `before`. Meanwhile each must be blank or newer than `old`.
 fn live(ward: &Ward, before: Tiles, old: Tiles) -> Tiles {
     let is_newer = |tiles: Tiles, than: Tiles| tiles.iter().zip(than).all(|(now, then)| *now > then);
     let mut looks = (0..1_000).map(|_| tiles(ward)).inspect(|tiles| {
         let is_honest = tiles.iter().zip(old).all(|(now, old)| now.is_none() || *now > old);
-        assert!(is_honest, "{tiles:?} when {old:?} was old");
+        assert!(is_honest, "{tiles:?} shown as current, but samples up to {old:?} are stale");
     });
-    looks.find(|tiles| is_newer(*tiles, before)).expect("tiles come back")
+    looks.find(|tiles| is_newer(*tiles, before)).expect("the vitals must become current again")
 }
 
-/// An emergency that everybody reads though there is no room to record it.
+/// Asserts that an alert reaches all patients although the full disk cannot store it.
 fn everybody_reads(ward: &Ward, text: &str) {
     let (exit, report) = ward.alert(&[text]);
     let said = (exit, &report["decrypted"], &report["recorded"]);
@@ -40,20 +40,20 @@ fn everybody_reads(ward: &Ward, text: &str) {
 }
 
 #[test]
-fn the_disk_fills_in_an_emergency_the_clock_jumps_the_machine_sleeps_and_all_is_recorded_once() {
+fn full_disk_clock_jump_and_suspend_lose_no_records() {
     let clock = SetClock::new();
     let Some(mut ward) = on_a_small_disk(Spot::new().with(&clock), &[]) else {
-        return skipped("the story of the bad night");
+        return skipped("the combined faults test");
     };
     let patients = BEDS.map(|id| ward.pair(id, &["--acknowledge"]));
     let wearables = BEDS.map(|id| ward.pair_wearable(&format!("W-{id}"), id, &[]));
     let shown = live(&ward, BLANK, BLANK);
 
-    // The second receipt comes when there is no room for it any more.
+    // Freeze one client, so that its receipt arrives after the disk has filled.
     patients[1].signal("STOP");
     let (exit, report) = ward.alert(&["Smoke in the corridor", "--wait", "0ms"]);
     assert_eq!(exit, 3, "{report:#}");
-    until("it is recorded", || ward.ask(&["alerts"]), |alerts| alerts[0]["recorded"] == true);
+    until("the alert is recorded", || ward.ask(&["alerts"]), |alerts| alerts[0]["recorded"] == true);
     let make_room = fill(&ward);
     patients[1].signal("CONT");
     let shown = live(&ward, shown, BLANK);
@@ -63,7 +63,7 @@ fn the_disk_fills_in_an_emergency_the_clock_jumps_the_machine_sleeps_and_all_is_
     everybody_reads(&ward, "Meet in the garden");
     let shown = live(&ward, shown, BLANK);
 
-    // A machine that sleeps stands still while its clocks go on. Somebody looks before any wearable has said a word.
+    // Simulate a suspend by freezing the clients and advancing the clocks. Query before any new sample arrives.
     let clients = || patients.iter().chain(&wearables);
     clients().for_each(|client| client.signal("STOP"));
     let evening = tiles(&ward);
@@ -80,7 +80,8 @@ fn the_disk_fills_in_an_emergency_the_clock_jumps_the_machine_sleeps_and_all_is_
         wearable.signal("TERM");
         acknowledged(&wearable.end().lines)
     });
-    // What counts is what the next start finds. The disk is gone with its gateway, but for who has it open.
+    // Check the data after a restart. Hold the directory open, because the small disk otherwise disappears with the
+    // gateway.
     let disk = File::open(ward.seen_folder()).unwrap();
     ward.gateway().signal("TERM");
     ward.take_gateway().end().ended(0, &[]);

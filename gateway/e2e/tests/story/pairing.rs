@@ -1,4 +1,4 @@
-//! How computers and devices become known: codes, tries, and whose place is taken.
+//! Pairing of patient clients and wearables: codes, attempt limits and replacement.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use crate::{
     vitals::more_acknowledgements,
 };
 
-/// A code with the same selector and a wrong rest, as from a typing error.
+/// Changes the last character of a pairing code, keeping its selector prefix.
 fn mistyped(code: &str) -> String {
     let mut letters: Vec<char> = code.chars().collect();
     let last = letters.last_mut().unwrap();
@@ -15,14 +15,14 @@ fn mistyped(code: &str) -> String {
     letters.into_iter().collect()
 }
 
-/// A computer that tries a code once.
+/// Tries a pairing code once, from a new patient client.
 #[track_caller]
 fn tries(ward: &Ward, id: &str, code: &str) -> Said {
     ward.patient_at(&Spot::new(), id, &["--pair", code]).end()
 }
 
 #[test]
-fn a_wrong_code_tells_the_tries_left_and_the_third_closes_it() {
+fn pairing_code_is_closed_after_three_wrong_attempts() {
     let ward = Ward::open();
     let code = ward.code(&["--patient", "P001"]);
     let wrong = mistyped(&code);
@@ -31,7 +31,7 @@ fn a_wrong_code_tells_the_tries_left_and_the_third_closes_it() {
     tries(&ward, "P001", &wrong)
         .ended(78, &["Wrong code, and no tries are left.", "gateway pair --patient P001"]);
     tries(&ward, "P001", &code)
-        .ended(78, &["This code is not open (mistyped, used or expired).", "gateway pair"]);
+        .ended(78, &["This code is not valid (mistyped, used or expired).", "gateway pair"]);
     let refusals = ward.ask(&["refusals"]).to_string();
     assert!(refusals.contains("wrong pairing code, 0 tries left"), "{refusals}");
     assert!(refusals.contains("no open pairing offer has this code"), "{refusals}");
@@ -39,7 +39,7 @@ fn a_wrong_code_tells_the_tries_left_and_the_third_closes_it() {
 }
 
 #[test]
-fn a_code_serves_one_computer_and_only_its_patient() {
+fn pairing_code_works_once_and_only_for_its_patient() {
     let ward = Ward::open();
     let code = ward.code(&["--patient", "P001"]);
     tries(&ward, "P002", &code).ended(78, &["another patient"]);
@@ -48,13 +48,13 @@ fn a_code_serves_one_computer_and_only_its_patient() {
     let paired = patient.wait(&json!({"event": "paired"}));
     assert_eq!((&paired["patient"], &paired["doctor"]), (&json!("P001"), &json!("D001")));
     in_group(&patient);
-    tries(&ward, "P001", &code).ended(78, &["This code is not open (mistyped, used or expired)."]);
+    tries(&ward, "P001", &code).ended(78, &["This code is not valid (mistyped, used or expired)."]);
     let for_wearable = ward.code(&["--wearable", "--patient", "P001"]);
     tries(&ward, "P001", &for_wearable).ended(78, &["another patient or kind of device"]);
 }
 
 #[test]
-fn the_printed_line_pairs_a_computer_without_an_id_of_its_own() {
+fn printed_pairing_command_works_without_an_id() {
     let ward = Ward::open();
     let said = ward.verb(&["pair", "--patient", "P001"]).text();
     assert!(said.contains("good for 10 minutes and 3 tries"), "{said}");
@@ -67,13 +67,13 @@ fn the_printed_line_pairs_a_computer_without_an_id_of_its_own() {
     patient.wait(&json!({"event": "paired", "patient": "P001"}));
     in_group(&patient);
     patient.kill();
-    // One identity is stored: it needs no id from then on.
+    // With only one identity stored, later starts need no `--id`.
     let line = ["--doctor-id", &format!("D001@{}", ward.patients), "--headless"];
     computer.start("patient", &line).wait(&json!({"event": "session"}));
 }
 
 #[test]
-fn codes_can_come_on_standard_input() {
+fn pairing_code_can_be_read_from_stdin() {
     let ward = Ward::open();
     let code = ward.code(&["--patient", "P001"]);
     let command = ward.spot.command("patient", &ward.patient_line("P001", &["--pair", "-"]));
@@ -89,7 +89,7 @@ fn codes_can_come_on_standard_input() {
 }
 
 #[test]
-fn a_wearable_that_shows_its_own_code_is_paired_from_the_gateway() {
+fn wearable_code_can_be_entered_at_the_gateway() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.wearable("W1", &["--show-code"]);
@@ -106,13 +106,13 @@ fn a_wearable_that_shows_its_own_code_is_paired_from_the_gateway() {
     wearable.wait(&json!({"event": "acknowledged"}));
     assert_eq!(ward.ask(&["wearables"])[0]["patient"], "P001");
     let said = ward.verb(&["status"]).text();
-    assert!(said.contains("refused     0 since start, beside") && !said.contains("who and why"), "{said}");
+    assert!(said.contains("refused     0 since start, plus") && !said.contains("who and why"), "{said}");
 }
 
 #[test]
-fn a_paired_patient_is_not_paired_again_silently() {
+fn second_pairing_requires_replace() {
     let ward = Ward::open();
-    // Two codes were given out before the first was used.
+    // Issue two codes before either is used.
     let [early, late] = [(); 2].map(|()| ward.code(&["--patient", "P001"]));
     let first = ward.patient("P001", &["--pair", &early]);
     in_group(&first);
@@ -132,12 +132,12 @@ fn a_paired_patient_is_not_paired_again_silently() {
 }
 
 #[test]
-fn replacing_a_computer_shuts_the_old_one_out() {
+fn replacing_a_computer_revokes_the_old_one() {
     let ward = Ward::open();
     let old = ward.pair("P001", &[]);
     let code = ward.code(&["--patient", "P001", "--replace"]);
     let (exit, _) = ward.alert(&["Before"]);
-    assert_eq!(exit, 0, "an invitation alone changes nothing");
+    assert_eq!(exit, 0, "an unused code must not revoke the old computer");
     let new_computer = Spot::new();
     let new = ward.patient_at(&new_computer, "P001", &["--pair", &code]);
     in_group(&new);
@@ -149,7 +149,7 @@ fn replacing_a_computer_shuts_the_old_one_out() {
     let said = old.end();
     let shown: Vec<&Value> = said.lines.iter().filter(|line| line["event"] == "alert").collect();
     assert_eq!(shown.len(), 1, "{said:?}");
-    // It does not come back either, by token or by key.
+    // The old computer can neither resume its session nor log in again.
     let old = ward.patient("P001", &[]);
     let refused = old.wait_for("how to pair", |line| {
         line["event"] == "refused" && line["reason"].as_str().unwrap().contains("gateway pair --patient P001")
@@ -161,7 +161,7 @@ fn replacing_a_computer_shuts_the_old_one_out() {
 }
 
 #[test]
-fn of_two_copies_of_a_wearable_one_waits_and_says_so() {
+fn displaced_wearable_clone_backs_off_and_reports_why() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     ward.pair_wearable("W1", "P001", &["--speed", "0", "--samples", "5"]).end().ended(0, &[]);
@@ -171,13 +171,13 @@ fn of_two_copies_of_a_wearable_one_waits_and_says_so() {
     first.wait(&json!({"event": "session"}));
     let second = ward.wearable("W2", &[]);
     let why = "another device with the same keys is on";
-    first.wait_for("why it waits", |line| {
+    first.wait_for("the reason for backing off", |line| {
         line["event"] == "refused" && line["reason"].as_str().unwrap().contains(why)
     });
     let status = ward.spot.run("wearable", &["ctl", "--name", "W1", "--json", "status"]);
     assert!(status.json()["refusal"].as_str().unwrap().contains(why), "{status:?}");
     more_acknowledgements(&second, 5);
     for wearable in [first, second] {
-        assert!(wearable.all(&json!({"event": "session"})).len() <= 2, "they take turns");
+        assert!(wearable.all(&json!({"event": "session"})).len() <= 2, "the clones keep displacing each other");
     }
 }

@@ -1,4 +1,4 @@
-//! The simulator as an old Pico box: its switch, its page, its menu, and what a gateway stores of it.
+//! The simulated legacy Pico device: its switch, setup page and menu, and the samples that the gateway stores.
 
 use std::{
     fs,
@@ -44,7 +44,7 @@ fn file(spot: &Spot, name: &str) -> PathBuf {
     spot.path().join("wearable-box1").join(name)
 }
 
-/// A folder with the keys for the page as Windows saves them, and a server that only listens.
+/// Creates a data directory with the setup page's keys in Windows format (BOM, CRLF), and a dummy server.
 fn prepared() -> (Spot, TcpListener, String) {
     let (spot, server) = (Spot::new(), TcpListener::bind("127.0.0.1:0").unwrap());
     fs::DirBuilder::new().mode(0o700).create(file(&spot, "")).unwrap();
@@ -62,7 +62,8 @@ fn conf(address: &str) -> Value {
     json!({"Server_ip": ip, "Server_port": port, "Wifi_name": "Station Süd, second floor", "Wifi_password": PASSWORD})
 }
 
-/// The oldest first: the pulse signal in thousandths, and the other values. All are simulated, and none is a replay.
+/// Returns the stored pulse signal (in millivolts) and other values, oldest first. Asserts that all are simulated and
+/// not replayed.
 fn stored(ward: &Ward) -> (Vec<i32>, Vec<String>) {
     let samples = ward.ask(&["vitals", "--patient", "P001", "--last", "5000"]);
     let values = |sample: &Value| {
@@ -73,7 +74,7 @@ fn stored(ward: &Ward) -> (Vec<i32>, Vec<String>) {
     samples.as_array().unwrap().iter().rev().map(values).unzip()
 }
 
-/// A browser at the access point.
+/// A browser connected to the device's access point.
 #[derive(Default)]
 struct Station {
     host: String,
@@ -118,7 +119,7 @@ impl Station {
 }
 
 #[test]
-fn a_new_box_sends_after_save_and_its_next_start_is_no_replay() {
+fn device_sends_after_setup_and_restart_is_not_a_replay() {
     let ward = Ward::with_legacy(&keys(2..3), "patients = { box2 = 'P001' }");
     let pico = start(&ward.spot, "--speed 0 --samples 500");
     ward.ask(&["legacy", "import", pico.wait(&event("key_for_gateway"))["file"].as_str().unwrap()]);
@@ -147,18 +148,18 @@ fn a_new_box_sends_after_save_and_its_next_start_is_no_replay() {
     ward.has_stored("P001", 600);
     let (pulse, others) = stored(&ward);
     assert_eq!(others, [USUAL; 600]);
-    assert!((0..100).all(|n| pulse[n].abs_diff(pulse[n + 400]) <= 6), "a cycle: {pulse:?}");
-    assert!(pulse[0] < 2_000 && pulse.iter().any(|peak| *peak > 3_500), "an ECG: {pulse:?}");
+    assert!((0..100).all(|n| pulse[n].abs_diff(pulse[n + 400]) <= 6), "the signal must repeat: {pulse:?}");
+    assert!(pulse[0] < 2_000 && pulse.iter().any(|peak| *peak > 3_500), "the signal must resemble an ECG: {pulse:?}");
 }
 
 #[test]
-fn only_a_fresh_whole_form_of_the_one_station_under_both_keys_is_saved() {
+fn setup_rejects_forged_replayed_and_second_browser_forms() {
     let (spot, _server, address) = prepared();
     let (pico, good) = (start(&spot, ""), conf(&address));
     let station = Station::near(&pico).with_page();
     let form = station.seals(&good, [KEY, IV]);
     let second = Station { host: station.host.clone(), ..Station::default() };
-    assert!(second.asks("GET /", &[], 409).contains("Another station"));
+    assert!(second.asks("GET /", &[], 409).contains("Another browser"));
     second.asks("POST /", &form, 409);
     for wrong in [[KEY, KEY], [IV, IV]] {
         assert!(station.asks("POST /", &station.seals(&good, wrong), 403).contains("Check both keys"));
@@ -169,7 +170,7 @@ fn only_a_fresh_whole_form_of_the_one_station_under_both_keys_is_saved() {
         station.asks("POST /", &changed, 403);
     }
     station.asks("POST /", &station.seals(&conf("127.0.0.1:65536"), [KEY, IV]), 422);
-    ctl(&spot, "slide working").ended(1, &["conf_file.txt: There is none"]);
+    ctl(&spot, "slide working").ended(1, &["conf_file.txt: The file is missing"]);
     station.asks("POST /", &form, 200);
     pico.wait(&json!({"event": "connected", "gateway": address}));
 
@@ -182,7 +183,7 @@ fn only_a_fresh_whole_form_of_the_one_station_under_both_keys_is_saved() {
 }
 
 #[test]
-fn the_old_form_is_taken_only_where_it_is_allowed() {
+fn old_setup_form_requires_allow_old_form() {
     let (spot, _server, address) = prepared();
     let (key, (ip, port)) = (pico::Key::of_text(KEY, IV).unwrap(), address.split_once(':').unwrap());
     let fields = [("server_ip", ip), ("server_port", port), ("wifi_name", "IoT"), ("wifi_pass", "IoT")].map(
@@ -195,14 +196,14 @@ fn the_old_form_is_taken_only_where_it_is_allowed() {
     let pico = start(&spot, "");
     assert!(Station::near(&pico).asks(&request, &[], 403).contains("--allow-old-form"));
     pico.kill();
-    // What is saved goes before the command line.
+    // The saved configuration takes precedence over `--gateway`.
     let pico = start(&spot, &format!("--allow-old-form --slide configuration --gateway localhost:{port}"));
     Station::near(&pico).asks(&request, &[], 200);
     pico.wait(&json!({"event": "connected", "gateway": address}));
 }
 
 #[test]
-fn all_twelve_options_show_in_the_stored_samples() {
+fn all_twelve_menu_options_change_the_stored_samples() {
     let ward = Ward::with_legacy(&keys(1..2), ONE);
     let address = ward.legacy().replace("127.0.0.1", "localhost");
     let mut pico = start(&ward.spot, &format!("--keys DEVICES_KEYS.txt --gateway {address} --plain"));
@@ -210,18 +211,18 @@ fn all_twelve_options_show_in_the_stored_samples() {
         pico.types(line);
         pico.wait_for(part, |line| line.to_string().contains(part));
     };
-    answer("13", "there is no option 13; there are 1 to 12");
-    answer("f", "f means nothing here");
-    answer("finger off", "a Pico box knows only");
+    answer("13", "there is no option 13; choose 1 to 12");
+    answer("f", "f is not an option");
+    answer("finger off", "a Pico box supports only");
     let sent = || {
         ward.spot.run("wearable", &["ctl", "--name", "box1", "--json", "status"]).json()["sent"]
             .as_u64()
             .unwrap()
     };
-    // Records have no event line, so the box is asked.
+    // Sending a record prints no event line, so poll the device's status.
     let one_more = || {
         let before = sent();
-        (0..5_000).map(|_| sent()).find(|now| *now > before).expect("it sends")
+        (0..5_000).map(|_| sent()).find(|now| *now > before).expect("the device sent no further record")
     };
     let mut count = one_more();
     for (number, what) in (1..).step_by(2).zip(["temperature", "mcu", "mpu", "x", "y", "z"]) {
@@ -247,9 +248,9 @@ fn all_twelve_options_show_in_the_stored_samples() {
 }
 
 #[test]
-fn a_box_dials_until_its_gateway_is_there_and_again_when_it_is_back() {
+fn device_retries_until_the_gateway_is_available() {
     let mut ward = Ward::with_legacy(&keys(1..2), ONE);
-    // At the ward's own address nobody else takes the port.
+    // Use the ward's own loopback address, so that no other test can take the port.
     let address =
         TcpListener::bind((ward.wearables.split_once(':').unwrap().0, 0)).unwrap().local_addr().unwrap();
     let pico = start(
@@ -267,7 +268,7 @@ fn a_box_dials_until_its_gateway_is_there_and_again_when_it_is_back() {
 }
 
 #[test]
-fn a_wrong_flag_or_file_is_named_with_what_to_do() {
+fn invalid_flags_and_files_are_reported_with_a_remedy() {
     let (spot, ..) = prepared();
     fs::write(spot.path().join("others.txt"), keys(2..3)).unwrap();
     start(&spot, "--keys others.txt").end().ended(64, &["no line has the id box1"]);

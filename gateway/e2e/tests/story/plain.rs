@@ -1,11 +1,11 @@
-//! Nurses and patients who hear or read sentences in the place of a screen, and answer by typing lines.
+//! The line-based `--plain` mode of the console and the patient app, for screen readers.
 
 use serde_json::json;
 
 use crate::support::{Program, SetClock, Ward};
 
 impl Program {
-    /// Waits for a sentence that has this in it.
+    /// Waits for a line of text output that contains `part`.
     #[track_caller]
     pub(crate) fn says(&self, part: &str) {
         self.wait_for(part, |line| line.as_str().is_some_and(|line| line.contains(part)));
@@ -13,15 +13,15 @@ impl Program {
 }
 
 #[test]
-fn a_nurse_and_a_patient_are_told_everything_in_sentences() {
+fn plain_mode_covers_pairing_alerts_and_alarms() {
     let (ward, clock) = (Ward::open(), SetClock::new());
     ward.ask(&["clinic", "--name", "Clinic West"]);
     ward.ask(&["patient", "add", "Jörg Müßig", "--room", "12"]);
     let mut nurse = Program::attended(ward.spot.command("gateway", &["console", "--plain"]));
     nurse.says("1 patient");
-    nurse.says("Press Enter to hear how every bed is");
+    nurse.says("Press Enter for the status of every bed");
 
-    // A code is asked for and typed, also in pieces.
+    // The app asks for the pairing code and reports an incomplete one.
     let code = ward.code(&["P001"]);
     let line = ["--id", "P001", "--doctor_id", "D001", "--gateway", &ward.patients, "--plain"];
     clock.set(-60, 60);
@@ -31,16 +31,16 @@ fn a_nurse_and_a_patient_are_told_everything_in_sentences() {
     patient.says("3 characters are missing");
     patient.types(&code);
     patient.says("You are connected to your clinic");
-    nurse.says("Jörg Müßig: computer on");
+    nurse.says("Jörg Müßig: patient app online");
 
-    // An emergency is read out whole, with who sent it. Only then, and not before it can have been read, an Enter confirms it.
+    // The alert is printed in full with its sender. Enter confirms it only after a minimum reading time.
     ward.alert(&["Fire on floor 2.\nLeave by the west stairs."]);
     for part in
         ["EMERGENCY", "Fire on floor 2.", "Leave by the west stairs.", "From Clinic West", "Press Enter"]
     {
         patient.says(part);
     }
-    // Its clock is wound back, so that this Enter is too early however late it comes.
+    // Set the app's clock back, so that this Enter is too early however slow the machine is.
     clock.set(0, 0);
     patient.types("");
     patient.says("Please read this first");
@@ -51,46 +51,46 @@ fn a_nurse_and_a_patient_are_told_everything_in_sentences() {
     ward.gateway().wait(&json!({"event": "receipt", "patient": "P001", "stage": "acknowledged"}));
     nurse.says("Jörg Müßig has read");
 
-    // What needs somebody is told when it begins and when it ends.
+    // The console reports an alarm when it is raised and when it is resolved.
     let _wearable = ward.pair_wearable("W1", "P001", &[]);
     let finger = |to: &str| ward.spot.run("wearable", &["ctl", "--name", "W1", "finger", to]).ended(0, &[]);
     finger("off");
-    nurse.says("LOOK: Jörg Müßig (room 12): finger sensor off");
+    nurse.says("LOW ALARM: Jörg Müßig (room 12): SpO2 sensor off");
     finger("on");
-    nurse.says("OVER after");
+    nurse.says("RESOLVED after");
     nurse.types("");
     nurse.says("skin temperature 3");
 
-    // What would cut the patient off asks first; the ward goes on without its console.
+    // Closing the patient app needs confirmation. Closing the console leaves the gateway running.
     patient.types("q");
-    patient.says("emergencies neither, until you start it again. Type y for yes");
+    patient.says("emergency alerts until you start the app again. Type y for yes");
     patient.types("");
     patient.types("q");
     patient.says("Type y for yes");
     patient.types("y");
     patient.end().ended(0, &[]);
-    nurse.says("Jörg Müßig: computer off");
+    nurse.says("Jörg Müßig: patient app offline");
     nurse.types("q");
     nurse.end().ended(0, &[]);
     ward.ask(&["status"]);
 }
 
 #[test]
-fn a_ward_that_is_shown_comes_back_with_its_gateway() {
+fn console_reconnects_after_a_gateway_restart() {
     let mut ward = Ward::open();
     let nurse = Program::attended(ward.spot.command("gateway", &["console", "--plain"]));
-    nurse.says("Press Enter to hear how every bed is");
+    nurse.says("Press Enter for the status of every bed");
     ward.take_gateway().kill();
-    nurse.says("NOBODY is watched over from here");
+    nurse.says("This console is NOT MONITORING patients");
     ward.start();
-    nurse.says("The gateway is back.");
-    nurse.says("OVER after");
+    nurse.says("Reconnected to the gateway.");
+    nurse.says("RESOLVED after");
     ward.ask(&["patient", "add", "Jörg Müßig"]);
     nurse.says("Jörg Müßig");
 }
 
 #[test]
-fn an_id_needs_no_flag_and_is_found_in_any_case() {
+fn ids_are_positional_and_case_insensitive() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let _wearable = ward.pair_wearable("W1", "p001", &[]);
@@ -104,7 +104,7 @@ fn an_id_needs_no_flag_and_is_found_in_any_case() {
     assert!(ward.verb(&["audit", "list"]).text().contains("device W1"));
     assert_eq!(ward.ask(&["--id", "D001", "status"])["doctor"], "D001");
 
-    // What changes something wants the whole id.
+    // Commands that change a device require its full id.
     let uuid = ward.ask(&["wearables"])[0]["id"].as_str().unwrap().to_owned();
     ward.verb(&["revoke", &uuid[..8]]).ended(1, &["there is no patient or device"]);
     ward.verb(&["settings", &uuid[..8], "--sample", "1s", "--upload", "1s"])
@@ -114,11 +114,11 @@ fn an_id_needs_no_flag_and_is_found_in_any_case() {
     ward.verb(&["revoke", "P001"]).ended(1, &["no computer of P001", "P001 wears W1"]);
     assert_eq!(ward.ask(&["revoke", "w1"]), json!(uuid));
 
-    // But the beginning of an alert's is enough to call it off, if it is the only one.
+    // An unambiguous prefix of an alert's id is enough to cancel it.
     let (_, first) = ward.alert(&["Fire"]);
     let id = first["alert"].as_str().unwrap();
     let said = ward.verb(&["alert", "--cancel", &id[..13], "--json", "--wait", "0s"]);
     assert_eq!(said.json()["cancels"], *id, "{said:?}");
     ward.verb(&["alert", "--cancel", "0"]).ended(1, &["type more of the id", "\"Fire\""]);
-    ward.verb(&["alert", "--cancel", "ffff"]).ended(1, &["no alert of late"]);
+    ward.verb(&["alert", "--cancel", "ffff"]).ended(1, &["no recent alert"]);
 }

@@ -1,4 +1,4 @@
-//! Another program has its values scored.
+//! The anomaly scoring endpoint `POST /predict` and its tokens.
 
 use std::{fs, io::Write};
 
@@ -13,8 +13,8 @@ use crate::support::{
 
 const SECRET: &str = "7Qm2xK9vLp4Rz8Tn1Wc6Yb3Hd5Fg0JsA";
 
-/// The JSON that a script prints; `None` if a package is missing.
-#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+/// Runs a Python script and returns the JSON that it prints, or `None` if a package is missing.
+#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 pub(crate) fn python(spot: &Spot, packages: &str, script: &str, arguments: &[&str]) -> Option<Value> {
     let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
     let ran =
@@ -28,7 +28,7 @@ pub(crate) fn python(spot: &Spot, packages: &str, script: &str, arguments: &[&st
     Some(serde_json::from_slice(&ran.stdout).unwrap())
 }
 
-/// The settings file of a gateway with an old peer.
+/// Writes a configuration file that accepts HS256 tokens from a legacy service, and returns its path.
 fn old_peer(spot: &Spot, secret: &str) -> String {
     let settings = spot.path().join("gateway.toml");
     fs::write(spot.path().join("peer"), format!("{secret}\n")).unwrap();
@@ -42,13 +42,13 @@ fn old_peer(spot: &Spot, secret: &str) -> String {
 
 #[track_caller]
 fn refuses(https: &Https<'_>, token: &str, why: &str) {
-    // The body never comes whole: who waited for it would not answer.
+    // Send an incomplete body, to prove that the token is rejected before the body is read.
     let (status, said) = https.curl("/predict", token, &["--http1.1", "-H", "content-length: 99", "-d", "{"]);
     assert!(status == 401 && said.contains(why) && said.contains("NEWS2"), "{why}: {status} {said}");
 }
 
 #[test]
-fn a_stored_reading_has_the_score_that_predict_gives() {
+fn stored_score_matches_the_predict_endpoint() {
     let device = Device::new(1);
     let Some(hospital) = Hospital::open(&[&device], "", &WEB) else { return };
     let (https, token) = (Https::to(&hospital.ward), token(&hospital.ward, "scorer", "1h"));
@@ -68,7 +68,7 @@ fn a_stored_reading_has_the_score_that_predict_gives() {
 }
 
 #[test]
-fn what_lacks_an_input_has_no_score_and_is_told_which() {
+fn incomplete_reading_gets_no_score_and_lists_missing_inputs() {
     let ward = Ward::open_with(&WEB);
     let (https, token) = (Https::to(&ward), token(&ward, "scorer", "1h"));
     let mut reading = vitals(72).write();
@@ -88,7 +88,7 @@ fn what_lacks_an_input_has_no_score_and_is_told_which() {
 }
 
 #[test]
-fn a_scorers_token_opens_the_score_alone_and_outlives_a_restart_until_it_is_taken_back() {
+fn scorer_token_allows_only_scoring_until_revoked() {
     let mut ward = Ward::open_with(&WEB);
     let good = token(&ward, "scorer", "1h");
     ward.crash_and_restart();
@@ -97,19 +97,19 @@ fn a_scorers_token_opens_the_score_alone_and_outlives_a_restart_until_it_is_take
     assert_eq!(https.post("/predict", &good, &vitals(72).write()).1["status"], "scored");
     assert_eq!(https.post("/api/patients", &good, &json!({})).0, 401);
     assert_eq!(https.post("/enter", "", &json!({"token": good})).0, 401);
-    refuses(&https, "", "no Authorization");
+    refuses(&https, "", "Bearer TOKEN is missing");
     refuses(&https, &token(&ward, "scorer", "1ms"), "expired");
-    refuses(&https, &token(&ward, "doctor", "1h"), "no JWT");
-    refuses(&https, &token(&Ward::open_with(&WEB), "scorer", "1h"), "no JWT");
+    refuses(&https, &token(&ward, "doctor", "1h"), "not a JWT");
+    refuses(&https, &token(&Ward::open_with(&WEB), "scorer", "1h"), "not a JWT");
     ward.ask(&["token", "revoke", "1"]);
-    refuses(&https, &good, "taken back");
+    refuses(&https, &good, "was revoked");
     ward.verb(&["token", "create", "--role", "scorer", "--expires", "367d"]).ended(64, &["at most"]);
-    ward.verb(&["staff", "add", "A", "--role", "scorer"]).ended(64, &["a role is"]);
+    ward.verb(&["staff", "add", "A", "--role", "scorer"]).ended(64, &["the role must be"]);
     ward.verb(&["staff", "add", "A", "--role", "auditor"]).ended(64, &["gateway audit export"]);
 }
 
 #[test]
-fn a_refusal_is_not_lost_in_a_reset_of_http_2() {
+fn http2_client_receives_401_despite_stream_reset() {
     let ward = Ward::open_with(&WEB);
     let https = Https::to(&ward);
     for path in ["/predict", "/api/keys"].repeat(8) {
@@ -118,7 +118,7 @@ fn a_refusal_is_not_lost_in_a_reset_of_http_2() {
 }
 
 #[test]
-fn of_the_tokens_that_pyjwt_makes_only_the_old_peers_is_taken_and_only_where_it_is_named() {
+fn only_valid_hs256_tokens_are_accepted_when_configured() {
     const SCRIPT: &str = "
 import json, sys, time, jwt
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -130,11 +130,11 @@ def old(key=secret, alg='HS256', **other):
     said = {'service': 'backend', 'iat': now, 'exp': now + 86400, **other}
     return jwt.encode({name: value for name, value in said.items() if value}, key, alg)
 print(json.dumps({'good': old(), 'bad': {
-    'no JWT': [jwt.encode(claims, None, 'none'), jwt.encode(claims, Ed25519PrivateKey.generate(), 'EdDSA'),
+    'not a JWT': [jwt.encode(claims, None, 'none'), jwt.encode(claims, Ed25519PrivateKey.generate(), 'EdDSA'),
                old(None, 'none'), old(secret[::-1]), old(alg='HS512'), ours.rsplit('.', 1)[0] + '.'],
     'expired': [old(exp=now - 1)],
     'another audience': [old(aud='billing')],
-    'names its service': [old(service=None), old(exp=None), old(iat=now + 3600), old(nbf=now + 3600), old(exp=2 * now)],
+    'must name its service': [old(service=None), old(exp=None), old(iat=now + 3600), old(nbf=now + 3600), old(exp=2 * now)],
 }}))";
     let spot = Spot::new();
     let ward = Ward::open_with(&["--config", &old_peer(&spot, SECRET)]);
@@ -153,7 +153,7 @@ print(json.dumps({'good': old(), 'bad': {
 }
 
 #[test]
-fn production_refuses_a_default_or_short_secret_with_its_line_and_no_profile_takes_an_empty_one() {
+fn weak_hs256_secrets_are_refused() {
     let spot = Spot::new();
     for (secret, profile, why) in [
         ("dev-secret-change-in-production-and-longer", "production", "line 4: hs256_secret_file"),
@@ -169,7 +169,7 @@ fn production_refuses_a_default_or_short_secret_with_its_line_and_no_profile_tak
 }
 
 #[test]
-fn scikit_learn_trained_on_the_same_set_ranks_new_readings_alike() {
+fn scikit_learn_ranks_readings_like_the_gateway() {
     const SCRIPT: &str = "
 import json, numpy
 from scipy.stats import spearmanr

@@ -1,4 +1,4 @@
-//! What `--profile` refuses and allows.
+//! Settings and data that the production and development profiles accept or refuse.
 
 use std::{fs, io::Write, net::TcpStream};
 
@@ -14,7 +14,7 @@ use crate::support::{
 const PRODUCTION: &[&str] = &["--profile", "production"];
 
 #[test]
-fn production_names_every_line_that_it_refuses_and_without_a_profile_the_same_starts() {
+fn production_lists_every_unsafe_configuration_line() {
     let spot = Spot::new();
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let settings = format!(
@@ -44,7 +44,7 @@ fn production_names_every_line_that_it_refuses_and_without_a_profile_the_same_st
 }
 
 #[test]
-fn production_keeps_a_simulator_to_beds_that_it_has_brought_about_itself() {
+fn production_drops_simulated_readings_for_real_patients() {
     let (trial, real) = (Device::new(1), Device::new(2));
     let Some(mut hospital) = Hospital::open(&[&trial, &real], "", PRODUCTION) else { return };
     let simulated = || Vitals { simulated: true, ..vitals(70) };
@@ -60,7 +60,7 @@ fn production_keeps_a_simulator_to_beds_that_it_has_brought_about_itself() {
 }
 
 #[test]
-fn production_takes_nothing_of_a_simulated_wearable_or_box() {
+fn production_refuses_simulated_wearables_and_pico_devices() {
     let spot = Spot::new();
     let file = spot.legacy_settings(&legacy::keys(1..2), "patients = { box1 = 'P001' }");
     let ward = Ward::launched(spot, &[], &[&["--config", &file], PRODUCTION].concat());
@@ -69,7 +69,7 @@ fn production_takes_nothing_of_a_simulated_wearable_or_box() {
     let record = pico::stream::encode(&legacy::record("36.600", 1), &key, pico::Encoding::Simulator);
     let mut simulator = TcpStream::connect(ward.legacy()).unwrap();
     simulator.write_all(record.repeat(2).as_bytes()).unwrap();
-    for words in ["no SIMULATED samples", "it is SIMULATED"] {
+    for words in ["no SIMULATED samples", "the record is SIMULATED"] {
         ward.gateway().wait_for(words, |line| line["event"] == "refused" && line.to_string().contains(words));
     }
     assert_eq!(
@@ -79,7 +79,7 @@ fn production_takes_nothing_of_a_simulated_wearable_or_box() {
 }
 
 #[test]
-fn development_takes_what_anybody_could_write_or_replay_and_marks_it() {
+fn development_accepts_and_marks_insecure_readings() {
     let device = Device::new(1);
     let Some(hospital) = Hospital::open(&[&device], "", &["--profile", "development"]) else { return };
     for message in

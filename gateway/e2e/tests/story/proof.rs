@@ -1,4 +1,4 @@
-//! Who received an alert is proved to somebody who has nothing of the clinic, and a drill shows that one would arrive.
+//! Offline verification of alert receipts, and test broadcasts.
 
 use std::{fs, path::PathBuf};
 
@@ -6,18 +6,18 @@ use serde_json::{Value, json};
 
 use crate::support::{Spot, Ward, until};
 
-/// What a verb prints, to the byte, in a file.
+/// Saves the exact output of `gateway alerts export` to a file.
 pub(crate) fn exported(ward: &Ward, id: &str) -> PathBuf {
     let export = || ward.spot.command("gateway", &["alerts", "export", id]).output().unwrap();
-    // A receipt is told before a slow disk has it, and proved only afterwards.
-    let output = until("it is exported", export, |output| output.status.success());
+    // Retry, because a receipt is reported before it is stored and can be exported only afterwards.
+    let output = until("the export succeeds", export, |output| output.status.success());
     let file = ward.spot.path().join(format!("{id}.jsonl"));
     fs::write(&file, output.stdout).unwrap();
     file
 }
 
 #[test]
-fn who_received_an_alert_is_proved_without_the_gateway_to_whoever_has_its_keys_fingerprint() {
+fn receipts_verify_offline_with_the_key_fingerprint() {
     let mut ward = Ward::open();
     let [reader, other] = ["P001", "P002"].map(|id| ward.pair(id, &["--acknowledge"]));
     other.signal("TERM");
@@ -55,7 +55,7 @@ fn who_received_an_alert_is_proved_without_the_gateway_to_whoever_has_its_keys_f
 }
 
 #[test]
-fn a_drill_tells_whom_an_emergency_would_reach_and_no_patient_sees_it() {
+fn test_broadcast_reports_reach_and_is_hidden_from_patients() {
     let ward = Ward::open();
     let present = ward.pair("P001", &[]);
     ward.pair("P002", &[]).kill();
@@ -73,7 +73,7 @@ fn a_drill_tells_whom_an_emergency_would_reach_and_no_patient_sees_it() {
     assert_eq!((&status["reach"]["patients"], &status["reach"]["proved"]), (&json!(2), &json!(1)));
     assert_eq!(status["last_drill"]["reached"], 1);
     let said = ward.verb(&["status"]).text();
-    assert!(said.contains("1 of 2 can be reached") && said.contains("last drill"), "{said}");
+    assert!(said.contains("1 of 2 reachable") && said.contains("last drill"), "{said}");
 
     let id = drill["drill"].as_str().unwrap();
     let file = exported(&ward, id);
@@ -81,7 +81,7 @@ fn a_drill_tells_whom_an_emergency_would_reach_and_no_patient_sees_it() {
     said.ended(0, &[]);
     assert_eq!((&said.json()["decrypted"], &said.json()["wrong"]), (&json!(1), &json!([])));
 
-    // What came after it is the first that the patient's program tells.
+    // A later real alert must be the first one that the patient client shows.
     ward.alert(&["This is real", "--to", "P001"]);
     present.wait(&json!({"event": "alert", "text": "This is real"}));
     assert_eq!(present.all(&json!({"event": "alert"})).len(), 1);

@@ -1,4 +1,4 @@
-//! A technician sets devices up by what they show, one or fifty, and types no address.
+//! Provisioning by QR code or typed code, singly and in batches, without entering an address.
 
 use std::{
     fs,
@@ -13,11 +13,11 @@ use serde_json::{Value, json};
 
 use crate::support::{Program, Proxy, Spot, Ward, program::path_of};
 
-/// Multicast DNS on loopback alone, since all listen there.
+/// Launcher that enables multicast DNS. It stays on loopback, because all programs listen only there.
 const FINDING: [&str; 2] = ["env", "VITALWARD_MDNS=on"];
 
 fn skipped(package: &str) {
-    writeln!(std::io::stderr(), "\n*** SKIPPED: a part of provisioning needs the package {package} ***\n")
+    writeln!(std::io::stderr(), "\n*** SKIPPED: part of a provisioning test needs the package {package} ***\n")
         .ok();
 }
 
@@ -27,7 +27,7 @@ fn showing(ward: &Ward, name: &str) -> Program {
     Program::start(command, None)
 }
 
-/// The text of its QR code, and its fields.
+/// Waits for the device's QR code and returns its text and parsed fields.
 fn shown(device: &Program) -> (String, Value) {
     let view = device.wait(&json!({"event": "provisioning", "provisioningState": "ReadyToPair"}));
     let text = view["qrCodeData"].as_str().unwrap().to_owned();
@@ -36,7 +36,7 @@ fn shown(device: &Program) -> (String, Value) {
 }
 
 #[test]
-fn a_scan_brings_a_wearables_vitals_to_the_ward() {
+fn a_scan_provisions_a_wearable_and_vitals_arrive() {
     let ward = Ward::open();
     ward.ask(&["patient", "add", "Patient A", "--room", "ICU-3B"]);
     assert_eq!(ward.ask(&["provision", "start", "--patient", "p001"])["state"], "ReadyToPair");
@@ -71,7 +71,7 @@ fn a_scan_brings_a_wearables_vitals_to_the_ward() {
     ward.gateway().wait(&json!({"event": "disconnected"}));
     assert_eq!(ward.ask(&["provision", "list"])[0]["errors"], 1);
 
-    // "Last connected" is its login, and then its next one.
+    // `last_connected` is the time of the most recent login.
     let last = |listed: &Value| listed["last_connected"].as_str().unwrap().to_owned();
     assert!(logged_in.contains(&last(listed)), "{logged_in:?} {listed}");
     let began = now();
@@ -80,7 +80,7 @@ fn a_scan_brings_a_wearables_vitals_to_the_ward() {
     let listed = &ward.ask(&["provision", "list"])[0];
     assert!((began..=now()).contains(&last(listed)), "{listed}");
 
-    // Somebody else's X.509 agrees.
+    // Verify the issued certificate independently with OpenSSL.
     let [root, own] = ["caCertificate", "clientCertificate"].map(|name| {
         let (path, text) = (ward.spot.path().join(name), pushed[name].as_str().unwrap());
         fs::write(&path, format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n"))
@@ -98,7 +98,7 @@ fn a_scan_brings_a_wearables_vitals_to_the_ward() {
 }
 
 #[test]
-fn who_replaces_a_wearable_is_told_its_intervals_and_gets_its_label() {
+fn replacement_wearable_inherits_intervals_and_gets_a_label() {
     let ward = Ward::open();
     ward.ask(&["patient", "add", "Patient A"]);
     let _broken = ward.pair_wearable("W1", "P001", &[]);
@@ -106,7 +106,7 @@ fn who_replaces_a_wearable_is_told_its_intervals_and_gets_its_label() {
     let uuid = ward.ask(&["revoke", "W1"]).as_str().unwrap().to_owned();
     for history in [&["journal"][..], &["audit", "list"]] {
         let said = ward.verb(history).text();
-        assert!(said.contains("W1") && !said.contains(&uuid[..8]), "it keeps its name: {said}");
+        assert!(said.contains("W1") && !said.contains(&uuid[..8]), "a revoked device must still be shown by name: {said}");
     }
     let new = showing(&ward, "W2");
     let typed = ward.verb(&["provision", "enter", "ABC-DEF-GH2", "--patient", "P001"]);
@@ -122,7 +122,7 @@ fn who_replaces_a_wearable_is_told_its_intervals_and_gets_its_label() {
 }
 
 #[test]
-fn the_qr_code_in_a_terminal_is_read_by_zbarimg() {
+fn terminal_qr_code_is_readable_by_zbarimg() {
     const PIXELS: usize = 4;
     let ward = Ward::open();
     let wearable = showing(&ward, "W1");
@@ -134,7 +134,7 @@ fn the_qr_code_in_a_terminal_is_read_by_zbarimg() {
     );
     let rows = printed.lines().take_while(|row| row.chars().all(|block| " █▀▄".contains(block)));
     let rows: Vec<Vec<char>> = rows.map(|row| row.chars().collect()).collect();
-    // With a dark terminal around it.
+    // Surround the QR code with a dark border, like a terminal's background.
     let side = (rows[0].len() + 16) * PIXELS;
     let pixel = |at: usize| {
         let (x, y) = ((at % side / PIXELS).checked_sub(8)?, (at / side / PIXELS).checked_sub(8)?);
@@ -157,7 +157,7 @@ fn the_qr_code_in_a_terminal_is_read_by_zbarimg() {
 }
 
 #[test]
-fn fifty_devices_of_a_table_are_found_by_their_codes_and_a_second_run_does_what_was_left() {
+fn fifty_devices_are_provisioned_in_a_resumable_batch() {
     let ward = Ward::launched(Spot::new(), &FINDING, &[]);
     let (mut devices, mut table) = (Vec::new(), String::from("\u{feff}Ward 7;;\r\nPatient;Serial;Code\r\n"));
     for n in 1..=50 {
@@ -180,7 +180,7 @@ fn fifty_devices_of_a_table_are_found_by_their_codes_and_a_second_run_does_what_
         );
     }
     first.end().ended(3, &["49 of 50 provisioned"]);
-    println!("49 devices by their typed codes: {} ms", clock.elapsed().as_millis());
+    println!("provisioning 49 devices by code: {} ms", clock.elapsed().as_millis());
 
     ward.ask(&["patient", "add", "Patient 50"]);
     let second = ward.verb(&line);
@@ -199,8 +199,8 @@ fn fifty_devices_of_a_table_are_found_by_their_codes_and_a_second_run_does_what_
 }
 
 #[test]
-fn a_capture_of_the_call_shows_no_secret_and_works_no_second_time() {
-    // The connection test fails, so the device still listens for the same code.
+fn provisioning_capture_leaks_nothing_and_cannot_be_replayed() {
+    // Make the connection test fail, so that the device keeps listening with the same code.
     let ward = Ward::open_with(&["--address", "127.255.255.254"]);
     ward.ask(&["patient", "add", "Patient A", "--room", "ICU-3B"]);
     let wearable = showing(&ward, "SERIAL-1");
@@ -214,7 +214,7 @@ fn a_capture_of_the_call_shows_no_secret_and_works_no_second_time() {
         .end()
         .ended(1, &["Connection Test Failed"]);
 
-    // Here the gateway is who dials.
+    // In provisioning the gateway opens the connection, so the proxy's directions are swapped.
     let (to_device, from_device) =
         tap.heard().into_iter().map(|heard| (heard.to_gateway, heard.to_client)).next().unwrap();
     let (all, password) = ([&to_device[..], &from_device].concat(), code[4..].replace('-', ""));
@@ -229,14 +229,14 @@ fn a_capture_of_the_call_shows_no_secret_and_works_no_second_time() {
     let mut again = std::net::TcpStream::connect(address).unwrap();
     again.write_all(&to_device).unwrap();
     let mut answer = Vec::new();
-    // It may hang up on what it has not read.
+    // Ignore read errors: the device may reset the connection without reading everything.
     again.read_to_end(&mut answer).ok();
-    assert!(!answer.is_empty() && answer[..44] != from_device[..44], "it answered, with a fresh PAKE");
+    assert!(!answer.is_empty() && answer[..44] != from_device[..44], "the device must reply with a fresh PAKE message");
     wearable.wait(&json!({"provisioningState": "ReadyToPair", "isProvisioned": false}));
 }
 
 #[test]
-fn technicians_provision_administrators_erase_and_the_journal_has_who_else_tried() {
+fn provisioning_enforces_roles_and_journals_refusals() {
     let ward = Ward::open();
     for role in ["nurse", "doctor", "technician", "administrator"] {
         let name = format!("The {role}");
@@ -257,7 +257,7 @@ fn technicians_provision_administrators_erase_and_the_journal_has_who_else_tried
 }
 
 #[test]
-fn provisioning_is_simulated_in_development_alone_and_leaves_nothing_on_the_ward() {
+fn simulated_provisioning_requires_development_profile() {
     Ward::open().verb(&["provision", "simulate"]).ended(1, &["--profile development"]);
     let ward = Ward::open_with(&["--profile", "development"]);
     let simulated = ward.ask(&["provision", "simulate"]);
@@ -266,7 +266,7 @@ fn provisioning_is_simulated_in_development_alone_and_leaves_nothing_on_the_ward
 }
 
 #[test]
-fn a_factorys_manifest_is_imported_unless_it_was_altered() {
+fn factory_manifest_is_imported_unless_altered() {
     let ward = Ward::open();
     let [key, label, manifest] =
         ["maker", "label.svg", "manifest.json"].map(|name| ward.spot.path().join(name).display().to_string());
@@ -287,14 +287,14 @@ fn a_factorys_manifest_is_imported_unless_it_was_altered() {
     assert_eq!(done["device"], "SN-7");
     let patient = done["patient"].as_str().unwrap();
     ward.ask(&["patient", "discharge", patient, "--yes"]);
-    assert!(ward.ask(&["provision", "list"])[0]["last_connected"].is_string(), "it has been here");
+    assert!(ward.ask(&["provision", "list"])[0]["last_connected"].is_string(), "the last connection time must survive discharge");
     assert!(ward.verb(&["patient", "show", patient]).text().contains("none: nothing is measured"));
     fs::write(&manifest, fs::read_to_string(&manifest).unwrap().replace("SN-7", "SN-8")).unwrap();
     ward.verb(&["provision", "import-manifest", &manifest]).ended(64, &["was altered"]);
 }
 
 #[test]
-fn a_gateway_out_of_its_backup_takes_a_certificate_that_is_newer_than_the_backup() {
+fn restored_gateway_accepts_certificate_newer_than_backup() {
     let mut ward = Ward::open();
     let patient = ward.spot.start("patient", &["--provision", "--headless"]);
     ward.ask(&["provision", "scan", &shown(&patient).0, "--patient", "P001"]);

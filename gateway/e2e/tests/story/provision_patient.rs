@@ -1,4 +1,4 @@
-//! A patient's computer shows a code and a technician scans it; then its certificate lives, is renewed, and ends.
+//! Provisioning of a patient's computer by QR code, and its certificate's renewal, expiry and revocation.
 
 use std::{
     fs,
@@ -36,7 +36,7 @@ fn ctl(spot: &Spot, action: &str) -> Value {
 }
 
 fn scan_line(shown: &Value) -> Vec<&str> {
-    // A computer that is paired says itself whose it is.
+    // An already paired computer identifies its own patient, so `--patient` is omitted.
     let whose: &[&str] = if shown["isProvisioned"] == true { &[] } else { &["--patient", "P001"] };
     [&["provision", "scan", shown["qrCodeData"].as_str().unwrap()], whose].concat()
 }
@@ -45,7 +45,7 @@ fn scan(ward: &Ward, shown: &Value) -> Said {
     ward.verb(&scan_line(shown))
 }
 
-/// P001, on a computer that knew neither an id nor an address.
+/// Provisions P001 on a computer that was started without an id or gateway address.
 pub(crate) fn provisioned(ward: &Ward) -> Program {
     let patient = start(&ward.spot, &["--provision"]);
     scan(ward, &reaches(&patient, "ReadyToPair")).ended(0, &[]);
@@ -81,7 +81,7 @@ fn files(spot: &Spot) -> Vec<PathBuf> {
     all.filter(|path| path.extension().is_some_and(|end| end == "json")).collect()
 }
 
-/// Another home with the folder as it is now.
+/// Copies the patient's JSON files to a new home directory.
 fn copied(spot: &Spot) -> Spot {
     let copy = Spot::new();
     host::datadir::DataDir::open(&folder(&copy)).unwrap();
@@ -99,7 +99,7 @@ fn on_machine(spot: &Spot, id: &str, more: &[&str]) -> Program {
     Program::start(command, None)
 }
 
-/// The way to the server URL, which is broken at first.
+/// A proxy at the gateway's advertised address, which corrupts all traffic while `is_broken` is set.
 struct Road {
     proxy: Proxy,
     is_broken: Arc<AtomicBool>,
@@ -127,7 +127,7 @@ fn behind_a_road() -> (Ward, Road) {
     (ward, Road { proxy, is_broken, used, _gateway: gateway })
 }
 
-/// The power fails once the configuration is kept, and before it has logged in.
+/// Simulates a power cut after the client stores its new configuration but before it logs in.
 fn cut_off(ward: &Ward, road: &Road, patient: Program, shown: &Value) -> Program {
     let technician = ward.spot.start("gateway", &scan_line(shown));
     road.used.recv_timeout(PATIENCE).unwrap();
@@ -137,7 +137,7 @@ fn cut_off(ward: &Ward, road: &Road, patient: Program, shown: &Value) -> Program
 }
 
 #[test]
-fn a_scanned_computer_gets_alerts_and_keeps_its_keys_sealed_to_its_machine() {
+fn provisioned_computer_gets_alerts_and_seals_its_keys() {
     let ward = Ward::open();
     let patient = provisioned(&ward);
     gets(&ward, &patient, "Welcome");
@@ -158,7 +158,7 @@ fn a_scanned_computer_gets_alerts_and_keeps_its_keys_sealed_to_its_machine() {
 }
 
 #[test]
-fn a_computer_that_is_nobodys_answers_ctl_and_leaves_nothing_behind() {
+fn unprovisioned_computer_answers_ctl_and_leaves_no_files() {
     let spot = Spot::new();
     spot.run("patient", &["ctl", "provision", "show"]).ended(69, &["patient --provision"]);
     let patient = start(&spot, &["--provision"]);
@@ -167,7 +167,7 @@ fn a_computer_that_is_nobodys_answers_ctl_and_leaves_nothing_behind() {
     let status = ctl(&spot, "show");
     assert!((1..=600).contains(&status["expirationTime"].as_u64().unwrap()), "{status}");
     assert!(status["qrCodeData"].as_str().unwrap().contains(shown["pairingCode"].as_str().unwrap()));
-    // Its eight properties; and to the last of them belongs a date.
+    // The status has eight properties, plus the certificate's expiry date.
     let all = json!({
         "provisioningState": "ReadyToPair",
         "pairingCode": shown["pairingCode"],
@@ -190,7 +190,7 @@ fn a_computer_that_is_nobodys_answers_ctl_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn without_a_machine_id_or_a_control_socket_no_code_is_shown_and_alerts_come() {
+fn missing_machine_id_blocks_provisioning_but_not_alerts() {
     let ward = Ward::open();
     on_machine(&ward.spot, "", &["--provision"]).end().ended(78, &["no id to seal keys to"]);
     ward.pair("P001", &[]).kill();
@@ -205,7 +205,7 @@ fn without_a_machine_id_or_a_control_socket_no_code_is_shown_and_alerts_come() {
 }
 
 #[test]
-fn the_same_keys_without_the_certificate_are_refused() {
+fn provisioned_keys_are_refused_without_the_certificate() {
     let ward = Ward::open();
     provisioned(&ward).kill();
     let file = folder(&ward.spot).join("identity.json");
@@ -217,7 +217,7 @@ fn the_same_keys_without_the_certificate_are_refused() {
 }
 
 #[test]
-fn after_three_failed_logins_the_old_session_goes_on_and_a_retry_succeeds() {
+fn failed_connection_test_keeps_session_and_can_be_retried() {
     let (ward, road) = behind_a_road();
     let patient = ward.pair("P001", &[]);
     scan(&ward, &ordered_to_show(&ward, &patient)).ended(1, &["Connection Test Failed"]);
@@ -229,11 +229,11 @@ fn after_three_failed_logins_the_old_session_goes_on_and_a_retry_succeeds() {
     ward.ask(&["provision", "retry"]);
     in_group(&patient);
     let address = fs::read_to_string(folder(&ward.spot).join("address.json")).unwrap();
-    assert!(address.contains(&road.proxy.address()), "the one that was typed is gone");
+    assert!(address.contains(&road.proxy.address()), "the provisioned address must replace the typed one");
 }
 
 #[test]
-fn a_first_provisioning_goes_on_after_a_power_cut() {
+fn first_provisioning_resumes_after_a_power_cut() {
     let (ward, road) = behind_a_road();
     let patient = start(&ward.spot, &["--provision"]);
     let shown = reaches(&patient, "ReadyToPair");
@@ -244,7 +244,7 @@ fn a_first_provisioning_goes_on_after_a_power_cut() {
 }
 
 #[test]
-fn a_computer_that_missed_that_its_new_keys_were_taken_heals_itself() {
+fn computer_recovers_after_missing_its_key_confirmation() {
     let (ward, road) = behind_a_road();
     let patient = ward.pair("P001", &[]);
     let shown = ordered_to_show(&ward, &patient);
@@ -256,40 +256,40 @@ fn a_computer_that_missed_that_its_new_keys_were_taken_heals_itself() {
     let mut patient = Program::attended(unaware.command("patient", &["--headless"]));
     is_refused(&patient, "does not know this computer");
     road.is_broken.store(false, Ordering::SeqCst);
-    // It does not wait for the next minute then.
+    // A call for help makes the client retry at once instead of after its one-minute backoff.
     patient.types("help");
     patient.wait(&json!({"event": "help", "state": "heard"}));
     assert!(!folder(&unaware).join("pending.json").exists());
 }
 
 #[test]
-fn a_rotation_leaves_no_gap_and_the_folder_from_before_it_is_refused() {
+fn rotation_keeps_the_session_and_revokes_old_certificate() {
     let ward = Ward::open();
     let patient = provisioned(&ward);
     let before = copied(&ward.spot);
     ward.ask(&["cert", "rotate", "P001"]);
     gets(&ward, &patient, "Afterwards");
-    is_refused(&start(&before, &[]), "taken back this computer's permission");
+    is_refused(&start(&before, &[]), "withdrawn this computer's permission");
     assert_eq!(patient.all(&json!({"event": "session"})).len(), 1);
     patient.kill();
     in_group(&start(&ward.spot, &[]));
 }
 
 #[test]
-fn a_power_cut_within_a_renewal_locks_nobody_out() {
+fn interrupted_renewal_does_not_lock_out_the_client() {
     let ward = Ward::open();
     let patient = provisioned(&ward);
-    // The certificate is issued, and never reaches the disk.
+    // Block the temporary file, so that the certificate is issued but never stored.
     let draft = folder(&ward.spot).join("identity.json.new");
     fs::create_dir(&draft).unwrap();
     assert_ne!(ward.verb(&["cert", "rotate", "P001"]).code, Some(0));
-    assert!(patient.kill().err.contains("not kept yet"));
+    assert!(patient.kill().err.contains("cannot store the new certificate"));
     fs::remove_dir(draft).unwrap();
     in_group(&start(&ward.spot, &[]));
 }
 
 #[test]
-fn a_computer_that_was_off_for_400_days_is_renewed_and_for_500_refused() {
+fn certificate_renews_after_400_days_offline_but_not_500() {
     let clock = SetClock::new();
     let mut ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
     provisioned(&ward).kill();
@@ -301,11 +301,11 @@ fn a_computer_that_was_off_for_400_days_is_renewed_and_for_500_refused() {
     patient.kill();
     clock.set((400 + 500) * DAY, 0);
     ward.crash_and_restart();
-    is_refused(&start(&ward.spot, &[]), "away for too long");
+    is_refused(&start(&ward.spot, &[]), "offline for too long");
 }
 
 #[test]
-fn an_invited_computer_keeps_all_after_an_abort_and_its_messages_after_a_success() {
+fn reprovisioning_an_invited_computer_keeps_its_data() {
     for release in [None].into_iter().chain(releases::all().into_iter().map(Some)) {
         let ward = Ward::open();
         let code = ward.code(&["--patient", "P001"]);
@@ -333,19 +333,19 @@ fn an_invited_computer_keeps_all_after_an_abort_and_its_messages_after_a_success
 }
 
 #[test]
-fn a_reset_computer_is_not_provisioned_and_an_invitation_pairs_it_without_a_certificate() {
+fn reset_computer_can_pair_without_a_certificate() {
     let ward = Ward::open();
     let patient = provisioned(&ward);
     ward.ask(&["provision", "reset", "P001", "--yes"]);
     reaches(&patient, "NotProvisioned");
-    patient.end().ended(78, &["off its list"]);
+    patient.end().ended(78, &["removed this computer's access"]);
     let patient = ward.pair("P001", &[]);
     gets(&ward, &patient, "Invited");
     assert_eq!(ctl(&ward.spot, "show")["certificateStatus"], "none");
 }
 
 #[test]
-fn another_doctor_or_patient_does_not_get_the_folder() {
+fn computer_cannot_move_to_another_doctor_or_patient() {
     let (ward, elsewhere) = (Ward::open(), Spot::new());
     let patient = provisioned(&ward);
     let shown = ctl(&ward.spot, "start");
@@ -363,23 +363,23 @@ fn another_doctor_or_patient_does_not_get_the_folder() {
 }
 
 #[test]
-fn a_factory_reset_leaves_no_key_and_no_message() {
+fn factory_reset_erases_keys_and_messages() {
     let ward = Ward::open();
     let patient = provisioned(&ward);
     gets(&ward, &patient, "Private");
     ward.ask(&["provision", "factory-reset", "P001", "--yes"]);
     patient.end().ended(78, &["erased"]);
     assert!(files(&ward.spot).is_empty());
-    assert!(ward.verb(&["audit", "list", "--patient", "P001"]).text().contains("is told to erase itself"));
+    assert!(ward.verb(&["audit", "list", "--patient", "P001"]).text().contains("sent a factory reset to"));
     provisioned(&ward);
 }
 
 #[test]
-fn a_re_provisioning_takes_no_other_computer_and_moves_none() {
+fn reprovisioning_rejects_another_computer_or_patient() {
     let ward = Ward::open();
     let patient = provisioned(&ward);
     ward.verb(&["provision", "reprovision", "P001", "--patient", "P002", "--yes"])
-        .ended(1, &["goes to no other"]);
+        .ended(1, &["cannot be reassigned"]);
     ordered_to_show(&ward, &patient);
     let next_bed = Spot::new();
     let neighbours = start(&next_bed, &["--provision"]);
@@ -387,5 +387,5 @@ fn a_re_provisioning_takes_no_other_computer_and_moves_none() {
         .ended(1, &["not the device that is being re-provisioned"]);
     ward.ask(&["provision", "cancel"]);
     gets(&ward, &patient, "Still mine");
-    assert_eq!(ctl(&ward.spot, "show")["provisioningState"], "Provisioned", "its code is gone");
+    assert_eq!(ctl(&ward.spot, "show")["provisioningState"], "Provisioned", "the code must no longer be shown");
 }

@@ -1,4 +1,4 @@
-//! A wearable's provisioning when it is not the first, or does not go well: what it keeps, and what it loses.
+//! Re-provisioning, resets and failed provisioning of a wearable, and which data survives each.
 
 use std::{fs, os::unix::fs::PermissionsExt};
 
@@ -16,7 +16,7 @@ fn open(options: &[&str]) -> Ward {
     ward
 }
 
-/// It is told no address.
+/// Starts wearable W001 without a gateway address.
 fn start(spot: &Spot, more: &[&str]) -> Program {
     spot.start("wearable", &[&["--name", "W001", "--headless", "--speed", "10"], more].concat())
 }
@@ -45,7 +45,7 @@ pub(crate) fn provisioned(ward: &Ward, more: &[&str]) -> Program {
     wearable
 }
 
-/// So many acknowledgements come in the old session while the code is shown.
+/// Re-provisions the wearable, waiting for `meanwhile` acknowledgements in the old session before scanning.
 fn reprovision(ward: &Ward, wearable: &Program, meanwhile: usize) -> Said {
     ward.verb(&["provision", "reprovision", "W001", "--yes"]).ended(0, &[]);
     let shown = reaches(wearable, "Reprovisioning");
@@ -60,13 +60,13 @@ fn goes_on_without_a_gap(ward: &Ward, wearable: &Program) {
 }
 
 #[test]
-fn a_reprovisioning_loses_no_sample_and_later_starts_need_no_address() {
+fn reprovisioning_keeps_samples_and_stores_the_address() {
     let ward = open(&[]);
     let wearable = provisioned(&ward, &[]);
     reprovision(&ward, &wearable, 2).ended(0, &[]);
     goes_on_without_a_gap(&ward, &wearable);
     wearable.kill();
-    // As if power had failed before this was written.
+    // Simulate a power cut before the address file was written.
     fs::remove_file(ward.spot.path().join("wearable-W001/gateway")).unwrap();
     let wearable = start(&ward.spot, &[]);
     assert_eq!(reaches(&wearable, "Provisioned")["serverUrl"], format!("tcp://{}", ward.wearables));
@@ -74,7 +74,7 @@ fn a_reprovisioning_loses_no_sample_and_later_starts_need_no_address() {
 }
 
 #[test]
-fn a_failed_connection_test_keeps_the_old_pairing_and_its_folder_unsealed() {
+fn failed_connection_test_keeps_the_old_pairing() {
     let ward = open(&["--address", "127.9.9.9"]);
     let wearable = ward.pair_wearable("W001", "P001", &["--speed", "10"]);
     let before = reaches(&wearable, "Provisioned");
@@ -87,7 +87,7 @@ fn a_failed_connection_test_keeps_the_old_pairing_and_its_folder_unsealed() {
 }
 
 #[test]
-fn a_new_wearable_that_nobody_attends_ends_only_when_no_gateway_can_retry() {
+fn headless_wearable_exits_when_tries_or_code_run_out() {
     let ward = open(&["--address", "127.9.9.9"]);
     let wearable = start(&ward.spot, &["--provision"]);
     scan(&ward, &reaches(&wearable, "ReadyToPair")).ended(1, &["Connection Test Failed"]);
@@ -99,7 +99,7 @@ fn a_new_wearable_that_nobody_attends_ends_only_when_no_gateway_can_retry() {
 }
 
 #[test]
-fn after_a_power_cut_at_any_write_it_shows_a_new_code_or_finishes_by_itself() {
+fn provisioning_survives_a_power_cut_at_every_write() {
     for write in 1..=12 {
         let ward = open(&[]);
         let wearable = start(&ward.spot, &["--provision"]);
@@ -108,7 +108,7 @@ fn after_a_power_cut_at_any_write_it_shows_a_new_code_or_finishes_by_itself() {
         let line = ["provision", "scan", shown["qrCodeData"].as_str().unwrap(), "--patient", "P001"];
         let scanning = ward.spot.start("gateway", &line);
         if wearable.wait(&json!({"event": "boot", "reason": "power cut"}))["mode"] == "Unprovisioned" {
-            assert!(write <= 3, "two pages are erased, and the third write keeps it");
+            assert!(write <= 3, "the configuration must be durable after two page erases and one write");
             assert_ne!(reaches(&wearable, "ReadyToPair")["pairingCode"], shown["pairingCode"]);
             continue;
         }
@@ -119,7 +119,7 @@ fn after_a_power_cut_at_any_write_it_shows_a_new_code_or_finishes_by_itself() {
 }
 
 #[test]
-fn a_provisioned_folder_is_private_and_opens_on_no_other_machine() {
+fn provisioned_data_is_private_and_sealed_to_the_machine() {
     let ward = open(&[]);
     provisioned(&ward, &["--samples", "1"]).end().ended(0, &[]);
     for file in fs::read_dir(ward.spot.path().join("wearable-W001")).unwrap().map(Result::unwrap) {
@@ -138,15 +138,15 @@ fn a_provisioned_folder_is_private_and_opens_on_no_other_machine() {
 }
 
 #[test]
-fn a_rotated_certificate_is_kept_and_the_session_goes_on() {
+fn rotated_certificate_is_stored_without_ending_the_session() {
     let ward = open(&[]);
     let wearable = provisioned(&ward, &[]);
-    // Certificates count in seconds, and these samples take more than one.
+    // Let more than a second pass, because certificate times have a resolution of one second.
     more_acknowledgements(&wearable, 15);
     let before = view(&ward.spot);
     ward.verb(&["cert", "rotate", "W001"]).ended(0, &[]);
     let end = "certificateExpiresAt";
-    let after = wearable.wait_for("a later end", |line| line[end].as_str() > before[end].as_str());
+    let after = wearable.wait_for("a later expiry time", |line| line[end].as_str() > before[end].as_str());
     goes_on_without_a_gap(&ward, &wearable);
     assert_eq!(wearable.all(&json!({"event": "session"})).len(), 1);
     wearable.kill();
@@ -154,7 +154,7 @@ fn a_rotated_certificate_is_kept_and_the_session_goes_on() {
 }
 
 #[test]
-fn a_wearable_that_was_reset_is_not_provisioned_and_can_be_again() {
+fn reset_wearable_can_be_provisioned_again() {
     let ward = open(&[]);
     let wearable = provisioned(&ward, &["--button"]);
     ward.verb(&["provision", "reset", "W001", "--yes"]).ended(0, &[]);
@@ -164,7 +164,7 @@ fn a_wearable_that_was_reset_is_not_provisioned_and_can_be_again() {
 }
 
 #[test]
-fn a_factory_reset_is_answered_and_leaves_no_configuration_and_no_sample() {
+fn factory_reset_erases_configuration_and_samples() {
     let ward = open(&[]);
     let wearable = provisioned(&ward, &[]);
     ward.verb(&["provision", "factory-reset", "W001", "--yes"]).ended(0, &[]);
@@ -176,7 +176,7 @@ fn a_factory_reset_is_answered_and_leaves_no_configuration_and_no_sample() {
 }
 
 #[test]
-fn the_buttons_window_is_told_in_the_same_states_and_is_never_open_beside_the_other() {
+fn button_pairing_and_provisioning_are_mutually_exclusive() {
     let ward = open(&[]);
     let wearable = ward.wearable("W001", &["--show-code"]);
     let code = || ctl(&ward.spot, "status").json()["code"].clone();
@@ -195,7 +195,7 @@ fn the_buttons_window_is_told_in_the_same_states_and_is_never_open_beside_the_ot
 }
 
 #[test]
-fn a_fleet_shows_its_codes_and_needs_neither_codes_nor_an_address_the_next_time() {
+fn provisioned_fleet_restarts_without_codes_or_address() {
     let ward = open(&[]);
     let line = ["fleet", "--count", "2", "--seconds", "1", "--json", "--provision"];
     let fleet = ward.spot.start("wearable", &line);
@@ -207,7 +207,7 @@ fn a_fleet_shows_its_codes_and_needs_neither_codes_nor_an_address_the_next_time(
 }
 
 #[test]
-fn a_wearable_of_a_release_is_offered_the_step_and_keeps_its_settings() {
+fn released_wearable_data_survives_reprovisioning() {
     for release in releases::all() {
         let ward = Ward::launched(releases::unpacked(&release), &[], &[]);
         let wearable = start(&ward.spot, &["--gateway", &ward.wearables]);
@@ -222,7 +222,7 @@ fn a_wearable_of_a_release_is_offered_the_step_and_keeps_its_settings() {
 }
 
 #[test]
-fn a_network_stays_over_new_keys_and_one_that_cannot_be_joined_fails_the_test() {
+fn reprovisioning_keeps_wifi_and_rejects_unusable_network() {
     let ward = open(&[]);
     let wearable = start(&ward.spot, &["--provision"]);
     let scanning = |state, network| {
@@ -242,13 +242,13 @@ fn a_network_stays_over_new_keys_and_one_that_cannot_be_joined_fails_the_test() 
     ward.ask(&["provision", "reprovision", "W001", "--yes"]);
     let failing = scanning("Reprovisioning", "nowhere");
     wearable.wait(&json!({"event": "hotspot", "network": "nowhere"}));
-    wearable.wait_for("a first attempt that ends", |line| line["event"] == "disconnected");
+    wearable.wait_for("the first connection attempt to end", |line| line["event"] == "disconnected");
     failing.end().ended(1, &["Connection Test Failed"]);
     goes_on_without_a_gap(&ward, &wearable);
 }
 
 #[test]
-fn a_call_for_help_from_before_its_new_keys_is_still_the_patients() {
+fn unsent_call_for_help_survives_reprovisioning() {
     let ward = open(&[]);
     let wearable = provisioned(&ward, &[]);
     ctl(&ward.spot, "network off").ended(0, &[]);

@@ -1,4 +1,4 @@
-//! What is out there goes on working: the programs of each released main, and the data that they wrote.
+//! Compatibility with the programs of each earlier release and the data that they wrote.
 
 mod promises;
 
@@ -19,17 +19,17 @@ use crate::{
 /// The first release, for tests about what its programs cannot do.
 pub(crate) const FIRST: &str = "a6d06a1";
 
-/// The folder of each release, once. `VITALWARD_RELEASES` lists where to look, separated like `PATH`.
+/// Returns each release's directory. `VITALWARD_RELEASES` lists where to look, separated like `PATH`.
 pub(crate) fn all() -> Vec<PathBuf> {
     find("release", |_| true)
 }
 
-/// The folder of this release, if it is available.
+/// Returns the directory of the release built from `commit`, if it is available.
 pub(crate) fn named(commit: &str) -> Vec<PathBuf> {
     find(&format!("release {commit}"), |release| release.ends_with(commit))
 }
 
-/// The releases with an index of their answers and routes; they also have a backup and exported files.
+/// Returns the releases that have an index of recorded responses and routes, a backup and exported files.
 fn indexed() -> Vec<PathBuf> {
     find("release with an index.json", |release| release.join("index.json").exists())
 }
@@ -49,13 +49,13 @@ fn find(what: &str, is_wanted: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
             "\n!!! SKIP: no {what} in {}: compatibility with it is NOT checked. Set VITALWARD_RELEASES.\n\n",
             places.display()
         );
-        // Past the test's own output, which is kept back while it passes.
+        // Write to stderr directly, because the test harness hides the output of passing tests.
         io::stderr().write_all(skipped.as_bytes()).unwrap();
     }
     found
 }
 
-/// A computer with the data that a release wrote.
+/// Unpacks a release's recorded data into a new home directory.
 pub(crate) fn unpacked(release: &Path) -> Spot {
     let (spot, data) = (Spot::new(), release.join("data.tar.xz"));
     spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()]).ended(0, &[]);
@@ -69,7 +69,7 @@ fn answer(release: &Path, name: &str) -> Value {
 /// Fields that are left out while no device is connected or no one is being called.
 const TRANSIENT: [&str; 4] = ["data_age_ms", "simulated", "parts", "who"];
 
-/// Whether `new` has every field that `old` has, at every depth.
+/// Asserts that `new` has every field of `old`, with the same type, at every depth.
 #[track_caller]
 fn has_all_fields(new: &Value, old: &Value) {
     match (new, old) {
@@ -77,7 +77,7 @@ fn has_all_fields(new: &Value, old: &Value) {
             for (name, old) in old {
                 match new.get(name) {
                     Some(new) => has_all_fields(new, old),
-                    None => assert!(TRANSIENT.contains(&name.as_str()), "{name} is gone: {new:?}"),
+                    None => assert!(TRANSIENT.contains(&name.as_str()), "the field {name} is missing: {new:?}"),
                 }
             }
         }
@@ -89,13 +89,13 @@ fn has_all_fields(new: &Value, old: &Value) {
     }
 }
 
-/// The same list without what is so only while the gateway runs.
+/// Reduces each row to `fields`, leaving out run-time state.
 fn lasting(list: &Value, fields: &[&str]) -> Vec<Value> {
     let row = |row: &Value| fields.iter().map(|field| row[field].clone()).collect();
     list.as_array().unwrap().iter().map(row).collect()
 }
 
-/// A program of the release on a computer that has its data.
+/// Starts a released program in the ward's home directory.
 pub(crate) fn released(ward: &Ward, release: &Path, program: &str, arguments: &[&str]) -> Program {
     let mut command = ward.spot.command("env", &[]);
     command.arg(release.join(program)).args(arguments);
@@ -103,7 +103,7 @@ pub(crate) fn released(ward: &Ward, release: &Path, program: &str, arguments: &[
 }
 
 #[test]
-fn what_a_release_wrote_is_all_there_and_its_programs_go_on_without_a_new_pairing() {
+fn released_data_and_clients_work_without_pairing_again() {
     for release in all() {
         let ward = Ward::launched(unpacked(&release), &[], &[]);
 
@@ -124,7 +124,7 @@ fn what_a_release_wrote_is_all_there_and_its_programs_go_on_without_a_new_pairin
             let then = answer(&release, &format!("vitals-{id}.json"));
             let now = ward.ask(&["vitals", "--patient", id, "--last", "1000000"]);
             for old in then.as_array().unwrap() {
-                assert!(now.as_array().unwrap().iter().any(|new| fits(new, old)), "it is not there: {old:#}");
+                assert!(now.as_array().unwrap().iter().any(|new| fits(new, old)), "this sample is missing: {old:#}");
             }
         }
 
@@ -133,9 +133,10 @@ fn what_a_release_wrote_is_all_there_and_its_programs_go_on_without_a_new_pairin
         let first = if release.ends_with(FIRST) { "audited" } else { "started" };
         assert_eq!((&journal[0]["n"], &journal[0]["event"]), (&json!(1), &json!(first)));
 
-        // It sent once a minute; a story has less patience.
+        // The recorded wearable uploads once a minute, which is too slow for a test.
         ward.verb(&["settings", "--wearable", "W001", "--sample", "1s", "--upload", "1s"]).ended(0, &[]);
-        // The released programs at the gateway of today, then today's programs on the same data, and back.
+        // Against the current gateway, run the released clients, then the current ones on the same data, then the
+        // released ones again.
         for version in [Some(&*release), None, Some(&*release)] {
             let start = |program: &str, arguments: &[&str]| match version {
                 Some(release) => released(&ward, release, program, arguments),
@@ -157,7 +158,7 @@ fn what_a_release_wrote_is_all_there_and_its_programs_go_on_without_a_new_pairin
 }
 
 #[test]
-fn todays_verbs_list_and_revoke_at_a_released_gateway_that_still_runs() {
+fn released_gateway_accepts_current_list_and_revoke() {
     for release in all() {
         let ward = released_gateway(&release);
         let _patient = ward.pair("P001", &[]);

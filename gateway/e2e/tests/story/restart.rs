@@ -1,5 +1,4 @@
-//! kill -9 and orderly ends of the gateway: what was acknowledged is there, nothing twice, and clients come back by
-//! themselves.
+//! Gateway crashes and clean shutdowns: acknowledged data survives exactly once, and clients reconnect automatically.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,10 +10,10 @@ use crate::{
     vitals::{acknowledged, has_no_gap, more_acknowledgements, numbers},
 };
 
-/// Longest time out of service.
+/// Time limit from restarting the gateway until all clients have reconnected.
 const BACK_IN: Duration = Duration::from_secs(10);
 
-/// Waits until a program has had so many sessions.
+/// Waits until a program has opened `count` sessions in total.
 #[track_caller]
 fn sessions(program: &Program, count: usize) {
     program.wait_until("another session", |lines| {
@@ -23,7 +22,7 @@ fn sessions(program: &Program, count: usize) {
 }
 
 #[test]
-fn kill_9_of_the_gateway_amid_vitals_and_broadcasts_loses_nothing_acknowledged() {
+fn crash_under_load_loses_no_acknowledged_data() {
     let mut ward = Ward::open();
     let patients = ["P001", "P002", "P003"].map(|id| ward.pair(id, &["--acknowledge"]));
     let wearables = [("W1", "P001"), ("W2", "P002")]
@@ -34,7 +33,7 @@ fn kill_9_of_the_gateway_amid_vitals_and_broadcasts_loses_nothing_acknowledged()
         for wearable in &wearables {
             more_acknowledgements(wearable, 2);
         }
-        // The gateway dies while broadcasts are on their way.
+        // Kill the gateway while broadcasts are being delivered.
         let broadcasts: Vec<_> = (0..4)
             .map(|n| {
                 let text = format!("Round {round}, number {n}");
@@ -51,7 +50,7 @@ fn kill_9_of_the_gateway_amid_vitals_and_broadcasts_loses_nothing_acknowledged()
                 let decrypted = report["decrypted"].as_u64().unwrap();
                 promised.insert(report["alert"].as_str().unwrap().to_owned(), decrypted);
             } else {
-                // It came too late, or its gateway went away.
+                // The command started after the kill, or lost its connection.
                 said.ended(69, &["gateway: "]);
             }
         }
@@ -72,7 +71,7 @@ fn kill_9_of_the_gateway_amid_vitals_and_broadcasts_loses_nothing_acknowledged()
         for (alert, decrypted) in &promised {
             assert!(
                 stored.get(alert) >= Some(decrypted),
-                "{alert} with its {decrypted} receipts is in {stored:?}"
+                "{alert} with {decrypted} receipts is missing from {stored:?}"
             );
         }
     }
@@ -89,7 +88,7 @@ fn kill_9_of_the_gateway_amid_vitals_and_broadcasts_loses_nothing_acknowledged()
         let stored = ward.ask(&["vitals", "--patient", patient, "--last", "100000"]);
         assert!(has_no_gap(&stored) >= acknowledged(&said.lines));
     }
-    // Every alert that was recorded is shown to every patient once, and all receipts are in.
+    // Every stored alert must be shown to each patient exactly once, and have all its receipts.
     let recorded = ward.ask(&["alerts", "--last", "100"]);
     for patient in &patients {
         for alert in recorded.as_array().unwrap() {
@@ -102,7 +101,7 @@ fn kill_9_of_the_gateway_amid_vitals_and_broadcasts_loses_nothing_acknowledged()
     let missing: Vec<&Value> =
         recorded.as_array().unwrap().iter().filter(|alert| alert["missing"] != json!([])).collect();
     for alert in missing {
-        // It was still on its way when we asked.
+        // A receipt was still in transit at the first query, so query again.
         let id = &alert["alert"];
         let now = ward.ask(&["alerts", "--last", "100"]);
         let now = now.as_array().unwrap().iter().find(|alert| alert["alert"] == *id).unwrap().clone();
@@ -111,7 +110,7 @@ fn kill_9_of_the_gateway_amid_vitals_and_broadcasts_loses_nothing_acknowledged()
 }
 
 #[test]
-fn after_kill_9_sessions_are_resumed_without_a_new_login() {
+fn sessions_resume_after_a_crash() {
     let mut ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &[]);
@@ -128,13 +127,13 @@ fn after_kill_9_sessions_are_resumed_without_a_new_login() {
 }
 
 #[test]
-fn an_alert_raised_before_a_crash_reaches_an_absent_patient_after_it() {
+fn alert_for_offline_patient_survives_a_crash() {
     let mut ward = Ward::open();
     ward.pair("P001", &[]).kill();
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P001"}));
     let (exit, report) = ward.alert(&["Remember me", "--wait", "0ms"]);
     assert_eq!((exit, report["missing"].as_array().unwrap().len()), (3, 1));
-    // An alert waits for the disk only for a moment.
+    // The command can return before the alert is stored, so wait for the journal before crashing.
     ward.has_recorded(&json!({"event": "alert"}));
     ward.crash_and_restart();
     let patient = ward.patient("P001", &["--acknowledge"]);
@@ -149,7 +148,7 @@ fn an_alert_raised_before_a_crash_reaches_an_absent_patient_after_it() {
 }
 
 #[test]
-fn a_gateway_that_is_told_to_stop_says_goodbye_and_clients_come_back_when_it_does() {
+fn clean_shutdown_notifies_clients_and_they_reconnect() {
     let mut ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "10"]);
@@ -173,13 +172,13 @@ fn a_gateway_that_is_told_to_stop_says_goodbye_and_clients_come_back_when_it_doe
     let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
     has_no_gap(&stored);
     assert!(!numbers(&stored).is_empty());
-    // And the same at Ctrl-C.
+    // Ctrl-C also causes a clean shutdown.
     ward.gateway().signal("INT");
     ward.take_gateway().end().ended(0, &[]);
 }
 
 #[test]
-fn pairings_alerts_and_vitals_are_there_after_every_kind_of_end() {
+fn data_survives_crash_and_clean_shutdown() {
     let mut ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     ward.pair_wearable("W1", "P001", &["--samples", "30", "--speed", "0"]).end().ended(0, &[]);

@@ -1,4 +1,4 @@
-//! The gateway's machine is gone, and the clinic goes on with the backup on another one.
+//! Restoring a backup after the gateway's machine is lost.
 
 use std::{
     fs::{self, DirBuilder, File, Permissions},
@@ -25,7 +25,7 @@ pub(crate) fn restoring(ward: &Ward, words: &str, more: &[&str]) -> Program {
 }
 
 #[test]
-fn the_start_is_noted_beside_the_words_and_a_restore_announces_its_alarm() {
+fn recovery_key_and_restore_print_the_next_steps() {
     let ward = Ward::open();
     let [stick, new] = ["stick", "new"].map(|name| ward.spot.path().join(name).display().to_string());
     fs::create_dir(&stick).unwrap();
@@ -35,13 +35,13 @@ fn the_start_is_noted_beside_the_words_and_a_restore_announces_its_alarm() {
     let line = ["restore", &stick, "--recovery-key", "-", "--data-dir", &new];
     let said = Program::start(ward.spot.command("gateway", &line), Some(&words)).end().text();
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    for part in ["new --lan", "some vitals are missing", "The same twelve words"] {
+    for part in ["new --lan", "some vitals are missing", "The same recovery key"] {
         assert!(said.contains(part), "{part} in {said}");
     }
 }
 
 #[test]
-fn a_machine_is_thrown_away_at_noon_and_the_clinic_works_on_another_one_soon_after() {
+fn restored_gateway_serves_existing_clients() {
     let mut ward = Ward::open();
     fs::create_dir(ward.spot.path().join("stick")).unwrap();
     let stick = ward.spot.path().join("stick").display().to_string();
@@ -54,20 +54,20 @@ fn a_machine_is_thrown_away_at_noon_and_the_clinic_works_on_another_one_soon_aft
     let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
     let copied = numbers(&ward.ask(&["vitals", "P001", "--last", "1000"]));
     assert_eq!(ward.ask(&["backup", "--now"])["trouble"], Value::Null);
-    // This is not in the backup any more.
+    // These samples arrive after the last backup.
     more_acknowledgements(&wearable, 2);
 
     ward.take_gateway().kill();
     fs::remove_dir_all(ward.folder()).unwrap();
 
-    // First a look.
+    // First inspect the backup read-only with `--try`.
     let looking = restoring(&ward, &words, &["--try"]);
     let seen = looking.wait(&json!({"doctor": "D001"}));
     let at = seen["data_dir"].as_str().unwrap();
     let vitals = ward.spot.run("gateway", &["vitals", "P001", "--since", "1h", "--json", "--data-dir", at]);
     let seen = numbers(vitals.json());
     assert!(copied.iter().all(|number| seen.contains(number)), "{copied:?} in {seen:?}");
-    ward.spot.run("gateway", &["alert", "Fire", "--yes", "--data-dir", at]).ended(1, &["only looked at"]);
+    ward.spot.run("gateway", &["alert", "Fire", "--yes", "--data-dir", at]).ended(1, &["read-only view"]);
     looking.signal("TERM");
     looking.end().ended(0, &[]);
     assert!(!Path::new(at).exists());
@@ -82,7 +82,7 @@ fn a_machine_is_thrown_away_at_noon_and_the_clinic_works_on_another_one_soon_aft
     assert_eq!(let_in, ["P001", "P001"]);
     ward.start();
 
-    // Nobody is paired anew.
+    // Clients reconnect without pairing again.
     patient.wait_until("another session", |lines| {
         (lines.iter().filter(|line| line["event"] == "group").count() > 1).then_some(())
     });
@@ -93,17 +93,17 @@ fn a_machine_is_thrown_away_at_noon_and_the_clinic_works_on_another_one_soon_aft
     let now = numbers(&ward.ask(&["vitals", "P001", "--last", "100000"]));
     assert!(copied.iter().all(|number| now.contains(number)) && now[0] > copied[0] + 2, "{now:?}");
     let journal = ward.verb(&["journal"]).text();
-    assert!(journal.contains("was restored as it was at") && journal.contains("are missing"), "{journal}");
+    assert!(journal.contains("was restored with data as of") && journal.contains("are missing"), "{journal}");
     let record = ward.spot.path().join("P001.html");
     ward.verb(&["export", "P001", "--out", record.to_str().unwrap()]).ended(0, &[]);
-    assert!(fs::read_to_string(record).unwrap().contains("the gateway was restored from a copy"));
-    assert_eq!(ward.ask(&["status"])["backup"]["folder"], Value::Null, "it might be a drill");
+    assert!(fs::read_to_string(record).unwrap().contains("the gateway was restored from an older copy"));
+    assert_eq!(ward.ask(&["status"])["backup"]["folder"], Value::Null, "a trial restore must not take over the backup");
     assert_eq!(ward.ask(&["backup", &stick])["trouble"], Value::Null);
-    restoring(&ward, &words, &[]).end().ended(78, &["there is something in"]);
+    restoring(&ward, &words, &[]).end().ended(78, &["is not empty"]);
 }
 
 #[test]
-fn after_a_restore_the_status_names_who_is_not_in_the_backup_until_they_are_paired_anew() {
+fn status_lists_clients_paired_after_the_backup() {
     let mut ward = Ward::open();
     let [stick, drawer] = ["stick", "drawer"].map(|name| ward.spot.path().join(name));
     fs::create_dir(&stick).unwrap();
@@ -123,7 +123,7 @@ fn after_a_restore_the_status_names_who_is_not_in_the_backup_until_they_are_pair
     ward.gateway().wait(&json!({"event": "refused", "reason": "no client of this id is enrolled"}));
     ward.gateway().wait(&json!({"event": "vitals", "patient": "P001"}));
     let said = ward.verb(&["status"]).text();
-    assert!(said.contains("only had to log in afresh") && said.contains("gateway pair P002"), "{said}");
+    assert!(said.contains("only had to log in again") && said.contains("gateway pair P002"), "{said}");
     assert_eq!(said.matches("not paired").count(), 1, "{said}");
     drop(later);
     ward.ask(&["patient", "add", "Patient B", "--patient", "P002"]);
@@ -132,14 +132,14 @@ fn after_a_restore_the_status_names_who_is_not_in_the_backup_until_they_are_pair
 }
 
 #[test]
-fn whoever_ends_a_restoration_finds_nothing_left_of_it() {
+fn interrupted_restore_leaves_no_files() {
     let spot = Spot::new();
     let (stick, temporary) = (spot.path().join("stick"), spot.path().join("tmp"));
     let backup = stick.join("vitalward-D001");
     fs::create_dir_all(&backup).unwrap();
     fs::create_dir(&temporary).unwrap();
     fs::write(backup.join("gateway.json"), r#"{"doctor":"D001","gateway":"","life":0}"#).unwrap();
-    // A disk that does not answer.
+    // A FIFO in place of the database simulates a hung disk.
     let pipe = backup.join("ward.db");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let words = "legal winner thank year wave sausage worth useful legal winner thank yellow";
@@ -148,17 +148,17 @@ fn whoever_ends_a_restoration_finds_nothing_left_of_it() {
         let mut command = spot.command("gateway", &line);
         command.env("TMPDIR", &temporary);
         let program = Program::start(command, Some(words));
-        // Opened when the program reads it.
+        // Opening the FIFO blocks until the restore has opened it for reading.
         let writer = File::options().write(true).open(&pipe).unwrap();
         program.signal("TERM");
         program.end().ended(code, &[]);
         drop(writer);
         assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0);
-        assert_eq!(fs::read_dir(spot.path()).unwrap().count(), 2, "the stick and the temporary folder");
+        assert_eq!(fs::read_dir(spot.path()).unwrap().count(), 2, "only the backup and temporary directories must remain");
     }
 }
 
-/// A backup on a stick, and the words that open it. Its gateway is gone.
+/// Makes a backup and stops the gateway. Returns the ward and its recovery key.
 fn lost() -> (Ward, String) {
     let mut ward = Ward::open();
     let stick = ward.spot.path().join("stick");
@@ -171,7 +171,7 @@ fn lost() -> (Ward, String) {
 }
 
 #[test]
-fn what_a_gateway_is_just_writing_into_its_backup_is_waited_for() {
+fn restore_waits_for_a_backup_write_in_progress() {
     let (ward, words) = lost();
     let database = ward.spot.path().join("stick/vitalward-D001/ward.db");
     let whole = fs::read(&database).unwrap();
@@ -183,7 +183,7 @@ fn what_a_gateway_is_just_writing_into_its_backup_is_waited_for() {
     let waits = |locks: &String| {
         locks.lines().any(|lock| lock.contains("->") && lock.split(' ').any(|word| word == id))
     };
-    until("it waits for the lock", || fs::read_to_string("/proc/locks").unwrap(), waits);
+    until("the restore waits for the lock", || fs::read_to_string("/proc/locks").unwrap(), waits);
     file.write_all(&whole).unwrap();
     drop(file);
     looking.wait(&json!({"doctor": "D001"}));
@@ -192,13 +192,13 @@ fn what_a_gateway_is_just_writing_into_its_backup_is_waited_for() {
 }
 
 #[test]
-fn a_disk_that_is_full_is_not_blamed_on_the_backup_or_its_recovery_key() {
-    let Some(namespace) = namespace() else { return skipped("the story of the restoration on a full disk") };
+fn restore_reports_a_full_target_disk() {
+    let Some(namespace) = namespace() else { return skipped("the restore test with a full disk") };
     let (ward, words) = lost();
     let (stick, new) = (ward.spot.path().join("stick"), ward.spot.path().join("new"));
     fs::create_dir(&new).unwrap();
     let database = fs::metadata(stick.join("vitalward-D001/ward.db")).unwrap().len();
-    // No room for the database; and room for it, but not for what encrypting it anew takes.
+    // One disk is too small for the database; the other holds it but has no space to re-encrypt it.
     for size in [database / 2, database + 65_536] {
         let mount = format!("mount -t tmpfs -o size={size} story {} && exec \"$@\"", new.display());
         let mut command = ward.spot.command(namespace[0], &namespace[1..]);
@@ -209,10 +209,10 @@ fn a_disk_that_is_full_is_not_blamed_on_the_backup_or_its_recovery_key() {
 }
 
 #[test]
-fn a_backup_that_another_user_made_is_not_said_to_be_missing() {
+fn restore_explains_a_backup_owned_by_another_user() {
     let nobody = ["--reuid=65534", "--regid=65534", "--clear-groups"];
     if !Command::new("setpriv").args(nobody).arg("true").output().is_ok_and(|out| out.status.success()) {
-        return skipped("the story of another user's backup");
+        return skipped("the test of another user's backup");
     }
     let spot = Spot::new();
     let stick = spot.path().join("stick");
@@ -222,5 +222,5 @@ fn a_backup_that_another_user_made_is_not_said_to_be_missing() {
     }
     let mut command = spot.command("setpriv", &nobody);
     command.arg(path_of("gateway")).arg("restore").arg(&stick);
-    Program::start(command, None).end().ended(78, &["belongs to the user", "as root"]);
+    Program::start(command, None).end().ended(78, &["is readable only by", "as root"]);
 }

@@ -9,12 +9,12 @@ use serde_json::json;
 
 use crate::support::{Ward, telegram::now, until};
 
-/// The second of the excerpt in which fibrillation begins, and the one from which it is played.
+/// Seconds into the recording at which fibrillation begins (`ONSET`) and playback starts (`START`).
 const ONSET: u32 = 60;
 const START: u32 = 35;
 
 /// An excerpt of the CU Ventricular Tachyarrhythmia Database.
-#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 fn record() -> Option<PathBuf> {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let folder = std::env::var_os("VITALWARD_RECORDINGS").unwrap_or_else(|| "../shared/recordings".into());
@@ -27,7 +27,7 @@ fn record() -> Option<PathBuf> {
 }
 
 #[test]
-fn recorded_ventricular_fibrillation_calls_a_nurse_and_keeps_the_ecg_of_its_onset() {
+fn recorded_fibrillation_calls_a_nurse_and_stores_onset_ecg() {
     let Some(record) = record() else { return };
     let ward = Ward::open();
     ward.ask(&["patient", "add", "Patient A"]);

@@ -1,4 +1,4 @@
-//! The gateway's own keys change, and nobody pairs anew.
+//! Rotation of the gateway's own keys, without clients having to pair again.
 
 use std::fs;
 
@@ -24,19 +24,19 @@ fn rotate(ward: &Ward, names: &[&str]) {
     ward.ask(&[&["keys", "rotate", "--yes"], names].concat());
 }
 
-/// Who has an old key of this name.
+/// Returns the clients that still use an old version of the named key.
 fn behind(ward: &Ward, name: &str) -> Vec<String> {
     let keys = ward.ask(&["keys", "list", name]);
     let holders = keys.as_array().unwrap().iter().flat_map(|key| key["held_by"].as_array().unwrap());
     holders.map(|holder| holder["client"].as_str().unwrap().to_owned()).collect()
 }
 
-/// Waits until these alone have an old key of this name.
+/// Waits until only `clients` still use an old version of the named key.
 #[track_caller]
 fn only_behind(ward: &Ward, name: &str, clients: &[&str]) {
     let mut seen = 0;
     while behind(ward, name) != clients {
-        seen = ward.gateway().wait_until("another client to come back", |lines| {
+        seen = ward.gateway().wait_until("another client to reconnect", |lines| {
             let is_back =
                 |line: &&Value| line["event"] == "session" || line["event"] == "certificate_renewed";
             Some(lines.iter().filter(is_back).count()).filter(|count| *count > seen)
@@ -48,7 +48,7 @@ fn states(ward: &Ward, name: &str) -> Vec<Value> {
     ward.ask(&["keys", "list", name]).as_array().unwrap().iter().map(|key| key["status"].clone()).collect()
 }
 
-/// What tells each current key from the one before.
+/// Returns a value for each current key that changes when the key is rotated.
 fn current(ward: &Ward) -> Vec<Value> {
     let keys = ward.ask(&["keys", "list"]);
     let current = keys.as_array().unwrap().iter().filter(|key| key["status"] == "current");
@@ -81,7 +81,7 @@ fn stop(program: Program) {
 }
 
 #[test]
-fn every_key_is_rotated_and_all_clients_come_back_without_a_pairing() {
+fn clients_survive_rotation_of_every_key() {
     let mut ward = Ward::open_with(&WEB);
     let stick = ward.spot.path().join("stick");
     fs::create_dir(&stick).unwrap();
@@ -105,15 +105,15 @@ fn every_key_is_rotated_and_all_clients_come_back_without_a_pairing() {
     let scored = https.post("/predict", &scorer, &json!({})).0;
     let before = current(&ward);
 
-    // Twice, so that who is away misses a whole set of keys.
+    // Rotate twice, so that the offline client misses a whole generation of keys.
     for _ in 0..2 {
         rotate(&ward, &["alert", "tls", "devices", "web", "group", "samples"]);
         PINNED.iter().for_each(|name| only_behind(&ward, name, &["P003"]));
         only_behind(&ward, "devices", &[]);
     }
-    assert_eq!(states(&ward, "login"), ["current", "old", "old"], "it may have taken either");
+    assert_eq!(states(&ward, "login"), ["current", "old", "old"], "the offline client may hold either old key");
     assert!(ward.verb(&["keys", "list"]).text().contains("P003's computer"));
-    assert_eq!(https.curl("/me", "", &[]).0, 401, "a thief of the old key is signed in nowhere");
+    assert_eq!(https.curl("/me", "", &[]).0, 401, "rotation must end all browser sessions");
     assert!(scored != 401 && https.post("/predict", &scorer, &json!({})).0 == scored);
 
     let sleeper = at_home(&ward, "P003", &[]);
@@ -143,7 +143,7 @@ fn every_key_is_rotated_and_all_clients_come_back_without_a_pairing() {
         has_no_gap(&ward.ask(&["vitals", patient, "--last", "100000"]));
     }
 
-    // The backup has the new keys, and a computer what it got under the old ones.
+    // After a restore, the gateway has the new keys and the client keeps messages received under the old ones.
     ward.ask(&["backup", "--now"]);
     ward.take_gateway().kill();
     stop(writer);
@@ -164,7 +164,7 @@ fn every_key_is_rotated_and_all_clients_come_back_without_a_pairing() {
 }
 
 #[test]
-fn a_thief_of_the_old_keys_is_a_stranger_to_clients_that_have_the_new_ones() {
+fn updated_clients_reject_a_gateway_with_stolen_old_keys() {
     let mut ward = Ward::open();
     let (patient, wearable) = (ward.pair("P001", &[]), ward.pair_wearable("W001", "P001", &[]));
     stop(ward.take_gateway());
@@ -173,7 +173,7 @@ fn a_thief_of_the_old_keys_is_a_stranger_to_clients_that_have_the_new_ones() {
     ward.start();
     rotate(&ward, &["login"]);
     only_behind(&ward, "login", &[]);
-    assert_eq!(states(&ward, "alert"), ["current"], "whoever checks proofs keeps their fingerprint");
+    assert_eq!(states(&ward, "alert"), ["current"], "rotating the login key must not change the alert key");
 
     ward.take_gateway().kill();
     fs::remove_dir_all(&own).unwrap();
@@ -186,7 +186,7 @@ fn a_thief_of_the_old_keys_is_a_stranger_to_clients_that_have_the_new_ones() {
 }
 
 #[test]
-fn no_key_changes_while_the_backup_cannot_take_it() {
+fn rotation_is_refused_while_the_backup_fails() {
     let ward = Ward::open();
     let stick = ward.spot.path().join("stick");
     fs::create_dir(&stick).unwrap();
@@ -200,7 +200,7 @@ fn no_key_changes_while_the_backup_cannot_take_it() {
 }
 
 #[test]
-fn released_programs_are_served_by_the_old_keys_and_named_until_they_have_paired_anew() {
+fn released_clients_keep_old_keys_until_paired_again() {
     for release in releases::named(releases::FIRST) {
         let mut ward = Ward::open();
         let pair = |ward: &Ward, id: &str| {
@@ -224,7 +224,8 @@ fn released_programs_are_served_by_the_old_keys_and_named_until_they_have_paired
         assert!(list.contains("P001's wearable W001") && list.contains("update its program"), "{list}");
         ward.crash_and_restart();
         more_acknowledgements(&wearable, 2);
-        // One that pairs now cannot ask for a certificate either.
+        // A released client cannot request a specific TLS certificate, so even a newly paired one gets the old TLS
+        // key.
         let late = pair(&ward, "P003");
         assert_eq!([behind(&ward, "alert"), behind(&ward, "tls")], [["P001", "W001"], ["P001", "P003"]]);
         all_get(&ward, "All are back", &[&old, &new, &late]);

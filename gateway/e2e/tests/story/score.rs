@@ -1,11 +1,11 @@
-//! The early warning score, with real programs.
+//! Observations and the NEWS2 early warning score.
 
 use serde_json::json;
 
 use crate::support::Ward;
 
 #[test]
-fn what_was_observed_stands_with_its_score_also_after_a_crash() {
+fn observations_and_news2_survive_a_crash() {
     let mut ward = Ward::open();
     ward.ask(&["patient", "add", "Patient A"]);
     let score =
@@ -21,7 +21,7 @@ fn what_was_observed_stands_with_its_score_also_after_a_crash() {
 }
 
 #[test]
-fn an_observation_that_was_a_mistake_stays_in_every_export_as_one() {
+fn withdrawn_observation_is_marked_in_every_export() {
     let ward = Ward::open();
     ward.ask(&["patient", "add", "Ada Quokka"]);
     ward.ask(&["observe", "P001", "--bp", "70/40"]);
@@ -29,7 +29,7 @@ fn an_observation_that_was_a_mistake_stays_in_every_export_as_one() {
     assert_eq!(ward.ask(&["observe", "P001", "--withdraw", "1"])["shown"], 0);
     assert!(ward.verb(&["news2", "P001"]).text().contains("WITHDRAWN by"));
     for (format, mark) in
-        [("html", "A MISTAKE"), ("csv", "A MISTAKE"), ("jsonl", "withdrawn_by"), ("fhir", "entered-in-error")]
+        [("html", "ENTERED IN ERROR"), ("csv", "ENTERED IN ERROR"), ("jsonl", "withdrawn_by"), ("fhir", "entered-in-error")]
     {
         let file = ward.spot.path().join(format);
         ward.ask(&["export", "P001", "--format", format, "--out", file.to_str().unwrap()]);

@@ -1,4 +1,4 @@
-//! The day after: nobody remembers addresses, ids and flags, and nobody needs to. And the gateway goes on without a window.
+//! Unattended operation: remembered flags, gateway discovery, and running in the background or as a service.
 
 use std::{
     io::Write,
@@ -12,7 +12,7 @@ use crate::{
     vitals::more_acknowledgements,
 };
 
-/// A machine of its own beside this one, as far as some of its parts go; see `unshare`(1).
+/// A simulated machine with its own Linux namespaces; see `unshare`(1).
 pub(crate) struct Machine {
     first: Program,
     parts: &'static str,
@@ -20,16 +20,16 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// `None` where `script`, which sets it up, does not work here.
+    /// Creates the namespaces and runs the setup `script` in them. Returns `None` if the script fails.
     pub(crate) fn new(parts: &'static str, script: &str) -> Option<Self> {
         let script = format!("{{ {script}; }} && echo ready || echo none; exec sleep 600");
         let spot = Spot::new();
         let first = spot.start("unshare", &[parts, "bash", "-c", &script]);
-        let said = first.wait_for("whether it is there", |line| line == "ready" || line == "none");
+        let said = first.wait_for("the namespace setup", |line| line == "ready" || line == "none");
         (said == "ready").then_some(Self { first, parts, spot })
     }
 
-    /// By which others name its namespaces.
+    /// Returns the process id that identifies this machine's namespaces.
     pub(crate) fn id(&self) -> u32 {
         self.first.id()
     }
@@ -53,7 +53,7 @@ impl Machine {
         Program::start(command, None)
     }
 
-    /// The one object that a verb says.
+    /// Runs a gateway command on this machine and returns its JSON output.
     #[track_caller]
     pub(crate) fn ask(&self, arguments: &[&str]) -> Value {
         let said = self.start("gateway", &[arguments, &["--json"]].concat()).end();
@@ -63,7 +63,7 @@ impl Machine {
 }
 
 #[test]
-fn after_a_night_all_programs_start_without_a_flag_and_find_each_other() {
+fn programs_restart_without_flags_and_reconnect() {
     let mut ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W7", "P001", &[]);
@@ -83,7 +83,7 @@ fn after_a_night_all_programs_start_without_a_flag_and_find_each_other() {
     gateway.end().ended(0, &[]);
 }
 
-/// `gateway` in a window of its own: closed when this is killed.
+/// Runs `gateway` in a pseudo-terminal. Killing the returned process closes the terminal.
 fn window(spot: &Spot, arguments: &str) -> Child {
     let line = format!("{} {arguments}", path_of("gateway").display());
     let mut window = spot.command("script", &["-qec", &line, "/dev/null"]);
@@ -91,7 +91,7 @@ fn window(spot: &Spot, arguments: &str) -> Child {
 }
 
 #[test]
-fn a_gateway_outlives_its_window_and_goes_on_as_before_when_it_cannot_start_anew() {
+fn gateway_survives_closed_terminal_and_failed_reconfigure() {
     let spot = Spot::new();
     let status = |is_meant: &dyn Fn(&Value) -> bool| {
         let said = || spot.run("gateway", &["status", "--json"]);
@@ -102,26 +102,26 @@ fn a_gateway_outlives_its_window_and_goes_on_as_before_when_it_cannot_start_anew
     let begun = status(&|_| true);
     first.kill().unwrap();
     first.wait().unwrap();
-    assert_eq!(status(&|_| true)["pid"], begun["pid"], "it runs without the window");
+    assert_eq!(status(&|_| true)["pid"], begun["pid"], "the gateway must outlive its terminal");
 
-    // An address of another machine.
+    // This address is not local, so listening on it fails.
     let mut second = window(&spot, "--listen 192.0.2.77:7300");
     second.stdin.as_mut().unwrap().write_all(b"y\n").unwrap();
     let again = status(&|status| status["pid"] != begun["pid"]);
     assert_eq!(again["patients_listen"], begun["patients_listen"]);
     let ended = second.wait().unwrap();
-    assert_eq!(ended.code(), Some(69), "and says that it did not do as it was told");
+    assert_eq!(ended.code(), Some(69), "the failed restart must be reported");
     spot.run("gateway", &["stop", "--yes"]).ended(0, &[]);
 }
 
 #[test]
-fn a_gateway_that_got_another_address_is_found_again_on_its_network() {
+fn clients_rediscover_a_gateway_whose_address_changed() {
     let clinic = "ip link set lo up && ip link add clinic type veth peer name home && ip link set clinic up && \
                   ip address add 192.0.2.1/24 dev clinic && ip route add 224.0.0.0/4 dev clinic";
     let (Some(clinic), Some(home)) =
         (Machine::new("--net", clinic), Machine::new("--net", "ip link set lo up"))
     else {
-        eprintln!("SKIP: no network of its own here; it needs root and iproute2 (apt-get install iproute2)");
+        eprintln!("SKIP: cannot create a network namespace; it needs root and iproute2 (apt-get install iproute2)");
         return;
     };
     let run = |machine: &Machine, script: &str| machine.start("sh", &["-ec", script]).end().ended(0, &[]);
@@ -133,7 +133,7 @@ fn a_gateway_that_got_another_address_is_found_again_on_its_network() {
     let gateway = clinic.start("gateway", &["--id", "D001", "--headless", "--lan"]);
     gateway.wait(&json!({"event": "listening", "patients": "0.0.0.0:7300"}));
 
-    // Nobody at home knows where the clinic is.
+    // The patient client gets only the code and must discover the gateway's address.
     let invited = clinic.ask(&["invite", "P001"]);
     assert_eq!(invited["address"], "192.0.2.1:7300");
     let patient = home.start("patient", &["--invite", invited["code"].as_str().unwrap()]);
@@ -152,7 +152,7 @@ fn a_gateway_that_got_another_address_is_found_again_on_its_network() {
 }
 
 #[test]
-fn as_a_service_it_comes_back_after_a_crash_and_stays_ended_when_somebody_ends_it() {
+fn service_restarts_after_a_crash_but_not_after_stop() {
     let systemd = "[ -x /lib/systemd/systemd ] && umount -l /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup && \
                    mkdir /sys/fs/cgroup/story-$$ && echo $$ > /sys/fs/cgroup/story-$$/cgroup.procs && \
                    mount -t tmpfs none /run && mkdir -p /run/systemd/system /run/user/0 && \
@@ -161,7 +161,7 @@ fn as_a_service_it_comes_back_after_a_crash_and_stays_ended_when_somebody_ends_i
                    for i in $(seq 100); do systemctl --user is-system-running >&2 && break; sleep 0.1; done; \
                    systemctl --user is-system-running >&2";
     let Some(machine) = Machine::new("--mount", systemd) else {
-        eprintln!("SKIP: no systemd of its own here; it needs root and systemd (apt-get install systemd)");
+        eprintln!("SKIP: cannot start a private systemd; it needs root and systemd (apt-get install systemd)");
         return;
     };
     let home = machine.spot.path().display().to_string();
@@ -182,7 +182,7 @@ fn as_a_service_it_comes_back_after_a_crash_and_stays_ended_when_somebody_ends_i
     let first = pid();
     run("kill", &["-9", &first.to_string()]).ended(0, &[]);
     until(&format!("{} status", path_of("gateway").display()));
-    assert_ne!(pid(), first, "it was started again");
+    assert_ne!(pid(), first, "systemd must restart the gateway");
 
     run("gateway", &["--id", "D001", "--headless"]).ended(69, &["in use"]);
     run("gateway", &["stop", "--yes"]).ended(0, &[]);

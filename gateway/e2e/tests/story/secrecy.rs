@@ -1,4 +1,4 @@
-//! Logs and event lines hold no secret, however much the programs are asked to log.
+//! Logs and event lines must contain no secrets, even at trace level.
 
 use std::{
     fs,
@@ -14,15 +14,15 @@ use tokio::runtime::Runtime;
 
 use crate::support::{Spot, Ward, program::path_of, ward::in_group};
 
-/// What to look for, and its name.
+/// A secret's description and bytes.
 type Named = (&'static str, Vec<u8>);
 
 const LOG_EVERYTHING: [&str; 2] = ["env", "VITALWARD_LOG=trace"];
 
 #[test]
-fn logs_hold_no_key_no_token_no_code_and_no_alert() {
+fn logs_contain_no_keys_tokens_codes_or_alert_text() {
     let mut ward = Ward::launched(Spot::new(), &LOG_EVERYTHING, &[]);
-    // A quiet day gives an empty log, and that would prove nothing.
+    // Provoke a TLS failure, because an empty log would prove nothing.
     let mut stranger = TcpStream::connect(&ward.patients).unwrap();
     stranger.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
     stranger.read_to_end(&mut Vec::new()).unwrap();
@@ -66,7 +66,7 @@ fn logs_hold_no_key_no_token_no_code_and_no_alert() {
     for program in [gateway, paired, resumed.kill(), wearable.kill()] {
         for (name, secret) in &secrets {
             assert!(!shows(&program.err, secret), "{name} is in a log: {program:?}");
-            // A patient's event lines are where alerts are read.
+            // Alert text is expected in event lines: they are how a headless client shows alerts.
             let expected = *name == "an alert";
             assert!(expected || !shows(&program.text(), secret), "{name} is in an event line: {program:?}");
         }
@@ -74,7 +74,7 @@ fn logs_hold_no_key_no_token_no_code_and_no_alert() {
 }
 
 #[test]
-fn the_search_finds_secrets_however_they_are_logged() {
+fn secret_search_recognises_common_encodings() {
     let secret: Vec<u8> = (0..32).map(|n| 200 - 7 * n / 3).collect();
     for log in [
         format!("{:?}", &secret[5..]),
@@ -89,7 +89,8 @@ fn the_search_finds_secrets_however_they_are_logged() {
     assert!(!shows("0, 1, 2, 3, 4, 5, 6, 7, 8", &secret));
 }
 
-/// Whether a log has eight neighbours of a secret, or all of a shorter one, as text or in a notation of bytes.
+/// Whether a log contains eight consecutive bytes of a secret (or all of a shorter one), as text or in a common
+/// encoding.
 fn shows(log: &str, secret: &[u8]) -> bool {
     let log: String = log.to_lowercase().replace("0x", "").split_whitespace().collect();
     let list = |bytes: &[u8], print: fn(&u8) -> String| bytes.iter().map(print).collect::<Vec<_>>().join(",");
@@ -122,10 +123,10 @@ fn ticket(ward: &Ward) -> [Named; 2] {
 
 fn patient_keys(ward: &Ward) -> [Named; 2] {
     let file = read(ward, "identity.json");
-    [("the patient's key", bytes(&file, "login_key")), ("its receipt key", bytes(&file, "receipt_key"))]
+    [("the patient's key", bytes(&file, "login_key")), ("the patient's receipt key", bytes(&file, "receipt_key"))]
 }
 
-/// The gateway has ended.
+/// Reads the private keys from a stopped gateway's data directory.
 fn gateway_keys(ward: &Ward) -> [Named; 5] {
     let folder = ward.folder();
     let database = hex::decode(fs::read_to_string(folder.join("database.key")).unwrap().trim()).unwrap();

@@ -1,5 +1,4 @@
-//! A disk that answers nothing for twelve seconds, longer than clients wait for a login and longer than a peer may be silent; and one
-//! that is full when the gateway ends.
+//! A disk that stalls for 12 s (longer than the login and idle timeouts), and a gateway crash on a full disk.
 
 use std::{
     fs::File,
@@ -14,7 +13,7 @@ use crate::{
     vitals::more_acknowledgements,
 };
 
-/// A disk that can be made to stall: what stands in the environment of a program on it, and the file that does it.
+/// Returns the environment assignments for a fault-injecting disk, and the file whose creation makes it stall.
 pub(crate) fn disk(spot: &Spot) -> ([String; 2], PathBuf) {
     let disk = Disk::new(spot, "disk");
     (disk.variables().map(|(name, path)| format!("{name}={}", path.display())), disk.switch("stalling"))
@@ -31,25 +30,25 @@ impl Stalling {
         Self::with(&path_of("gateway"))
     }
 
-    /// The same with another gateway's program.
+    /// Starts the given gateway executable on a disk that can be made to stall.
     fn with(gateway: &Path) -> Self {
         let spot = Spot::new();
         let (words, switch) = disk(&spot);
-        // Put in the place of the program that the ward starts.
+        // The shell replaces the default gateway executable with the given one.
         let instead = format!("shift; exec {} \"$@\"", gateway.display());
         let launcher = ["env", &words[0], &words[1], "sh", "-c", &instead, "sh"];
         let ward = Ward::launched(spot, &launcher, &[]);
         Self { ward, switch }
     }
 
-    /// The next commit takes twelve seconds.
+    /// Makes the next commit take 12 s.
     fn stall(&self) {
         File::create(&self.switch).unwrap();
     }
 }
 
 #[test]
-fn an_emergency_is_shown_at_once_though_the_disk_of_the_patient_s_computer_stalls() {
+fn alert_is_shown_promptly_when_the_patient_disk_stalls() {
     let ward = Ward::open();
     ward.pair("P001", &[]).kill();
     let (words, switch) = disk(&ward.spot);
@@ -61,7 +60,7 @@ fn an_emergency_is_shown_at_once_though_the_disk_of_the_patient_s_computer_stall
     File::create(&switch).unwrap();
     ward.alert(&["Leave the building", "--wait", "0ms"]);
     let alert = patient.wait(&json!({"event": "alert", "text": "Leave the building"}));
-    assert!(!switch.exists(), "it stalled");
+    assert!(!switch.exists(), "the disk must have stalled");
     assert!(alert["age_ms"].as_u64() < Some(10_000), "{alert}");
     let (exit, report) = ward.alert(&["Meet in the garden", "--wait", "20s"]);
     assert_eq!((exit, &report["decrypted"]), (0, &json!(1)), "{report:#}");
@@ -69,7 +68,7 @@ fn an_emergency_is_shown_at_once_though_the_disk_of_the_patient_s_computer_stall
 }
 
 #[test]
-fn after_a_gateway_died_on_a_full_disk_the_next_start_says_what_is_not_recorded() {
+fn restart_reports_writes_lost_in_a_crash_on_a_full_disk() {
     let mut disk = Stalling::open();
     let patient = disk.ward.pair("P001", &[]);
     disk.ward.pair("P002", &[]).kill();
@@ -84,7 +83,7 @@ fn after_a_gateway_died_on_a_full_disk_the_next_start_says_what_is_not_recorded(
         disk.ward.ask(&["status"]);
         std::fs::read_to_string(&note).unwrap().starts_with("1 1 ")
     };
-    assert!((0..1_000).any(|_| is_noted()), "it is never noted");
+    assert!((0..1_000).any(|_| is_noted()), "the pending writes were never noted");
     disk.ward.take_gateway().kill();
     std::fs::remove_file(full).unwrap();
     disk.ward.start();
@@ -97,17 +96,17 @@ fn after_a_gateway_died_on_a_full_disk_the_next_start_says_what_is_not_recorded(
             .is_some_and(|line| line.contains("1 alert and 1 receipt") && line.contains("NOT RECORDED"))
     };
     assert!(said.iter().any(is_told), "{said:?}");
-    // What only the patients know can be called off, and who was revoked stays out.
+    // The alert that was never stored can still be cancelled, and the revocation still holds.
     disk.ward.verb(&["alert", "--cancel", report["alert"].as_str().unwrap()]).ended(0, &[]);
     patient.wait(&json!({"event": "alert", "cancels": report["alert"]}));
     let revoked = disk.ward.patient("P002", &[]);
-    revoked.wait_for("why it is out", |line| {
+    revoked.wait_for("the reason for the refusal", |line| {
         line["event"] == "refused" && line["reason"].as_str().unwrap().contains("does not know this computer")
     });
     disk.ward.gateway().signal("TERM");
     disk.ward.take_gateway().end().ended(0, &[]);
     disk.ward.start();
-    assert_eq!(disk.ward.ask(&["status"])["left_unrecorded"], serde_json::Value::Null, "told once");
+    assert_eq!(disk.ward.ask(&["status"])["left_unrecorded"], serde_json::Value::Null, "must be reported only once");
     assert_eq!(disk.ward.ask(&["patients"]).as_array().unwrap().len(), 1);
 }
 
@@ -124,7 +123,7 @@ fn alarms_and_emergencies_survive_a_full_disk_and_a_crash() {
     let number = ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}))["alarm"].to_string();
     wearable.kill();
     let accepted = ward.ask(&["alarm", "accept", &number, "--as", "Ann"]);
-    // The first update may have begun before the alarm was accepted; the second has not.
+    // Wait for two updates of the reserved file, because the first may have begun before the alarm was accepted.
     for text in ["Use the stairs", "Meet in the garden"] {
         let head = || std::fs::read(ward.folder().join("pending")).ok().map(|bytes| bytes[..16].to_vec());
         let before = head();
@@ -142,13 +141,13 @@ fn alarms_and_emergencies_survive_a_full_disk_and_a_crash() {
     ward.patient("P001", &[]).wait(&json!({"event": "alert", "text": "Leave the building"}));
 }
 
-/// Whether it has lost no session.
+/// Whether the program has never been disconnected.
 fn was_never_out(program: &Program) -> bool {
     program.all(&json!({"event": "disconnected"})).is_empty()
 }
 
 #[test]
-fn a_disk_that_stalls_ends_no_session_and_holds_up_no_acknowledgement_for_ever() {
+fn disk_stall_ends_no_session_and_writes_catch_up() {
     let disk = Stalling::open();
     let patient = disk.ward.pair("P001", &[]);
     let wearable = disk.ward.pair_wearable("W1", "P001", &[]);
@@ -161,7 +160,7 @@ fn a_disk_that_stalls_ends_no_session_and_holds_up_no_acknowledgement_for_ever()
         "{report:#}"
     );
     more_acknowledgements(&wearable, 3);
-    assert!(!disk.switch.exists(), "it stalled");
+    assert!(!disk.switch.exists(), "the disk must have stalled");
     let status = disk.ward.ask(&["status"]);
     assert_eq!((&status["storage"], &status["storage_slow"]), (&json!("ok"), &json!(true)));
     assert!(status["longest_commit_ms"].as_u64() >= Some(10_000), "{status:#}");
@@ -173,13 +172,13 @@ fn a_disk_that_stalls_ends_no_session_and_holds_up_no_acknowledgement_for_ever()
         let mut alerts = alerts.as_array().unwrap().iter();
         alerts.all(|alert| alert["recorded"] == true && alert["decrypted"] == 1)
     };
-    assert!((0..1_000).any(|_| is_recorded()), "it is never recorded");
+    assert!((0..1_000).any(|_| is_recorded()), "the alerts were never recorded");
 }
 
-/// A resumption waits for the disk, its client gives up and logs in anew; the login that nobody waits for must not throw the
-/// other out.
+/// A client abandons a session resumption that is stuck on the disk, and logs in again. When the abandoned attempt
+/// completes, it must not displace the new session.
 #[test]
-fn after_a_restart_on_a_disk_that_stalls_every_patients_program_is_back_by_itself() {
+fn patients_reconnect_after_restart_on_a_stalling_disk() {
     let mut disk = Stalling::open();
     let mut patients = vec![disk.ward.pair("P001", &[]), disk.ward.pair("P002", &[])];
     for (n, release) in releases::all().iter().enumerate() {
@@ -191,7 +190,7 @@ fn after_a_restart_on_a_disk_that_stalls_every_patients_program_is_back_by_itsel
         in_group(&old);
         patients.push(old);
     }
-    // Nobody is back before the disk stalls.
+    // Freeze the clients, so that none reconnects before the disk stalls.
     patients.iter().for_each(|patient| patient.signal("STOP"));
     disk.ward.take_gateway().kill();
     disk.ward.start();
@@ -200,14 +199,14 @@ fn after_a_restart_on_a_disk_that_stalls_every_patients_program_is_back_by_itsel
     for patient in &patients {
         in_group(patient);
     }
-    assert!(!disk.switch.exists(), "it stalled");
+    assert!(!disk.switch.exists(), "the disk must have stalled");
     let (exit, report) = disk.ward.alert(&["Everybody there?"]);
     assert_eq!((exit, &report["decrypted"]), (0, &json!(patients.len())), "{report:#}");
 }
 
-/// A released gateway lets the login in that nobody waits for; today's program does not end over it.
+/// A released gateway lets an abandoned login displace the new session. The current client must reconnect, not exit.
 #[test]
-fn at_a_released_gateway_on_a_disk_that_stalls_todays_patients_program_comes_back() {
+fn client_reconnects_to_released_gateway_on_a_stalling_disk() {
     for release in releases::all() {
         let mut disk = Stalling::with(&release.join("gateway"));
         let patients = ["P001", "P002", "P003"].map(|id| disk.ward.pair(id, &[]));
@@ -215,7 +214,7 @@ fn at_a_released_gateway_on_a_disk_that_stalls_todays_patients_program_comes_bac
         disk.ward.start();
         disk.stall();
         patients.iter().for_each(in_group);
-        disk.ward.gateway().wait_until("all of them in session, and no more to come", |lines| {
+        disk.ward.gateway().wait_until("all three patients to be connected", |lines| {
             let last =
                 |id: &str| lines.iter().rfind(|line| line["client"] == id).map(|line| line["event"].clone());
             ["P001", "P002", "P003"].iter().all(|id| last(id) == Some(json!("session"))).then_some(())

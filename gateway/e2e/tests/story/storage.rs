@@ -1,4 +1,4 @@
-//! What lies on the disk, who may read it, and what happens when the disk is full.
+//! Encryption at rest, file permissions, and full, read-only or unsuitable disks.
 
 use std::{
     fs::{self, OpenOptions, Permissions},
@@ -15,7 +15,7 @@ use crate::{
     vitals::{acknowledged, has_no_gap, more_acknowledgements, numbers},
 };
 
-/// All bytes of all files below a folder, but sockets.
+/// Returns the path and content of every regular file under a directory.
 fn everything_in(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
@@ -30,7 +30,7 @@ fn everything_in(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[test]
-fn the_database_tells_nothing_to_whoever_finds_the_disk() {
+fn data_directory_is_private_and_contains_no_plaintext() {
     let mut ward = Ward::open();
     let patient = ward.pair("Quokka-of-room-9", &[]);
     ward.pair_wearable("Zanzibar-77", "Quokka-of-room-9", &["--speed", "0", "--samples", "100"])
@@ -45,7 +45,7 @@ fn the_database_tells_nothing_to_whoever_finds_the_disk() {
             assert!(!content.starts_with(b"SQLite format 3"), "{}", path.display());
             for secret in ["Quokka-of-room-9", "Zanzibar-77", "marmalade", "CREATE TABLE", "temperature"] {
                 let found = content.windows(secret.len()).any(|window| window == secret.as_bytes());
-                assert!(!found, "{secret} stands in {}", path.display());
+                assert!(!found, "{secret} appears in {}", path.display());
             }
             let mode = fs::metadata(path).unwrap().permissions().mode() & 0o777;
             assert_eq!(mode & 0o077, 0, "{} has mode {mode:o}", path.display());
@@ -55,24 +55,24 @@ fn the_database_tells_nothing_to_whoever_finds_the_disk() {
     ward.gateway().signal("TERM");
     ward.take_gateway().end().ended(0, &[]);
     look(&ward);
-    assert!(fs::metadata(ward.folder().join("ward.db")).unwrap().len() > 20_000, "it is all in there");
+    assert!(fs::metadata(ward.folder().join("ward.db")).unwrap().len() > 20_000, "the database must hold the data");
     drop(patient);
 }
 
 #[test]
-fn a_folder_serves_one_gateway_at_a_time() {
+fn data_directory_and_port_cannot_be_shared() {
     let ward = Ward::open();
     let line = ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
     ward.spot.run("gateway", &line).ended(69, &["gateway-D001 is in use by another running program"]);
-    assert_eq!(ward.ask(&["status"])["doctor"], "D001", "the first is not disturbed");
-    // Another folder on the same port.
+    assert_eq!(ward.ask(&["status"])["doctor"], "D001", "the running gateway must be unaffected");
+    // A gateway with another data directory cannot use the same port either.
     let elsewhere = Spot::new();
     let line = ["--id", "D001", "--headless", "--listen", &ward.patients, "--wearable-listen", "127.0.0.1:0"];
     elsewhere.run("gateway", &line).ended(69, &["cannot listen on", "is another gateway running?"]);
 }
 
 #[test]
-fn folders_and_keys_that_others_may_read_are_refused() {
+fn group_readable_directories_and_keys_are_refused() {
     let mut ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &[]);
@@ -99,7 +99,7 @@ fn folders_and_keys_that_others_may_read_are_refused() {
 }
 
 #[test]
-fn a_database_without_its_key_is_not_replaced_by_an_empty_one() {
+fn missing_or_wrong_key_does_not_recreate_the_database() {
     let mut ward = Ward::open();
     ward.take_gateway().kill();
     let line = ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
@@ -108,14 +108,14 @@ fn a_database_without_its_key_is_not_replaced_by_an_empty_one() {
     ward.spot.run("gateway", &line).ended(78, &["holds a database but no database.key"]);
     fs::write(&key, "00".repeat(32)).unwrap();
     fs::set_permissions(&key, Permissions::from_mode(0o600)).unwrap();
-    assert_eq!(ward.spot.run("gateway", &line).code, Some(78), "another key opens nothing");
+    assert_eq!(ward.spot.run("gateway", &line).code, Some(78), "a wrong key must be refused");
     fs::remove_file(&key).unwrap();
     fs::rename(&away, &key).unwrap();
     ward.start();
 }
 
 #[test]
-fn a_data_folder_works_up_to_the_longest_path_that_is_named_to_who_goes_beyond() {
+fn data_directory_path_is_limited_to_496_bytes() {
     let spot = Spot::new();
     let root = fs::canonicalize(spot.path()).unwrap();
     let at = |length: usize| {
@@ -137,13 +137,13 @@ fn a_data_folder_works_up_to_the_longest_path_that_is_named_to_who_goes_beyond()
 }
 
 #[test]
-fn a_network_file_system_that_is_no_place_for_a_gateway_is_called_so() {
+fn network_file_system_is_reported_as_unsuitable() {
     let server = Path::new("/usr/lib/openssh/sftp-server");
     let (spot, has_client) = (Spot::new(), Command::new("sshfs").arg("--version").output().is_ok());
     let Some(namespace) = namespace().filter(|_| server.exists() && has_client) else {
-        return skipped("the story of the network file system, besides sshfs and sftp-server,");
+        return skipped("the network file system test, besides sshfs and sftp-server,");
     };
-    // The client talks to a server on its own standard input and output: there is no network.
+    // Connect sshfs directly to `sftp-server` through pipes, without a network.
     let served = "mkdir far near && printf '#!/bin/sh\nexec /usr/lib/openssh/sftp-server' > ssh && chmod +x ssh &&
         sshfs -o ssh_command=\"$PWD/ssh\" \"here:$PWD/far\" near && { \"$@\"; code=$?; umount near; exit $code; }";
     let home = spot.path().to_str().unwrap();
@@ -153,10 +153,10 @@ fn a_network_file_system_that_is_no_place_for_a_gateway_is_called_so() {
     let any = ["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
     let words = [&namespace[1..], &["sh", "-c", &served, "sh"], &line, &any].concat();
     spot.run(namespace[0], &words)
-        .ended(78, &["network or FUSE file system", "--data-dir on a disk of this machine"]);
+        .ended(78, &["network or FUSE file system", "--data-dir on a local disk"]);
 }
 
-/// How this machine lets us make a mount namespace of our own, if it does.
+/// Returns the `unshare` command that can create a mount namespace on this machine, if any.
 pub(crate) fn namespace() -> Option<&'static [&'static str]> {
     let ways: [&'static [&'static str]; 2] = [&["unshare", "-m"], &["unshare", "-rm"]];
     ways.into_iter().find(|way| {
@@ -166,20 +166,20 @@ pub(crate) fn namespace() -> Option<&'static [&'static str]> {
     })
 }
 
-/// Says that a story could not be told.
+/// Reports that a test was skipped because namespaces are unavailable.
 pub(crate) fn skipped(story: &str) {
     let skipped = format!("\n*** SKIPPED: {story} needs namespaces of its own (root, or unshare -r) ***\n\n");
-    // Not through the macro, which the test harness keeps to itself.
+    // Write to stderr directly, because the test harness captures `eprintln!`.
     std::io::stderr().write_all(skipped.as_bytes()).unwrap();
 }
 
 #[test]
-fn a_disk_that_is_full_at_the_start_is_called_full() {
-    let Some(namespace) = namespace() else { return skipped("the story of the start on a full disk") };
+fn full_disk_at_start_up_is_reported() {
+    let Some(namespace) = namespace() else { return skipped("the start-up test with a full disk") };
     let mut ward = Ward::open();
     ward.gateway().signal("TERM");
     ward.take_gateway().end().ended(0, &[]);
-    // The same folder on a disk of its own, with no room left on it.
+    // Copy the data directory onto a small tmpfs mounted at the same path, and fill that.
     let fill = "cp -a \"$1\" \"$1.kept\" && mount -t tmpfs -o size=3m,mode=700 story \"$1\" && cp -a \"$1.kept/.\" \"$1\" &&
         rm -r \"$1.kept\" && { cat /dev/zero > \"$1/filler\"; shift; exec \"$@\"; }";
     let (folder, gateway) = (ward.folder(), path_of("gateway"));
@@ -193,7 +193,7 @@ fn a_disk_that_is_full_at_the_start_is_called_full() {
     on_full_disk(&line).ended(78, &["the disk is full"]);
     on_full_disk(&["rotate-database-key", "--id", "D001"]).ended(1, &["keeps its old key", "has 0 kB"]);
 
-    // After a crash the database opens without more room, and the first write finds none.
+    // After a crash, the database opens without needing space, so the failure comes at the first write.
     ward.start();
     ward.take_gateway().kill();
     let said = on_full_disk(&line).err;
@@ -201,14 +201,14 @@ fn a_disk_that_is_full_at_the_start_is_called_full() {
 }
 
 #[test]
-fn a_patient_on_a_read_only_disk_sees_alerts_and_is_told_that_nothing_is_kept() {
-    let Some(namespace) = namespace() else { return skipped("the story of the read-only disk") };
+fn client_on_read_only_disk_shows_alerts_without_receipts() {
+    let Some(namespace) = namespace() else { return skipped("the read-only disk test") };
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     patient.signal("TERM");
     patient.end().ended(0, &[]);
     let folder = ward.spot.path().join("patient-P001");
-    assert!(folder.join("ticket.json").exists(), "it works once, and cannot be deleted");
+    assert!(folder.join("ticket.json").exists(), "the test needs a single-use ticket that cannot be deleted");
     let read_only = "mount --bind \"$0\" \"$0\" && mount -o remount,bind,ro \"$0\" && exec \"$@\"";
     let program = path_of("patient");
     let start = |more: &[&str]| {
@@ -220,14 +220,14 @@ fn a_patient_on_a_read_only_disk_sees_alerts_and_is_told_that_nothing_is_kept() 
     start(&["--pair", &code]).end().ended(78, &["cannot write in", "Read-only"]);
     for text in ["Leave by the west stairs", "And again after a restart"] {
         let patient = start(&["--acknowledge"]);
-        patient.wait_for("what it cannot do", |line| {
-            line["event"] == "refused" && line["reason"].as_str().unwrap().contains("can keep nothing")
+        patient.wait_for("the storage warning", |line| {
+            line["event"] == "refused" && line["reason"].as_str().unwrap().contains("cannot save data")
         });
         in_group(&patient);
         let (exit, report) = ward.alert(&[text, "--wait", "1s"]);
         assert_eq!((exit, &report["decrypted"]), (3, &json!(0)), "{report:#}");
         let why = || ward.ask(&["alerts"])[0]["missing"][0]["reason"].to_string();
-        until("the doctor reads why there is no receipt", why, |why| why.contains("cannot store anything"));
+        until("the report explains the missing receipt", why, |why| why.contains("cannot store anything"));
         patient.wait(&json!({"event": "alert", "text": text}));
         patient.signal("TERM");
         let said = patient.end();
@@ -236,7 +236,7 @@ fn a_patient_on_a_read_only_disk_sees_alerts_and_is_told_that_nothing_is_kept() 
     }
 }
 
-/// A gateway whose folder is a disk of its own, if this machine lets us mount one.
+/// Starts a gateway with its data directory on a 12 MB tmpfs. Returns `None` if mounting is not possible.
 pub(crate) fn on_a_small_disk(spot: Spot, options: &[&str]) -> Option<Ward> {
     let folder = spot.path().join("gateway-D001");
     fs::create_dir(&folder).unwrap();
@@ -247,12 +247,12 @@ pub(crate) fn on_a_small_disk(spot: Spot, options: &[&str]) -> Option<Ward> {
     Some(ward)
 }
 
-/// Leaves no room on that disk, and waits until the gateway says so; gives what makes room again.
+/// Fills the gateway's small disk and waits for the storage alarm. Returns a closure that frees the space.
 pub(crate) fn fill(ward: &Ward) -> impl FnOnce() + use<> {
     fill_while(ward, || ())
 }
 
-/// The same where nothing is written unless something is `sent`.
+/// Like `fill`, for an idle gateway: calls `sent` to trigger a write once the disk is full.
 pub(crate) fn fill_while<F: FnOnce()>(ward: &Ward, sent: F) -> impl FnOnce() + use<F> {
     let inside = ward.seen_folder().join("filler");
     let mut filler = OpenOptions::new().create(true).append(true).open(&inside).unwrap();
@@ -267,15 +267,15 @@ pub(crate) fn fill_while<F: FnOnce()>(ward: &Ward, sent: F) -> impl FnOnce() + u
 }
 
 #[test]
-fn a_full_disk_is_said_loudly_loses_nothing_acknowledged_and_is_over_when_there_is_space() {
-    let Some(ward) = on_a_small_disk(Spot::new(), &[]) else { return skipped("the story of the full disk") };
+fn full_disk_raises_alarm_and_recovers_without_data_loss() {
+    let Some(ward) = on_a_small_disk(Spot::new(), &[]) else { return skipped("the full disk test") };
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "100"]);
     more_acknowledgements(&wearable, 5);
 
     let make_room = fill(&ward);
-    // What still fits into the database's log is written, and then storage is "ok" for a moment.
-    until("it is said on request", || ward.ask(&["status"]), |status| status["storage"] == "full");
+    // Poll, because a write that still fits in the write-ahead log makes storage "ok" briefly.
+    until("the status reports the full disk", || ward.ask(&["status"]), |status| status["storage"] == "full");
     let stored = || numbers(&ward.ask(&["vitals", "--patient", "P001", "--last", "1"]))[0];
     let last = stored();
     let (exit, report) = ward.alert(&["The oxygen is off"]);
@@ -285,14 +285,14 @@ fn a_full_disk_is_said_loudly_loses_nothing_acknowledged_and_is_over_when_there_
         "{report:#}"
     );
     patient.wait(&json!({"event": "alert", "text": "The oxygen is off"}));
-    // Behind the batches that are not acknowledged comes what is measured now, second after second.
+    // Live readings must keep arriving although earlier batches are unacknowledged.
     let is_live = |bed: &Value| {
         let seq = bed["last_vitals"]["seq"].as_u64().unwrap();
         bed["vitals_current"] == true && seq > last + 500
     };
-    assert!((0..10_000).any(|_| is_live(&ward.ask(&["patients"])[0])), "what comes is not shown");
+    assert!((0..10_000).any(|_| is_live(&ward.ask(&["patients"])[0])), "new samples are not shown");
     let seen = acknowledged(&wearable.all(&json!({"event": "acknowledged"})));
-    assert!(stored() == last && seen <= last, "nothing is acknowledged that is not stored: {seen}, {last}");
+    assert!(stored() == last && seen <= last, "only stored samples may be acknowledged: {seen}, {last}");
 
     make_room();
     ward.gateway().wait(&json!({"event": "storage", "health": "ok"}));
@@ -309,8 +309,8 @@ fn a_full_disk_is_said_loudly_loses_nothing_acknowledged_and_is_over_when_there_
             alert["text"] == "The oxygen is off" && alert["recorded"] == true && alert["decrypted"] == 1
         })
     };
-    // Looked at once a second.
-    assert!((0..1_000).any(|_| is_recorded()), "it is never recorded: {:#}", ward.ask(&["alerts"]));
+    // The gateway retries pending writes once a second.
+    assert!((0..1_000).any(|_| is_recorded()), "the alert was never recorded: {:#}", ward.ask(&["alerts"]));
     assert_eq!(wearable.all(&json!({"event": "disconnected"})), Vec::<Value>::new());
     wearable.signal("TERM");
     let said = wearable.end();
@@ -319,7 +319,7 @@ fn a_full_disk_is_said_loudly_loses_nothing_acknowledged_and_is_over_when_there_
 }
 
 #[test]
-fn the_database_gets_a_new_key_while_the_gateway_stands_still_and_loses_nothing() {
+fn database_key_rotation_needs_a_stop_and_keeps_all_data() {
     let mut ward = Ward::open();
     let patient = ward.pair("P001", &["--acknowledge"]);
     assert_eq!(ward.alert(&["Before the rotation"]).0, 0);
@@ -350,14 +350,14 @@ fn the_database_gets_a_new_key_while_the_gateway_stands_still_and_loses_nothing(
 }
 
 #[test]
-fn a_new_database_key_that_finds_no_room_is_not_called_done() {
+fn key_rotation_without_space_fails_and_keeps_the_old_key() {
     let mut ward = Ward::open();
     ward.gateway().signal("TERM");
     ward.take_gateway().end().ended(0, &[]);
     let key = ward.folder().join("database.key");
     let (old, gateway) = (fs::read(&key).unwrap(), path_of("gateway"));
     for kilobytes in ["60", "100", "120"] {
-        // No file may grow beyond that, which SQLCipher meets in the middle of its work.
+        // A file size limit makes SQLCipher fail partway through the re-encryption.
         let limited = "trap '' XFSZ; ulimit -f $0; exec \"$@\"";
         let line =
             ["-c", limited, kilobytes, gateway.to_str().unwrap(), "rotate-database-key", "--id", "D001"];
@@ -369,11 +369,11 @@ fn a_new_database_key_that_finds_no_room_is_not_called_done() {
 }
 
 #[test]
-fn a_key_that_is_a_credential_is_not_rotated_in_a_shell_that_does_not_see_it() {
+fn key_rotation_requires_the_systemd_credential_in_use() {
     let mut ward = Ward::open();
     ward.gateway().signal("TERM");
     ward.take_gateway().end().ended(0, &[]);
-    // The credential was made from the file, which still lies there.
+    // Create the credential from the key file, and leave the file in place.
     let (key, credentials) = (ward.folder().join("database.key"), ward.spot.path().join("credentials"));
     fs::create_dir(&credentials).unwrap();
     fs::copy(&key, credentials.join("vitalward-database-key")).unwrap();
@@ -387,6 +387,6 @@ fn a_key_that_is_a_credential_is_not_rotated_in_a_shell_that_does_not_see_it() {
     service.end().ended(0, &[]);
     let old = fs::read(&key).unwrap();
     ward.verb(&["rotate-database-key", "--id", "D001"])
-        .ended(64, &["the database key is the systemd credential"]);
+        .ended(64, &["unlocking the database requires the systemd credential"]);
     assert_eq!(fs::read(&key).unwrap(), old);
 }

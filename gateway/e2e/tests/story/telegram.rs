@@ -1,4 +1,4 @@
-//! Alarms on phones, with a stand-in for Telegram: taken there, also with a full disk; and all that can go wrong on the way.
+//! Alarm notifications through a mock Telegram server: accepting and escalating, restarts and delivery failures.
 
 use std::{fs, sync::Arc};
 
@@ -16,7 +16,7 @@ use crate::{
 const ANN: i64 = 11;
 const BOB: i64 = 22;
 
-/// The stand-in, and a settings file that names it.
+/// Starts the mock Telegram server and returns it with the path of a matching configuration file.
 fn bot(spot: &Spot) -> (Arc<Telegram>, String) {
     let (phones, settings) = (Telegram::start(telegram::answer), spot.path().join("ward.toml"));
     fs::write(spot.path().join("token"), format!("{TOKEN}\n")).unwrap();
@@ -24,7 +24,8 @@ fn bot(spot: &Spot) -> (Arc<Telegram>, String) {
     (phones, settings.display().to_string())
 }
 
-/// Jörg Müßig in room 12, Ann and Bob on duty and signed in; and the file that fills the disk.
+/// Starts a ward with one patient, and Ann and Bob on duty and signed in to Telegram. Creating the returned file
+/// simulates a full disk.
 fn ward() -> (Ward, Arc<Telegram>, std::path::PathBuf) {
     let spot = Spot::new();
     let ((phones, settings), (words, switch)) = (bot(&spot), disk(&spot));
@@ -44,7 +45,7 @@ fn ward() -> (Ward, Arc<Telegram>, std::path::PathBuf) {
     (ward, phones, switch.with_extension("full"))
 }
 
-/// The patient's computer, which has called for help.
+/// Pairs a patient client and calls for help from it.
 fn calls(ward: &Ward) -> Program {
     let code = ward.code(&["--patient", "P001"]);
     let line = ward.patient_line("P001", &["--pair", &code, "--create"]);
@@ -58,8 +59,8 @@ fn step(step: &str, who: &str) -> Value {
     json!({"event": "alarm", "step": step, "who": who, "channel": "telegram"})
 }
 
-/// No limit was broken, and no secret or name went where it should not. With `--nocapture` it shows the phones.
-#[expect(clippy::print_stdout, reason = "for whoever wants to read the real texts")]
+/// Asserts that no API limit was exceeded and no token or patient name leaked. Prints all messages with `--nocapture`.
+#[expect(clippy::print_stdout, reason = "prints the messages for review")]
 fn all_was_proper(mut ward: Ward, phones: &Telegram) {
     let said = ward.take_gateway().kill();
     assert!(!format!("{said:?}").contains("token_of_a_story"), "{said:?}");
@@ -71,7 +72,7 @@ fn all_was_proper(mut ward: Ward, phones: &Telegram) {
     }
 }
 
-/// What TypeScript's compiler has against it, by somebody else's description of the Bot API; `None`: that is not here.
+/// Type-checks the traffic against third-party Bot API types. Returns the errors, or `None` if the tools are missing.
 fn judged(spot: &Spot, traffic: &[(String, Value)]) -> Option<String> {
     let (tools, file) = (validators()?, spot.path().join("traffic.ts"));
     let lines = traffic.iter().map(|(kind, value)| format!("({value}) satisfies {kind};"));
@@ -84,23 +85,23 @@ fn judged(spot: &Spot, traffic: &[(String, Value)]) -> Option<String> {
 }
 
 #[test]
-fn the_alarm_of_the_demo_is_taken_on_a_phone_and_the_ward_says_who_has_it() {
+fn demo_alarm_can_be_accepted_in_telegram() {
     let spot = Spot::new();
     let (phones, settings) = bot(&spot);
     let flags = ["--json", "--patients", "1", "--seconds", "3", "--phone", &settings];
     let demo = spot.start("demo", &flags);
     let code = demo.wait(&json!({"event": "chat_invited"}))["code"].clone();
     phones.types("message", BOB, &format!("/start {}", code.as_str().unwrap()));
-    let alarm = phones.shows(BOB, "!!! room 1, P.1.: NO HEARTBEAT (SIMULATED)\nYou are asked");
+    let alarm = phones.shows(BOB, "!!! room 1, P.1.: NO HEARTBEAT (SIMULATED)\nPlease respond");
     let taken = json!({"from": "gateway", "event": "alarm", "with": "taken", "by": "Nurse B"});
     assert!(demo.all(&taken).is_empty());
-    assert_eq!(phones.presses(BOB, BOB, &alarm.buttons[0]), "You have it.");
+    assert_eq!(phones.presses(BOB, BOB, &alarm.buttons[0]), "Accepted by you.");
     demo.wait(&taken);
     demo.end().ended(0, &[]);
 }
 
 #[test]
-fn a_stopped_heart_is_on_a_phone_within_five_seconds_of_a_full_disk_and_the_ward_shows_who_took_it_there() {
+fn alarm_reaches_phone_in_5_s_and_is_accepted_on_a_full_disk() {
     let (ward, phones, full) = ward();
     let mut screen = Program::attended(ward.spot.command("gateway", &["console", "--plain"]));
     let stops = ward.spot.path().join("stops.toml");
@@ -109,16 +110,16 @@ fn a_stopped_heart_is_on_a_phone_within_five_seconds_of_a_full_disk_and_the_ward
     fs::write(&stops, scenario).unwrap();
     let _wearable = ward.pair_wearable("W1", "P001", &["--scenario", stops.to_str().unwrap()]);
     fs::write(&full, "").unwrap();
-    let first = phones.shows(ANN, "!!! room 12, J.M.: NO HEARTBEAT (SIMULATED)\nYou are asked");
+    let first = phones.shows(ANN, "!!! room 12, J.M.: NO HEARTBEAT (SIMULATED)\nPlease respond");
     assert!(first.rang);
-    assert_eq!(phones.presses(ANN, ANN, &first.buttons[1]), "Passed on. Asking Bob.");
+    assert_eq!(phones.presses(ANN, ANN, &first.buttons[1]), "Escalated. Asking Bob.");
     let second = phones.shows(BOB, "NO HEARTBEAT");
-    // Somebody else's button, one in a group, a stranger, and none at all.
+    // These presses must fail: a colleague's button, a group chat, an unknown user and forged button data.
     assert!(phones.presses(ANN, ANN, &second.buttons[0]).starts_with("Nothing was done"));
     assert!(phones.presses(-5, BOB, &second.buttons[0]).contains("not signed in"));
     assert!(phones.presses(99, 99, &second.buttons[0]).contains("not signed in"));
     assert!(phones.presses(BOB, BOB, "take:1").starts_with("Nothing was done"));
-    assert_eq!([(); 2].map(|()| phones.presses(BOB, BOB, &second.buttons[0])), ["You have it."; 2]);
+    assert_eq!([(); 2].map(|()| phones.presses(BOB, BOB, &second.buttons[0])), ["Accepted by you."; 2]);
     assert_eq!(phones.presses(ANN, ANN, &first.buttons[0]), "Bob has it.");
     let edited = phones.shows(ANN, "Bob has it: room 12, J.M.: NO HEARTBEAT");
     assert_eq!((edited.id, edited.buttons.len()), (first.id, 0));
@@ -126,7 +127,7 @@ fn a_stopped_heart_is_on_a_phone_within_five_seconds_of_a_full_disk_and_the_ward
     let alarm = &ward.ask(&["alarms"])[0];
     assert_eq!(alarm["owner"], "Bob");
     screen.types("");
-    screen.wait_for("who has it", |line| line.as_str().is_some_and(|line| line.contains("Bob has")));
+    screen.wait_for("the alarm's owner", |line| line.as_str().is_some_and(|line| line.contains("Bob has")));
     ward.has_recorded(&step("told", "Bob"));
     let shown = ward.ask(&["alarm", "show", &alarm["alarm"].to_string()]);
     let began: jiff::Timestamp = shown["history"][0]["time"].as_str().unwrap().parse().unwrap();
@@ -137,7 +138,7 @@ fn a_stopped_heart_is_on_a_phone_within_five_seconds_of_a_full_disk_and_the_ward
     );
     assert!(took < 5_000);
 
-    for (command, part) in [("/status", "1 of 1 devices"), ("/bed 12", " old)"), ("/log", "taken by Bob")] {
+    for (command, part) in [("/status", "1 of 1 devices"), ("/bed 12", " old)"), ("/log", "accepted by Bob")] {
         phones.types("message", BOB, command);
         phones.shows(BOB, part);
     }
@@ -149,12 +150,12 @@ fn a_stopped_heart_is_on_a_phone_within_five_seconds_of_a_full_disk_and_the_ward
         (state.messages.iter().filter(|one| one.text.contains("signed in as Ann")).count() == 2).then_some(())
     });
     phones.types("edited_message", ANN, "/status");
-    phones.shows(ANN, "An edit does nothing");
+    phones.shows(ANN, "Edited messages are ignored");
     ward.ask(&["patient", "add", "Other Person", "--room", "13"]);
     ward.pair_wearable("W2", "P002", &[]).kill();
     ward.ask(&["access", "grant", "Bob", "P002"]);
     phones.types("message", ANN, "/bed 13");
-    phones.shows(ANN, "no such bed that you may see");
+    phones.shows(ANN, "no such bed, or you do not have access");
 
     let traffic = phones.with(|state| state.traffic.clone());
     assert_eq!(judged(&ward.spot, &traffic).unwrap_or_default(), "");
@@ -165,16 +166,16 @@ fn a_stopped_heart_is_on_a_phone_within_five_seconds_of_a_full_disk_and_the_ward
 }
 
 #[test]
-fn a_restart_rings_nobody_again_and_neither_an_old_press_nor_who_has_left_takes_an_alarm() {
+fn restart_renews_buttons_silently_and_removed_staff_lose_them() {
     let (mut ward, phones, _) = ward();
     phones.with(|state| state.retry_after = Some(2));
     let mut patient = calls(&ward);
-    let before = phones.shows(ANN, "CALLS FOR HELP");
+    let before = phones.shows(ANN, "CALL FOR HELP");
     ward.has_recorded(&step("told", "Ann"));
-    // Later on the disk than what the chat remembers.
+    // Once this later write has committed, the chat's state is stored too.
     ward.ask(&["clinic", "--name", "West"]);
     ward.crash_and_restart();
-    assert!(phones.presses(ANN, ANN, &before.buttons[0]).contains("this button is old"));
+    assert!(phones.presses(ANN, ANN, &before.buttons[0]).contains("this button has expired"));
     let renewed = |state: &mut telegram::State| {
         Some(state.messages[before.id - 1].buttons.clone()).filter(|now| *now != before.buttons)
     };
@@ -182,31 +183,31 @@ fn a_restart_rings_nobody_again_and_neither_an_old_press_nor_who_has_left_takes_
     ward.ask(&["staff", "remove", "Ann", "--yes"]);
     ward.ask(&["staff", "add", "Ann", "--role", "nurse", "--again"]);
     assert!(phones.presses(ANN, ANN, &buttons[0]).contains("not signed in"));
-    let bobs = phones.shows(BOB, "CALLS FOR HELP");
-    assert_eq!(phones.presses(BOB, BOB, &bobs.buttons[0]), "You have it.");
+    let bobs = phones.shows(BOB, "CALL FOR HELP");
+    assert_eq!(phones.presses(BOB, BOB, &bobs.buttons[0]), "Accepted by you.");
     patient.wait(&json!({"event": "help", "state": "coming", "by": "Bob"}));
     patient.types("over");
-    assert!(phones.shows(BOB, "Over: ").buttons.is_empty());
-    assert_eq!(phones.presses(BOB, BOB, &bobs.buttons[1]), "This alarm is over.");
+    assert!(phones.shows(BOB, "Resolved: ").buttons.is_empty());
+    assert_eq!(phones.presses(BOB, BOB, &bobs.buttons[1]), "This alarm is resolved.");
     assert_eq!(phones.with(|state| state.messages.iter().filter(|one| one.rang).count()), 2);
     all_was_proper(ward, &phones);
 }
 
 #[test]
-fn who_cannot_be_told_is_said_not_to_be_while_the_alarm_goes_on_and_hears_later_how_many_it_were() {
+fn failed_notification_is_reported_while_the_alarm_escalates() {
     let (ward, phones, _) = ward();
     ward.ask(&["alarm", "times", "--next", "3s"]);
     phones.with(|state| state.blocked.push(ANN));
     let _patient = calls(&ward);
     assert!(ward.gateway().wait(&step("not_told", "Ann"))["why"].as_str().unwrap().contains("blocked"));
-    phones.presses(BOB, BOB, &phones.shows(BOB, "CALLS FOR HELP").buttons[0]);
+    phones.presses(BOB, BOB, &phones.shows(BOB, "CALL FOR HELP").buttons[0]);
     for verb in [&["status"][..], &["channel", "list"], &["channel", "test", "Ann"]] {
         let said = ward.verb(verb).text();
         println!("{said}");
         assert!(said.contains("Ann's telegram") && said.contains("unblock"), "{said}");
     }
     phones.with(|state| state.blocked.clear());
-    assert!(!phones.shows(ANN, "1 alarm asked for you").rang);
+    assert!(!phones.shows(ANN, "You missed 1 alarm on this channel").rang);
     assert_eq!(ward.ask(&["channel", "test", "ann"])[0]["confirmed"], true);
     for (code, advice) in [(401, "the token is wrong"), (409, "a bot of its own")] {
         phones.with(|state| state.fails = Some(code));
@@ -219,10 +220,10 @@ fn who_cannot_be_told_is_said_not_to_be_while_the_alarm_goes_on_and_hears_later_
     ward.gateway().wait(&json!({"event": "channel", "channel": "telegram", "step": "down"}));
     phones.with(|state| state.fails = None);
 
-    // Strangers fill no journal, and keep nobody from being heard.
+    // A flood from unknown chats must neither fill the journal nor block staff commands.
     (1_000..1_200).for_each(|chat| phones.types("message", chat, "/start AAAA-AAAA-AAAA"));
     phones.types("message", BOB, "/status");
-    phones.shows(BOB, "You have it");
+    phones.shows(BOB, "Accepted by you");
     phones.shows(BOB, "devices connected");
     let refused = json!({"event": "refused"});
     (0..10).for_each(|_| drop(ward.gateway().wait(&refused)));

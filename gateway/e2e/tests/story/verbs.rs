@@ -1,4 +1,4 @@
-//! What scripts depend on: fields, exit codes, sentences.
+//! The command-line behaviour that scripts depend on: JSON fields, exit statuses and messages.
 
 use std::{collections::BTreeSet, process::Command};
 
@@ -19,12 +19,12 @@ fn has_exactly(object: &Value, fields: &str) {
 
 #[track_caller]
 fn is_time(value: &Value) {
-    let text = value.as_str().unwrap_or_else(|| panic!("{value} is no time"));
-    assert!(text.ends_with('Z') && text.as_bytes().get(10) == Some(&b'T'), "{text} is no RFC 3339 time");
+    let text = value.as_str().unwrap_or_else(|| panic!("{value} is not a time"));
+    assert!(text.ends_with('Z') && text.as_bytes().get(10) == Some(&b'T'), "{text} is not an RFC 3339 time");
 }
 
 #[test]
-fn the_main_job_a_newcomer_sees_vitals_arrive_and_a_broadcast_come_back_with_receipts() {
+fn vitals_and_broadcast_receipts_have_the_expected_fields() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &["--acknowledge"]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
@@ -82,7 +82,7 @@ fn the_main_job_a_newcomer_sees_vitals_arrive_and_a_broadcast_come_back_with_rec
         .iter()
         .filter_map(|quantity| quantity["name"].as_str())
         .collect();
-    // A wearable's thermometer is on the skin, and nobody called for help.
+    // The wearable measures skin rather than body temperature, and no call for help was made.
     let not_measured = [KnownQuantity::BODY_TEMPERATURE, KnownQuantity::CALL_FOR_HELP];
     for known in KnownQuantity::ALL
         .iter()
@@ -115,7 +115,7 @@ fn the_main_job_a_newcomer_sees_vitals_arrive_and_a_broadcast_come_back_with_rec
     assert!(status["samples_stored"].as_u64() >= Some(20) && !status["key_protection"].is_null());
     assert_eq!(ward.ask(&["refusals"]), json!([]));
 
-    // People read the same.
+    // The text output shows the same data.
     let said = ward.verb(&["alerts"]).text();
     assert!(said.contains("1 of 1 have read it"), "{said}");
     let said = ward.verb(&["patients"]).text();
@@ -123,7 +123,7 @@ fn the_main_job_a_newcomer_sees_vitals_arrive_and_a_broadcast_come_back_with_rec
 }
 
 #[test]
-fn exit_codes_say_whether_everybody_received_it() {
+fn exit_status_reflects_delivery_and_usage_errors() {
     let ward = Ward::open();
     let (exit, report) = ward.alert(&["Nobody hears this"]);
     assert_eq!((exit, &report["recipients"], &report["missing"]), (3, &json!(0), &json!([])));
@@ -143,9 +143,9 @@ fn exit_codes_say_whether_everybody_received_it() {
     let said = ward.verb(&["alert", "Only you", "--to", "P001", "--yes"]);
     assert_eq!(said.code, Some(0));
     assert!(said.text().contains("it has reached 1"), "{said:?}");
-    ward.verb(&["alert", "x", "--to", "P001,P009", "--yes"]).ended(1, &["no patients here: P009"]);
-    ward.verb(&["alert", "", "--yes"]).ended(64, &["an alert's text has 1 to"]);
-    ward.verb(&["alert", &"x".repeat(5_000), "--yes"]).ended(64, &["an alert's text has 1 to"]);
+    ward.verb(&["alert", "x", "--to", "P001,P009", "--yes"]).ended(1, &["unknown patients: P009"]);
+    ward.verb(&["alert", "", "--yes"]).ended(64, &["the alert text must be 1 to"]);
+    ward.verb(&["alert", &"x".repeat(5_000), "--yes"]).ended(64, &["the alert text must be 1 to"]);
     for wrong in [&["alert"][..], &["pair"], &["vitals"], &["alert", "x", "--wait", "soon"], &["dance"]] {
         assert_eq!(ward.verb(wrong).code, Some(64), "{wrong:?}");
     }
@@ -155,7 +155,7 @@ fn exit_codes_say_whether_everybody_received_it() {
 }
 
 #[test]
-fn an_answer_that_finds_no_room_is_an_error() {
+fn unwritable_output_is_an_error() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     let folder = ward.folder();
@@ -176,13 +176,13 @@ fn an_answer_that_finds_no_room_is_an_error() {
         onto("/dev/full", verb).ended(exit, &["the output could not be written: No space left on device"]);
         assert_eq!(onto("/dev/null", verb).code, Some(0), "{verb:?}");
     }
-    // It went out all the same, and says so.
+    // The alert is sent even if its report cannot be written, and the error states that.
     patient.wait(&json!({"event": "alert", "text": "Fire"}));
-    onto("/dev/full", verbs[2]).ended(3, &["it is done, but"]);
+    onto("/dev/full", verbs[2]).ended(3, &["the command succeeded, but"]);
 }
 
 #[test]
-fn the_selftest_checks_every_primitive_without_a_gateway() {
+fn selftest_checks_every_primitive_without_a_gateway() {
     let spot = Spot::new();
     let said = spot.run("gateway", &["selftest", "--json"]);
     said.ended(0, &[]);
@@ -208,9 +208,9 @@ fn the_selftest_checks_every_primitive_without_a_gateway() {
         assert!(operation["us"].as_f64() > Some(0.0), "{operation}");
     }
     assert!(report["operations"].as_array().is_some_and(|operations| operations.len() > 10));
-    assert_eq!(std::fs::read_dir(spot.path()).unwrap().count(), 0, "it leaves nothing behind");
+    assert_eq!(std::fs::read_dir(spot.path()).unwrap().count(), 0, "the self-test must create no files");
 
-    // People read a line for each suite and the sums.
+    // The text output has one line per suite, followed by the totals.
     let text = spot.run("gateway", &["selftest"]);
     let lines: Vec<&str> = text.lines.iter().filter_map(Value::as_str).collect();
     let total = lines.iter().position(|line| line.starts_with("total")).unwrap();
@@ -220,7 +220,7 @@ fn the_selftest_checks_every_primitive_without_a_gateway() {
 }
 
 #[test]
-fn verbs_without_a_gateway_say_how_to_start_one() {
+fn commands_without_a_gateway_explain_how_to_start_one() {
     let spot = Spot::new();
     let verbs: [&[&str]; 9] = [
         &["status"],
@@ -234,30 +234,30 @@ fn verbs_without_a_gateway_say_how_to_start_one() {
         &["vitals", "--patient", "P001"],
     ];
     for verb in verbs {
-        spot.run("gateway", verb).ended(69, &["no gateway runs here; start one with: gateway, or"]);
+        spot.run("gateway", verb).ended(69, &["no gateway is running here; start one with: gateway, or"]);
     }
     spot.run("gateway", &["status", "--id", "D007"])
-        .ended(69, &["no gateway runs for D007; start one with: gateway --id D007"]);
-    // Nor after a crash, whose socket is still there.
+        .ended(69, &["no gateway is running for D007; start one with: gateway --id D007"]);
+    // A stale control socket left by a crash gives the same error.
     let mut ward = Ward::open();
     ward.take_gateway().kill();
-    ward.verb(&["status"]).ended(69, &["no gateway runs here"]);
+    ward.verb(&["status"]).ended(69, &["no gateway is running here"]);
 }
 
 #[test]
-fn a_gateway_that_does_not_answer_keeps_no_verb_waiting() {
+fn commands_time_out_on_a_frozen_gateway() {
     let ward = Ward::open();
     ward.gateway().signal("STOP");
     let status = ward.spot.start("gateway", &["status"]);
     let alert = ward.spot.start("gateway", &["alert", "Does anybody hear this?", "--yes", "--wait", "1s"]);
-    status.end().ended(69, &["does not answer", "start it again"]);
+    status.end().ended(69, &["does not answer", "restart it"]);
     alert.end().ended(69, &["does not answer", "may have been sent", "gateway alerts"]);
     ward.gateway().signal("CONT");
     ward.ask(&["status"]);
 }
 
 #[test]
-fn a_wearable_that_does_not_answer_keeps_nobody_waiting() {
+fn ctl_times_out_on_a_frozen_wearable() {
     let spot = Spot::new();
     let wearable =
         spot.start("wearable", &["--name", "W1", "--headless", "--show-code", "--gateway", "127.0.0.1:1"]);
@@ -266,13 +266,13 @@ fn a_wearable_that_does_not_answer_keeps_nobody_waiting() {
     ctl(&["finger", "off"]).end().ended(0, &[]);
     wearable.signal("STOP");
     let asked = [&["status"][..], &["finger", "on"], &["stop"]].map(ctl);
-    asked.into_iter().for_each(|ctl| ctl.end().ended(69, &["the wearable runs but does not answer"]));
+    asked.into_iter().for_each(|ctl| ctl.end().ended(69, &["the wearable is running but does not answer"]));
     wearable.signal("CONT");
     wearable.end().ended(0, &[]);
 }
 
 #[test]
-fn an_alert_whose_gateway_dies_may_have_been_sent_and_says_so() {
+fn alert_interrupted_by_a_crash_warns_it_may_have_been_sent() {
     let mut ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     patient.signal("STOP");
@@ -280,35 +280,35 @@ fn an_alert_whose_gateway_dies_may_have_been_sent_and_says_so() {
     ward.gateway().wait(&json!({"event": "alert"}));
     ward.has_recorded(&json!({"event": "alert"}));
     ward.take_gateway().kill();
-    alert.end().ended(69, &["went away", "may have been sent", "gateway alerts"]);
+    alert.end().ended(69, &["lost the connection", "may have been sent", "gateway alerts"]);
     patient.signal("CONT");
     ward.start();
     assert_eq!(ward.ask(&["alerts"])[0]["text"], "Sent and not confirmed");
 }
 
 #[test]
-fn a_verb_finds_the_only_gateway_and_asks_which_of_two() {
+fn commands_need_an_id_only_with_several_gateways() {
     let first = Ward::open();
     assert_eq!(first.ask(&["status"])["doctor"], "D001");
     let port = ["--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
     let typo = [&["--id", "D0O1"][..], &port].concat();
-    first.spot.run("gateway", &typo).ended(64, &["there is no D0O1 here; there is: D001", "--create"]);
-    assert!(!first.spot.path().join("gateway-D0O1").exists(), "a typing error makes no clinic");
+    first.spot.run("gateway", &typo).ended(64, &["there is no D0O1 here; available: D001", "--create"]);
+    assert!(!first.spot.path().join("gateway-D0O1").exists(), "a mistyped id must not create a gateway");
     let second: Program = first.spot.start("gateway", &[&["--id", "D002", "--create"][..], &port].concat());
     second.wait(&json!({"event": "listening", "doctor": "D002"}));
-    first.verb(&["status"]).ended(64, &["several gateways run; add --id: D001, D002"]);
+    first.verb(&["status"]).ended(64, &["several gateways are running; add --id: D001, D002"]);
     assert_eq!(first.ask(&["status", "--id", "D002"])["doctor"], "D002");
 }
 
 #[test]
-fn verbs_find_every_gateway_of_the_machine_and_never_take_one_for_another() {
-    // A network of its own is a machine of its own: what others run on this one is not found.
+fn commands_find_the_right_gateway_in_any_data_directory() {
+    // Use a private network namespace, so that commands cannot discover other tests' gateways.
     let ways: [(&[&str], &[&str]); 2] =
         [(&["-n"], &["-n"]), (&["-rn"], &["-U", "-n", "--preserve-credentials"])];
     let works =
         |way: &[&str]| Command::new("unshare").args(way).arg("true").status().is_ok_and(|s| s.success());
     let Some((alone, join)) = ways.into_iter().find(|(way, _)| works(way)) else {
-        return skipped("the story of verbs and gateways elsewhere");
+        return skipped("the gateway discovery test");
     };
     let spot = Spot::new();
     let at = |name: &str| spot.path().join(name).to_str().unwrap().to_owned();
@@ -328,28 +328,28 @@ fn verbs_find_every_gateway_of_the_machine_and_never_take_one_for_another() {
     for words in [&["status", "--json"][..], &["status", "--json", "--id", "D001"]] {
         assert_eq!(verb(words).json()["data_dir"], *service);
     }
-    verb(&["patient", "add", "A"]).ended(0, &["this goes to the running gateway of D001"]);
-    let instead = format!("for one that runs add --data-dir: {service}");
-    verb(&["status", "--id", "D002"]).ended(69, &["no gateway runs for D002", &instead]);
-    verb(&["status", "--data-dir", &copy]).ended(69, &["no gateway runs with"]);
+    verb(&["patient", "add", "A"]).ended(0, &["using the running gateway of D001"]);
+    let instead = format!("to use a running one, add --data-dir: {service}");
+    verb(&["status", "--id", "D002"]).ended(69, &["no gateway is running for D002", &instead]);
+    verb(&["status", "--data-dir", &copy]).ended(69, &["no gateway is running with"]);
 
     let second = spot.start("nsenter", &[&there[..], &run(&copy)].concat());
     second.wait(&json!({"event": "listening"}));
     for words in [&["status"][..], &["status", "--id", "D001"]] {
         let said = verb(words);
-        said.ended(64, &["several gateways run; add --data-dir: ", &service, &copy]);
+        said.ended(64, &["several gateways are running; add --data-dir: ", &service, &copy]);
     }
     assert_eq!(verb(&["status", "--json", "--data-dir", &copy]).json()["data_dir"], *copy);
     second.kill();
-    assert_eq!(verb(&["status", "--json"]).json()["data_dir"], *service, "who is gone is not in the way");
+    assert_eq!(verb(&["status", "--json"]).json()["data_dir"], *service, "a dead gateway must be ignored");
 
-    // The folder where the id puts it is the one that is meant, also while it stands still.
+    // If the id's default data directory exists, `--id` selects that gateway, even when it is stopped.
     std::fs::create_dir_all(unused).unwrap();
-    verb(&["status", "--id", "D001"]).ended(69, &["no gateway runs for D001", &instead]);
+    verb(&["status", "--id", "D001"]).ended(69, &["no gateway is running for D001", &instead]);
 }
 
 #[test]
-fn the_settings_file_is_read_and_flags_win_over_it() {
+fn flags_override_the_configuration_file() {
     let spot = Spot::new();
     let file = spot.path().join("settings.toml");
     std::fs::write(&file, "listen = \"127.0.0.1:1\"\nwearable_listen = \"127.0.0.1:0\"\n").unwrap();

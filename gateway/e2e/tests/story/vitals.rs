@@ -1,15 +1,15 @@
-//! Samples: each stored once, none lost, whatever happens to the device and the wire.
+//! Each sample is stored exactly once, despite device and network faults.
 
 use serde_json::{Value, json};
 
 use crate::support::{Program, Proxy, Ward, until};
 
-/// The numbers of samples, as `vitals --json` gives them.
+/// Returns the sequence numbers in the output of `vitals --json`.
 pub(crate) fn numbers(vitals: &Value) -> Vec<u64> {
     vitals.as_array().unwrap().iter().map(|sample| sample["seq"].as_u64().unwrap()).collect()
 }
 
-/// Checks that every number from the first on is there once.
+/// Asserts that the sequence numbers have no gaps or duplicates from the start, and returns the highest.
 #[track_caller]
 pub(crate) fn has_no_gap(vitals: &Value) -> u64 {
     let mut numbers = numbers(vitals);
@@ -17,12 +17,12 @@ pub(crate) fn has_no_gap(vitals: &Value) -> u64 {
     numbers.sort_unstable();
     let newest = *numbers.last().expect("there are samples");
     let oldest = numbers[0];
-    assert_eq!(numbers, (oldest..=newest).collect::<Vec<u64>>(), "no gap, nothing twice");
-    assert!(oldest <= 1, "from the first on: {oldest}");
+    assert_eq!(numbers, (oldest..=newest).collect::<Vec<u64>>(), "samples are missing or duplicated");
+    assert!(oldest <= 1, "samples before {oldest} are missing");
     newest
 }
 
-/// The highest number that a wearable saw acknowledged.
+/// Returns the highest acknowledged sequence number in a wearable's event lines.
 pub(crate) fn acknowledged(lines: &[Value]) -> u64 {
     lines
         .iter()
@@ -32,7 +32,7 @@ pub(crate) fn acknowledged(lines: &[Value]) -> u64 {
         .unwrap()
 }
 
-/// Waits until a wearable saw `count` more acknowledgements than now.
+/// Waits until a wearable has received `count` more acknowledgements.
 #[track_caller]
 pub(crate) fn more_acknowledgements(wearable: &Program, count: usize) {
     let before = wearable.all(&json!({"event": "acknowledged"})).len();
@@ -43,7 +43,7 @@ pub(crate) fn more_acknowledgements(wearable: &Program, count: usize) {
 }
 
 #[test]
-fn a_wearable_that_is_killed_again_and_again_loses_nothing_acknowledged_and_numbers_go_on() {
+fn wearable_crashes_lose_no_acknowledged_samples() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let mut wearable = ward.pair_wearable("W1", "P001", &["--speed", "50"]);
@@ -52,7 +52,7 @@ fn a_wearable_that_is_killed_again_and_again_loses_nothing_acknowledged_and_numb
         more_acknowledgements(&wearable, 3);
         let said = wearable.kill();
         let acknowledged = acknowledged(&said.lines);
-        assert!(acknowledged > seen, "numbers go on: {acknowledged} after {seen}");
+        assert!(acknowledged > seen, "sequence numbers must increase: {acknowledged} after {seen}");
         seen = acknowledged;
         let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
         assert!(numbers(&stored)[0] >= acknowledged);
@@ -65,9 +65,9 @@ fn a_wearable_that_is_killed_again_and_again_loses_nothing_acknowledged_and_numb
     said.ended(0, &[]);
     let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
     let mut all = numbers(&stored);
-    assert!(all.is_sorted_by(|a, b| a > b), "nothing twice: {all:?}");
+    assert!(all.is_sorted_by(|a, b| a > b), "samples are duplicated or out of order: {all:?}");
     assert!(all[0] >= acknowledged(&said.lines));
-    // Numbers that a crash left unused are skipped, and said to be.
+    // Sequence numbers skipped after a crash must be reported as gaps.
     all.reverse();
     let missing: Vec<u64> = (all[0]..=all[all.len() - 1]).filter(|n| all.binary_search(n).is_err()).collect();
     let gaps = ward.gateway().all(&json!({"event": "gap"}));
@@ -75,19 +75,19 @@ fn a_wearable_that_is_killed_again_and_again_loses_nothing_acknowledged_and_numb
         let said = gaps
             .iter()
             .any(|gap| gap["first"].as_u64() <= Some(number) && Some(number) <= gap["last"].as_u64());
-        assert!(said, "{number} is missing and no gap says so: {gaps:?}");
+        assert!(said, "sample {number} is missing but in no reported gap: {gaps:?}");
     }
 }
 
 #[test]
-fn without_a_gateway_a_wearable_keeps_its_samples_and_delivers_them_in_order() {
+fn wearable_buffers_samples_while_the_gateway_is_down() {
     let mut ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "50", "--samples", "300"]);
     more_acknowledgements(&wearable, 1);
     ward.take_gateway().kill();
     wearable.wait(&json!({"event": "disconnected"}));
-    // It goes on sampling meanwhile.
+    // Wait for a failed reconnection, so that samples accumulate.
     wearable.wait(&json!({"event": "disconnected"}));
     ward.start();
     let said = wearable.end();
@@ -98,7 +98,7 @@ fn without_a_gateway_a_wearable_keeps_its_samples_and_delivers_them_in_order() {
 }
 
 #[test]
-fn vitals_of_two_wearables_and_two_patients_stay_apart() {
+fn vitals_are_separated_by_device_and_patient() {
     let ward = Ward::open();
     let _patients = ["P001", "P002"].map(|id| ward.pair(id, &[]));
     let limits = ["--speed", "0", "--samples", "40"];
@@ -119,7 +119,7 @@ fn vitals_of_two_wearables_and_two_patients_stay_apart() {
 }
 
 #[test]
-fn a_broken_device_is_still_named_once_its_spare_is_on() {
+fn faulty_device_stays_listed_after_a_spare_is_paired() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let _broken = ward.pair_wearable("W1", "P001", &[]);
@@ -132,21 +132,21 @@ fn a_broken_device_is_still_named_once_its_spare_is_on() {
                 && read["quantity"]["name"] == "SpO2"
                 && read["quantity"]["value"].is_number()
         };
-        until("its oxygen counts", bed, |bed| {
+        until("the bed shows this device's SpO2", bed, |bed| {
             bed["readings"].as_array().is_some_and(|all| all.iter().any(is_it))
         });
     };
     oxygen_is_of("W1");
     ward.spot.run("wearable", &["ctl", "--name", "W1", "nack", "optical", "on"]).ended(0, &[]);
-    let (list, named) = (|| ward.verb(&["wearables"]).text(), "\nW1: a sensor gives no signal");
-    until("it is named", list, |said| said.contains(named));
+    let (list, named) = (|| ward.verb(&["wearables"]).text(), "\nW1: no sensor signal");
+    until("the faulty device is listed", list, |said| said.contains(named));
     let _spare = ward.pair_wearable("W2", "P001", &[]);
     oxygen_is_of("W2");
     assert!(list().contains(named), "{}", list());
 }
 
 #[test]
-fn a_finger_that_leaves_the_sensor_replaces_the_value_by_the_reason_and_comes_back() {
+fn finger_off_replaces_optical_values_with_a_reason() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     // The finger is off from second 30 to 45.
@@ -157,7 +157,7 @@ fn a_finger_that_leaves_the_sensor_replaces_the_value_by_the_reason_and_comes_ba
     let course = |name: &str| -> Vec<Value> {
         let of = |sample: &Value| {
             let all = sample["quantities"].as_array().unwrap();
-            all.iter().find(|quantity| quantity["name"] == name).expect("it is in every sample").clone()
+            all.iter().find(|quantity| quantity["name"] == name).expect("every sample has this quantity").clone()
         };
         samples.iter().map(of).collect()
     };
@@ -171,7 +171,7 @@ fn a_finger_that_leaves_the_sensor_replaces_the_value_by_the_reason_and_comes_ba
     let spo2 = &course("SpO2")[29];
     assert_eq!((&spo2["method"], &spo2["calibration"]), (&json!("ratio of ratios"), &json!(1)));
     assert!(spo2["quality"].as_u64() > Some(0), "{spo2}");
-    assert!(course("heart rate")[40]["value"].is_number(), "the electrodes are not the finger's business");
+    assert!(course("heart rate")[40]["value"].is_number(), "the ECG must not depend on the finger sensor");
     let said = ward.verb(&["vitals", "--patient", "P001", "--last", "20", "--all"]).text();
     assert!(said.contains("SpO2 -- finger off") && said.contains("skin temperature 3"), "{said}");
     let said = ward.verb(&["vitals", "P001", "--last", "20"]).text();
@@ -179,7 +179,7 @@ fn a_finger_that_leaves_the_sensor_replaces_the_value_by_the_reason_and_comes_ba
 }
 
 #[test]
-fn a_stuck_bus_and_late_reads_are_reasons_at_the_gateway_and_never_a_held_value() {
+fn sensor_faults_give_no_signal_instead_of_stale_values() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let scenario = ward.spot.path().join("stuck.toml");
@@ -193,11 +193,11 @@ fn a_stuck_bus_and_late_reads_are_reasons_at_the_gateway_and_never_a_held_value(
     samples.reverse();
     let said = |name: &str, second: usize| -> (Value, Value) {
         let all = samples[second]["quantities"].as_array().unwrap();
-        let found = all.iter().find(|quantity| quantity["name"] == name).expect("it is in every sample");
+        let found = all.iter().find(|quantity| quantity["name"] == name).expect("every sample has this quantity");
         (found["value"].clone(), found["reason"].clone())
     };
     let no_signal = (Value::Null, json!("no signal"));
-    // What is done in a second is felt from the next one on.
+    // A scenario action takes effect in the following second.
     for second in 41..=50 {
         for name in ["SpO2", "pulse rate", "skin temperature", "acceleration x"] {
             assert_eq!(said(name, second), no_signal, "{name} in second {second}");
@@ -208,15 +208,15 @@ fn a_stuck_bus_and_late_reads_are_reasons_at_the_gateway_and_never_a_held_value(
         for name in ["SpO2", "pulse rate", "heart rate"] {
             assert_eq!(said(name, second), no_signal, "{name} in second {second}");
         }
-        assert!(said("acceleration x", second).0.is_number(), "its FIFO is long enough: {second}");
+        assert!(said("acceleration x", second).0.is_number(), "the accelerometer's FIFO must not overflow: {second}");
     }
     for name in ["SpO2", "heart rate", "skin temperature"] {
-        assert!(said(name, 75).0.is_number() && said(name, 129).0.is_number(), "{name} comes back");
+        assert!(said(name, 75).0.is_number() && said(name, 129).0.is_number(), "{name} must recover");
     }
 }
 
 #[test]
-fn a_listener_on_the_wire_between_wearable_and_gateway_reads_nothing() {
+fn wearable_traffic_reveals_no_plaintext() {
     let patient_id = "Quokka-of-room-9";
     let ward = Ward::open();
     let _patient = ward.pair(patient_id, &[]);
@@ -236,7 +236,7 @@ fn a_listener_on_the_wire_between_wearable_and_gateway_reads_nothing() {
             down.extend(one.to_client);
             (up, down)
         });
-    assert!(up.len() > 5_000 && down.len() > 500, "pairing, login and vitals went this way");
+    assert!(up.len() > 5_000 && down.len() > 500, "the capture must include pairing, login and vitals");
     let hex = |id: &Value| -> Vec<u8> {
         let digits: Vec<u8> = id.as_str().unwrap().bytes().filter(u8::is_ascii_hexdigit).collect();
         digits.chunks(2).map(|pair| u8::from_str_radix(str::from_utf8(pair).unwrap(), 16).unwrap()).collect()
@@ -259,18 +259,18 @@ fn a_listener_on_the_wire_between_wearable_and_gateway_reads_nothing() {
         let found = |bytes: &[u8]| bytes.windows(secret.len()).any(|window| window == secret.as_slice());
         assert!(!found(&up) && !found(&down), "{:?} is on the wire", String::from_utf8_lossy(secret));
     }
-    // Equal plaintexts do not look alike: no 16 bytes come twice, as keystream used twice would make them.
+    // No 16-byte sequence may repeat, as it would if a keystream were reused on equal plaintexts.
     let mut pieces: Vec<&[u8]> = up.windows(16).collect();
     pieces.sort_unstable();
-    assert!(pieces.windows(2).all(|pair| pair[0] != pair[1]), "16 bytes came twice");
+    assert!(pieces.windows(2).all(|pair| pair[0] != pair[1]), "a 16-byte sequence is repeated");
 }
 
 #[test]
-fn an_altered_bit_on_the_wire_ends_the_session_and_loses_no_sample() {
+fn flipped_bit_ends_the_session_and_loses_no_samples() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     ward.pair_wearable("W1", "P001", &["--samples", "1"]).end().ended(0, &[]);
-    // One bit of the 40 001st byte that the wearable sends over all connections: in the middle of vitals.
+    // Flip one bit after the wearable has sent 20,000 bytes, in the middle of the vitals upload.
     let mut flipped = false;
     let wire = Proxy::tampering(&ward.wearables, move |way, before, bytes| {
         if way == crate::support::proxy::Way::ToGateway && !flipped && before > 20_000 {
@@ -283,10 +283,10 @@ fn an_altered_bit_on_the_wire_ends_the_session_and_loses_no_sample() {
     let line = ["--name", "W1", "--gateway", &address, "--headless", "--speed", "0", "--samples", "600"];
     let said = ward.spot.start("wearable", &line).end();
     said.ended(0, &[]);
-    assert!(wire.heard().len() >= 2, "it had to connect again");
+    assert!(wire.heard().len() >= 2, "the wearable must have reconnected");
     let refusals = ward.ask(&["refusals"]);
     let reason = refusals[0]["reason"].as_str().unwrap_or_default();
-    assert!(reason.contains("did not open") || reason.contains("frame"), "{refusals:#}");
+    assert!(reason.contains("cannot decrypt") || reason.contains("frame"), "{refusals:#}");
     let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
     assert_eq!(numbers(&stored).len(), 601);
     has_no_gap(&stored);

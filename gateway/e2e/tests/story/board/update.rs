@@ -1,5 +1,5 @@
-//! A signed update on the board. The chip's flash cannot be written from inside QEMU, so this file plays the flash
-//! programmer: it starts the loader, which decides in the guest, and then the chip with the image that the loader chose.
+//! Signed firmware updates on the emulated board. The guest cannot write its own flash in QEMU, so the test acts as
+//! flash programmer: it runs the loader, then boots the image that the loader chose.
 
 use std::{
     fs,
@@ -13,17 +13,17 @@ use serde_json::Value;
 use super::{Bench, Board, said};
 use crate::support::{Program, Ward};
 
-/// Header of an image.
+/// Length of a firmware image's header, in bytes.
 const HEADER: usize = 152;
-/// Where the first body begins on the card: behind its head, at a page.
+/// Offset of the first slot's image body on the SD card: the page boundary after its header.
 const FIRST_BODY: usize = 1024;
 const HARDWARE: &str = "qemu-lm3s6965";
-/// The maker's key that the image was built with; everybody knows it.
+/// The publicly known test signing key that the firmware was built to trust.
 const KEY: &str = include_str!("../../../../../wearable-fw/boards/qemu-lm3s6965/test-only-maker");
-/// Where no gateway is.
+/// An address at which no gateway listens.
 const NOBODY: &str = "127.0.0.1:1";
 
-/// What the loader said.
+/// The loader's boot decision, parsed from its output.
 #[derive(Debug, PartialEq, Eq)]
 struct Start {
     slot: char,
@@ -47,7 +47,7 @@ impl Bench {
         self.place.path().join("flash")
     }
 
-    /// The application as it stands in flash, under the name of another release.
+    /// Returns the application's raw flash image, with its version text replaced by `release`.
     fn application(&self, release: &str) -> Vec<u8> {
         let raw = self.place.path().join("raw");
         let objcopy = Command::new("objcopy")
@@ -57,12 +57,12 @@ impl Bench {
         assert!(objcopy.unwrap().success());
         let mut body = fs::read(raw).unwrap();
         let name = b"vitalward-board 0.1.0";
-        let at = body.windows(name.len()).position(|part| part == name).expect("the image says its name");
+        let at = body.windows(name.len()).position(|part| part == name).expect("the image contains its name and version");
         body[at + name.len() - release.len()..at + name.len()].copy_from_slice(release.as_bytes());
         body
     }
 
-    /// The maker signs a body.
+    /// Signs an image body with the manufacturer's key and returns the signed file's path.
     fn sign(&self, body: &[u8], version: u32) -> PathBuf {
         let place = |name: &str| self.place.path().join(name).to_str().unwrap().to_owned();
         let (key, file, signed) = (place("maker"), place("body"), place(&format!("v{version}.img")));
@@ -75,7 +75,7 @@ impl Bench {
         signed.into()
     }
 
-    /// The factory puts the first image into the first slot of an empty card.
+    /// Writes the factory image to the first slot of an empty SD card.
     fn fill_card(&self, image: &[u8]) {
         let mut card = fs::read(self.card()).unwrap();
         card[..HEADER].copy_from_slice(&image[..HEADER]);
@@ -83,7 +83,7 @@ impl Bench {
         fs::write(self.card(), card).unwrap();
     }
 
-    /// The loader decides, and its choice comes into the chip's flash.
+    /// Runs the loader and copies the image that it selects into the chip's flash.
     #[track_caller]
     fn load(&self) -> Start {
         let mut command = self.machine(&self.image.with_file_name("loader"));
@@ -114,14 +114,14 @@ impl Bench {
 }
 
 impl Board {
-    /// The next progress of an update, in bytes.
+    /// Waits for the next update progress line and returns the bytes received.
     #[track_caller]
     fn received(&self, version: u32) -> u32 {
         let told = self.says(&format!("update: receiving, version {version}, "));
         told.split(' ').next().unwrap().parse().unwrap()
     }
 
-    /// It has reset itself.
+    /// Waits until the board resets itself.
     #[track_caller]
     fn starts_again(self) {
         self.says("starting again");
@@ -134,15 +134,15 @@ fn publish(ward: &Ward, file: &Path) {
     ward.verb(&["firmware", "publish", file.to_str().unwrap()]).ended(0, &[]);
 }
 
-/// What the gateway knows of the wearable.
+/// Returns the status that the wearable last reported to the gateway.
 fn told(ward: &Ward) -> Value {
     ward.ask(&["wearables"])[0]["status"].clone()
 }
 
 #[test]
-fn the_board_takes_a_signed_update_though_its_plug_is_pulled_at_every_turn_and_takes_back_what_does_not_run()
+fn update_survives_power_loss_and_rolls_back_a_bad_image()
 {
-    let Some(bench) = Bench::new("the board's update") else { return };
+    let Some(bench) = Bench::new("the board update test") else { return };
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     bench.fill_card(&fs::read(bench.sign(&bench.application("0.1.0"), 1)).unwrap());
@@ -153,7 +153,7 @@ fn the_board_takes_a_signed_update_though_its_plug_is_pulled_at_every_turn_and_t
     board.acknowledges(1);
     assert_eq!(told(&ward)["firmware_version"], 1);
 
-    // The transfer goes on where the power cut left it, and what starts in between is what has always run.
+    // After each power cut, the old firmware boots and the transfer resumes where it stopped.
     let length = u32::try_from(bench.application("0.2.0").len()).unwrap();
     publish(&ward, &bench.sign(&bench.application("0.2.0"), 2));
     let mut before = 0;
@@ -170,7 +170,7 @@ fn the_board_takes_a_signed_update_though_its_plug_is_pulled_at_every_turn_and_t
     board.says(&format!("update: verified, version 2, {length} of"));
     board.power_off();
 
-    // Installed, and cut again on its trial.
+    // Cut the power again during the new image's trial boot.
     assert_eq!(bench.load(), Start::trial('B', 2));
     let board = bench.run(NOBODY);
     board.says("vitalward-board 0.2.0");
@@ -184,14 +184,14 @@ fn the_board_takes_a_signed_update_though_its_plug_is_pulled_at_every_turn_and_t
     let status = told(&ward);
     assert_eq!((&status["firmware_version"], &status["update"]["state"]), (&2.into(), &"confirmed".into()));
 
-    // Properly signed, and no program.
+    // Publish a correctly signed image that contains no valid code.
     publish(&ward, &bench.sign(&[0xa5; 8 * 1024], 3));
     board.says("update: verified, version 3");
     board.starts_again();
     for _ in 0..3 {
         assert_eq!(bench.load(), Start::trial('A', 3));
         let code = Program::start(bench.machine(&bench.flash()), None).end().code;
-        assert_ne!(code, Some(0), "it faults at once");
+        assert_ne!(code, Some(0), "the image must fault at once");
     }
     let started = bench.load();
     assert_eq!((started.slot, started.version), ('B', 2));
@@ -199,7 +199,7 @@ fn the_board_takes_a_signed_update_though_its_plug_is_pulled_at_every_turn_and_t
     let board = bench.run(&ward.wearables);
     board.says("update: refused, version 3 or a higher one failed on this device");
 
-    // Another version than the maker signed.
+    // Alter the version number after signing.
     let image = bench.sign(&bench.application("0.4.0"), 4);
     let mut altered = fs::read(&image).unwrap();
     altered[51] = 9;
@@ -210,7 +210,7 @@ fn the_board_takes_a_signed_update_though_its_plug_is_pulled_at_every_turn_and_t
     assert_eq!(told(&ward)["update"]["state"], "refused");
     board.power_off();
 
-    // The loader's word counted for one start.
+    // The loader's boot record is valid for one boot only.
     let board = bench.run(NOBODY);
     board.says("image: no loader started this one");
     board.says("memory: ");

@@ -1,5 +1,6 @@
-//! What wearables said they measured, what patients' programs showed, and which fault met what. Nothing in it comes from the gateway
-//! but the answer that whoever raised an emergency got, and what it had when it was thrown away.
+//! The campaign's expected history: the samples that wearables measured, the alerts that patient clients showed, and
+//! the faults that affected each. From the gateway it takes only the responses to `gateway alert` and the samples held
+//! just before a restore.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,49 +11,49 @@ use serde_json::Value;
 
 use super::plan::BEDS;
 
-/// A sample that was on a wearable's flash.
+/// A sample that a wearable stored in its flash.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sample {
     pub(crate) seq: u64,
     pub(crate) values: String,
     pub(crate) cycle: u32,
     is_acknowledged: bool,
-    /// It waited when the wearable was killed, whose last lines may not have come out.
+    /// The sample was pending when the wearable was killed, so its acknowledgement line may have been lost.
     may_be_acknowledged: bool,
-    /// Acknowledged before a backup began that ended well.
+    /// The sample was acknowledged before a successful backup began.
     is_backed_up: bool,
-    /// Acknowledged by a gateway that was then replaced by a backup which need not have it.
+    /// The sample was acknowledged, but the gateway was then restored from a backup that may predate it.
     pub(crate) is_after_backup: bool,
-    /// It waited on a flash that was replaced by an older copy.
+    /// The sample was still pending when the wearable's flash was replaced by an older copy.
     pub(crate) is_wiped: bool,
-    /// The cycle in which the wearable was set back to before it.
+    /// The cycle in which the wearable was rolled back to a copy that predates this sample.
     pub(crate) undone: Option<u32>,
-    /// An older copy brought it back after it had been acknowledged.
+    /// A rollback of the wearable made this acknowledged sample pending again.
     pub(crate) is_brought_back: bool,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Wearable {
-    /// In the order in which they were measured.
+    /// All samples, in order of measurement.
     pub(crate) samples: Vec<Sample>,
-    /// Which of them wait on its flash.
+    /// Indices of the samples that await acknowledgement.
     waiting: Vec<usize>,
-    /// How many there were when its folder was copied, and which waited.
+    /// The sample count and pending indices when the data directory was last copied.
     copy: (usize, Vec<usize>),
-    /// Whether its last session is one with a gateway that was replaced.
+    /// Whether the wearable's latest session predates a restore of the gateway.
     has_old_gateway: bool,
-    /// The last number that it is known to have used, and that of its copy.
+    /// The last known sequence number: now, and when the data directory was copied.
     last: (u64, u64),
-    /// Numbers that it may have used just before it was killed, without a line.
+    /// Sequence numbers that the wearable may have used just before a kill, without printing an event.
     pub(crate) unsaid: Vec<RangeInclusive<u64>>,
-    /// What it said it gave up: the cycle, the numbers, how many.
+    /// Samples that the wearable reported dropping: cycle, sequence numbers and count.
     pub(crate) given_up: Vec<(u32, RangeInclusive<u64>, u64)>,
 }
 
-/// How many samples' lines may die with a wearable: four seconds of them.
+/// The most sample events that a kill can lose from a wearable's output: four seconds' worth.
 const UNSAID: u64 = 8;
 
-/// The values of a sample in one text.
+/// Joins a sample's values into one string for comparison.
 pub(crate) fn joined<'a>(values: impl Iterator<Item = &'a Value>) -> String {
     values.map(|value| value.as_str().unwrap_or("--")).collect::<Vec<_>>().join(" ")
 }
@@ -82,7 +83,7 @@ impl Wearable {
         }
     }
 
-    /// Whether a sample from this one on, and all before it, are acknowledged.
+    /// Whether the sample at index `at` and all earlier ones are acknowledged.
     pub(crate) fn has_delivered(&self, at: usize) -> bool {
         self.samples.len() > at && self.waiting.iter().all(|waits| *waits > at)
     }
@@ -114,13 +115,14 @@ impl Wearable {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Patient {
-    /// Each time that an emergency was shown as new: the cycle, and whether this computer had been made to forget it.
+    /// Each time an alert was shown as new, by text: the cycle, and whether a fault had erased the client's record of
+    /// it.
     pub(crate) shown: BTreeMap<String, Vec<(u32, bool)>>,
-    /// What it should remember.
+    /// The alerts that the client should remember.
     known: BTreeSet<String>,
-    /// The same when its folder was copied.
+    /// The value of `known` when the data directory was copied.
     copy: BTreeSet<String>,
-    /// What it showed since it said that it cannot store anything; `None`: it can.
+    /// Alerts shown since the client reported a storage failure, or `None` while its storage works.
     unstored: Option<BTreeSet<String>>,
 }
 
@@ -157,14 +159,14 @@ impl Patient {
     }
 }
 
-/// What whoever raised an emergency was told.
+/// The outcome of a `gateway alert` command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Answer {
     Awaited,
     Recorded,
-    /// It is sent, and `recorded` is false.
+    /// The alert was sent but not stored (`recorded` is false).
     NotRecorded,
-    /// It failed: it was not sent, or may have been.
+    /// The command failed; the alert may or may not have been sent.
     Failed,
 }
 
@@ -172,11 +174,11 @@ pub(crate) enum Answer {
 pub(crate) struct Emergency {
     pub(crate) cycle: u32,
     pub(crate) answer: Answer,
-    /// The gateway was killed before the ward next came to rest.
+    /// The gateway was killed after this alert was raised and before the ward settled.
     met_kill: bool,
     is_settled: bool,
     is_backed_up: bool,
-    /// The gateway was replaced by a backup which need not have it.
+    /// The gateway was restored from a backup that may predate this alert.
     pub(crate) is_after_backup: bool,
 }
 
@@ -193,7 +195,7 @@ impl Emergency {
         }
     }
 
-    /// Whether it may have died with a gateway that had never promised to keep it.
+    /// Whether a kill may have lost this alert before the gateway confirmed storing it.
     pub(crate) fn is_unrecorded(&self) -> bool {
         self.met_kill && self.answer != Answer::Recorded
     }
@@ -203,20 +205,20 @@ impl Emergency {
 pub(crate) struct Account {
     pub(crate) wearables: [Wearable; BEDS],
     pub(crate) patients: [Patient; BEDS],
-    /// By their texts.
+    /// Emergency alerts, keyed by text.
     pub(crate) emergencies: BTreeMap<String, Emergency>,
-    /// How often the gateway was replaced by its backup.
+    /// How many times the gateway was restored from its backup.
     pub(crate) restorations: usize,
 }
 
 impl Account {
-    /// Whether an emergency is out: who raised it was told so, or somebody saw it.
+    /// Whether an alert counts as sent: its command did not fail, or a patient client showed it.
     pub(crate) fn is_out(&self, text: &str) -> bool {
         self.emergencies[text].answer != Answer::Failed
             || self.patients.iter().any(|patient| patient.shown.contains_key(text))
     }
 
-    /// Emergencies that must still come.
+    /// Returns the alerts whose command or delivery is still outstanding.
     pub(crate) fn awaited(&self) -> Vec<&String> {
         let is_missed = |text: &str| self.patients.iter().any(|patient| !patient.shown.contains_key(text));
         let awaited = self.emergencies.iter().filter(|(text, emergency)| {
@@ -234,7 +236,7 @@ impl Account {
         self.emergencies.values_mut().for_each(|emergency| emergency.met_kill |= !emergency.is_settled);
     }
 
-    /// A backup begins: it must have all that was promised until now.
+    /// Records the start of a backup, which must contain everything acknowledged so far.
     pub(crate) fn is_backed_up(&mut self) {
         for sample in self.wearables.iter_mut().flat_map(|wearable| &mut wearable.samples) {
             sample.is_backed_up |= sample.is_acknowledged;
@@ -244,7 +246,8 @@ impl Account {
         }
     }
 
-    /// `had`: the samples of the gateway that is thrown away. What an earlier fault has lost, the backup does not excuse.
+    /// Records a gateway restore. `had` holds the samples stored just before it, so that losses from earlier faults are
+    /// not attributed to the restore.
     pub(crate) fn gateway_is_restored(&mut self, had: &[Vec<(u64, String)>; BEDS]) {
         self.restorations += 1;
         for (wearable, had) in self.wearables.iter_mut().zip(had) {

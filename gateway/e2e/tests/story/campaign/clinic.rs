@@ -1,4 +1,4 @@
-//! One ward of real programs, to which the faults of some cycles are done while the account is kept.
+//! Runs one ward of real processes, injects each cycle's faults and records the expected history.
 
 use std::{
     collections::BTreeMap,
@@ -18,19 +18,19 @@ use super::{
 };
 use crate::support::{Disk, Program, SetClock, Spot, Ward};
 
-/// Longest wait for a ward to be well again: a wearable that was refused waits a minute, and the machine may be busy.
+/// Timeout for recovery from faults. A refused wearable backs off for a minute, and the machine may be busy.
 const RECOVERY: Duration = Duration::from_secs(150);
-/// Longest wait for the gateway to take an emergency, before a fault comes all the same.
+/// How long to wait for the gateway to accept an alert before injecting the fault anyway.
 const TAKEN: Duration = Duration::from_secs(3);
-/// The programs' lines are read whenever the gateway says something, and at least so often.
+/// The longest interval between reads of the programs' output. Gateway output triggers a read sooner.
 const LOOK: Duration = Duration::from_millis(40);
-/// Samples a second of each wearable.
+/// Samples per second from each wearable.
 const SPEED: &str = "2";
 
-/// Where a program runs.
+/// One program's simulated machine, with its own clock and disk.
 struct Computer {
     spot: Spot,
-    /// A wearable has no time of day.
+    /// `None` for a wearable, which has no wall clock of its own.
     clock: Option<SetClock>,
     disk: Disk,
 }
@@ -54,11 +54,11 @@ pub(crate) struct Clinic {
     home: Spot,
     ward: Ward,
     computers: BTreeMap<Who, Computer>,
-    /// Those that run.
+    /// The running client processes.
     clients: BTreeMap<Who, Program>,
-    /// Emergencies whose verbs have not ended, and what they have answered.
+    /// Running `gateway alert` commands: alert text, process and outcome so far.
     raising: Vec<(String, Program, Answer)>,
-    /// The last emergency that the gateway said it took.
+    /// Text of the last alert that the gateway accepted.
     taken: String,
     recovery_key: String,
     lacks_backup: bool,
@@ -75,7 +75,7 @@ fn clients() -> impl Iterator<Item = Who> {
 }
 
 impl Clinic {
-    /// Everybody is paired, there is a backup, and a copy of each client's folder.
+    /// Starts a ward, pairs all clients, copies their data directories and makes a first backup.
     pub(crate) fn open(home: &Spot, cycle: u32) -> Self {
         let computers = clients().chain([Who::Gateway]).map(|who| (who, Computer::new(home, who)));
         let computers: BTreeMap<_, _> = computers.collect();
@@ -112,7 +112,7 @@ impl Clinic {
         clinic
     }
 
-    /// An emergency, the first fault, another emergency, the other faults; then their ends, the last one's first.
+    /// Runs a cycle: an alert, the first fault, a second alert, then the other faults. Faults end in reverse order.
     pub(crate) fn play(&mut self, cycle: &Cycle) {
         self.cycle = cycle.number;
         self.note("campaign", &cycle.to_string());
@@ -138,15 +138,15 @@ impl Clinic {
         }
     }
 
-    /// The wearables deliver what they have and end; then the gateway is asked what it has.
+    /// Lets the wearables finish uploading, then reads the gateway's samples and journal.
     pub(crate) fn close(mut self) -> (Account, Record) {
         self.rest();
-        // What comes twice has come before this one.
+        // Once this final alert has arrived, any duplicate of an earlier one has arrived too.
         self.raise("after");
         self.rest();
         for bed in 0..BEDS {
             let who = Who::Wearable(bed);
-            // It may have ended before its answer is out; how it ended counts.
+            // The wearable may exit before it replies, so check its own exit status instead of the command's.
             self.home.run("wearable", &["ctl", "--name", &who.to_string(), "finish"]);
             let said = self.clients.remove(&who).unwrap().end();
             said.lines.iter().for_each(|line| self.hear(who, line));
@@ -158,7 +158,7 @@ impl Clinic {
         (self.account, self.record)
     }
 
-    /// Number and values of a bed's samples, in the order in which they were stored.
+    /// Returns the sequence number and values of a bed's samples, in storage order.
     fn stored(&self, bed: usize) -> Vec<(u64, String)> {
         let patient = Who::Patient(bed).to_string();
         let stored = self.ask(&["vitals", &patient, "--last", "1000000", "--json"]).remove(0);
@@ -171,7 +171,7 @@ impl Clinic {
         stored.iter().map(sample).collect()
     }
 
-    // Faults.
+    // Fault injection.
 
     fn begin(&mut self, Fault(harm, who): Fault) {
         self.note("campaign", &format!("{harm:?} of {who} begins"));
@@ -216,12 +216,12 @@ impl Clinic {
 
     fn start(&mut self, who: Who, more: &[&str]) {
         let (computer, name) = (&self.computers[&who], who.to_string());
-        // Another patient each time: no two samples have the same number and the same values.
+        // Use a new simulation seed at each start, so that samples with the same sequence number differ in value.
         self.starts += 1;
         let seed = self.starts.to_string();
         let program = match who {
             Who::Gateway => {
-                // On a full disk it ends and says so, and its service starts it again.
+                // The gateway cannot start on a full disk; in production its service would retry until there is space.
                 computer.mend_disk();
                 return self.ward.start();
             }
@@ -244,7 +244,7 @@ impl Clinic {
         let said = program.kill();
         said.lines.iter().for_each(|line| self.hear(who, line));
         said.err.lines().for_each(|line| self.note(&format!("{who} (standard error)"), line));
-        assert_eq!(said.code, None, "{who} had ended by itself: {}", said.err);
+        assert_eq!(said.code, None, "{who} exited unexpectedly: {}", said.err);
         match who {
             Who::Gateway => self.account.gateway_is_killed(),
             Who::Patient(bed) => self.account.patients[bed].is_killed(),
@@ -252,7 +252,7 @@ impl Clinic {
         }
     }
 
-    /// Keeps the folder of a client as its death left it.
+    /// Copies a killed client's data directory, for a later rollback.
     fn copy(&mut self, who: Who) {
         match who {
             Who::Gateway => return,
@@ -281,7 +281,7 @@ impl Clinic {
             return;
         }
         self.computers[&Who::Gateway].mend_disk();
-        // A last look, where it finds neither its clients nor its backup.
+        // Read the gateway's samples before discarding it, isolated from its clients and its backup.
         let (stick, away) = (self.home.path().join("stick"), self.home.path().join("stick away"));
         fs::rename(&stick, &away).unwrap();
         let ports = ["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0", "--web", "off"];
@@ -298,14 +298,14 @@ impl Clinic {
         self.account.gateway_is_restored(&had);
     }
 
-    // What people do.
+    // Staff actions.
 
-    /// A verb gives up after 10 s, which a busy machine may take for some hundred samples; it is asked again, as it says.
+    /// Runs a gateway command, retrying after its 10 s timeout, which a busy machine can exceed.
     fn ask(&self, arguments: &[&str]) -> Vec<Value> {
         let begun = self.time.now().mono;
         loop {
             let said = self.ward.verb(arguments);
-            if !said.err.contains("runs but does not answer") || self.time.now().mono.since(begun) > RECOVERY
+            if !said.err.contains("is running but does not answer") || self.time.now().mono.since(begun) > RECOVERY
             {
                 said.ended(0, &[]);
                 return said.lines;
@@ -318,13 +318,13 @@ impl Clinic {
         let stick = self.home.path().join("stick");
         let place = if std::mem::take(&mut self.lacks_backup) { stick.to_str().unwrap() } else { "--now" };
         let backup = self.ask(&["backup", place, "--json"]).remove(0);
-        assert!(backup["trouble"].is_null(), "no backup: {backup}");
+        assert!(backup["trouble"].is_null(), "the backup failed: {backup}");
         self.note("campaign", "backed up");
     }
 
     fn raise(&mut self, when: &str) -> String {
         let text = format!("Emergency {when} cycle {}", self.cycle);
-        // It outlasts every step of a clock.
+        // The 7-day expiry exceeds the largest injected clock step.
         let verb = self
             .home
             .start("gateway", &["alert", &text, "--yes", "--json", "--wait", "0ms", "--expires", "7d"]);
@@ -333,9 +333,9 @@ impl Clinic {
         text
     }
 
-    // Listening.
+    // Output processing.
 
-    /// Waits until each wearable has delivered a sample of now, and each patient has every emergency.
+    /// Waits until each wearable has delivered a new sample and each patient has received every alert.
     fn rest(&mut self) {
         let now = self.account.wearables.each_ref().map(|wearable| wearable.samples.len());
         let silent = |account: &Account| -> Vec<String> {
@@ -345,13 +345,13 @@ impl Clinic {
         self.listen(RECOVERY, |clinic| {
             silent(&clinic.account).is_empty() && clinic.account.awaited().is_empty()
         });
-        // An emergency that does not come is counted in the end.
+        // Missing alerts do not fail here; the final evaluation counts them.
         let silent = silent(&self.account);
-        assert!(silent.is_empty(), "nothing of {silent:?} is acknowledged within {RECOVERY:?}");
+        assert!(silent.is_empty(), "no new samples from {silent:?} were acknowledged within {RECOVERY:?}");
         self.account.has_rested();
     }
 
-    /// Keeps the account until it is as wanted, for at most so long.
+    /// Records the programs' output until `is_enough` returns true or `limit` elapses.
     fn listen(&mut self, limit: Duration, is_enough: impl Fn(&Self) -> bool) {
         let begun = self.time.now().mono;
         loop {
@@ -382,7 +382,7 @@ impl Clinic {
             }
             let said = verb.end();
             self.note("campaign", &format!("{text}: {answer:?} {}", said.err.trim()));
-            // Only a gateway that is away may refuse one.
+            // An alert may fail only because the gateway is unavailable (status 69).
             assert!(answer != Answer::Failed || said.code == Some(69), "{text} is refused: {}", said.err);
             self.account.emergencies.get_mut(&text).unwrap().answer = answer;
         }

@@ -1,4 +1,4 @@
-//! Holds the gateway's record against the account. docs/testing.md defines each count.
+//! Compares the gateway's stored data with the expected history. docs/testing.md defines each count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +10,13 @@ use super::{
     plan::{BEDS, Who},
 };
 
-/// What the gateway has at the end, and what it said.
+/// The gateway's stored data at the end of a round, and the events that it reported.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Record {
-    /// Number and values of each bed's samples, in the order in which they were stored.
+    /// Sequence number and values of each bed's samples, in storage order.
     pub(crate) samples: [Vec<(u64, String)>; BEDS],
     pub(crate) journal: Vec<Value>,
-    /// Of each bed, the cycles in which an event line said that its wearable began its numbers again.
+    /// For each bed, the cycles in which the gateway reported that the wearable restarted its numbering.
     pub(crate) renumbered: [Vec<u32>; BEDS],
 }
 
@@ -32,7 +32,7 @@ pub(crate) enum Count {
     AlertsShownTwice,
     AlertsNeverShown,
     WardsStuck,
-    // What no program could have prevented.
+    // The remaining counts are unavoidable consequences of a fault, not failures.
     SamplesAfterBackup,
     SamplesOnReplacedFlash,
     SamplesWithoutTrace,
@@ -42,7 +42,7 @@ pub(crate) enum Count {
 }
 
 impl Count {
-    /// Those that must be 0.
+    /// The counts that must be 0 for the campaign to pass.
     pub(crate) const FAILURES: [Self; 9] = [
         Self::SamplesLost,
         Self::SamplesDoubled,
@@ -64,7 +64,7 @@ impl Count {
     ];
 }
 
-/// One that counts.
+/// One discrepancy, which adds 1 to its count.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Finding {
     pub(crate) count: Count,
@@ -113,7 +113,8 @@ fn samples(
             None if wearable.unsaid.iter().any(|numbers| numbers.contains(seq)) => {}
             None => find(Count::SamplesAltered, cycle, *seq),
             Some(at) => {
-                // What a restored gateway lacks, an older copy of the wearable may bring late.
+                // A rolled-back wearable may resend a sample that the restored gateway lacks, so it arrives out of
+                // order.
                 let may_be_late = |sample: &Sample| sample.is_after_backup && sample.is_brought_back;
                 if at < latest && !sample.is_some_and(may_be_late) {
                     find(Count::SamplesDisordered, cycle, *seq);
@@ -135,7 +136,7 @@ fn samples(
             .filter(|row| row["patient"] == *patient)
             .filter(move |row| row["event"] == event)
     };
-    // The line of a row that is written may die with the gateway.
+    // A kill can lose the event line of a journal row that was already committed.
     let has_unsaid_row = rows("renumbered").count() > record.renumbered[bed].len();
     for (_, sample) in wearable.samples.iter().enumerate().filter(|(at, _)| !stored.contains(at)) {
         let Sample { seq, cycle, undone, .. } = *sample;
@@ -143,7 +144,7 @@ fn samples(
             rows("gap").any(|gap| (gap["first"].as_u64()..=gap["last"].as_u64()).contains(&Some(seq)));
         let is_renumbered = has_unsaid_row || record.renumbered[bed].iter().any(|said| Some(*said) >= undone);
         let (count, is_told) = if sample.is_after_backup {
-            // Where the wearable was set back as well, two samples have one number, and the one that is missing leaves no gap.
+            // If the wearable was rolled back too, two samples share a number, so losing one leaves no gap.
             let mut undone = wearable.samples.iter().filter(|other| other.undone.is_some());
             (
                 Some(Count::SamplesAfterBackup),

@@ -1,5 +1,6 @@
-//! The crash campaign: cycles of faults on wards of real programs, side by side, and what that cost. `tests/campaign.rs` is its
-//! command line, [`crashes`](super::crashes) the share that runs with the stories.
+//! The crash campaign: injects faults into parallel wards of real processes and counts lost or duplicated data.
+//! `tests/campaign.rs` is its command line; [`crashes`](super::crashes) runs a short campaign with the end-to-end
+//! tests.
 
 pub(crate) mod account;
 mod clinic;
@@ -26,51 +27,52 @@ use self::{
 };
 use crate::support::Spot;
 
-/// Cycles of one ward; then its record is judged, and a new one opens.
+/// The most cycles in a round. Each round uses a new ward, whose data is checked at the end.
 const ROUND: u32 = 25;
-/// Findings of a round that are printed.
+/// The most findings printed per round.
 const PRINTED: usize = 10;
 
-/// What to run.
+/// The parameters of a campaign.
 #[derive(Debug, Clone)]
 pub(crate) struct Campaign {
     pub(crate) seed: u64,
     pub(crate) cycles: Range<u32>,
-    /// Wards at once.
+    /// Number of wards run in parallel.
     pub(crate) jobs: u32,
 }
 
-/// What came of it.
+/// The results of a campaign.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Report {
     seed: u64,
-    /// Played to their ends.
+    /// Number of completed cycles.
     pub(crate) cycles: u32,
     seconds: u64,
     samples: usize,
-    /// Those that went out.
+    /// Number of emergency alerts sent.
     emergencies: usize,
-    /// How often each kind was done.
+    /// How many times each kind of fault was injected.
     pub(crate) faults: BTreeMap<String, u32>,
     counts: BTreeMap<Count, usize>,
     unavoidable: BTreeMap<Count, usize>,
     pub(crate) failures: Vec<Failure>,
 }
 
-/// A round in which a count rose.
+/// A round with at least one failed check.
 #[derive(Debug, Serialize)]
 pub(crate) struct Failure {
     findings: Vec<Finding>,
-    /// The cycles of its ward.
+    /// A description of each cycle in the round.
     faults: Vec<String>,
-    /// The programs' folders, and `campaign.log` with all that they said.
+    /// The directory with the programs' data and their output (`campaign.log`).
     folder: PathBuf,
-    /// The flags that do the same again.
+    /// The flags that reproduce the round.
     again: String,
 }
 
 impl Campaign {
-    /// Runs it; `told` hears of every round that has ended, with its account and record unless it was stuck.
+    /// Runs the campaign. The callback runs after each round, with its expected and stored data unless the ward got
+    /// stuck.
     pub(crate) fn run(&self, told: impl Fn(&Report, Option<&(Account, Record)>) + Sync) -> Report {
         let length = (self.cycles.end - self.cycles.start).div_ceil(self.jobs).min(ROUND);
         let rounds = Mutex::new(self.cycles.clone().step_by(length as usize));
@@ -97,9 +99,9 @@ impl Campaign {
 struct Round {
     home: Spot,
     numbers: Range<u32>,
-    /// Those that began.
+    /// The cycles that were started.
     cycles: Vec<Cycle>,
-    /// Or why the ward could not go on.
+    /// The expected and stored data, or the reason why the ward got stuck.
     ended: Result<(Account, Record), String>,
 }
 
@@ -148,7 +150,7 @@ impl Report {
                 format!("--seed {} --first {} --cycles {} --jobs 1", self.seed, numbers.start, numbers.len());
             let faults = cycles.iter().map(ToString::to_string).collect();
             self.failures.push(Failure { findings, faults, folder: home.path().into(), again });
-            // The last one to be dropped would remove the folder.
+            // Leak a handle so that the temporary directory stays for inspection.
             std::mem::forget(home.clone());
         }
     }
@@ -169,7 +171,7 @@ impl fmt::Display for Failure {
             writeln!(f, "and {} more", self.findings.len() - PRINTED)?;
         }
         self.faults.iter().try_for_each(|cycle| writeln!(f, "  {cycle}"))?;
-        writeln!(f, "Kept: {}\nAgain: cargo campaign {}", self.folder.display(), self.again)
+        writeln!(f, "Data and logs: {}\nTo reproduce: cargo campaign {}", self.folder.display(), self.again)
     }
 }
 

@@ -1,4 +1,4 @@
-//! What goes wrong in a cycle. It follows from the seed and the cycle's number alone, so any stretch can be played again.
+//! Chooses each cycle's faults from only the seed and cycle number, so that any range of cycles can be replayed.
 
 use std::{fmt, time::Duration};
 
@@ -7,10 +7,10 @@ use rand_chacha::{
     rand_core::{Rng, SeedableRng},
 };
 
-/// Patients of a ward; each has a computer and a wearable.
+/// Patients per ward; each has a patient client and a wearable.
 pub(crate) const BEDS: usize = 2;
 
-/// A program.
+/// The process that a fault targets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Who {
     Gateway,
@@ -18,7 +18,7 @@ pub(crate) enum Who {
     Wearable(usize),
 }
 
-/// What can be done to it.
+/// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Harm {
     Kill,
@@ -26,16 +26,16 @@ pub(crate) enum Harm {
     FullDisk,
     SlowDisk,
     StalledDisk,
-    /// By so many seconds; it is put right when the fault ends.
+    /// The clock is offset by this many seconds until the fault ends.
     Clock(i64),
-    /// Killed, and its folder replaced: the gateway's from its backup, a client's by an older copy.
+    /// The process is killed and its data restored: the gateway's from its backup, a client's from an older copy.
     Restore,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Fault(pub(crate) Harm, pub(crate) Who);
 
-/// A wearable has no time of day, and its flash does not get full as a disk does.
+/// All combinations of fault and program. Wearables have no wall clock to set and no disk to fill.
 pub(crate) const KINDS: [Fault; 21] = {
     use Harm::{Clock, FullDisk, Kill, Restore, SlowDisk, StalledDisk, Stop};
     let (gateway, patient, wearable) = (Who::Gateway, Who::Patient(0), Who::Wearable(0));
@@ -64,21 +64,22 @@ pub(crate) const KINDS: [Fault; 21] = {
     ]
 };
 
-/// Within the tolerance of a login, beyond it, a time zone, more than a day, more than a wearable's floor.
+/// Clock steps in seconds: within the login tolerance, beyond it, a time zone, over a day, and further than a wearable
+/// lets its clock go back.
 const STEPS: [i64; 5] = [20, 90, 3 * 3_600, 25 * 3_600, 72 * 3_600];
 
 #[derive(Debug, Clone)]
 pub(crate) struct Cycle {
     pub(crate) number: u32,
-    /// They begin in this order, and overlap.
+    /// Overlapping faults, in starting order.
     pub(crate) faults: Vec<Fault>,
-    /// How long after the gateway has taken an emergency the first begins; `None`: while it is being raised.
+    /// Delay from the gateway accepting an alert to the first fault. `None` injects it while the alert is being raised.
     pub(crate) after: Option<Duration>,
-    /// How long they last together.
+    /// Total duration of the faults.
     pub(crate) lasts: Duration,
-    /// Whether the ward may come to rest before the next cycle.
+    /// Whether to wait for the ward to recover before the next cycle.
     pub(crate) rests: bool,
-    /// Whether somebody then has the backup brought up to date.
+    /// Whether to update the backup after the ward has recovered.
     pub(crate) backs_up: bool,
 }
 
@@ -99,7 +100,7 @@ impl Dice {
         Duration::from_millis((least + self.below(most - least)) as u64)
     }
 
-    /// A fault of this kind, with its bed and its size.
+    /// Returns a fault of the given kind, with a random bed and clock step.
     fn fault(&mut self, kind: usize) -> Fault {
         let Fault(harm, who) = KINDS[kind];
         let (bed, step) = (self.below(BEDS), STEPS[self.below(STEPS.len())]);
@@ -114,7 +115,7 @@ impl Dice {
 }
 
 impl Cycle {
-    /// Cycles count from 1. First faults are dealt like cards: cycles 1 to 21 have every kind, and so have 22 to 42.
+    /// Plans cycle `number`, counting from 1. Each block of 21 cycles has every kind of fault once as its first fault.
     pub(crate) fn drawn(seed: u64, number: u32) -> Self {
         let (deal, card) = ((number as usize - 1) / KINDS.len(), (number as usize - 1) % KINDS.len());
         let mut dealer = Dice::new(seed, 1 << 32 | deal as u64);
@@ -130,7 +131,7 @@ impl Cycle {
             number,
             faults,
             after: (dice.below(4) > 0).then(|| dice.millis(0, 20)),
-            // One in eight is longer than a peer may be silent, and than a client waits for its login.
+            // One cycle in eight outlasts both the idle timeout and the login timeout.
             lasts: if dice.below(8) == 0 { dice.millis(10_500, 13_000) } else { dice.millis(200, 2_500) },
             rests: dice.below(3) > 0,
             backs_up: dice.below(4) == 0,
@@ -139,7 +140,7 @@ impl Cycle {
 }
 
 impl Fault {
-    /// Its kind in words.
+    /// Describes the kind of fault, such as "full disk: gateway".
     pub(crate) fn kind(self) -> String {
         let harm = match self.0 {
             Harm::Kill => "kill -9",

@@ -1,4 +1,4 @@
-//! Who may ask for metrics, and which settings are refused.
+//! Access control and configuration checks of the metrics port.
 
 use std::{fs, io::Read, net::TcpListener, time::Duration};
 
@@ -7,7 +7,7 @@ use crate::support::{Spot, Ward};
 
 pub(super) const TOKEN: &str = "9f3c71e0b5d8246a07ce";
 
-/// Gives the path of the settings.
+/// Writes the configuration and token files, and returns the configuration file's path.
 pub(super) fn write(spot: &Spot, settings: &str, token: &str) -> String {
     let file = spot.path().join("gateway.toml");
     fs::write(&file, settings).unwrap();
@@ -22,7 +22,7 @@ pub(super) fn open(settings: &str, options: &[&str]) -> Ward {
 }
 
 #[test]
-fn the_port_is_off_unless_set_and_answers_only_get_under_this_machines_name() {
+fn port_is_opt_in_and_serves_only_get_for_localhost() {
     assert!(Ward::open().ask(&["status"]).get("metrics").is_none());
     let ward = open(SETTINGS, &[]);
     let address = address(&ward);
@@ -42,13 +42,13 @@ fn the_port_is_off_unless_set_and_answers_only_get_under_this_machines_name() {
 }
 
 #[test]
-fn silent_connections_keep_nobody_out_and_are_ended() {
+fn idle_connections_are_closed_and_block_no_scrape() {
     let ward = open(SETTINGS, &[]);
     let address = address(&ward);
     let silent: Vec<_> = (0..100).map(|_| connect(&address)).collect();
     assert_eq!(get(&address, "/metrics").0, 200);
     for (n, mut stream) in silent.into_iter().enumerate() {
-        // Most give way, well before the 5 s in which the last ones run out of time.
+        // Older connections are evicted early; only the newest remain until the 5 s timeout.
         if n < 80 {
             stream.set_read_timeout(Some(Duration::from_secs(3))).unwrap();
         }
@@ -57,7 +57,7 @@ fn silent_connections_keep_nobody_out_and_are_ended() {
 }
 
 #[test]
-fn with_a_token_nothing_is_told_without_it() {
+fn configured_token_is_required_on_every_path() {
     let ward = open(&format!("{SETTINGS}token_file = 'token'"), &["--profile", "production"]);
     let address = address(&ward);
     for path in ["/metrics", "/health"] {
@@ -74,7 +74,7 @@ fn with_a_token_nothing_is_told_without_it() {
 }
 
 #[test]
-fn settings_that_would_show_vitals_to_strangers_or_to_nobody_are_refused_with_what_to_change() {
+fn unsafe_or_unusable_metrics_settings_are_refused() {
     let (spot, taken) = (Spot::new(), TcpListener::bind("127.0.0.1:0").unwrap());
     let run = |profile, listen: &str, more: &str, token| {
         let file = write(&spot, &format!("[metrics]\nlisten = '{listen}'\n{more}"), token);

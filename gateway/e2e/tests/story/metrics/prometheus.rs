@@ -1,4 +1,4 @@
-//! The files of `deploy/` with the real promtool and a real Prometheus.
+//! Checks the files in `deploy/` with promtool and a real Prometheus server.
 
 use std::{fs, process::Command, time::Duration};
 
@@ -15,7 +15,7 @@ use crate::support::{
 const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
 const POLL: Duration = Duration::from_millis(100);
 
-#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 fn is_installed() -> bool {
     let is_there =
         ["prometheus", "promtool"].iter().all(|name| Command::new(name).arg("--version").output().is_ok());
@@ -39,11 +39,11 @@ struct Prometheus {
 }
 
 impl Prometheus {
-    /// With the shipped files, only faster and with the token.
+    /// Starts Prometheus with the shipped configuration, changed to use shorter intervals and the token.
     fn start(spot: &Spot, gateway: &str) -> Self {
         let settings = shipped("prometheus/prometheus.yml")
             .replace("127.0.0.1:8000", gateway)
-            // It is also how long a scrape may take.
+            // The scrape interval is also the scrape timeout, so it cannot be much shorter.
             .replace("scrape_interval: 5s", "scrape_interval: 2s")
             .replace(": 5s", ": 500ms")
             .replace("# authorization", "authorization");
@@ -69,7 +69,7 @@ impl Prometheus {
 
     /// Waits until a query gives a number.
     #[track_caller]
-    #[expect(clippy::disallowed_methods, reason = "Prometheus tells nobody of a scrape")]
+    #[expect(clippy::disallowed_methods, reason = "Prometheus does not signal a scrape, so it must be polled")]
     fn finds(&self, query: &str) {
         let escaped = query.bytes().map(|byte| format!("%{byte:02x}")).collect::<Vec<_>>().concat();
         for _ in 0..PATIENCE.as_millis() / POLL.as_millis() {
@@ -84,7 +84,7 @@ impl Prometheus {
     }
 }
 
-/// Those of panels and variables, with "All" chosen.
+/// Returns the queries of the dashboard's panels and variables, with every variable set to "All".
 fn dashboard_queries() -> Vec<String> {
     let dashboard: Value = serde_json::from_str(&shipped("grafana/vitalward.json")).unwrap();
     let variables = || list(&dashboard["templating"]["list"]).filter(|variable| variable["type"] == "query");
@@ -108,7 +108,7 @@ fn dashboard_queries() -> Vec<String> {
 }
 
 #[test]
-fn promtool_takes_the_settings_and_every_rule_passes_its_tests() {
+fn promtool_accepts_configuration_and_rule_tests() {
     if !is_installed() {
         return;
     }
@@ -128,7 +128,7 @@ fn promtool_takes_the_settings_and_every_rule_passes_its_tests() {
 }
 
 #[test]
-fn promtool_finds_fault_only_with_the_names_that_hospitals_know() {
+fn promtool_flags_only_the_established_hospital_metric_names() {
     let device = Device::new(1);
     let Some((hospital, _clock)) = is_installed().then(|| open(&[&device], "")).flatten() else { return };
     hospital.drops("auth_failed", Device::new(1).sealed(&vitals(1)));
@@ -145,7 +145,7 @@ fn promtool_finds_fault_only_with_the_names_that_hospitals_know() {
 }
 
 #[test]
-fn in_a_real_prometheus_every_rule_is_set_off_and_every_query_of_the_dashboard_finds_data() {
+fn every_rule_triggers_and_every_dashboard_query_has_data() {
     let (spot, devices) = (Spot::new(), [1, 2, 3].map(Device::new));
     let token = spot.path().join("metrics-token.txt");
     fs::write(&token, TOKEN).unwrap();
@@ -159,7 +159,7 @@ fn in_a_real_prometheus_every_rule_is_set_off_and_every_query_of_the_dashboard_f
     prometheus.finds("count(heart_rate_bpm == 70) == 3");
     prometheus.finds("absent(ALERTS)");
 
-    // One has too little of everything, one too much and no oximeter, and one falls silent.
+    // Patient 1 has low values, patient 2 has high values and no oximeter, and patient 3 stops sending.
     clock.set(0, 300);
     let (mut low, mut high) = (later(300, Vitals { simulated: true, ..vitals(25) }), later(300, vitals(130)));
     low.values[1..6].copy_from_slice(&[85.0, 80.0, 50.0, 8.0, 25.0].map(Some));
@@ -175,14 +175,14 @@ fn in_a_real_prometheus_every_rule_is_set_off_and_every_query_of_the_dashboard_f
     let queries = dashboard_queries();
     assert!(queries.len() > 30, "{queries:?}");
     for query in &queries {
-        // A count falls back to 0, which would hide a wrong name before it.
+        // Check each side of an `or` too, because a fallback to 0 would hide a misspelt metric.
         query.split(" or ").chain([query.as_str()]).for_each(|part| prometheus.finds(part));
     }
     let groups = prometheus.api("rules");
     let mut rules: Vec<_> =
         list(&groups["groups"]).flat_map(|group| list(&group["rules"])).map(|rule| &rule["name"]).collect();
     assert_eq!(rules.pop().unwrap(), "GatewayDown");
-    assert_eq!(rules.pop().unwrap(), "SecondMachineBehind", "this ward has none; promtool sets it off");
+    assert_eq!(rules.pop().unwrap(), "SecondMachineBehind", "needs a replica, so only promtool tests it");
     rules.iter().for_each(|name| prometheus.finds(&format!("ALERTS{{alertname={name}}}")));
     hospital.ward.take_gateway().kill();
     prometheus.finds(r#"ALERTS{alertname="GatewayDown"} and on () absent(heart_rate_bpm)"#);

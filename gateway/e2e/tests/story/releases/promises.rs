@@ -1,4 +1,4 @@
-//! What a release recorded about itself still holds: its commands, answers, routes, backup and exported files.
+//! Checks the current build against each release's recorded commands, responses, routes, backup and exports.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -40,7 +40,7 @@ fn includes(new: &Value, old: &Value, ignored: fn(&str) -> bool) -> bool {
             let mut rows = new.iter();
             old.iter().all(|old| rows.any(|new| includes(new, old, ignored)))
         }
-        // `DATA` stands for the folder that held the data.
+        // In recorded responses, `DATA` is a placeholder for the data directory.
         (Value::String(new), Value::String(old)) if old.starts_with("DATA/") => {
             new.ends_with(&old["DATA".len()..])
         }
@@ -48,7 +48,8 @@ fn includes(new: &Value, old: &Value, ignored: fn(&str) -> bool) -> bool {
     }
 }
 
-/// The release's data a minute after it was written, so that no token or alert has expired. Keep the clock alive.
+/// Unpacks a release's data and sets the clock to a minute after it was written, so that no token or alert has expired.
+/// Do not drop the clock early.
 fn back_then(release: &Path) -> (Spot, SetClock) {
     let (clock, made) = (SetClock::new(), answer(release, "index.json")["made"].as_i64().unwrap());
     clock.set(made + 60 - jiff::Timestamp::now().as_second(), 0);
@@ -75,7 +76,7 @@ fn assert_same_answers(ward: &Ward, release: &Path, is_asked: fn(&str) -> bool) 
 }
 
 #[test]
-fn commands_give_the_answers_that_a_release_recorded() {
+fn command_output_matches_each_release() {
     for release in indexed() {
         let (spot, _clock) = back_then(&release);
         assert_same_answers(&Ward::launched(spot, &[], &[]), &release, |_| true);
@@ -83,7 +84,7 @@ fn commands_give_the_answers_that_a_release_recorded() {
 }
 
 #[test]
-fn the_backup_of_a_release_restores_its_records() {
+fn released_backup_restores_its_records() {
     for release in indexed() {
         let (spot, _clock) = back_then(&release);
         fs::remove_dir_all(spot.path().join("gateway-D001")).unwrap();
@@ -101,7 +102,7 @@ fn the_backup_of_a_release_restores_its_records() {
 }
 
 #[test]
-fn the_audit_and_receipt_files_of_a_release_verify() {
+fn released_audit_and_receipt_files_verify() {
     for release in indexed() {
         let (spot, status) = (unpacked(&release), answer(&release, "status.json"));
         let [audit, receipts] =
@@ -114,7 +115,7 @@ fn the_audit_and_receipt_files_of_a_release_verify() {
 }
 
 #[test]
-fn the_routes_token_and_pins_of_a_release_still_work() {
+fn released_routes_token_and_pins_still_work() {
     for release in indexed() {
         let (spot, _clock) = back_then(&release);
         let secrets = answer(spot.path(), "files/access.json");
@@ -124,10 +125,10 @@ fn the_routes_token_and_pins_of_a_release_still_work() {
         let login = json!({"name": "Doctor B", "pin": secrets["pins"]["Doctor B"]});
         let (status, body) = https.post("/enter", "", &login);
         assert!((200..300).contains(&status), "{status} {body}");
-        // An unknown route answers 200 too, with the start page.
+        // An unknown route also returns 200, with the start page, so compare lengths too.
         let start_page = format!("content-length: {}\r", https.curl("/", "", &[]).1.len());
         for (route, status) in answer(&release, "index.json")["routes"].as_object().unwrap() {
-            // Recorded over HTTP/1.1. The body of `/live` never ends.
+            // The statuses were recorded over HTTP/1.1. Read only the headers, because the body of `/live` never ends.
             let (now, headers) = https.curl(route, "", &["--http1.1", "--head", "-X", "GET"]);
             assert_eq!(json!(now), *status, "{route}: {headers}");
             assert_eq!(headers.contains(&start_page), route == "/", "{route}: {headers}");
@@ -151,7 +152,7 @@ fn flags(help: &str) -> BTreeSet<&str> {
 }
 
 #[test]
-fn every_command_and_flag_in_the_help_of_a_release_remains() {
+fn released_commands_and_flags_still_exist() {
     let spot = Spot::new();
     for release in all() {
         for program in

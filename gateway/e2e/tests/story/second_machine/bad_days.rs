@@ -1,4 +1,4 @@
-//! Either machine dies, sleeps or has a wrong clock.
+//! Replication when the primary or replica crashes, freezes or has a wrong clock.
 
 use std::{fs, time::Duration};
 
@@ -17,12 +17,12 @@ use crate::{
 };
 
 #[test]
-fn under_a_stream_of_samples_either_machine_is_killed_and_none_that_was_acknowledged_is_lost() {
+fn killing_either_server_loses_no_acknowledged_samples() {
     let mut ward = Ward::open();
     ward.ask(&["patient", "add", "Patient A"]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
     more_acknowledgements(&wearable, 2);
-    // One file of samples from before there was a second, and one that comes while it follows.
+    // Seal one sample file before the replica exists; a second is sealed later, during replication.
     ward.ask(&["compact"]);
     let mut second = Second::beside(&ward);
     for _ in 0..2 {
@@ -38,10 +38,10 @@ fn under_a_stream_of_samples_either_machine_is_killed_and_none_that_was_acknowle
     more_acknowledgements(&wearable, 2);
     ward.ask(&["compact"]);
     more_acknowledgements(&wearable, 2);
-    // Both at once, as in a power cut. The wearable cannot send anything again: it does not know where the second is.
+    // Kill both servers, as in a power cut. The wearable does not know the replica's address, so it cannot resend.
     ward.take_gateway().kill();
     second.program.kill();
-    second.spot.run("gateway", &["status"]).ended(69, &["this is a second machine", "gateway take-over"]);
+    second.spot.run("gateway", &["status"]).ended(69, &["this replica is not running", "gateway take-over"]);
     let second = Second::start(second.spot);
     ask(&second.spot, &["take-over"]);
     assert!(fs::read_dir(second.spot.path().join("gateway-D001/samples")).unwrap().count() >= 2);
@@ -53,7 +53,7 @@ fn under_a_stream_of_samples_either_machine_is_killed_and_none_that_was_acknowle
 }
 
 #[test]
-fn a_promise_waits_for_the_second_until_the_ward_says_that_it_is_behind_and_then_it_catches_up() {
+fn writes_wait_for_the_replica_until_lag_is_reported() {
     let mut ward = Ward::open();
     let second = Second::beside(&ward);
     let _patient = ward.pair("P001", &[]);
@@ -62,8 +62,8 @@ fn a_promise_waits_for_the_second_until_the_ward_says_that_it_is_behind_and_then
     second.program.signal("STOP");
     ward.ask(&["patient", "add", "Patient C", "--patient", "P003"]);
     let status = ward.ask(&["status"]);
-    assert_eq!(status["second"]["state"], "behind", "it was not answered before the ward said so");
-    assert!(status["worries"].to_string().contains("the second machine is BEHIND"), "{status}");
+    assert_eq!(status["second"]["state"], "behind", "the write must not return before the lag is reported");
+    assert!(status["worries"].to_string().contains("the replica is LAGGING"), "{status}");
     ward.has_recorded(&step("behind"));
     let (exit, report) = ward.alert(&["Fire"]);
     assert_eq!((exit == 0 || exit == 3, &report["recorded"]), (true, &json!(true)));
@@ -73,7 +73,7 @@ fn a_promise_waits_for_the_second_until_the_ward_says_that_it_is_behind_and_then
     ward.gateway().wait(&step("in_step"));
     ward.verb(&["erase", "P002", "--yes"]).ended(0, &[]);
 
-    // Each has a key of its own, and changes it.
+    // Primary and replica each rotate their own database key.
     let Second { spot, program } = second;
     for (machine, program) in [(&ward.spot.clone(), ward.take_gateway()), (&spot, program)] {
         ask(machine, &["stop", "--yes"]);
@@ -98,39 +98,39 @@ fn a_promise_waits_for_the_second_until_the_ward_says_that_it_is_behind_and_then
 }
 
 #[test]
-fn a_first_machine_that_wakes_or_is_started_again_hears_from_the_second_that_it_is_replaced() {
+fn returning_primary_learns_that_it_is_superseded() {
     let mut ward = Ward::open_with(&["--keep-vitals", "9000d"]);
     let second = Second::beside(&ward);
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
     more_acknowledgements(&wearable, 2);
     ward.gateway().signal("STOP");
-    // As it would be if it had been switched off instead.
+    // Copy the primary's data, to test later a primary that was switched off rather than frozen.
     let off = Spot::new();
     let [from, to] = [ward.folder(), off.path().join("gateway-D001")].map(|path| path.display().to_string());
     off.run("cp", &["-a", &from, &to]).ended(0, &[]);
     let said = second.spot.run("gateway", &["take-over"]);
     assert!(said.code == Some(0) && said.text().contains("It has everything up to 20"), "{said:?}");
 
-    // No client knows of the new life, and samples wait in its socket.
+    // The primary resumes with samples queued in its socket, and no client knows of the failover yet.
     ward.gateway().signal("CONT");
     ward.gateway().wait(&json!({"event": "replaced"}));
-    patient.wait_for("that it has met an old copy", |line| {
+    patient.wait_for("the superseded gateway warning", |line| {
         line["reason"].as_str().is_some_and(|why| why.contains("old copy"))
     });
     wearable.wait(&json!({"event": "disconnected"}));
     none_is_lost("woken", acknowledged_to(&wearable), &ask(&second.spot, &ALL_VITALS));
-    assert!(ward.verb(&["status"]).text().contains("WARNING     this gateway is an OLD COPY"));
-    assert_eq!(ward.gateway().all(&step("behind")), Vec::<Value>::new(), "it never went on alone");
+    assert!(ward.verb(&["status"]).text().contains("WARNING     this gateway is SUPERSEDED"));
+    assert_eq!(ward.gateway().all(&step("behind")), Vec::<Value>::new(), "the old primary must never continue without its replica");
     ward.take_gateway().kill();
 
-    // Also after the second was started anew, and before the first has a port.
+    // The old primary detects the failover before opening its ports, even if the new primary has restarted.
     second.program.kill();
     let gateway = second.spot.start("gateway", &["--headless"]);
     gateway.wait(&json!({"event": "listening"}));
     let off = Ward::launched(off, &[], &[]);
     assert!(off.ask(&["status"])["replaced_since"].is_string());
-    // A person can still say that it is the right one.
+    // An administrator can still make the superseded primary take over.
     off.ask(&["take-over", "--yes"]);
     gateway.wait(&json!({"event": "replaced"}));
     wearable.kill();
@@ -144,7 +144,7 @@ fn a_first_machine_that_wakes_or_is_started_again_hears_from_the_second_that_it_
 }
 
 #[test]
-fn a_first_machine_that_runs_hands_its_ward_over_without_losing_a_sample() {
+fn planned_failover_loses_no_samples() {
     let ward = Ward::open();
     let second = Second::beside(&ward);
     ward.ask(&["patient", "add", "Patient A"]);
@@ -158,7 +158,7 @@ fn a_first_machine_that_runs_hands_its_ward_over_without_losing_a_sample() {
 }
 
 #[test]
-fn while_a_slow_disk_takes_over_the_first_promises_nothing() {
+fn primary_confirms_no_writes_during_a_slow_failover() {
     let (ward, spot) = (Ward::open(), Spot::new());
     let disk = Disk::new(&spot, "disk");
     let second = Second::waiting(spot.on(&disk), ["127.0.0.1:0"; 2]);
@@ -175,7 +175,7 @@ fn while_a_slow_disk_takes_over_the_first_promises_nothing() {
 }
 
 #[test]
-fn the_old_first_becomes_the_second_and_takes_over_again_though_its_clock_is_a_day_behind() {
+fn failback_works_with_a_clock_one_day_behind() {
     let mut ward = Ward::open();
     let second = Second::of(&ward);
     let patient = ward.pair("P001", &[]);
@@ -190,7 +190,7 @@ fn the_old_first_becomes_the_second_and_takes_over_again_though_its_clock_is_a_d
     back.is_added(&second.spot, &second.program);
     second.program.kill();
     let after = ask(&back.spot, &["take-over"]);
-    assert!(after["since"].as_str() > before["since"].as_str(), "{after} is the later life, not {before}");
+    assert!(after["since"].as_str() > before["since"].as_str(), "{after} must be a later incarnation than {before}");
     clock.set(0, 0);
     in_group(&patient);
     let replaced = Ward::launched(second.spot, &[], &[]).ask(&["status"]);
@@ -209,7 +209,7 @@ fn what_the_second_disk_adds_to_a_promise() {
             ward.ask(&["patient", "add", "Patient A"]);
             clients.push(Client::connect(&ward.folder()).await.unwrap());
         }
-        // In turn, so that whatever else the machine does meets both.
+        // Alternate between the gateways, so that machine load affects both equally.
         for turn in 0..1_000 {
             let (hold, clock) =
                 (Request::Hold { patient: "P001".into(), held: turn % 4 < 2 }, Clock::start());
@@ -223,7 +223,7 @@ fn what_the_second_disk_adds_to_a_promise() {
         times[times.len() / 2]
     });
     println!(
-        "median of 500 commits: alone {alone:.2?}, with a second {both:.2?}, ratio {:.2}",
+        "median of 500 commits: alone {alone:.2?}, with a replica {both:.2?}, ratio {:.2}",
         both.div_duration_f64(alone)
     );
 }

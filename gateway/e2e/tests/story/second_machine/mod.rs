@@ -1,4 +1,4 @@
-//! A second machine follows the gateway, and takes its place when a person says so.
+//! Replication to a replica, and manual failover.
 
 mod bad_days;
 mod network;
@@ -15,7 +15,7 @@ use crate::{
 const ALL_VITALS: [&str; 5] = ["vitals", "--patient", "P001", "--last", "1000000"];
 const HEART_STOPS: &str = "format = \"vitalward-scenario 1\"\ntitle = \"The heart stops\"\n[[timeline]]\nat = 1\ndo = \"heart stop\"\n";
 
-/// What a verb says with `--json` on a machine.
+/// Runs a gateway command with `--json` on a machine and returns its output.
 #[track_caller]
 fn ask(spot: &Spot, arguments: &[&str]) -> Value {
     let said = spot.run("gateway", &[arguments, &["--json"]].concat());
@@ -27,14 +27,14 @@ fn step(step: &str) -> Value {
     json!({"event": "second", "step": step})
 }
 
-/// A second machine on loopback. Its program becomes the gateway.
+/// A replica on loopback. The same process becomes the primary after a failover.
 struct Second {
     spot: Spot,
     program: Program,
 }
 
 impl Second {
-    /// It waits to be added; as the gateway it listens at these addresses.
+    /// Starts a replica that waits to be added. After a failover, it listens on the given addresses.
     fn waiting(spot: Spot, [patients, wearables]: [&str; 2]) -> Self {
         let on = format!("127.0.0.1:{}", crate::support::site::free_port());
         let follow = ["second", "follow", "--id", "D001", "--on", &on, "--no-start"];
@@ -48,21 +48,21 @@ impl Second {
         Self { spot, program }
     }
 
-    /// In step with a ward, whose addresses it will take.
+    /// Starts a replica in sync with `ward`, which takes over the ward's addresses on failover.
     fn of(ward: &Ward) -> Self {
         let second = Self::waiting(Spot::new(), [&ward.patients, &ward.wearables]);
         second.is_added(&ward.spot, ward.gateway());
         second
     }
 
-    /// The same for one with addresses of its own.
+    /// Starts a replica in sync with `ward`, which uses its own addresses on failover.
     fn beside(ward: &Ward) -> Self {
         let second = Self::waiting(Spot::new(), ["127.0.0.1:0"; 2]);
         second.is_added(&ward.spot, ward.gateway());
         second
     }
 
-    /// Address and code.
+    /// Returns the replica's address and a pairing code for `gateway second add`.
     fn shows(&self) -> [String; 2] {
         let shown = ask(&self.spot, &["second", "follow"]);
         ["address", "code"].map(|field| shown[field].as_str().unwrap().to_owned())
@@ -75,16 +75,16 @@ impl Second {
     }
 }
 
-/// Prints and checks that each sample which a wearable saw acknowledged is among these, once.
+/// Asserts that `vitals` has each acknowledged sample exactly once, and prints the counts.
 #[track_caller]
-#[expect(clippy::print_stdout, reason = "the counts are for whoever runs the story")]
+#[expect(clippy::print_stdout, reason = "the test prints its counts")]
 fn none_is_lost(story: &str, acknowledged: u64, vitals: &Value) {
     let found = numbers(vitals);
     let once: BTreeSet<u64> = found.iter().copied().collect();
     let (lost, doubled) =
         ((1..=acknowledged).filter(|seq| !once.contains(seq)).count(), found.len() - once.len());
     println!(
-        "{story}: acknowledged {acknowledged}, found on the second {}, lost {lost}, doubled {doubled}",
+        "{story}: acknowledged {acknowledged}, found on the replica {}, lost {lost}, doubled {doubled}",
         once.len()
     );
     assert_eq!((lost, doubled), (0, 0));
@@ -94,7 +94,7 @@ fn acknowledged_to(wearable: &Program) -> u64 {
     acknowledged(&wearable.all(&json!({"event": "acknowledged"})))
 }
 
-/// Ann is on duty, and the heart of P001 will stop; the options for that wearable.
+/// Admits P001, puts Ann on duty, and returns the path of a cardiac arrest scenario.
 fn with_an_alarm_to_come(ask: &dyn Fn(&[&str]) -> Value, spot: &Spot) -> String {
     ask(&["patient", "add", "Patient A", "--room", "9"]);
     ask(&["staff", "add", "Ann", "--role", "nurse"]);
@@ -104,14 +104,14 @@ fn with_an_alarm_to_come(ask: &dyn Fn(&[&str]) -> Value, spot: &Spot) -> String 
     stops.display().to_string()
 }
 
-/// Ann takes the alarm when it comes; its number.
+/// Waits for the asystole alarm, accepts it as Ann and returns its number.
 fn ann_takes_it(ask: &dyn Fn(&[&str]) -> Value, gateway: &Program) -> Value {
     let asked = json!({"event": "alarm", "condition": "no_heartbeat", "with": "asked", "who": "Ann"});
     let number = gateway.wait(&asked)["alarm"].clone();
     assert_eq!(ask(&["alarm", "accept", &number.to_string(), "--as", "Ann"])["state"], "ack");
-    // That answer waits for the disks only for a moment; this later one waits for both.
+    // Accepting can return before its write commits. The later `clinic` command waits for both servers' disks.
     let is_taken = |row: &Value| fits(row, &json!({"alarm": number, "with": "taken"}));
-    until("it is recorded", || ask(&["journal"]), |rows| rows.as_array().unwrap().iter().any(is_taken));
+    until("the acceptance is recorded", || ask(&["journal"]), |rows| rows.as_array().unwrap().iter().any(is_taken));
     ask(&["clinic", "--name", "West"]);
     number
 }
@@ -119,24 +119,24 @@ fn ann_takes_it(ask: &dyn Fn(&[&str]) -> Value, gateway: &Program) -> Value {
 #[track_caller]
 fn ann_has_it(alarms: &Value, number: &Value) {
     let alarm = alarms.as_array().unwrap().iter().find(|alarm| alarm["condition"] == "no_heartbeat");
-    let alarm = alarm.unwrap_or_else(|| panic!("it is gone: {alarms}"));
+    let alarm = alarm.unwrap_or_else(|| panic!("the asystole alarm is missing: {alarms}"));
     assert_eq!((&alarm["alarm"], &alarm["owner"], &alarm["state"]), (number, &json!("Ann"), &json!("ack")));
 }
 
 #[test]
-fn a_machine_is_killed_in_the_middle_of_an_alarm_and_on_the_second_the_alarm_still_has_its_owner() {
+fn alarm_keeps_its_owner_after_failover() {
     let mut ward = Ward::open();
     let second = Second::of(&ward);
     let stops = with_an_alarm_to_come(&|line| ward.ask(line), &ward.spot);
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--scenario", &stops]);
     more_acknowledgements(&wearable, 1);
-    second.spot.run("gateway", &["alarms"]).ended(69, &["this is the second machine of D001", "in step"]);
+    second.spot.run("gateway", &["alarms"]).ended(69, &["this is the replica of D001", "in sync"]);
     let number = ann_takes_it(&|line| ward.ask(line), ward.gateway());
     let nurse = Program::attended(ward.spot.command("gateway", &["console", "--plain"]));
-    nurse.says("Press Enter to hear how every bed is");
+    nurse.says("Press Enter for the status of every bed");
     ward.take_gateway().kill();
-    nurse.says("If that fails, on the second machine (127.");
+    nurse.says("If that fails, run on the replica (127.");
 
     let took = ask(&second.spot, &["take-over"]);
     assert_eq!((&took["was_in_step"], &took["patients"]), (&json!(true), &json!(ward.patients)));
@@ -152,19 +152,19 @@ fn a_machine_is_killed_in_the_middle_of_an_alarm_and_on_the_second_the_alarm_sti
 }
 
 #[test]
-fn only_the_gateway_that_was_given_the_code_is_followed_and_until_it_is_removed() {
+fn replica_follows_only_its_paired_primary_until_removed() {
     let (ward, stranger) = (Ward::open(), Ward::open());
     let second = Second::waiting(Spot::new(), ["127.0.0.1:0"; 2]);
     assert_eq!(ward.ask(&["second"]), Value::Null);
     assert!(ward.verb(&["second"]).text().contains("gateway second follow --id D001"));
-    second.spot.run("gateway", &["take-over"]).ended(1, &["no whole copy yet"]);
+    second.spot.run("gateway", &["take-over"]).ended(1, &["no complete copy yet"]);
     ward.verb(&["second", "follow", "--no-start"]).ended(69, &["first: gateway stop"]);
     let [address, code] = second.shows();
     for (tried, said) in [
         ("ABC-DEF-GH2", "2 tries are left"),
         ("ABC-DEF-GH3", "1 try is left"),
         ("ABC-DEF-GH4", "is wrong; for a new one"),
-        (&code, "no code that still works"),
+        (&code, "no valid pairing code"),
     ] {
         stranger.verb(&["second", "add", &address, tried]).ended(1, &[said]);
     }
@@ -173,17 +173,17 @@ fn only_the_gateway_that_was_given_the_code_is_followed_and_until_it_is_removed(
     let [_, code] = second.shows();
     ward.ask(&["second", "add", &address, &code]);
     ward.gateway().wait(&step("in_step"));
-    stranger.verb(&["second", "add", &address, &code]).ended(1, &["no code that still works"]);
+    stranger.verb(&["second", "add", &address, &code]).ended(1, &["no valid pairing code"]);
     assert!(
-        second.spot.run("gateway", &["second", "follow"]).text().contains("second machine of D001 already")
+        second.spot.run("gateway", &["second", "follow"]).text().contains("already the replica of D001")
     );
     assert_eq!(stranger.ask(&["second"]), Value::Null);
-    assert!(ward.verb(&["status"]).text().contains(&format!("second      {address}: in step")));
+    assert!(ward.verb(&["status"]).text().contains(&format!("second      {address}: in sync")));
 
-    // Not even with a code are one gateway's records written over with another's.
+    // Even with a valid code, another gateway cannot overwrite the replica's data.
     let [_, code] = second.shows();
     let said = stranger.verb(&["second", "add", &address, &code]);
-    assert!(said.code == Some(3) && said.text().contains("it knows what this gateway does not"), "{said:?}");
+    assert!(said.code == Some(3) && said.text().contains("it has data that this gateway lacks"), "{said:?}");
     ward.gateway().wait(&step("behind"));
     second.is_added(&ward.spot, ward.gateway());
 

@@ -1,4 +1,4 @@
-//! Two machines and a home on a network of their own, where nobody tells patients and wearables where the second is.
+//! Failover on a private network, where clients must discover the replica's address themselves.
 
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ use crate::{
     vitals::more_acknowledgements,
 };
 
-/// The first at 192.0.2.1, the second at .2, in step; at home the switch between them.
+/// A primary at 192.0.2.1, an in-sync replica at 192.0.2.2, and a client machine that also hosts the network bridge.
 struct Clinic {
     first: Machine,
     second: Machine,
@@ -26,7 +26,7 @@ fn run(machine: &Machine, script: &str) {
 }
 
 impl Clinic {
-    #[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+    #[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
     fn open() -> Option<Self> {
         let switch = "ip link set lo up && nft list ruleset && ip link add switch type bridge mcast_snooping 0 && \
                       ip link set switch up && ip address add 192.0.2.100/24 dev switch && ip route add 224.0.0.0/4 dev switch";
@@ -34,7 +34,7 @@ impl Clinic {
         let (Some(home), Some(first), Some(second)) = (Machine::new("--net", switch), alone(), alone())
         else {
             eprintln!(
-                "SKIP: no network of its own here; it needs root and: apt-get install iproute2 nftables"
+                "SKIP: cannot create a network namespace; it needs root and: apt-get install iproute2 nftables"
             );
             return None;
         };
@@ -84,7 +84,7 @@ fn both_come_to(gateway: &Program) {
 }
 
 #[test]
-fn patients_and_wearables_find_the_second_machine_by_themselves_and_the_alarm_has_its_owner() {
+fn clients_discover_the_new_primary_after_failover() {
     let Some(clinic) = Clinic::open() else { return };
     let stops = with_an_alarm_to_come(&|line| clinic.first.ask(line), clinic.home.spot());
     let [patient, wearable] = clinic.patient_and_wearable(&["--scenario", &stops]);
@@ -100,7 +100,7 @@ fn patients_and_wearables_find_the_second_machine_by_themselves_and_the_alarm_ha
 }
 
 #[test]
-fn they_also_leave_a_first_machine_that_hangs_and_still_takes_their_connections() {
+fn clients_leave_a_frozen_primary_after_failover() {
     let Some(clinic) = Clinic::open() else { return };
     clinic.first.ask(&["patient", "add", "Patient A"]);
     let [_patient, wearable] = clinic.patient_and_wearable(&[]);
@@ -108,13 +108,13 @@ fn they_also_leave_a_first_machine_that_hangs_and_still_takes_their_connections(
     clinic.second.ask(&["take-over"]);
     let since = host::Clock::start();
     both_come_to(&clinic.follower);
-    println!("hanging: both are on the second after {:.0?}", since.elapsed());
+    println!("hanging: both clients reached the new primary after {:.0?}", since.elapsed());
     more_acknowledgements(&wearable, 1);
     none_is_lost("hanging", acknowledged_to(&wearable), &clinic.second.ask(&ALL_VITALS));
 }
 
 #[test]
-fn in_a_split_the_first_goes_on_alone_and_says_so_and_after_a_take_over_its_clients_leave_it() {
+fn partitioned_primary_continues_until_it_learns_of_failover() {
     let Some(clinic) = Clinic::open() else { return };
     let (first, second, gateway) = (&clinic.first, &clinic.second, &clinic.gateway);
     first.ask(&["patient", "add", "Patient A"]);
@@ -139,11 +139,11 @@ fn in_a_split_the_first_goes_on_alone_and_says_so_and_after_a_take_over_its_clie
         took["whole_until"].as_str() < first.ask(&["journal", "--last", "1"])[0]["time"].as_str(),
         "{took}"
     );
-    none_is_lost("split, up to the time that the take-over names", in_step, &second.ask(&ALL_VITALS));
-    assert_eq!(first.ask(&["status"])["replaced_since"], Value::Null, "it cannot know yet");
+    none_is_lost("partition, up to the last sync", in_step, &second.ask(&ALL_VITALS));
+    assert_eq!(first.ask(&["status"])["replaced_since"], Value::Null, "the partition must hide the failover");
     run(second, "nft delete table inet split");
     gateway.wait(&json!({"event": "replaced"}));
-    // The first still runs, and answers the patient.
+    // The clients must move although the old primary is still running and responding.
     both_come_to(&clinic.follower);
     in_group(&patient);
     more_acknowledgements(&wearable, 2);

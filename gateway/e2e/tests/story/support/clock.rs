@@ -1,11 +1,11 @@
-//! The clocks of a computer, which a story sets while programs run.
+//! Lets a test change the clocks of running programs.
 
 use std::{fs, path::PathBuf, process::Command};
 
 use tempfile::TempDir;
 
-/// Stands before the clocks of a program. The file `STORY_CLOCK` says by how many seconds the time of day was set, and how many
-/// the computer has slept.
+/// C source of an `LD_PRELOAD` shim for `clock_gettime`. The file named by `STORY_CLOCK` holds the wall clock offset
+/// and the time spent in suspend, in seconds.
 const BEFORE_THE_CLOCKS: &str = r#"
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -25,7 +25,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 }
 "#;
 
-/// Clocks that go as the machine's until they are set.
+/// A clock that follows the system clock, plus adjustable offsets.
 #[derive(Debug)]
 pub(crate) struct SetClock(TempDir);
 
@@ -36,16 +36,16 @@ impl SetClock {
         fs::write(&source, BEFORE_THE_CLOCKS).unwrap();
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-O1", "-o"]).arg(clock.library()).arg(&source).arg("-ldl");
-        assert!(compiler.status().expect("a C compiler, as the build needs one").success());
+        assert!(compiler.status().expect("a C compiler is installed").success());
         clock.set(0, 0);
         clock
     }
 
-    /// The time of day is off by so many seconds, and the computer has slept for so many.
+    /// Sets the wall clock offset (`by`) and the total time spent in suspend (`slept`), in seconds.
     pub(crate) fn set(&self, by: i64, slept: u64) {
         let new = self.0.path().join("new");
         fs::write(&new, format!("{by} {slept}")).unwrap();
-        // At once, whoever reads it.
+        // Replace the file atomically, so that programs never read a partial value.
         fs::rename(new, self.offsets()).unwrap();
     }
 
@@ -57,7 +57,7 @@ impl SetClock {
         self.0.path().join("offsets")
     }
 
-    /// What a program's environment must have.
+    /// Returns the environment variables that make a program use this clock.
     pub(crate) fn variables(&self) -> Vec<(&'static str, PathBuf)> {
         vec![("LD_PRELOAD", self.library()), ("STORY_CLOCK", self.offsets())]
     }

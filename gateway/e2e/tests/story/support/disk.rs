@@ -1,4 +1,4 @@
-//! The disk of a computer, which a story makes full, slow or silent while programs run.
+//! Lets a test make the disk of running programs full, slow or stalled.
 
 use std::{
     fs::File,
@@ -8,7 +8,7 @@ use std::{
 
 use super::Spot;
 
-/// A disk that works until one of the switches of `gateway/tests/store/disk.c` is there.
+/// A fault-injecting disk. Each fault is enabled by creating a switch file; see `gateway/tests/store/disk.c`.
 #[derive(Debug)]
 pub(crate) struct Disk {
     library: PathBuf,
@@ -16,7 +16,7 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// One of the disks of a home; each has a name of its own.
+    /// Creates a disk. `name` must be unique within the home directory.
     pub(crate) fn new(spot: &Spot, name: &str) -> Self {
         let disk =
             Self { library: spot.path().join("disk.so"), log: spot.path().join(format!("{name}.log")) };
@@ -24,18 +24,18 @@ impl Disk {
             let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/store/disk.c");
             let mut compiler = Command::new("cc");
             compiler.args(["-shared", "-fPIC", "-o"]).arg(&disk.library).arg(source).arg("-ldl");
-            assert!(compiler.status().expect("a C compiler, as the build needs one").success());
+            assert!(compiler.status().expect("a C compiler is installed").success());
         }
         File::create(&disk.log).unwrap();
         disk
     }
 
-    /// The file that is a switch.
+    /// Returns the path of the file whose existence enables the named fault.
     pub(crate) fn switch(&self, name: &str) -> PathBuf {
         self.log.with_added_extension(name)
     }
 
-    /// What a program's environment must have.
+    /// Returns the environment variables that make a program use this disk.
     pub(crate) fn variables(&self) -> [(&'static str, PathBuf); 2] {
         [("LD_PRELOAD", self.library.clone()), ("DISK_LOG", self.log.clone())]
     }

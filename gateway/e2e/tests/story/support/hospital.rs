@@ -1,4 +1,4 @@
-//! A ward that reads from a real broker, and devices that publish there.
+//! Test fixture: a gateway subscribed to a real broker, and MQTT monitors that publish to it.
 
 use std::{fs, time::Duration};
 
@@ -14,14 +14,14 @@ use serde_json::{Value, json};
 
 use super::{Ward, mosquitto::Mosquitto};
 
-/// Topic and payload.
+/// An MQTT message's topic and payload.
 pub(crate) type Message = (String, String);
 
 pub(crate) fn now() -> UnixMillis {
     Clock::start().now().wall
 }
 
-/// Of somebody who is well but for this, taken now.
+/// Returns a reading taken now, with the given heart rate and otherwise normal values.
 pub(crate) fn vitals(heart_rate: u32) -> Vitals {
     let values = [heart_rate.into(), 98.0, 120.0, 78.0, 16.0, 38.0, 21.0, 36.8, 7.2, 1.1, 95.0].map(Some);
     Vitals { values, time: Some(now()), ..Vitals::default() }
@@ -34,7 +34,7 @@ pub(crate) struct Device {
 }
 
 impl Device {
-    /// `hospital_1_patient_N`, with a new key.
+    /// Creates the monitor `hospital_1_patient_N` with a random key.
     pub(crate) fn new(n: usize) -> Self {
         Self {
             bed: Bed::new("hospital_1", "ward_1", &format!("patient_{n}")).unwrap(),
@@ -59,7 +59,7 @@ impl Device {
     }
 }
 
-/// A `device_keys.json`.
+/// Returns the content of a `device_keys.json` for these devices.
 pub(crate) fn key_file(devices: &[&Device]) -> String {
     let keys: Keys = devices
         .iter()
@@ -75,12 +75,13 @@ pub(crate) struct Hospital {
 }
 
 impl Hospital {
-    /// Subscribed over TLS 1.2, with the keys of these devices; `settings` go on in `[[mqtt]]`. `None`: there is no mosquitto.
+    /// Starts a broker, and a gateway that subscribes over TLS 1.2 and has these devices' keys. `settings` is appended
+    /// to `[[mqtt]]`. Returns `None` if mosquitto is not installed.
     pub(crate) fn open(devices: &[&Device], settings: &str, options: &[&str]) -> Option<Self> {
         Self::with(devices, settings, |config| Some(Ward::open_with(&[config, options].concat())))
     }
 
-    /// The same with a gateway that is started otherwise, with these options.
+    /// Like `open`, but `start` launches the gateway with the options that it is given.
     pub(crate) fn with(
         devices: &[&Device],
         settings: &str,
@@ -115,7 +116,7 @@ impl Hospital {
         })
     }
 
-    /// The broker has them afterwards.
+    /// Publishes messages and waits until the broker has received them.
     pub(crate) fn publish(&self, messages: impl IntoIterator<Item = Message>) {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
             let mut link = Link::open(&self.login, "devices", None).await.unwrap();
@@ -129,14 +130,14 @@ impl Hospital {
         });
     }
 
-    /// Publishes, and waits until a further sample of a patient is stored; gives that.
+    /// Publishes a message and waits for the patient's next `vitals` event, which it returns.
     #[track_caller]
     pub(crate) fn stores(&self, patient: &str, message: Message) -> Value {
         self.publish([message]);
         self.ward.gateway().wait(&json!({"event": "vitals", "patient": patient}))
     }
 
-    /// Publishes, and waits until it is dropped: the first for that reason.
+    /// Publishes a message and waits for its `dropped` event. Use it only for the first drop with each reason.
     #[track_caller]
     pub(crate) fn drops(&self, reason: &str, message: Message) -> Value {
         self.publish([message]);

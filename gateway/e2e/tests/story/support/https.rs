@@ -1,10 +1,10 @@
-//! Another program at the web's port: curl.
+//! An HTTPS client for the gateway's web port, based on curl.
 
 use serde_json::Value;
 
 use super::Ward;
 
-/// Options of a gateway that takes a free port for it.
+/// Gateway options that serve the web interface on a free port.
 pub(crate) const WEB: [&str; 2] = ["--web", "127.0.0.1:0"];
 
 pub(crate) struct Https<'a> {
@@ -17,7 +17,7 @@ impl<'a> Https<'a> {
         Self { ward, url: ward.ask(&["web"])["url"].as_str().unwrap().to_owned() }
     }
 
-    /// Status and body. Cookies are kept, as a browser would.
+    /// Returns a request's HTTP status and body. Cookies persist between calls.
     pub(crate) fn curl(&self, path: &str, token: &str, more: &[&str]) -> (u16, String) {
         let mut curl =
             self.ward.spot.command("curl", &["-sk", "--noproxy", "*", "-m", "15", "-w", "\n%{http_code}"]);

@@ -1,4 +1,4 @@
-//! A ward with a port for old devices, and boxes that send to it.
+//! Test fixture: a gateway with a legacy port, and Pico devices that send to it.
 
 use std::{fs, io::Write, net::TcpStream, ops::Range, path::Path};
 
@@ -13,13 +13,13 @@ fn secret(n: usize) -> String {
     format!("kT7#pq0Zr2vL{n:04}")
 }
 
-/// The lines of the boxes `box1`, `box2` and so on in a file of keys.
+/// Returns key file lines for the devices `box1`, `box2` and so on.
 pub(crate) fn keys(boxes: Range<usize>) -> String {
     boxes.map(|n| format!("{}\n", json!({"id": format!("box{n}"), "key": secret(n), "iv": IV}))).collect()
 }
 
-/// A file of the old system, if those lie beside the project.
-#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+/// Reads a file captured from the legacy system, which is stored outside the repository. Prints SKIP if it is missing.
+#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 pub(crate) fn captured(name: &str) -> Option<String> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/pico").join(name);
     fs::read_to_string(&path).inspect_err(|error| eprintln!("SKIP: {}: {error}", path.display())).ok()
@@ -34,7 +34,7 @@ pub(crate) fn record(temperature: &str, n: u32) -> String {
 }
 
 impl Spot {
-    /// Writes keys and settings; the path of these.
+    /// Writes a key file and a configuration file, and returns the configuration file's path.
     pub(crate) fn legacy_settings(&self, keys: &str, settings: &str) -> String {
         let file = self.path().join("gateway.toml");
         fs::write(self.path().join("DEVICES_KEYS.txt"), keys).unwrap();
@@ -45,19 +45,19 @@ impl Spot {
 }
 
 impl Ward {
-    /// With this file of keys; `settings` goes on in `[legacy]`.
+    /// Starts a gateway with a legacy port and these keys. `settings` is appended to `[legacy]`.
     pub(crate) fn with_legacy(keys: &str, settings: &str) -> Self {
         let spot = Spot::new();
         let file = spot.legacy_settings(keys, settings);
         Self::launched(spot, &[], &["--config", &file])
     }
 
-    /// Where old devices send, since the last start.
+    /// Returns the legacy port's address, which changes at each start.
     pub(crate) fn legacy(&self) -> String {
         self.gateway().all(&json!({"event": "listening"}))[0]["legacy"].as_str().unwrap().to_owned()
     }
 
-    /// Connects the box of this number.
+    /// Connects to the legacy port as device number `n`.
     pub(crate) fn pico(&self, n: usize) -> PicoBox {
         PicoBox {
             stream: TcpStream::connect(self.legacy()).unwrap(),
@@ -65,7 +65,7 @@ impl Ward {
         }
     }
 
-    /// Waits until so many samples of a patient were stored since the last start.
+    /// Waits until the gateway has stored `count` samples for the patient since it last started.
     #[track_caller]
     pub(crate) fn has_stored(&self, patient: &str, count: u64) {
         let wanted = json!({"event": "vitals", "patient": patient});
@@ -77,7 +77,7 @@ impl Ward {
     }
 }
 
-/// A box's connection.
+/// A legacy Pico device's connection to the gateway.
 pub(crate) struct PicoBox {
     pub(crate) stream: TcpStream,
     key: Key,
@@ -85,11 +85,11 @@ pub(crate) struct PicoBox {
 
 impl PicoBox {
     pub(crate) fn send_json(&self, json: &str) {
-        // It never learns what becomes of it.
+        // Ignore write errors: a legacy device gets no feedback on its records.
         (&self.stream).write_all(encode(json, &self.key, Encoding::Device).as_bytes()).ok();
     }
 
-    /// Records with these pulse signals, at once.
+    /// Sends one record for each pulse signal value, without pausing.
     pub(crate) fn send(&self, pulses: Range<u32>) {
         pulses.for_each(|n| self.send_json(&record("36.600", n)));
     }

@@ -1,4 +1,4 @@
-//! What every story needs: the programs, a ward of them, and a wire to tamper with.
+//! Shared helpers for end-to-end tests: process control, fixtures, mock servers and fault injection.
 
 pub(crate) mod clock;
 pub(crate) mod disk;
@@ -22,10 +22,10 @@ pub(crate) use self::{
     ward::{Spot, Ward},
 };
 
-/// The folder with other people's descriptions of FHIR and of Telegram's Bot API.
-#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+/// Returns the directory of the third-party validators for FHIR and the Telegram Bot API, or prints SKIP.
+#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 pub(crate) fn validators() -> Option<String> {
     let skip =
-        |_: &_| eprintln!("SKIP: no validator is asked; run with VITALWARD_VALIDATORS=$(.ci/validators)");
+        |_: &_| eprintln!("SKIP: the validators are not set up; run with VITALWARD_VALIDATORS=$(.ci/validators)");
     std::env::var("VITALWARD_VALIDATORS").inspect_err(skip).ok()
 }

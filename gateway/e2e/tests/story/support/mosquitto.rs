@@ -1,5 +1,5 @@
-//! A real broker behind a door. The door keeps its port while the broker is dead, lets subscribers in before the gateway, and can
-//! break in the middle of a message.
+//! A real mosquitto broker behind a TCP proxy. The proxy holds the port while the broker is down, can block the gateway
+//! until subscribers are ready, and can cut a connection mid-message.
 
 use std::{
     fs,
@@ -23,12 +23,12 @@ pub(crate) struct Mosquitto {
     pub(crate) spot: Spot,
     pub(crate) port: u16,
     program: PathBuf,
-    /// Bytes after which a new connection breaks.
+    /// The number of bytes after which the proxy cuts each new connection; 0 blocks connections.
     lets_through: Arc<AtomicU64>,
 }
 
-/// The program, if it and its clients are there.
-#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
+/// Returns mosquitto's path, or prints SKIP if the broker or its clients are not installed.
+#[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 pub(crate) fn installed() -> Option<PathBuf> {
     let folders = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin";
     let find =
@@ -41,7 +41,8 @@ pub(crate) fn installed() -> Option<PathBuf> {
 }
 
 impl Mosquitto {
-    /// One that takes everybody, if it is installed. Its door is shut.
+    /// Starts a broker that allows anonymous clients, if mosquitto is installed. The proxy blocks until `open` is
+    /// called.
     pub(crate) fn new() -> Option<Self> {
         let program = installed()?;
         let (spot, door) = (Spot::new(), TcpListener::bind("127.0.0.1:0").unwrap());
@@ -56,7 +57,7 @@ impl Mosquitto {
                 thread::spawn(move || {
                     carry(&mut (&from).take(limit), &mut to);
                     to.shutdown(Shutdown::Write).ok();
-                    // A socket that is closed unread would take the broker's last word with it.
+                    // Drain the socket: closing it with unread data would reset it and lose the broker's last reply.
                     carry(&mut &from, &mut io::sink());
                 });
                 thread::spawn(move || {
@@ -70,7 +71,7 @@ impl Mosquitto {
         Some(broker)
     }
 
-    /// Starts it anew with nothing remembered and its door shut; `settings` are those of the listener behind the door.
+    /// Restarts the broker with no stored state and the proxy blocking. `settings` configures the proxied listener.
     pub(crate) fn start(&mut self, settings: &str) {
         self.kill();
         let all = format!(
@@ -82,7 +83,7 @@ impl Mosquitto {
             "sh",
             &["-c", "OPENSSL_CONF=openssl.cnf exec \"$0\" -c settings 2>&1", self.program.to_str().unwrap()],
         );
-        process.wait_for("that it runs", |line| text(line).ends_with(" running"));
+        process.wait_for("the broker to start", |line| text(line).ends_with(" running"));
         self.process = Some(process);
     }
 
@@ -91,7 +92,7 @@ impl Mosquitto {
         self.process = None;
     }
 
-    /// Starts a program in its folder.
+    /// Starts a program in the broker's directory.
     pub(crate) fn here(&self, program: &str, arguments: &[&str]) -> Program {
         let mut command = self.spot.command(program, arguments);
         command.current_dir(self.spot.path());
@@ -106,7 +107,7 @@ impl Mosquitto {
         self.lets_through.store(bytes, Ordering::SeqCst);
     }
 
-    /// Its `[[mqtt]]`.
+    /// Returns an `[[mqtt]]` configuration section for this broker.
     pub(crate) fn settings(&self, topics: &str) -> String {
         format!(
             "\n[[mqtt]]\nbroker = 'mqtt://127.0.0.1:{}'\nallow_plain = true\ntopics = '{topics}'\n",
@@ -122,23 +123,23 @@ impl Mosquitto {
     }
 }
 
-/// Until either end is gone.
+/// Copies bytes until either side closes.
 fn carry(from: &mut dyn Read, to: &mut dyn io::Write) {
     io::copy(from, to).ok();
 }
 
-/// Its lines are `topic|payload|q0|r0`, as they were published.
+/// A `mosquitto_sub` process. Its lines are `topic|payload|q0|r0`, with the flags as published.
 pub(crate) struct Subscriber(Program);
 
 impl Subscriber {
-    /// Waits for a further line that has this in it; gives all lines so far.
+    /// Waits for the next line that contains `part`, and returns all lines so far.
     #[track_caller]
     pub(crate) fn until(&self, part: &str) -> Vec<String> {
         self.0.wait_for(part, |line| text(line).contains(part));
         self.lines(0)
     }
 
-    /// All lines, once there are so many.
+    /// Waits for at least `count` lines and returns all lines so far.
     #[track_caller]
     pub(crate) fn lines(&self, count: usize) -> Vec<String> {
         self.0.wait_until(&format!("{count} lines"), |lines| {
@@ -146,7 +147,7 @@ impl Subscriber {
         })
     }
 
-    /// Waits for a further message under this topic that has all that `wanted` has.
+    /// Waits for the next message on `topic` whose JSON payload includes the fields of `wanted`.
     #[track_caller]
     pub(crate) fn json(&self, topic: &str, wanted: &Value) -> Value {
         let payload =

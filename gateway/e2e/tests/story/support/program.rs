@@ -1,4 +1,4 @@
-//! One running program: its event lines as they come, its end, its signals.
+//! Runs a child process, collects its event lines, sends it signals and waits for its exit.
 
 use std::{
     fmt::{Debug, Write as _},
@@ -12,45 +12,47 @@ use std::{
 
 use serde_json::Value;
 
-/// Longest wait for anything in a story.
+/// The default timeout for any wait in an end-to-end test.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(45);
 
-/// The folder with the three programs; cargo builds no binaries of other packages. Named like this they have the features that
-/// they have in `cargo test --workspace`, and nothing is compiled twice. `VITALWARD_PROGRAMS` names another folder.
+/// The directory of the programs under test; `VITALWARD_PROGRAMS` overrides it.
+///
+/// They are built here because Cargo does not build other packages' binaries for a test. These arguments select the
+/// same features as `cargo test --workspace`, so nothing is compiled twice.
 static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| match std::env::var_os("VITALWARD_PROGRAMS") {
     Some(folder) => folder.into(),
     None => built(&["--workspace", "--bins", "--test", "story"]),
 });
 
-/// Builds something in the profile of this test; the folder that it is in then.
+/// Runs `cargo build` with this test's profile and returns the output directory.
 pub(crate) fn built(what: &[&str]) -> PathBuf {
     let test = std::env::current_exe().unwrap();
-    let folder = test.parent().and_then(Path::parent).expect("a test lies in TARGET/PROFILE/deps");
+    let folder = test.parent().and_then(Path::parent).expect("the test executable is in TARGET/PROFILE/deps");
     let profile = match folder.file_name().and_then(|name| name.to_str()).unwrap() {
         "debug" => "dev",
         other => other,
     };
     let build = escargot::CargoBuild::new().args(what).profile(profile).target_dir(folder.parent().unwrap());
-    for message in build.exec().expect("cargo builds") {
-        message.expect("it builds");
+    for message in build.exec().expect("cannot run cargo") {
+        message.expect("the build failed");
     }
     folder.to_owned()
 }
 
-/// The file of a program.
+/// Returns the path of a program under test.
 pub(crate) fn path_of(program: &str) -> PathBuf {
     PROGRAMS.join(program)
 }
 
 #[derive(Default)]
 struct Log {
-    /// A line, and whether a wait took it.
+    /// Each stdout line, and whether a wait has already matched it.
     lines: Vec<(Value, bool)>,
     stderr: String,
     closed: bool,
 }
 
-/// A running program whose lines are read as they come. Killed when dropped.
+/// A child process whose output is collected in the background. It is killed when dropped.
 pub(crate) struct Program {
     name: String,
     child: Child,
@@ -58,31 +60,31 @@ pub(crate) struct Program {
     readers: Vec<JoinHandle<()>>,
 }
 
-/// A program that has ended.
+/// The exit status and output of a finished program.
 #[derive(Debug)]
 pub(crate) struct Said {
-    /// Its exit code; `None` after a signal.
+    /// The exit status, or `None` if a signal ended the program.
     pub(crate) code: Option<i32>,
-    /// Its lines: JSON where they are, else text.
+    /// The stdout lines, parsed as JSON where possible and otherwise stored as strings.
     pub(crate) lines: Vec<Value>,
-    /// What it said to the person.
+    /// Everything written to stderr.
     pub(crate) err: String,
 }
 
 impl Said {
-    /// What it printed, as text.
+    /// Returns stdout as text.
     pub(crate) fn text(&self) -> String {
         let line = |line: &Value| line.as_str().map_or_else(|| line.to_string(), str::to_owned);
         self.lines.iter().map(line).collect::<Vec<_>>().join("\n")
     }
 
-    /// Its only line.
+    /// Asserts that stdout has exactly one line, and returns it.
     pub(crate) fn json(&self) -> &Value {
-        assert_eq!(self.lines.len(), 1, "one line of JSON: {self:?}");
+        assert_eq!(self.lines.len(), 1, "expected one line of JSON: {self:?}");
         &self.lines[0]
     }
 
-    /// Checks how it ended, and that what it told the person has all these parts.
+    /// Asserts the exit status, and that stderr contains all of `parts`.
     #[track_caller]
     pub(crate) fn ended(&self, code: i32, parts: &[&str]) {
         assert_eq!(self.code, Some(code), "{self:?}");
@@ -92,7 +94,7 @@ impl Said {
     }
 }
 
-/// Whether `line` has all that `wanted` has.
+/// Whether `line` has every field of `wanted` with the same value, recursively.
 pub(crate) fn fits(line: &Value, wanted: &Value) -> bool {
     match (line, wanted) {
         (Value::Object(line), Value::Object(wanted)) => {
@@ -102,12 +104,14 @@ pub(crate) fn fits(line: &Value, wanted: &Value) -> bool {
     }
 }
 
-/// Asks until the answer `is` as wanted, and gives that. For what no event of the asked program tells: an event of another one does
-/// not say that this one has heard of it.
+/// Polls until the result satisfies `is`, and returns that result.
+///
+/// Use it when the polled program prints no event for the change. Another program's event does not prove that this one
+/// has seen it.
 #[track_caller]
 #[expect(
     clippy::disallowed_methods,
-    reason = "a deadline for the test itself, and a pause that leaves the cores to others"
+    reason = "tests need a real deadline, and sleep between polls to save CPU"
 )]
 pub(crate) fn until<T: Debug>(what: &str, mut ask: impl FnMut() -> T, is: impl Fn(&T) -> bool) -> T {
     let deadline = Instant::now() + PATIENCE;
@@ -116,13 +120,13 @@ pub(crate) fn until<T: Debug>(what: &str, mut ask: impl FnMut() -> T, is: impl F
         if is(&answer) {
             return answer;
         }
-        assert!(Instant::now() < deadline, "never: {what}; the last answer: {answer:?}");
+        assert!(Instant::now() < deadline, "timed out waiting for: {what}; last result: {answer:?}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
 
 impl Program {
-    /// Starts a command. Its standard input is empty unless `input` says something.
+    /// Starts a command, writes `input` (if any) to its stdin and closes that.
     pub(crate) fn start(command: Command, input: Option<&str>) -> Self {
         let mut program = Self::begin(command, if input.is_some() { Stdio::piped() } else { Stdio::null() });
         if let (Some(input), Some(mut stdin)) = (input, program.child.stdin.take()) {
@@ -131,12 +135,12 @@ impl Program {
         program
     }
 
-    /// Starts a command for somebody who types.
+    /// Starts a command and keeps its stdin open for interactive input.
     pub(crate) fn attended(command: Command) -> Self {
         Self::begin(command, Stdio::piped())
     }
 
-    /// Types a line.
+    /// Writes a line to the program's stdin.
     pub(crate) fn types(&mut self, line: &str) {
         writeln!(self.child.stdin.as_mut().unwrap(), "{line}").unwrap();
     }
@@ -175,9 +179,9 @@ impl Program {
         self.log.0.lock().unwrap()
     }
 
-    /// Waits until `pick` finds what it looks for; fails loudly, with everything the program said.
+    /// Waits until `pick` returns a value. Panics with all the program's output on timeout or exit.
     #[track_caller]
-    #[expect(clippy::disallowed_methods, reason = "a deadline for the test itself")]
+    #[expect(clippy::disallowed_methods, reason = "tests need a real deadline")]
     fn wait_with<T>(
         &self,
         what: &str,
@@ -192,10 +196,10 @@ impl Program {
             }
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() || log.closed {
-                let why = if log.closed { "the program ended" } else { "not in time" };
+                let why = if log.closed { "the program exited" } else { "timed out" };
                 let said = Self::everything(&log);
                 drop(log);
-                panic!("{}\nnever said {what} ({why}). It said:\n{said}", self.name);
+                panic!("{}\nfailed while waiting for {what} ({why}). Output:\n{said}", self.name);
             }
             log = self.log.1.wait_timeout(log, left).unwrap().0;
         }
@@ -209,19 +213,19 @@ impl Program {
         said + "standard error:\n" + &log.stderr
     }
 
-    /// The first line, not taken by an earlier wait, that has all that `wanted` has.
+    /// Waits for a line that includes the fields of `wanted`. Lines matched by earlier waits are skipped.
     #[track_caller]
     pub(crate) fn wait(&self, wanted: &Value) -> Value {
         self.wait_for(&wanted.to_string(), |line| fits(line, wanted))
     }
 
-    /// The same where a time is promised.
+    /// Like `wait`, with a specific time limit.
     #[track_caller]
     pub(crate) fn wait_within(&self, limit: Duration, wanted: &Value) -> Value {
         self.take(&wanted.to_string(), limit, |line| fits(line, wanted))
     }
 
-    /// The first line, not taken by an earlier wait, that `is` it.
+    /// Waits for a line that satisfies `is`. Lines matched by earlier waits are skipped.
     #[track_caller]
     pub(crate) fn wait_for(&self, what: &str, is: impl Fn(&Value) -> bool) -> Value {
         self.take(what, PATIENCE, is)
@@ -236,7 +240,7 @@ impl Program {
         })
     }
 
-    /// Waits until all lines together are as wanted.
+    /// Waits until `pick`, given all lines so far, returns a value.
     #[track_caller]
     pub(crate) fn wait_until<T>(&self, what: &str, mut pick: impl FnMut(&[Value]) -> Option<T>) -> T {
         self.wait_with(what, PATIENCE, |lines| {
@@ -245,12 +249,13 @@ impl Program {
         })
     }
 
-    /// All lines so far that have what `wanted` has, taken or not.
+    /// Returns all lines so far that include the fields of `wanted`, even those that a wait has matched.
     pub(crate) fn all(&self, wanted: &Value) -> Vec<Value> {
         self.log().lines.iter().filter(|(line, _)| fits(line, wanted)).map(|(line, _)| line.clone()).collect()
     }
 
-    /// Takes out all lines so far, after a wait of at most `limit` for the first; `None` if it has ended and none is left.
+    /// Removes and returns all lines, waiting up to `limit` for the first. Returns `None` once the program has exited
+    /// and no lines remain.
     pub(crate) fn drain(&self, limit: Duration) -> Option<Vec<Value>> {
         let is_quiet = |log: &mut Log| log.lines.is_empty() && !log.closed;
         let mut log = self.log.1.wait_timeout_while(self.log(), limit, is_quiet).unwrap().0;
@@ -258,16 +263,16 @@ impl Program {
         (!lines.is_empty() || !log.closed).then_some(lines)
     }
 
-    /// Waits for its end.
+    /// Waits for the program to exit and returns its output.
     #[track_caller]
     pub(crate) fn end(mut self) -> Said {
-        // Pipes close at the end of a process; then its exit is at hand.
+        // Wait for stdout to close, which allows a timeout; the exit follows immediately.
         let log = Arc::clone(&self.log);
         let (guard, waited) =
             log.1.wait_timeout_while(log.0.lock().unwrap(), PATIENCE, |log| !log.closed).unwrap();
         let said = Self::everything(&guard);
         drop(guard);
-        assert!(!waited.timed_out(), "{}\nnever ended. It said:\n{said}", self.name);
+        assert!(!waited.timed_out(), "{}\ndid not exit. Output:\n{said}", self.name);
         let code = self.child.wait().unwrap().code();
         for reader in self.readers.drain(..) {
             reader.join().unwrap();
@@ -281,9 +286,9 @@ impl Program {
     pub(crate) fn signal(&self, signal: &str) {
         let sent = Command::new("sh").args(["-c", &format!("kill -{signal} {}", self.child.id())]).status();
         assert!(sent.unwrap().success());
-        // On a busy machine its threads go on for a while, and would answer what is meant to find it frozen.
+        // SIGSTOP is asynchronous. On a busy machine, threads could still respond after the test assumes them frozen.
         if signal == "STOP" {
-            until("all its threads stand", || self.running_threads(), |running| *running == 0);
+            until("all threads have stopped", || self.running_threads(), |running| *running == 0);
         }
     }
 
@@ -294,7 +299,7 @@ impl Program {
         states.filter(|status| !["State:\tT", "State:\tZ"].iter().any(|state| status.contains(state))).count()
     }
 
-    /// Ends it without a farewell (kill -9) and waits until it is gone.
+    /// Kills the program with SIGKILL and returns its output.
     pub(crate) fn kill(mut self) -> Said {
         self.child.kill().unwrap();
         self.end()
@@ -304,7 +309,7 @@ impl Program {
         self.child.id()
     }
 
-    /// A line of its status in `/proc`, in kilobytes, such as `VmHWM`: the most memory that it ever used.
+    /// Returns a field of `/proc/PID/status` in kB, such as `VmHWM` (peak memory use).
     pub(crate) fn memory(&self, field: &str) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':')).unwrap();
@@ -314,7 +319,7 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // Gone already, mostly.
+        // Ignore errors: the process has usually exited already.
         self.child.kill().ok();
         self.child.wait().ok();
         if std::thread::panicking() && std::env::var_os("STORY_LOGS").is_some() {

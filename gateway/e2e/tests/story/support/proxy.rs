@@ -1,4 +1,4 @@
-//! A wire between a client and the gateway that a test can listen to, stop and alter.
+//! A TCP proxy between a client and the gateway that can record, block and alter traffic.
 
 use std::{
     io::{self, Read, Write},
@@ -12,17 +12,17 @@ use std::{
 
 use socket2::{Domain, Socket, Type};
 
-/// Changes bytes on their way; told which direction, how many bytes went that way before, and the bytes.
+/// Modifies bytes in transit. Its arguments are the direction, the offset in that stream, and the bytes.
 type Tamper = Box<dyn FnMut(Way, usize, &mut [u8]) + Send>;
 
-/// A direction on the wire.
+/// The direction of traffic through the proxy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Way {
     ToGateway,
     ToClient,
 }
 
-/// What went over the wire in one connection.
+/// The bytes forwarded in one connection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Heard {
     pub(crate) to_gateway: Vec<u8>,
@@ -32,11 +32,11 @@ pub(crate) struct Heard {
 struct Inside {
     heard: Mutex<Vec<Heard>>,
     tamper: Mutex<Tamper>,
-    /// Nothing is read from the gateway while this is set, nor passed on.
+    /// While set, the proxy stops reading and forwarding data from the gateway.
     deaf: AtomicBool,
-    /// Nothing is passed on, either way, and nobody is told.
+    /// While set, all data is silently discarded in both directions.
     cut: AtomicBool,
-    /// The gateway is not told that a client has gone.
+    /// While set, a client's disconnection is not passed on to the gateway.
     hides_ends: AtomicBool,
 }
 
@@ -47,12 +47,12 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    /// Carries connections to `gateway`.
+    /// Starts a proxy that forwards connections to `gateway` unchanged.
     pub(crate) fn to(gateway: &str) -> Self {
         Self::tampering(gateway, |_, _, _| {})
     }
 
-    /// Carries connections to `gateway`, altering bytes.
+    /// Starts a proxy to `gateway` that passes all traffic through `tamper`.
     pub(crate) fn tampering(
         gateway: &str,
         tamper: impl FnMut(Way, usize, &mut [u8]) + Send + 'static,
@@ -60,7 +60,7 @@ impl Proxy {
         Self::start(gateway, tamper, |address| TcpStream::connect(address))
     }
 
-    /// Carries connections to `gateway` over sockets that hold as little as the system allows.
+    /// Starts a proxy to `gateway` with the smallest possible socket buffers.
     pub(crate) fn narrow(gateway: &str) -> Self {
         Self::start(
             gateway,
@@ -93,7 +93,7 @@ impl Proxy {
         let (shared, gateway) = (Arc::clone(&inside), gateway.to_owned());
         thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
-                // The gateway may be down; then the client notices as it would without a proxy.
+                // If the gateway is down, drop the connection so that the client notices.
                 let Ok(server) = connect(&gateway) else { continue };
                 let number = {
                     let mut heard = shared.heard.lock().unwrap();
@@ -115,27 +115,27 @@ impl Proxy {
         self.address.to_string()
     }
 
-    /// What went over the wire so far, by connection.
+    /// Returns the traffic recorded so far, per connection.
     pub(crate) fn heard(&self) -> Vec<Heard> {
         self.inside.heard.lock().unwrap().clone()
     }
 
-    /// From now on what the gateway sends is left in its socket.
+    /// Stops reading from the gateway, so that its socket buffer fills up.
     pub(crate) fn stop_reading(&self) {
         self.inside.deaf.store(true, Ordering::SeqCst);
     }
 
-    /// From now on nothing arrives any more, and neither end is told: the link is down somewhere between them.
+    /// Simulates a network outage: discards all traffic without closing either side.
     pub(crate) fn cut(&self) {
         self.inside.cut.store(true, Ordering::SeqCst);
     }
 
-    /// From now on a connection whose client has gone stays open at the gateway, as after a power cut.
+    /// Keeps the gateway's side open when a client disconnects, as after the client's power fails.
     pub(crate) fn hide_ends(&self) {
         self.inside.hides_ends.store(true, Ordering::SeqCst);
     }
 
-    /// Later connections are carried both ways again.
+    /// Undoes `stop_reading` for new connections.
     pub(crate) fn read_again(&self) {
         self.inside.deaf.store(false, Ordering::SeqCst);
     }
@@ -146,7 +146,7 @@ fn carry(inside: &Inside, number: usize, way: Way, mut from: TcpStream, mut to: 
     let mut before = 0;
     while let Ok(count @ 1..) = from.read(&mut buffer) {
         if way == Way::ToClient && inside.deaf.load(Ordering::SeqCst) {
-            // Held open, never read again; the other direction goes on.
+            // Hold the socket open without reading from it. The other direction continues.
             thread::park();
         }
         if inside.cut.load(Ordering::SeqCst) {
@@ -169,7 +169,7 @@ fn carry(inside: &Inside, number: usize, way: Way, mut from: TcpStream, mut to: 
     {
         thread::park();
     }
-    // Either end may be gone.
+    // Ignore errors: either side may be closed already.
     to.shutdown(Shutdown::Write).ok();
     from.shutdown(Shutdown::Read).ok();
 }

@@ -1,4 +1,5 @@
-//! A centre in its production layout, a clinic that sends to it, and the count of what has arrived.
+//! Test fixture: a central server in its production layout, a clinic that sends to it, and checks of the records
+//! received.
 
 use std::{fs, io::Write as _};
 
@@ -8,10 +9,10 @@ use serde_json::{Value, json};
 use super::{Program, Spot, Ward};
 use crate::vitals::more_acknowledgements;
 
-/// Seconds of a clinic that something may take: an election alone takes up to ten.
+/// Timeout in sample acknowledgements, about one a second. A NATS leader election alone takes up to 10 s.
 const PATIENCE: usize = 90;
 
-/// Not through the macro, which the test harness keeps to itself.
+/// Writes a line to stderr directly, because the test harness captures `eprintln!`.
 pub(crate) fn say(line: &str) {
     std::io::stderr().write_all(format!("{line}\n").as_bytes()).unwrap();
 }
@@ -20,7 +21,7 @@ pub(crate) fn is_installed() -> bool {
     Stage::needs().inspect_err(|why| say(&format!("SKIP: {why}"))).is_ok()
 }
 
-/// The clinics `north` and `south` are admitted.
+/// A central server with NATS and PostgreSQL, and accounts for the clinics `north` and `south`.
 pub(crate) struct Region {
     pub(crate) central: Option<Program>,
     pub(crate) stage: Stage,
@@ -44,7 +45,7 @@ impl Region {
         self.central.as_ref().expect("central runs")
     }
 
-    /// Starts it anew, with one more line in its settings.
+    /// Appends a line to the central server's configuration and restarts it.
     pub(crate) fn set(&mut self, line: &str) {
         fs::write(self.stage.settings(), fs::read_to_string(self.stage.settings()).unwrap() + line).unwrap();
         self.central = None;
@@ -65,7 +66,8 @@ impl Region {
         self.stage.ask(sql).unwrap().parse().unwrap()
     }
 
-    /// The gateway of `north`, once the centre has answered it. P001's wearable sends all the time, P002's when it is told to.
+    /// Starts the `north` gateway and waits until it is connected. P001's wearable sends continuously; P002's only on
+    /// demand.
     pub(crate) fn north(&self, spot: Spot) -> Clinic {
         let ward =
             Ward::launched(spot, &[], &["--config", self.stage.settings_of("north").to_str().unwrap()]);
@@ -81,7 +83,8 @@ impl Region {
         clinic
     }
 
-    /// Waits until the centre has all that the gateway has acknowledged to P002's wearable, and all of its journal; prints the counts.
+    /// Asserts that the central server gets each of P002's acknowledged samples and each journal row exactly once.
+    /// Prints the counts.
     #[track_caller]
     pub(crate) fn has_all_once(&self, clinic: &Clinic, day: &str) {
         let rows = clinic.ward.verb(&["follow", "--reader", "story", "--after", "0", "--once"]).lines;
@@ -108,7 +111,7 @@ impl Region {
         let counts = [0, 1].map(|at| {
             let (wanted, [different, all]) = (wanted[at], found[at]);
             format!(
-                "{wanted} acknowledged, {all} at the centre, lost {}, doubled {}",
+                "{wanted} acknowledged, {all} on the central server, lost {}, doubled {}",
                 wanted.saturating_sub(different),
                 all - different
             )
@@ -127,12 +130,12 @@ impl Region {
 pub(crate) struct Clinic {
     pub(crate) ward: Ward,
     live: Option<Program>,
-    /// Samples of P002, by its wearable's own account.
+    /// The number of P002's samples, as counted by the wearable.
     pub(crate) acknowledged: u64,
 }
 
 impl Clinic {
-    /// P002's wearable sends 300 samples as fast as it can while this happens. The ward takes them, whatever it is.
+    /// Runs the closure while P002's wearable sends 300 samples at full speed. The gateway must accept them all.
     pub(crate) fn sends_while(&mut self, happens: impl FnOnce()) {
         let wearable = self.ward.wearable("W2", &["--speed", "0", "--samples", "300", "--tell-samples"]);
         wearable.wait(&json!({"event": "acknowledged"}));
@@ -142,7 +145,7 @@ impl Clinic {
         self.note(&said.lines);
     }
 
-    /// Spares the story the pause of a wearable whose gateway was away.
+    /// Restarts P001's wearable, to skip its reconnection backoff after a gateway restart.
     pub(crate) fn wake(&mut self) {
         self.live.take().unwrap().kill();
         self.live = Some(self.ward.wearable("W1", &[]));
@@ -152,20 +155,20 @@ impl Clinic {
         self.acknowledged += lines.iter().filter(|line| line["event"] == "taken").count() as u64;
     }
 
-    /// What the gateway's status says of the centre.
+    /// Returns the `central` section of the gateway's status.
     pub(crate) fn centre(&self) -> Value {
         self.ward.ask(&["status"])["central"].clone()
     }
 
     #[track_caller]
     pub(crate) fn is_connected(&self, connected: bool) -> Value {
-        self.until("the centre comes or goes", || {
+        self.until("the central server connects or disconnects", || {
             Some(self.centre())
                 .filter(|centre| centre["connected"] == connected && centre["trouble"].is_null() == connected)
         })
     }
 
-    /// Asks again whenever the ward has taken another sample, which so is shown to go on.
+    /// Polls after each acknowledged sample, which also proves that monitoring continues.
     #[track_caller]
     pub(crate) fn until<T>(&self, what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
         let mut found = None;
@@ -173,7 +176,7 @@ impl Clinic {
             found = ask();
             found.is_some()
         });
-        found.unwrap_or_else(|| panic!("never: {what}; the gateway says {}", self.centre()))
+        found.unwrap_or_else(|| panic!("timed out waiting for: {what}; gateway status: {}", self.centre()))
     }
 
     fn wait(&self, mut is_so: impl FnMut() -> bool) {

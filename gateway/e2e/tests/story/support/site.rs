@@ -1,4 +1,4 @@
-//! A folder in which somebody has typed `gateway broker setup config/mosquitto`, and mosquitto as that has set it up.
+//! Test fixture: a directory prepared with `gateway broker setup config/mosquitto`, and a mosquitto that uses it.
 
 use std::{
     fs::{self, Permissions},
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{Program, Said, Spot, Ward, mosquitto::installed};
 
-/// Below those that the system hands out, so that it is still free after a restart.
+/// Returns a free port below the ephemeral range, so that it stays free while its server restarts.
 pub(crate) fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = 12_000 + u16::try_from(std::process::id() % 300).unwrap() * 60;
@@ -27,7 +27,7 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    /// With a broker that runs; `None`: there is no mosquitto.
+    /// Sets up and starts a broker. Returns `None` if mosquitto is not installed.
     pub(crate) fn open(flags: &str) -> Option<Self> {
         installed()?;
         let mut site = Self::set_up(flags);
@@ -37,7 +37,7 @@ impl Site {
 
     pub(crate) fn set_up(flags: &str) -> Self {
         let site = Self { broker: None, spot: Spot::new(), port: free_port() };
-        // So that a mosquitto that root starts becomes another user.
+        // Make the directory accessible, so that a mosquitto started as root can drop its privileges.
         fs::set_permissions(site.spot.path(), Permissions::from_mode(0o755)).unwrap();
         site.does(&format!("gateway broker setup DIR --port PORT {flags}"));
         fs::write(site.file("gateway.toml"), site.read("gateway.toml").replace(":8000\"", ":0\"")).unwrap();
@@ -52,7 +52,7 @@ impl Site {
         fs::read_to_string(self.file(name)).unwrap()
     }
 
-    /// Starts a command line in the folder; `DIR` and `PORT` are the broker's.
+    /// Starts a command line, replacing `DIR` and `PORT` with the broker's directory and port.
     pub(crate) fn start(&self, line: &str) -> Program {
         let line = line.replace("DIR", "config/mosquitto").replace("PORT", &self.port.to_string());
         let words: Vec<&str> = line.split_whitespace().collect();
@@ -66,7 +66,7 @@ impl Site {
         self.start(line).end()
     }
 
-    /// The same for one that must end well.
+    /// Runs a command line and asserts that it succeeds.
     #[track_caller]
     pub(crate) fn does(&self, line: &str) -> Said {
         let said = self.run(line);
@@ -74,7 +74,7 @@ impl Site {
         said
     }
 
-    /// From another folder.
+    /// Starts mosquitto from an unrelated working directory, which its configuration must not depend on.
     pub(crate) fn start_broker(&mut self) {
         let mut command = self.spot.command("sh", &["-c", "exec \"$0\" -c \"$1\" 2>&1"]);
         command.args([installed().unwrap(), self.file("mosquitto.conf")]);
@@ -82,14 +82,14 @@ impl Site {
         self.logs(" running");
     }
 
-    /// Only once it has served somebody: it may miss a signal just after its start.
+    /// Stops the broker. Call this only after it has served a client, because it can miss a signal just after starting.
     pub(crate) fn stop_broker(&mut self) {
         let broker = self.broker.take().unwrap();
         broker.signal("TERM");
         broker.end().ended(0, &[]);
     }
 
-    /// As the verbs say to.
+    /// Reloads the broker with SIGHUP, as the `gateway broker` commands instruct.
     pub(crate) fn reload(&self) {
         let broker = self.broker.as_ref().unwrap();
         assert_eq!(self.read("data/mosquitto.pid").trim(), broker.id().to_string());
@@ -97,7 +97,7 @@ impl Site {
         self.logs("Reloading config");
     }
 
-    /// Waits for a further line of the broker that ends so, but for punctuation.
+    /// Waits for the next broker log line that ends with `end`, ignoring final punctuation.
     #[track_caller]
     pub(crate) fn logs(&self, end: &str) {
         let is_it =
@@ -105,7 +105,7 @@ impl Site {
         self.broker.as_ref().unwrap().wait_for(end, is_it);
     }
 
-    /// A new gateway that has subscribed.
+    /// Starts a new gateway and waits until it has subscribed to the broker.
     pub(crate) fn ward(&self, options: &[&str]) -> Ward {
         let settings = self.file("gateway.toml");
         let ward = Ward::open_with(&[&["--config", settings.to_str().unwrap()], options].concat());
@@ -113,7 +113,7 @@ impl Site {
         ward
     }
 
-    /// Lets a gateway make a key for `hospital_1_patient_1`; `verb` is `provision` or `rotate`.
+    /// Provisions or rotates the key of `hospital_1_patient_1` and writes it to the key file.
     pub(crate) fn key(&self, ward: &Ward, verb: &str) {
         ward.ask(&[
             "keys",

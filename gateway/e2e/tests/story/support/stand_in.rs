@@ -1,4 +1,4 @@
-//! A small HTTP server on loopback that stands in for somebody else's, with a state that stories change and wait for.
+//! A minimal mock HTTP server on loopback, with state that tests can change and wait for.
 
 use std::{
     collections::BTreeMap,
@@ -70,7 +70,7 @@ impl<S: Default + Debug + Send + 'static> StandIn<S> {
     #[track_caller]
     pub(crate) fn wait<T>(&self, what: &str, pick: impl FnMut(&mut S) -> Option<T>) -> T {
         let Some(found) = self.within(PATIENCE, pick) else {
-            panic!("never {what}: {}", self.with(|all| format!("{all:?}")))
+            panic!("timed out waiting for {what}: {}", self.with(|all| format!("{all:?}")))
         };
         found
     }

@@ -1,4 +1,5 @@
-//! A stand-in for Telegram's Bot API and the phones behind it. It keeps messages and updates, and holds a bot to the documented limits.
+//! A mock of the Telegram Bot API and its users' phones. It stores messages and updates, and enforces the documented
+//! limits.
 
 use std::{collections::BTreeMap, sync::LazyLock, time::Duration};
 
@@ -16,24 +17,24 @@ pub(crate) struct Message {
     pub(crate) id: usize,
     pub(crate) chat: i64,
     pub(crate) text: String,
-    /// What each sends back.
+    /// The callback data of each button.
     pub(crate) buttons: Vec<String>,
     pub(crate) rang: bool,
-    /// When it came, in milliseconds since 1970.
+    /// Arrival time, in Unix milliseconds.
     pub(crate) at: u64,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) messages: Vec<Message>,
-    /// Limits that the bot broke.
+    /// The API limits that the bot exceeded.
     pub(crate) broken: Vec<&'static str>,
-    /// Every call gets this error.
+    /// If set, every call fails with this HTTP status.
     pub(crate) fails: Option<u16>,
     pub(crate) blocked: Vec<i64>,
-    /// The next message gets a 429 with so many seconds.
+    /// If set, the next message gets status 429 with this delay in seconds.
     pub(crate) retry_after: Option<u64>,
-    /// All that went either way, each with the name of its type in `@grammyjs/types`.
+    /// All requests and updates, each with the name of its type in `@grammyjs/types`.
     pub(crate) traffic: Vec<(String, Value)>,
     not_before: BTreeMap<i64, u64>,
     sent: Vec<(i64, u64)>,
@@ -59,7 +60,7 @@ fn ok(result: &Value) -> (u16, Value) {
 pub(crate) fn answer(server: &Telegram, Asked { path, body, .. }: &Asked) -> (u16, Value) {
     let Some(method) = path.strip_prefix(&format!("/bot{TOKEN}/")) else { return error(401, "Unauthorized") };
     server.with(|state| state.traffic.push((format!("Opts<never>[{method:?}]"), body.clone())));
-    // As a careless proxy would.
+    // Echo the path, which contains the token, in the error, as a careless proxy might.
     let failure = |state: &State| state.fails.map(|code| error(code, &format!("no way to {path}")));
     if let Some(failure) = server.with(|state| failure(state)) {
         return failure;
@@ -104,7 +105,7 @@ impl State {
             (400, "4096 characters", !(1..=4_096).contains(&text.encode_utf16().count())),
             (400, "64 bytes", buttons.iter().any(|data| !(1..=64).contains(&data.len()))),
             (400, "text that is parsed", !body["parse_mode"].is_null()),
-            // One a second, with short bursts.
+            // Telegram allows one message per second in a chat, with short bursts.
             (429, "the rate of a chat", lately(2_000).filter(|(to, _)| *to == chat).count() >= 3),
             (429, "30 a second", lately(1_000).count() >= 30),
             (429, "retry_after", self.not_before.get(&chat).is_some_and(|then| at < *then)),
@@ -148,7 +149,7 @@ impl State {
     }
 }
 
-/// Groups have numbers below 0.
+/// Builds a Telegram `Chat` object. Negative ids are groups.
 fn place(chat: i64) -> Value {
     if chat < 0 {
         json!({"id": chat, "type": "group", "title": "Group"})
@@ -162,7 +163,7 @@ fn person(id: i64) -> Value {
 }
 
 impl Telegram {
-    /// `what` is given the update's number.
+    /// Queues an update for the bot and returns its id. `what` builds the content from that id.
     fn happens(&self, kind: &str, what: impl FnOnce(u64) -> Value) -> u64 {
         self.with(|state| {
             state.last_update += 1;
@@ -184,7 +185,7 @@ impl Telegram {
         });
     }
 
-    /// What the phone shows after the press.
+    /// Presses a button and returns the bot's reply.
     #[track_caller]
     pub(crate) fn presses(&self, chat: i64, user: i64, data: &str) -> String {
         let message = json!({"message_id": 1, "date": 1, "chat": place(chat)});
@@ -193,7 +194,7 @@ impl Telegram {
         self.wait("an answer to a button", |state| state.answers.get(&id).cloned())
     }
 
-    /// The newest message of a chat that has this in it, once there is one.
+    /// Waits for a message in the chat that contains `part`, and returns the newest match.
     #[track_caller]
     pub(crate) fn shows(&self, chat: i64, part: &str) -> Message {
         self.wait(part, |state| {

@@ -1,4 +1,4 @@
-//! A ward for one story: its own home folder, its own loopback address, a gateway, and clients as they are asked for.
+//! The main test fixture: a gateway with its own home directory and loopback address, and helpers that start clients.
 
 use std::{
     net::SocketAddr,
@@ -18,15 +18,14 @@ use super::{
     program::{Program, path_of},
 };
 
-/// A place for one gateway's ports that nobody else on this machine takes, so that they can be had again after a
-/// restart: an address of its own in 127.0.0.0/8.
+/// Returns an address in 127.0.0.0/8 that no other test uses, so that a gateway's ports stay free while it restarts.
 fn own_address() -> String {
     static NEXT: AtomicU8 = AtomicU8::new(1);
     let [.., high, low] = std::process::id().to_be_bytes();
     format!("127.{}.{low}.{}", high.max(1), NEXT.fetch_add(1, Ordering::SeqCst))
 }
 
-/// A computer, as far as a program sees it: a home folder, and perhaps clocks that are set and a disk in trouble.
+/// A simulated computer: a temporary home directory, optionally with an adjustable clock and a fault-injecting disk.
 #[derive(Debug, Clone)]
 pub(crate) struct Spot {
     home: Arc<TempDir>,
@@ -38,12 +37,12 @@ impl Spot {
         Self { home: Arc::new(tempfile::tempdir().unwrap()), variables: Vec::new() }
     }
 
-    /// The same home, for programs that go by these clocks.
+    /// Returns a copy that shares this home directory and runs programs with `clock`.
     pub(crate) fn with(&self, clock: &SetClock) -> Self {
         Self { home: Arc::clone(&self.home), variables: clock.variables() }
     }
 
-    /// The same, for programs on this disk.
+    /// Returns a copy that shares this home directory and runs programs on `disk`.
     pub(crate) fn on(&self, disk: &Disk) -> Self {
         let mut spot = self.clone();
         for (name, path) in disk.variables() {
@@ -59,7 +58,7 @@ impl Spot {
         self.home.path()
     }
 
-    /// A program with these arguments, not started.
+    /// Builds a command with this computer's environment, without starting it.
     pub(crate) fn command(&self, program: &str, arguments: &[&str]) -> Command {
         let own = ["central", "demo", "gateway", "patient", "wearable"].contains(&program);
         let mut command = if own { Command::new(path_of(program)) } else { Command::new(program) };
@@ -68,9 +67,9 @@ impl Spot {
             .env("VITALWARD_HOME", self.path())
             .env("VITALWARD_MDNS", "off")
             .env("VITALWARD_PROVISION_LISTEN", "127.0.0.1:0")
-            // A container may have no id of its own.
+            // A container may have no machine id, so use the boot id.
             .env("VITALWARD_MACHINE_ID", "/proc/sys/kernel/random/boot_id")
-            // Whoever runs the stories need not hear their emergencies.
+            // Mute alert sounds during tests.
             .env("PULSE_SERVER", "none")
             .envs(self.variables.iter().cloned());
         command
@@ -80,23 +79,23 @@ impl Spot {
         Program::start(self.command(program, arguments), None)
     }
 
-    /// Runs a program to its end.
+    /// Runs a program and waits for it to exit.
     #[track_caller]
     pub(crate) fn run(&self, program: &str, arguments: &[&str]) -> Said {
         self.start(program, arguments).end()
     }
 }
 
-/// A gateway of doctor D001 and where its clients live.
+/// A gateway with the id D001, and the home directory that it shares with its clients.
 pub(crate) struct Ward {
     pub(crate) spot: Spot,
     gateway: Option<Program>,
     pub(crate) patients: String,
     pub(crate) wearables: String,
     options: Vec<String>,
-    /// Words before the gateway's own command line.
+    /// A wrapper command and its arguments, placed before the gateway's command line.
     launcher: Vec<String>,
-    /// How verbs name the gateway's folder, if it is not where it says.
+    /// The `--data-dir` for commands, if the gateway runs in its own mount namespace.
     seen_from_outside: Option<String>,
 }
 
@@ -109,7 +108,7 @@ impl Ward {
         Self::launched(Spot::new(), &[], options)
     }
 
-    /// A gateway started by another program, such as `prlimit --nofile=1024`.
+    /// Starts a gateway through a wrapper command, such as `prlimit --nofile=1024`.
     pub(crate) fn launched(spot: Spot, launcher: &[&str], options: &[&str]) -> Self {
         let any = format!("{}:0", own_address());
         let words = |words: &[&str]| words.iter().map(ToString::to_string).collect();
@@ -126,13 +125,13 @@ impl Ward {
         ward
     }
 
-    /// From now on verbs look for the gateway's folder in the gateway's own mount namespace.
+    /// Makes later commands reach the data directory inside the gateway's mount namespace.
     pub(crate) fn look_inside(&mut self) {
         let inside = format!("/proc/{}/root{}", self.gateway().id(), self.folder().display());
         self.seen_from_outside = Some(inside);
     }
 
-    /// The gateway's folder as it is from outside.
+    /// Returns the path at which the test process can reach the gateway's data directory.
     pub(crate) fn seen_folder(&self) -> PathBuf {
         self.seen_from_outside.as_ref().map_or_else(|| self.folder(), PathBuf::from)
     }
@@ -155,32 +154,32 @@ impl Ward {
         let port = |kind: &str| listening[kind].as_str().unwrap().to_owned();
         (self.patients, self.wearables) = (port("patients"), port("wearables"));
         for address in [&self.patients, &self.wearables] {
-            assert_ne!(address.parse::<SocketAddr>().unwrap().port(), 0, "the real port is printed");
+            assert_ne!(address.parse::<SocketAddr>().unwrap().port(), 0, "the gateway must print its actual port");
         }
         self.gateway = Some(gateway);
     }
 
     pub(crate) const fn gateway(&self) -> &Program {
-        self.gateway.as_ref().expect("the gateway runs")
+        self.gateway.as_ref().expect("the gateway is not running")
     }
 
-    /// The gateway process, unless it was taken.
+    /// Returns the gateway process, or `None` after `take_gateway`.
     pub(crate) const fn running(&self) -> Option<&Program> {
         self.gateway.as_ref()
     }
 
-    /// The gateway process, which no longer runs or soon will not.
+    /// Takes ownership of the gateway process, in order to kill it or wait for its exit.
     pub(crate) const fn take_gateway(&mut self) -> Program {
-        self.gateway.take().expect("the gateway runs")
+        self.gateway.take().expect("the gateway is not running")
     }
 
-    /// Waits until the journal has it: an alarm is told before the disk takes it.
+    /// Waits until the journal has a matching event. An alarm's event line is printed before it is stored.
     #[track_caller]
     pub(crate) fn has_recorded(&self, wanted: &Value) {
         self.spot.start("gateway", &["follow", "--reader", "story", "--after", "0"]).wait(wanted);
     }
 
-    /// kill -9, and at once another.
+    /// Kills the gateway with SIGKILL and restarts it at once.
     pub(crate) fn crash_and_restart(&mut self) {
         self.take_gateway().kill();
         self.start();
@@ -190,7 +189,7 @@ impl Ward {
         self.spot.path().join("gateway-D001")
     }
 
-    /// Runs a verb to its end.
+    /// Runs a `gateway` command and returns its exit status and output.
     #[track_caller]
     pub(crate) fn verb(&self, arguments: &[&str]) -> Said {
         let folder = self.seen_from_outside.as_deref();
@@ -198,7 +197,7 @@ impl Ward {
         self.spot.run("gateway", &[arguments, &folder].concat())
     }
 
-    /// What a verb says with `--json`.
+    /// Runs a `gateway` command with `--json`, asserts that it succeeds and returns its output.
     #[track_caller]
     pub(crate) fn ask(&self, arguments: &[&str]) -> Value {
         let said = self.verb(&[arguments, &["--json"]].concat());
@@ -206,13 +205,13 @@ impl Ward {
         said.json().clone()
     }
 
-    /// A code for a patient, or for a wearable of a patient.
+    /// Runs `gateway pair` and returns the pairing code.
     #[track_caller]
     pub(crate) fn code(&self, arguments: &[&str]) -> String {
         self.ask(&[&["pair"], arguments].concat())["code"].as_str().unwrap().to_owned()
     }
 
-    /// A patient's program on a computer, not paired unless `more` says how.
+    /// Starts a patient client on the given computer, with `more` as extra arguments.
     pub(crate) fn patient_at(&self, spot: &Spot, id: &str, more: &[&str]) -> Program {
         spot.start("patient", &self.patient_line(id, more))
     }
@@ -222,12 +221,12 @@ impl Ward {
         [&line, more].concat()
     }
 
-    /// A paired patient's program.
+    /// Starts a patient client in the ward's home directory.
     pub(crate) fn patient(&self, id: &str, more: &[&str]) -> Program {
         self.patient_at(&self.spot, id, more)
     }
 
-    /// Pairs a patient and waits until it is in the group.
+    /// Pairs a patient client and waits until it can receive broadcasts.
     #[track_caller]
     pub(crate) fn pair(&self, id: &str, more: &[&str]) -> Program {
         let code = self.code(&["--patient", id]);
@@ -236,7 +235,7 @@ impl Ward {
         patient
     }
 
-    /// A wearable that is paired already.
+    /// Starts a wearable in the ward's home directory.
     pub(crate) fn wearable(&self, name: &str, more: &[&str]) -> Program {
         let line = ["--name", name, "--gateway", &self.wearables, "--headless"];
         self.spot.start("wearable", &[&line, more].concat())
@@ -251,7 +250,7 @@ impl Ward {
         wearable
     }
 
-    /// Broadcasts, and gives exit code and report.
+    /// Runs `gateway alert` and returns its exit status and delivery report.
     #[track_caller]
     pub(crate) fn alert(&self, arguments: &[&str]) -> (i32, Value) {
         let said = self.verb(&[&["alert"], arguments, &["--yes", "--json"]].concat());
@@ -259,7 +258,7 @@ impl Ward {
     }
 }
 
-/// Waits until a patient can open broadcasts.
+/// Waits until a patient client has logged in and has the group key for broadcasts.
 #[track_caller]
 pub(crate) fn in_group(patient: &Program) {
     patient.wait(&json!({"event": "session"}));
