@@ -1,11 +1,7 @@
 //! Benchmarks the gateway's group operations: encrypting a broadcast once for N members, and wrapping a new group key
 //! for N members after one leaves.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "a benchmark may panic if its setup fails"
-)]
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a benchmark may panic if its setup fails")]
 
 use std::sync::Arc;
 

@@ -113,7 +113,11 @@ impl Lab {
             .map(|_| hedge(&key_one, &mut self.rng))
             .min_by_key(|(_, nonce)| nonce.clone())
             .unwrap();
-        assert_eq!(sign(&key_one, &shortest).to_bytes()[..384], generator_to(&k), "signing must use the predicted nonce");
+        assert_eq!(
+            sign(&key_one, &shortest).to_bytes()[..384],
+            generator_to(&k),
+            "signing must use the predicted nonce"
+        );
         self.operation(
             "ElGamal sign: x = 1 / random x",
             64,
@@ -293,7 +297,9 @@ impl Lab {
             return ExitCode::from(1);
         }
         if self.blind {
-            println!("\ninconclusive: a deliberately leaky control was missed; raise --seconds or use an idle machine");
+            println!(
+                "\ninconclusive: a deliberately leaky control was missed; raise --seconds or use an idle machine"
+            );
             return ExitCode::from(2);
         }
         println!("\nno leaks detected except in the two deliberately leaky controls");

@@ -1,7 +1,10 @@
 //! Benchmarks legacy devices sending to an in-process gateway, against a baseline loop. The calling thread simulates
 //! the devices; the CPU time of all other threads is attributed to the server.
 
-#![expect(clippy::disallowed_methods, reason = "the simulated devices sleep on a thread without an async runtime")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the simulated devices sleep on a thread without an async runtime"
+)]
 
 use std::{
     fs,

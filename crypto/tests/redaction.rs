@@ -68,7 +68,10 @@ fn errors_do_not_reveal_rejected_input() {
     for error in errors {
         clean(&error);
         assert!(!leaks(&error.to_string()), "{error}");
-        assert!(error.source().is_none(), "{error:?} reveals its cause, which could give an attacker an oracle");
+        assert!(
+            error.source().is_none(),
+            "{error:?} reveals its cause, which could give an attacker an oracle"
+        );
     }
 }
 

@@ -52,7 +52,11 @@ fn unwiped_secret_is_detected() {
     assert_eq!(found(SECRET.to_vec()), 1);
     assert_eq!(found([&[0; 100], &SECRET[20..28]].concat()), 1, "part of a secret is detected");
     assert_eq!(found(SECRET.iter().rev().copied().collect()), 1, "reversed bytes are detected");
-    assert_eq!(found([&SECRET[20..27], &SECRET[28..35]].concat()), 0, "seven consecutive bytes are not a leak");
+    assert_eq!(
+        found([&SECRET[20..27], &SECRET[28..35]].concat()),
+        0,
+        "seven consecutive bytes are not a leak"
+    );
     let grown = freed(&SECRET, || {
         let mut bytes = SECRET.to_vec();
         black_box(&mut bytes).reserve(10_000);

@@ -3,7 +3,10 @@
 //! This crate holds the configuration, start-up and command line. `docs/architecture.md` describes the `gateway-*`
 //! crates below it.
 
-#![cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports, reason = "some items are used only by the CLI"))]
+#![cfg_attr(
+    not(feature = "cli"),
+    allow(dead_code, unused_imports, reason = "some items are used only by the CLI")
+)]
 
 pub mod app;
 #[cfg(test)]

@@ -167,7 +167,10 @@ impl Report {
         if wrong.is_empty() {
             return Ok(Exit::Done);
         }
-        Err(exit::failed(format!("the cryptographic self-test failed; do not use this program on this machine: {}", wrong.join("; "))))
+        Err(exit::failed(format!(
+            "the cryptographic self-test failed; do not use this program on this machine: {}",
+            wrong.join("; ")
+        )))
     }
 }
 

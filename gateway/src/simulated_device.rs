@@ -35,7 +35,9 @@ pub(crate) async fn simulate(by: &Actor) -> anyhow::Result<JobView> {
     let (folder, clock) = (TempDir::new()?, Clock::start());
     let mock = Gateway::start(&mock_config(&folder)?, clock).await?;
     let (device, mut pushes) = wearable("SIMULATED", clock)?;
-    let scan = Scan::parse(&device.act(Action::Start).await?.qr_code_data.context("the simulated device shows no QR code")?)?;
+    let scan = Scan::parse(
+        &device.act(Action::Start).await?.qr_code_data.context("the simulated device shows no QR code")?,
+    )?;
     let testing = tokio::spawn(async move {
         let link = log_in(pushes.recv().await?, clock).await;
         link.inspect_err(|_| device.failed(Failure::ConnectionTest)).ok()

@@ -192,7 +192,11 @@ async fn code_requires_a_start_and_expires_by_gateway_lifetime() {
         "the gateway's lifetime applies, although the device allows 5 more minutes"
     );
     assert_eq!(bench.station.retry(&by()).await.unwrap_err().kind().as_str(), "not_now");
-    assert_eq!(bench.ward().admissions().people(true).await.unwrap().len(), 0, "a failed attempt admits no patient");
+    assert_eq!(
+        bench.ward().admissions().people(true).await.unwrap().len(),
+        0,
+        "a failed attempt admits no patient"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -420,8 +424,16 @@ async fn pending_assignment_is_not_reused_for_another_device() {
     let whose = |id: &str| Plan { patient: id.parse().ok(), ..Plan::default() };
     let (first, next) = (bench.device("W1"), bench.device("W2"));
     assert_eq!(bench.refusal(scanned(&first).await, Some(whose("P001"))).await, "unknown");
-    assert_eq!(bench.refusal(scanned(&next).await, None).await, "not_started", "the next device does not inherit the assignment");
-    assert_eq!(bench.refusal(scanned(&first).await, new_bed()).await, "not_started", "the device was meant for P001");
+    assert_eq!(
+        bench.refusal(scanned(&next).await, None).await,
+        "not_started",
+        "the next device does not inherit the assignment"
+    );
+    assert_eq!(
+        bench.refusal(scanned(&first).await, new_bed()).await,
+        "not_started",
+        "the device was meant for P001"
+    );
     bench.station.start(whose("P001"), &by()).await.unwrap();
     assert_eq!(bench.refusal(scanned(&first).await, None).await, "unknown");
     assert_eq!(
@@ -430,7 +442,11 @@ async fn pending_assignment_is_not_reused_for_another_device() {
         "a second window cannot replace the pending assignment"
     );
     bench.pass(300);
-    assert_eq!(bench.refusal(scanned(&next).await, new_bed()).await, "not_started", "the next device does not go to a new bed either");
+    assert_eq!(
+        bench.refusal(scanned(&next).await, new_bed()).await,
+        "not_started",
+        "the next device does not go to a new bed either"
+    );
     bench.station.cancel(&by()).await.unwrap();
     bench.provision(&mut bench.device("W3"), new_bed()).await;
 }

@@ -91,7 +91,12 @@ fn signed_image_verifies_only_if_unaltered() {
     refused(at, verify, Exit::Usage, "is longer than");
 
     type_in(at, "wearable firmware keygen --out @second").unwrap();
-    refused(at, "wearable firmware verify @v7.img --key @second.pub", Exit::Failed, "another manufacturer's key");
+    refused(
+        at,
+        "wearable firmware verify @v7.img --key @second.pub",
+        Exit::Failed,
+        "another manufacturer's key",
+    );
 }
 
 #[test]
@@ -309,7 +314,12 @@ fn altered_or_foreign_manifest_is_rejected() {
     .unwrap();
     let check = "wearable factory --check @bad.json --key @maker.pub";
     let good = fs::read_to_string(at.join("good.json")).unwrap();
-    refused(at, "wearable factory --check @good.json --key @second.pub", Exit::Failed, "another manufacturer");
+    refused(
+        at,
+        "wearable factory --check @good.json --key @second.pub",
+        Exit::Failed,
+        "another manufacturer",
+    );
     for (from, to, part) in [
         ("SN-1", "SN-2", "altered"),
         ("vitalward-sim", "lm3s6965", "altered"),

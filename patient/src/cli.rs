@@ -259,7 +259,11 @@ mod tests {
             assert!(config.code.is_some() && link.is_given);
         }
         let (config, _, link) = parse("patient --data-dir x").unwrap().into_parts(None, false).unwrap();
-        assert_eq!((config.doctor, link.is_given), (None, false), "without arguments, the stored doctor and address apply");
+        assert_eq!(
+            (config.doctor, link.is_given),
+            (None, false),
+            "without arguments, the stored doctor and address apply"
+        );
     }
 
     #[test]

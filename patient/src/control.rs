@@ -80,10 +80,7 @@ impl Desk for Answers {
             drop(to);
         }
         let busy = |_| {
-            Stop::new(
-                Exit::Unavailable,
-                "the patient app is busy or is being paired; try again in a moment",
-            )
+            Stop::new(Exit::Unavailable, "the patient app is busy or is being paired; try again in a moment")
         };
         report.await.map(|report| json!(report)).map_err(busy)
     }
@@ -156,7 +153,8 @@ pub async fn ask(ctl: Ctl) -> Result<(), Stop> {
 
 async fn find(ctl: &Ctl) -> Result<Caller, Stop> {
     let none = || {
-        let said = "the patient app is not running; start it (patient --provision), or give its --id or --data-dir";
+        let said =
+            "the patient app is not running; start it (patient --provision), or give its --id or --data-dir";
         Stop::new(Exit::Unavailable, said)
     };
     if let Some(folder) = &ctl.data_dir {

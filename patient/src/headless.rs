@@ -83,16 +83,15 @@ fn obey(clinics: &Clinics, line: &str) -> Result<(), String> {
 }
 
 fn understand(line: &str) -> Result<(Option<String>, Wish), &'static str> {
-    const FORMS: &str = r#"Invalid command. Use {"say":"TEXT","attach":"PATH"}, {"withdraw":"ID"} or {"read":true}."#;
+    const FORMS: &str =
+        r#"Invalid command. Use {"say":"TEXT","attach":"PATH"}, {"withdraw":"ID"} or {"read":true}."#;
     // Discard the parser's error, because it may quote private message text.
     let Typed { doctor, say, attach, withdraw, read } = serde_json::from_str(line).map_err(|_| FORMS)?;
     let wish = match (say.is_some() || attach.is_some(), withdraw, read) {
         (true, None, false) => {
             Wish::Say(Draft { text: say.unwrap_or_default(), file: attach.map(Source::Path) })
         }
-        (false, Some(id), false) => {
-            Wish::Withdraw(id.parse().map_err(|_| "The message ID is not valid.")?)
-        }
+        (false, Some(id), false) => Wish::Withdraw(id.parse().map_err(|_| "The message ID is not valid.")?),
         (false, None, true) => Wish::ReadAll,
         _ => return Err(FORMS),
     };

@@ -84,7 +84,8 @@ fn failed(error: &io::Error) -> Stop {
 fn file() -> Result<PathBuf, Stop> {
     let given = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let config = given("XDG_CONFIG_HOME").or_else(|| Some(given("HOME")?.join(".config")));
-    let config = config.ok_or_else(|| Stop::new(Exit::Configuration, "cannot find the home directory; set HOME"))?;
+    let config =
+        config.ok_or_else(|| Stop::new(Exit::Configuration, "cannot find the home directory; set HOME"))?;
     Ok(config.join("autostart").join(ENTRY))
 }
 

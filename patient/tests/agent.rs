@@ -365,7 +365,11 @@ async fn second_instance_takes_over_when_first_exits() {
     let first = Patient::paired(&ward, &folder).await;
     let on_a_screen = AgentConfig { asks_for_code: true, ..config(None) };
     let mut second = Patient::start(on_a_screen, &folder, ward.address);
-    second.next("the second instance to start waiting", |event| matches!(event, AgentEvent::Stopped { .. }).then_some(())).await;
+    second
+        .next("the second instance to start waiting", |event| {
+            matches!(event, AgentEvent::Stopped { .. }).then_some(())
+        })
+        .await;
     first.stop().await;
     second.until_in_group().await;
     second.stop().await;
@@ -405,7 +409,11 @@ async fn client_stays_offline_until_patient_reconnects() {
     assert_eq!(patient.next_session().await, (false, true), "a full login");
     assert_eq!(ward.tried.load(Ordering::SeqCst), tried + 1, "no connection attempt is made while offline");
     let alert = patient.next_alert().await;
-    assert_eq!((alert.id, alert.epoch), (missed, None), "the missed alert is delivered directly from the gateway's store");
+    assert_eq!(
+        (alert.id, alert.epoch),
+        (missed, None),
+        "the missed alert is delivered directly from the gateway's store"
+    );
     patient.stop().await;
 }
 
@@ -494,8 +502,8 @@ async fn call_for_help_is_resent_until_confirmed() {
     let mut patient = Patient::paired(&ward, &folder).await;
     ward.deaf(true);
     patient.tell(AgentCommand::Help(true)).await;
-    let lost =
-        patient.next("the call to time out", |event| called(event).filter(|call| **call != Call::Sent).cloned());
+    let lost = patient
+        .next("the call to time out", |event| called(event).filter(|call| **call != Call::Sent).cloned());
     assert_eq!(lost.await, Call::NotReached { phone: String::new() });
     // The first call is lost with the connection; the client must resend it without user action.
     ward.deaf(false);
@@ -511,8 +519,10 @@ async fn call_for_help_is_resent_until_confirmed() {
     patient.next_session().await;
     patient.tell(AgentCommand::Help(false)).await;
     assert_eq!(patient.next("the call to end", next).await, Call::Over);
-    ward.until("the call's alarm to clear", async |ward| ward.monitoring().alarms().iter().all(|alarm| alarm.owner.is_none()))
-        .await;
+    ward.until("the call's alarm to clear", async |ward| {
+        ward.monitoring().alarms().iter().all(|alarm| alarm.owner.is_none())
+    })
+    .await;
     patient.stop().await;
 }
 
@@ -525,9 +535,11 @@ async fn offline_call_reconnects_and_shows_clinic_phone() {
     let mut patient = Patient::start(config(None), &folder, address);
     patient.next_disconnect().await;
     patient.tell(AgentCommand::Help(true)).await;
-    patient.next("a reconnection attempt", |event| matches!(event, AgentEvent::Connecting { .. }).then_some(())).await;
-    let lost =
-        patient.next("the call to time out", |event| called(event).filter(|call| **call != Call::Sent).cloned());
+    patient
+        .next("a reconnection attempt", |event| matches!(event, AgentEvent::Connecting { .. }).then_some(()))
+        .await;
+    let lost = patient
+        .next("the call to time out", |event| called(event).filter(|call| **call != Call::Sent).cloned());
     assert_eq!(lost.await, Call::NotReached { phone: names().phone });
     patient.stop().await;
     // The call for help resumes after the client restarts.

@@ -98,11 +98,15 @@ async fn messages_flow_both_ways_and_need_explicit_read() {
     patient.until(is("It itches", Status::Delivered)).await;
     ward.write("Do not scratch", None).await;
     let answer = patient.until(Letter::is_new).await;
-    ward.until("the message to be delivered", async |_| ward.messages().await[1].state == MessageState::Delivered).await;
+    ward.until("the message to be delivered", async |_| {
+        ward.messages().await[1].state == MessageState::Delivered
+    })
+    .await;
     patient.until(is("It itches", Status::Read)).await;
     assert_eq!(ward.messages().await[1].state, MessageState::Delivered);
     patient.wish(Wish::Read(vec![answer.id])).await;
-    ward.until("the message to be read", async |_| ward.messages().await[1].state == MessageState::Read).await;
+    ward.until("the message to be read", async |_| ward.messages().await[1].state == MessageState::Read)
+        .await;
     patient.wish(Wish::Withdraw(answer.id)).await;
     assert!(patient.refusal().await.contains("that you wrote"));
     let told = format!("{:?}", patient.stop().await);

@@ -102,7 +102,10 @@ async fn headless_client_prints_events_and_exits_cleanly() {
     program.child.stdin.as_mut().unwrap().write_all(code.as_bytes()).await.unwrap();
     let paired = program.next("paired").await;
     assert_eq!((&paired["patient"], &paired["doctor"]), (&"P001".into(), &"D001".into()));
-    assert!(home.path().join("patient-P001/identity.json").exists(), "the directory is named after the paired patient ID");
+    assert!(
+        home.path().join("patient-P001/identity.json").exists(),
+        "the directory is named after the paired patient ID"
+    );
     let session = program.next("session").await;
     assert_eq!((&session["resumed"], &session["protected"]), (&false.into(), &true.into()));
     program.next("group").await;
@@ -206,7 +209,11 @@ async fn two_clinics_operate_independently() {
     for (ward, doctor) in [(&first, "D001"), (&second, "D002")] {
         let mut program =
             Program::start(home.path(), &format!("{both} --pair {}", ward.code_for("P001").await));
-        assert_eq!(program.next("paired").await["doctor"], doctor, "the code pairs the first unpaired clinic");
+        assert_eq!(
+            program.next("paired").await["doctor"],
+            doctor,
+            "the code pairs the first unpaired clinic"
+        );
         while program.next("group").await["doctor"] != doctor {}
         program.signal("-TERM").await;
         program.end().await;

@@ -49,11 +49,7 @@ pub mod rhythm;
 pub mod session;
 pub mod status;
 #[cfg(feature = "testkit")]
-#[expect(
-    clippy::unwrap_used,
-    clippy::missing_panics_doc,
-    reason = "test helpers may panic"
-)]
+#[expect(clippy::unwrap_used, clippy::missing_panics_doc, reason = "test helpers may panic")]
 pub mod testkit;
 pub mod time;
 pub mod vitals;

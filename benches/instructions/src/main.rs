@@ -36,7 +36,9 @@ fn main() -> ExitCode {
     if argument.as_deref() == Some("--accept") {
         budget::accept(&counts);
     } else if !are_within {
-        println!("An instruction count is more than {TOLERANCE_PERCENT} % over budget. If that is justified, run: cargo instructions --accept");
+        println!(
+            "An instruction count is more than {TOLERANCE_PERCENT} % over budget. If that is justified, run: cargo instructions --accept"
+        );
         return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
@@ -50,7 +52,9 @@ fn count(name: &str) -> u64 {
         .arg(name)
         .env("OPENSSL_ia32cap", HASWELL)
         .output()
-        .unwrap_or_else(|error| panic!("cannot run valgrind ({error}); install it: apt-get install valgrind"));
+        .unwrap_or_else(|error| {
+            panic!("cannot run valgrind ({error}); install it: apt-get install valgrind")
+        });
     let said = String::from_utf8_lossy(&run.stderr);
     let count = said.lines().find_map(|line| line.split_once("Collected : ")?.1.trim().parse().ok());
     let count = count.filter(|count| run.status.success() && *count > 0);

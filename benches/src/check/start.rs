@@ -42,7 +42,9 @@ pub(super) fn measure() -> [Outcome; 2] {
         measured: median(starts.iter().map(|pair| pair[index])),
         limit: LIMIT_MS,
         unit: "ms".into(),
-        detail: format!("CPU time of all threads until the gateway listens, median of {STARTS} starts, 10 ms resolution"),
+        detail: format!(
+            "CPU time of all threads until the gateway listens, median of {STARTS} starts, 10 ms resolution"
+        ),
     })
 }
 

@@ -71,8 +71,10 @@ impl Case {
 
     /// Reads an array of hexadecimal strings.
     pub(super) fn list(&self, path: &str) -> Result<Vec<Vec<u8>>, Wrong> {
-        let list =
-            self.field(path).and_then(Value::as_array).ok_or_else(|| Wrong(format!("missing list field {path}")))?;
+        let list = self
+            .field(path)
+            .and_then(Value::as_array)
+            .ok_or_else(|| Wrong(format!("missing list field {path}")))?;
         (0..list.len()).map(|index| self.bytes(&format!("{path}/{index}"))).collect()
     }
 

@@ -46,7 +46,10 @@ pub(super) fn rfc_6979(case: &Case) -> Result<Outcome, Wrong> {
     let r =
         FixedMontyForm::new(&case.integer::<{ U3072::LIMBS }>("G")?, &p).pow(&k).retrieve().rem(order.q());
     ensure(r == case.integer("R")?, "signature component r mismatch")?;
-    ensure(order.s(&case.integer("X")?, &k, &r, &digest) == Some(case.integer("S")?), "signature component s mismatch")?;
+    ensure(
+        order.s(&case.integer("X")?, &k, &r, &digest) == Some(case.integer("S")?),
+        "signature component s mismatch",
+    )?;
     Ok(Outcome::Right)
 }
 

@@ -27,7 +27,8 @@ pub(super) fn signature(case: &Case) -> Result<Outcome, Wrong> {
     let known = case.bytes("signature")?;
     let made = key.sign(role, &key_ids, &message, &mut Given(&case.bytes("fresh")?));
     ensure(made.to_bytes().as_slice() == known, "signature mismatch")?;
-    let read = Signature::from_bytes(&known).map_err(|_| Wrong::new("a valid signature could not be parsed"))?;
+    let read =
+        Signature::from_bytes(&known).map_err(|_| Wrong::new("a valid signature could not be parsed"))?;
     ensure(public.verify(role, &key_ids, &message, &read).is_ok(), "a valid signature was rejected")?;
     Ok(Outcome::Right)
 }

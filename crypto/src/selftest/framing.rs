@@ -19,7 +19,10 @@ pub(super) fn check(case: &Case) -> Result<Outcome, Wrong> {
 
     let tag = case.bytes("mac")?;
     ensure(mac(&key, purpose, &parts).as_slice() == tag, "tag mismatch")?;
-    ensure(public_mac(key.expose(), purpose, &parts).as_slice() == tag, "tag mismatch with a non-secret key")?;
+    ensure(
+        public_mac(key.expose(), purpose, &parts).as_slice() == tag,
+        "tag mismatch with a non-secret key",
+    )?;
     ensure(verify_mac(&key, purpose, &parts, &tag).is_ok(), "a valid tag was rejected")?;
 
     let prk = Prk::extract(&salt, &parts);

@@ -58,8 +58,10 @@ pub(super) fn primality(case: &Case) -> Result<Outcome, Wrong> {
     }
     const Q: usize = U256::LIMBS;
     let widths = [in_width::<Q>, in_width::<{ 5 * Q }>, in_width::<{ 9 * Q }>, in_width::<{ 12 * Q }>];
-    let prime =
-        widths.iter().find_map(|is_prime| is_prime(case)).ok_or_else(|| Wrong::new("the number is too large"))?;
+    let prime = widths
+        .iter()
+        .find_map(|is_prime| is_prime(case))
+        .ok_or_else(|| Wrong::new("the number is too large"))?;
     ensure(prime == (case.verdict()? == Verdict::Valid), "validation result mismatch")?;
     Ok(Outcome::Right)
 }

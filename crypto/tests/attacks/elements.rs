@@ -24,7 +24,11 @@ fn public_keys_outside_the_subgroup_are_rejected() {
     assert_eq!(VerifyingKey::from_bytes(&[&[0], good.as_slice()].concat()), Err(InvalidKey));
     assert_eq!(VerifyingKey::from_bytes(&[]), Err(InvalidKey));
     assert_eq!(VerifyingKey::from_kept_bytes(&good), VerifyingKey::from_bytes(&good));
-    assert_eq!(VerifyingKey::from_kept_bytes(&[0; 384]), Err(InvalidKey), "stored keys are range-checked too");
+    assert_eq!(
+        VerifyingKey::from_kept_bytes(&[0; 384]),
+        Err(InvalidKey),
+        "stored keys are range-checked too"
+    );
 }
 
 #[test]
@@ -107,7 +111,11 @@ fn tag(secret: &BigUint) -> [u8; 32] {
 fn small_order_shares_leak_a_static_exponent() {
     let none = Exchange { safe_prime: false, ranges: false, fresh: false };
     assert_eq!(none.leaks(), 2 * 3 * 11 * 401);
-    assert_eq!(Exchange { ranges: true, ..none }.leaks(), 3 * 11 * 401, "shares of odd order pass the range check");
+    assert_eq!(
+        Exchange { ranges: true, ..none }.leaks(),
+        3 * 11 * 401,
+        "shares of odd order pass the range check"
+    );
     assert_eq!(Exchange { safe_prime: true, ..none }.leaks(), 2);
     assert_eq!(Exchange { safe_prime: true, ranges: true, ..none }.leaks(), 1);
     assert!(Exchange { fresh: true, ..none }.leaks() < 401, "a leak does not apply to a fresh exponent");

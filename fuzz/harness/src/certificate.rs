@@ -21,8 +21,9 @@ static CERTIFICATE: LazyLock<CertificateDer<'static>> = LazyLock::new(|| {
     let params = CertificateParams::new(vec!["vitalward.invalid".into()]).unwrap();
     params.self_signed(&*KEY).unwrap().der().clone()
 });
-static PINNED: LazyLock<[u8; 32]> =
-    LazyLock::new(|| handshake(Trust::Anyone, genuine()).expect("the genuine certificate must be accepted").spki);
+static PINNED: LazyLock<[u8; 32]> = LazyLock::new(|| {
+    handshake(Trust::Anyone, genuine()).expect("the genuine certificate must be accepted").spki
+});
 
 fn pkcs8() -> Vec<u8> {
     [&PKCS8_HEAD[..], &[23; 32]].concat()
@@ -40,7 +41,10 @@ pub(crate) fn certificate(bytes: &[u8]) {
     if let Some(secured) = secured {
         assert_eq!(secured.spki, *PINNED);
         let spki = KEY.subject_public_key_info();
-        assert!(bytes.windows(spki.len()).any(|window| window == spki), "accepted a certificate without the pinned key");
+        assert!(
+            bytes.windows(spki.len()).any(|window| window == spki),
+            "accepted a certificate without the pinned key"
+        );
     }
 }
 

@@ -137,7 +137,11 @@ fn broadcast(bytes: &[u8]) {
     let before = member.epoch();
     assert_eq!(member.open(bytes).is_ok(), bytes == genuine);
     assert_eq!(member.epoch(), before);
-    assert_eq!(member.open(genuine), Ok((sealed.epoch, alert().encode())), "a forgery blocked a genuine broadcast");
+    assert_eq!(
+        member.open(genuine),
+        Ok((sealed.epoch, alert().encode())),
+        "a forgery blocked a genuine broadcast"
+    );
 }
 
 fn patient() -> PatientId {

@@ -423,7 +423,8 @@ impl World {
                 };
                 let id = alert.id();
                 let stored = self.node.look(move |view| Ok(view.alert(id)?.zip(view.progress(id)?)));
-                let (made, progress) = stored.expect("a client received an alert that the gateway did not create");
+                let (made, progress) =
+                    stored.expect("a client received an alert that the gateway did not create");
                 assert_eq!(made, alert, "the received alert differs from the stored one");
                 let is_meant = progress.recipients.iter().any(|recipient| recipient.patient == *patient);
                 assert!(is_meant, "a patient received another patient's alert");

@@ -238,7 +238,10 @@ fn alert(folder: &Folder, bytes: &[u8]) {
     folder.put(ALERT, bytes);
     let store = Store::open(&folder.path).unwrap();
     let read = store.alerts(&[GATEWAY.alerts.verifying_key()], UnixMillis(1)).unwrap();
-    assert!(read.iter().all(|kept| kept.alert == content::alert()), "loaded an alert that the gateway did not sign");
+    assert!(
+        read.iter().all(|kept| kept.alert == content::alert()),
+        "loaded an alert that the gateway did not sign"
+    );
 }
 
 fn sample(seq: u64) -> Sample {

@@ -49,8 +49,15 @@ fn hello(suite: Suite, bytes: &[u8]) {
                 {
                     let (theirs, _) = start(suite);
                     let believed = theirs.handle_reply(&reply[HEADER_LEN..], &mut rng(3));
-                    assert_eq!(believed.is_ok(), bytes == genuine, "the client must accept only the reply to its own HELLO");
-                    assert!(state.open(bytes.to_vec()).is_err(), "accepted a login proof made without the session keys");
+                    assert_eq!(
+                        believed.is_ok(),
+                        bytes == genuine,
+                        "the client must accept only the reply to its own HELLO"
+                    );
+                    assert!(
+                        state.open(bytes.to_vec()).is_err(),
+                        "accepted a login proof made without the session keys"
+                    );
                 }
             }
             Err(fault) => {

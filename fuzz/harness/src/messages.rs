@@ -26,6 +26,10 @@ fn between_machines(bytes: &[u8]) {
     for (kind, encoded) in gateway::second::recoded(bytes).into_iter().enumerate() {
         let Some(encoded) = encoded else { continue };
         assert!(encoded.len() <= bytes.len(), "{kind}: re-encoding made the message longer");
-        assert_eq!(gateway::second::recoded(&encoded)[kind].as_ref(), Some(&encoded), "{kind}: the message must round-trip");
+        assert_eq!(
+            gateway::second::recoded(&encoded)[kind].as_ref(),
+            Some(&encoded),
+            "{kind}: the message must round-trip"
+        );
     }
 }

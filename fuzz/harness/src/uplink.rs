@@ -164,7 +164,10 @@ impl Device {
             Uplink::open(&mut self.flash, &LAYOUT, self.limits, Seq(0)).unwrap()
         });
         self.flash.power_on();
-        assert!(self.damaged || uplink.taken() >= taken, "sequence numbers would be reused after the restart");
+        assert!(
+            self.damaged || uplink.taken() >= taken,
+            "sequence numbers would be reused after the restart"
+        );
         assert_eq!(recovery.waiting, uplink.waiting());
         self.uplink = uplink;
         self.last = Seq(0);
@@ -229,7 +232,10 @@ impl Device {
         let Some(done) = self.done(|uplink, flash| uplink.acknowledge(flash, seq)) else {
             // The state after the restart shows whether the acknowledgement was saved before the power cut.
             let after = self.uplink.acknowledged();
-            assert!(self.damaged || after == before || after == seq, "recovered an acknowledgement that was never received");
+            assert!(
+                self.damaged || after == before || after == seq,
+                "recovered an acknowledgement that was never received"
+            );
             self.owed.retain(|owed, _| *owed > after.0);
             return;
         };

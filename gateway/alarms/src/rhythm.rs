@@ -125,11 +125,7 @@ impl Arrhythmia {
 
     /// Lowers atrial fibrillation to low priority, so that it is shown but does not call staff.
     fn graded(self, found: Finding) -> Finding {
-        if self == Self::AtrialFibrillation {
-            Finding { priority: Priority::Low, ..found }
-        } else {
-            found
-        }
+        if self == Self::AtrialFibrillation { Finding { priority: Priority::Low, ..found } } else { found }
     }
 }
 
@@ -249,7 +245,10 @@ impl Alarms {
         for kind in Arrhythmia::iter() {
             let open = self.get(Some(patient), Condition::Rhythm(kind)).filter(|alarm| alarm.is_ongoing());
             let is_incessant = kind == Arrhythmia::VentricularTachycardia
-                && open.is_some_and(|alarm| alarm.absent.is_none() && alarm.returned.unwrap_or(alarm.began).elapsed(now.mono) >= INCESSANT)
+                && open.is_some_and(|alarm| {
+                    alarm.absent.is_none()
+                        && alarm.returned.unwrap_or(alarm.began).elapsed(now.mono) >= INCESSANT
+                })
                 && watch.is_present(kind, now.mono);
             let found = watch.arrhythmia(kind, open.is_some(), now.mono).map(|found| {
                 let priority = if is_incessant { Priority::High } else { found.priority };

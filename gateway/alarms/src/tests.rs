@@ -60,7 +60,11 @@ fn accepted_alarm_ends_with_its_condition() {
     alarms.find(Some(&patient), HEART, found(Priority::High), at(0));
     alarms.take(1, "A", at(99)).unwrap();
     assert_eq!(alarms.iter().next().unwrap().state(), State::Ack);
-    assert_eq!(alarms.take(1, "B", at(99)), Err(NotTaken::Taken { by: "A".into() }), "an alarm has only one owner");
+    assert_eq!(
+        alarms.take(1, "B", at(99)),
+        Err(NotTaken::Taken { by: "A".into() }),
+        "an alarm has only one owner"
+    );
     assert_eq!(alarms.loudest(), None);
     alarms.find(Some(&patient), HEART, None, at(9));
     assert_eq!(alarms.iter().count(), 0);

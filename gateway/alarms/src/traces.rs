@@ -165,7 +165,9 @@ impl World {
                 Standing::Taken { by } => {
                     assert_eq!(self.owners.get(&alarm.number), Some(&&*by), "the alarm has the wrong owner");
                 }
-                Standing::Asked { who } => assert!(self.on_duty.contains(&who), "{who} was called while off duty"),
+                Standing::Asked { who } => {
+                    assert!(self.on_duty.contains(&who), "{who} was called while off duty")
+                }
                 Standing::Everybody {} | Standing::Unanswered {} => {}
             }
             assert_eq!(alarm.told.as_ref(), Some(&self.standing(alarm)), "the stage was not published");

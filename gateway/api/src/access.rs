@@ -143,8 +143,9 @@ impl Api {
             return Err(ErrorCode::PinNeeded.error(said));
         }
         if matches!(right, Permission::Consult | Permission::Give) && !by.is_member() {
-            let said =
-                format!("not done: this requires a staff member's name and PIN, and {by} is not a staff member");
+            let said = format!(
+                "not done: this requires a staff member's name and PIN, and {by} is not a staff member"
+            );
             return Err(ErrorCode::NotAllowed.error(said));
         }
         Err(no_access(by, patient.as_str()))
@@ -182,7 +183,9 @@ fn no_access(by: &Actor, patient: &str) -> Stop {
         "not done: {by} has no access to {patient}. `gateway access list` shows the care team; a doctor on the team, or an administrator, can grant access"
     );
     if by.is_member() && by.role().is_clinical() {
-        said += &format!(". In an emergency, use emergency access: gateway access emergency {patient} --reason \"WHY\"");
+        said += &format!(
+            ". In an emergency, use emergency access: gateway access emergency {patient} --reason \"WHY\""
+        );
     }
     ErrorCode::NoAccess.error(said)
 }

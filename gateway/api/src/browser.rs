@@ -197,7 +197,8 @@ impl Api {
             Entry::Link { link } => {
                 let found = lock(&self.browsers.links).remove(&link_hash(link));
                 let owner = found.filter(|(_, until)| *until > self.ward.now().mono);
-                let message = "this sign-in link has expired or was already used; create a new one: gateway web";
+                let message =
+                    "this sign-in link has expired or was already used; create a new one: gateway web";
                 let (person, _) = owner.ok_or_else(|| ErrorCode::LinkUsed.error(message))?;
                 Who::Owner(person)
             }
@@ -283,7 +284,9 @@ impl Api {
         let by = self.visitor(session, source);
         let by = by.ok_or_else(|| ErrorCode::SignedOut.error("your session has ended; sign in again"))?;
         if !request.is_for_browsers() {
-            return Err(ErrorCode::NotHere.error("this operation is only available on the gateway's own machine"));
+            return Err(
+                ErrorCode::NotHere.error("this operation is only available on the gateway's own machine")
+            );
         }
         let (is_change, now) = (!request.is_for_any_time(), self.ward.now().wall);
         let is_alone = matches!(session.who, Who::Owner(_)) && self.ward.personnel().staff().is_empty();
@@ -295,12 +298,12 @@ impl Api {
         // Tokens may manage keys, to allow unattended rotation. Other changes are refused, so that a wall display's
         // token cannot modify the ward.
         if is_change && session.is_program && request.right() != Permission::Keys {
-            let said =
-                "over HTTPS a token can only read data and manage keys; for this operation add a login with name and pin";
+            let said = "over HTTPS a token can only read data and manage keys; for this operation add a login with name and pin";
             return Err(ErrorCode::ShowAgain.error(said));
         }
         if is_change && !is_attended && !is_alone && !session.is_program {
-            return Err(ErrorCode::ShowAgain.error("this screen has been idle for a while; sign in again to continue"));
+            return Err(ErrorCode::ShowAgain
+                .error("this screen has been idle for a while; sign in again to continue"));
         }
         // A staff member whom an alarm is calling may answer by name on any screen. That action, like any on an idle
         // screen, is not attributed to the signed-in user.
@@ -424,7 +427,10 @@ mod tests {
         api.carry_out(renew, &Actor::program("a test")).await.unwrap();
         assert!(api.visitor(&session, HERE).is_none());
         let old = Session { seen: session.seen - 12 * 3_600_000, ..staffed_again(&api).await };
-        assert!(api.session(&again.sign(&old).unwrap()).is_none(), "a session expires after 12 hours without use");
+        assert!(
+            api.session(&again.sign(&old).unwrap()).is_none(),
+            "a session expires after 12 hours without use"
+        );
     }
 
     async fn staffed_again(api: &Api) -> Session {

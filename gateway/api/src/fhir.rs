@@ -57,7 +57,9 @@ pub(crate) async fn search(
         (Kind::Communication, Some(patient)) => {
             store.list(move |view| search::communications(view, &patient, &asked)).await
         }
-        (_, None) => return Err(usage(format!("this search requires a patient, for example {kind:?}?patient=P001"))),
+        (_, None) => {
+            return Err(usage(format!("this search requires a patient, for example {kind:?}?patient=P001")));
+        }
     };
     let found = found.map_err(failed)?;
     // Each `Patient` resource includes a name and birth date, so journal a read for each.

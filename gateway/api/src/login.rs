@@ -319,7 +319,10 @@ mod tests {
         for name in 0..99 {
             tries.begin(&(false, name.to_string(), browser(99)), at(3)).unwrap();
         }
-        assert!(tries.begin(&of("c", browser(99)), at(3)).is_err(), "an address that tries many names is locked out");
+        assert!(
+            tries.begin(&of("c", browser(99)), at(3)).is_err(),
+            "an address that tries many names is locked out"
+        );
     }
 
     #[tokio::test]
@@ -442,7 +445,11 @@ mod tests {
             code(&api, &pin("Cleo", "4072")).await;
         }
         let guessing = api.tries.lock().await;
-        assert_eq!(admitted_by().await, ["Cleo", "technician"], "neither a lockout nor a pending PIN check blocks the console");
+        assert_eq!(
+            admitted_by().await,
+            ["Cleo", "technician"],
+            "neither a lockout nor a pending PIN check blocks the console"
+        );
         drop(guessing);
         api.carry_out(Request::RemoveStaff { name: "Cleo".into() }, &Actor::program("a test")).await.unwrap();
         assert_eq!(admitted_by().await[1], "owner");

@@ -39,8 +39,9 @@ impl ScoreSettings {
 
     fn wrong(&self, why: &str) -> Stop {
         let path = self.hs256_secret_file.display();
-        let said =
-            format!("hs256_secret_file {path}: {why}; put the legacy service's secret in this file, or remove [score]");
+        let said = format!(
+            "hs256_secret_file {path}: {why}; put the legacy service's secret in this file, or remove [score]"
+        );
         exit::configuration(said)
     }
 

@@ -32,7 +32,9 @@ impl Server {
     /// Registers the socket, so that CLI commands find this gateway without `--data-dir`.
     pub fn announce(&mut self, doctor: &DoctorId) {
         if let Err(error) = self.socket.announce("gateway", doctor.as_str()) {
-            tracing::warn!("cannot register the control socket, so commands may need --data-dir to find this gateway: {error}");
+            tracing::warn!(
+                "cannot register the control socket, so commands may need --data-dir to find this gateway: {error}"
+            );
         }
     }
 

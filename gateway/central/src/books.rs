@@ -143,8 +143,10 @@ impl Books {
             });
             lives.push(Life { clinic: name.clone(), life, has: inherited.unwrap_or_default(), hole: None });
         }
-        let known =
-            lives.iter_mut().find(|known| known.life == life).ok_or("this gateway has had too many incarnations (failovers or restores)")?;
+        let known = lives
+            .iter_mut()
+            .find(|known| known.life == life)
+            .ok_or("this gateway has had too many incarnations (failovers or restores)")?;
         let (had, clinic) = (known.has, name.clone());
         if after.passes(had) {
             if known.hole.replace(round).is_none() {

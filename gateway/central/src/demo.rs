@@ -43,7 +43,10 @@ pub async fn run(clock: Clock) -> anyhow::Result<()> {
         for clinic in CLINICS {
             open_clinic(&stage, &programs, clinic, &mut clinics)?;
         }
-        writeln!(out, "Two clinics send SIMULATED vitals; in each, one patient has a cardiac arrest after 20 s.")?;
+        writeln!(
+            out,
+            "Two clinics send SIMULATED vitals; in each, one patient has a cardiac arrest after 20 s."
+        )?;
     } else {
         writeln!(
             out,

@@ -37,12 +37,15 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
         "cannot open the stream (a majority of NATS nodes must be running; a new stream needs as many nodes as replicas, each with room for stream_megabytes)",
     )?;
     let mut writer = Writer::new(database::open(settings).await?, settings.keep).await?;
-    let consumer =
-        from_the_oldest(&stream).await.context("cannot read the stream (a majority of NATS nodes must be running)")?;
+    let consumer = from_the_oldest(&stream)
+        .await
+        .context("cannot read the stream (a majority of NATS nodes must be running)")?;
     let mut delivered = 0;
     loop {
         shared.stands(PART, None);
-        let messages = next(&consumer, &mut delivered).await.context("restarting from the oldest message in the stream")?;
+        let messages = next(&consumer, &mut delivered)
+            .await
+            .context("restarting from the oldest message in the stream")?;
         if messages.is_empty() {
             writer.db.batch_execute("").await.context("lost the connection to PostgreSQL")?;
             continue;
@@ -55,8 +58,11 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
         let decode = |(name, payload): (Option<Name>, _)| Some(Came::new(name?, &Vec::from(payload)));
         let came: Vec<Came> = spawn_blocking(move || raw.into_iter().filter_map(decode).collect()).await?;
         let written = timeout(COMMIT, writer.write(&came)).await;
-        let news = written.context("the PostgreSQL commit timed out (is its synchronous standby running?)")?;
-        news.context("cannot write the records to PostgreSQL")?.iter().for_each(|news| shared.lines.emit(news));
+        let news =
+            written.context("the PostgreSQL commit timed out (is its synchronous standby running?)")?;
+        news.context("cannot write the records to PostgreSQL")?
+            .iter()
+            .for_each(|news| shared.lines.emit(news));
         for message in messages {
             message.ack().await.map_err(|error| anyhow!(error))?;
         }

@@ -29,15 +29,21 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
     loop {
         for erased in db.query("SELECT clinic, patient FROM erased WHERE NOT done LIMIT 100", &[]).await? {
             let (clinic, patient): (&str, &str) = (erased.try_get(0)?, erased.try_get(1)?);
-            let counted =
-                db.query_one(ERASE, &[&clinic, &patient]).await.context("cannot erase a patient's records; retrying")?;
+            let counted = db
+                .query_one(ERASE, &[&clinic, &patient])
+                .await
+                .context("cannot erase a patient's records; retrying")?;
             let samples: i64 = counted.try_get(0)?;
             shared
                 .lines
                 .emit(&json!({"event": "erased", "clinic": clinic, "patient": patient, "samples": samples}));
         }
         let keep = shared.settings.keep.as_secs_f64();
-        while let Some(week) = db.query_opt(DROP, &[&keep]).await.context("cannot delete an expired week of records; retrying")? {
+        while let Some(week) = db
+            .query_opt(DROP, &[&keep])
+            .await
+            .context("cannot delete an expired week of records; retrying")?
+        {
             shared.lines.emit(&json!({"event": "dropped", "week": week.try_get::<_, &str>(0)?}));
         }
         shared.stands(PART, None);

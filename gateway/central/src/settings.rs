@@ -69,8 +69,9 @@ impl Settings {
     /// # Errors
     /// Fails if the file is unreadable or invalid; the message explains the fix.
     pub fn read(path: &Path) -> Result<Self, Stop> {
-        let text = file::read_text(path, MAX_FILE)
-            .map_err(|error| format!("{error}; specify the configuration file with --config, or try: central demo"));
+        let text = file::read_text(path, MAX_FILE).map_err(|error| {
+            format!("{error}; specify the configuration file with --config, or try: central demo")
+        });
         text.and_then(|text| Self::parse(&text, path))
             .map_err(|why| Stop::new(Exit::Configuration, format!("{}: {why}", path.display())))
     }
@@ -127,7 +128,9 @@ impl Written {
             _ if is_local => config.ssl_mode(SslMode::Disable),
             SslMode::Disable if self.allow_plain => &mut config,
             SslMode::Disable => {
-                return Err("sslmode=disable sends vitals unencrypted; remove it, or set allow_plain = true".into());
+                return Err(
+                    "sslmode=disable sends vitals unencrypted; remove it, or set allow_plain = true".into()
+                );
             }
             _ => config.ssl_mode(SslMode::Require),
         };
@@ -142,9 +145,9 @@ impl Written {
     fn web(&self) -> Result<Option<SocketAddr>, String> {
         let address = match self.web.as_deref() {
             Some("off") => return Ok(None),
-            Some(typed) => typed
-                .parse()
-                .map_err(|_| format!("web must be an address such as \"127.0.0.1:{WEB_PORT}\", or \"off\""))?,
+            Some(typed) => typed.parse().map_err(|_| {
+                format!("web must be an address such as \"127.0.0.1:{WEB_PORT}\", or \"off\"")
+            })?,
             None => SocketAddr::from((Ipv4Addr::LOCALHOST, WEB_PORT)),
         };
         if self.token_file.is_none() {

@@ -129,7 +129,9 @@ pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<
 impl ClinicStatus {
     fn show(&mut self, picture: Picture, with_beds: bool) {
         self.worries.extend(
-            picture.is_replaced.then(|| "this gateway is SUPERSEDED by a newer copy and serves no clients".into()),
+            picture
+                .is_replaced
+                .then(|| "this gateway is SUPERSEDED by a newer copy and serves no clients".into()),
         );
         self.worries.extend(picture.trouble.map(|why| format!("the gateway reports: {}", short(&why))));
         self.title = picture.title.as_deref().map(short);
@@ -214,7 +216,10 @@ impl fmt::Display for Status {
             writeln!(f, "WARNING: {trouble}")?;
         }
         if self.clinics.is_empty() {
-            return writeln!(f, "No clinic has connected yet. Add [central] to a gateway's configuration file.");
+            return writeln!(
+                f,
+                "No clinic has connected yet. Add [central] to a gateway's configuration file."
+            );
         }
         let width = self.clinics.iter().map(|one| one.clinic.len()).max().unwrap_or_default().max(6);
         writeln!(f, "{:width$}  {:18}  {:>8}  {:>6}  BEHIND", "CLINIC", "HEARD", "PATIENTS", "ALARMS")?;

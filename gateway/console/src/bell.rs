@@ -122,7 +122,11 @@ mod tests {
         for second in 125..150 {
             bell.quiet(Monotonic(second * 1_000));
         }
-        assert_eq!(rings(&mut bell, 125..150), [125, 135, 145], "key presses must not mute a patient's alarm");
+        assert_eq!(
+            rings(&mut bell, 125..150),
+            [125, 135, 145],
+            "key presses must not mute a patient's alarm"
+        );
         bell.watch(&heard(&[LOW, MEDIUM, (HIGH.0, true)]));
         assert_eq!(rings(&mut bell, 150..180), [175]);
         bell.watch(&heard(&[]));
@@ -144,7 +148,11 @@ mod tests {
         let mut bell = Bell::default();
         bell.hear(true);
         bell.quiet(Monotonic(0));
-        assert_eq!(bell.rings(Monotonic(1)), Some(Priority::High), "the sound must play once before it can be muted");
+        assert_eq!(
+            bell.rings(Monotonic(1)),
+            Some(Priority::High),
+            "the sound must play once before it can be muted"
+        );
         for second in 5..50 {
             bell.quiet(Monotonic(second * 1_000));
         }

@@ -103,7 +103,10 @@ impl Target {
                 None => Err(not_running(&where_, id)),
             },
             (0, _) => {
-                let said = format!("no gateway is running {where_}; to use a running one, add {}", flags(others).await);
+                let said = format!(
+                    "no gateway is running {where_}; to use a running one, add {}",
+                    flags(others).await
+                );
                 Err(exit::unavailable(said))
             }
             _ => Err(exit::usage(format!("several gateways are running; add {}", flags(meant).await))),
@@ -281,7 +284,8 @@ impl Client {
     pub fn say_if_elsewhere(&self) {
         static IS_SAID: AtomicBool = AtomicBool::new(false);
         if let Some(doctor) = self.elsewhere.as_ref().filter(|_| !IS_SAID.swap(true, Ordering::Relaxed)) {
-            let said = "which has a non-default data directory; select another with --data-dir or VITALWARD_HOME";
+            let said =
+                "which has a non-default data directory; select another with --data-dir or VITALWARD_HOME";
             writeln!(io::stderr(), "note: using the running gateway of {doctor}, {said}").ok();
         }
     }
@@ -295,8 +299,7 @@ impl Client {
         match self.caller.request_within::<Option<String>>(ANSWER_LIMIT, &Request::ReplacedSince {}).await {
             Ok(Some(since)) => {
                 let since = time::exactly(&since);
-                let said =
-                    format!("this gateway is a SUPERSEDED PRIMARY and has no ward data after {since}");
+                let said = format!("this gateway is a SUPERSEDED PRIMARY and has no ward data after {since}");
                 writeln!(io::stderr(), "WARNING: {said}. What to do: gateway status").ok();
                 Ok(())
             }

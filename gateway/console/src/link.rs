@@ -52,7 +52,8 @@ impl Link {
     /// # Errors
     /// Fails if the gateway is unreachable.
     pub(crate) async fn open(target: &Target) -> Result<Self, Stop> {
-        let broken = |error: std::io::Error| exit::unavailable(format!("lost the connection to the gateway: {error}"));
+        let broken =
+            |error: std::io::Error| exit::unavailable(format!("lost the connection to the gateway: {error}"));
         let events = target.connect().await?.watch(true).await.map_err(broken)?;
         let (replies, answers) = mpsc::channel(QUEUE);
         let (readings, questions) = mpsc::channel(QUEUE);

@@ -4,7 +4,9 @@ use gateway_model::view::{OfferView, Status};
 
 /// The warning that the gateway accepts only local connections, with the command that enables network access.
 pub fn only_here(doctor: &str) -> String {
-    format!("Pairing works on this machine only. To allow network access, run once: gateway --id {doctor} --lan")
+    format!(
+        "Pairing works on this machine only. To allow network access, run once: gateway --id {doctor} --lan"
+    )
 }
 
 /// The shortest pairing command, for display in the console.

@@ -164,12 +164,15 @@ impl Plain {
 
     fn tell_troubles(&mut self, state: &State, now: Now) -> io::Result<()> {
         let deaf = match (state.gone, state.silence(now.mono)) {
-            (Some(_), _) => Some("lost the connection to the gateway. This console is NOT MONITORING patients"),
+            (Some(_), _) => {
+                Some("lost the connection to the gateway. This console is NOT MONITORING patients")
+            }
             (None, Some(_)) => Some("the gateway is not responding. Earlier values may be out of date"),
             (None, None) => None,
         };
         if let Some((said, since)) = self.outage.take_if(|(said, _)| Some(*said) != deaf) {
-            self.teller.say(now.wall, &format!("RESOLVED after {}: {said}", Readable(now.mono.since(since))))?;
+            self.teller
+                .say(now.wall, &format!("RESOLVED after {}: {said}", Readable(now.mono.since(since))))?;
         }
         if let Some(said) = deaf.filter(|_| self.outage.is_none()) {
             self.outage = Some((said, now.mono));

@@ -55,8 +55,10 @@ impl Wish {
         };
         match text {
             Some(text) if is_long => {
-                let said =
-                    format!("NOT SENT YET after {}: telephone or visit the patients. {text}", Readable(waits));
+                let said = format!(
+                    "NOT SENT YET after {}: telephone or visit the patients. {text}",
+                    Readable(waits)
+                );
                 (true, said)
             }
             Some(text) => (true, format!("NOT SENT YET: {text}")),

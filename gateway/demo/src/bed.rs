@@ -134,7 +134,9 @@ impl Patient {
     async fn admit(plan: &Plan, door: &Door, home: &Path) -> anyhow::Result<Self> {
         let id = plan.patient.clone();
         let code = door.invite(ClientKind::Patient, &id).await?;
-        let cable = Cable::to(door.facts.patients).await.context("cannot open a port for the patient's connection")?;
+        let cable = Cable::to(door.facts.patients)
+            .await
+            .context("cannot open a port for the patient's connection")?;
         let config = AgentConfig {
             id: Some(id.clone()),
             doctor: Some(door.ward.identity().doctor.clone()),

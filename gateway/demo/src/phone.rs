@@ -49,11 +49,13 @@ pub async fn sign_in(ward: &Ward, voice: &Voice) -> anyhow::Result<()> {
     let (mut desk, mut news) = (Client::connect(ward.data_dir()).await?, ward.subscribe());
     let kind = ChannelKind::Telegram;
     let tests: Vec<ChannelTest> = desk.request(&Request::TestChannel { name: kind.to_string() }).await?;
-    let ChannelTest { confirmed, answer, .. } = tests.first().context("the gateway did not test the Telegram bot")?;
+    let ChannelTest { confirmed, answer, .. } =
+        tests.first().context("the gateway did not test the Telegram bot")?;
     anyhow::ensure!(confirmed, "Telegram: {answer}");
     employ(&mut desk, nurse).await?;
     let add = Request::AddChannel { name: nurse.into(), kind, address: None, names: false };
-    let code = desk.request::<AddedChannel>(&add).await?.code.context("the gateway returned no sign-in code")?;
+    let code =
+        desk.request::<AddedChannel>(&add).await?.code.context("the gateway returned no sign-in code")?;
     voice.print(&format!("You are {nurse}, and {answer}. Send it: /start {code}"));
     voice.emit(ward.age(), "demo", json!({"event": "chat_invited", "who": nurse, "code": code}));
     let signed_in = heard(&mut news, PERSON, |what| {
@@ -63,6 +65,8 @@ pub async fn sign_in(ward: &Ward, voice: &Voice) -> anyhow::Result<()> {
         )
     });
     signed_in.await.context("the Telegram bot did not receive the sign-in code")?;
-    voice.print("Signed in. A cardiac arrest alarm will follow shortly: press \"Accept\" when your phone rings.\n");
+    voice.print(
+        "Signed in. A cardiac arrest alarm will follow shortly: press \"Accept\" when your phone rings.\n",
+    );
     Ok(())
 }

@@ -267,5 +267,7 @@ pub(crate) async fn heard(
             }
         }
     };
-    tokio::time::timeout(limit, wait).await.with_context(|| format!("timed out after {} s", limit.as_secs()))?
+    tokio::time::timeout(limit, wait)
+        .await
+        .with_context(|| format!("timed out after {} s", limit.as_secs()))?
 }

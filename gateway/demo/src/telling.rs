@@ -274,7 +274,10 @@ impl Teller {
             Happening::Stopping { .. } => {
                 self.tell_vitals(at);
                 self.is_over = true;
-                Some("The gateway is shutting down; after a restart, clients would reconnect automatically".into())
+                Some(
+                    "The gateway is shutting down; after a restart, clients would reconnect automatically"
+                        .into(),
+                )
             }
             Happening::Refused { .. }
             | Happening::Gap { .. }
@@ -315,9 +318,7 @@ impl Teller {
                 self.absent.remove(patient);
                 self.voice.say(
                     at,
-                    &format!(
-                        "{patient} reconnected automatically with its single-use ticket, {took} ms"
-                    ),
+                    &format!("{patient} reconnected automatically with its single-use ticket, {took} ms"),
                 );
             }
             AgentEvent::AlertRefused { reason }
@@ -349,8 +350,10 @@ impl Teller {
                 );
                 let is_told = self.arrived.is_multiple_of(10) || self.arrived == self.patients;
                 if self.patients > FEW && is_told {
-                    let sentence =
-                        format!("{} of {} patients and their wearables are connected", self.arrived, self.patients);
+                    let sentence = format!(
+                        "{} of {} patients and their wearables are connected",
+                        self.arrived, self.patients
+                    );
                     self.voice.say(at, &sentence);
                 }
             }
@@ -390,8 +393,7 @@ impl Teller {
             self.voice.emit(at, "demo", line);
         }
         let AlertReport { alert, recipients, decrypted, acknowledged, missing, p50_ms, last_ms, .. } = report;
-        let mut said =
-            format!("{decrypted} of {recipients} received the alert, {acknowledged} read it");
+        let mut said = format!("{decrypted} of {recipients} received the alert, {acknowledged} read it");
         let is_first = self.counted.insert(alert.clone());
         if let (true, true, Some(p50), Some(last)) = (is_first, missing.is_empty(), p50_ms, last_ms) {
             // Writing to a string cannot fail.

@@ -210,7 +210,11 @@ mod tests {
         let other = TcpStream::connect(address).await.unwrap();
         assert!(refusal("bug.invalid").await.contains("eof"), "the panicking connection is closed");
         assert!(refusal("next.invalid").await.contains("alert"), "the next connection gets a response");
-        assert_eq!(other.try_read(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock, "the earlier connection stays open");
+        assert_eq!(
+            other.try_read(&mut [0]).unwrap_err().kind(),
+            io::ErrorKind::WouldBlock,
+            "the earlier connection stays open"
+        );
         assert!(!serving.is_finished());
     }
 

@@ -217,7 +217,10 @@ async fn require_post_quantum_accepts_only_suite_4() {
     let all = [Suite::Wearable, Suite::Ascon, Suite::Hybrid];
     let (suite, _, ticket) = log_in(&strict, &identity, &all, None).await.unwrap();
     assert_eq!(suite, Suite::Hybrid);
-    assert!(log_in(&strict, &identity, &all, Some(ticket)).await.unwrap().1, "a post-quantum session can be resumed");
+    assert!(
+        log_in(&strict, &identity, &all, Some(ticket)).await.unwrap().1,
+        "a post-quantum session can be resumed"
+    );
 }
 
 #[tokio::test]

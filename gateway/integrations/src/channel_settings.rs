@@ -119,7 +119,8 @@ impl ChannelSettings {
 
     /// Returns the settings that the `production` profile rejects, each with its section name and index.
     pub fn unfit(&self) -> Vec<(&'static str, usize, Unfit)> {
-        let plain = ("allow_plain", "alarms and secrets would be sent unencrypted; use TLS, and delete this line");
+        let plain =
+            ("allow_plain", "alarms and secrets would be sent unencrypted; use TLS, and delete this line");
         let open = (
             "server",
             "without token_file, anyone who knows a topic can read its alarms; use a server that requires a token",

@@ -447,10 +447,7 @@ pub fn alarm_warnings(alarms: &[AlarmView], later: Duration) -> Vec<String> {
     let latch = urgent()
         .any(|alarm| alarm.owner.is_none())
         .then(|| "Unanswered alarms stay latched until they are accepted.".into());
-    urgent()
-        .map(|alarm| format!("ACTIVE ALARM: {}", Word::of(alarm, later).whole()))
-        .chain(latch)
-        .collect()
+    urgent().map(|alarm| format!("ACTIVE ALARM: {}", Word::of(alarm, later).whole())).chain(latch).collect()
 }
 
 /// Whether to show the pulse in place of an unknown heart rate. "No beat" is a known result, and is never replaced.

@@ -156,7 +156,9 @@ impl<T: Clone> Latest<T> {
 
 impl<T: Clone + Serialize> Serialize for Latest<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.get().ok_or_else(|| S::Error::custom("a newer snapshot has superseded this one"))?.serialize(serializer)
+        self.get()
+            .ok_or_else(|| S::Error::custom("a newer snapshot has superseded this one"))?
+            .serialize(serializer)
     }
 }
 

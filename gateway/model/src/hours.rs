@@ -26,7 +26,9 @@ struct Span {
 
 /// The text is not a valid weekly schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("write hours like 22:00-06:00, or with days: \"Mon-Fri 06:00-14:00, Sat 08:00-12:00\"; off removes them")]
+#[error(
+    "write hours like 22:00-06:00, or with days: \"Mon-Fri 06:00-14:00, Sat 08:00-12:00\"; off removes them"
+)]
 pub struct NoHours;
 
 impl Hours {

@@ -314,7 +314,11 @@ mod tests {
         assert_eq!(source("2001:db8:1:2:3:4:5:6"), source("2001:db8:1:2::9"));
         assert_ne!(source("2001:db8:1:2::9"), source("2001:db8:1:3::9"));
         assert_ne!(source("192.0.2.1"), source("192.0.2.2"));
-        assert_eq!(source("::ffff:192.0.2.1"), source("192.0.2.1"), "an IPv4-mapped address is the same source");
+        assert_eq!(
+            source("::ffff:192.0.2.1"),
+            source("192.0.2.1"),
+            "an IPv4-mapped address is the same source"
+        );
     }
 
     #[tokio::test]

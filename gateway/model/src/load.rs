@@ -137,7 +137,12 @@ mod tests {
             ..easy
         };
         let worries = tight.worries();
-        let parts = ["0 of 12000 connection slots", "19000 of 20000 files", "only 10 MB of memory", "the disk is slow"];
+        let parts = [
+            "0 of 12000 connection slots",
+            "19000 of 20000 files",
+            "only 10 MB of memory",
+            "the disk is slow",
+        ];
         assert!(
             worries.len() == parts.len()
                 && parts.iter().zip(&worries).all(|(part, said)| said.contains(part)),

@@ -208,7 +208,10 @@ impl Signs {
                 value: number.to_string(),
             });
         }
-        #[expect(clippy::cast_possible_truncation, reason = "the range check above ensures that it fits an i16")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "the range check above ensures that it fits an i16"
+        )]
         let rounded = rounded as i16;
         *self = self.with(part, Some(rounded));
         Ok(())
@@ -488,7 +491,11 @@ mod tests {
                 "{value}"
             );
         }
-        assert_eq!([scale_two(92, None), scale_two(93, None)], [Some(0), None], "93 % needs the oxygen status");
+        assert_eq!(
+            [scale_two(92, None), scale_two(93, None)],
+            [Some(0), None],
+            "93 % needs the oxygen status"
+        );
     }
 
     #[test]

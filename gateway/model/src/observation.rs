@@ -75,13 +75,17 @@ impl fmt::Display for Observation {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BadObservation {
     /// No value was entered.
-    #[error("enter at least one observation, for example: gateway observe P001 --bp 120/80 --acvpu A --oxygen no")]
+    #[error(
+        "enter at least one observation, for example: gateway observe P001 --bp 120/80 --acvpu A --oxygen no"
+    )]
     Nothing,
     /// A value is outside its plausible range.
     #[error(transparent)]
     Impossible(#[from] Impossible),
     /// The diastolic pressure is implausibly low, or not below the systolic pressure.
-    #[error("enter blood pressure with the higher number first, such as 120/80; omit a diastolic value below 10")]
+    #[error(
+        "enter blood pressure with the higher number first, such as 120/80; omit a diastolic value below 10"
+    )]
     Pressure,
     /// The patient is too young for NEWS2.
     #[error("{0} is under {ADULT}: NEWS2 does not apply to children")]

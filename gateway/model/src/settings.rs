@@ -94,7 +94,9 @@ impl FromStr for WebListen {
         if typed.trim().eq_ignore_ascii_case("off") {
             return Ok(Self::Off);
         }
-        parse_listen(typed, WEB_PORT).map(Self::At).map_err(|why| format!("{why}; off disables the web interface"))
+        parse_listen(typed, WEB_PORT)
+            .map(Self::At)
+            .map_err(|why| format!("{why}; off disables the web interface"))
     }
 }
 

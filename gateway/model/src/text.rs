@@ -23,7 +23,8 @@ pub fn refusal(reason: &str) -> &str {
     if is_unknown { "it was revoked, or never paired here" } else { reason }
 }
 /// The warning shown when a second device is assigned to a patient.
-pub const SAME_BODY: &str = "Both devices must be on the same body: a heartbeat on one device can mask a cardiac arrest on the other";
+pub const SAME_BODY: &str =
+    "Both devices must be on the same body: a heartbeat on one device can mask a cardiac arrest on the other";
 
 /// The severity with which a message is displayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

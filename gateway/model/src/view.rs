@@ -432,10 +432,7 @@ impl Status {
 /// The low-disk-space warning, if `days` until the disk is full is below the threshold.
 fn short_of_room(days: u64) -> Option<String> {
     (days < SHORT_OF_ROOM).then(|| {
-        format!(
-            "the disk will be full in about {}; add space, or shorten keep_vitals",
-            several(days, "day")
-        )
+        format!("the disk will be full in about {}; add space, or shorten keep_vitals", several(days, "day"))
     })
 }
 

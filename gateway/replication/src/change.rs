@@ -29,7 +29,9 @@ use crate::{
 async fn visit(ward: &Ward, address: &str, known: wire::Known, by_code: bool) -> Result<Met, Ended> {
     let doctor = ward.identity().doctor.clone();
     let socket = dial(address).await.map_err(|error| match Ended::from(error) {
-        Ended::Trouble(why) => Ended::said(format!("{why}; on the replica, run: gateway second follow --id {doctor}")),
+        Ended::Trouble(why) => {
+            Ended::said(format!("{why}; on the replica, run: gateway second follow --id {doctor}"))
+        }
         ended => ended,
     })?;
     let visited = spawn_blocking(move || {
@@ -72,8 +74,10 @@ pub async fn add(
     if let Some(second) =
         ward.second_view().filter(|it| it.state == SecondState::InStep && it.address != address)
     {
-        let said =
-            format!("{} is already the replica and is in sync; remove it first: gateway second remove", second.address);
+        let said = format!(
+            "{} is already the replica and is in sync; remove it first: gateway second remove",
+            second.address
+        );
         return Err(ErrorCode::HasSecond.error(said));
     }
     let secret = match visit(ward, &address, code.to_string().into_bytes().into(), true).await {

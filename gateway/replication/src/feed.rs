@@ -211,7 +211,9 @@ impl<'a> Feed<'a> {
                     continue;
                 }
                 Err(error) => {
-                    return Err(Ended::said(format!("samples/{file} cannot be read on the primary: {error}")));
+                    return Err(Ended::said(format!(
+                        "samples/{file} cannot be read on the primary: {error}"
+                    )));
                 }
             };
             for part in content.chunks(CHUNK) {

@@ -26,7 +26,9 @@ pub(crate) fn serve(follower: &Follower, socket: TcpStream) {
     let Met { mut wire, secret } =
         match Wire::answer(socket, &follower.doctor, &|by_code| follower.known(by_code)) {
             Ok(met) => met,
-            Err(ended) => return tracing::debug!(?source, ?ended, "rejected a connection that is not from the primary"),
+            Err(ended) => {
+                return tracing::debug!(?source, ?ended, "rejected a connection that is not from the primary");
+            }
         };
     follower.seen().heard = follower.clock.now().mono;
     let mut link = Link { follower, turn: 0, file: Vec::new() };

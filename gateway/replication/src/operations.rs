@@ -64,10 +64,8 @@ impl Desk for Operations {
                         view.said()
                     ),
                 };
-                let said = format!(
-                    "this is the replica of {}, which serves no clients; {stands}",
-                    follower.doctor
-                );
+                let said =
+                    format!("this is the replica of {}, which serves no clients; {stands}", follower.doctor);
                 Err(unavailable(said).coded("is_second"))
             }
         }

@@ -172,7 +172,9 @@ async fn hear(ward: &Ward, ended: Ended) {
             ward.store().mirror().go(Step::Refused);
             return ward.failover().yield_to(began).await;
         }
-        Ended::Lives(_) => "it is a superseded primary; set it up again as a replica: gateway second follow".into(),
+        Ended::Lives(_) => {
+            "it is a superseded primary; set it up again as a replica: gateway second follow".into()
+        }
         Ended::HoldOn => "it started a failover and has not reported the result".into(),
         Ended::Trouble(trouble) => trouble,
     };

@@ -129,7 +129,9 @@ impl Wire {
         let (pake, share) = Pake::start_a(&mut system_rng(), known, doctor.as_str().as_bytes(), &binding);
         wire.send(&Greeting::Begin { version: VERSION, doctor: doctor.to_string(), by_code, share }, &[])?;
         let refused = |answer| match answer {
-            Greeting::No(No::Version) => Ended::said("it runs another version; install the same version on both servers"),
+            Greeting::No(No::Version) => {
+                Ended::said("it runs another version; install the same version on both servers")
+            }
             Greeting::No(No::OtherDoctor) => Ended::said(format!("it was not set up with --id {doctor}")),
             Greeting::No(No::Unknown) if by_code => Ended::said(
                 "it has no valid pairing code; for a new one, run on the replica: gateway second follow",
@@ -186,7 +188,9 @@ impl Wire {
     }
 
     fn refuse(mut self, no: No, bytes: &[u8]) -> Ended {
-        self.send(&Greeting::No(no), bytes).err().unwrap_or_else(|| Ended::said("the peer's handshake was refused"))
+        self.send(&Greeting::No(no), bytes)
+            .err()
+            .unwrap_or_else(|| Ended::said("the peer's handshake was refused"))
     }
 
     fn met(mut self, key: &Secret<purpose::PakeKey>, by_code: bool) -> Met {
@@ -241,9 +245,10 @@ impl Wire {
         match self.receive()? {
             (FromReplica::HoldOn, _) => Err(Ended::HoldOn),
             (FromReplica::Lives(began), _) => Err(Ended::Lives(began)),
-            (FromReplica::Cannot(why), _) => {
-                Err(Ended::said(format!("it reports: {}", host::text::begin(&host::text::harmless(&why), 200))))
-            }
+            (FromReplica::Cannot(why), _) => Err(Ended::said(format!(
+                "it reports: {}",
+                host::text::begin(&host::text::harmless(&why), 200)
+            ))),
             answer => Ok(answer),
         }
     }

@@ -492,7 +492,8 @@ impl Sim {
                 outsider.handle_bytes(&frame, now, &mut self.rng);
                 while let Some(event) = outsider.poll_event() {
                     if let Event::Alert { alert, epoch } = event {
-                        self.violations.push(format!("a revoked client decrypted {} of epoch {epoch:?}", alert.id()));
+                        self.violations
+                            .push(format!("a revoked client decrypted {} of epoch {epoch:?}", alert.id()));
                     }
                 }
             }
@@ -521,7 +522,10 @@ impl Sim {
                 let is_theirs = |sent: &Broadcast| sent.epoch == *epoch && sent.members.contains(&connection);
                 if !self.broadcasts.iter().any(is_theirs) {
                     let id = &self.clients[index].id;
-                    self.violations.push(format!("{id} decrypted {} of {epoch} without being a group member", alert.id()));
+                    self.violations.push(format!(
+                        "{id} decrypted {} of {epoch} without being a group member",
+                        alert.id()
+                    ));
                 }
             }
             Event::VitalsAcked(_) => {

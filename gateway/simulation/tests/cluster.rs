@@ -118,7 +118,11 @@ fn broadcasts_reach_1_10_and_100_patients() {
         }
         for client in 0..patients {
             let by_broadcast = patient(&ward.sim, client).by_broadcast;
-            assert_eq!(by_broadcast, ward.alerts.len(), "alerts must arrive under the group key, not by a resend");
+            assert_eq!(
+                by_broadcast,
+                ward.alerts.len(),
+                "alerts must arrive under the group key, not by a resend"
+            );
         }
     }
 }

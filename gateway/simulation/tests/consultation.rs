@@ -355,7 +355,11 @@ fn flooding_client_is_rejected_until_the_next_day() {
     sim.node.restore(&empty);
     sim.run_until_quiet();
     next_day(&mut sim);
-    assert_eq!(staff_read(&mut sim, 0).len(), 501, "the daily limit must not lose messages that are resent after a restore");
+    assert_eq!(
+        staff_read(&mut sim, 0).len(),
+        501,
+        "the daily limit must not lose messages that are resent after a restore"
+    );
 }
 
 #[test]

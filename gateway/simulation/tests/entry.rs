@@ -267,7 +267,11 @@ fn new_pairing_revokes_the_old_one_only_after_a_full_login() {
     assert!(olds.events.iter().any(|event| matches!(event, Event::Disconnected(Farewell::Revoked))));
     assert_eq!(clinic.session(&old, None).refusal(), Some(&Refusal::NotPaired));
     let resumed = clinic.session(&old, Some(ticket));
-    assert_eq!(resumed.refusal(), Some(&Refusal::NotPaired), "both the old token and the old key must be revoked");
+    assert_eq!(
+        resumed.refusal(),
+        Some(&Refusal::NotPaired),
+        "both the old token and the old key must be revoked"
+    );
 }
 
 #[test]

@@ -72,7 +72,10 @@ impl Integrations {
         }
         if !self.subscribers.is_empty() {
             let ward = Arc::clone(&api.ward);
-            gateway.keep("the maintenance task for MQTT monitors", async move { ward.mqtt().run_upkeep().await });
+            gateway.keep(
+                "the maintenance task for MQTT monitors",
+                async move { ward.mqtt().run_upkeep().await },
+            );
         }
         for subscriber in self.subscribers {
             gateway.keep("an MQTT subscriber", subscriber.run());

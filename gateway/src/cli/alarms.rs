@@ -257,7 +257,9 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
         AlarmVerb::Other(words) => {
             let text = words.first().map(String::as_str).unwrap_or_default();
             Err(exit::usage(match text.parse::<u64>() {
-                Ok(alarm) => format!("a subcommand is required: gateway alarm accept | reject | show {alarm}"),
+                Ok(alarm) => {
+                    format!("a subcommand is required: gateway alarm accept | reject | show {alarm}")
+                }
                 Err(_) if text == "list" => "alarms are listed by: gateway alarms".into(),
                 Err(_) => format!(
                     "gateway alarm accept | reject | show N; gateway alarms lists them. Did you mean to send {text:?} to patients? gateway alert {text:?}"
@@ -286,8 +288,10 @@ fn of(alarm: &AlarmView) -> String {
 }
 
 fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
-    let ended =
-        alarm.ended.as_deref().map_or_else(|| "still active".into(), |at| format!("ended {}", time::exactly(at)));
+    let ended = alarm
+        .ended
+        .as_deref()
+        .map_or_else(|| "still active".into(), |at| format!("ended {}", time::exactly(at)));
     let mut said = format!(
         "alarm {}, {}: {}\nbegan {}, {ended}, {}",
         alarm.alarm,
@@ -346,7 +350,10 @@ fn said_times(AllTimes { times, reminders }: &AllTimes) -> String {
         (duration(nobody_ms), "all screens mark the alarm as unanswered"),
         (duration(unwatched_ms), "a patient is without monitoring: an alarm of high priority"),
         (duration(unwatched_ms / 2), "one vital sign is not measured: an alarm of low priority"),
-        (duration(unwatched_ms.saturating_mul(2)), "the vital sign is still missing: an alarm of medium priority"),
+        (
+            duration(unwatched_ms.saturating_mul(2)),
+            "the vital sign is still missing: an alarm of medium priority",
+        ),
         (duration(question_ms), "a patient's message has no answer: an alarm of low priority"),
         ("10 s".into(), "at most, to detect a lost connection to a device or the gateway"),
         (computer_lost, "a patient's computer stays off: an alarm of low priority"),

@@ -55,7 +55,10 @@ pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
     if expires > LONGEST_LIFE {
         let longest = Readable(LONGEST_LIFE);
         // An expiry time that is too long only causes a warning; the alert is still sent.
-        notice(format!("offline patients can receive this alert for at most {longest}, not {}", Readable(expires)));
+        notice(format!(
+            "offline patients can receive this alert for at most {longest}, not {}",
+            Readable(expires)
+        ));
     }
 
     let is_for_some = to.is_some();

@@ -244,8 +244,10 @@ fn print_rows(
         .map(|_| "there may be older rows: add --last 1000, or --until TIME".to_owned());
     // An alert has one row for all its recipients, so filtering by patient shows only the receipts.
     let has_receipt = |row: &EntryView| matches!(row.happening, JournalEvent::Receipt { .. });
-    let alerts = (filter.patient.is_some() && rows.iter().any(has_receipt))
-        .then(|| "to see an alert's text, kind and sender, list without --patient: its row precedes its receipts".to_owned());
+    let alerts = (filter.patient.is_some() && rows.iter().any(has_receipt)).then(|| {
+        "to see an alert's text, kind and sender, list without --patient: its row precedes its receipts"
+            .to_owned()
+    });
     let overviews = filter.patient.as_ref().map(|patient| {
         format!("NOT LISTED: who saw {patient} in the overview of the ward. To list those reads, use --readings without --patient")
     });
@@ -361,7 +363,9 @@ fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
     said.extend(restored(&verdict.restores));
     // Ignore a small difference: rows may have been added since the head was signed.
     if let Some(behind) = (read + archived).checked_sub(head.size).filter(|behind| *behind > 1_000) {
-        said.push(format!("{behind} rows are not in the Merkle tree yet; the gateway adds them while it runs"));
+        said.push(format!(
+            "{behind} rows are not in the Merkle tree yet; the gateway adds them while it runs"
+        ));
     }
     said.push(format!("head: {}, root {}", several(head.size, "row"), hex::encode(head.root)));
     if is_changed {

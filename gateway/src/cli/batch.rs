@@ -95,8 +95,9 @@ fn doubled(rows: &[Row], devices: &[DeviceView]) -> Option<String> {
     let lines = |rows: &[&Row]| rows.iter().map(|row| row.line.to_string()).collect::<Vec<_>>().join(", ");
     let said: Vec<String> =
         of.iter().map(|(patient, rows)| format!("{patient} appears in lines {}", lines(rows))).collect();
-    (!said.is_empty())
-        .then(|| format!("{}. All devices of a patient must be worn by that person. Continue?", said.join("; ")))
+    (!said.is_empty()).then(|| {
+        format!("{}. All devices of a patient must be worn by that person. Continue?", said.join("; "))
+    })
 }
 
 /// The result of provisioning one row.
@@ -381,7 +382,10 @@ mod tests {
     #[test]
     fn invalid_row_rejects_the_file_and_names_its_line() {
         for (text, said) in [
-            ("patient,code\nP001,ABC-DEF-GH2\nP002,ABC-DEF-GH\n", "line 3: invalid code: 1 character is missing"),
+            (
+                "patient,code\nP001,ABC-DEF-GH2\nP002,ABC-DEF-GH\n",
+                "line 3: invalid code: 1 character is missing",
+            ),
             ("patient,code\nP001,\nP002,\n", "line 2: the code is missing\nline 3: the code is missing"),
             ("patient,code\nP001,ABC-DEF-GH2\nP002,abcdefgh2\n", "line 3 repeats the code of line 2"),
             ("patient,code\n,ABC-DEF-GH2\n", "line 2: the patient is missing"),

@@ -98,9 +98,11 @@ impl Verb {
             Self::Channel(typed) => return channels::channel(typed).await,
             Self::Token(verb) => staff::token(verb).await,
             Self::DisconnectAll { common, yes } => {
-                let question = "Disconnect all patients? They receive no emergencies until they press r to reconnect.";
+                let question =
+                    "Disconnect all patients? They receive no emergencies until they press r to reconnect.";
                 not_declined(yes, question)?;
-                let said = |ended: &usize| text::patients(*ended) + " disconnected; each must press r to reconnect";
+                let said =
+                    |ended: &usize| text::patients(*ended) + " disconnected; each must press r to reconnect";
                 common.print(op::DisconnectAll {}, said).await
             }
             Self::Pair { common, wearable, whose, replace, code, network: ssid, open_network, count } => {

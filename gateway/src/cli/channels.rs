@@ -177,9 +177,9 @@ fn added(AddedChannel { who, address, code, link, .. }: &AddedChannel) -> String
         (None, Some(link)) => format!("{who} subscribes in the ntfy app to {link}"),
         (None, None) => format!("{who} now gets alarm emails at {address} only"),
     };
-    let once = code
-        .as_ref()
-        .map(|_| format!("\nthe code works once, within 10 minutes; anyone who sends it can answer alarms as {who}"));
+    let once = code.as_ref().map(|_| {
+        format!("\nthe code works once, within 10 minutes; anyone who sends it can answer alarms as {who}")
+    });
     format!("{said}{}\nthen try it: gateway channel test {who:?}", once.unwrap_or_default())
 }
 
@@ -191,7 +191,10 @@ fn tested(ChannelTest { channel, confirmed, answer, after_ms }: &ChannelTest) ->
 fn timetables(all: &[HoursView], whose: Option<&str>, kind: HoursKind) -> String {
     if all.is_empty() {
         let example = if kind == HoursKind::Rota { "\"Mon-Fri 06:00-14:00\"" } else { "22:00-06:00" };
-        return format!("no hours are set. To set them: gateway {kind} {:?} {example}", whose.unwrap_or("NAME"));
+        return format!(
+            "no hours are set. To set them: gateway {kind} {:?} {example}",
+            whose.unwrap_or("NAME")
+        );
     }
     let rows = all.iter().map(|one| {
         let set = format!("{}, by {}", time::exactly(&one.changed), one.by);

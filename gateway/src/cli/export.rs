@@ -269,9 +269,10 @@ fn not_written(file: &Path, error: &io::Error) -> Stop {
         ErrorKind::AlreadyExists => ("it already exists; choose another name, or add --overwrite", "exists"),
         ErrorKind::NotFound => ("its directory does not exist; create it, or choose another", "file"),
         ErrorKind::PermissionDenied => ("permission denied; choose another directory", "file"),
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => {
-            ("not enough disk space; choose another disk, or narrow the export with --since and --until", "file")
-        }
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => (
+            "not enough disk space; choose another disk, or narrow the export with --since and --until",
+            "file",
+        ),
         _ => (&*error.to_string(), "file"),
     };
     exit::failed(format!("{} was not written: {why}", file.display())).coded(code)

@@ -66,11 +66,7 @@ const GROUPS: [(&str, &[&str], &str); 11] = [
         "gateway backup /media/stick",
     ),
     ("Keys", &["keys", "database-key", "rotate-database-key", "selftest"], "gateway keys list"),
-    (
-        "Audit and integrations",
-        &["journal", "audit", "follow", "token"],
-        "gateway audit list --patient P001",
-    ),
+    ("Audit and integrations", &["journal", "audit", "follow", "token"], "gateway audit list --patient P001"),
 ];
 /// Subcommands of `gateway patient` that have a top-level alias.
 const PATIENT_ALIASES: [(&str, &str); 2] = [("admit", "add"), ("discharge", "discharge")];
@@ -102,7 +98,8 @@ pub fn command() -> Command {
         groups.trim_start()
     );
     // The usage is also shown for an unknown command, such as `gateway start`.
-    let usage = "gateway [OPTIONS]    starts the gateway\n       gateway <COMMAND>    controls the running gateway";
+    let usage =
+        "gateway [OPTIONS]    starts the gateway\n       gateway <COMMAND>    controls the running gateway";
     command
         .help_template("{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}")
         .override_usage(usage)
@@ -141,8 +138,12 @@ fn grouped(command: &Command, width: usize) -> String {
             let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
             let does = about.split_once(". ").map_or(&*about, |(first, _)| first);
             let does = wrap(does.trim_end_matches('.'), width.saturating_sub(INDENT).max(20));
-            text +=
-                &format!("  {:<2$}{}\n", verb.get_name_and_visible_aliases().join(", "), does.join(&format!("\n{:INDENT$}", "")), INDENT - 2);
+            text += &format!(
+                "  {:<2$}{}\n",
+                verb.get_name_and_visible_aliases().join(", "),
+                does.join(&format!("\n{:INDENT$}", "")),
+                INDENT - 2
+            );
         }
     }
     text
@@ -173,7 +174,9 @@ pub fn arranged(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
         words.remove(2);
     }
     let at = if words.get(1).is_some_and(|word| word == "help") { 2 } else { 1 };
-    if let Some((_, name)) = PATIENT_ALIASES.iter().find(|(alias, _)| words.get(at).is_some_and(|word| word == alias)) {
+    if let Some((_, name)) =
+        PATIENT_ALIASES.iter().find(|(alias, _)| words.get(at).is_some_and(|word| word == alias))
+    {
         words.splice(at..=at, ["patient", name].map(OsString::from));
     }
     words
@@ -200,7 +203,8 @@ mod tests {
 
     #[test]
     fn short_help_fits_one_screen_and_shows_how_to_start() {
-        let help = |flag| command().term_width(80).try_get_matches_from(["gateway", flag]).unwrap_err().to_string();
+        let help =
+            |flag| command().term_width(80).try_get_matches_from(["gateway", flag]).unwrap_err().to_string();
         let (short, long) = (help("-h"), help("--help"));
         assert!(short.lines().count() < 24 && short.contains(QUICK_START), "{short}");
         assert!(long.contains("take-over, failover") && long.contains("--keep-vitals"), "{long}");
@@ -208,7 +212,13 @@ mod tests {
 
     #[test]
     fn standard_names_are_aliases() {
-        for (line, name) in [("broadcast Fire", "alert"), ("admit NAME", "patient"), ("discharge P001", "patient"), ("replica", "second"), ("failover", "take-over")] {
+        for (line, name) in [
+            ("broadcast Fire", "alert"),
+            ("admit NAME", "patient"),
+            ("discharge P001", "patient"),
+            ("replica", "second"),
+            ("failover", "take-over"),
+        ] {
             let words = arranged(format!("gateway {line}").split(' ').map(OsString::from));
             assert_eq!(command().try_get_matches_from(words).unwrap().subcommand_name(), Some(name));
         }
@@ -218,7 +228,11 @@ mod tests {
     fn long_help_lists_every_command_within_80_columns() {
         let said = grouped(&Cli::command(), 80);
         for verb in Cli::command().get_subcommands() {
-            assert!(said.contains(&format!("\n  {} ", verb.get_name_and_visible_aliases().join(", "))), "{} in\n{said}", verb.get_name());
+            assert!(
+                said.contains(&format!("\n  {} ", verb.get_name_and_visible_aliases().join(", "))),
+                "{} in\n{said}",
+                verb.get_name()
+            );
         }
         for (_, names, _) in GROUPS {
             assert!(names.iter().all(|name| Cli::command().find_subcommand(name).is_some()), "{names:?}");

@@ -206,9 +206,8 @@ fn keys_in(path: &Path) -> Result<Keys, Stop> {
         .map_err(|_| refuse(&"its directory is missing or not writable"))?;
     match file::read_text(path, keyfile::MAX_FILE).map(Zeroizing::new) {
         Ok(text) if text.trim().is_empty() => Ok(Keys::new()),
-        Ok(text) => {
-            keyfile::parse(&text).map_err(|error| refuse(&format_args!("the file was not changed, because {error}")))
-        }
+        Ok(text) => keyfile::parse(&text)
+            .map_err(|error| refuse(&format_args!("the file was not changed, because {error}"))),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Keys::new()),
         Err(error) => Err(refuse(&error)),
     }

@@ -51,7 +51,8 @@ pub(super) fn secret(what: &str) -> Result<Zeroizing<String>, Stop> {
 
 /// Prompts on the terminal without echoing the input.
 pub(super) fn unseen(question: &str) -> Result<Zeroizing<String>, Stop> {
-    let failed = |error: io::Error| exit::failed(format!("cannot read hidden input from this terminal: {error}"));
+    let failed =
+        |error: io::Error| exit::failed(format!("cannot read hidden input from this terminal: {error}"));
     let mut out = io::stderr();
     // Disable echo before printing the prompt, so that even the first keystrokes are hidden.
     enable_raw_mode().map_err(failed)?;

@@ -127,7 +127,9 @@ impl MessageArgs {
         let request = Request::Message { patient: patient.to_owned(), text, id, attachment, wait_ms };
         let sent: MessageView = gateway.ask(&request).await.map_err(|stop| match Stop::exit_of(&stop) {
             Exit::Unavailable => {
-                let said = format!("{stop}. The message may have been sent anyway; check with: gateway messages {patient}");
+                let said = format!(
+                    "{stop}. The message may have been sent anyway; check with: gateway messages {patient}"
+                );
                 exit::unavailable(said)
             }
             _ => not_sent(&stop),

@@ -36,7 +36,9 @@ impl Moment {
 pub(super) fn parse_moment(text: &str) -> Result<Moment, String> {
     let now = local(now()).ok_or("this machine's clock is not set")?;
     moment(text.trim(), &now).ok_or_else(|| {
-        format!("{text:?} is not a valid time; use 8h (ago), 14:00, yesterday, 2026-12-20 or \"2026-12-20 14:00\"")
+        format!(
+            "{text:?} is not a valid time; use 8h (ago), 14:00, yesterday, 2026-12-20 or \"2026-12-20 14:00\""
+        )
     })
 }
 
@@ -45,8 +47,9 @@ pub(super) fn parse_end(text: &str) -> Result<UnixMillis, String> {
     if let Ok(from_now) = parse_duration(&text.replace(' ', "")) {
         return Ok(now() + from_now);
     }
-    let typed = parse_moment(text)
-        .map_err(|_| format!("{text:?} is not a valid time; use 2h (from now), 16:00 or \"2026-12-22 08:00\""))?;
+    let typed = parse_moment(text).map_err(|_| {
+        format!("{text:?} is not a valid time; use 2h (from now), 16:00 or \"2026-12-22 08:00\"")
+    })?;
     Ok(typed.next.unwrap_or(typed.at))
 }
 
@@ -92,7 +95,9 @@ pub(super) fn time_range(
     until: Option<Moment>,
 ) -> Result<(Option<u64>, Option<u64>), Stop> {
     match (since.map(|since| since.at.0), until.map(|until| until.after(since).0)) {
-        (Some(since), Some(until)) if until <= since => Err(exit::usage("--until must be later than --since")),
+        (Some(since), Some(until)) if until <= since => {
+            Err(exit::usage("--until must be later than --since"))
+        }
         range => Ok(range),
     }
 }

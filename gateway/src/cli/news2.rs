@@ -79,7 +79,9 @@ pub(super) async fn news2(common: &Common, what: Option<String>, scale: Option<u
             let score = common.print_response(&Request::OxygenScale { patient, scale }, whole).await?;
             if scale == 2 { super::alarms::offer_scale_2_limits(common, score.patient).await } else { Ok(()) }
         }
-        (None, Some(_)) => Err(exit::usage("--scale requires a patient, for example: gateway news2 P001 --scale 2")),
+        (None, Some(_)) => {
+            Err(exit::usage("--scale requires a patient, for example: gateway news2 P001 --scale 2"))
+        }
         (patient @ Some(_), None) => {
             let scores = common.call(op::News2 { patient }).await?;
             let Some(score) = scores.first() else { return Ok(()) };

@@ -205,8 +205,10 @@ pub(super) async fn begin(start: &Start, secret: Option<Password>, is_quiet: boo
 }
 
 fn settings_of(service: &Service) -> Stop {
-    let said =
-        format!("this gateway is the service {}; to change its settings, pass these flags to: gateway install", service.name);
+    let said = format!(
+        "this gateway is the service {}; to change its settings, pass these flags to: gateway install",
+        service.name
+    );
     exit::usage(said)
 }
 
@@ -253,8 +255,10 @@ pub(super) async fn end(mut client: Client) -> Result<(), Stop> {
 /// Waits until a gateway started as a service responds.
 pub(super) async fn wait_for(start: &Start, service: &Service) -> Result<(), Stop> {
     timeout(PATIENCE, start.target().connect_again(LOOK)).await.map(drop).map_err(|_| {
-        let said =
-            format!("the service was started, but the gateway does not respond; see its log: {}", service.log());
+        let said = format!(
+            "the service was started, but the gateway does not respond; see its log: {}",
+            service.log()
+        );
         exit::unavailable(said)
     })
 }

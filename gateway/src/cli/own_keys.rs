@@ -45,8 +45,7 @@ pub(super) async fn rotate(
             return rotate::rotate_database_key(rotate::Stopped::meant_by(common, secret_file)?).await;
         }
         [name] if name == RECOVERY => {
-            let question =
-                "The current recovery key will no longer unlock the backup. Can you write down a new one now?";
+            let question = "The current recovery key will no longer unlock the backup. Can you write down a new one now?";
             agreed(yes, question)?;
             return backup::recovery_key(common, true).await;
         }
@@ -79,7 +78,9 @@ const fn noticed(key: KeyName) -> Option<&'static str> {
         KeyName::Alert => {
             Some("With a new alert key every browser has to sign in again, including wall displays.")
         }
-        KeyName::Web => Some("With a new web key browsers warn until they trust it: gateway web explains how."),
+        KeyName::Web => {
+            Some("With a new web key browsers warn until they trust it: gateway web explains how.")
+        }
         KeyName::Login
         | KeyName::Tls
         | KeyName::Devices
@@ -137,8 +138,7 @@ pub(super) fn said(keys: &[OwnKeyView]) -> String {
         } else {
             format!("{patient}'s wearable {client}")
         };
-        let next =
-            if *takes_keys { "updates automatically when it connects" } else { "update its program" };
+        let next = if *takes_keys { "updates automatically when it connects" } else { "update its program" };
         [who, keys.join(", "), next.into()]
     };
     said += "\n";

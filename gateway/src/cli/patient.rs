@@ -305,14 +305,14 @@ fn list(people: &[PersonView]) -> String {
     });
     let mut text = table(["ID", "NAME", "ROOM", "STATE", "DEVICES"], rows);
     if !twins.is_empty() {
-        text +=
-            &format!("\nthese ids differ only in capitals, so type them exactly: {}", twins.join(", "));
+        text += &format!("\nthese ids differ only in capitals, so type them exactly: {}", twins.join(", "));
     }
     text
 }
 
 pub(super) async fn clinic(common: &Common, name: Option<String>, phone: Option<String>) -> Result<(), Stop> {
-    let said = |clinic: &ClinicView| match clinic {
+    let said = |clinic: &ClinicView| {
+        match clinic {
         ClinicView { name: None, phone: None } => {
             "the clinic's details are not entered yet; patients see them on their screens: gateway clinic --name \"NAME\" --phone NUMBER"
                 .into()
@@ -321,6 +321,7 @@ pub(super) async fn clinic(common: &Common, name: Option<String>, phone: Option<
             let [name, phone] = [name, phone].map(|text| text.as_deref().unwrap_or("not entered yet"));
             format!("name: {name}\ntelephone: {phone}")
         }
+    }
     };
     common.print(op::Clinic { name, phone }, said).await
 }

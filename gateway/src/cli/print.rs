@@ -109,7 +109,8 @@ fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
     let mut said = format!("{refused} since start");
     if status.refused_before_pairing > 0 {
         let count = status.refused_before_pairing;
-        said += &format!(", plus {count} from wearables that were waiting for their code and have since paired");
+        said +=
+            &format!(", plus {count} from wearables that were waiting for their code and have since paired");
     }
     if status.refused_resumptions > 0 && status.replaced_since.is_none() {
         let count = status.refused_resumptions;

@@ -119,7 +119,8 @@ fn told(view: &RehearsalView, typed: &str) -> String {
         }
     }
     if let Some(longest) = view.later.iter().filter_map(|spell| spell.later_ms).max() {
-        said += &format!("{} delayed, by {} at most\n", several(view.later.len(), "alarm"), duration(longest));
+        said +=
+            &format!("{} delayed, by {} at most\n", several(view.later.len(), "alarm"), duration(longest));
     }
     if !typed.is_empty() {
         said += &format!("To apply these limits: gateway limits {}{typed}", view.patient);

@@ -172,8 +172,9 @@ fn on_screen(restored: &Restored, start: &str) -> String {
     }
     if let Some(until) = &restored.lacks_samples_until {
         let until = time::exactly(until);
-        said +=
-            &format!("\nVitals from before {until}, stored by the previous version, were not in the backup yet.\n");
+        said += &format!(
+            "\nVitals from before {until}, stored by the previous version, were not in the backup yet.\n"
+        );
     }
     said += &format!(
         "\nStart it with the command noted with the recovery key: the backup does not include its flags.\n\
@@ -208,7 +209,10 @@ fn let_in(client: &LetIn) -> String {
         (_, Some(name)) => format!("wearable {name}"),
         (_, None) => format!("wearable {}", client.id.chars().take(8).collect::<String>()),
     };
-    let seen = client.last_seen.as_deref().map(|time| format!(", last connected or disconnected {}", time::exactly(time)));
+    let seen = client
+        .last_seen
+        .as_deref()
+        .map(|time| format!(", last connected or disconnected {}", time::exactly(time)));
     let paired = time::exactly(&client.paired);
     format!("    {}'s {what}, paired {paired}{}\n", client.patient, seen.unwrap_or_default())
 }

@@ -54,7 +54,9 @@ impl Typed {
         let question = match kind {
             ClientKind::Patient => {
                 let name = people.of(&name);
-                format!("Revoke the computer of {name}? They will no longer receive emergencies, but remain admitted.")
+                format!(
+                    "Revoke the computer of {name}? They will no longer receive emergencies, but remain admitted."
+                )
             }
             ClientKind::Wearable => {
                 let lost = if lost { "" } else { " If it is lost, say no and add --lost." };

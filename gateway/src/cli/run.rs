@@ -160,8 +160,10 @@ impl Settings {
     pub fn last(data_dir: &Path) -> Result<Option<Self>, Stop> {
         let file = data_dir.join(LAST_START);
         let wrong = |why: String| {
-            let said =
-                format!("{}: {why}. Fix this file, or delete it to start with the default settings", file.display());
+            let said = format!(
+                "{}: {why}. Fix this file, or delete it to start with the default settings",
+                file.display()
+            );
             exit::configuration(said)
         };
         match fs::read_to_string(&file) {
@@ -280,9 +282,7 @@ impl RunArgs {
                 [] => None,
                 several => {
                     let ids = several.join(" or --id ");
-                    return Err(exit::usage(format!(
-                        "several gateways exist here; select one: --id {ids}"
-                    )));
+                    return Err(exit::usage(format!("several gateways exist here; select one: --id {ids}")));
                 }
             },
         };
@@ -329,14 +329,15 @@ impl Start {
                 true => error,
                 false => exit::reworded(
                     &error,
-                    format!("{error} (the configuration file of the last start; use --config to choose another)"),
+                    format!(
+                        "{error} (the configuration file of the last start; use --config to choose another)"
+                    ),
                 ),
             })?;
         }
         self.settings.flags.apply(&mut config)?;
         if config.require_post_quantum && config.legacy.listen.is_some() {
-            let said =
-                "legacy devices cannot meet require_post_quantum; remove either that setting or [legacy] listen";
+            let said = "legacy devices cannot meet require_post_quantum; remove either that setting or [legacy] listen";
             return Err(exit::configuration(said));
         }
         if let Some(path) = &self.settings.config {
@@ -399,7 +400,11 @@ mod tests {
         let script = start("gateway --id D001 --headless", &folder);
         assert_eq!(script.settings, Settings::default());
         keep(&script);
-        assert_eq!(start("gateway", &folder).settings, first.settings, "a scripted start leaves the saved settings unchanged");
+        assert_eq!(
+            start("gateway", &folder).settings,
+            first.settings,
+            "a scripted start leaves the saved settings unchanged"
+        );
         fs::write(folder.join(LAST_START), "lan = 1").unwrap();
         let args = RunArgs { data_dir: Some(folder.clone()), ..RunArgs::default() };
         assert!(args.start().unwrap_err().to_string().contains("started.toml"));

@@ -136,7 +136,8 @@ async fn follow(
     settings: SettingArgs,
 ) -> Result<(), Stop> {
     let args = RunArgs { settings, create: true, ..common.run_args() };
-    let whose = || exit::usage("specify which gateway to replicate, for example: gateway second follow --id D001");
+    let whose =
+        || exit::usage("specify which gateway to replicate, for example: gateway second follow --id D001");
     let start = args.start().map_err(|stop| {
         if args.id.is_none() && Stop::exit_of(&stop) == Exit::Usage { whose() } else { stop }
     })?;
@@ -147,7 +148,9 @@ async fn follow(
         return Err(exit::unavailable(said));
     }
     if is_running && (on.is_some() || start.is_changed) {
-        return Err(exit::unavailable("the replica is already running; to change its settings, stop it first: gateway stop"));
+        return Err(exit::unavailable(
+            "the replica is already running; to change its settings, stop it first: gateway stop",
+        ));
     }
     if !is_running {
         let data_dir = DataDir::open(&start.data_dir)?;
@@ -162,7 +165,8 @@ async fn follow(
         }
         begin(&start, None, common.json).await?;
     }
-    let gone = |error| exit::unavailable(format!("the replica does not respond ({error}); run this command again"));
+    let gone =
+        |error| exit::unavailable(format!("the replica does not respond ({error}); run this command again"));
     let mut caller = Caller::connect("gateway", &start.data_dir).await.map_err(gone)?;
     let view: SecondView = caller.request(&Request::Second {}).await?;
     let code: String = caller.request(&json!({ "verb": "second_code" })).await?;
@@ -171,7 +175,9 @@ async fn follow(
     let id = start.id;
     let why = match view.state {
         SecondState::Waiting | SecondState::Removed => {
-            format!("This machine is waiting for the gateway of {id}. Within ten minutes, run on the primary:")
+            format!(
+                "This machine is waiting for the gateway of {id}. Within ten minutes, run on the primary:"
+            )
         }
         _ => format!(
             "This is already the replica of {id}: {}.\nOnly if its address has changed, run on the primary within ten minutes:",
@@ -299,8 +305,9 @@ fn took_over(took: &Failover, status: &Status) -> String {
     let mut lacks = if took.lacks.is_empty() { String::new() } else { lacking(&took.lacks) };
     if took.lost_files > 0 {
         let files = gateway_model::text::several(took.lost_files, "file");
-        lacks +=
-            &format!("\nMISSING here: {files} of older vitals. The backup's `samples` directory may have them.");
+        lacks += &format!(
+            "\nMISSING here: {files} of older vitals. The backup's `samples` directory may have them."
+        );
     }
     let at = status.patients_address.as_ref().unwrap_or(&status.patients_listen);
     format!(

@@ -132,7 +132,10 @@ pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
             let said = |member: &MemberView| {
                 let mut text = format!("{} works here as {role}{}", member.name, made_up(member));
                 if role.is_clinical() {
-                    text += &format!("{reopened}\nto put them on duty for the ward: gateway duty {:?} on", member.name);
+                    text += &format!(
+                        "{reopened}\nto put them on duty for the ward: gateway duty {:?} on",
+                        member.name
+                    );
                 }
                 text
             };
@@ -178,9 +181,7 @@ fn new_pin(name: &str, from_stdin: bool) -> Result<Option<String>, Stop> {
 }
 
 fn made_up(member: &MemberView) -> String {
-    or_empty(member.pin.as_ref(), |pin| {
-        format!("\nPIN {pin}   shown only once: give it to them privately")
-    })
+    or_empty(member.pin.as_ref(), |pin| format!("\nPIN {pin}   shown only once: give it to them privately"))
 }
 
 fn list(staff: &[MemberView]) -> String {

@@ -21,7 +21,10 @@ pub(super) async fn compact(common: &Common) -> Result<(), Stop> {
             let (samples, size) = (several(so_far.samples, "sample"), bytes(so_far.store_bytes));
             return common.output(&so_far, &format!("{samples} on the disk, in {size}"));
         }
-        progress(&format!("compacting; {} left to migrate from the previous version", several(so_far.to_take_over, "sample")));
+        progress(&format!(
+            "compacting; {} left to migrate from the previous version",
+            several(so_far.to_take_over, "sample")
+        ));
     }
 }
 

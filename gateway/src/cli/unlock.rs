@@ -41,7 +41,9 @@ pub(super) fn given(folder: &Path, file: Option<&Path>) -> Result<Option<Passwor
         let password = Password::typed(&unseen(&question)?);
         left -= 1;
         match keyfile::check(folder, &password) {
-            Err(stop) if stop.code() == Some(WRONG_SECRET) && left > 0 => notice("Wrong passphrase or PIN; try again."),
+            Err(stop) if stop.code() == Some(WRONG_SECRET) && left > 0 => {
+                notice("Wrong passphrase or PIN; try again.")
+            }
             checked => return checked.map(|()| Some(password)),
         }
     }

@@ -132,7 +132,8 @@ async fn show(
     csv: bool,
     received: &mut Received,
 ) -> Result<(), Stop> {
-    let went_away = |error: io::Error| exit::unavailable(format!("lost the connection to the gateway: {error}"));
+    let went_away =
+        |error: io::Error| exit::unavailable(format!("lost the connection to the gateway: {error}"));
     let mut client = common.connect().await?;
     if common.who.is_some() {
         // Verify the PIN first. A subscription reports its error late, so a wrong PIN would otherwise use up two
@@ -149,7 +150,8 @@ async fn show(
                 if *device == asked.device && *signal == asked.signal =>
             {
                 if samples.is_empty() {
-                    let why = if origin.is_some() { ": a legacy device has only --signal pulse" } else { " now" };
+                    let why =
+                        if origin.is_some() { ": a legacy device has only --signal pulse" } else { " now" };
                     return Err(exit::failed(format!("the device has no {signal}{why}")));
                 }
                 let is_first = received.boot.is_none();

@@ -151,8 +151,7 @@ pub(super) async fn settings(
     yes: bool,
 ) -> Result<(), Stop> {
     if sample.or(upload).is_none() {
-        let said =
-            "specify what to change: --sample, --upload or both. To see the current intervals: gateway wearables --wide";
+        let said = "specify what to change: --sample, --upload or both. To see the current intervals: gateway wearables --wide";
         return Err(exit::usage(said));
     }
     let wanted = Wanted::new(sample, upload).map_err(exit::usage)?;
@@ -167,9 +166,7 @@ pub(super) async fn settings(
     if let Some(list) = wearable.as_ref().filter(|typed| typed.contains(',') && named(&all, typed).is_none())
     {
         let unknown = |name| {
-            exit::failed(format!(
-                "no wearable called {name} is paired and configurable; nothing was changed"
-            ))
+            exit::failed(format!("no wearable called {name} is paired and configurable; nothing was changed"))
         };
         let names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
         let find =
@@ -335,11 +332,10 @@ fn read(path: &Path, limit: usize) -> Result<Vec<u8>, Stop> {
 /// Reads a manufacturer's public key file, rejecting a private key.
 pub(super) fn read_public_key(path: &Path) -> Result<String, Stop> {
     let (bytes, path) = (read(path, MAX_KEY_FILE)?, path.display());
-    let text = file::text(&bytes).map_err(|why| exit::usage(format!("{path} is not a manufacturer's key: {why}")))?;
+    let text = file::text(&bytes)
+        .map_err(|why| exit::usage(format!("{path} is not a manufacturer's key: {why}")))?;
     if text.starts_with("secret ") {
-        return Err(exit::usage(format!(
-            "{path} is the private key; use the public key, {path}.pub"
-        )));
+        return Err(exit::usage(format!("{path} is the private key; use the public key, {path}.pub")));
     }
     Ok(text.trim().to_owned())
 }
@@ -412,7 +408,9 @@ impl Offered {
             said += &format!("; {up_to_date} run this version or a higher one, and keep it");
         }
         if *unknown > 0 {
-            said += &format!("; {unknown} not seen since the gateway started: offered on connection if compatible");
+            said += &format!(
+                "; {unknown} not seen since the gateway started: offered on connection if compatible"
+            );
         }
         said
     }

@@ -210,7 +210,9 @@ impl ReadTx<'_> {
         let name = block.file.to_string();
         let keys = Some(self.sample_keys(&block.patient)?).filter(|keys| !keys.is_empty());
         Ok(Sealed {
-            keys: keys.ok_or_else(|| StoreError::Corrupt(format!("samples/{name}: its encryption key is missing")))?,
+            keys: keys.ok_or_else(|| {
+                StoreError::Corrupt(format!("samples/{name}: its encryption key is missing"))
+            })?,
             context: context(&block.patient, block.device, block.run),
             file: folder(self.path()).join(name),
             start: block.start,

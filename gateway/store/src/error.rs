@@ -29,7 +29,9 @@ pub enum StoreError {
     #[error("the disk is full; free some space in the data directory")]
     Full,
     /// The remaining disk space is reserved for more important writes, such as alerts and logins.
-    #[error("the disk is full except for space reserved for alerts and logins; free some space in the data directory")]
+    #[error(
+        "the disk is full except for space reserved for alerts and logins; free some space in the data directory"
+    )]
     Reserved,
     /// The database or a sample file is corrupt.
     #[error("the database is damaged ({0}); stop the gateway and restore a backup")]

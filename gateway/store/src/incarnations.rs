@@ -113,7 +113,9 @@ impl WriteTx<'_> {
         let sql =
             "UPDATE identity SET life = max(?2, life + 1, latest_life + 1) WHERE doctor = ?1 RETURNING life";
         let began = self.first(sql, params![Text(self.doctor), Millis(now)], |row| time(row, "life"))?;
-        let began = began.ok_or_else(|| damaged("cannot start an incarnation because the gateway's identity is missing"))?;
+        let began = began.ok_or_else(|| {
+            damaged("cannot start an incarnation because the gateway's identity is missing")
+        })?;
         self.execute("DELETE FROM tokens", [])?;
         self.cancel_offers(now)?;
         // External consumers remember their last sample cursor, so continue far above any cursor that another copy has

@@ -37,9 +37,7 @@ pub enum NoRecoveryKey {
         meant: Option<&'static str>,
     },
     /// All words are valid, but the checksum does not match.
-    #[error(
-        "these words do not form a valid recovery key: a word is wrong, or the order has changed"
-    )]
+    #[error("these words do not form a valid recovery key: a word is wrong, or the order has changed")]
     Checksum,
 }
 

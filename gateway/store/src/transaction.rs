@@ -154,7 +154,9 @@ impl<'a> WriteTx<'a> {
             // continue after a page fails to decrypt.
             self.db.execute_batch("ROLLBACK").ok();
             let cause = failure.filter(|error| error.reveals().is_some()).cloned();
-            return Err(cause.unwrap_or_else(|| StoreError::Unavailable("the transaction was rolled back".into())));
+            return Err(
+                cause.unwrap_or_else(|| StoreError::Unavailable("the transaction was rolled back".into()))
+            );
         }
         Ok(())
     }

@@ -341,8 +341,9 @@ mod tests {
         let (sender, mut queue) = mpsc::channel(2);
         sender.try_send(due(ms(350))).ok().unwrap();
         drop(sender);
-        let mut gather =
-            |group: &mut VecDeque<_>| gather(&mut queue, group, || ms(100), |_| panic!("the writer must not sleep"));
+        let mut gather = |group: &mut VecDeque<_>| {
+            gather(&mut queue, group, || ms(100), |_| panic!("the writer must not sleep"))
+        };
         assert!(gather(&mut VecDeque::new()));
         assert!(!gather(&mut VecDeque::new()), "the queue is closed and empty");
     }

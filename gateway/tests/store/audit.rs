@@ -206,7 +206,11 @@ async fn tree_backfill_gives_the_same_root_while_rows_are_added() {
     let read =
         Happening::Read { patient: Some(patient("P001")), what: Shown::Vitals, by: By::program("Ann") };
     journal.store.write(move |ledger| ledger.note(&read, NOW)).await.unwrap();
-    assert_eq!(journal.store.read(|view| view.tree_size()).await, Ok(0), "a write must not wait for the tree to be built");
+    assert_eq!(
+        journal.store.read(|view| view.tree_size()).await,
+        Ok(0),
+        "a write must not wait for the tree to be built"
+    );
     while journal.store.write(|ledger| ledger.grow_tree()).await.unwrap() {
         journal.add(1).await;
     }

@@ -281,7 +281,10 @@ async fn backup_is_consistent_during_concurrent_writes() {
             Ok::<[u32; 3], _>([row.get(0)?, row.get(1)?, row.get(2)?])
         });
         let [rows, alerts, recipients] = counted.unwrap();
-        assert!(rows == alerts && rows == recipients, "inconsistent snapshot: {rows} rows, {alerts} alerts, {recipients} recipients");
+        assert!(
+            rows == alerts && rows == recipients,
+            "inconsistent snapshot: {rows} rows, {alerts} alerts, {recipients} recipients"
+        );
     }
     writing.await.unwrap();
     both.assert_equal_after("all writes");

@@ -142,8 +142,7 @@ async fn reads_see_every_acknowledged_write() {
 async fn panicking_read_leaves_the_store_usable() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
-    let broken =
-        store.read(|_| -> Result<(), StoreError> { panic!("deliberate panic in a test job") });
+    let broken = store.read(|_| -> Result<(), StoreError> { panic!("deliberate panic in a test job") });
     assert_eq!(broken.await, Err(StoreError::Panicked));
     let found = store.read(|view| view.client(&ClientId::Wearable(device(1)))).await.unwrap();
     assert!(found.is_some());

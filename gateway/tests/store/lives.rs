@@ -13,7 +13,10 @@ use crate::support::*;
 async fn new_incarnation_is_the_latest_regardless_of_the_clock() {
     let folder = Folder::new();
     let store = folder.open();
-    assert!(store.write(|ledger| ledger.begin_life(NOW)).await.is_err(), "an incarnation needs a gateway identity");
+    assert!(
+        store.write(|ledger| ledger.begin_life(NOW)).await.is_err(),
+        "an incarnation needs a gateway identity"
+    );
     store.write(|ledger| ledger.save_identity(&identity())).await.unwrap();
     assert_eq!(store.read(|view| view.lives()).await, Ok(Lives::FIRST));
     for (clock, began) in [(after(1), after(1).0), (NOW, after(1).0 + 1)] {

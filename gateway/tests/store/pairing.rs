@@ -183,7 +183,11 @@ async fn replacing_a_paired_patient_client_must_be_explicit() {
     confirm(&store, &new, after(4)).await.unwrap();
     let all = store.read(|view| view.clients()).await.unwrap();
     assert_eq!(all.iter().map(|client| client.pinned().unwrap()).collect::<Vec<_>>(), [new]);
-    assert_eq!(store.read(|view| view.token(&[1; 32], NOW)).await.unwrap(), None, "the old client's token must be deleted");
+    assert_eq!(
+        store.read(|view| view.token(&[1; 32], NOW)).await.unwrap(),
+        None,
+        "the old client's token must be deleted"
+    );
     assert!(!consume(&store, 1, after(5)).await);
 }
 

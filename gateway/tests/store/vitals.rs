@@ -107,11 +107,19 @@ async fn restarted_sequence_numbers_lose_no_samples() {
     assert_eq!((first.acknowledged, first.duplicates, first.counted_anew), (Seq(7), 2, 2));
     assert_eq!(first.stored, [Seq(6), Seq(7)]);
     let next = append(&store, &run(3, 8..=9)).await;
-    assert_eq!((next.stored.len(), next.counted_anew, next.gaps), (2, 0, vec![]), "renumbering must be reported only once");
+    assert_eq!(
+        (next.stored.len(), next.counted_anew, next.gaps),
+        (2, 0, vec![]),
+        "renumbering must be reported only once"
+    );
     assert_eq!(append(&store, &run(3, [10, 13])).await.gaps, [(Seq(11), Seq(12))]);
     // The device is rolled back to the same state again.
     assert_eq!(append(&store, &restored).await.stored, []);
-    assert_eq!(append(&store, &run(1, 5..=5)).await.stored, [], "a duplicate in a new batch must not be stored");
+    assert_eq!(
+        append(&store, &run(1, 5..=5)).await.stored,
+        [],
+        "a duplicate in a new batch must not be stored"
+    );
     assert_eq!(append(&store, &run(4, 6..=6)).await.stored.len(), 1);
     assert_eq!(stored_numbers(&store).await, (1..=9).chain(6..=10).chain([13, 6]).collect::<Vec<_>>());
 }

@@ -54,7 +54,11 @@ async fn device_is_offered_the_newest_compatible_firmware() {
     let piece = async |image, offset| piece_for(&board, 1, image, offset).await;
     assert_eq!(piece_for(&board, 3, 2, 0).await.len(), 1_024);
     assert_eq!(piece_for(&board, 4, 2, 0).await, [0; 0], "the device already runs this version");
-    assert_eq!(piece_for(&"other".parse().unwrap(), 1, 2, 0).await, [0; 0], "the image is for other hardware");
+    assert_eq!(
+        piece_for(&"other".parse().unwrap(), 1, 2, 0).await,
+        [0; 0],
+        "the image is for other hardware"
+    );
     assert_eq!((piece(2, 0).await, piece(2, 2_990).await), (vec![4; 1_024], vec![4; 10]));
     assert_eq!((piece(2, 3_000).await.len(), piece(77, 0).await.len()), (0, 0));
 

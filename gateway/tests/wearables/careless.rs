@@ -48,7 +48,8 @@ fn batch(number: u64) -> VitalsBatch {
 }
 
 async fn line(lines: &mut Lines<BufReader<ChildStdout>>) -> Value {
-    serde_json::from_str(&lines.next_line().await.unwrap().expect("check-device must print another line")).unwrap()
+    serde_json::from_str(&lines.next_line().await.unwrap().expect("check-device must print another line"))
+        .unwrap()
 }
 
 /// Runs a deliberately non-conforming device until the checker stops listening.

@@ -105,7 +105,11 @@ async fn interrupting_a_waveform_stops_it_on_the_device() {
     assert!(Command::new("kill").args(["-INT", &pid]).status().await.unwrap().success());
     assert_eq!(device.instruction().await, request(0));
     let (code, _, said) = ended(watching).await;
-    assert_eq!((code, said.contains("stopped; missing: everything: no samples arrived")), (3, true), "{said}");
+    assert_eq!(
+        (code, said.contains("stopped; missing: everything: no samples arrived")),
+        (3, true),
+        "{said}"
+    );
 }
 
 #[tokio::test]
@@ -179,7 +183,9 @@ async fn firmware_is_offered_and_served_to_compatible_devices() {
             offset,
             length: 1_024,
         }));
-        let Instruction::Chunk(chunk) = device.instruction().await else { panic!("expected a firmware chunk") };
+        let Instruction::Chunk(chunk) = device.instruction().await else {
+            panic!("expected a firmware chunk")
+        };
         assert_eq!((chunk.image, chunk.offset), (offer.image, offset));
         fetched.extend(chunk.bytes);
     }
@@ -223,7 +229,11 @@ async fn firmware_is_offered_and_served_to_compatible_devices() {
     assert_eq!(clinic.json(&["wearables"]).await[0]["update_withdrawn"], true);
     assert!(!clinic.verb(&["wearables", "--wide"], "").await.1.contains("v2 refused"));
     clinic.json(&["firmware", "publish", &file, "--only", "W001"]).await;
-    assert_eq!(clinic.json(&["wearables"]).await[0].get("update_withdrawn"), None, "a trial counts as published");
+    assert_eq!(
+        clinic.json(&["wearables"]).await[0].get("update_withdrawn"),
+        None,
+        "a trial counts as published"
+    );
 }
 
 #[tokio::test]
@@ -241,7 +251,9 @@ async fn firmware_is_served_only_to_eligible_devices() {
             assert!(matches!(device.instruction().await, Instruction::Offer(_)));
         }
         device.say(&FromClient::FirmwareRequest(FirmwareRequest { image, offset: 0, length: 99 }));
-        let Instruction::Chunk(chunk) = device.instruction().await else { panic!("expected a firmware chunk") };
+        let Instruction::Chunk(chunk) = device.instruction().await else {
+            panic!("expected a firmware chunk")
+        };
         chunk.bytes.len()
     };
     let mut other = status(1);

@@ -253,7 +253,10 @@ pub(crate) struct Device {
 
 impl Device {
     async fn next(&mut self) -> Event {
-        tokio::time::timeout(PATIENCE, self.link.next_event()).await.expect("timed out waiting for the gateway").unwrap()
+        tokio::time::timeout(PATIENCE, self.link.next_event())
+            .await
+            .expect("timed out waiting for the gateway")
+            .unwrap()
     }
 
     pub(crate) fn say(&mut self, message: &FromClient<'_>) {
@@ -276,7 +279,9 @@ impl Device {
     pub(crate) async fn settle(&mut self) {
         let request = protocol::firmware::FirmwareRequest { image: 0, offset: 0, length: 1 };
         self.say(&FromClient::FirmwareRequest(request));
-        let Instruction::Chunk(chunk) = self.instruction().await else { panic!("unexpected instruction from the gateway") };
+        let Instruction::Chunk(chunk) = self.instruction().await else {
+            panic!("unexpected instruction from the gateway")
+        };
         assert_eq!(chunk.image, 0);
     }
 

@@ -71,9 +71,7 @@ pub enum AlertError {
     #[error("several alerts match; type more of the id: {}", .0.join(", "))]
     Several(Vec<String>),
     /// The alert or its receipts are not stored yet, so no delivery proof can be created.
-    #[error(
-        "this alert or its receipts are not stored yet; check `gateway alerts` and try again later"
-    )]
+    #[error("this alert or its receipts are not stored yet; check `gateway alerts` and try again later")]
     NotRecorded,
 }
 
@@ -121,7 +119,8 @@ impl BroadcastService<'_> {
         }
         let now = self.ward.now();
         let id = AlertId::new(now.wall, random_bytes());
-        let Addressed { audience, recipients, without, sequence, cancelled_expires } = self.address(to, cancels).await?;
+        let Addressed { audience, recipients, without, sequence, cancelled_expires } =
+            self.address(to, cancels).await?;
         let sequence = self.ward.state().broadcasts.next_sequence(sequence);
         let draft = Draft {
             id,
@@ -169,10 +168,7 @@ impl BroadcastService<'_> {
         let (mut paired, cancelled, next) = match looked {
             Ok(Ok(found)) => found,
             unanswered => {
-                tracing::error!(
-                    ?unanswered,
-                    "cannot read the paired patients; using the cached list"
-                );
+                tracing::error!(?unanswered, "cannot read the paired patients; using the cached list");
                 // The current time in milliseconds exceeds every sequence number used so far.
                 (state.directory.paired().clone(), None, now.0)
             }

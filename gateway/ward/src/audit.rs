@@ -94,8 +94,9 @@ impl AuditService<'_> {
                 timeout(DISK_LIMIT, self.hear_head(patient, head)).await.unwrap_or(Ok(())).map(|()| None)
             }
         };
-        let reply =
-            reply.inspect_err(|error| tracing::warn!(%error, "cannot answer a patient client's request for a journal proof"));
+        let reply = reply.inspect_err(
+            |error| tracing::warn!(%error, "cannot answer a patient client's request for a journal proof"),
+        );
         Ok(reply.ok().flatten().map(|reply| wire::encode(&reply)))
     }
 

@@ -22,7 +22,9 @@ pub enum EraseError {
     )]
     Here(PatientId),
     /// The patient's record is under a retention hold.
-    #[error("the record of {0} is on hold. If it is no longer needed, release the hold: gateway hold {0} --release")]
+    #[error(
+        "the record of {0} is on hold. If it is no longer needed, release the hold: gateway hold {0} --release"
+    )]
     OnHold(PatientId),
     /// An alarm, such as a call for help, is still open after the patient's discharge.
     #[error("an alarm about {0} is still open; resolve it first: gateway alarms")]
@@ -124,7 +126,9 @@ impl RecordService<'_> {
         match self.ward.store.wipe().await {
             Ok(true) => {}
             Ok(false) => {
-                tracing::warn!("erased data remains in the database's write-ahead log because a reader is using it");
+                tracing::warn!(
+                    "erased data remains in the database's write-ahead log because a reader is using it"
+                );
             }
             Err(error) => tracing::warn!(%error, "cannot wipe the residual data of an erasure yet"),
         }

@@ -114,7 +114,10 @@ impl RecordService<'_> {
             entries.push(left_out("the conversation", format!("{by} may not read it")));
         }
         entries.extend(journal_since.map(|since| {
-            let why = format!("entries before {} were archived to the files written by gateway audit export", rfc3339(since));
+            let why = format!(
+                "entries before {} were archived to the files written by gateway audit export",
+                rfc3339(since)
+            );
             left_out("any stays, earlier limits and gaps", why)
         }));
         if was_here {

@@ -251,7 +251,8 @@ impl TlsKey {
         let certified = CertifiedKey::from_der(vec![certificate], secret, &aws_lc_rs::default_provider())
             .map_err(damaged)?;
         let spki =
-            Sha256::digest(certified.key.public_key().ok_or_else(|| damaged("its public key is missing"))?).into();
+            Sha256::digest(certified.key.public_key().ok_or_else(|| damaged("its public key is missing"))?)
+                .into();
         Ok(Self { spki, name: server_name(Some(&spki)), certified: Arc::new(certified) })
     }
 }

@@ -73,7 +73,9 @@ pub enum PeopleError {
         last_seen: Option<String>,
     },
     /// The device's pairing code has the same prefix as another open code.
-    #[error("another open pairing code starts with the same three characters; generate a new code on the device")]
+    #[error(
+        "another open pairing code starts with the same three characters; generate a new code on the device"
+    )]
     SelectorTaken,
     /// There is no such patient.
     #[error(

@@ -37,9 +37,7 @@ pub enum StayError {
         name: Option<String>,
     },
     /// The id belonged to a different patient.
-    #[error(
-        "{id} belonged to {name}, and patient ids are never reused; omit the id to assign a new one"
-    )]
+    #[error("{id} belonged to {name}, and patient ids are never reused; omit the id to assign a new one")]
     SomebodyElse {
         /// The requested patient id.
         id: PatientId,

@@ -96,7 +96,9 @@ pub enum ProvisionError {
         "the device is not connected; switch it on first. If it is lost, revoke it: gateway revoke DEVICE --lost"
     )]
     NotConnected,
-    #[error("the device's software does not support this command; update it, or do this on the device itself")]
+    #[error(
+        "the device's software does not support this command; update it, or do this on the device itself"
+    )]
     TakesNoOrders,
     #[error("the device did not answer; try again")]
     NoAnswer,

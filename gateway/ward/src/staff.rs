@@ -69,7 +69,10 @@ pub enum StaffError {
     #[error("there is no token {0}; gateway token list lists them")]
     NoToken(u64),
     /// The requested token lifetime is zero or too long.
-    #[error("a token's lifetime must be more than zero and at most {}; create a new token when it expires", Readable(LONGEST_TOKEN))]
+    #[error(
+        "a token's lifetime must be more than zero and at most {}; create a new token when it expires",
+        Readable(LONGEST_TOKEN)
+    )]
     Life,
     /// The store failed.
     #[error("not done: {0}")]

@@ -156,7 +156,9 @@ impl RecordService<'_> {
                 for undrawn in some {
                     match self.draw(undrawn).await {
                         Ok(points) => drawn.push((undrawn.clone(), points)),
-                        Err(error) => tracing::warn!(%error, "cannot compute an hourly trend summary; will retry"),
+                        Err(error) => {
+                            tracing::warn!(%error, "cannot compute an hourly trend summary; will retry")
+                        }
                     }
                 }
                 let saved = self.ward.store.write(move |ledger| {

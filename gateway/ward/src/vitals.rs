@@ -216,9 +216,9 @@ impl Ward {
 /// Returns a hint for the device's manufacturer if this event suggests a firmware bug.
 const fn mistake(remark: &JournalEvent) -> Option<&'static str> {
     match remark {
-        JournalEvent::Renumbered { .. } => {
-            Some("samples accepted, but their sequence numbers restarted: a device must preserve its counter across resets")
-        }
+        JournalEvent::Renumbered { .. } => Some(
+            "samples accepted, but their sequence numbers restarted: a device must preserve its counter across resets",
+        ),
         JournalEvent::BrokenChain { .. } => {
             Some("samples accepted, but VITALS does not contain the hash of the previous batch")
         }

@@ -50,7 +50,9 @@ pub enum WearableError {
     #[error("the image {0}")]
     Image(Refusal),
     /// This version is already published to all wearables, so it cannot be limited to a trial.
-    #[error("this version is already offered to all wearables; to withdraw it: gateway firmware withdraw {0}")]
+    #[error(
+        "this version is already offered to all wearables; to withdraw it: gateway firmware withdraw {0}"
+    )]
     ForAll(u32),
     /// No firmware image has this number.
     #[error("no image {0} is published; `gateway firmware list` lists them")]

@@ -197,7 +197,11 @@ mod tests {
         // The machine starts with an unset clock.
         let first = super::renewed(None, &doctor, &home, UnixMillis(5)).unwrap();
         assert_eq!(same(&first, &renewed(Some(&first), &home, 300)), (true, true));
-        assert_eq!(same(&first, &renewed(Some(&first), &home, 370)), (true, false), "the server certificate is about to expire");
+        assert_eq!(
+            same(&first, &renewed(Some(&first), &home, 370)),
+            (true, false),
+            "the server certificate is about to expire"
+        );
         let moved = renewed(Some(&first), &names(&["192.168.1.7", "localhost"]), 1);
         assert_eq!(same(&first, &moved), (true, false));
         let named = renewed(Some(&moved), &names(&["clinic.example", "localhost"]), 2);

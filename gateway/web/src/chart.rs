@@ -37,7 +37,9 @@ pub(crate) async fn chart(mut visitor: Visitor, Query(wanted): Query<Wanted>) ->
     let Wanted { patient, since, until, width, height, light, german } = wanted;
 
     if since >= until || !(200..=4_000).contains(&width) || !(80..=4_000).contains(&height) {
-        return Err(usage("a chart needs `since` before `until`, and a size of 200 x 80 to 4000 x 4000").into());
+        return Err(
+            usage("a chart needs `since` before `until`, and a size of 200 x 80 to 4000 x 4000").into()
+        );
     }
     let language = Language::german_if(german);
     let step_ms = ((until - since) / POINTS).max(1_000);

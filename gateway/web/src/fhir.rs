@@ -99,14 +99,18 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
     let accepted: Vec<&str> =
         format.map_or_else(|| words(&parts.headers, ACCEPT.as_str()).collect(), |one| vec![one]);
     if !accepted.is_empty() && !accepted.iter().any(|one| one.contains("json") || one.contains('*')) {
-        return Err(failure(StatusCode::NOT_ACCEPTABLE, "only JSON is supported: accept application/fhir+json"));
+        return Err(failure(
+            StatusCode::NOT_ACCEPTABLE,
+            "only JSON is supported: accept application/fhir+json",
+        ));
     }
     if path == ["metadata"] {
         return Ok(capabilities(&base));
     }
     let visitor: Visitor = parts.extract_with_state(api).await?;
-    let absent =
-        || failure(StatusCode::NOT_FOUND, "there is no such resource; /fhir/metadata lists the supported types");
+    let absent = || {
+        failure(StatusCode::NOT_FOUND, "there is no such resource; /fhir/metadata lists the supported types")
+    };
     let kind = path.first().and_then(|name| Kind::named(name)).ok_or_else(absent)?;
     match path[..] {
         [_] | [_, "_search"] => {}
@@ -125,7 +129,9 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
     let query = Query::read(kind, &parameters).map_err(usage)?;
     if !query.ignored.is_empty() && words(&parts.headers, "prefer").any(|wish| wish == "handling=strict") {
         let unknown = query.ignored.join(", ");
-        return Err(usage(format!("not supported: {unknown}; /fhir/metadata lists the supported parameters")));
+        return Err(usage(format!(
+            "not supported: {unknown}; /fhir/metadata lists the supported parameters"
+        )));
     }
     let found = match search(visitor, kind, &query).await {
         // A search for an unknown patient returns an empty Bundle.

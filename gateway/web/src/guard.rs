@@ -83,7 +83,8 @@ fn refusal(api: &Api, request: &Request) -> Option<(StatusCode, String)> {
     let headers = request.headers();
     let host = host_of(request.uri(), headers);
     if !is_ours(host, ends, &api.reached_names()) {
-        let said = format!("{host:?} is not a host name of this gateway; to see its address: gateway status\n");
+        let said =
+            format!("{host:?} is not a host name of this gateway; to see its address: gateway status\n");
         return Some((StatusCode::MISDIRECTED_REQUEST, said));
     }
     let changes = !matches!(*request.method(), Method::GET | Method::HEAD) || headers.contains_key(UPGRADE);

@@ -32,8 +32,8 @@ pub(crate) async fn invitation(
     let (offers, status): (Vec<OfferView>, Status) =
         serde_json::from_value(json!([offers, status])).map_err(usage)?;
     let offer = offers.iter().rfind(|offer| offer.kind == "patient");
-    let offer =
-        offer.ok_or_else(|| usage("this patient has no active pairing code for the app; invite them again"))?;
+    let offer = offer
+        .ok_or_else(|| usage("this patient has no active pairing code for the app; invite them again"))?;
     // Fall back to the id: a technician may pair patients whose names they cannot see.
     let person = visitor.execute(Request::Person { patient }).await.unwrap_or_default();
     let name = person.get("name").and_then(Value::as_str).unwrap_or(&offer.patient);

@@ -110,9 +110,12 @@ impl Pages {
         // Fall back to any loopback port: an unavailable web address must not stop monitoring.
         let (listener, is_there) = match TcpListener::bind(wanted).await {
             Ok(listener) => (listener, true),
-            Err(_) => {
-                (TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("cannot bind a port for the web interface")?, false)
-            }
+            Err(_) => (
+                TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+                    .await
+                    .context("cannot bind a port for the web interface")?,
+                false,
+            ),
         };
         let home = if is_there || listen.is_none() { listener.local_addr()? } else { wanted };
         let on_network = api.is_web_on_network().await?;

@@ -98,7 +98,11 @@ async fn show(mut socket: WebSocket, visitor: &Visitor) {
 }
 
 /// Encodes a waveform event as a binary message; `None` if the page has not subscribed to it.
-#[expect(clippy::cast_possible_truncation, clippy::cast_precision_loss, reason = "the values are only used for drawing")]
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_precision_loss,
+    reason = "the values are only used for drawing"
+)]
 fn piece(event: &WardEvent, shown: &[String], list: u16) -> Option<Vec<u8>> {
     let WardEvent::Waveform { device, signal, first, time, rate_hz, scale, unit, samples, .. } = event else {
         return None;

@@ -185,7 +185,11 @@ async fn oversized_bodies_and_signed_out_cookies_are_rejected() {
     let kept = browser.cookie.clone();
     assert_eq!(browser.post("/leave", &json!({})).await.0, StatusCode::NO_CONTENT);
     browser.cookie = kept;
-    assert_eq!(browser.get("/me").await, StatusCode::UNAUTHORIZED, "a copied cookie is invalid after sign-out");
+    assert_eq!(
+        browser.get("/me").await,
+        StatusCode::UNAUTHORIZED,
+        "a copied cookie is invalid after sign-out"
+    );
 }
 
 #[tokio::test]

@@ -221,7 +221,8 @@ impl Bench {
     /// Verifies the device's login proof and returns the session and its confirmation record.
     pub(super) fn verify(&self, talk: &Talk, proof: ClaimedProof) -> Result<(Next, Vec<u8>), String> {
         let verified = proof.verify(self.pinned.as_ref(), talk.now());
-        let (established, frame) = verified.map_err(|fault| format!("the device's login proof is invalid: {fault}"))?;
+        let (established, frame) =
+            verified.map_err(|fault| format!("the device's login proof is invalid: {fault}"))?;
         Ok((Next::Session(established.session), frame))
     }
 
@@ -289,7 +290,10 @@ impl Bench {
         let had = self.sent.max(self.acknowledged);
         let batch = self.vitals(talk).await?;
         if let Some(again) = batch.samples.iter().find(|sample| sample.seq <= had) {
-            return Err(format!("sample {} was resent although all samples up to {} had been received", again.seq.0, had.0));
+            return Err(format!(
+                "sample {} was resent although all samples up to {} had been received",
+                again.seq.0, had.0
+            ));
         }
         let last = batch.last().unwrap_or(had);
         self.acknowledge(talk, last)?;
@@ -298,7 +302,8 @@ impl Bench {
 
     /// Checks that after a fault the device reconnects automatically and has lost no samples.
     pub(super) async fn recover(&mut self) -> Result<(), String> {
-        let mut talk = self.connect().await.map_err(|said| format!("during recovery with the good gateway: {said}"))?;
+        let mut talk =
+            self.connect().await.map_err(|said| format!("during recovery with the good gateway: {said}"))?;
         let taken = self.take_vitals(&mut talk).await;
         talk.flush().await;
         talk.farewell().await;
@@ -318,7 +323,9 @@ impl Bench {
                     if talk.endpoint.is_established() => {}
                 Heard::Event(Event::Disconnected(_)) => return Ok(()),
                 Heard::Nothing => return Err(format!("{so_far}, but the device stayed connected")),
-                Heard::Event(event) => return Err(format!("{so_far}, but the device continued with {}", told(&event))),
+                Heard::Event(event) => {
+                    return Err(format!("{so_far}, but the device continued with {}", told(&event)));
+                }
             }
         }
     }

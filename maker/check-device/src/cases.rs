@@ -293,7 +293,8 @@ async fn altered(bench: &mut Bench) -> Outcome {
 
 async fn old_image(bench: &mut Bench) -> Outcome {
     let runs = bench.status.as_ref().map(|status| status.firmware.clone());
-    let offer = Offer::of(bench.old_image.as_ref(), &runs.ok_or("the device did not report its firmware version")?)?;
+    let offer =
+        Offer::of(bench.old_image.as_ref(), &runs.ok_or("the device did not report its firmware version")?)?;
     let mut talk = bench.connect().await?;
     let said = Instruction::Offer(offer.wire());
     talk.say(&FromGateway::Instruction(&said)).map_err(|fault| fault.to_string())?;

@@ -14,7 +14,8 @@ use rand_core::Rng as _;
 use super::bench::Outcome;
 
 /// The result text for a device that passes only because it does not support updates.
-pub(crate) const NO_UPDATES: &str = "the device accepts no updates, so its signature and version checks were not tested";
+pub(crate) const NO_UPDATES: &str =
+    "the device accepts no updates, so its signature and version checks were not tested";
 
 /// The image id used in the firmware offer.
 const IMAGE: u32 = 1;
@@ -114,12 +115,13 @@ impl Offer {
         };
         match todo {
             // Drop the text after the semicolon, which is advice for the image's author.
-            None => {
-                Ok(format!("correctly refused: the image {}", why.to_string().split(';').next().unwrap_or_default()))
-            }
-            Some(todo) => {
-                Err(format!("not proven: the device refused only because the image {why}; {todo}, and check again"))
-            }
+            None => Ok(format!(
+                "correctly refused: the image {}",
+                why.to_string().split(';').next().unwrap_or_default()
+            )),
+            Some(todo) => Err(format!(
+                "not proven: the device refused only because the image {why}; {todo}, and check again"
+            )),
         }
     }
 }

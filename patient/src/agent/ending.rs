@@ -25,9 +25,9 @@ impl Agent {
                 member.drop_ticket().await;
                 Ok(After::Out)
             }
-            Farewell::Displaced if self.gave_up_lately() => {
-                Ok(After::Again("A delayed login from this computer replaced the current session.".to_owned()))
-            }
+            Farewell::Displaced if self.gave_up_lately() => Ok(After::Again(
+                "A delayed login from this computer replaced the current session.".to_owned(),
+            )),
             Farewell::Displaced => Err(AgentError::Displaced(format!(
                 "Another session of {patient} was opened with the same keys, so this one ended. Only one \
                  computer may use them: stop the other one, or pair this one again ({}).",

@@ -58,8 +58,10 @@ impl Agent {
             Err(StoreError::Folder { source: DataDirError::Unknown { wanted, existing }, .. })
                 if self.config.asks_for_code || self.shows_code =>
             {
-                let said =
-                    format!("{wanted} is new on this computer, which is already set up for {}.", existing.join(" and "));
+                let said = format!(
+                    "{wanted} is new on this computer, which is already set up for {}.",
+                    existing.join(" and ")
+                );
                 return Box::pin(self.pair(None, None, Some(said))).await;
             }
             found => found?,
@@ -285,7 +287,9 @@ impl Agent {
         earlier: Option<&Binding>,
     ) -> Result<Binding, AgentError> {
         let ClientId::Patient(patient) = identity.id.clone() else {
-            return Err(AgentError::Protocol("The gateway paired this computer as a wearable instead of a patient app.".to_owned()));
+            return Err(AgentError::Protocol(
+                "The gateway paired this computer as a wearable instead of a patient app.".to_owned(),
+            ));
         };
         if let Some(wanted) = another_doctor(self.config.doctor.as_ref(), &gateway.doctor) {
             return Err(AgentError::Another(format!(
@@ -297,7 +301,8 @@ impl Agent {
         if gateway.tls_spki != connection.secured.spki {
             return Err(AgentError::Protocol(
                 "The TLS key that the gateway reported differs from the one it uses. Nothing was stored; \
-                 contact the clinic.".to_owned(),
+                 contact the clinic."
+                    .to_owned(),
             ));
         }
         if let (Some(store), Some(earlier)) = (store, earlier.filter(|earlier| earlier.patient != patient)) {

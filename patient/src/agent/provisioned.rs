@@ -143,7 +143,9 @@ impl Agent {
                     Ok((configuration, issued)) => {
                         *renewal = Renewal::Issued(Certified { configuration, key }, issued.serial);
                     }
-                    Err(error) => tracing::warn!(%error, "certificate renewal failed; keeping the old certificate"),
+                    Err(error) => {
+                        tracing::warn!(%error, "certificate renewal failed; keeping the old certificate")
+                    }
                 }
                 self.install(member, link, renewal).await;
             }

@@ -191,8 +191,11 @@ async fn session(
             // journal.
             Event::Life(life) => drop(store.update_binding(&Binding { life, ..binding.clone() })),
             Event::Alert { .. } if !std::mem::replace(&mut has_alert, true) => {
-                writeln!(io::stderr(), "patient: a message from your clinic is waiting; run patient to read it")
-                    .ok();
+                writeln!(
+                    io::stderr(),
+                    "patient: a message from your clinic is waiting; run patient to read it"
+                )
+                .ok();
             }
             Event::Disconnected(farewell) => return Err(format!("the connection ended ({farewell})")),
             Event::Closed(Fault::Refused(Refusal::NotPaired)) => {

@@ -59,7 +59,9 @@ fn deed(row: &Row) -> (String, String) {
         ("access", "revoked") => format!("removed {}'s access to your data", field("/who")),
         ("access", "opened") => "gave the whole ward access to your data".to_owned(),
         ("access", "emergency") => format!("used EMERGENCY ACCESS: {}", field("/reason")),
-        ("access", "refused") => "tried to use your conversation or access settings, and was refused".to_owned(),
+        ("access", "refused") => {
+            "tried to use your conversation or access settings, and was refused".to_owned()
+        }
         ("waveform_asked", _) => format!("watched your {}", signal_in_words(field("/signal"))),
         ("record_exported", _) => "exported a copy of your record".to_owned(),
         _ => format!("{event} {detail}").trim().replace('_', " "),
@@ -68,8 +70,7 @@ fn deed(row: &Row) -> (String, String) {
 }
 
 fn day_and_time(time: UnixMillis) -> String {
-    local(time)
-        .map_or_else(|| "unknown time".to_owned(), |time| time.strftime("%Y-%m-%d %H:%M").to_string())
+    local(time).map_or_else(|| "unknown time".to_owned(), |time| time.strftime("%Y-%m-%d %H:%M").to_string())
 }
 
 fn in_a_line(row: &Row) -> String {
@@ -132,7 +133,9 @@ pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &R
         ));
     }
     if let Some(why) = unchecked {
-        said.push(format!("NOT CHECKED just now: {why}. This list shows the entries saved on this computer."));
+        said.push(format!(
+            "NOT CHECKED just now: {why}. This list shows the entries saved on this computer."
+        ));
     }
     said.push(match (verdict, &memory.head) {
         (Verdict::Altered, _) => {
@@ -150,7 +153,10 @@ pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &R
             )
         }
     });
-    said.push("This list does not include views of the ward overview, and may omit repeat views within an hour.".to_owned());
+    said.push(
+        "This list does not include views of the ward overview, and may omit repeat views within an hour."
+            .to_owned(),
+    );
     said
 }
 

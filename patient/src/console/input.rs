@@ -166,7 +166,9 @@ fn choose(screen: &mut Screen, key: KeyCode, now: Now) -> Act {
         KeyCode::Char('q' | 'Q' | '2') => return close(screen),
         KeyCode::Char('r' | 'R') if is_away => return Act::Tell(AgentCommand::Return),
         KeyCode::Char('1') if screen.loses_by_closing() => screen.question = Some(Question::Leave),
-        KeyCode::Char('1') if is_out => screen.say("Messages are already paused. Press r to resume them.", now),
+        KeyCode::Char('1') if is_out => {
+            screen.say("Messages are already paused. Press r to resume them.", now)
+        }
         _ if screen.reading.page == Page::Home => at_home(screen, key, now),
         _ => in_text(screen, key, now),
     }

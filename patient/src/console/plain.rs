@@ -43,8 +43,7 @@ p: set-up, for your clinic's technician.
 q: close this app and stop receiving messages.
 To see who read your data, type patient audit in another window.";
 
-const CONNECTED: &str =
-    "You are connected to your clinic. Leave this app open: messages appear here.";
+const CONNECTED: &str = "You are connected to your clinic. Leave this app open: messages appear here.";
 
 /// A snapshot of the connection status without timers, used to detect changes worth printing.
 type Stands = (mem::Discriminant<Standing>, Option<mem::Discriminant<Refusal>>, [bool; 2], Vec<String>);

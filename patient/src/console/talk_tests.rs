@@ -204,7 +204,10 @@ fn revoked_clinic_is_flagged_and_help_goes_to_the_other() {
     let Act::Turn(other) = key(&mut screens.shown, KeyCode::Right) else { panic!() };
     screens.turn(other, NOW);
     screens.arrange(NOW);
-    assert!(matches!(typed(&mut screens.shown, "q", NOW), Act::Nothing), "quitting needs confirmation while West is connected");
+    assert!(
+        matches!(typed(&mut screens.shown, "q", NOW), Act::Nothing),
+        "quitting needs confirmation while West is connected"
+    );
     assert!(matches!(typed(&mut screens.shown, "h", NOW), Act::Tell(AgentCommand::Help(true))));
     screens.see(0, &AgentEvent::Help(Call::Heard), NOW);
     screens.arrange(NOW);
@@ -222,7 +225,10 @@ fn emergency_switches_clinic_without_moving_draft() {
     assert!(!screens.shown.reading.is_read(), "the reading time starts when the alert is shown");
     screens.turn(0, NOW);
     screens.arrange(NOW);
-    assert!(matches!(screens.shown.reading.page, Page::Message(_)), "switching clinics must not hide an unconfirmed alert");
+    assert!(
+        matches!(screens.shown.reading.page, Page::Message(_)),
+        "switching clinics must not hide an unconfirmed alert"
+    );
     let texts: Vec<_> = screens.iter().map(|screen| &*screen.talk.typed.text).collect();
     assert_eq!(texts, ["for West", ""]);
 }

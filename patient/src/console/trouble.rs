@@ -95,9 +95,10 @@ pub(super) fn trouble(screen: &Screen, now: Now) -> Option<String> {
 
 /// Returns warnings about problems other than a lost connection, such as storage or audit failures.
 pub(super) fn limits(screen: &Screen) -> impl Iterator<Item = String> {
-    let refused = screen.refused.as_ref().map(|refusal| {
-        format!("{} Until this is fixed, only emergency alerts reach you.", refused(refusal))
-    });
+    let refused = screen
+        .refused
+        .as_ref()
+        .map(|refusal| format!("{} Until this is fixed, only emergency alerts reach you.", refused(refusal)));
     let keeps_nothing = "This computer cannot save messages: they are shown, but your clinic cannot see that \
         you have read them. Please have its disk checked.";
     let held: Vec<_> =

@@ -207,7 +207,8 @@ fn send(screen: &mut Screen, now: Now) -> Act {
         return screen.call_for_help(now);
     }
     if talk.sent.is_some() {
-        screen.say("This computer is still storing the previous message. Press Enter again in a moment.", now);
+        screen
+            .say("This computer is still storing the previous message. Press Enter again in a moment.", now);
         return Act::Nothing;
     }
     if talk.typed.text.trim().is_empty() && file.is_none() {

@@ -34,7 +34,8 @@ impl Log {
         let mut rest = &*bytes;
         while let Some((mut batch, after)) = whole_batch(rest) {
             while let Some((record, more)) = part(batch) {
-                let unknown = |_| io::Error::other("the conversation was saved by a newer version of this app");
+                let unknown =
+                    |_| io::Error::other("the conversation was saved by a newer version of this app");
                 take(Record::decode(record).map_err(unknown)?);
                 batch = more;
             }

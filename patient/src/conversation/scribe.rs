@@ -182,8 +182,10 @@ impl<'a> Scribe<'a> {
             );
         }
         if scribe.files.newly_left().iter().any(|folder| has_unsent(folder, parties)) {
-            desk.lose("Messages that were still unsent when this computer was set up again will not be sent. \
-                Please write them again.");
+            desk.lose(
+                "Messages that were still unsent when this computer was set up again will not be sent. \
+                Please write them again.",
+            );
         }
         Ok(scribe)
     }
@@ -274,8 +276,10 @@ impl<'a> Scribe<'a> {
         if std::mem::take(&mut self.is_faulty) {
             self.desk.tell(AgentEvent::ConversationFault(None));
         }
-        self.desk.lose("A file keeps arriving damaged and will not be downloaded again until this app \
-            restarts. Ask your clinic to resend it.");
+        self.desk.lose(
+            "A file keeps arriving damaged and will not be downloaded again until this app \
+            restarts. Ask your clinic to resend it.",
+        );
         Ok(())
     }
 

@@ -122,7 +122,8 @@ impl KeptBinding {
         let alert_key = |text: &String| {
             identity::VerifyingKey::from_bytes(&hex(text)?).map_err(|error| error.to_string())
         };
-        let tls_spki = hex(&gateway.tls_spki)?.try_into().map_err(|_| "the TLS key hash has the wrong length")?;
+        let tls_spki =
+            hex(&gateway.tls_spki)?.try_into().map_err(|_| "the TLS key hash has the wrong length")?;
         Ok(Binding {
             identity: Arc::new(ClientIdentity {
                 id: ClientId::Patient(patient.clone()),

@@ -204,11 +204,17 @@ fn sole_identity_is_found_and_unknown_id_is_rejected() {
     place(false).open(&id("P001")).unwrap().keep_binding(&binding("P001", "D001")).unwrap();
     assert!(place(false).find(None, false).unwrap().is_some());
     assert!(place(false).find(Some(&id("P001")), false).unwrap().is_some());
-    assert!(place(false).find(None, true).unwrap().is_none(), "when pairing, the gateway determines the patient");
+    assert!(
+        place(false).find(None, true).unwrap().is_none(),
+        "when pairing, the gateway determines the patient"
+    );
     let said = place(false).find(Some(&id("P010")), false).unwrap_err().to_string();
     assert!(said.contains("P010") && said.contains("P001") && said.contains("--create"), "{said}");
     assert!(place(true).find(Some(&id("P010")), false).unwrap().is_none());
-    assert!(place(false).find(Some(&id("P010")), true).unwrap().is_none(), "a new ID is allowed when pairing");
+    assert!(
+        place(false).find(Some(&id("P010")), true).unwrap().is_none(),
+        "a new ID is allowed when pairing"
+    );
     place(true).open(&id("P002")).unwrap().keep_binding(&binding("P002", "D001")).unwrap();
     assert!(matches!(place(false).find(None, false), Err(StoreError::WhichOne(_))));
 }
@@ -242,7 +248,10 @@ fn id_lookup_ignores_case_but_prefers_exact_match() {
     make("PA1");
     assert_eq!((found("Pa1"), found("PA1")), (id("Pa1"), id("PA1")));
     assert!(matches!(place.find(Some(&id("pa1")), false), Err(StoreError::WhichOne(_))));
-    assert!(place.find(Some(&id("pa1")), true).unwrap().is_none(), "the pairing code may be for a third patient");
+    assert!(
+        place.find(Some(&id("pa1")), true).unwrap().is_none(),
+        "the pairing code may be for a third patient"
+    );
 }
 
 /// Covers world-readable files and directories in place of files, as left by a copy or by running as another user.

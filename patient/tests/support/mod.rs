@@ -284,7 +284,9 @@ impl Ward {
                 tick.tick().await;
             }
         };
-        tokio::time::timeout(PATIENCE, reached).await.unwrap_or_else(|_| panic!("timed out waiting for {what}"));
+        tokio::time::timeout(PATIENCE, reached)
+            .await
+            .unwrap_or_else(|_| panic!("timed out waiting for {what}"));
     }
 
     /// Waits until `count` TLS handshakes have been attempted.
@@ -395,7 +397,9 @@ impl Ward {
 
     /// Pairs a computer whose keys are known.
     pub(crate) async fn enrol(&self, computer: PinnedClient) {
-        let ClientId::Patient(patient) = &computer.id else { panic!("expected a patient client, not a wearable") };
+        let ClientId::Patient(patient) = &computer.id else {
+            panic!("expected a patient client, not a wearable")
+        };
         let (code, now) = (self.code_for(patient.as_str()).await, self.clock.now().wall);
         let enrolled = self.store.write(move |ledger| {
             ledger.enrol_pending(&computer, None, code.selector, now)?;

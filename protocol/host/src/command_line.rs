@@ -151,7 +151,8 @@ pub fn read_code(input: &mut impl BufRead) -> Result<PairingCode, Stop> {
 /// # Errors
 /// Returns a message showing the expected format.
 pub fn parse_address(text: &str) -> Result<String, String> {
-    let wrong = || format!("{text:?} is not a valid HOST:PORT (for example 192.0.2.7:7300 or [2001:db8::7]:7300)");
+    let wrong =
+        || format!("{text:?} is not a valid HOST:PORT (for example 192.0.2.7:7300 or [2001:db8::7]:7300)");
     let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
     let bracketed = host.starts_with('[') && host.ends_with(']');
     if host.is_empty() || (host.contains(':') && !bracketed) || port.parse::<u16>().is_err() {

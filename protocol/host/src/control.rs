@@ -353,13 +353,17 @@ impl Caller {
         request: &(impl Serialize + Sync),
     ) -> Result<T, Stop> {
         let program = self.program;
-        let went_away =
-            |error: io::Error| Stop::new(Exit::Unavailable, format!("lost the connection to the {program}: {error}"));
+        let went_away = |error: io::Error| {
+            Stop::new(Exit::Unavailable, format!("lost the connection to the {program}: {error}"))
+        };
         self.send(request).await.map_err(went_away)?;
         let line = self.lines.next_line().await.map_err(went_away)?;
         let line = line.ok_or_else(|| went_away(io::ErrorKind::UnexpectedEof.into()))?;
         let misunderstood = |error: serde_json::Error| {
-            Stop::new(Exit::Failed, format!("the running {program} is a different version from this program: {error}"))
+            Stop::new(
+                Exit::Failed,
+                format!("the running {program} is a different version from this program: {error}"),
+            )
         };
         match serde_json::from_str(&line).map_err(misunderstood)? {
             Reply::Done(value) => serde_json::from_value(value).map_err(misunderstood),

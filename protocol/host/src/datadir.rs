@@ -224,7 +224,10 @@ impl DataDir {
         }
     }
 
-    #[expect(clippy::disallowed_methods, reason = "no notification exists for another process releasing the lock, so sleep and retry")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "no notification exists for another process releasing the lock, so sleep and retry"
+    )]
     fn locked(path: &Path, is_new: bool, lock: File) -> Result<Self, DataDirError> {
         /// Delay before retrying the lock, which another process may hold briefly just to check whether it is in use.
         const MOMENT: Duration = Duration::from_millis(50);

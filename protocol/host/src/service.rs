@@ -180,11 +180,12 @@ impl Service {
         }
         let is_plain = |word: &OsString| word.to_str().is_some_and(|word| !word.contains(char::is_control));
         if !unit.command.iter().all(is_plain) {
-            let said =
-                "the service's command contains unsupported characters; choose a directory without special characters";
+            let said = "the service's command contains unsupported characters; choose a directory without special characters";
             return Err(Stop::new(Exit::Usage, said));
         }
-        let file = self.file().ok_or_else(|| Stop::new(Exit::Configuration, "cannot find the home directory; set HOME"))?;
+        let file = self
+            .file()
+            .ok_or_else(|| Stop::new(Exit::Configuration, "cannot find the home directory; set HOME"))?;
         let text = unit.text(self.scope);
         if self.scope == Scope::User {
             let written =

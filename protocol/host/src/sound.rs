@@ -285,7 +285,10 @@ mod tests {
         };
         assert_eq!(room.pulses(both(Priority::High, Priority::Medium)), 10);
         let began = room.pulses(both(Priority::Low, Priority::High));
-        assert!((10..=11).contains(&began), "{began} pulses; expected 10, plus at most one from the interrupted sound");
+        assert!(
+            (10..=11).contains(&began),
+            "{began} pulses; expected 10, plus at most one from the interrupted sound"
+        );
     }
 
     #[test]

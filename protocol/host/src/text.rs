@@ -98,7 +98,10 @@ mod tests {
                 assert_eq!(bare(&rows.concat()), bare(&text));
             }
         }
-        assert!(!wrap("漢字", 1).is_empty() && !wrap("x", 0).is_empty(), "wrapping must terminate when a character is wider than the row");
+        assert!(
+            !wrap("漢字", 1).is_empty() && !wrap("x", 0).is_empty(),
+            "wrapping must terminate when a character is wider than the row"
+        );
     }
 
     #[test]

@@ -79,7 +79,10 @@ impl Login {
                 "certificate and certificate_key must be used together; set both",
             ),
             (self.password_file.is_some() && self.user.is_none(), "password_file needs a user; set it"),
-            (self.user.as_ref().is_some_and(is_no_name), "user must have at most 65535 bytes and no line breaks or control characters"),
+            (
+                self.user.as_ref().is_some_and(is_no_name),
+                "user must have at most 65535 bytes and no line breaks or control characters",
+            ),
         ];
         if let Some((_, mend)) = mistakes.into_iter().find(|(is_made, _)| *is_made) {
             return Err(mend.into());

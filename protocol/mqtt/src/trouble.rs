@@ -8,7 +8,9 @@ use thiserror::Error;
 /// The reason why a connection to an MQTT broker failed.
 #[derive(Debug, Error)]
 pub enum Trouble {
-    #[error("the broker cannot be reached ({0}); check that it is running and that its name and port are correct")]
+    #[error(
+        "the broker cannot be reached ({0}); check that it is running and that its name and port are correct"
+    )]
     Unreachable(io::Error),
     #[error("the broker does not answer; check the broker and the network")]
     Silent,
@@ -18,7 +20,9 @@ pub enum Trouble {
         "the broker closed the connection before the login; check whether the port uses mqtt:// or mqtts://, and whether it requires a client certificate"
     )]
     NoWelcome,
-    #[error("the server sent an unexpected response; check the port, and whether it uses mqtt:// or mqtts://")]
+    #[error(
+        "the server sent an unexpected response; check the port, and whether it uses mqtt:// or mqtts://"
+    )]
     NoMqtt,
     #[error("the broker refuses the login; check user and password_file")]
     Login,

@@ -109,7 +109,9 @@ const fn xor(one: &Block, other: &Block) -> Block {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BadKeys {
     /// A line is not a JSON object with `id`, `key` and `iv`.
-    #[error(r#"line {0} must look like {{"id":"iot_med_dev_01", "key":"16 characters", "iv":"16 characters"}}"#)]
+    #[error(
+        r#"line {0} must look like {{"id":"iot_med_dev_01", "key":"16 characters", "iv":"16 characters"}}"#
+    )]
     Line(usize),
     /// An ID is not a valid device name.
     #[error("line {0}: the id must have 1 to 32 characters of A-Z a-z 0-9 - _ .")]

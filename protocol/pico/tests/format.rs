@@ -71,7 +71,11 @@ fn captures_round_trip_byte_for_byte() {
         let mut replays = Replays::default();
         let mut flagged =
             || records.iter().filter(|(record, encoding)| replays.hear(record, *encoding)).count();
-        assert_eq!((flagged(), flagged()), (0, count - 31), "only the second pass is a replay, despite many equal records");
+        assert_eq!(
+            (flagged(), flagged()),
+            (0, count - 31),
+            "only the second pass is a replay, despite many equal records"
+        );
     }
 }
 
@@ -141,10 +145,17 @@ fn repeating_cycle_is_allowed_only_for_simulators() {
         let is_found = (0..20_000).any(|n| replays.hear(&record(n % cycle), encoding));
         assert_eq!(is_found, encoding == Encoding::Device);
         replays.connect();
-        assert!((0..64).any(|n| replays.hear(&record(n), encoding)), "the same records on a new connection are a replay");
+        assert!(
+            (0..64).any(|n| replays.hear(&record(n), encoding)),
+            "the same records on a new connection are a replay"
+        );
         replays.connect();
         let later = (0..2_000).filter(|n| replays.hear(&record(n % cycle), encoding) && *n > 500).count();
-        assert_eq!(later > 0, encoding == Encoding::Device, "a restarted simulator is flagged for only one cycle");
+        assert_eq!(
+            later > 0,
+            encoding == Encoding::Device,
+            "a restarted simulator is flagged for only one cycle"
+        );
     }
 }
 

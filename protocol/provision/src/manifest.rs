@@ -35,10 +35,9 @@ impl FromStr for Serial {
     fn from_str(text: &str) -> Result<Self, String> {
         let allowed = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '-';
         let digits = text.strip_prefix("SN-").filter(|rest| (1..=24).contains(&rest.len()));
-        digits
-            .filter(|rest| rest.chars().all(allowed))
-            .map(|_| Self(text.to_owned()))
-            .ok_or_else(|| format!("{text:?} must be SN- followed by 1 to 24 of A-Z 0-9 - (for example SN-000123)"))
+        digits.filter(|rest| rest.chars().all(allowed)).map(|_| Self(text.to_owned())).ok_or_else(|| {
+            format!("{text:?} must be SN- followed by 1 to 24 of A-Z 0-9 - (for example SN-000123)")
+        })
     }
 }
 
@@ -115,7 +114,9 @@ impl Manifest {
     pub fn verify(bytes: &[u8], maker: &VerifyingKey) -> Result<Self, &'static str> {
         let signed: Signed = serde_json::from_slice(bytes).map_err(|_| NO_MANIFEST)?;
         if signed.format != FORMAT {
-            return Err("has an unsupported manifest format; use the version of the wearable program that created it");
+            return Err(
+                "has an unsupported manifest format; use the version of the wearable program that created it",
+            );
         }
         if signed.maker != hex::encode(maker.to_bytes()) {
             return Err("is signed by another manufacturer's key");

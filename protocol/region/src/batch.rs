@@ -85,7 +85,10 @@ impl Batch {
         let limits = [
             (samples.len() <= MOST_SAMPLES && rows.len() <= MOST_ROWS, "has too many records"),
             (*life <= HIGHEST && !until.passes(highest), "has an incarnation or cursor that is too high"),
-            (!gone.passes(until.each(*after, u64::saturating_sub)), "reports more deleted records than its range contains"),
+            (
+                !gone.passes(until.each(*after, u64::saturating_sub)),
+                "reports more deleted records than its range contains",
+            ),
             (
                 grow(after.samples, samples.iter().map(|record| record.cursor), until.samples)
                     && grow(after.journal, rows.iter().map(|row| row.n), until.journal),

@@ -73,8 +73,9 @@ impl FromStr for Name {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let fits = (1..=32).contains(&text.len())
             && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
-        fits.then(|| Self(text.into()))
-            .ok_or("a clinic's name must have 1 to 32 lower-case letters, digits and hyphens, such as \"north-2\"")
+        fits.then(|| Self(text.into())).ok_or(
+            "a clinic's name must have 1 to 32 lower-case letters, digits and hyphens, such as \"north-2\"",
+        )
     }
 }
 
@@ -126,10 +127,7 @@ fn unpack(message: &[u8], limit: usize) -> Result<Vec<u8>, String> {
     match message.split_first() {
         Some((&FORM, packed)) => zstd::bulk::decompress(packed, limit)
             .map_err(|_| format!("a message is damaged, or has more than {limit} bytes")),
-        _ => {
-            Err("a message has an unsupported format; if a gateway sent it, update central"
-                .into())
-        }
+        _ => Err("a message has an unsupported format; if a gateway sent it, update central".into()),
     }
 }
 

@@ -77,20 +77,23 @@ impl Login {
 
     fn read(&self) -> Result<(Vec<ServerAddr>, Option<ClientConfig>), String> {
         if self.nats.iter().any(|url| url.contains('@')) {
-            return Err("NATS URLs must not contain a user or password; set certificate and certificate_key".into());
+            return Err(
+                "NATS URLs must not contain a user or password; set certificate and certificate_key".into()
+            );
         }
         let all_are = |scheme| self.nats.iter().all(|url| url.starts_with(scheme));
         let servers: Option<Vec<ServerAddr>> = self.nats.iter().map(|url| url.parse().ok()).collect();
         let servers = servers
             .filter(|servers| !servers.is_empty() && (all_are("tls://") || all_are("nats://")))
-            .ok_or("nats must be a list of URLs like [\"tls://nats1.region:4222\", \"tls://nats2.region:4222\"]")?;
+            .ok_or(
+                "nats must be a list of URLs like [\"tls://nats1.region:4222\", \"tls://nats2.region:4222\"]",
+            )?;
         match all_are("tls://") {
             true => Ok((servers, Some(self.tls()?))),
             false if self.allow_plain => Ok((servers, None)),
-            false => Err(
-                "nats:// sends all vitals unencrypted; use tls://, or set allow_plain = true"
-                    .into(),
-            ),
+            false => {
+                Err("nats:// sends all vitals unencrypted; use tls://, or set allow_plain = true".into())
+            }
         }
     }
 }

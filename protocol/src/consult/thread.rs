@@ -504,7 +504,11 @@ mod tests {
         };
         assert_eq!(is_taken(Author::Patient, &old, &own), Some(true));
         assert_eq!(is_taken(Author::Patient, &own, &own), Some(false), "an unknown gateway key is skipped");
-        assert_eq!(is_taken(Author::Patient, &new, &new), Some(false), "the gateway cannot sign as the patient");
+        assert_eq!(
+            is_taken(Author::Patient, &new, &new),
+            Some(false),
+            "the gateway cannot sign as the patient"
+        );
         assert_eq!(is_taken(Author::Staff("A".into()), &new, &new), Some(true));
         assert_eq!(is_taken(Author::Staff("A".into()), &old, &old), None);
     }

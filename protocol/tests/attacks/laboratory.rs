@@ -108,7 +108,11 @@ fn attack_5_replayed_key_share_reveals_nothing() {
         }
         frame
     });
-    assert_eq!(talk.fault(), Some(&Fault::DeniedGateway), "the attacker cannot decrypt a reply to the victim's share");
+    assert_eq!(
+        talk.fault(),
+        Some(&Fault::DeniedGateway),
+        "the attacker cannot decrypt a reply to the victim's share"
+    );
     assert!(clinic.gateway.in_session().is_empty());
 }
 
@@ -359,7 +363,10 @@ fn attack_10_message_loss_is_stopped_by_length_framing() {
     };
     let together = [first.clone(), second.clone()].concat();
     let (cut, rest) = together.split_at(5);
-    assert!(!loses(vec![first.clone(), second.clone()])(Rules::default()), "one message per read loses nothing");
+    assert!(
+        !loses(vec![first.clone(), second.clone()])(Rules::default()),
+        "one message per read loses nothing"
+    );
     assert_eq!(stopped_by(&EACH, Rules::default(), loses(vec![together.clone()])), ["frames"]);
     assert_eq!(stopped_by(&EACH, Rules::default(), loses(vec![cut.to_vec(), rest.to_vec()])), ["frames"]);
 }

@@ -85,7 +85,11 @@ fn flipped_bit_fails_a_resumption() {
         assert_eq!(clinic.gateway.in_session(), sessions);
         let conn = clinic.open(kind);
         let (answers, _) = clinic.send(conn, &resume);
-        assert_eq!(opcode_of(&answers[0]), Opcode::ResumeReply, "corrupt requests must not consume the token");
+        assert_eq!(
+            opcode_of(&answers[0]),
+            Opcode::ResumeReply,
+            "corrupt requests must not consume the token"
+        );
     }
     // Corrupt each byte of `RESUME_REPLY`.
     let mut clinic = Clinic::new(25);

@@ -63,7 +63,10 @@ fn superseded_release_without_incarnations_is_rejected() {
     clinic.gateway.is_of_before_lives = true;
     let mut talk = clinic.session(&identity, None);
     assert_eq!(talk.fault(), Some(&Fault::DeniedOldCopy { since: BEGAN }));
-    assert!(!talk.events.iter().any(|event| matches!(event, Event::GroupKey(_))), "no group key may be accepted");
+    assert!(
+        !talk.events.iter().any(|event| matches!(event, Event::GroupKey(_))),
+        "no group key may be accepted"
+    );
 }
 
 #[test]

@@ -203,7 +203,11 @@ fn invalid_pointers_and_handles_have_no_effect() {
         assert_eq!(unsafe { vw_device_act(none, VW_ACT_PAIR, null(), 0) }, VW_E_ARGUMENT);
         assert_eq!(unsafe { vw_device_link(none, 1, 0) }, VW_E_ARGUMENT);
         assert_eq!(unsafe { vw_device_receive(none, buffer.as_ptr(), 1, 0) }, VW_E_ARGUMENT);
-        assert_eq!(unsafe { vw_device_receive(none, null(), 0, 0) }, VW_E_ARGUMENT, "the handle is checked even for empty input");
+        assert_eq!(
+            unsafe { vw_device_receive(none, null(), 0, 0) },
+            VW_E_ARGUMENT,
+            "the handle is checked even for empty input"
+        );
         assert_eq!(unsafe { vw_device_send(none, buffer.as_mut_ptr(), 16, &mut size) }, VW_E_ARGUMENT);
         assert_eq!(unsafe { vw_device_tick(none, 0, &mut number) }, VW_E_ARGUMENT);
         assert_eq!(unsafe { vw_device_push(none, &VALUE, 1, 1, 0, null_mut()) }, VW_E_ARGUMENT);
@@ -250,10 +254,17 @@ fn pairing_shows_a_code_and_starts_the_handshake() {
     let mut world = World::new();
     let device = made(&mut world);
     let mut next = 0;
-    assert_eq!(unsafe { vw_device_tick(device, 0, &mut next) }, VW_LINK_NOTHING, "an unpaired device must not connect unprompted");
+    assert_eq!(
+        unsafe { vw_device_tick(device, 0, &mut next) },
+        VW_LINK_NOTHING,
+        "an unpaired device must not connect unprompted"
+    );
     assert_eq!(unsafe { vw_device_act(device, VW_ACT_PAIR, null(), 1) }, VW_OK);
     let said: Vec<_> = std::iter::from_fn(|| next_event(device)).collect();
-    assert!(said.iter().any(|(kind, text)| *kind == 2 && text.len() == 11), "expected a pairing code event: {said:?}");
+    assert!(
+        said.iter().any(|(kind, text)| *kind == 2 && text.len() == 11),
+        "expected a pairing code event: {said:?}"
+    );
     assert_eq!(unsafe { vw_device_tick(device, 1, &mut next) }, VW_LINK_DIAL);
     assert!(next > 1);
     assert_eq!(unsafe { vw_device_link(device, 1, 2) }, VW_OK);

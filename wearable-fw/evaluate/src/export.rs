@@ -31,7 +31,9 @@ impl Export {
     /// Fails on an I/O error, or if the path contains a comma or newline, which the manifest cannot represent.
     pub fn to(folder: &Path) -> io::Result<Self> {
         if folder.to_string_lossy().contains([',', '\n']) {
-            return Err(io::Error::other("the manifest cannot list a path with a comma or newline; choose another directory"));
+            return Err(io::Error::other(
+                "the manifest cannot list a path with a comma or newline; choose another directory",
+            ));
         }
         fs::create_dir_all(folder)?;
         Ok(Self { folder: folder.canonicalize()?, manifest: String::new() })

@@ -84,8 +84,8 @@ struct Evaluation {
 /// [`Stop`] if a directory cannot be read or written, the record selection is invalid, or an output is closed.
 pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write) -> Result<Exit, Stop> {
     let root = options.recordings.as_deref();
-    let shipped =
-        made::shipped().map_err(|error| Stop::new(Exit::Failed, format!("cannot load a shipped recording: {error}")))?;
+    let shipped = made::shipped()
+        .map_err(|error| Stop::new(Exit::Failed, format!("cannot load a shipped recording: {error}")))?;
     let export =
         options.detections.as_deref().map(|folder| Export::to(folder).map_err(|e| failed(folder, &e)));
     let mut evaluation = Evaluation { export: export.transpose()?, ..Evaluation::default() };
@@ -144,8 +144,11 @@ pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write)
         root.is_some() && !rhythms.has_recordings() && (only_shipped || options.sets.contains(&Set::Rhythm));
     if options.check && unchecked {
         let kind = if only_shipped { "" } else { "rhythm " };
-        writeln!(complaints, "--check failed: no {kind}recording from the --recordings directory was evaluated")
-            .map_err(|error| closed(&error))?;
+        writeln!(
+            complaints,
+            "--check failed: no {kind}recording from the --recordings directory was evaluated"
+        )
+        .map_err(|error| closed(&error))?;
     }
     Ok(match (refused.is_empty(), options.check && (missed || unchecked)) {
         (_, true) => Exit::Failed,
@@ -271,7 +274,8 @@ impl Evaluation {
     /// Writes a record's plot. Fails if a second record matches, since it would overwrite the first plot.
     fn draw(&mut self, record: &Record, played: &Played, path: &Path, span: Span) -> Result<(), Stop> {
         if self.drawn.is_some() {
-            let several = format!("more than one record matches, including {}; use --record FOLDER/NAME", record.name);
+            let several =
+                format!("more than one record matches, including {}; use --record FOLDER/NAME", record.name);
             return Err(Stop::new(Exit::Usage, several));
         }
         if span.from >= played.seconds {

@@ -57,7 +57,11 @@ pub fn desaturation(camera: &Record) -> Option<Record> {
 fn two_wavelengths(light: &Channel<[i32; 2]>, spo2: &Series) -> Option<Channel<[i32; 2]>> {
     let absorbance: Vec<f64> =
         light.samples.iter().map(|[_, infrared]| -f64::from((*infrared).max(1)).ln()).collect();
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the window is a few hundred samples")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the window is a few hundred samples"
+    )]
     let reach = (LEVEL_SECONDS / 2.0 * light.rate_hz) as usize;
     let sums: Vec<f64> = std::iter::once(0.0)
         .chain(absorbance.iter().scan(0.0, |sum, value| {
@@ -70,7 +74,10 @@ fn two_wavelengths(light: &Channel<[i32; 2]>, spo2: &Series) -> Option<Channel<[
         let (from, to) = (at.saturating_sub(reach), (at + reach).min(absorbance.len()));
         let level = (sums.get(to).unwrap_or(&0.0) - sums.get(from).unwrap_or(&0.0)) / (to - from) as f64;
         known = spo2.at(at as f64 / light.rate_hz).unwrap_or(known);
-        #[expect(clippy::cast_possible_truncation, reason = "logarithms of 18-bit counts and percentages are small")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "logarithms of 18-bit counts and percentages are small"
+        )]
         let (pulse, tenths) = (((value - level) * f64::from(1 << 20)) as i64, (known * 10.0).round() as i32);
         finger_counts(pulse, tenths, [0; 2])
     });

@@ -219,7 +219,11 @@ impl Picture<'_> {
         }
     }
 
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "times within a record are small and non-negative")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "times within a record are small and non-negative"
+    )]
     fn seconds(&self) -> impl Iterator<Item = u32> + use<> {
         let (from, to) = (self.span.from.ceil() as u32, self.span.to().floor() as u32);
         let step = if self.span.seconds > 120.0 { 5 } else { 1 };
@@ -269,7 +273,11 @@ impl Picture<'_> {
         let samples = channel.samples.get(first..end).unwrap_or_default();
         let values: Vec<f64> = samples.iter().map(|sample| value(*sample)).collect();
         let scale = Scale::around(values.iter().copied(), 1e-3, top, height);
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the number of samples per pixel is small and positive")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "the number of samples per pixel is small and positive"
+        )]
         let group = (values.len() as f64 / (WIDTH - LEFT - RIGHT)).ceil().max(1.0) as usize;
         let span = self.span;
         let points = values.chunks(group).enumerate().flat_map(|(number, chunk)| {

@@ -128,8 +128,10 @@ pub fn find(root: &Path) -> Result<(Vec<Found>, Vec<BadFile>), BadFile> {
                     found.push(Found { collection, name: format!("{folder}/{stem}"), path });
                 }
                 _ => bad.push(
-                    Fault::Header("has an invalid name; use only letters, digits, dots, hyphens and underscores".into())
-                        .of(&path),
+                    Fault::Header(
+                        "has an invalid name; use only letters, digits, dots, hyphens and underscores".into(),
+                    )
+                    .of(&path),
                 ),
             }
         }

@@ -346,7 +346,11 @@ pub fn quantile(values: impl Iterator<Item = f64>, share: f64) -> Option<f64> {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
     let place = values.len().checked_sub(1)? as f64 * share;
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the index is between 0 and len - 1")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the index is between 0 and len - 1"
+    )]
     let below = place as usize;
     let low = values.get(below)?;
     let high = values.get(below + 1).unwrap_or(low);

@@ -119,7 +119,10 @@ fn absorbances(pulse: impl Iterator<Item = f64> + Clone) -> Vec<i64> {
     let count = pulse.clone().count().max(1) as f64;
     let mean = pulse.clone().sum::<f64>() / count;
     let rms = (pulse.clone().map(|value| (value - mean).powi(2)).sum::<f64>() / count).sqrt().max(1.0);
-    #[expect(clippy::cast_possible_truncation, reason = "16-bit values divided by an RMS of at least 1 cannot overflow")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "16-bit values divided by an RMS of at least 1 cannot overflow"
+    )]
     let absorbance = |value: f64| ((value - mean) / rms * RMS_Q20) as i64;
     pulse.map(absorbance).collect()
 }
@@ -134,7 +137,10 @@ pub(super) fn clip(text: &str) -> Result<(Signals, Truth), Fault> {
     };
     let rate_hz = said("fs_hz")?.ok_or_else(|| Fault::Header("does not begin with # fs_hz=".into()))?;
     if !(1.0..=1000.0).contains(&rate_hz) {
-        return Err(Fault::Line { line: 1, what: format!("the sample rate of {rate_hz} Hz is outside the range 1 to 1000 Hz") });
+        return Err(Fault::Line {
+            line: 1,
+            what: format!("the sample rate of {rate_hz} Hz is outside the range 1 to 1000 Hz"),
+        });
     }
     let rows = Table::parse(text)?.numbers(["red", "ir", "ax_mg", "ay_mg", "az_mg"])?;
     #[expect(clippy::cast_possible_truncation, reason = "saturates")]
@@ -201,7 +207,10 @@ impl Layout {
             return Err(Fault::Header(format!("contains {held} samples, but its .txt file declares {said}")));
         }
         let column = |place: usize| rows.iter().map(move |row| row.get(place).copied().unwrap_or(0));
-        #[expect(clippy::cast_possible_truncation, reason = "the cast saturates, and values beyond +-1 V count as clipped anyway")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "the cast saturates, and values beyond +-1 V count as clipped anyway"
+        )]
         let microvolt = |value: i32| (f64::from(value) * 1000.0 / self.per_unit).round() as i32;
         let ecg = self.ecg.map(|place| channel(self.rate_hz, column(place).map(microvolt))).transpose()?;
         let light = self.pleth.map(|place| one_wavelength(column(place).map(f64::from)));

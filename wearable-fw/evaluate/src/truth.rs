@@ -137,7 +137,10 @@ pub(super) fn breaths(text: &str) -> Result<Truth, Fault> {
         } else if annotators.len() < MAX_ANNOTATORS {
             annotators.push((annotator.to_owned(), vec![time]));
         } else {
-            return Err(Fault::Line { line, what: format!("there are more than {MAX_ANNOTATORS} annotators") });
+            return Err(Fault::Line {
+                line,
+                what: format!("there are more than {MAX_ANNOTATORS} annotators"),
+            });
         }
     }
     let rates: Vec<Series> = annotators
@@ -188,7 +191,11 @@ mod tests {
         let truth = points(beats(&text).unwrap().heart_rate);
         assert_eq!(truth.last().unwrap().0, 26.0);
         assert_eq!(rates(&[], 10.0, |_| true).points(), []);
-        assert_eq!(rates(&[1e300, 2e300], 10.0, |_| true).points(), [], "huge timestamps must not cause unbounded work");
+        assert_eq!(
+            rates(&[1e300, 2e300], 10.0, |_| true).points(),
+            [],
+            "huge timestamps must not cause unbounded work"
+        );
     }
 
     #[test]

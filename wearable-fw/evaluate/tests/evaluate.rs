@@ -341,7 +341,11 @@ fn invalid_files_are_reported_and_skipped() {
     let (_, document) = json(options);
     assert_eq!(document["refused"].as_array().unwrap().len(), 15);
     assert_eq!(record(&document, "mitdb/a1")["scored"], true);
-    assert_eq!(record(&document, "uwoxi/lonely_left")["scored"], false, "a missing reference file is not an error");
+    assert_eq!(
+        record(&document, "uwoxi/lonely_left")["scored"],
+        false,
+        "a missing reference file is not an error"
+    );
 }
 
 #[test]

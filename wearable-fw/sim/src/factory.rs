@@ -162,7 +162,8 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
         }
     }
     if fs::read_dir(&folder).is_ok_and(|mut files| files.next().is_some()) {
-        let said = format!("{} already contains a device; use another --serial or --data-dir", folder.display());
+        let said =
+            format!("{} already contains a device; use another --serial or --data-dir", folder.display());
         return Err(Stop::new(Exit::Usage, said).into());
     }
     // Build the device in a staging directory and rename that last, so that creation is atomic.

@@ -438,7 +438,9 @@ fn hear(tally: &mut Tally, waiting: &mut [VecDeque<(Seq, Instant)>], Heard { dev
             tally.lost += 1;
             tally.complain(why);
         }
-        DeviceEvent::Missed(events) => tally.complain(format!("{events} device events were dropped because the queue was full")),
+        DeviceEvent::Missed(events) => {
+            tally.complain(format!("{events} device events were dropped because the queue was full"))
+        }
         _ => {}
     }
 }

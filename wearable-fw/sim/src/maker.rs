@@ -58,8 +58,11 @@ pub fn read_secret(path: &Path) -> Result<SigningKey, Stop> {
         let secret = public.strip_suffix(".pub").unwrap_or("the private key");
         return Err(Stop::new(Exit::Usage, format!("{public} is the public key; sign with {secret}")));
     }
-    let mode =
-        fs::metadata(path).map_err(|error| cannot("check the permissions of", path, &error))?.permissions().mode() & 0o777;
+    let mode = fs::metadata(path)
+        .map_err(|error| cannot("check the permissions of", path, &error))?
+        .permissions()
+        .mode()
+        & 0o777;
     if mode & 0o077 != 0 {
         let path = path.display();
         let said = format!("{path} can be read by others (mode {mode:o}); run: chmod go-rwx {path}");
@@ -146,8 +149,10 @@ fn public_path(path: &Path) -> PathBuf {
 
 /// Returns the error for an output file that already exists.
 pub(crate) fn exists(path: &Path) -> Stop {
-    let said =
-        format!("{} exists and will not be overwritten; choose another name, or move the file", path.display());
+    let said = format!(
+        "{} exists and will not be overwritten; choose another name, or move the file",
+        path.display()
+    );
     Stop::new(Exit::Usage, said)
 }
 

@@ -11,7 +11,11 @@ fn bits(name: &str, recording: &Recording) -> f64 {
     let mut bytes = 0;
     for second in samples.chunks(recording.rate_hz().into()) {
         let (packed, count) = Packed::pack(second);
-        assert_eq!((packed.unpack().as_slice(), count), (second, second.len()), "compression must be lossless");
+        assert_eq!(
+            (packed.unpack().as_slice(), count),
+            (second, second.len()),
+            "compression must be lossless"
+        );
         bytes += packed.packed_len();
     }
     let bits =

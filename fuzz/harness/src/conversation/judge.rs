@@ -59,7 +59,10 @@ impl World {
             }
             if let Some(talk) = client.talk.as_ref().filter(|talk| !talk.endpoint.is_closed()) {
                 let is_in = talk.endpoint.is_established() && !talk.closed;
-                assert!(!is_in || enrolled.contains(&client.identity.id), "an unenrolled client has a session");
+                assert!(
+                    !is_in || enrolled.contains(&client.identity.id),
+                    "an unenrolled client has a session"
+                );
                 let limit = if talk.endpoint.is_established() { MAX_BODY } else { MAX_BODY_BEFORE_LOGIN };
                 let is_bounded = talk.endpoint.buffered() <= HEADER_LEN + limit;
                 assert!(is_bounded, "a client buffered more than one frame");
@@ -94,7 +97,11 @@ impl World {
             assert!(in_session.contains(&id.to_string()), "the gateway has no session for {id}");
             assert!(client.unsent.is_empty(), "{id} cannot deliver its samples");
             let sees = client.shown.iter().any(|shown| shown.id() == alert);
-            assert_eq!(sees, id.kind() == ClientKind::Patient, "{id} must receive the alert if and only if it is a patient");
+            assert_eq!(
+                sees,
+                id.kind() == ClientKind::Patient,
+                "{id} must receive the alert if and only if it is a patient"
+            );
         }
     }
 }

@@ -47,7 +47,9 @@ impl Handle<op::AddChannel> for Api {
                 ));
             }
             (ChannelKind::Mail, Some(mailbox)) if is_mailbox(&mailbox) => Some(mailbox),
-            (ChannelKind::Mail, _) => return Err(usage("enter one email address, such as ann@clinic.example")),
+            (ChannelKind::Mail, _) => {
+                return Err(usage("enter one email address, such as ann@clinic.example"));
+            }
             (ChannelKind::Webhook, _) => {
                 return Err(usage("add webhooks as [[webhook]] sections in the configuration file"));
             }
@@ -66,9 +68,8 @@ impl Handle<op::AddChannel> for Api {
             return Ok(added);
         }
         if let Some(trouble) = server.trouble {
-            return Err(
-                ErrorCode::Down.error(format!("no sign-in code was created, because the Telegram bot is down: {trouble}"))
-            );
+            return Err(ErrorCode::Down
+                .error(format!("no sign-in code was created, because the Telegram bot is down: {trouble}")));
         }
         let now = self.ward.now();
         let offered = JournalEvent::Channel {
@@ -89,7 +90,8 @@ impl Handle<op::RemoveChannel> for Api {
         if self.ward.notifications().remove_contact(&who, kind, by).await? || had_code {
             return Ok(called(&who, kind));
         }
-        Err(ErrorCode::Unknown.error(format!("{who} has no {kind} channel; gateway channel list shows all channels")))
+        Err(ErrorCode::Unknown
+            .error(format!("{who} has no {kind} channel; gateway channel list shows all channels")))
     }
 }
 
@@ -111,8 +113,9 @@ impl Handle<op::TestChannel> for Api {
             match &view.who {
                 Some(who) if !is_for(by, who) => return Err(not_theirs(who)),
                 None if !by.role().may(Permission::Maintain, Whose::Other) => {
-                    return Err(ErrorCode::NotAllowed
-                        .error("not done: only a doctor, technician or administrator may test a notification server"));
+                    return Err(ErrorCode::NotAllowed.error(
+                        "not done: only a doctor, technician or administrator may test a notification server",
+                    ));
                 }
                 _ => {}
             }

@@ -88,7 +88,8 @@ impl Handle<op::AuditArchive> for Api {
     async fn handle(&self, op: op::AuditArchive, by: &Actor) -> Reply<()> {
         let op::AuditArchive { last, root, even_unread } = op;
         let mut hash = [0; 32];
-        hex::decode_to_slice(root, &mut hash).map_err(|_| usage("the root hash must have 64 hexadecimal digits"))?;
+        hex::decode_to_slice(root, &mut hash)
+            .map_err(|_| usage("the root hash must have 64 hexadecimal digits"))?;
         self.ward.audit().archive(last, hash, even_unread, by).await.map_err(|error| {
             let code = match error {
                 ArchiveError::Store(error) => return Stop::from(error),
@@ -105,7 +106,9 @@ impl Handle<op::Follow> for Api {
         let op::Follow { reader, stream, done, limit, wait_ms } = op;
         let is_name = !reader.trim().is_empty() && !reader.contains(char::is_control);
         if !is_name || reader.len() > MAX_READER {
-            return Err(usage(format!("a reader's name must have 1 to {MAX_READER} bytes and no line breaks")));
+            return Err(usage(format!(
+                "a reader's name must have 1 to {MAX_READER} bytes and no line breaks"
+            )));
         }
         let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);
         Ok(self.ward.audit().follow(reader, stream, done, limit, wait).await?)

@@ -60,7 +60,10 @@ impl Process {
     }
 
     /// Polls `ask` until it returns a value. Fails if the process exits or the start-up timeout passes.
-    #[expect(clippy::disallowed_methods, reason = "these programs do not signal readiness, so they must be polled")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "these programs do not signal readiness, so they must be polled"
+    )]
     pub(crate) fn until<T>(&mut self, mut ask: impl FnMut() -> Option<T>) -> anyhow::Result<T> {
         let clock = Clock::start();
         while self.child.try_wait()?.is_none() && clock.elapsed() < PATIENCE {

@@ -23,8 +23,7 @@ pub(super) fn answer(state: &mut State, letter: char, now: Now) -> Act {
     };
     let (alarm, owner) = (alarm.alarm, alarm.owner.as_deref().map(text::owner));
     if state.is_line_unread(now.mono) {
-        let said =
-            format!("The alarm in the banner has just changed. Read it, then press {letter} again.");
+        let said = format!("The alarm in the banner has just changed. Read it, then press {letter} again.");
         return warn(state, said, now);
     }
     match (letter, owner) {

@@ -141,9 +141,7 @@ pub(crate) fn wording(question: &Question, state: &State, now: Now) -> (String, 
         }
         Question::Replace { patient } => (
             format!("Replace the patient app of {}? y/N", state.names.get(patient)),
-            one(
-                "An app is already paired. It stops receiving messages when the new one connects.",
-            ),
+            one("An app is already paired. It stops receiving messages when the new one connects."),
         ),
         Question::Discharge { patient } => {
             let mut lines = with_alarm(state, patient, now, &[]);
@@ -162,7 +160,10 @@ pub(crate) fn wording(question: &Question, state: &State, now: Now) -> (String, 
         }
         Question::WithdrawObservation { patient, said, .. } => (
             format!("Withdraw the last observation of {}? y/N", state.names.get(patient)),
-            vec![said.clone(), "The observation no longer counts, and stays in the record as entered in error.".into()],
+            vec![
+                said.clone(),
+                "The observation no longer counts, and stays in the record as entered in error.".into(),
+            ],
         ),
         Question::Watch { patient } => (
             format!("Resume monitoring {}? y/N", state.names.get(patient)),

@@ -111,8 +111,7 @@ pub(crate) fn choices(menu: &Menu, state: &State) -> Vec<(char, String)> {
                 .last()
                 .map(|offered| ('o', format!("show the pairing code {}", offered.offer.code)));
             let new = [('p', "a new patient"), ('c', "an app or device for an admitted patient")];
-            let old =
-                state.nobodys().first().map(|_| ('g', "an unassigned legacy device".into()));
+            let old = state.nobodys().first().map(|_| ('g', "an unassigned legacy device".into()));
             new.into_iter().map(|(key, said)| (key, said.to_owned())).chain(old).chain(open).collect()
         }
         Menu::Connect { .. } => vec![

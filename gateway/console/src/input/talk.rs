@@ -147,14 +147,16 @@ pub(super) fn wording(patient: &str, deed: &Deed, state: &State) -> (String, Vec
     let name = state.names.get(patient);
     match deed {
         Deed::Write { text, file, .. } => {
-            let mut lines = vec![format!("This message is confidential; {}.", said::computer(state.computer(patient)))];
+            let mut lines =
+                vec![format!("This message is confidential; {}.", said::computer(state.computer(patient)))];
             lines.extend(file.iter().map(|file| format!("Attachment: {file}")));
             lines.extend([String::new(), text::quoted(text)].into_iter().filter(|_| !text.is_empty()));
             (format!("Send this message to {name}? y/N"), lines)
         }
         Deed::Withdraw(number) => {
             let message = state.talk().and_then(|talk| talk.message(*number));
-            let known = "The patient may have read it already, and will see that it was withdrawn.".to_owned();
+            let known =
+                "The patient may have read it already, and will see that it was withdrawn.".to_owned();
             let body = message.into_iter().flat_map(|message| said::body(message, usize::MAX));
             (
                 format!("Withdraw message {number}? y/N"),
@@ -162,7 +164,8 @@ pub(super) fn wording(patient: &str, deed: &Deed, state: &State) -> (String, Vec
             )
         }
         Deed::Open { reason, .. } => {
-            let told = "Access lasts one hour. Your name and reason are logged and shown to the patient:".into();
+            let told =
+                "Access lasts one hour. Your name and reason are logged and shown to the patient:".into();
             let reason = text::quoted(reason.as_deref().unwrap_or_default());
             (format!("Take EMERGENCY ACCESS to {name}? y/N"), vec![told, reason])
         }

@@ -96,8 +96,9 @@ impl State {
             }
             Answer::Disconnected(0) => self.say(Tone::Plain, "No patient app was connected.", now),
             Answer::Disconnected(count) => {
-                let said =
-                    format!("{count} disconnected. Patients get no messages until they press r in their app.");
+                let said = format!(
+                    "{count} disconnected. Patients get no messages until they press r in their app."
+                );
                 self.say(Tone::Good, said, now);
             }
             Answer::Offered { offer, is_shown_here } => {
@@ -194,7 +195,8 @@ impl State {
             }
             Answer::SignedIn => {
                 let name = self.desk.name().unwrap_or_default();
-                let said = format!("{name} is signed in until u is pressed or the console is idle for 5 minutes.");
+                let said =
+                    format!("{name} is signed in until u is pressed or the console is idle for 5 minutes.");
                 self.say(Tone::Good, said, now);
             }
             Answer::Talked(Talked::Done(said)) => self.say(Tone::Good, said, now),

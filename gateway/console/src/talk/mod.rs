@@ -68,7 +68,9 @@ impl Prompt {
                 "Type the path of a picture, PDF or .txt file up to 20 MB, or leave empty for none.",
             ),
             Self::Save => ("Save the attachment of which message?".into(), "Type the message's number."),
-            Self::SaveAs(_) => ("Save the attachment as?".into(), "A file or a folder. Nothing is overwritten."),
+            Self::SaveAs(_) => {
+                ("Save the attachment as?".into(), "A file or a folder. Nothing is overwritten.")
+            }
             Self::Withdraw => ("Withdraw which of your messages?".into(), "Type the message's number."),
             Self::Reason => (
                 format!("You have no access to {name}. Reason for emergency access?"),
@@ -208,7 +210,11 @@ impl State {
 
     fn lose_talk(&mut self, now: Now) {
         self.close_talk();
-        self.say(Tone::Warning, "The conversation was closed: you no longer have access to this patient.", now);
+        self.say(
+            Tone::Warning,
+            "The conversation was closed: you no longer have access to this patient.",
+            now,
+        );
     }
 
     /// The next request for messages, if any. New messages are not fetched while the user is scrolled up, so they stay

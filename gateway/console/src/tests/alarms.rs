@@ -127,7 +127,10 @@ fn only_the_assignee_accepts_without_a_pin() {
     keys(&mut state, "a");
     key(&mut state, KeyCode::Down);
     assert_eq!(keys(&mut state, "\n4071"), Act::Nothing);
-    assert!(matches!(state.screens.last(), Some(Screen::Pin { name, .. }) if name == "Ann"), "technicians are not listed");
+    assert!(
+        matches!(state.screens.last(), Some(Screen::Pin { name, .. }) if name == "Ann"),
+        "technicians are not listed"
+    );
     let asked = key(&mut state, KeyCode::Enter);
     assert_eq!(asked, take(3, None));
     let Act::Ask(ask) = asked else { unreachable!() };
@@ -243,7 +246,11 @@ fn bed_view_is_audited_on_opening_and_on_sign_in() {
         state.trends.take(patient, span, None, START);
         Some(overview)
     };
-    assert_eq!([is_overview(&mut state), is_overview(&mut state)], [Some(true), None], "the bed is selected but not opened");
+    assert_eq!(
+        [is_overview(&mut state), is_overview(&mut state)],
+        [Some(true), None],
+        "the bed is selected but not opened"
+    );
     keys(&mut state, "\n");
     assert_eq!([is_overview(&mut state), is_overview(&mut state)], [Some(false), None]);
     let Act::Ask(ask) = keys(&mut state, "u24071\n") else { panic!("{:?}", state.screens) };

@@ -13,7 +13,11 @@ fn broadcast_shows_read_count_and_unread_recipients() {
     assert!(state.is_open(&message, START.wall) && !state.is_open(&message, after(86_400).wall));
     message.cancelled_by = Some("alert-2".into());
     assert!(!state.is_open(&message, START.wall));
-    assert_eq!(state.progress(&message, START.wall), "1 of 3 has read it", "a cancelled broadcast needs no follow-up");
+    assert_eq!(
+        state.progress(&message, START.wall),
+        "1 of 3 has read it",
+        "a cancelled broadcast needs no follow-up"
+    );
 }
 
 #[test]

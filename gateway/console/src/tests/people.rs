@@ -22,7 +22,11 @@ fn admission_leads_to_pairing() {
         let code = code.map(str::to_owned);
         Act::Ask(Ask::pair(kind, "P004".into(), false, code))
     };
-    assert_eq!(keys(&mut state, "d\n"), pair("wearable", None), "a device can be paired without a patient app");
+    assert_eq!(
+        keys(&mut state, "d\n"),
+        pair("wearable", None),
+        "a device can be paired without a patient app"
+    );
     // An admitted patient can be found in the picker.
     state.patients.push(named("P004", "Dora Eng", "4"));
     keys(&mut state, "ncDORA\n");
@@ -121,7 +125,11 @@ fn pairing_code_dialog_closes_after_pairing() {
     assert_eq!(notice(&state), "The patient app of Anna Berg is connected now.");
     state.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, START);
     state.hear(Answer::Listed(lists(Vec::new(), after(1))), after(1));
-    assert_eq!((state.offered.len(), state.screens.len()), (0, 1), "the reload removed the code before the event arrived");
+    assert_eq!(
+        (state.offered.len(), state.screens.len()),
+        (0, 1),
+        "the reload removed the code before the event arrived"
+    );
     state.see(enrolled("P001"), after(1));
     assert!(state.screens.is_empty(), "a successfully used code must not be shown as invalid");
 }

@@ -92,7 +92,9 @@ fn worries(width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
         status.all_worries().iter().map(|worry| time::localised(worry, now.wall)).collect();
     let at = if is_severe { said.len() } else { 0 };
     said.splice(at..at, old);
-    said.extend(state.trouble.as_ref().map(|trouble| format!("the message list may be out of date: {trouble}")));
+    said.extend(
+        state.trouble.as_ref().map(|trouble| format!("the message list may be out of date: {trouble}")),
+    );
     let worry = |worry| Row::after(vec![Span::styled(" ! ", style)], worry, style).lines(width);
     let mut lines: Vec<Line<'_>> = said.into_iter().flat_map(worry).collect();
     shorten(&mut lines, WORRIES, "all: gateway status", width);
@@ -108,7 +110,8 @@ fn for_nurses(legacy: &mut LegacyStatus) -> Vec<String> {
         all => Some(format!("{} devices are sending but unassigned: press g to assign them", all.len())),
     };
     let is_refused = !std::mem::take(&mut legacy.refused).is_empty();
-    let refused = is_refused.then(|| "a legacy device was refused: inform a technician; press f for details".into());
+    let refused =
+        is_refused.then(|| "a legacy device was refused: inform a technician; press f for details".into());
     waiting.into_iter().chain(refused).collect()
 }
 

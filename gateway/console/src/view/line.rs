@@ -41,7 +41,8 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> bool {
     let Context { state, palette, now } = cx;
     let width = usize::from(area.width);
     if let Some(silence) = state.silence(now.mono) {
-        let said = format!(" GATEWAY NOT RESPONDING FOR {}: displayed data is out of date", Readable(silence));
+        let said =
+            format!(" GATEWAY NOT RESPONDING FOR {}: displayed data is out of date", Readable(silence));
         frame.render_widget(Line::raw(cut(&said, width)).style(palette.severe_banner()), area);
         return false;
     }
@@ -93,10 +94,9 @@ fn said(state: &State, alarm: &AlarmView, width: usize, now: Now) -> String {
     let [long, short] = match (others().count(), unanswered) {
         (0, _) => [String::new(), String::new()],
         (count, 0) => [format!(", and {count} more"), format!("; +{count}")],
-        (count, _) => [
-            format!(", and {count} more: {unanswered} UNANSWERED"),
-            format!("; +{unanswered} UNANSWERED"),
-        ],
+        (count, _) => {
+            [format!(", and {count} more: {unanswered} UNANSWERED"), format!("; +{unanswered} UNANSWERED")]
+        }
     };
     let before = match &with {
         Some(with) if is_taken => format!(" {}: ", text::begin(with)),

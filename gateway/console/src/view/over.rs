@@ -63,7 +63,9 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: Room, screen: &Screen, cx: Conte
                 Menu::Whom => "To whom?".into(),
                 Menu::Talk => "Actions".into(),
                 Menu::New => "What do you want to add?".into(),
-                Menu::Connect { patient } => format!("Pair an app or device for {}", state.names.get(patient)),
+                Menu::Connect { patient } => {
+                    format!("Pair an app or device for {}", state.names.get(patient))
+                }
             };
             let choice = |(key, said): (char, String)| Row::labelled(format!("{key}  "), said);
             let mut rows: Vec<Row> = choices(menu, state).into_iter().map(choice).collect();

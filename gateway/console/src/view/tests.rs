@@ -312,7 +312,10 @@ fn asystole_is_drawn_flat_despite_noise() {
         screen.lines().filter(is_drawn).count()
     };
     assert_eq!(rows("uV", (0..900).map(|n| n * 7 % 9).collect()), 1);
-    assert!(rows("uV", (0..900).map(|n| if n % 80 == 0 { 1_200 } else { n % 9 }).collect()) > 3, "a beating heart spans several rows");
+    assert!(
+        rows("uV", (0..900).map(|n| if n % 80 == 0 { 1_200 } else { n % 9 }).collect()) > 3,
+        "a beating heart spans several rows"
+    );
 }
 
 #[test]

@@ -51,7 +51,8 @@ fn alarm_escalation_and_owner_survive_a_crash() {
     ward.verb(&["alarm", "accept", &number]).ended(64, &["name the staff member who is responding"]);
     ward.verb(&["alarm", "accept", &number, "--as", "Ann"]).ended(64, &["PIN of Ann"]);
     assert_eq!(ward.ask(&["alarm", "accept", &number, "--as", "Bob"])["state"], "ack");
-    ward.verb(&["alarm", "accept", &number, "--as", "Ann"]).ended(1, &["Bob has already accepted this alarm"]);
+    ward.verb(&["alarm", "accept", &number, "--as", "Ann"])
+        .ended(1, &["Bob has already accepted this alarm"]);
     ward.has_recorded(&heart(&json!({"with": "taken"})));
     ward.crash_and_restart();
     assert_eq!((&alarm(&ward)["owner"], &alarm(&ward)["state"]), (&json!("Bob"), &json!("ack")));

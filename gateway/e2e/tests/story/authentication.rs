@@ -139,9 +139,7 @@ fn revoked_wearable_exits_and_keeps_its_samples() {
     ward.verb(&["revoke", "--wearable", "Watch", "--lost"]).ended(0, &[]);
     let journal = ward.ask(&["journal"]);
     assert!(journal.as_array().unwrap().iter().any(|row| row["lost"] == true), "{journal}");
-    wearable
-        .end()
-        .ended(78, &["has revoked this wearable", "The samples taken so far are kept."]);
+    wearable.end().ended(78, &["has revoked this wearable", "The samples taken so far are kept."]);
     assert_eq!(ward.ask(&["wearables"]), json!([]));
     ward.ask(&["patient", "add", "New", "--patient", "P777"]);
     for (list, said) in

@@ -104,7 +104,11 @@ fn device_certificate_allows_one_topic_until_revoked() {
 
     site.does(&format!("gateway broker allow DIR {TOPIC}1"));
     site.reload();
-    assert_ne!(objection(&site, &holding("hospital_1_patient_1"), 1), "", "the old certificate must stay revoked");
+    assert_ne!(
+        objection(&site, &holding("hospital_1_patient_1"), 1),
+        "",
+        "the old certificate must stay revoked"
+    );
     site.logs("certificate verify failed");
     assert_eq!(objection(&site, &holding(DEVICE), 1), "");
     assert_eq!(objection(&site, &holding("DIR/devices/hospital_1_patient_2"), 2), "");

@@ -152,7 +152,10 @@ fn power_cuts_during_writes_lose_no_stored_samples() {
     let said = wearable.end();
     said.ended(0, &[]);
     let mut stored = numbers(&vitals(&ward));
-    assert!(stored.is_sorted_by(|newer, older| newer > older), "samples are duplicated or out of order: {stored:?}");
+    assert!(
+        stored.is_sorted_by(|newer, older| newer > older),
+        "samples are duplicated or out of order: {stored:?}"
+    );
     stored.reverse();
     // Sequence numbers skipped after a power cut are reported as gaps. Each cut may also lose the one sample that was
     // being written.

@@ -66,7 +66,10 @@ fn c_device_pairs_uploads_and_continues_after_restart() {
     let vitals = ward.ask(&["vitals", "--patient", "P001", "--last", "100"]);
     assert_eq!(has_no_gap(&vitals), 10);
     assert!(vitals.as_array().unwrap().iter().all(|sample| sample["simulated"] == true), "{vitals}");
-    assert!(vitals.to_string().contains("finger off"), "the reason for a missing value must be stored: {vitals}");
+    assert!(
+        vitals.to_string().contains("finger off"),
+        "the reason for a missing value must be stored: {vitals}"
+    );
 
     let said = ward.spot.run(device, &[host, port, storage]);
     said.ended(0, &[]);
@@ -92,8 +95,11 @@ fn c_device_flutter_raises_alarm_with_preceding_ecg() {
         found.map(|alarm| alarm["alarm"].to_string())
     };
     let number = until("the alarm", fibrillation, Option::is_some).unwrap();
-    let ecg =
-        until("the alarm's ECG strip", || ward.ask(&["alarm", "show", &number])["ecg"].take(), |ecg| !ecg.is_null());
+    let ecg = until(
+        "the alarm's ECG strip",
+        || ward.ask(&["alarm", "show", &number])["ecg"].take(),
+        |ecg| !ecg.is_null(),
+    );
     assert!(ecg["onset_s"].as_f64() > Some(5.0) && ecg["simulated"] == true, "{ecg}");
     let samples: Vec<i64> =
         ecg["samples"].as_array().unwrap().iter().filter_map(serde_json::Value::as_i64).collect();

@@ -77,7 +77,10 @@ fn south_misbehaves(region: &Region, north: &Clinic) {
     let stolen = region.stage.path().join("south.toml");
     let settings = fs::read_to_string(region.stage.settings()).unwrap();
     fs::write(&stolen, settings.replace("\"central.", "\"clinics/south/clinic.")).unwrap();
-    region.spot.run("central", &["status", "--config", stolen.to_str().unwrap()]).ended(1, &["cannot connect to a PostgreSQL primary"]);
+    region
+        .spot
+        .run("central", &["status", "--config", stolen.to_str().unwrap()])
+        .ended(1, &["cannot connect to a PostgreSQL primary"]);
 }
 
 #[test]

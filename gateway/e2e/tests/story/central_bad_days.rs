@@ -53,11 +53,17 @@ fn records_arrive_once_when_nats_nodes_are_killed() {
     region.stage.kill_node(second);
     north.is_connected(false);
     north.sends_while(|| {});
-    north
-        .until("the gateway reports its backlog", || (north.centre()["unsent"].as_u64() >= Some(300)).then_some(()));
-    assert!(north.ward.verb(&["status"]).text().contains("Monitoring continues, and records will be sent later"));
+    north.until("the gateway reports its backlog", || {
+        (north.centre()["unsent"].as_u64() >= Some(300)).then_some(())
+    });
+    assert!(
+        north.ward.verb(&["status"]).text().contains("Monitoring continues, and records will be sent later")
+    );
     north.until("the central server reports the stream failure", || {
-        region.status()["stream_trouble"].to_string().contains("a majority of NATS nodes must be running").then_some(())
+        region.status()["stream_trouble"]
+            .to_string()
+            .contains("a majority of NATS nodes must be running")
+            .then_some(())
     });
     let metrics = format!("http://{}/metrics", north.ward.ask(&["status"])["metrics"].as_str().unwrap());
     let page = north.ward.spot.run("curl", &["-s", "--noproxy", "*", "-m", "15", &metrics]).text();
@@ -82,8 +88,9 @@ fn records_arrive_once_after_server_crashes_and_stream_loss() {
     };
 
     let second = region.spot.start("central", &["--config", region.stage.settings().to_str().unwrap()]);
-    second
-        .wait_for("the second server to stand by", |line| line["trouble"].to_string().contains("another central is writing"));
+    second.wait_for("the second server to stand by", |line| {
+        line["trouble"].to_string().contains("another central is writing")
+    });
 
     // Lock the cursor table, so that the server is killed after inserting rows but before committing.
     let hold = "BEGIN; SET LOCAL statement_timeout = '120s'; LOCK lives IN SHARE MODE; DO $$ BEGIN
@@ -238,8 +245,7 @@ fn while_stopped(ward: &mut Ward, work: impl AsyncFnOnce(&Store)) {
 }
 
 #[test]
-fn week_of_backlog_arrives_once_even_after_a_restore()
-{
+fn week_of_backlog_arrives_once_even_after_a_restore() {
     let Some(mut region) = Region::open() else { return };
     let mut north = region.north(Spot::new());
     region.has_all_once(&north, "before the week");
@@ -283,7 +289,10 @@ fn week_of_backlog_arrives_once_even_after_a_restore()
         "{worries}"
     );
     assert_eq!(region.number("SELECT count(*) FROM journal WHERE event = 'limits'"), 2);
-    assert!(region.number("SELECT count(*) - count(DISTINCT n) FROM journal") > 0, "rows of different incarnations may share a number");
+    assert!(
+        region.number("SELECT count(*) - count(DISTINCT n) FROM journal") > 0,
+        "rows of different incarnations may share a number"
+    );
     assert_eq!(region.number("SELECT count(*) - count(DISTINCT (device, boot, seq)) FROM samples"), 0);
 
     // The gateway is superseded, then takes over again while running. The new incarnation must not resend the week.
@@ -293,7 +302,9 @@ fn week_of_backlog_arrives_once_even_after_a_restore()
     north.ward.start();
     north.ward.gateway().wait(&json!({"event": "central", "connected": true}));
     let worries = || region.status()["clinics"][0]["worries"].to_string();
-    until("the central server reports the superseded gateway", worries, |worries| worries.contains("SUPERSEDED"));
+    until("the central server reports the superseded gateway", worries, |worries| {
+        worries.contains("SUPERSEDED")
+    });
     let holes = region.number("SELECT holes FROM clinics");
     north.ward.ask(&["take-over", "--yes"]);
     north.wake();

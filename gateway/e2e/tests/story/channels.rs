@@ -247,7 +247,10 @@ fn alarm_email_uses_starttls_and_a_password() {
         mail["subject"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALL FOR HELP"),
         "{mail}"
     );
-    assert!(!mail["text"].as_str().unwrap().contains("CALL FOR HELP"), "the body must not repeat the subject: {mail}");
+    assert!(
+        !mail["text"].as_str().unwrap().contains("CALL FOR HELP"),
+        "the body must not repeat the subject: {mail}"
+    );
     ward.ask(&["alarm", "accept", &alarm, "--as", "Ann"]);
     println!("{mail}\n{}", server.wait(&json!({"in-reply-to": mail["message-id"]})));
     fs::write(ward.spot.path().join("secret"), "another").unwrap();

@@ -49,8 +49,7 @@ fn standby_revocation_and_discharge_name_an_unanswered_alarm() {
         "revoke W1",
         "patient discharge P001 --yes",
     ] {
-        ward.verb(&command.split(' ').collect::<Vec<_>>())
-            .ended(0, &["ACTIVE ALARM", "stay latched"]);
+        ward.verb(&command.split(' ').collect::<Vec<_>>()).ended(0, &["ACTIVE ALARM", "stay latched"]);
     }
 }
 

@@ -268,7 +268,8 @@ fn emergency_access_works_on_full_disk_and_notifies_later() {
     let (disk, filler) = (rustix::fs::statvfs(&folder).unwrap(), ward.seen_folder().join("half"));
     fs::write(filler, vec![7; usize::try_from(disk.f_bavail * disk.f_frsize * 2 / 3).unwrap()]).unwrap();
     let (small, _) = picture(&ward, "a.jpg", 9);
-    ward.verb(&["message", "--to", "P001", "--attach", &small]).ended(1, &["too little disk space for attachments"]);
+    ward.verb(&["message", "--to", "P001", "--attach", &small])
+        .ended(1, &["too little disk space for attachments"]);
     assert_eq!(ward.ask(&["status"])["storage"], "ok", "attachments must be refused before vitals are");
 
     let make_room = fill_while(&ward, || drop(ward.verb(&["message", &"x".repeat(3_000), "--to", "P001"])));

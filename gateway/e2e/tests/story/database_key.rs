@@ -189,7 +189,12 @@ fn typed_passphrase_stays_hidden_from_screen_and_proc() {
     window.shows("Wrong passphrase or PIN; try again.");
     window.answers("Passphrase of the database: ", PASSPHRASE);
     let answers = std::iter::repeat_with(|| clinic.run("gateway status --json")).take(4_000);
-    let status = answers.into_iter().find(|said| said.code == Some(0)).expect("the gateway did not start").json().clone();
+    let status = answers
+        .into_iter()
+        .find(|said| said.code == Some(0))
+        .expect("the gateway did not start")
+        .json()
+        .clone();
     let seen =
         ["cmdline", "environ"].map(|file| fs::read(format!("/proc/{}/{file}", status["pid"])).unwrap());
     clinic.run("gateway stop --yes").ended(0, &[]);
@@ -234,8 +239,7 @@ fn credential_survives_key_rotation_and_can_be_replaced() {
 #[test]
 fn token_and_pin_are_required_to_start_but_not_to_restore() {
     if !Path::new(SOFTHSM).exists() {
-        let skipped =
-            "\n*** SKIP: the PKCS#11 token test needs SoftHSM2 (apt-get install softhsm2) ***\n\n";
+        let skipped = "\n*** SKIP: the PKCS#11 token test needs SoftHSM2 (apt-get install softhsm2) ***\n\n";
         return std::io::stderr().write_all(skipped.as_bytes()).unwrap();
     }
     let clinic = Clinic::new();
@@ -276,8 +280,7 @@ fn token_and_pin_are_required_to_start_but_not_to_restore() {
 }
 
 #[test]
-fn protection_change_survives_a_kill_at_every_sync()
- {
+fn protection_change_survives_a_kill_at_every_sync() {
     let clinic = Clinic::new();
     let folder = clinic.ward.folder();
     let disk = Disk::new(&clinic.ward.spot, "disk").variables();
@@ -303,7 +306,9 @@ fn protection_change_survives_a_kill_at_every_sync()
                 "{change}, sync {syncs}"
             );
             drop(data_dir);
-            if found.protection.contains("key has not been rotated yet") && !std::mem::replace(&mut is_told, true) {
+            if found.protection.contains("key has not been rotated yet")
+                && !std::mem::replace(&mut is_told, true)
+            {
                 let journal = clinic.serves("gateway --secret-file words", found.protection);
                 assert!(journal.contains("a key change was interrupted"), "{journal}");
             }

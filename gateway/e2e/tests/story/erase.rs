@@ -117,7 +117,10 @@ fn erasure_wipes_only_that_patient_from_database_and_backup() {
     fs::write(&proof, ward.spot.command("gateway", &["alerts", "export", &to_all]).output().unwrap().stdout)
         .unwrap();
     ward.ask(&["alerts", "verify", proof.to_str().unwrap()]);
-    assert!(fs::read_to_string(&proof).unwrap().contains("P001"), "the proof must still list every recipient");
+    assert!(
+        fs::read_to_string(&proof).unwrap().contains("P001"),
+        "the proof must still list every recipient"
+    );
     ward.verb(&["journal", "--verify"]).ended(0, &[]);
     ward.has_recorded(&json!({"event": "patient_erased", "patient": "P001"}));
     assert!(!entries(&exported(&ward, "P002", "p2.jsonl", &[]), "sample").is_empty());
@@ -144,7 +147,11 @@ fn erasure_completes_after_a_crash() {
     ward.crash_and_restart();
     let is_wiped =
         || [&b"Quirinus"[..], b"stitch", &key].iter().all(|trace| find(&own(&ward), trace).is_none());
-    until("the erased data is wiped", || ward.ask(&["status"]), |status| status["storage"] == "ok" && is_wiped());
+    until(
+        "the erased data is wiped",
+        || ward.ask(&["status"]),
+        |status| status["storage"] == "ok" && is_wiped(),
+    );
     assert_eq!(ward.ask(&["patient", "list"]), json!([]));
 }
 

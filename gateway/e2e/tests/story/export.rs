@@ -176,7 +176,10 @@ fn failed_export_neither_overwrites_nor_leaves_files() {
         "{said:?}"
     );
     assert_eq!(entries(&folder.join("a.jsonl"), "left_out")[0]["damaged"], true);
-    assert!(!entries(&folder.join("a.jsonl"), "sample").is_empty(), "samples after the damaged file must be exported");
+    assert!(
+        !entries(&folder.join("a.jsonl"), "sample").is_empty(),
+        "samples after the damaged file must be exported"
+    );
 }
 
 #[test]
@@ -248,8 +251,7 @@ fn in_a_spreadsheet(table: &Path, language: u32) -> String {
 #[test]
 fn csv_imports_identically_in_english_german_and_french() {
     if Command::new("soffice").arg("--version").output().is_err() {
-        let skipped =
-            "\n*** SKIPPED: the spreadsheet test needs soffice (libreoffice-calc-nogui) ***\n\n";
+        let skipped = "\n*** SKIPPED: the spreadsheet test needs soffice (libreoffice-calc-nogui) ***\n\n";
         return io::stderr().write_all(skipped.as_bytes()).unwrap();
     }
     let ward = Ward::open();

@@ -75,14 +75,20 @@ fn firmware_update_completes_after_a_kill_mid_transfer() {
     wearable.wait(&json!({"event": "update", "state": "confirmed", "version": 2}));
     let devices = ward.ask(&["provision", "list"]);
     let device = devices.as_array().unwrap().iter().find(|device| device["name"] == "SN-1").unwrap();
-    assert!(device["errors"].as_u64().unwrap() <= 1, "the restart for the update must not count as an error: {device}");
+    assert!(
+        device["errors"].as_u64().unwrap() <= 1,
+        "the restart for the update must not count as an error: {device}"
+    );
     wearable.signal("TERM");
     wearable.end().ended(0, &[]);
 
     let wearable = ward.wearable("SN-1", &["--speed", "20"]);
     wearable.wait(&json!({"event": "acknowledged"}));
     is_told(&ward, &json!({"firmware_version": 2}));
-    assert!(wearable.all(&json!({"event": "update"})).is_empty(), "the running version must not be offered again");
+    assert!(
+        wearable.all(&json!({"event": "update"})).is_empty(),
+        "the running version must not be offered again"
+    );
 }
 
 #[test]

@@ -88,7 +88,8 @@ fn discharge_revokes_client_and_reserves_the_id() {
     patient.end().ended(78, &["removed this computer's access"]);
     assert_eq!(ward.ask(&["patients"]), json!([]));
     assert_eq!(ward.ask(&["patient", "add", "Patient B"])["id"], "P002");
-    ward.verb(&["patient", "add", "Patient B", "--patient", "P001"]).ended(1, &["P001 belonged to Patient A"]);
+    ward.verb(&["patient", "add", "Patient B", "--patient", "P001"])
+        .ended(1, &["P001 belonged to Patient A"]);
     let everybody = ward.ask(&["patient", "list"]);
     assert_eq!((&everybody[0]["room"], &everybody[1]["name"]), (&json!("14"), &json!("Patient B")));
 }

@@ -86,7 +86,11 @@ fn invalid_messages_are_dropped_counted_and_journalled() {
     let counts: Vec<_> =
         status["hospital"]["dropped"].as_array().unwrap().iter().map(|one| one["count"].clone()).collect();
     assert_eq!(counts, [2, 1_001, 1_001, 1_001, 1_001, 1_001, 1_001]);
-    assert_eq!(ward.ask(&["patient", "list"]).as_array().unwrap().len(), 1, "an invalid message must not admit a patient");
+    assert_eq!(
+        ward.ask(&["patient", "list"]).as_array().unwrap().len(),
+        1,
+        "an invalid message must not admit a patient"
+    );
     ward.has_recorded(
         &json!({"event": "dropped", "reason": "unknown_device", "devices": ["hospital_1_patient_3"]}),
     );
@@ -94,7 +98,11 @@ fn invalid_messages_are_dropped_counted_and_journalled() {
         ward.gateway().all(&json!({"event": "dropped"})).len() <= 2 * wrong.len(),
         "a flood must not fill the journal"
     );
-    assert_eq!(ward.gateway().all(&json!({"event": "mqtt"})).len(), 1, "a flood must not end the broker connection");
+    assert_eq!(
+        ward.gateway().all(&json!({"event": "mqtt"})).len(),
+        1,
+        "a flood must not end the broker connection"
+    );
 }
 
 #[test]

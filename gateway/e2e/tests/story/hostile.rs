@@ -84,7 +84,11 @@ fn commands_and_alerts_work_at_the_connection_limit() {
     let patient = ward.pair("P001", &[]);
     // Exceed the connection limit. The excess connections wait until earlier ones are closed.
     let _silent: Vec<TcpStream> = (0..60).map(|_| TcpStream::connect(&ward.wearables).unwrap()).collect();
-    until("all connection slots are in use", || ward.ask(&["status"]), |status| status["connections_free"] == 0);
+    until(
+        "all connection slots are in use",
+        || ward.ask(&["status"]),
+        |status| status["connections_free"] == 0,
+    );
     let said = ward.verb(&["status"]).text();
     assert!(said.contains("0 of 12 connection slots are free"), "{said}");
     let (exit, report) = ward.alert(&["Heard in a full house"]);
@@ -251,7 +255,10 @@ fn replayed_login_is_refused() {
     }
     assert_eq!(ward.gateway().all(&json!({"event": "session"})).len(), sessions);
     crate::vitals::more_acknowledgements(&wearable, 1);
-    assert!(wearable.all(&json!({"event": "disconnected"})).is_empty(), "the replay must not end the real session");
+    assert!(
+        wearable.all(&json!({"event": "disconnected"})).is_empty(),
+        "the replay must not end the real session"
+    );
     assert!(ward.ask(&["vitals", "--patient", "P001", "--last", "1"])[0]["seq"].as_u64() >= samples);
     crate::vitals::has_no_gap(&ward.ask(&["vitals", "--patient", "P001", "--last", "1000"]));
 }
@@ -287,7 +294,10 @@ fn client_that_never_reads_is_dropped_and_delays_no_others() {
     let (exit, report) = ward.alert(&["Out, now", "--wait", "5s"]);
     assert_eq!((exit, &report["recipients"], &report["decrypted"]), (3, &json!(4), &json!(3)), "{report:#}");
     assert_eq!(report["missing"][0]["patient"], "P666");
-    assert!(report["last_ms"].as_u64().unwrap() < 5_000, "the other patients must not be delayed: {report:#}");
+    assert!(
+        report["last_ms"].as_u64().unwrap() < 5_000,
+        "the other patients must not be delayed: {report:#}"
+    );
     for patient in &others {
         patient.wait(&json!({"event": "alert", "text": "Out, now"}));
         assert!(patient.all(&json!({"event": "disconnected"})).is_empty());

@@ -109,5 +109,9 @@ fn keys_transfer_between_gateways_through_a_private_file() {
     };
     fs::write(file, key_file(&[&Device::new(1), &twin])).unwrap();
     other.verb(&["keys", "import", file]).ended(64, &["would share a key with h_1"]);
-    assert_eq!(other.ask(&["keys", "export"]).as_object().unwrap().len(), 3, "a failed import must add no keys");
+    assert_eq!(
+        other.ask(&["keys", "export"]).as_object().unwrap().len(),
+        3,
+        "a failed import must add no keys"
+    );
 }

@@ -42,7 +42,11 @@ fn token_can_change_only_keys_and_only_as_a_bearer() {
     let (_, said) = https.post("/api/add_staff", &token, &json!({"name": "A", "role": "nurse"}));
     assert_eq!(said["code"], "show_again");
     assert_eq!(https.post("/api/keys", &token, &json!({})).0, 200);
-    assert_eq!(https.post("/api/keys", "", &json!({})).0, 401, "a bearer request must not create a session cookie");
+    assert_eq!(
+        https.post("/api/keys", "", &json!({})).0,
+        401,
+        "a bearer request must not create a session cookie"
+    );
     assert_eq!(https.post("/enter", "", &json!({"token": token})).0, 200);
     assert_eq!(https.post("/api/keys_export", "", &json!({"devices": []})).1["code"], "show_again");
     ward.ask(&["token", "revoke", "1"]);

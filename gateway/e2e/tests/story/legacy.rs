@@ -166,16 +166,15 @@ fn sample_keys_plaintext_and_excess_devices_are_refused() {
     let ward = Ward::with_legacy(&(keys(1..3) + sample), &format!("{ONE}\nmax_connections = 1"));
     let (key, clear) = (pico::Key::new([b'B'; 16], [b'A'; 16]), record("36.600", 0));
     let connect = |_| TcpStream::connect(ward.legacy()).unwrap();
-    for (sent, words) in
-        [(pico::stream::encode(&clear, &key, pico::Encoding::Device), "sample key"), (clear, "unencrypted JSON")]
-    {
+    for (sent, words) in [
+        (pico::stream::encode(&clear, &key, pico::Encoding::Device), "sample key"),
+        (clear, "unencrypted JSON"),
+    ] {
         connect(0).write_all(sent.as_bytes()).unwrap();
         is_refused(&ward, words);
     }
     ward.ask(&["legacy", "assign", "sample", "P001"]);
-    assert!(
-        ward.ask(&["status"])["worries"].to_string().contains("sample has a sample key and is refused")
-    );
+    assert!(ward.ask(&["status"])["worries"].to_string().contains("sample has a sample key and is refused"));
     let _silent: Vec<_> = (0..50).map(connect).collect();
     let pico = ward.pico(1);
     pico.send(0..1);

@@ -184,7 +184,10 @@ fn failures_are_counted_by_reason_with_bounded_series() {
         .has("processing_latency_ms_count 2")
         .has("heart_rate_bpm{BED} 71");
     clock.set(0, 600);
-    assert!(Page::of(&hospital.ward).0.contains(r#"ward="Süd 2""#), "the ward label must eventually follow the topic");
+    assert!(
+        Page::of(&hospital.ward).0.contains(r#"ward="Süd 2""#),
+        "the ward label must eventually follow the topic"
+    );
 }
 
 #[test]

@@ -125,7 +125,11 @@ fn offline_broker_catches_up_after_crashes_and_compaction() {
     broker.open();
     is_connected(&ward, true);
     assert_eq!(pulses(&subscriber, 329), Vec::from_iter(10..330));
-    assert_eq!(ward.gateway().all(&json!({"event": "mqtt"})).len(), 2, "reconnection attempts must not each be reported");
+    assert_eq!(
+        ward.gateway().all(&json!({"event": "mqtt"})).len(),
+        2,
+        "reconnection attempts must not each be reported"
+    );
 
     // Neither a clean shutdown nor a broker crash while idle causes duplicates.
     stop(&mut ward);

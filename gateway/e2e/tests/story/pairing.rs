@@ -178,6 +178,9 @@ fn displaced_wearable_clone_backs_off_and_reports_why() {
     assert!(status.json()["refusal"].as_str().unwrap().contains(why), "{status:?}");
     more_acknowledgements(&second, 5);
     for wearable in [first, second] {
-        assert!(wearable.all(&json!({"event": "session"})).len() <= 2, "the clones keep displacing each other");
+        assert!(
+            wearable.all(&json!({"event": "session"})).len() <= 2,
+            "the clones keep displacing each other"
+        );
     }
 }

@@ -149,7 +149,10 @@ fn device_sends_after_setup_and_restart_is_not_a_replay() {
     let (pulse, others) = stored(&ward);
     assert_eq!(others, [USUAL; 600]);
     assert!((0..100).all(|n| pulse[n].abs_diff(pulse[n + 400]) <= 6), "the signal must repeat: {pulse:?}");
-    assert!(pulse[0] < 2_000 && pulse.iter().any(|peak| *peak > 3_500), "the signal must resemble an ECG: {pulse:?}");
+    assert!(
+        pulse[0] < 2_000 && pulse.iter().any(|peak| *peak > 3_500),
+        "the signal must resemble an ECG: {pulse:?}"
+    );
 }
 
 #[test]

@@ -17,8 +17,11 @@ use crate::support::{Program, Proxy, Spot, Ward, program::path_of};
 const FINDING: [&str; 2] = ["env", "VITALWARD_MDNS=on"];
 
 fn skipped(package: &str) {
-    writeln!(std::io::stderr(), "\n*** SKIPPED: part of a provisioning test needs the package {package} ***\n")
-        .ok();
+    writeln!(
+        std::io::stderr(),
+        "\n*** SKIPPED: part of a provisioning test needs the package {package} ***\n"
+    )
+    .ok();
 }
 
 fn showing(ward: &Ward, name: &str) -> Program {
@@ -106,7 +109,10 @@ fn replacement_wearable_inherits_intervals_and_gets_a_label() {
     let uuid = ward.ask(&["revoke", "W1"]).as_str().unwrap().to_owned();
     for history in [&["journal"][..], &["audit", "list"]] {
         let said = ward.verb(history).text();
-        assert!(said.contains("W1") && !said.contains(&uuid[..8]), "a revoked device must still be shown by name: {said}");
+        assert!(
+            said.contains("W1") && !said.contains(&uuid[..8]),
+            "a revoked device must still be shown by name: {said}"
+        );
     }
     let new = showing(&ward, "W2");
     let typed = ward.verb(&["provision", "enter", "ABC-DEF-GH2", "--patient", "P001"]);
@@ -231,7 +237,10 @@ fn provisioning_capture_leaks_nothing_and_cannot_be_replayed() {
     let mut answer = Vec::new();
     // Ignore read errors: the device may reset the connection without reading everything.
     again.read_to_end(&mut answer).ok();
-    assert!(!answer.is_empty() && answer[..44] != from_device[..44], "the device must reply with a fresh PAKE message");
+    assert!(
+        !answer.is_empty() && answer[..44] != from_device[..44],
+        "the device must reply with a fresh PAKE message"
+    );
     wearable.wait(&json!({"provisioningState": "ReadyToPair", "isProvisioned": false}));
 }
 
@@ -287,7 +296,10 @@ fn factory_manifest_is_imported_unless_altered() {
     assert_eq!(done["device"], "SN-7");
     let patient = done["patient"].as_str().unwrap();
     ward.ask(&["patient", "discharge", patient, "--yes"]);
-    assert!(ward.ask(&["provision", "list"])[0]["last_connected"].is_string(), "the last connection time must survive discharge");
+    assert!(
+        ward.ask(&["provision", "list"])[0]["last_connected"].is_string(),
+        "the last connection time must survive discharge"
+    );
     assert!(ward.verb(&["patient", "show", patient]).text().contains("none: nothing is measured"));
     fs::write(&manifest, fs::read_to_string(&manifest).unwrap().replace("SN-7", "SN-8")).unwrap();
     ward.verb(&["provision", "import-manifest", &manifest]).ended(64, &["was altered"]);

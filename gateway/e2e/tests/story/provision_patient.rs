@@ -387,5 +387,9 @@ fn reprovisioning_rejects_another_computer_or_patient() {
         .ended(1, &["not the device that is being re-provisioned"]);
     ward.ask(&["provision", "cancel"]);
     gets(&ward, &patient, "Still mine");
-    assert_eq!(ctl(&ward.spot, "show")["provisioningState"], "Provisioned", "the code must no longer be shown");
+    assert_eq!(
+        ctl(&ward.spot, "show")["provisioningState"],
+        "Provisioned",
+        "the code must no longer be shown"
+    );
 }

@@ -77,7 +77,9 @@ fn has_all_fields(new: &Value, old: &Value) {
             for (name, old) in old {
                 match new.get(name) {
                     Some(new) => has_all_fields(new, old),
-                    None => assert!(TRANSIENT.contains(&name.as_str()), "the field {name} is missing: {new:?}"),
+                    None => {
+                        assert!(TRANSIENT.contains(&name.as_str()), "the field {name} is missing: {new:?}")
+                    }
                 }
             }
         }
@@ -124,7 +126,10 @@ fn released_data_and_clients_work_without_pairing_again() {
             let then = answer(&release, &format!("vitals-{id}.json"));
             let now = ward.ask(&["vitals", "--patient", id, "--last", "1000000"]);
             for old in then.as_array().unwrap() {
-                assert!(now.as_array().unwrap().iter().any(|new| fits(new, old)), "this sample is missing: {old:#}");
+                assert!(
+                    now.as_array().unwrap().iter().any(|new| fits(new, old)),
+                    "this sample is missing: {old:#}"
+                );
             }
         }
 

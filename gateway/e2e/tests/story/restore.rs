@@ -97,7 +97,11 @@ fn restored_gateway_serves_existing_clients() {
     let record = ward.spot.path().join("P001.html");
     ward.verb(&["export", "P001", "--out", record.to_str().unwrap()]).ended(0, &[]);
     assert!(fs::read_to_string(record).unwrap().contains("the gateway was restored from an older copy"));
-    assert_eq!(ward.ask(&["status"])["backup"]["folder"], Value::Null, "a trial restore must not take over the backup");
+    assert_eq!(
+        ward.ask(&["status"])["backup"]["folder"],
+        Value::Null,
+        "a trial restore must not take over the backup"
+    );
     assert_eq!(ward.ask(&["backup", &stick])["trouble"], Value::Null);
     restoring(&ward, &words, &[]).end().ended(78, &["is not empty"]);
 }
@@ -154,7 +158,11 @@ fn interrupted_restore_leaves_no_files() {
         program.end().ended(code, &[]);
         drop(writer);
         assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0);
-        assert_eq!(fs::read_dir(spot.path()).unwrap().count(), 2, "only the backup and temporary directories must remain");
+        assert_eq!(
+            fs::read_dir(spot.path()).unwrap().count(),
+            2,
+            "only the backup and temporary directories must remain"
+        );
     }
 }
 

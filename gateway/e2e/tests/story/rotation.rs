@@ -111,7 +111,11 @@ fn clients_survive_rotation_of_every_key() {
         PINNED.iter().for_each(|name| only_behind(&ward, name, &["P003"]));
         only_behind(&ward, "devices", &[]);
     }
-    assert_eq!(states(&ward, "login"), ["current", "old", "old"], "the offline client may hold either old key");
+    assert_eq!(
+        states(&ward, "login"),
+        ["current", "old", "old"],
+        "the offline client may hold either old key"
+    );
     assert!(ward.verb(&["keys", "list"]).text().contains("P003's computer"));
     assert_eq!(https.curl("/me", "", &[]).0, 401, "rotation must end all browser sessions");
     assert!(scored != 401 && https.post("/predict", &scorer, &json!({})).0 == scored);

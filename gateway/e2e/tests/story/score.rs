@@ -28,9 +28,12 @@ fn withdrawn_observation_is_marked_in_every_export() {
     ward.verb(&["observe", "P001", "--withdraw", "1", "--bp", "120/80"]).ended(64, &[]);
     assert_eq!(ward.ask(&["observe", "P001", "--withdraw", "1"])["shown"], 0);
     assert!(ward.verb(&["news2", "P001"]).text().contains("WITHDRAWN by"));
-    for (format, mark) in
-        [("html", "ENTERED IN ERROR"), ("csv", "ENTERED IN ERROR"), ("jsonl", "withdrawn_by"), ("fhir", "entered-in-error")]
-    {
+    for (format, mark) in [
+        ("html", "ENTERED IN ERROR"),
+        ("csv", "ENTERED IN ERROR"),
+        ("jsonl", "withdrawn_by"),
+        ("fhir", "entered-in-error"),
+    ] {
         let file = ward.spot.path().join(format);
         ward.ask(&["export", "P001", "--format", format, "--out", file.to_str().unwrap()]);
         assert!(

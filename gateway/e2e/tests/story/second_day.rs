@@ -121,7 +121,9 @@ fn clients_rediscover_a_gateway_whose_address_changed() {
     let (Some(clinic), Some(home)) =
         (Machine::new("--net", clinic), Machine::new("--net", "ip link set lo up"))
     else {
-        eprintln!("SKIP: cannot create a network namespace; it needs root and iproute2 (apt-get install iproute2)");
+        eprintln!(
+            "SKIP: cannot create a network namespace; it needs root and iproute2 (apt-get install iproute2)"
+        );
         return;
     };
     let run = |machine: &Machine, script: &str| machine.start("sh", &["-ec", script]).end().ended(0, &[]);
@@ -161,7 +163,9 @@ fn service_restarts_after_a_crash_but_not_after_stop() {
                    for i in $(seq 100); do systemctl --user is-system-running >&2 && break; sleep 0.1; done; \
                    systemctl --user is-system-running >&2";
     let Some(machine) = Machine::new("--mount", systemd) else {
-        eprintln!("SKIP: cannot start a private systemd; it needs root and systemd (apt-get install systemd)");
+        eprintln!(
+            "SKIP: cannot start a private systemd; it needs root and systemd (apt-get install systemd)"
+        );
         return;
     };
     let home = machine.spot.path().display().to_string();

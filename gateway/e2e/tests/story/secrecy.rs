@@ -123,7 +123,10 @@ fn ticket(ward: &Ward) -> [Named; 2] {
 
 fn patient_keys(ward: &Ward) -> [Named; 2] {
     let file = read(ward, "identity.json");
-    [("the patient's key", bytes(&file, "login_key")), ("the patient's receipt key", bytes(&file, "receipt_key"))]
+    [
+        ("the patient's key", bytes(&file, "login_key")),
+        ("the patient's receipt key", bytes(&file, "receipt_key")),
+    ]
 }
 
 /// Reads the private keys from a stopped gateway's data directory.

@@ -106,7 +106,11 @@ fn restart_reports_writes_lost_in_a_crash_on_a_full_disk() {
     disk.ward.gateway().signal("TERM");
     disk.ward.take_gateway().end().ended(0, &[]);
     disk.ward.start();
-    assert_eq!(disk.ward.ask(&["status"])["left_unrecorded"], serde_json::Value::Null, "must be reported only once");
+    assert_eq!(
+        disk.ward.ask(&["status"])["left_unrecorded"],
+        serde_json::Value::Null,
+        "must be reported only once"
+    );
     assert_eq!(disk.ward.ask(&["patients"]).as_array().unwrap().len(), 1);
 }
 

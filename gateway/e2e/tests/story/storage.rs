@@ -55,7 +55,10 @@ fn data_directory_is_private_and_contains_no_plaintext() {
     ward.gateway().signal("TERM");
     ward.take_gateway().end().ended(0, &[]);
     look(&ward);
-    assert!(fs::metadata(ward.folder().join("ward.db")).unwrap().len() > 20_000, "the database must hold the data");
+    assert!(
+        fs::metadata(ward.folder().join("ward.db")).unwrap().len() > 20_000,
+        "the database must hold the data"
+    );
     drop(patient);
 }
 
@@ -152,8 +155,7 @@ fn network_file_system_is_reported_as_unsuitable() {
     let line = [gateway.to_str().unwrap(), "--id", "D001", "--headless", "--data-dir", "near/gateway-D001"];
     let any = ["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
     let words = [&namespace[1..], &["sh", "-c", &served, "sh"], &line, &any].concat();
-    spot.run(namespace[0], &words)
-        .ended(78, &["network or FUSE file system", "--data-dir on a local disk"]);
+    spot.run(namespace[0], &words).ended(78, &["network or FUSE file system", "--data-dir on a local disk"]);
 }
 
 /// Returns the `unshare` command that can create a mount namespace on this machine, if any.

@@ -138,7 +138,8 @@ fn alarm_reaches_phone_in_5_s_and_is_accepted_on_a_full_disk() {
     );
     assert!(took < 5_000);
 
-    for (command, part) in [("/status", "1 of 1 devices"), ("/bed 12", " old)"), ("/log", "accepted by Bob")] {
+    for (command, part) in [("/status", "1 of 1 devices"), ("/bed 12", " old)"), ("/log", "accepted by Bob")]
+    {
         phones.types("message", BOB, command);
         phones.shows(BOB, part);
     }

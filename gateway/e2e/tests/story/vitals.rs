@@ -157,7 +157,10 @@ fn finger_off_replaces_optical_values_with_a_reason() {
     let course = |name: &str| -> Vec<Value> {
         let of = |sample: &Value| {
             let all = sample["quantities"].as_array().unwrap();
-            all.iter().find(|quantity| quantity["name"] == name).expect("every sample has this quantity").clone()
+            all.iter()
+                .find(|quantity| quantity["name"] == name)
+                .expect("every sample has this quantity")
+                .clone()
         };
         samples.iter().map(of).collect()
     };
@@ -193,7 +196,8 @@ fn sensor_faults_give_no_signal_instead_of_stale_values() {
     samples.reverse();
     let said = |name: &str, second: usize| -> (Value, Value) {
         let all = samples[second]["quantities"].as_array().unwrap();
-        let found = all.iter().find(|quantity| quantity["name"] == name).expect("every sample has this quantity");
+        let found =
+            all.iter().find(|quantity| quantity["name"] == name).expect("every sample has this quantity");
         (found["value"].clone(), found["reason"].clone())
     };
     let no_signal = (Value::Null, json!("no signal"));
@@ -208,7 +212,10 @@ fn sensor_faults_give_no_signal_instead_of_stale_values() {
         for name in ["SpO2", "pulse rate", "heart rate"] {
             assert_eq!(said(name, second), no_signal, "{name} in second {second}");
         }
-        assert!(said("acceleration x", second).0.is_number(), "the accelerometer's FIFO must not overflow: {second}");
+        assert!(
+            said("acceleration x", second).0.is_number(),
+            "the accelerometer's FIFO must not overflow: {second}"
+        );
     }
     for name in ["SpO2", "heart rate", "skin temperature"] {
         assert!(said(name, 75).0.is_number() && said(name, 129).0.is_number(), "{name} must recover");

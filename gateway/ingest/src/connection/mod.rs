@@ -238,9 +238,7 @@ impl Connection {
         use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
         let why = match error.kind() {
             // TLS, TCP and this module each report an abrupt close differently; use one message for all.
-            BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof => {
-                "closed unexpectedly".into()
-            }
+            BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof => "closed unexpectedly".into(),
             _ => error.to_string(),
         };
         self.end = Some(SessionEnd::Lost(why));

@@ -57,9 +57,7 @@ impl LegacySettings {
         let mut patients = BTreeMap::new();
         for (name, patient) in &self.patients {
             if !keys.contains_key(name) {
-                return Err(wrong(format_args!(
-                    "patients lists {name}, but the `keys` file has no such id"
-                )));
+                return Err(wrong(format_args!("patients lists {name}, but the `keys` file has no such id")));
             }
             // Patient ids are case-insensitive.
             let alike = patients

@@ -69,7 +69,10 @@ impl Wave {
     }
 
     fn waveform(&self, signal: Signal, records: &[Received]) -> Waveform {
-        #[expect(clippy::cast_possible_truncation, reason = "the cast saturates, far beyond any sensor's range")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "the cast saturates, far beyond any sensor's range"
+        )]
         let millivolts = |received: &Received| (received.record.pulse().to_f64() * 1_000.0).round() as i32;
         let first = records.first();
         Waveform {

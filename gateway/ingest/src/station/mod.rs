@@ -214,7 +214,11 @@ impl Station {
                 let has = (wears(patient) > 0).then(|| {
                     format!(" {patient} already wears another device. {}.", gateway_model::text::SAME_BODY)
                 });
-                format!(" and assigns it to {patient}.{}{}", left.unwrap_or_default(), has.unwrap_or_default())
+                format!(
+                    " and assigns it to {patient}.{}{}",
+                    left.unwrap_or_default(),
+                    has.unwrap_or_default()
+                )
             };
             return Err(ProvisionError::Unconfirmed(format!(
                 "This gives {} new keys{moves} Existing data stays in {}'s record. Until the new keys work, nothing changes.{pause}",

@@ -56,7 +56,10 @@ impl Folder {
         let is_a_line = path.to_str().is_some_and(|path| !path.contains(char::is_control));
         ensure!(is_a_line, "mosquitto cannot read a path with these characters; choose another directory");
         let (lock, own) = (File::open(&path)?, rustix::process::geteuid().as_raw());
-        ensure!(lock.metadata()?.uid() == own, "the directory belongs to another user; run this command as that user");
+        ensure!(
+            lock.metadata()?.uid() == own,
+            "the directory belongs to another user; run this command as that user"
+        );
         lock.lock()?;
         let lets_pass = |folder: &Path| folder.metadata().is_ok_and(|folder| folder.mode() & 1 == 1);
         let can_hand_over = own == 0 && path.ancestors().all(lets_pass);

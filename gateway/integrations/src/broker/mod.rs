@@ -106,7 +106,10 @@ impl Plan {
     fn check(&self) -> anyhow::Result<()> {
         for (device, topic) in &self.devices {
             let is_its = Bed::of(topic.as_bytes()).is_some_and(|bed| bed.device == *device);
-            ensure!(is_its, "{PLAN} has a wrong topic for {device}; set the correct one: gateway broker allow");
+            ensure!(
+                is_its,
+                "{PLAN} has a wrong topic for {device}; set the correct one: gateway broker allow"
+            );
         }
         let Some(network) = self.network else { return Ok(()) };
         let is_all = network.ip().is_unspecified();
@@ -150,7 +153,9 @@ impl Setup {
         } else {
             let own = [CONFIGURATION, SETTINGS, "acl", "passwords", "certs", "data", "devices", ".gitignore"];
             if let Some(name) = own.iter().find(|name| folder.path.join(name).exists()) {
-                bail!("the existing {name} was not created by this command and will not be overwritten; choose a new directory");
+                bail!(
+                    "the existing {name} was not created by this command and will not be overwritten; choose a new directory"
+                );
             }
             let (names, devices, issued, revoked) = Default::default();
             Plan { port: 8883, network: None, names, devices, issued, revoked }
@@ -186,7 +191,10 @@ impl Setup {
 
     fn knows(&self, holder: &String) -> anyhow::Result<()> {
         let is_known = self.plan.holders().contains(holder);
-        ensure!(is_known, "{holder:?} has no certificate here; `gateway broker setup DIR` lists the certificates");
+        ensure!(
+            is_known,
+            "{holder:?} has no certificate here; `gateway broker setup DIR` lists the certificates"
+        );
         Ok(())
     }
 

@@ -88,7 +88,9 @@ impl Books {
             && round == place.round
             && self.went_back.is_none_or(|(to, at)| to != has || now.since(at) >= PATIENCE)
         {
-            tracing::warn!("the central server is missing records that its stream had acknowledged; resending them");
+            tracing::warn!(
+                "the central server is missing records that its stream had acknowledged; resending them"
+            );
             place.go_back(has);
             self.went_back = Some((has, now));
         }

@@ -110,7 +110,9 @@ fn text<'a>(of: &'a Value, path: &str) -> &'a str {
 impl Chats {
     async fn poll(&self, offset: Option<i64>, waits: bool) -> Result<Vec<Value>, DeliveryError> {
         if self.api.ward.failover().replaced_since().is_some() {
-            return Err(DeliveryError::new("this gateway is superseded, so only the current primary uses the bot"));
+            return Err(DeliveryError::new(
+                "this gateway is superseded, so only the current primary uses the bot",
+            ));
         }
         if self.api.chats.bot_name.get().is_none() {
             self.api.chats.bot_name.set(self.bot.name().await?).ok();

@@ -40,9 +40,7 @@ impl Ntfy {
 
     pub(super) async fn probe(&self) -> Result<String, DeliveryError> {
         match &*self.ask("/v1/health", None, "healthy", "").await? {
-            "true" => {
-                Ok("ntfy is up; to check delivery, test a staff member who has a topic".into())
-            }
+            "true" => Ok("ntfy is up; to check delivery, test a staff member who has a topic".into()),
             _ => Err(DeliveryError::new("ntfy says that it is not healthy; look at its log")),
         }
     }

@@ -130,8 +130,8 @@ impl Bot {
         });
         let sent = self.call("sendMessage", params, PATIENCE).await?;
         let message = sent.get("message_id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
-        let message = message
-            .ok_or_else(|| DeliveryError::new("Telegram's response has no message id; retrying"))?;
+        let message =
+            message.ok_or_else(|| DeliveryError::new("Telegram's response has no message id; retrying"))?;
         Ok(Sent { message, answer: format!("Telegram accepted it as message {message}") })
     }
 
@@ -156,7 +156,9 @@ impl Bot {
         let params = json!({"offset": offset.unwrap_or_default(), "limit": PAGE, "timeout": wait, "allowed_updates": UPDATES});
         match self.call("getUpdates", params, PATIENCE + Duration::from_secs(POLL_S.into())).await? {
             Value::Array(updates) => Ok(updates.into_iter().take(PAGE as usize).collect()),
-            _ => Err(DeliveryError::new("Telegram's response is not a list of updates; check api in the configuration file")),
+            _ => Err(DeliveryError::new(
+                "Telegram's response is not a list of updates; check api in the configuration file",
+            )),
         }
     }
 }

@@ -71,15 +71,16 @@ pub(super) fn quote(said: &str, secrets: &[&str]) -> String {
     let secrets = secrets.iter().filter(|secret| !secret.is_empty());
     let said = secrets.fold(said.to_owned(), |said, secret| said.replace(secret, "[secret]"));
     // Replace the obscure error that rustls reports when a server replies in plain text.
-    let said = said.replace("received corrupt message of type InvalidContentType", "this port does not use TLS");
+    let said =
+        said.replace("received corrupt message of type InvalidContentType", "this port does not use TLS");
     harmless(&said).trim().chars().take(160).collect()
 }
 
 /// Reads a secret from a single-line file.
 pub(super) fn secret(setting: &str, path: &Path) -> Result<Zeroizing<String>, String> {
     // Omit the path from the error: the user may have entered the secret itself instead of a path.
-    let text = file::read_text(path, 1_024)
-        .map_err(|error| format!("{setting}: cannot read the file: {error}"));
+    let text =
+        file::read_text(path, 1_024).map_err(|error| format!("{setting}: cannot read the file: {error}"));
     let text = Zeroizing::new(text?);
     let line = text.trim_end_matches(['\r', '\n']);
     if line.is_empty() || line.contains(char::is_control) {
@@ -100,7 +101,8 @@ pub(super) fn authorities(ca: Option<&Path>) -> Result<Vec<CertificateDer<'stati
     };
     if all.is_empty() {
         return Err(
-            "no trusted CA certificates found; set ca to a PEM file containing the server's CA certificate".into()
+            "no trusted CA certificates found; set ca to a PEM file containing the server's CA certificate"
+                .into(),
         );
     }
     Ok(all)

@@ -104,8 +104,11 @@ pub(super) fn alarm(call: &Calling, is_simulated: bool, reader: &Reader) -> Note
         None if call.is_unanswered() => (format!("{} {with}:", priority_mark(alarm.priority)), String::new()),
         None => (priority_mark(alarm.priority).into(), format!("{with}. ")),
     };
-    let how =
-        if reader.has_buttons() || alarm.owner.is_some() { "" } else { " Accept it in the web interface or console." };
+    let how = if reader.has_buttons() || alarm.owner.is_some() {
+        ""
+    } else {
+        " Accept it in the web interface or console."
+    };
     // A phone number identifies a patient, so include it only if names are enabled.
     let phone = if reader.names { harmless(&alarm.telephone()) } else { String::new() };
     let since = time::moment_of(&alarm.since, reader.now);
@@ -127,7 +130,10 @@ pub(super) fn closed(number: u64, about: Option<&str>, owner: Option<&str>, is_a
 pub(super) fn missed(count: u64, standing: usize) -> Note {
     Note {
         title: format!("You missed {} on this channel", several(count, "alarm")),
-        text: format!("Each has since been resolved or accepted. On the ward now: {}.", several(standing, "alarm")),
+        text: format!(
+            "Each has since been resolved or accepted. On the ward now: {}.",
+            several(standing, "alarm")
+        ),
         ..Note::default()
     }
 }

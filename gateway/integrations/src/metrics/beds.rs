@@ -8,7 +8,11 @@ use super::{devices::Places, text::Family};
 
 /// Each gauge's name, help text and source quantities. As for alarms, the first quantity that has a value is used.
 const GAUGES: [(&str, &str, &[Q]); 12] = [
-    ("heart_rate_bpm", "Heart rate per minute, from the ECG or else the pulse.", &[Q::HEART_RATE, Q::PULSE_RATE]),
+    (
+        "heart_rate_bpm",
+        "Heart rate per minute, from the ECG or else the pulse.",
+        &[Q::HEART_RATE, Q::PULSE_RATE],
+    ),
     ("spo2_percent", "Oxygen saturation.", &[Q::SPO2]),
     ("bp_systolic", "Systolic pressure in mmHg.", &[Q::SYSTOLIC]),
     ("bp_diastolic", "Diastolic pressure in mmHg.", &[Q::DIASTOLIC]),
@@ -29,10 +33,19 @@ const GAUGES: [(&str, &str, &[Q]); 12] = [
 /// Adds the per-bed metrics to `page` and returns the number of beds with current vitals.
 pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> usize {
     let mut gauges = GAUGES.map(|(name, help, _)| Family::new(name, help));
-    let mut beds = Family::new("vitalward_bed", "1 for each bed; the state label is current, or the reason for missing vitals.");
+    let mut beds = Family::new(
+        "vitalward_bed",
+        "1 for each bed; the state label is current, or the reason for missing vitals.",
+    );
     let mut alarms = Family::new("vitalward_alarm", "1 for each alarm of a bed while its cause lasts.");
-    let mut missing = Family::new("vitalward_value_missing", "1 if a bed still has vitals but this metric is no longer measured.");
-    let mut doubted = Family::new("vitalward_value_implausible", "1 if the gateway considers this metric's value implausible.");
+    let mut missing = Family::new(
+        "vitalward_value_missing",
+        "1 if a bed still has vitals but this metric is no longer measured.",
+    );
+    let mut doubted = Family::new(
+        "vitalward_value_implausible",
+        "1 if the gateway considers this metric's value implausible.",
+    );
     let mut rhythms = Family::new(
         "vitalward_rhythm",
         "1 for each bed with vitals; rhythm is the finding, or why there is none.",

@@ -72,7 +72,11 @@ pub(super) fn collect(ward: &Ward, places: &mut Places, page: &mut Vec<Family>) 
     fail(&Labels::new("device_id", UNKNOWN), strangers);
     page.extend([successes, failures]);
     let mut add = |name, help, value| page.push(Family::single(name, help, value));
-    add("encrypted_messages_total", "Encrypted messages from known devices, whether accepted or not.", encrypted);
+    add(
+        "encrypted_messages_total",
+        "Encrypted messages from known devices, whether accepted or not.",
+        encrypted,
+    );
     add("plain_messages_total", "Unencrypted messages from known devices, whether accepted or not.", plain);
     // A per-device failure series appears only with its first failure, which `increase` misses. This total starts
     // at 0.

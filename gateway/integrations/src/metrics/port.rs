@@ -133,7 +133,8 @@ impl Desk {
             let said = "use the host localhost or 127.0.0.1; other names need [metrics] token_file\n";
             (StatusCode::MISDIRECTED_REQUEST, said).into_response()
         } else if request.method != Method::GET {
-            (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "GET")], "only GET is supported\n").into_response()
+            (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "GET")], "only GET is supported\n")
+                .into_response()
         } else if !["/metrics", "/health"].contains(&request.uri.path()) {
             (StatusCode::NOT_FOUND, "not found; use /metrics or /health\n").into_response()
         } else {
@@ -143,7 +144,11 @@ impl Desk {
 
     async fn answer(&self, path: &str) -> Response {
         let Some(scrape) = self.scraper.scrape().await else {
-            return (StatusCode::INTERNAL_SERVER_ERROR, "cannot collect the metrics; see the gateway's log\n").into_response();
+            return (
+                StatusCode::INTERNAL_SERVER_ERROR,
+                "cannot collect the metrics; see the gateway's log\n",
+            )
+                .into_response();
         };
         if path == "/metrics" {
             return ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], scrape.metrics)

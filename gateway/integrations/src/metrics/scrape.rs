@@ -102,14 +102,19 @@ fn collect(census: &Statistics, page: &mut Vec<Family>) {
     for (cause, is_so) in faults(census) {
         fault.add(&Labels::new("cause", cause), u8::from(is_so));
     }
-    let mut brokers = Family::new("vitalward_broker_connected", "1 if messages are being exchanged with the MQTT broker.");
+    let mut brokers =
+        Family::new("vitalward_broker_connected", "1 if messages are being exchanged with the MQTT broker.");
     for broker in &census.brokers {
         let labels = Labels::new("broker", &broker.broker).and("topics", &broker.topics);
         brokers.add(&labels, u8::from(broker.connected));
     }
     page.extend([fault, brokers]);
     let mut add = |name, help, value: &dyn Display| page.push(Family::single(name, help, value));
-    add("vitalward_alarms_unanswered", "Alarms escalated to all staff and still not accepted.", &census.unanswered);
+    add(
+        "vitalward_alarms_unanswered",
+        "Alarms escalated to all staff and still not accepted.",
+        &census.unanswered,
+    );
     add("vitalward_samples_stored_total", "Samples stored from all devices.", &census.samples_stored);
     add("vitalward_storage_bytes", "Disk space used by the store.", &census.store_bytes);
     if let Some(in_sync) = census.second_is_in_step.map(u8::from) {
@@ -117,10 +122,22 @@ fn collect(census: &Statistics, page: &mut Vec<Family>) {
     }
     // A lost central server is not a health fault, because the clinic works without it.
     if let Some(central) = &census.central {
-        add("vitalward_central_connected", "1 if records are reaching the central server.", &u8::from(central.connected));
-        add("vitalward_central_behind_samples", "Samples not yet stored on the central server.", &central.behind);
+        add(
+            "vitalward_central_connected",
+            "1 if records are reaching the central server.",
+            &u8::from(central.connected),
+        );
+        add(
+            "vitalward_central_behind_samples",
+            "Samples not yet stored on the central server.",
+            &central.behind,
+        );
     }
     if let Some(days) = census.days_left {
-        add("vitalward_storage_left_seconds", "Estimated time until the disk is full.", &days.saturating_mul(86_400));
+        add(
+            "vitalward_storage_left_seconds",
+            "Estimated time until the disk is full.",
+            &days.saturating_mul(86_400),
+        );
     }
 }

@@ -51,7 +51,9 @@ impl MetricsSettings {
             Zeroizing::new(file::read_text(path, MAX_TOKEN).map_err(|error| wrong(error.to_string()))?);
         let token = text.trim();
         if token.len() < MIN_TOKEN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(wrong(format!("the token must have {MIN_TOKEN} ASCII characters or more, without spaces")));
+            return Err(wrong(format!(
+                "the token must have {MIN_TOKEN} ASCII characters or more, without spaces"
+            )));
         }
         Ok(Some(Zeroizing::new(token.into())))
     }

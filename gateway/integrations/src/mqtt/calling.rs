@@ -39,7 +39,9 @@ pub(super) fn client_id(own: &[u8], purpose: &str) -> String {
 
 pub(super) fn refuse_if_replaced(ward: &Ward) -> Result<(), Trouble> {
     match ward.failover().replaced_since() {
-        Some(_) => Err(Trouble::Local("this gateway is superseded, so it neither publishes nor subscribes".into())),
+        Some(_) => {
+            Err(Trouble::Local("this gateway is superseded, so it neither publishes nor subscribes".into()))
+        }
         None => Ok(()),
     }
 }

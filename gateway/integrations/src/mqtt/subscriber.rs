@@ -116,7 +116,8 @@ impl Subscriber {
             if !taken.as_ref().is_ok_and(|age| *age < LONG) || is_first && !batch.is_empty() {
                 self.behind.notify_one();
             }
-            taken.map_err(|fault| Trouble::Local(format!("messages remain queued on the broker: {fault}")))?;
+            taken
+                .map_err(|fault| Trouble::Local(format!("messages remain queued on the broker: {fault}")))?;
             is_first = false;
             alive?;
             link.acknowledge(batch.iter().map(|(message, _)| message)).await?;

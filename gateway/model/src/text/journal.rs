@@ -73,7 +73,10 @@ impl JournalEvent {
                 match step {
                     Step::Offered { by: who, network } => {
                         let network = prefixed(" with the network ", network.as_ref());
-                        (Plain, format!("a pairing code for {patient}'s {what} was issued{network}{}", by(who)))
+                        (
+                            Plain,
+                            format!("a pairing code for {patient}'s {what} was issued{network}{}", by(who)),
+                        )
                     }
                     Step::Cancelled { by } => {
                         (Plain, format!("the pairing code for {patient}'s {what} was cancelled by {by}"))
@@ -96,8 +99,12 @@ impl JournalEvent {
                     ProvisioningStep::ReprovisioningStarted => {
                         format!("re-provisioning of {device} started{by}")
                     }
-                    ProvisioningStep::PairingCodeGenerated => format!("the pairing code of {device} was entered{by}"),
-                    ProvisioningStep::PairingCodeValidated => format!("the pairing code of {device} was verified"),
+                    ProvisioningStep::PairingCodeGenerated => {
+                        format!("the pairing code of {device} was entered{by}")
+                    }
+                    ProvisioningStep::PairingCodeValidated => {
+                        format!("the pairing code of {device} was verified")
+                    }
                     ProvisioningStep::ConfigurationReceived => format!("{device} received its configuration"),
                     ProvisioningStep::ConfigurationApplied => format!("{device} applied its configuration"),
                     ProvisioningStep::ConnectionTested => format!("{device} tested its connection"),
@@ -111,9 +118,10 @@ impl JournalEvent {
                     None => (Plain, said),
                 }
             }
-            Self::CertificateRenewed { client, expires, by: who } => {
-                (Plain, format!("the certificate of {} was renewed until {expires}{}", device(client), by(who)))
-            }
+            Self::CertificateRenewed { client, expires, by: who } => (
+                Plain,
+                format!("the certificate of {} was renewed until {expires}{}", device(client), by(who)),
+            ),
             Self::FactoryReset { client, unsent, by, .. } => {
                 let unsent = several(*unsent, "unsent sample");
                 (Warning, format!("{by} sent a factory reset to {}, which had {unsent}", device(client)))
@@ -123,7 +131,9 @@ impl JournalEvent {
             }
             Self::Legacy { step, name } => match step {
                 LegacyStep::Imported { by } => (Plain, format!("the key of {name} was imported by {by}")),
-                LegacyStep::Waiting { .. } => (Warning, format!("{name} is sending but is not assigned to a patient")),
+                LegacyStep::Waiting { .. } => {
+                    (Warning, format!("{name} is sending but is not assigned to a patient"))
+                }
                 LegacyStep::Assigned { patient, by } => {
                     (Good, format!("{name} was assigned to {patient} by {by}"))
                 }
@@ -181,9 +191,7 @@ impl JournalEvent {
             }
             Self::ObservationWithdrawn { patient, observation, by, .. } => (
                 Plain,
-                format!(
-                    "observations of {patient} ({observation}) withdrawn by {by} as entered in error"
-                ),
+                format!("observations of {patient} ({observation}) withdrawn by {by} as entered in error"),
             ),
             Self::OxygenScale { patient, scale, by } => {
                 (Plain, format!("{by} prescribed NEWS2 SpO2 scale {scale} for {patient}"))
@@ -201,9 +209,10 @@ impl JournalEvent {
             Self::Staff { step, who, by } => match step {
                 StaffStep::Added { role } => (Plain, format!("{who} was added as {role} by {by}")),
                 StaffStep::PinChanged {} => (Plain, format!("{who}'s PIN was changed by {by}")),
-                StaffStep::Locked {} => {
-                    (Warning, format!("too many wrong PINs for {who}, entered by {by}: sign-in temporarily locked"))
-                }
+                StaffStep::Locked {} => (
+                    Warning,
+                    format!("too many wrong PINs for {who}, entered by {by}: sign-in temporarily locked"),
+                ),
                 StaffStep::Removed {} => (Plain, format!("{who} was removed from the staff by {by}")),
                 StaffStep::TokenMade { role, expires } => {
                     (Plain, format!("{who} was created by {by} with the role {role}, valid until {expires}"))
@@ -277,7 +286,13 @@ impl JournalEvent {
                 let why = if who.is_some() { by(who) } else { ", after a new pairing".into() };
                 let seconds = |ms: &u32| f64::from(*ms) / 1_000.0;
                 let (sample, upload) = (seconds(sample_ms), seconds(upload_ms));
-                (Plain, format!("{} was set to measure every {sample} s and upload every {upload} s{why}", name(device)))
+                (
+                    Plain,
+                    format!(
+                        "{} was set to measure every {sample} s and upload every {upload} s{why}",
+                        name(device)
+                    ),
+                )
             }
             Self::ClockSet { device, set_to, by } => {
                 (Plain, format!("{by} sent {} a command to set its clock to {set_to}", name(device)))
@@ -323,9 +338,10 @@ impl JournalEvent {
                 (Plain, format!("{by} exported the record of {patient}, {with} the conversation"))
             }
             Self::PatientErased { patient, by } => (Warning, format!("{by} ERASED the record of {patient}")),
-            Self::Pruned { samples } => {
-                (Plain, format!("the retention policy thinned or deleted {}", several(*samples, "old sample")))
-            }
+            Self::Pruned { samples } => (
+                Plain,
+                format!("the retention policy thinned or deleted {}", several(*samples, "old sample")),
+            ),
             Self::Mqtt { broker, topics, trouble, .. } => match trouble {
                 Some(why) => (Warning, format!("problem with MQTT broker {broker} ({topics}): {why}")),
                 None => (Good, format!("connected to MQTT broker {broker} ({topics})")),
@@ -365,8 +381,9 @@ impl JournalEvent {
                 (Plain, format!("{by} rotated the gateway's keys: {}", keys.join(", ")))
             }
             Self::NotKept { count } => {
-                let said =
-                    format!("{count} more events occurred during the storage failure and are not in the journal");
+                let said = format!(
+                    "{count} more events occurred during the storage failure and are not in the journal"
+                );
                 (Severe, said)
             }
             Self::Stopping { by } => {
@@ -409,7 +426,9 @@ impl AuditStep {
             }
             Self::Disputed { patient, rows, restored: true, .. } => (
                 Plain,
-                format!("{patient}'s computer has seen the journal up to row {rows}, but the restored backup ended earlier"),
+                format!(
+                    "{patient}'s computer has seen the journal up to row {rows}, but the restored backup ended earlier"
+                ),
             ),
             Self::Disputed { patient, rows, signed, .. } => (
                 Severe,
@@ -430,7 +449,9 @@ impl ChannelStep {
                 (Good, format!("{channel} was added{names} by {by}"))
             }
             Self::Removed { by } => (Plain, format!("{channel} was removed by {by}")),
-            Self::Tested { confirmed: true, by } => (Plain, format!("{channel} confirmed a test sent by {by}")),
+            Self::Tested { confirmed: true, by } => {
+                (Plain, format!("{channel} confirmed a test sent by {by}"))
+            }
             Self::Tested { by, .. } => (Warning, format!("{channel} did NOT confirm a test sent by {by}")),
             Self::Down { trouble } => (Warning, format!("{channel} is DOWN: {trouble}")),
             Self::Works {} => (Good, format!("{channel} works again")),

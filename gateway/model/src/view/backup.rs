@@ -76,8 +76,8 @@ impl BackupView {
         let same = self.same_disk.then_some(same);
         let key = self.recovery_key_waits.then(|| key.to_owned());
         let erased = Some(self.erased_patients.join(", ")).filter(|ids| !ids.is_empty());
-        let erased =
-            erased.map(|ids| format!("the backup STILL HAS the erased records of {ids}, until the next backup"));
+        let erased = erased
+            .map(|ids| format!("the backup STILL HAS the erased records of {ids}, until the next backup"));
         [old, self.trouble.clone(), erased, same, found, key].into_iter().flatten().collect()
     }
 

@@ -42,7 +42,10 @@ impl CentralStatus {
     /// Warnings about the link to the central server.
     pub(crate) fn worries(&self) -> impl Iterator<Item = String> {
         let late = (self.behind >= FAR_BEHIND).then(|| "it is catching up".to_owned());
-        let stuck = self.trouble.as_ref().map(|why| format!("{why}. Monitoring continues, and records will be sent later"));
+        let stuck = self
+            .trouble
+            .as_ref()
+            .map(|why| format!("{why}. Monitoring continues, and records will be sent later"));
         let gone = (self.gone > 0).then(|| {
             format!("about {} had been deleted here before being sent", several(self.gone, "record"))
         });

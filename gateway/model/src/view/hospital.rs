@@ -92,7 +92,9 @@ impl DroppedView {
             Refusal::NoTime | Refusal::Simulated => {
                 "The production profile rejects such messages; check the device, or remove `profile`".into()
             }
-            Refusal::NoPatient => format!("Assign the device to a patient: gateway keys assign {name} PATIENT"),
+            Refusal::NoPatient => {
+                format!("Assign the device to a patient: gateway keys assign {name} PATIENT")
+            }
             Refusal::NotStored => "See the gateway's log for the cause".into(),
             Refusal::Malformed | Refusal::Mismatch | Refusal::NoVitals => {
                 "docs/hospital.md has the format".into()

@@ -5,8 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::RefusalView;
 
 /// The remedy for a device that uses a publicly known example key.
-pub const SAMPLE_KEY_ADVICE: &str =
-    "give it a unique key and import that; or set allow_sample_keys = true, then `gateway stop` and start again";
+pub const SAMPLE_KEY_ADVICE: &str = "give it a unique key and import that; or set allow_sample_keys = true, then `gateway stop` and start again";
 
 /// The status of the port for legacy devices.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
@@ -48,16 +47,14 @@ impl LegacyStatus {
             ];
         }
 
-        let unheard = first_and_more(&self.unheard).map(|(name, more)| {
-            format!("{name}{more} is assigned but has not sent yet: is it switched on?")
-        });
+        let unheard = first_and_more(&self.unheard)
+            .map(|(name, more)| format!("{name}{more} is assigned but has not sent yet: is it switched on?"));
         let refused = self.refused.first().map(|RefusalView { source, reason, .. }| {
             let others = if self.refused.len() > 1 { ". Others: gateway legacy list" } else { "" };
             format!("a legacy device at {source} was refused: {reason}{others}")
         });
-        let sample = first_and_more(&self.sample_keys).map(|(name, more)| {
-            format!("{name}{more} has a sample key and is refused: {SAMPLE_KEY_ADVICE}")
-        });
+        let sample = first_and_more(&self.sample_keys)
+            .map(|(name, more)| format!("{name}{more} has a sample key and is refused: {SAMPLE_KEY_ADVICE}"));
         let unreadable = first_and_more(&self.unreadable).map(|(name, more)| {
             format!("no record of {name}{more} can be read: is a sensor broken, or its iv mistyped? See: gateway legacy list")
         });

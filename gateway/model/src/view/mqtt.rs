@@ -40,8 +40,8 @@ impl MqttStatus {
 
     /// A warning if the broker connection is failing or lagging.
     pub(crate) fn worry(&self) -> Option<String> {
-        let late =
-            (self.behind >= FAR_BEHIND).then_some("catching up on a backlog, so published samples are delayed");
+        let late = (self.behind >= FAR_BEHIND)
+            .then_some("catching up on a backlog, so published samples are delayed");
         let why = self.trouble.as_deref().or(late)?;
         Some(format!("MQTT broker {} ({}): {why}", self.broker, self.topics))
     }

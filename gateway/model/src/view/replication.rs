@@ -82,11 +82,11 @@ impl SecondView {
     /// Warnings about the replica, one message each.
     #[must_use]
     pub fn worries(&self) -> Vec<String> {
-        let behind = (self.state == SecondState::Behind).then(|| {
-            format!("the replica is {}. New data is stored only on this machine", self.said())
+        let behind = (self.state == SecondState::Behind)
+            .then(|| format!("the replica is {}. New data is stored only on this machine", self.said()));
+        let lacks = (!self.lacks.is_empty()).then(|| {
+            format!("the replica lacks {}: configure it to match the primary", self.lacks.join(", "))
         });
-        let lacks = (!self.lacks.is_empty())
-            .then(|| format!("the replica lacks {}: configure it to match the primary", self.lacks.join(", ")));
         behind.into_iter().chain(lacks).collect()
     }
 }

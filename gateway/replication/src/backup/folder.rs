@@ -158,7 +158,8 @@ impl Found {
     /// Describes the damage found for the administrator, or returns `None` if there was none.
     pub(super) fn sentence(&self) -> Option<String> {
         let files = |count: u64| if count == 1 { "1 file".into() } else { format!("{count} files") };
-        let database = self.database.then(|| "the backup database was damaged and has been rebuilt".to_owned());
+        let database =
+            self.database.then(|| "the backup database was damaged and has been rebuilt".to_owned());
         let mended = (self.mended > 0)
             .then(|| format!("{} of samples had to be copied again because of damage", files(self.mended)));
         let bad = database.into_iter().chain(mended).collect::<Vec<_>>().join(", and ");

@@ -369,7 +369,9 @@ impl Backup {
         let told = told.map(|step| JournalEvent::Backup { step });
         let noted = told.clone();
         let changed = self.store.write(move |ledger| {
-            let mut record = ledger.backup()?.ok_or_else(|| StoreError::Damaged("the backup settings are missing".into()))?;
+            let mut record = ledger
+                .backup()?
+                .ok_or_else(|| StoreError::Damaged("the backup settings are missing".into()))?;
             change(&mut record);
             ledger.save_backup(&record)?;
             noted.map_or(Ok(()), |happening| ledger.note(&happening, now))?;

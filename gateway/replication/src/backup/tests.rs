@@ -154,7 +154,10 @@ async fn unplugged_disk_is_reported_once_and_backup_resumes() {
         let view = gateway.after(10_000).await;
         assert_eq!((view.trouble, view.age_ms), (None, Some(0)));
     }
-    assert!(matches!(&gateway.told()[..], [BackupStep::Fails { .. }, BackupStep::Works {}]), "repeated failures are reported once");
+    assert!(
+        matches!(&gateway.told()[..], [BackupStep::Fails { .. }, BackupStep::Works {}]),
+        "repeated failures are reported once"
+    );
     fs::rename(&folder, &away).unwrap();
     let view = gateway.after(2 * 86_400_000).await;
     assert_eq!(view.shortly(), ("BACKUP 2 d OLD".into(), true));

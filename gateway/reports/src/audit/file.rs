@@ -60,7 +60,9 @@ pub enum Unfit {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// The file is not a journal export.
-    #[error("this file was not written by `gateway audit export`; to verify a receipts file: gateway alerts verify FILE")]
+    #[error(
+        "this file was not written by `gateway audit export`; to verify a receipts file: gateway alerts verify FILE"
+    )]
     Form,
     /// The file uses the format of a later release.
     #[error("the file has format version {0}, but this program reads version {VERSION}; use a newer release")]

@@ -55,7 +55,8 @@ pub async fn answer(
             });
             let (frontier, head, archived, mut disputes) = read.await?;
             let (own, restores) = store.list(|view| Ok((view.alert_keys()?, view.restores()?))).await?;
-            let newest = own.first().ok_or_else(|| StoreError::Damaged("the gateway's identity is missing".into()))?;
+            let newest =
+                own.first().ok_or_else(|| StoreError::Damaged("the gateway's identity is missing".into()))?;
             let public: Vec<_> = own.iter().map(SigningKey::verifying_key).collect();
             disputes.retain(|dispute| signer(&dispute.head, gateway, &public).is_some());
             let (head, key) = (head.signed(newest), newest.verifying_key().to_bytes());

@@ -73,7 +73,8 @@ impl Query {
         match (name, of_kind(name)) {
             ("_format", _) => {}
             ("_count", _) => {
-                let count: usize = value.parse().map_err(|_| format!("_count must be a number up to {MOST}"))?;
+                let count: usize =
+                    value.parse().map_err(|_| format!("_count must be a number up to {MOST}"))?;
                 self.count = count.min(MOST);
             }
             ("_page", _) => self.page = Some(value.into()),

@@ -74,7 +74,8 @@ impl Words {
                 row("event", time, "", dated(&said), String::new())
             }
             Entry::Observation { time, by, observation, news2, withdrawn_by, .. } => {
-                let withdrawn = withdrawn_by.as_ref().map(|name| format!("ENTERED IN ERROR, withdrawn by {name}"));
+                let withdrawn =
+                    withdrawn_by.as_ref().map(|name| format!("ENTERED IN ERROR, withdrawn by {name}"));
                 let outcome = withdrawn.or_else(|| news2.map(|points| format!("NEWS2 {points}")));
                 row("observation", time, by, observation.to_string(), outcome.unwrap_or_default())
             }
@@ -143,7 +144,10 @@ fn answered(episode @ EpisodeView { alarm, ecg, .. }: &EpisodeView) -> (String, 
     let (names, after) = episode.takers().unzip();
     let lasted = duration(alarm.for_ms);
     let outcome = [
-        Some(after.map_or_else(|| "not accepted".into(), |after| format!("accepted after {}", Readable(after)))),
+        Some(
+            after
+                .map_or_else(|| "not accepted".into(), |after| format!("accepted after {}", Readable(after))),
+        ),
         Some(if alarm.ended.is_some() { format!("lasted {lasted}") } else { "still active".into() }),
         alarm.worst.map(|worst| format!("worst {worst}")),
         ecg.as_ref().map(|_| format!("ECG stored with alarm {}", alarm.alarm)),

@@ -48,7 +48,9 @@ pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, 
         lines.extend(said::body(message, width - INDENT.len()).iter().map(|row| format!("{INDENT}{row}")));
     }
     if one.messages.is_empty() {
-        lines.push(before.map_or_else(|| "no messages yet".into(), |first| format!("no messages before {first}")));
+        lines.push(
+            before.map_or_else(|| "no messages yet".into(), |first| format!("no messages before {first}")),
+        );
     }
     lines.push(String::new());
     let with_file =

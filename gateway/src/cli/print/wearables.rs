@@ -48,7 +48,8 @@ pub(in crate::cli) fn wearables(
     let any = |is: fn(&WearableView) -> bool| wearables.iter().any(is);
     let overdue =
         "OVERDUE: connected, but no samples arrive; check that the device is measuring, and restart it";
-    let open = "NO: a recording of this link could be decrypted by a future quantum computer; suite 4 prevents it";
+    let open =
+        "NO: a recording of this link could be decrypted by a future quantum computer; suite 4 prevents it";
     let old =
         "insecure link: a legacy device, whose values can be altered in transit; see: gateway legacy list";
     let columns = "INTERVALS: sample/upload. WAIT/LOST: samples buffered/lost. TOLD: age of this status report. up: charging";
@@ -176,7 +177,8 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
         if wearable.origin.is_some() {
             return "TWO DEVICES use its key: give each its own, then: gateway legacy import FILE".into();
         }
-        "TWO DEVICES use its keys, so its memory was cloned: pair the worn one again, without a reset".to_owned()
+        "TWO DEVICES use its keys, so its memory was cloned: pair the worn one again, without a reset"
+            .to_owned()
     });
     let cure = if wearable.takes_clock {
         "gateway set-clock".to_owned()
@@ -184,7 +186,9 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
         format!("gateway pair --wearable {}", wearable.patient)
     };
     let timeless = wearable.has_no_time.then(|| {
-        format!("HAS NO TIME: its stored time is ahead of the gateway's. If the gateway's clock is right: {cure}")
+        format!(
+            "HAS NO TIME: its stored time is ahead of the gateway's. If the gateway's clock is right: {cure}"
+        )
     });
     let first = copied.into_iter().chain(timeless);
     let Some(told) = &wearable.status else { return first.collect() };

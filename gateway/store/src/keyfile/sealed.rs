@@ -105,9 +105,9 @@ impl Guard {
             Self::Passphrase if password.expose().chars().count() < SHORTEST => Err(wrong(format!(
                 "a passphrase must have at least {SHORTEST} characters; five random words make a good one"
             ))),
-            Self::Credential if parse(password.expose().as_bytes()).is_err() => {
-                Err(wrong("a credential must be 64 hexadecimal digits; generate one with: openssl rand -hex 32"))
-            }
+            Self::Credential if parse(password.expose().as_bytes()).is_err() => Err(wrong(
+                "a credential must be 64 hexadecimal digits; generate one with: openssl rand -hex 32",
+            )),
             _ => Ok(()),
         }
     }
@@ -126,7 +126,9 @@ pub(super) struct Sealed {
 }
 
 fn damaged() -> Stop {
-    wrong(format!("{SEALED} is damaged or was written by a later version; replace it with a good copy, or {WAY_OUT}"))
+    wrong(format!(
+        "{SEALED} is damaged or was written by a later version; replace it with a good copy, or {WAY_OUT}"
+    ))
 }
 
 impl Sealed {

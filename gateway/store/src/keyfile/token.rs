@@ -86,7 +86,9 @@ pub(super) fn open(
     logged_in(token, pin, false, |session| {
         let handle = find(session, token)?.ok_or_else(|| unfit(format!("has no key {:?}", token.key)))?;
         let opened = with_gcm(nonce, |gcm| session.decrypt(gcm, handle, sealed));
-        opened.map(Zeroizing::new).map_err(|error| unfit(format!("cannot decrypt the database key ({error})")))
+        opened
+            .map(Zeroizing::new)
+            .map_err(|error| unfit(format!("cannot decrypt the database key ({error})")))
     })
 }
 

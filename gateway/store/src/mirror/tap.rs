@@ -106,7 +106,11 @@ impl Tap {
         } else if noted.as_ref().is_some_and(|changed| changed.pages.is_empty() && !changed.is_tidied) {
             noted = self.mirror.news.wait_timeout(noted, longest).unwrap_or_else(PoisonError::into_inner).0;
         }
-        let lost = || StoreError::Unavailable("change tracking was interrupted; all pages will be compared again".into());
+        let lost = || {
+            StoreError::Unavailable(
+                "change tracking was interrupted; all pages will be compared again".into(),
+            )
+        };
         let Changed { mut pages, is_tidied } = mem::take(noted.as_mut().ok_or_else(lost)?);
         self.db.execute_batch("BEGIN")?;
         // SQLite establishes the snapshot at the transaction's first read.

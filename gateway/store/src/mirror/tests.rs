@@ -173,10 +173,7 @@ async fn write_waits_for_replica_with_timeout_that_survives_suspend() {
 
     mirror.go(Step::Held);
     let mut promise = mirror.both().unwrap();
-    assert!(
-        timeout(10 * PATIENCE, &mut promise).await.is_err(),
-        "writes do not time out during a failover"
-    );
+    assert!(timeout(10 * PATIENCE, &mut promise).await.is_err(), "writes do not time out during a failover");
     mirror.go(Step::Refused);
     assert!(!promise.await);
 }

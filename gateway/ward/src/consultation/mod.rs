@@ -61,7 +61,9 @@ pub enum ConsultError {
     #[error("{0} has sent messages that you have not read; read them first: gateway messages {0}")]
     Unread(PatientId),
     /// The reason for emergency access is missing, too short or invalid.
-    #[error("give a one-line reason of a few words for emergency access; it is logged and shown to the patient")]
+    #[error(
+        "give a one-line reason of a few words for emergency access; it is logged and shown to the patient"
+    )]
     Reason,
     /// The caller already has access and does not need emergency access.
     #[error("{0} has access to {1} already")]

@@ -53,7 +53,9 @@ pub enum KeyError {
     Count,
     #[error("the grace period must be at most {}", Readable(LONGEST_GRACE))]
     Grace,
-    #[error("no keys were imported: {0} would share a key with {1}; give each device its own key, so that a stolen key exposes only one")]
+    #[error(
+        "no keys were imported: {0} would share a key with {1}; give each device its own key, so that a stolen key exposes only one"
+    )]
     Shared(WearableName, WearableName),
     #[error(
         "no keys were imported: {0} has a guessable sample key, which the production profile rejects; remove its entry from the file, then: gateway keys provision {0}"

@@ -231,9 +231,9 @@ impl MqttService<'_> {
             !session.is_open() || now.since(session.heard) > session.limit + SILENCE
         };
         for (_, Session { feed, .. }) in self.hospital().sessions.extract_if(.., is_over) {
-            let end = feed
-                .ended()
-                .unwrap_or_else(|| SessionEnd::Lost("no messages from the device are arriving through the broker".into()));
+            let end = feed.ended().unwrap_or_else(|| {
+                SessionEnd::Lost("no messages from the device are arriving through the broker".into())
+            });
             feed.close(end);
         }
     }

@@ -146,7 +146,9 @@ pub enum LegacyError {
     People(#[from] PeopleError),
     #[error("no keys were imported: {0}")]
     Keys(#[from] BadKeys),
-    #[error("no keys were imported: {0} and {1} would have the same key, and their patients could be mixed up")]
+    #[error(
+        "no keys were imported: {0} and {1} would have the same key, and their patients could be mixed up"
+    )]
     SameKey(WearableName, WearableName),
     #[error(
         "there is no key for legacy device {0:?}; `gateway legacy list` lists the devices, and `gateway legacy import FILE` adds keys"

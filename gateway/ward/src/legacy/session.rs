@@ -36,7 +36,9 @@ pub enum Refusal {
     UnknownKey,
     #[error("{0} has a sample key, which is publicly known; {SAMPLE_KEY_ADVICE}")]
     SampleKey(WearableName),
-    #[error("{0} is sending from {1} already: a second device has its key, or its records are being replayed")]
+    #[error(
+        "{0} is sending from {1} already: a second device has its key, or its records are being replayed"
+    )]
     Second(WearableName, SocketAddr),
     #[error("{0} would exceed the limit set by [legacy] max_connections")]
     TooMany(WearableName),

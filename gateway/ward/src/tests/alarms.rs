@@ -122,7 +122,11 @@ async fn standby_suppresses_alarms_for_a_limited_time() {
     let seen = bed.hear(BODY, &[NO_BEAT]).await;
     assert!(seen.needs.is_empty() && seen.standby_until.is_some(), "{seen:?}");
     ward.admissions().standby(&patient, None, &by()).await.unwrap();
-    assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF]).await), [], "the alarm from before the standby does not return");
+    assert_eq!(
+        alarms(&bed.hear(BODY, &[LEAD_OFF]).await),
+        [],
+        "the alarm from before the standby does not return"
+    );
     bed.ward = restarted(&ward).await;
     assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF]).await), [], "the alarm does not return after a restart");
     assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);

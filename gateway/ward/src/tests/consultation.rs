@@ -75,7 +75,11 @@ async fn question_alarms_until_answered_across_restart_and_standby() {
     answers(&bed.ward).await;
     bed.ward.messaging().messages(&patient, 9, None, &nurse("Ann")).await.unwrap();
     bed.ward.monitoring().check_all();
-    assert_eq!(waits(&bed.ward).await, [true, true], "neither reading nor replying without reading answers the question");
+    assert_eq!(
+        waits(&bed.ward).await,
+        [true, true],
+        "neither reading nor replying without reading answers the question"
+    );
     let answer = answers(&bed.ward).await;
     assert_eq!(waits(&bed.ward).await, [false, false]);
     assert!(matches!(
@@ -141,7 +145,11 @@ async fn message_sent_without_reading_does_not_answer_a_question() {
         .await
         .unwrap();
     let shown = bed.ward.messaging().messages(&id("P001"), 1, None, &by()).await.unwrap();
-    assert_eq!(shown.messages[0].text.as_deref(), Some("take\n51 mg"), "a direction override must not reverse a dose");
+    assert_eq!(
+        shown.messages[0].text.as_deref(),
+        Some("take\n51 mg"),
+        "a direction override must not reverse a dose"
+    );
     assert_eq!(waits(&bed.ward).await, [false, false]);
     let anothers = says(&bed.ward, "P002", Body::Text { text: "x".into(), attachment: None }).await;
     assert!(matches!(anothers, Err(Fault::DeniedProof(_))));

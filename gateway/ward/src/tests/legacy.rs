@@ -44,7 +44,10 @@ async fn hear(bed: &mut Bed, patient: &str, seconds: u32, tenths: i32, is_replay
 async fn noise_and_replayed_records_do_not_hide_fever() {
     let mut bed = with_box("P002").await;
     assert_eq!(hear(&mut bed, "P002", 400, 395, false).await, [FEVER]);
-    assert!(hear(&mut bed, "P002", 100, 300, true).await.contains(&FEVER), "a replayed low value does not end the fever alarm");
+    assert!(
+        hear(&mut bed, "P002", 100, 300, true).await.contains(&FEVER),
+        "a replayed low value does not end the fever alarm"
+    );
     let replayed = hear(&mut bed, "P002", 400, 370, true).await;
     assert!(replayed.contains(&FEVER) && replayed.contains(&Condition::NoData), "{replayed:?}");
     assert_eq!(hear(&mut bed, "P002", 10, 370, false).await, []);

@@ -36,7 +36,11 @@ async fn superseded_gateway_refuses_clients_until_promoted() {
     assert!(said.len() == 1 && said[0].contains("since 1970-01-01T00:00:00.009Z"), "{said:?}");
 
     let ward = restarted(&ward).await;
-    assert_eq!(ward.failover().replaced_since(), Some(UnixMillis(9)), "the superseded state survives a restart");
+    assert_eq!(
+        ward.failover().replaced_since(),
+        Some(UnixMillis(9)),
+        "the superseded state survives a restart"
+    );
     ward.failover().begin_life(&Actor::program("a test")).await.unwrap();
     assert_eq!(noted(&ward, is_about_lives).await.len(), 2);
     for ward in [&ward, &restarted(&ward).await] {

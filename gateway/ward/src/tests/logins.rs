@@ -140,7 +140,10 @@ async fn disk_stall_allows_full_logins_and_invalidates_tokens() {
     let held = hold_disk(&ward).await;
     let resumed = ward.sessions().admit(resuming, Arrival { token: Some(token), ..here(2) }).await;
     assert_eq!(resumed.err(), Some(Fault::DeniedToken), "the client must fall back to a full login");
-    assert!(ward.sessions().token(token).await.unwrap().is_none(), "the token is rejected although it is still stored");
+    assert!(
+        ward.sessions().token(token).await.unwrap().is_none(),
+        "the token is rejected although it is still stored"
+    );
     let (second, _) = ward.sessions().admit(full, here(2)).await.unwrap();
     assert!(ward.state().sessions.get(&second.client).is_some());
     drop(held);

@@ -258,7 +258,10 @@ async fn worse_observed_respiration_survives_a_restart() {
         let score = bed.ward.observations().news2(Some(&id("P001"))).unwrap().remove(0);
         let breaths = score.parts.iter().find(|part| part.part == Part::Respiration).unwrap();
         assert_eq!(breaths.points.unwrap_or_default(), points, "{counted:?}");
-        assert!(!score.due.contains(&Part::Respiration), "respiration is not due, because the device measures it");
+        assert!(
+            !score.due.contains(&Part::Respiration),
+            "respiration is not due, because the device measures it"
+        );
     }
 }
 
@@ -314,7 +317,10 @@ async fn withdrawn_observation_stays_excluded_after_restart() {
     assert_eq!(bed.hear(BODY, &WELL).await.news2.unwrap().total, Some(1));
 
     bed.ward.observations().withdraw_observation(&patient, numbers[1], &by).await.unwrap();
-    assert!(bed.hear(BODY, &WELL).await.news2.is_none(), "there is no score once all observations are withdrawn");
+    assert!(
+        bed.hear(BODY, &WELL).await.news2.is_none(),
+        "there is no score once all observations are withdrawn"
+    );
 }
 
 #[tokio::test]

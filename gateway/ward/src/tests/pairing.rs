@@ -60,10 +60,18 @@ async fn pairing_again_resets_intervals_to_the_default() {
     let ClientId::Wearable(id) = DEVICE else { unreachable!() };
     let _first = admitted(&ward, "ABC-DEF-GH2").await;
     let default = Ok(Some(Instruction::Settings(Settings::LIVE)));
-    assert_eq!(ward.devices().standing_instruction(id).await, default, "defaults are sent, because another gateway may have changed them");
+    assert_eq!(
+        ward.devices().standing_instruction(id).await,
+        default,
+        "defaults are sent, because another gateway may have changed them"
+    );
     ward.devices().set(&DEVICE.to_string(), every(300), &Actor::program("a test")).await.unwrap();
     let _next = admitted(&ward, "BCD-EFG-HJ3").await;
-    assert_eq!(ward.devices().standing_instruction(id).await, default, "defaults are sent, because the device may still have the old intervals");
+    assert_eq!(
+        ward.devices().standing_instruction(id).await,
+        default,
+        "defaults are sent, because the device may still have the old intervals"
+    );
     assert_eq!(
         noted(&ward, |h| matches!(h, JournalEvent::Settings { .. })).await,
         [

@@ -190,7 +190,9 @@ async fn broken_hash_chain_is_reported_once() {
     }
     let is_told = |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::BrokenChain { .. }));
     assert_eq!(told(&mut events, is_told), 1, "a resent batch is not reported again");
-    let [listed] = &ward.sessions().refusals(9)[..] else { panic!("the error must also be listed in the refusals") };
+    let [listed] = &ward.sessions().refusals(9)[..] else {
+        panic!("the error must also be listed in the refusals")
+    };
     assert!(listed.reason.contains("hash") && listed.client == DEVICE.to_string(), "{listed:?}");
     assert_eq!(noted(&ward, is_about_samples).await.len(), 1);
 }

@@ -122,7 +122,11 @@ async fn waveform_request_is_logged_only_if_sent() {
             "a test watched the ECG of P001"
         ]
     );
-    assert_eq!(noted(&ward, |h| h.shown_to().is_some()).await.len(), 1, "the patient's access log gets one row per hour");
+    assert_eq!(
+        noted(&ward, |h| h.shown_to().is_some()).await.len(),
+        1,
+        "the patient's access log gets one row per hour"
+    );
     // An audit search by patient shows who viewed the waveform.
     let filter = gateway_model::arguments::Filter {
         patient: Some("P001".into()),
@@ -241,12 +245,22 @@ async fn trial_image_reaches_only_the_named_wearables() {
     assert_eq!(offers(), [0, 0]);
     ward.updates().withdraw_firmware(newer.image, &by).await.unwrap();
     assert_eq!(offers(), [1, 0], "the older image is offered once the newer is withdrawn");
-    assert_eq!(publish(b"new", &["0808"]).await.unwrap().only.len(), 2, "a trial can be extended to more devices");
+    assert_eq!(
+        publish(b"new", &["0808"]).await.unwrap().only.len(),
+        2,
+        "a trial can be extended to more devices"
+    );
     offers();
     publish(b"new", &[]).await.unwrap();
     assert_eq!(offers(), [1, 1]);
     assert_eq!(ward.updates().firmware().await.unwrap().len(), 1);
-    assert!(publish(b"new", &["0707"]).await.unwrap_err().to_string().contains("already offered to all wearables"));
+    assert!(
+        publish(b"new", &["0707"])
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("already offered to all wearables")
+    );
     let said = noted(&ward, |h| matches!(h, JournalEvent::FirmwarePublished { .. })).await;
     assert!(said[0].contains("is published to W1 only"), "{said:?}");
 }

@@ -266,7 +266,11 @@ async fn no_operation_reads_or_changes_an_inaccessible_patient() {
         assert!(journal.as_array().unwrap().iter().any(is_refusal), "{role}");
     }
     let mut after = do_it(&api, json!({ "verb": "person", "patient": "P005" })).await;
-    assert_eq!(after["wearables"].take(), json!(["h_p"]), "a technician may assign a device by patient id alone");
+    assert_eq!(
+        after["wearables"].take(),
+        json!(["h_p"]),
+        "a technician may assign a device by patient id alone"
+    );
     after["wearables"] = json!([]);
     assert_eq!(after, before);
 }

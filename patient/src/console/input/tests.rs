@@ -76,7 +76,10 @@ fn quit_needs_no_confirmation_if_no_alert_can_be_missed() {
         let mut screen = connected();
         screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
         screen.see(&event, NOW);
-        assert!(matches!(key(&mut screen, KeyCode::Char('q'), NOW), Act::Nothing), "quitting with an unread alert needs confirmation");
+        assert!(
+            matches!(key(&mut screen, KeyCode::Char('q'), NOW), Act::Nothing),
+            "quitting with an unread alert needs confirmation"
+        );
     }
     let mut screen = screen();
     screen.see(&AgentEvent::CodeWanted { why: None }, NOW);
@@ -99,7 +102,10 @@ fn escape_stops_at_home_page() {
 #[test]
 fn r_reconnects_after_doctor_ends_session() {
     let mut screen = connected();
-    assert!(matches!(key(&mut screen, KeyCode::Char('r'), NOW), Act::Nothing), "r does nothing while connected");
+    assert!(
+        matches!(key(&mut screen, KeyCode::Char('r'), NOW), Act::Nothing),
+        "r does nothing while connected"
+    );
     let ended = AgentEvent::Disconnected { reason: "ended by the doctor".into(), stays_out: true };
     screen.see(&ended, NOW);
     assert!(matches!(key(&mut screen, KeyCode::Char('1'), NOW), Act::Nothing));
@@ -112,7 +118,11 @@ fn space_enter_or_a_confirms_emergency() {
         let mut screen = connected();
         screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
         look(&mut screen, SIZE, NOW);
-        assert_eq!(confirmed(&mut screen, later(60_000)), [], "an alert is not confirmed without a key press");
+        assert_eq!(
+            confirmed(&mut screen, later(60_000)),
+            [],
+            "an alert is not confirmed without a key press"
+        );
         key(&mut screen, pressed, later(60_000));
         assert_eq!(confirmed(&mut screen, later(60_000)), [id(1)]);
         assert_eq!(screen.reading.page, Page::Home);
@@ -230,7 +240,11 @@ fn incoming_message_does_not_change_selection() {
         key(&mut screen, KeyCode::Esc, later(3_000));
         assert!(look(&mut screen, SIZE, later(3_000)).contains("1 new message. Press Enter"));
         key(&mut screen, KeyCode::Enter, later(4_000));
-        assert_eq!(screen.reading.page, Page::Message(id(4)), "the new message is selected after returning to the list");
+        assert_eq!(
+            screen.reading.page,
+            Page::Message(id(4)),
+            "the new message is selected after returning to the list"
+        );
     }
 }
 
@@ -382,7 +396,11 @@ fn cancelling_open_emergency_does_not_confirm_it() {
     look(&mut screen, SIZE, later(5_000));
     assert_eq!(confirmed(&mut screen, later(60_000)), []);
     key(&mut screen, KeyCode::Char(' '), later(60_000));
-    assert_eq!(confirmed(&mut screen, later(60_000)), [id(1), id(2)], "the alert and its cancellation are confirmed together");
+    assert_eq!(
+        confirmed(&mut screen, later(60_000)),
+        [id(1), id(2)],
+        "the alert and its cancellation are confirmed together"
+    );
 }
 
 #[test]
@@ -404,7 +422,10 @@ fn cancellation_is_read_before_next_emergency() {
         later(21_000),
     );
     key(&mut screen, KeyCode::Esc, later(22_000));
-    assert!(look(&mut screen, SIZE, later(22_000)).contains("\"Flood\""), "Esc must not dismiss the cancellation");
+    assert!(
+        look(&mut screen, SIZE, later(22_000)).contains("\"Flood\""),
+        "Esc must not dismiss the cancellation"
+    );
     key(&mut screen, KeyCode::Char(' '), later(40_000));
     assert_eq!(confirmed(&mut screen, later(40_000)), [id(2), id(5)]);
     assert!(look(&mut screen, SIZE, later(40_000)).contains("Storm"));
@@ -451,7 +472,9 @@ fn code_entry_ignores_separators_and_can_be_cleared() {
     type_in(&mut screen, "zzz");
     assert!(matches!(control(&mut screen, 'u'), Act::Nothing));
     type_in(&mut screen, " abc-defgh2 ");
-    let Act::Tell(AgentCommand::Code(code)) = key(&mut screen, KeyCode::Enter, NOW) else { panic!("expected a pairing code") };
+    let Act::Tell(AgentCommand::Code(code)) = key(&mut screen, KeyCode::Enter, NOW) else {
+        panic!("expected a pairing code")
+    };
     assert_eq!(code, "ABC-DEF-GH2".parse().unwrap());
     control(&mut screen, 'u');
     paste(&mut screen, "  abc def gh2\r\n");
@@ -486,19 +509,28 @@ fn enter_opens_message_received_while_idle() {
 fn h_calls_for_help_from_any_page_without_confirmation() {
     let calls = |act| matches!(act, Act::Tell(AgentCommand::Help(true)));
     let mut screen = connected();
-    assert!(calls(key(&mut screen, KeyCode::Char('h'), later(600_000))), "h works as the first key after an idle period");
+    assert!(
+        calls(key(&mut screen, KeyCode::Char('h'), later(600_000))),
+        "h works as the first key after an idle period"
+    );
     screen.see(&AgentEvent::Alert(message(1, "Lunch")), NOW);
     key(&mut screen, KeyCode::Enter, later(600_500));
     key(&mut screen, KeyCode::Char('q'), later(601_000));
     assert!(screen.question.is_some());
-    assert!(calls(key(&mut screen, KeyCode::Char('H'), later(601_500))), "h works while a message and a prompt are open");
+    assert!(
+        calls(key(&mut screen, KeyCode::Char('H'), later(601_500))),
+        "h works while a message and a prompt are open"
+    );
     assert_eq!((screen.question, screen.reading.page), (None, Page::Home));
     screen.see(&AgentEvent::Alert(notice(2, "Fire")), later(602_000));
     assert!(calls(key(&mut screen, KeyCode::Char('h'), later(602_500))));
     assert_eq!(screen.reading.page, Page::Message(id(2)), "the emergency alert stays open");
     screen.see(&AgentEvent::Help(Call::Heard), later(602_500));
     let ends = |act| matches!(act, Act::Tell(AgentCommand::Help(false)));
-    assert!(ends(key(&mut screen, KeyCode::Char('x'), later(1_603_000))), "x works as the first key after an idle period");
+    assert!(
+        ends(key(&mut screen, KeyCode::Char('x'), later(1_603_000))),
+        "x works as the first key after an idle period"
+    );
 }
 
 #[test]

@@ -104,8 +104,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now
 fn other_clinics(frame: &mut Frame<'_>, screen: &Screen, palette: Palette) -> Rect {
     let area = frame.area();
     // The arrow keys switch clinics only on the home page.
-    let how =
-        if screen.reading.page == Page::Home { "    Right\u{a0}arrow\u{a0}to\u{a0}switch" } else { "" };
+    let how = if screen.reading.page == Page::Home { "    Right\u{a0}arrow\u{a0}to\u{a0}switch" } else { "" };
     let said = screen.others().flat_map(|other| {
         let style = if other.is_notable { palette.warning() } else { Style::new() };
         rows(&format!("Also {}: {}{how}", other.name, other.stands), area, style)

@@ -104,7 +104,10 @@ fn device_status_is_shown_in_plain_language() {
     screen.see(&vitals(vec![pulse, KnownQuantity::SPO2.reading(Err(Reason::FINGER_OFF))]), NOW);
     assert_shows(&words(&mut screen, SIZE, NOW), &["one of its sensors is off", "pulse 96 oxygen --"]);
     screen.see(&waiting(), NOW);
-    assert!(!words(&mut screen, SIZE, NOW).contains("Your device"), "the device status is cleared on disconnect");
+    assert!(
+        !words(&mut screen, SIZE, NOW).contains("Your device"),
+        "the device status is cleared on disconnect"
+    );
 }
 
 #[test]
@@ -187,11 +190,13 @@ fn cut_off() -> Screen {
 }
 
 #[test]
-fn device_wearer_is_warned_after_two_minutes_offline()
- {
+fn device_wearer_is_warned_after_two_minutes_offline() {
     let mut screen = cut_off();
     let early = look(&mut screen, SIZE, later(119_000));
-    assert!(early.contains("NO CONNECTION") && !early.contains("MONITORING") && !early.contains('█'), "{early}");
+    assert!(
+        early.contains("NO CONNECTION") && !early.contains("MONITORING") && !early.contains('█'),
+        "{early}"
+    );
     // Reconnection attempts do not restart the two-minute timer.
     screen.see(&AgentEvent::Connecting { gateway: String::new() }, later(100_000));
     screen.see(&waiting(), later(110_000));
@@ -521,7 +526,11 @@ fn call_status_is_shown_large_and_failure_rings_until_key() {
     assert_eq!(screen.rings(later(10_000)), Some(Priority::High));
     assert_eq!(screen.rings(later(20_000)), Some(Priority::High), "the sound repeats to alert anyone nearby");
     screen.wakes(later(25_000));
-    assert_eq!(screen.rings(later(31_000)), None, "a key silences the sound so that the patient can telephone");
+    assert_eq!(
+        screen.rings(later(31_000)),
+        None,
+        "a key silences the sound so that the patient can telephone"
+    );
     // While an alert is open, the call's status is shown in normal-sized text.
     screen.see(&AgentEvent::Alert(notice(1, "Fire")), later(32_000));
     assert_shows(&words(&mut screen, SIZE, later(32_000)), &["Fire", "NOT REACHED"]);

@@ -157,8 +157,10 @@ impl Visit {
         }
         let form = (head.method == Method::POST).then_some(form);
         if form.is_some() && said(header::ORIGIN) != self.origin() {
-            return self
-                .refusal(StatusCode::FORBIDDEN, "This form was sent from another origin. Use the device's own setup page.");
+            return self.refusal(
+                StatusCode::FORBIDDEN,
+                "This form was sent from another origin. Use the device's own setup page.",
+            );
         }
         if self.left().is_zero() {
             return self.refusal(StatusCode::GONE, OVER);
@@ -168,7 +170,10 @@ impl Visit {
         }
         let has_cookie = said(header::COOKIE).split("; ").any(|cookie| is_same(cookie, &self.cookie));
         if *self.station.get_or_insert(from) != from || self.simulated && !has_cookie {
-            return self.refusal(StatusCode::CONFLICT, "Another phone is setting up this device. Continue on that phone.");
+            return self.refusal(
+                StatusCode::CONFLICT,
+                "Another phone is setting up this device. Continue on that phone.",
+            );
         }
         let Some(form) = form else { return self.form(StatusCode::OK, self.failure.as_deref()) };
         self.name = field(form, "name").to_string();

@@ -61,8 +61,11 @@ impl Setup {
                 Order::Press(_) | Order::Close => {}
                 Order::Granted(network) => self.granted = network,
                 Order::Forget => {
-                    error =
-                        self.folder.forget().err().map(|why| format!("Cannot delete the saved network: {why}."));
+                    error = self
+                        .folder
+                        .forget()
+                        .err()
+                        .map(|why| format!("Cannot delete the saved network: {why}."));
                 }
                 Order::Stop => return,
             }
@@ -110,7 +113,9 @@ impl Setup {
         let listener = radio.open(&label).await?.listen();
         let page =
             listener.and_then(|at| Page::new(at, label.clone(), !R::GUARDS, self.clock, &mut system_rng()));
-        let page = page.map_err(|why| format!("Cannot serve the setup page at the address given by the radio program: {why}."))?;
+        let page = page.map_err(|why| {
+            format!("Cannot serve the setup page at the address given by the radio program: {why}.")
+        })?;
         let mut error = None;
         loop {
             self.show(State::Open, Some(&label), Some(page.url()), error.clone());

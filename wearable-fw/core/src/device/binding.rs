@@ -189,6 +189,9 @@ mod tests {
         let now =
             Configuration { bound: Some(binding()), reserved: Some(Seq(4_096)), life, ..Default::default() };
         let earlier: Earlier = handed_on(&now);
-        assert!(earlier.bound.is_some() && !earlier.erasing, "the older firmware must not start a factory reset");
+        assert!(
+            earlier.bound.is_some() && !earlier.erasing,
+            "the older firmware must not start a factory reset"
+        );
     }
 }

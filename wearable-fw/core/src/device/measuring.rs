@@ -29,9 +29,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum RecordError {
     /// The device is not paired, so the sample cannot be attributed to a patient.
-    #[error(
-        "this wearable is not paired yet, so it stores no samples: hold the button for 2 s to pair it"
-    )]
+    #[error("this wearable is not paired yet, so it stores no samples: hold the button for 2 s to pair it")]
     NotBound,
     /// The sample violates the protocol, so a gateway would reject it.
     #[error("the sample breaks a rule of the protocol: {0}. Correct the board's list of quantities")]

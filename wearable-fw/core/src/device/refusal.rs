@@ -33,7 +33,8 @@ pub(super) const CLOSED: &str = "the gateway closed the connection";
 
 pub(super) const NOBODY_ANSWERS: &str = "no gateway answers at its address";
 
-pub(super) const NOBODY_NEAR: &str = "out of range: pairing needs a person or the gateway's tag nearby; move closer and try again";
+pub(super) const NOBODY_NEAR: &str =
+    "out of range: pairing needs a person or the gateway's tag nearby; move closer and try again";
 
 pub(super) const WORKING_SWITCH: &str =
     "this wearable is paired: slide the switch to Configuration first, then hold the button for 2 s";

@@ -184,7 +184,11 @@ fn invalid_header_is_refused_without_writing_flash() {
     }
     assert_eq!(flash, before);
     let fits = image_by(&maker(1), HARDWARE, 6, &body(6, 5 * PAGE));
-    assert_eq!(send(&mut device, &mut flash, &fits, 1_000), Ok(6), "an image that exactly fills the slot fits");
+    assert_eq!(
+        send(&mut device, &mut flash, &fits, 1_000),
+        Ok(6),
+        "an image that exactly fills the slot fits"
+    );
     assert_eq!(started(&mut flash).header.version(), 6);
 }
 

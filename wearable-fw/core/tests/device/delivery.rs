@@ -88,11 +88,7 @@ fn clock_instruction_resets_a_future_time_floor() {
     world.run(Duration::from_secs(12));
     let refused =
         |event: &Event| matches!(event, Event::Refused(why) if why.contains("check the gateway's clock"));
-    assert!(
-        world.events.iter().any(refused),
-        "the heartbeat's time is before the floor: {:?}",
-        world.events
-    );
+    assert!(world.events.iter().any(refused), "the heartbeat's time is before the floor: {:?}", world.events);
     let now = world.gateway_now().wall;
     instruct(&mut world, &Instruction::Clock(now));
     world.events.clear();
@@ -336,7 +332,10 @@ fn double_press_sends_call_for_help_immediately() {
     press(&mut world, Duration::from_secs(2));
     press(&mut world, Duration::from_secs(2));
     let now = world.now();
-    assert!(!world.device().is_calling() && world.device().sample_due(now) > now, "two separate presses do not call for help");
+    assert!(
+        !world.device().is_calling() && world.device().sample_due(now) > now,
+        "two separate presses do not call for help"
+    );
     press(&mut world, Duration::from_millis(300));
     press(&mut world, Duration::ZERO);
     let now = world.now();
@@ -568,7 +567,10 @@ fn waveform_streams_without_gaps_only_while_requested() {
     assert!(!world.device().is_wanted(Signal::ECG));
     instruct(&mut world, &Instruction::Waveform(WaveformRequest { signal: Signal::PPG_RED, seconds: 9 }));
     let none = world.gateways[0].waveforms.last().unwrap();
-    assert!(none.signal == Signal::PPG_RED && none.samples.is_empty(), "an unsupported signal returns an empty waveform");
+    assert!(
+        none.signal == Signal::PPG_RED && none.samples.is_empty(),
+        "an unsupported signal returns an empty waveform"
+    );
 }
 
 #[test]

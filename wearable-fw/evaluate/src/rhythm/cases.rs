@@ -88,7 +88,9 @@ pub(super) fn read(list: &Path) -> Result<Vec<Case>, Fault> {
         if name.contains(char::is_control)
             || !Path::new(name).components().all(|part| matches!(part, Component::Normal(_)))
         {
-            return wrong(format!("record {name:?} must be a relative path inside the directory of cases.csv"));
+            return wrong(format!(
+                "record {name:?} must be a relative path inside the directory of cases.csv"
+            ));
         }
         let source = match pulse.to_lowercase().as_str() {
             "recorded" => Source::RecordedPulse,
@@ -124,7 +126,11 @@ pub(super) fn read(list: &Path) -> Result<Vec<Case>, Fault> {
             ("vf", Some(1.0), _) => Group::Vf,
             ("vt", Some(1.0), _) => Group::Vt,
             ("asystole", Some(1.0), _) => Group::Asystole,
-            _ => return wrong(format!("the combination of rhythm {rhythm:?} and truth {truth:?} is not supported")),
+            _ => {
+                return wrong(format!(
+                    "the combination of rhythm {rhythm:?} and truth {truth:?} is not supported"
+                ));
+            }
         };
         let case = Case { name: name.into(), group, source, onset, end };
         cases.push(case.clone());

@@ -24,11 +24,17 @@ async fn power_cut_loses_at_most_the_interrupted_write() {
     ward.wait_until(|memory| memory.stored.last().is_some_and(|sample| sample.seq > taken)).await;
     stop(device).await;
     let memory = ward.memory();
-    assert!(memory.stored.windows(2).all(|pair| pair[0].seq < pair[1].seq), "sequence numbers must not repeat");
+    assert!(
+        memory.stored.windows(2).all(|pair| pair[0].seq < pair[1].seq),
+        "sequence numbers must not repeat"
+    );
     let skipped: u64 = memory.stored.windows(2).map(|pair| pair[1].seq.0 - pair[0].seq.0 - 1).sum();
     assert!(skipped <= 12, "{skipped}");
     let boots: Vec<_> = memory.stored.iter().map(|sample| sample.boot).collect();
-    assert!(boots.iter().collect::<std::collections::HashSet<_>>().len() >= 4, "the device must have rebooted");
+    assert!(
+        boots.iter().collect::<std::collections::HashSet<_>>().len() >= 4,
+        "the device must have rebooted"
+    );
 }
 
 #[tokio::test]

@@ -213,7 +213,9 @@ impl Ward {
                 self.changed.changed().await.unwrap();
             }
         };
-        tokio::time::timeout(PATIENCE, waiting).await.expect("timed out waiting for the mock gateway's state");
+        tokio::time::timeout(PATIENCE, waiting)
+            .await
+            .expect("timed out waiting for the mock gateway's state");
     }
 
     /// Stops the gateway and frees its address.

@@ -149,7 +149,9 @@ impl BedsideFlags {
         let login = match broker {
             Some(broker) => Login { broker, ca, user, password_file, certificate, certificate_key },
             None if ca.is_some() || user.is_some() || certificate.is_some() => {
-                return Err(usage("--broker-dir has its own login; to use other credentials, specify --broker"));
+                return Err(usage(
+                    "--broker-dir has its own login; to use other credentials, specify --broker",
+                ));
             }
             None => login_of(&folder)?,
         };
@@ -162,8 +164,10 @@ impl BedsideFlags {
 fn login_of(folder: &Path) -> Result<Login, Stop> {
     let path = folder.join("gateway.toml");
     let stop = |why: &str| {
-        let mend =
-            format!("run first: gateway broker setup {}; or specify --broker-dir or --broker", folder.display());
+        let mend = format!(
+            "run first: gateway broker setup {}; or specify --broker-dir or --broker",
+            folder.display()
+        );
         Stop::new(Exit::Configuration, format!("{}: {why}; {mend}", path.display()))
     };
     let text = file::read_text(&path, MAX_SETTINGS).map_err(|error| stop(&error.to_string()))?;

@@ -118,8 +118,9 @@ impl<'a> Devices<'a> {
         let notes = [
             Some(format!("SIMULATED patients: {count}. Not a medical device. Ctrl-C ends it.")),
             (count > LOGGED as usize).then(|| format!("The first {LOGGED} are logged.")),
-            (!config.is_encrypted)
-                .then(|| "NOT encrypted: only a gateway with --profile development accepts these readings.".into()),
+            (!config.is_encrypted).then(|| {
+                "NOT encrypted: only a gateway with --profile development accepts these readings.".into()
+            }),
             (config.login.user.is_none() && config.login.certificate.is_none())
                 .then(|| "Without a login, a broker may confirm readings and throw them away.".into()),
         ];
@@ -166,8 +167,9 @@ impl<'a> Devices<'a> {
             let (time, mut backlog) = (self.clock.now().wall, self.backlog.borrow_mut());
             let spare = backlog.len().saturating_sub((BACKLOG - 1) * patients.len());
             if spare > 0 && !was_full {
-                let said =
-                    format!("The backlog is full ({BACKLOG} readings per patient); the oldest readings are now being dropped.");
+                let said = format!(
+                    "The backlog is full ({BACKLOG} readings per patient); the oldest readings are now being dropped."
+                );
                 self.tell(&json!({"event": "backlog_full"}), &said);
             }
             was_full = spare > 0 || was_full && !backlog.is_empty();
@@ -236,7 +238,8 @@ impl<'a> Devices<'a> {
             Ok(false) => {}
             Ok(true) => self.tell_keys(0),
             Err(why) => {
-                let said = format!("Keeping the current keys; cannot reload {}: {why}", self.config.keys.display());
+                let said =
+                    format!("Keeping the current keys; cannot reload {}: {why}", self.config.keys.display());
                 self.tell(&json!({"event": "keys_unread", "trouble": why.to_string()}), &said);
             }
         }

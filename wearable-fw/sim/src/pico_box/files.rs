@@ -72,7 +72,8 @@ impl PicoBox {
         let wrong = |why: &dyn Display| {
             self.wrong(CONF, &format!("{why} Save a configuration on the setup page (--slide configuration)"))
         };
-        let text = self.read(CONF)?.ok_or_else(|| wrong(&"The file is missing, and no --gateway was given."))?;
+        let text =
+            self.read(CONF)?.ok_or_else(|| wrong(&"The file is missing, and no --gateway was given."))?;
         Conf::parse(text.as_bytes()).map_err(|why| wrong(&why))
     }
 

@@ -23,7 +23,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// Amplitude of the pulse signal's random noise, in thousandths. Without it, a second run would look like a replay of
 /// the first.
 const NOISE: i32 = 3;
-const HUNG_UP: &str = "the gateway closed the connection; run `gateway legacy list` to see whether it rejects this device";
+const HUNG_UP: &str =
+    "the gateway closed the connection; run `gateway legacy list` to see whether it rejects this device";
 
 /// The server and Wi-Fi network used for sending records.
 pub(super) struct Server {

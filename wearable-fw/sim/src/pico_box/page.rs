@@ -40,8 +40,7 @@ const LONGEST: usize = 8_192;
 /// The stylesheet, shared with the wearable's Wi-Fi setup page.
 const STYLE: &str = include_str!("../../../../protocol/provision/src/hotspot/page.css");
 const TAKEN: &str = "Another browser is already setting up this device. Continue there, or slide the switch to Configuration again.";
-const NO_OLD_FORM: &str =
-    "The old form is disabled because it can be replayed. Use the setup page, or start the device with --allow-old-form.";
+const NO_OLD_FORM: &str = "The old form is disabled because it can be replayed. Use the setup page, or start the device with --allow-old-form.";
 
 /// One setup session, from entering Configuration mode until the form is saved.
 struct Visit {
@@ -130,7 +129,9 @@ impl Visit {
         let is_its =
             |cookie: &str| verify_slices_are_equal(cookie.as_bytes(), self.cookie.as_bytes()).is_ok();
         let conf = match (head.method.as_str(), head.uri.path()) {
-            _ if *stage == Stage::Saved => return self.refuse(StatusCode::GONE, "The configuration has already been saved."),
+            _ if *stage == Stage::Saved => {
+                return self.refuse(StatusCode::GONE, "The configuration has already been saved.");
+            }
             _ if *stage == Stage::Taken && !said(header::COOKIE).split("; ").any(is_its) => {
                 return self.refuse(StatusCode::CONFLICT, TAKEN);
             }
@@ -185,7 +186,8 @@ impl Visit {
     }
 
     fn refuse(&self, status: StatusCode, why: &str) -> Response {
-        self.pico.tell(json!({"event": "refused", "reason": why}), &format!("Rejected a setup request: {why}"));
+        self.pico
+            .tell(json!({"event": "refused", "reason": why}), &format!("Rejected a setup request: {why}"));
         (status, why.to_owned()).into_response()
     }
 }

@@ -87,8 +87,9 @@ impl Recording {
     /// # Errors
     /// [`Fault`].
     pub fn parse(bytes: &[u8]) -> Result<Self, Fault> {
-        let not_one =
-            || Fault::Header(format!("is not a recording: no `{FIRST_LINE}` header within {MAX_HEADER} bytes"));
+        let not_one = || {
+            Fault::Header(format!("is not a recording: no `{FIRST_LINE}` header within {MAX_HEADER} bytes"))
+        };
         let bytes = without_mark(bytes);
         let window = bytes.get(..MAX_HEADER).unwrap_or(bytes);
         let end = |end: &[u8]| Some(window.windows(end.len()).position(|here| here == end)? + end.len());
@@ -102,7 +103,9 @@ impl Recording {
         let (declared, least) = (fields.samples, LEAST_SECONDS * usize::from(fields.rate_hz));
         if declared < least || declared.checked_mul(2) != Some(data.len()) {
             let held = data.len();
-            return Err(Fault::Header(format!("declares {declared} samples, but has {held} bytes of sample data")));
+            return Err(Fault::Header(format!(
+                "declares {declared} samples, but has {held} bytes of sample data"
+            )));
         }
         let (pairs, _) = data.as_chunks::<2>();
         let samples = pairs.iter().map(|pair| i16::from_le_bytes(*pair)).collect();
@@ -122,8 +125,7 @@ impl Recording {
             return Err(Fault::Header(said));
         }
         if seconds < LEAST_SECONDS as f64 {
-            let said =
-                format!("is {seconds:.1} s long; looped playback needs at least {LEAST_SECONDS} s");
+            let said = format!("is {seconds:.1} s long; looped playback needs at least {LEAST_SECONDS} s");
             return Err(Fault::Header(said));
         }
         // Round a rate that is within 0.1 % of an integer, which is less than a recorder's clock error.
@@ -224,7 +226,11 @@ fn without_mark(bytes: &[u8]) -> &[u8] {
 fn at_another_rate(values: &[f64], step: f64) -> Vec<f64> {
     let places = (0_u32..).map(|at| f64::from(at) * step);
     let value = |place: f64| {
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the position is never negative")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "the position is never negative"
+        )]
         let here = place as usize;
         let (from, to) = (values.get(here)?, values.get(here + 1)?);
         Some(from + (to - from) * place.fract())

@@ -103,8 +103,7 @@ fn of_table(text: &str, title: String, hints: &Hints) -> Result<Recording, Fault
 
 /// Builds the error that asks for a table's missing sample rate or signal type.
 fn missing(rate_hz: Option<f64>, signal: Option<Fault>) -> Fault {
-    let rate =
-        "has neither a sample rate nor a time column: add --recording-rate HZ";
+    let rate = "has neither a sample rate nor a time column: add --recording-rate HZ";
     let all = [signal.map(|fault| fault.to_string()), rate_hz.is_none().then(|| rate.to_owned())];
     let all = all.into_iter().flatten().collect::<Vec<_>>().join("; it ");
     Fault::Header(format!(
@@ -118,7 +117,9 @@ fn rate_of(rows: &[Row], times: &[f64]) -> Result<f64, Fault> {
     let step = (last - first) / (times.len() as f64 - 1.0).max(1.0);
     let rates = [1.0, 1e3, 1e6, 1e9].map(|in_a_second| in_a_second / step);
     let rate_hz = rates.into_iter().find(|rate| (15.0..=10_000.0).contains(rate)).ok_or_else(|| {
-        Fault::Header(format!("has timestamps {step} apart, which gives no plausible ECG or pulse sample rate"))
+        Fault::Header(format!(
+            "has timestamps {step} apart, which gives no plausible ECG or pulse sample rate"
+        ))
     })?;
     // A timestamp more than 1/8 s from its expected value cannot be explained by clock jitter.
     let off = |(at, time): (usize, &f64)| (time - first - step * at as f64).abs() / step > rate_hz / 8.0;

@@ -193,7 +193,9 @@ impl Signal {
     fn parse(line: usize, described: &str, record_hz: f64) -> Result<Self, Fault> {
         let field = |place| described.split_whitespace().nth(place);
         let file = field(0).filter(|file| is_plain_name(file));
-        let file = file.ok_or_else(|| wrong(line, "the signal file must be a plain file name, without a directory"))?.to_owned();
+        let file = file
+            .ok_or_else(|| wrong(line, "the signal file must be a plain file name, without a directory"))?
+            .to_owned();
         let (format, each, skew, begin) = field(1).and_then(layout).ok_or_else(|| {
             let format = field(1).unwrap_or_default();
             wrong(line, &format!("format {format:?} is not supported; 16, 80 and 212 are read"))

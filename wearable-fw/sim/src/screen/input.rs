@@ -73,9 +73,7 @@ impl Typed {
 }
 
 fn wrong(key: &str) -> Wish {
-    Wish::Wrong(format!(
-        "{key} is not an option; type a menu letter, a number and Enter, or :command"
-    ))
+    Wish::Wrong(format!("{key} is not an option; type a menu letter, a number and Enter, or :command"))
 }
 
 #[cfg(test)]

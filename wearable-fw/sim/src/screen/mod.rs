@@ -163,10 +163,9 @@ fn news(event: &DeviceEvent, refusal: Option<&str>) -> Option<String> {
         return match event {
             DeviceEvent::Hotspot(view) => Some(view.to_string()),
             DeviceEvent::NotStored(reason) => Some(format!("a sample could not be stored: {reason}")),
-            DeviceEvent::Booted { why, report } => Some(format!(
-                "{why}: restarted as {}, {} samples kept",
-                report.mode, report.samples.waiting
-            )),
+            DeviceEvent::Booted { why, report } => {
+                Some(format!("{why}: restarted as {}, {} samples kept", report.mode, report.samples.waiting))
+            }
             DeviceEvent::Found(report) if report.configuration_damaged => {
                 Some("the configuration is damaged: pair again".into())
             }
@@ -185,7 +184,9 @@ fn news(event: &DeviceEvent, refusal: Option<&str>) -> Option<String> {
         Event::ResetAsked => {
             Some("erase keys, pairing and samples? press the button (b) or y within 30 s".into())
         }
-        Event::ResetDone => Some("keys, pairing and samples are erased; the device keeps its identity".into()),
+        Event::ResetDone => {
+            Some("keys, pairing and samples are erased; the device keeps its identity".into())
+        }
         Event::Settings(settings) => {
             let cadence = settings.cadence();
             Some(format!(

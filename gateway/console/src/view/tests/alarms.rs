@@ -37,8 +37,7 @@ fn called() -> State {
 #[test]
 fn three_alarms_are_legible_at_any_size() {
     let mut ward = called();
-    let beds =
-        ["!!! Name 3", "!!  Name 7", "NO HEARTBEAT", "HR 132 > 120", "!   Name 9", "SpO2 sensor off"];
+    let beds = ["!!! Name 3", "!!  Name 7", "NO HEARTBEAT", "HR 132 > 120", "!   Name 9", "SpO2 sensor off"];
     for size in [(60, 16), (80, 24), (120, 40)] {
         let screen = drawn(&mut ward, size, START);
         assert_shows(
@@ -138,8 +137,7 @@ fn hidden_alarm_count_keeps_its_priority_mark() {
 #[test]
 fn accepted_help_call_shows_timeout_and_hand_back_key() {
     let (state, owner) = (::alarms::State::Ack, Some("Ann".into()));
-    let help =
-        AlarmView { state, owner, priority: Priority::High, ..need(Condition::Help, "CALL FOR HELP") };
+    let help = AlarmView { state, owner, priority: Priority::High, ..need(Condition::Help, "CALL FOR HELP") };
     let mut ward = crate::fixtures::state(picture(
         vec![PatientView { needs: vec![help], ..patient("P001") }],
         Vec::new(),

@@ -57,7 +57,10 @@ impl Bench {
         assert!(objcopy.unwrap().success());
         let mut body = fs::read(raw).unwrap();
         let name = b"vitalward-board 0.1.0";
-        let at = body.windows(name.len()).position(|part| part == name).expect("the image contains its name and version");
+        let at = body
+            .windows(name.len())
+            .position(|part| part == name)
+            .expect("the image contains its name and version");
         body[at + name.len() - release.len()..at + name.len()].copy_from_slice(release.as_bytes());
         body
     }
@@ -140,8 +143,7 @@ fn told(ward: &Ward) -> Value {
 }
 
 #[test]
-fn update_survives_power_loss_and_rolls_back_a_bad_image()
-{
+fn update_survives_power_loss_and_rolls_back_a_bad_image() {
     let Some(bench) = Bench::new("the board update test") else { return };
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);

@@ -305,7 +305,8 @@ impl Clinic {
         let begun = self.time.now().mono;
         loop {
             let said = self.ward.verb(arguments);
-            if !said.err.contains("is running but does not answer") || self.time.now().mono.since(begun) > RECOVERY
+            if !said.err.contains("is running but does not answer")
+                || self.time.now().mono.since(begun) > RECOVERY
             {
                 said.ended(0, &[]);
                 return said.lines;

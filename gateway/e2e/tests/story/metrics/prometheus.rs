@@ -69,7 +69,10 @@ impl Prometheus {
 
     /// Waits until a query gives a number.
     #[track_caller]
-    #[expect(clippy::disallowed_methods, reason = "Prometheus does not signal a scrape, so it must be polled")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "Prometheus does not signal a scrape, so it must be polled"
+    )]
     fn finds(&self, query: &str) {
         let escaped = query.bytes().map(|byte| format!("%{byte:02x}")).collect::<Vec<_>>().concat();
         for _ in 0..PATIENCE.as_millis() / POLL.as_millis() {

@@ -121,7 +121,11 @@ fn returning_primary_learns_that_it_is_superseded() {
     wearable.wait(&json!({"event": "disconnected"}));
     none_is_lost("woken", acknowledged_to(&wearable), &ask(&second.spot, &ALL_VITALS));
     assert!(ward.verb(&["status"]).text().contains("WARNING     this gateway is SUPERSEDED"));
-    assert_eq!(ward.gateway().all(&step("behind")), Vec::<Value>::new(), "the old primary must never continue without its replica");
+    assert_eq!(
+        ward.gateway().all(&step("behind")),
+        Vec::<Value>::new(),
+        "the old primary must never continue without its replica"
+    );
     ward.take_gateway().kill();
 
     // The old primary detects the failover before opening its ports, even if the new primary has restarted.
@@ -190,7 +194,10 @@ fn failback_works_with_a_clock_one_day_behind() {
     back.is_added(&second.spot, &second.program);
     second.program.kill();
     let after = ask(&back.spot, &["take-over"]);
-    assert!(after["since"].as_str() > before["since"].as_str(), "{after} must be a later incarnation than {before}");
+    assert!(
+        after["since"].as_str() > before["since"].as_str(),
+        "{after} must be a later incarnation than {before}"
+    );
     clock.set(0, 0);
     in_group(&patient);
     let replaced = Ward::launched(second.spot, &[], &[]).ask(&["status"]);

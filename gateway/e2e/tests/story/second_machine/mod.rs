@@ -111,7 +111,11 @@ fn ann_takes_it(ask: &dyn Fn(&[&str]) -> Value, gateway: &Program) -> Value {
     assert_eq!(ask(&["alarm", "accept", &number.to_string(), "--as", "Ann"])["state"], "ack");
     // Accepting can return before its write commits. The later `clinic` command waits for both servers' disks.
     let is_taken = |row: &Value| fits(row, &json!({"alarm": number, "with": "taken"}));
-    until("the acceptance is recorded", || ask(&["journal"]), |rows| rows.as_array().unwrap().iter().any(is_taken));
+    until(
+        "the acceptance is recorded",
+        || ask(&["journal"]),
+        |rows| rows.as_array().unwrap().iter().any(is_taken),
+    );
     ask(&["clinic", "--name", "West"]);
     number
 }
@@ -174,9 +178,7 @@ fn replica_follows_only_its_paired_primary_until_removed() {
     ward.ask(&["second", "add", &address, &code]);
     ward.gateway().wait(&step("in_step"));
     stranger.verb(&["second", "add", &address, &code]).ended(1, &["no valid pairing code"]);
-    assert!(
-        second.spot.run("gateway", &["second", "follow"]).text().contains("already the replica of D001")
-    );
+    assert!(second.spot.run("gateway", &["second", "follow"]).text().contains("already the replica of D001"));
     assert_eq!(stranger.ask(&["second"]), Value::Null);
     assert!(ward.verb(&["status"]).text().contains(&format!("second      {address}: in sync")));
 

@@ -25,7 +25,8 @@ pub(crate) use self::{
 /// Returns the directory of the third-party validators for FHIR and the Telegram Bot API, or prints SKIP.
 #[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 pub(crate) fn validators() -> Option<String> {
-    let skip =
-        |_: &_| eprintln!("SKIP: the validators are not set up; run with VITALWARD_VALIDATORS=$(.ci/validators)");
+    let skip = |_: &_| {
+        eprintln!("SKIP: the validators are not set up; run with VITALWARD_VALIDATORS=$(.ci/validators)")
+    };
     std::env::var("VITALWARD_VALIDATORS").inspect_err(skip).ok()
 }

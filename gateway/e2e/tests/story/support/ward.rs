@@ -154,7 +154,11 @@ impl Ward {
         let port = |kind: &str| listening[kind].as_str().unwrap().to_owned();
         (self.patients, self.wearables) = (port("patients"), port("wearables"));
         for address in [&self.patients, &self.wearables] {
-            assert_ne!(address.parse::<SocketAddr>().unwrap().port(), 0, "the gateway must print its actual port");
+            assert_ne!(
+                address.parse::<SocketAddr>().unwrap().port(),
+                0,
+                "the gateway must print its actual port"
+            );
         }
         self.gateway = Some(gateway);
     }

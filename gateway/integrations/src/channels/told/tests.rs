@@ -54,7 +54,10 @@ fn recovered_channel_gets_current_alarm_and_missed_count() {
         let calls = [call(number, "high", &with("asked"))];
         told.look(&calls, &ann);
         assert_eq!(told.excuse(Excuse::Down, &calls, &ann, false), [number]);
-        assert!(told.excuse(Excuse::Down, &calls, &ann, false).is_empty(), "the failure is recorded only once");
+        assert!(
+            told.excuse(Excuse::Down, &calls, &ann, false).is_empty(),
+            "the failure is recorded only once"
+        );
     }
     let kept = json_of(&told);
     assert!(kept.len() < 300 && !kept.contains("J.M."), "{kept}");
@@ -105,8 +108,16 @@ fn quiet_hours_suppress_only_covered_medium_alarms() {
             usize::from(rings),
             "{priority} {how} {on_duty:?}"
         );
-        assert_eq!(sent(&mut told, &[], &ann, true).len(), usize::from(rings), "the notification that the alarm is resolved");
-        assert_eq!(sent(&mut told, &[], &ann, false).len(), usize::from(!rings), "the missed count after quiet hours");
+        assert_eq!(
+            sent(&mut told, &[], &ann, true).len(),
+            usize::from(rings),
+            "the notification that the alarm is resolved"
+        );
+        assert_eq!(
+            sent(&mut told, &[], &ann, false).len(),
+            usize::from(!rings),
+            "the missed count after quiet hours"
+        );
     }
 }
 

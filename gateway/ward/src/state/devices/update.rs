@@ -143,7 +143,11 @@ mod tests {
         for version in 0..99 {
             update.hear(Some(end(version)), Monotonic(1_500));
         }
-        assert_eq!(tell(&mut update, 2_000), [95, 96, 97, 98].map(end), "the number of queued results is bounded");
+        assert_eq!(
+            tell(&mut update, 2_000),
+            [95, 96, 97, 98].map(end),
+            "the number of queued results is bounded"
+        );
         assert_eq!(tell(&mut update, 9_000), []);
     }
 

@@ -123,7 +123,10 @@ mod tests {
     fn waveform_is_accepted_only_while_requested() {
         let mut waveforms = asked(10);
         assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(1_000)).is_ok());
-        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(15_000)).is_ok(), "a batch in transit is accepted");
+        assert!(
+            waveforms.take(&batch(Signal::ECG, 100), Monotonic(15_000)).is_ok(),
+            "a batch in transit is accepted"
+        );
         assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(15_001)).is_err());
         assert!(waveforms.take(&batch(Signal::PPG_RED, 100), Monotonic(1_000)).is_err());
         waveforms.ask(
@@ -131,7 +134,10 @@ mod tests {
             &Actor::program("a"),
             Monotonic(20_000),
         );
-        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(21_000)).is_ok(), "a batch in transit is accepted");
+        assert!(
+            waveforms.take(&batch(Signal::ECG, 100), Monotonic(21_000)).is_ok(),
+            "a batch in transit is accepted"
+        );
         assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(25_001)).is_err());
     }
 

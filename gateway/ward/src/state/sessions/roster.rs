@@ -533,7 +533,10 @@ mod tests {
         let older = enter(&mut roster, &mut rng, 1, 1, QUEUE);
         let _newer = enter(&mut roster, &mut rng, 1, 2, QUEUE);
         assert_eq!(older.end.get().copied(), Some(End::Farewell(Farewell::Displaced)));
-        assert!(!roster.leave(&client(1), older.session, false, NOW), "ending the old session leaves the new one open");
+        assert!(
+            !roster.leave(&client(1), older.session, false, NOW),
+            "ending the old session leaves the new one open"
+        );
         assert_eq!(roster.sessions().count(), 1);
     }
 
@@ -558,7 +561,11 @@ mod tests {
         let before = roster.epoch().generation;
         roster.expel(&client(1), Farewell::Revoked);
         let _new = enter(&mut roster, &mut rng, 1, 2, QUEUE);
-        assert_eq!(roster.epoch().generation, before + 1, "the key is newly generated, not ratcheted from the old one");
+        assert_eq!(
+            roster.epoch().generation,
+            before + 1,
+            "the key is newly generated, not ratcheted from the old one"
+        );
         assert_eq!(old.end.get().copied(), Some(End::Farewell(Farewell::Revoked)));
     }
 

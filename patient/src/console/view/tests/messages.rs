@@ -82,10 +82,7 @@ fn cancellation_quotes_only_the_cancelled_alert() {
     screen.see(&AgentEvent::Alert(message(2, "Ice on the roads")), NOW);
     screen.see(&AgentEvent::Alert(AlertNotice { cancels: Some(id(1)), ..notice(3, "False alarm.") }), NOW);
     let both = words(&mut screen, SIZE, NOW);
-    assert_shows(
-        &both,
-        &["CANCELLED", "\"Fire on floor 2. Leave by the west stairs.\"", "\"False alarm.\""],
-    );
+    assert_shows(&both, &["CANCELLED", "\"Fire on floor 2. Leave by the west stairs.\"", "\"False alarm.\""]);
     assert_shows(&both, &["no longer applies", "All other messages still apply."]);
     assert!(!both.contains("Ice"));
     screen.reading.agree(later(5_000)).unwrap();

@@ -183,7 +183,13 @@ fn assert_all_told(name: &str, intervals: &[f64], height: impl Fn(usize) -> f64)
         .collect();
     let same = told.len() == beats.len() && told.iter().zip(&beats).all(|(a, b)| (a - b).abs() < 0.03);
     let missed = beats.iter().filter(|beat| !told.iter().any(|told| (told - *beat).abs() < 0.03));
-    assert!(same, "{name}: {} of {} detected, missed {:?}", told.len(), beats.len(), missed.collect::<Vec<_>>());
+    assert!(
+        same,
+        "{name}: {} of {} detected, missed {:?}",
+        told.len(),
+        beats.len(),
+        missed.collect::<Vec<_>>()
+    );
 }
 
 fn in_turn(parts: &[(f64, usize)]) -> Vec<f64> {

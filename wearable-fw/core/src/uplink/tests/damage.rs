@@ -44,7 +44,10 @@ fn flipped(world: &World, held: &BTreeSet<u64>, address: usize, bits: u8, what_f
     world.must(Take(2));
     world.drain();
     let mut newest = world.durable.keys().rev().take(2);
-    assert!(newest.all(|seq| world.gateway.samples.contains_key(seq)), "samples stored after the corruption were lost");
+    assert!(
+        newest.all(|seq| world.gateway.samples.contains_key(seq)),
+        "samples stored after the corruption were lost"
+    );
     let gone = held.iter().filter(|seq| !world.gateway.samples.contains_key(seq)).count();
     assert!(gone <= PAGE_OF_ITEMS, "{gone} samples are gone");
     // Check that every loss is counted and, using the tags, that no sample was altered or duplicated.
