@@ -8,11 +8,11 @@
 
 #![expect(clippy::print_stdout, reason = "this program prints its results")]
 
-use benches::{markdown::aligned, past, table};
+use benches::{history_cost, markdown::aligned, table};
 
 fn main() {
     let is_smoke = std::env::args().any(|argument| argument == "--test");
-    let table = past::measure(if is_smoke { &[0, 100, 1_000] } else { &[0, 10_000, 1_000_000] });
+    let table = history_cost::measure(if is_smoke { &[0, 100, 1_000] } else { &[0, 10_000, 1_000_000] });
     print!("{}", aligned(&table));
     if !is_smoke {
         table::save("past", &table);

@@ -15,7 +15,7 @@ use crypto::{
     Secret,
     identity::{Signature, SigningKey},
 };
-use gateway::proof::{Entry, Proved, verify, write};
+use gateway::proof::{Entry, KeyedReceipt, verify, write};
 use protocol::{
     alert::{Alert, Audience, Draft, Priority, Receipt, Stage},
     id::{AlertId, PatientId},
@@ -52,7 +52,7 @@ fn main() {
         let (patient, own): (PatientId, _) = (format!("P{n:05}").parse().unwrap(), key(n));
         let receipt =
             Receipt::sign(&alert, Stage::Acknowledged, NOW, &patient, &gateway.verifying_key(), &own);
-        let receipts = vec![Proved { receipt, key: own.verifying_key(), enrolled: NOW, gateway: None }];
+        let receipts = vec![KeyedReceipt { receipt, key: own.verifying_key(), enrolled: NOW, gateway: None }];
         Entry { patient, receipts, missing: None }
     };
     let entries: Vec<Entry> = (1..=patients).map(entry).collect();

@@ -7,9 +7,12 @@
 
 #![expect(clippy::print_stdout, reason = "this program prints its results")]
 
-use benches::{markdown::aligned, rehearsal};
+use benches::{limit_preview, markdown::aligned};
 
 fn main() {
     let is_smoke = std::env::args().any(|argument| argument == "--test");
-    print!("{}", aligned(&if is_smoke { rehearsal::measure(2, 1) } else { rehearsal::measure(12, 24) }));
+    print!(
+        "{}",
+        aligned(&if is_smoke { limit_preview::measure(2, 1) } else { limit_preview::measure(12, 24) })
+    );
 }

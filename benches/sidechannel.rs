@@ -55,9 +55,9 @@ use sha2::Sha256;
 const SUSPICIOUS: f64 = 4.5;
 const LEAK: f64 = 10.0;
 /// Maximum number of timings: enough for a difference of 1/50 of the noise's standard deviation to give |t| = 10.
-const MOST_SAMPLES: usize = 1_000_000;
+const MAX_SAMPLES: usize = 1_000_000;
 /// Minimum number of timings per input class for a meaningful mean.
-const FEWEST_SAMPLES: f64 = 100.0;
+const MIN_SAMPLES: f64 = 100.0;
 
 const MESSAGE: &[u8] = b"what is signed or authenticated";
 
@@ -66,7 +66,7 @@ fn main() -> ExitCode {
     let judged = arguments.iter().any(|a| a == "--bench") && !arguments.iter().any(|a| a == "--test");
     let seconds = arguments.iter().skip_while(|a| *a != "--seconds").nth(1);
     let seconds = seconds.map_or(20, |n| n.parse().expect("--seconds takes a whole number"));
-    let mut lab = Lab {
+    let mut lab = LeakTester {
         rng: ChaCha20Rng::seed_from_u64(7),
         judged,
         length: if judged { Duration::from_secs(seconds) } else { Duration::ZERO },
@@ -92,7 +92,7 @@ enum Class {
     Right,
 }
 
-struct Lab {
+struct LeakTester {
     rng: ChaCha20Rng,
     /// Whether the timings are evaluated; false in a smoke test.
     judged: bool,
@@ -102,7 +102,7 @@ struct Lab {
     blind: bool,
 }
 
-impl Lab {
+impl LeakTester {
     /// Tests signing for leaks of the key x and, separately, of the nonce k: short nonces reveal x through lattice
     /// reduction.
     fn signatures(&mut self) {
@@ -279,7 +279,7 @@ impl Lab {
                 }
             }
             let enough =
-                times[0].len() + times[1].len() >= MOST_SAMPLES || cpu_time::now() - begin >= self.length;
+                times[0].len() + times[1].len() >= MAX_SAMPLES || cpu_time::now() - begin >= self.length;
             if round > 0 && enough {
                 break;
             }
@@ -325,7 +325,7 @@ impl Difference {
                 mean += (ns - mean) / count;
                 squares += (ns - before) * (ns - mean);
             }
-            (count >= FEWEST_SAMPLES).then(|| (mean, squares / (count - 1.0) / count))
+            (count >= MIN_SAMPLES).then(|| (mean, squares / (count - 1.0) / count))
         });
         let ((left, left_error), (right, right_error)) = (left?, right?);
         let error = (left_error + right_error).sqrt();

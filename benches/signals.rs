@@ -3,11 +3,11 @@
 
 use benches::cpu_time::{CpuTime, criterion};
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
-use instructions::wearer::{Wearer, Worn};
+use instructions::wearer::{ActiveSensors, Wearer};
 
 fn one_second(c: &mut Criterion<CpuTime>) {
     let mut group = c.benchmark_group("1 s of signal");
-    for (name, worn) in Worn::EACH {
+    for (name, worn) in ActiveSensors::EACH {
         let mut wearer = Wearer::new(worn);
         group.bench_function(BenchmarkId::new("ours", name), |b| b.iter(|| wearer.seconds(1)));
     }

@@ -9,9 +9,9 @@
 #![expect(clippy::print_stdout, reason = "this program prints its results")]
 
 use benches::{
+    long_term_storage::{self, Size},
     markdown::aligned,
     table,
-    years::{self, Size},
 };
 
 fn main() {
@@ -21,7 +21,7 @@ fn main() {
     } else {
         Size { wearables: 20, seconds: 3_600, days: if has("--year") { 365 } else { 30 } }
     };
-    let table = years::measure(size);
+    let table = long_term_storage::measure(size);
     print!("{}", aligned(&table));
     if !has("--test") {
         table::save("years", &table);

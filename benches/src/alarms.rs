@@ -8,7 +8,7 @@ use gateway::{
     happening::Happening,
     store::StoreHealth,
     ward::{
-        alarms::{Condition, Priority, Step, Times},
+        alarms::{Condition, EscalationTimes, Priority, Step},
         event::WardEvent,
         view::{AlarmList, AlarmView, Status},
     },
@@ -40,9 +40,9 @@ pub struct Size {
 
 /// How far samples are backdated. Asystole must last several seconds to raise an alarm; backdating makes the alarm
 /// start as soon as the sample arrives.
-pub(crate) const STOOD_STILL: Duration = Duration::from_secs(4);
+pub(crate) const SAMPLE_BACKDATE: Duration = Duration::from_secs(4);
 /// Time without data after which the no-data alarm becomes high priority in this benchmark.
-const UNWATCHED: Duration = Duration::from_secs(15);
+const NO_DATA_ESCALATION: Duration = Duration::from_secs(15);
 /// Capacity of the queues of observed events.
 const EVENTS: usize = 10_000;
 /// The signal that a process receives when a write exceeds its file size limit.
@@ -54,25 +54,26 @@ pub fn measure(size: Size) -> String {
     let mut table =
         String::from("| asystole alarm latency | median | p99 | worst | goal |\n|---|---:|---:|---:|---|\n");
     for disk in ["", ", disk full"] {
-        let clinic = Clinic::open(size.patients, STOOD_STILL);
+        let clinic = Clinic::open(size.patients, SAMPLE_BACKDATE);
         let is_full = !disk.is_empty();
-        let [state, screen, echo] = stop_hearts(&clinic, size.hearts, is_full);
+        let [state, screen, echo] = measure_asystole_latency(&clinic, size.hearts, is_full);
         for (what, times, goal) in [
             ("from sample to alarm", state, "median 1 ms"),
             ("from sample to alarm on a screen", screen, "p99 50 ms"),
             ("TCP echo of the same size", echo, ""),
         ] {
-            let [median, p99, worst] = [50, 99, 100].map(|percent| said(percentile(&times, percent)));
+            let [median, p99, worst] = [50, 99, 100].map(|percent| format_ms(percentile(&times, percent)));
             writeln!(table, "| {what}{disk} | {median} | {p99} | {worst} | {goal} |").unwrap();
         }
     }
     table += "\n| gateway CPU time | per second | of which evaluating patients |\n|---|---:|---:|\n";
     for patients in [size.patients / 10, size.patients] {
-        let [all, look] = rest(&Clinic::open(patients, Duration::ZERO), size.seconds).map(said);
+        let [all, look] =
+            measure_idle_cpu(&Clinic::open(patients, Duration::ZERO), size.seconds).map(format_ms);
         writeln!(table, "| {patients} patients without alarms | {all} | {look} |").unwrap();
     }
     table += "\n| losing all devices at once | |\n|---|---:|\n";
-    for (what, measured) in lose_all(&Clinic::open(size.patients, Duration::ZERO)) {
+    for (what, measured) in measure_network_outage(&Clinic::open(size.patients, Duration::ZERO)) {
         writeln!(table, "| {what} | {measured} |").unwrap();
     }
     table
@@ -84,12 +85,12 @@ pub(crate) fn percentile(times: &[Duration], percent: usize) -> Duration {
     times[(times.len() * percent).div_ceil(100) - 1]
 }
 
-pub(crate) fn said(time: Duration) -> String {
+pub(crate) fn format_ms(time: Duration) -> String {
     format!("{:.2} ms", time.as_secs_f64() * 1e3)
 }
 
 /// Reports the start time of each asystole alarm, with the number raised so far.
-fn hear_ward(clinic: &Clinic) -> Receiver<(Duration, usize)> {
+fn watch_asystole_alarms(clinic: &Clinic) -> Receiver<(Duration, usize)> {
     let (mut events, clock) = (clinic.gateway().ward().subscribe(), clinic.clock);
     let (tell, told) = channel(EVENTS);
     thread::spawn(move || {
@@ -135,8 +136,8 @@ fn watch_screen(clinic: &Clinic) -> Receiver<(Duration, AlarmList)> {
 
 /// Triggers asystoles and returns three sets of latencies: sample to alarm, sample to screen, and a TCP echo of equal
 /// size.
-fn stop_hearts(clinic: &Clinic, hearts: usize, is_disk_full: bool) -> [Vec<Duration>; 3] {
-    let (mut ward, mut screen) = (hear_ward(clinic), watch_screen(clinic));
+fn measure_asystole_latency(clinic: &Clinic, hearts: usize, is_disk_full: bool) -> [Vec<Duration>; 3] {
+    let (mut ward, mut screen) = (watch_asystole_alarms(clinic), watch_screen(clinic));
     let echo = clinic.echo();
     clinic.run(async {
         screen.recv().await.unwrap();
@@ -184,7 +185,7 @@ fn stop_hearts(clinic: &Clinic, hearts: usize, is_disk_full: bool) -> [Vec<Durat
 }
 
 /// Returns the gateway's CPU time per second without alarms, and the part spent evaluating all patients.
-fn rest(clinic: &Clinic, seconds: u32) -> [Duration; 2] {
+fn measure_idle_cpu(clinic: &Clinic, seconds: u32) -> [Duration; 2] {
     const LOOKS: u32 = 100;
     clinic.run(async {
         sleep(Duration::from_secs(2)).await;
@@ -208,8 +209,11 @@ fn rest(clinic: &Clinic, seconds: u32) -> [Duration; 2] {
 }
 
 /// Simulates a network switch failure: all wearables go silent at once without closing their connections.
-fn lose_all(clinic: &Clinic) -> [(&'static str, String); 5] {
-    let times = Times { unwatched_ms: u64::try_from(UNWATCHED.as_millis()).unwrap(), ..Times::default() };
+fn measure_network_outage(clinic: &Clinic) -> [(&'static str, String); 5] {
+    let times = EscalationTimes {
+        unwatched_ms: u64::try_from(NO_DATA_ESCALATION.as_millis()).unwrap(),
+        ..EscalationTimes::default()
+    };
     let mut screen = watch_screen(clinic);
     clinic.run(async {
         clinic.gateway().ward().monitoring().set_alarm_times(times, &By::program("a bench")).await.unwrap();
@@ -224,9 +228,9 @@ fn lose_all(clinic: &Clinic) -> [(&'static str, String); 5] {
     let asking = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     asking.block_on(async {
         let mut client = Client::connect(&clinic.gateway().facts().data_dir).await.unwrap();
-        while (clinic.clock.elapsed() - lost) < UNWATCHED + Duration::from_secs(15) {
+        while (clinic.clock.elapsed() - lost) < NO_DATA_ESCALATION + Duration::from_secs(15) {
             let begin = clinic.clock.elapsed();
-            client.request::<Times>(&Request::AlarmTimes { times: None }).await.unwrap();
+            client.request::<EscalationTimes>(&Request::AlarmTimes { times: None }).await.unwrap();
             waits.push(clinic.clock.elapsed() - begin);
             while let Ok((at, list)) = screen.try_recv() {
                 if list.alarms.is_empty() {
@@ -255,10 +259,10 @@ fn lose_all(clinic: &Clinic) -> [(&'static str, String); 5] {
             "alarm lists sent to the console",
             format!("{lists}, {:.1} MB", f64::from(u32::try_from(bytes).unwrap()) / 1e6),
         ),
-        ("slowest API request during the outage", said(percentile(&waits, 100))),
+        ("slowest API request during the outage", format_ms(percentile(&waits, 100))),
         (
             "gateway CPU time per second",
-            said((Clinic::cpu_time() - cpu).div_f64((clinic.clock.elapsed() - lost).as_secs_f64())),
+            format_ms((Clinic::cpu_time() - cpu).div_f64((clinic.clock.elapsed() - lost).as_secs_f64())),
         ),
     ]
 }

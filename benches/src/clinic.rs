@@ -13,7 +13,7 @@ use protocol::{
     credential::{ClientIdentity, ClientKind, LoginKey, PinnedClient, PinnedGateway},
     endpoint::client::{ClientEndpoint, Event},
     frame::HEADER_LEN,
-    handshake::{Channel, Terms},
+    handshake::{Channel, ClientOptions},
     id::{BootId, ClientId, DeviceId, PatientId, Seq},
     message::FromClient,
     reading::Reason,
@@ -28,15 +28,15 @@ use tokio::{
     time::{interval_at, sleep},
 };
 
-use crate::{cpu_time, past, table};
+use crate::{cpu_time, history_cost, table};
 
 /// Overhead of an encrypted frame in bytes: its header and authentication tag.
-const SEALED: usize = HEADER_LEN + 16;
+const FRAME_OVERHEAD: usize = HEADER_LEN + 16;
 /// Maximum number of concurrent wearable logins.
-const AT_ONCE: usize = 50;
+const CONCURRENT_LOGINS: usize = 50;
 
 /// A request for a wearable to report asystole. The reply holds the time when sending began and the size in bytes.
-type Stop = oneshot::Sender<(Duration, usize)>;
+type AsystoleRequest = oneshot::Sender<(Duration, usize)>;
 
 /// A gateway and its wearables.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ pub struct Clinic {
     runtime: Runtime,
     /// The wearables' runtime. It runs on the measuring thread, so that its CPU time is not attributed to the gateway.
     wearables: Runtime,
-    hearts: Vec<mpsc::Sender<Stop>>,
+    hearts: Vec<mpsc::Sender<AsystoleRequest>>,
     _folder: TempDir,
 }
 
@@ -71,8 +71,9 @@ impl Clinic {
         let wearables = Builder::new_current_thread().enable_all().build().unwrap();
         let (address, pinned) =
             (gateway.facts().wearables, gateway.ward().identity().pinned(ClientKind::Wearable));
-        let measured = crate::worn::calm();
-        let (places, (ready, mut all_ready)) = (Arc::new(Semaphore::new(AT_ONCE)), mpsc::channel::<()>(1));
+        let measured = crate::sample_source::healthy_readings();
+        let (places, (ready, mut all_ready)) =
+            (Arc::new(Semaphore::new(CONCURRENT_LOGINS)), mpsc::channel::<()>(1));
         let hearts = wearables.block_on(async {
             let mut hearts = Vec::new();
             for (number, identity) in devices.into_iter().enumerate() {
@@ -86,7 +87,7 @@ impl Clinic {
                     let place = places.acquire().await.unwrap();
                     let link = log_in(address, identity, pinned, clock).await;
                     drop((place, ready));
-                    wear(link, measured, stopping, offset, clock, late).await;
+                    run_wearable(link, measured, stopping, offset, clock, late).await;
                 });
             }
             drop(ready);
@@ -116,7 +117,7 @@ impl Clinic {
     /// Returns the gateway's CPU time: that of all threads except the caller's.
     #[must_use]
     pub fn cpu_time() -> Duration {
-        past::cpu_time().saturating_sub(cpu_time::now())
+        history_cost::cpu_time().saturating_sub(cpu_time::now())
     }
 
     /// Makes a patient's wearable report asystole. Returns the time when sending began and the frame size in bytes.
@@ -158,7 +159,7 @@ async fn pair(home: &Path, patients: usize) -> Vec<Arc<ClientIdentity>> {
             let patient: PatientId = format!("P{number:04}").parse().unwrap();
             let client =
                 PinnedClient { id: device.id.clone(), login: device.login.verifying_key(), receipts: None };
-            past::enrol(ledger, &client, &patient)?;
+            history_cost::enrol(ledger, &client, &patient)?;
         }
         Ok(())
     });
@@ -168,7 +169,7 @@ async fn pair(home: &Path, patients: usize) -> Vec<Arc<ClientIdentity>> {
 }
 
 /// Changes the readings to those of a patient in asystole.
-fn stopped(mut quantities: Vec<Quantity>) -> Vec<Quantity> {
+fn with_asystole(mut quantities: Vec<Quantity>) -> Vec<Quantity> {
     for quantity in &mut quantities {
         if quantity.code == KnownQuantity::HEART_RATE.code {
             quantity.reading = Err(Reason::NO_BEAT);
@@ -190,7 +191,7 @@ pub(crate) async fn log_in(
 ) -> ClientLink<TcpStream> {
     let stream = TcpStream::connect(address).await.unwrap();
     stream.set_nodelay(true).unwrap();
-    let terms = Terms::of(ClientKind::Wearable, Channel::Plain, ClockFlag::Synced);
+    let terms = ClientOptions::of(ClientKind::Wearable, Channel::Plain, ClockFlag::Synced);
     let endpoint = ClientEndpoint::connect(identity, pinned, None, terms, clock.now(), &mut system_rng());
     let mut link = ClientLink::new(stream, endpoint.unwrap(), clock);
     while !matches!(link.next_event().await.unwrap(), Event::Ticket { .. }) {}
@@ -199,10 +200,10 @@ pub(crate) async fn log_in(
 
 /// Runs a wearable that sends one sample per second, and an extra one at asystole. It sends a batch, or a live sample
 /// if the previous batch is still unacknowledged.
-async fn wear(
+async fn run_wearable(
     mut link: ClientLink<TcpStream>,
     mut quantities: Vec<Quantity>,
-    mut stopping: mpsc::Receiver<Stop>,
+    mut stopping: mpsc::Receiver<AsystoleRequest>,
     offset: Duration,
     clock: Clock,
     late: Duration,
@@ -225,7 +226,7 @@ async fn wear(
             Some(stop) = stopping.recv() => Some(stop),
         };
         if stop.is_some() {
-            quantities = stopped(quantities);
+            quantities = with_asystole(quantities);
         }
         seq += 1;
         let now = clock.now();
@@ -248,7 +249,7 @@ async fn wear(
         }
         if let Some(stop) = stop {
             let alone = VitalsBatch { previous, samples: vec![sample] };
-            stop.send((begin, alone.encode().len() + SEALED)).unwrap();
+            stop.send((begin, alone.encode().len() + FRAME_OVERHEAD)).unwrap();
         }
     }
 }

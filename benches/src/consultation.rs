@@ -18,9 +18,9 @@ use gateway::{
 use host::datadir::DataDir;
 use patient::{
     agent::{Agent, AgentCommand, AgentConfig, AgentEvent, AgentHandle},
-    conversation::{Draft, Source, Wish},
+    conversation::{ConversationAction, Draft, Source},
     link::LinkSettings,
-    store::Place,
+    store::StoreLocation,
 };
 use protocol::{
     consult::MAX_FILE,
@@ -39,16 +39,16 @@ use tokio::{
 };
 
 use crate::{
-    alarms::{STOOD_STILL, percentile, said},
+    alarms::{SAMPLE_BACKDATE, format_ms, percentile},
     clinic::Clinic,
     table,
 };
 
 /// Delay between latency probes, which spreads them over the whole upload.
-const PAUSE: Duration = Duration::from_millis(50);
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 const MINUTE: Duration = Duration::from_secs(60);
 
-fn by() -> By {
+fn bench_actor() -> By {
     By::program("a bench")
 }
 
@@ -75,17 +75,19 @@ struct Computer<'a> {
 }
 
 /// A running patient client.
-struct Program {
+struct RunningClient {
     commands: mpsc::Sender<AgentCommand>,
     ended: JoinHandle<()>,
 }
 
 impl Computer<'_> {
     /// Starts the patient client and waits for a matching event.
-    async fn start(&self, code: Option<PairingCode>, is_it: fn(&AgentEvent) -> bool) -> Program {
+    async fn start(&self, code: Option<PairingCode>, is_it: fn(&AgentEvent) -> bool) -> RunningClient {
         let config = AgentConfig { id: None, doctor: None, code, asks_for_code: false, acknowledges: false };
-        let (place, link) =
-            (Place::Folder(self.folder.path().join("patient")), self.clinic.gateway().facts().patients);
+        let (place, link) = (
+            StoreLocation::Folder(self.folder.path().join("patient")),
+            self.clinic.gateway().facts().patients,
+        );
         let (AgentHandle { mut events, commands }, task) = {
             let _inside = self.runtime.enter();
             Agent::start(config, place, LinkSettings::to(link.to_string()))
@@ -95,13 +97,13 @@ impl Computer<'_> {
             while events.recv().await.is_some() {}
             task.await.unwrap().unwrap();
         });
-        Program { commands, ended }
+        RunningClient { commands, ended }
     }
 
     /// Triggers an asystole, then sends this client an emergency broadcast. Returns the latencies of the alarm, the
     /// sample's commit and the broadcast's receipt.
     async fn probe(&self, heart: usize) -> [Duration; 3] {
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(PROBE_INTERVAL).await;
         let (ward, clock, whose) = (self.clinic.gateway().ward(), self.clinic.clock, format!("P{heart:04}"));
         let alarm = next(
             ward,
@@ -130,7 +132,7 @@ impl Computer<'_> {
             to,
             expires_in: MINUTE,
             cancels: None,
-            by: by(),
+            by: bench_actor(),
         };
         let report = ward
             .broadcasts()
@@ -141,7 +143,7 @@ impl Computer<'_> {
         [alarm, stored, clock.elapsed() - begin]
     }
 
-    async fn beside_pictures(&self, program: &Program, pictures: usize, file: &Path) -> String {
+    async fn measure_during_uploads(&self, program: &RunningClient, pictures: usize, file: &Path) -> String {
         let (ward, clock) = (self.clinic.gateway().ward(), self.clinic.clock);
         let (mut hearts, mut busy, mut quiet, mut took) =
             (1..self.clinic.patients(), Vec::new(), Vec::new(), Vec::new());
@@ -158,7 +160,7 @@ impl Computer<'_> {
             let (begin, draft) =
                 (clock.elapsed(), Draft { text: String::new(), file: Some(Source::Path(file.into())) });
             let has_come = std::cell::OnceCell::new();
-            program.commands.send(AgentCommand::Talk(Wish::Say(draft))).await.unwrap();
+            program.commands.send(AgentCommand::Talk(ConversationAction::Say(draft))).await.unwrap();
             let probing = async {
                 // Each patient can go into asystole only once, so reserve half of them for the baseline without an
                 // upload.
@@ -194,12 +196,12 @@ impl Computer<'_> {
                 [&quiet, &busy]
                     .map(|all| percentile(&all.iter().map(|times| times[at]).collect::<Vec<_>>(), percent))
             };
-            let ([without, with], [worst, worst_with]) = (of(50), of(100).map(said));
+            let ([without, with], [worst, worst_with]) = (of(50), of(100).map(format_ms));
             writeln!(
                 table,
                 "| {what} | {} | {} | {:.1} | {worst} | {worst_with} |",
-                said(without),
-                said(with),
+                format_ms(without),
+                format_ms(with),
                 with.div_duration_f64(without)
             )
             .unwrap();
@@ -207,13 +209,14 @@ impl Computer<'_> {
         table + &format!("\nThe median photo upload takes {:.1} s.\n", percentile(&took, 50).as_secs_f64())
     }
 
-    async fn by_length(&self, mut program: Program, lengths: &[u64]) -> String {
+    async fn measure_conversation_lengths(&self, mut program: RunningClient, lengths: &[u64]) -> String {
         let (ward, clock) = (self.clinic.gateway().ward(), self.clinic.clock);
         let mut table = String::from(
             "| messages | staff open the last 50 | ratio | the patient app starts and shows them |\n|---:|---:|---:|---:|\n",
         );
         let (mut count, mut shortest) = (
-            ward.messaging().messages(&self.patient, 1, None, &by()).await.unwrap().messages[0].number,
+            ward.messaging().messages(&self.patient, 1, None, &bench_actor()).await.unwrap().messages[0]
+                .number,
             None,
         );
         for length in lengths {
@@ -228,7 +231,10 @@ impl Computer<'_> {
                     let text = "Keep it dry, and write again tomorrow if it is still red.";
                     sending.spawn_on(
                         async move {
-                            ward.messaging().send_message(&patient, id, text, None, &by()).await.unwrap()
+                            ward.messaging()
+                                .send_message(&patient, id, text, None, &bench_actor())
+                                .await
+                                .unwrap()
                         },
                         self.runtime.handle(),
                     );
@@ -255,7 +261,7 @@ impl Computer<'_> {
             program.ended.await.unwrap();
             // Wait for the data directory's lock. A real client would release it immediately when its process exits.
             while DataDir::open(&self.folder.path().join("patient")).is_err() {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(PROBE_INTERVAL).await;
             }
             let (begin, opened) = (clock.elapsed(), percentile(&opened, 50));
             program = self.start(None, |event| matches!(event, AgentEvent::Conversation(_))).await;
@@ -263,8 +269,8 @@ impl Computer<'_> {
             writeln!(
                 table,
                 "| {length} | {} | {ratio:.1} | {} |",
-                said(opened),
-                said(clock.elapsed() - begin)
+                format_ms(opened),
+                format_ms(clock.elapsed() - begin)
             )
             .unwrap();
         }
@@ -275,7 +281,7 @@ impl Computer<'_> {
 /// Runs the consultation benchmark and returns Markdown tables.
 #[must_use]
 pub fn measure(wearables: usize, pictures: usize, lengths: &[u64]) -> String {
-    let clinic = Clinic::open(wearables, STOOD_STILL);
+    let clinic = Clinic::open(wearables, SAMPLE_BACKDATE);
     // Use the target directory: the default temporary directory may be in RAM, where commits are unrealistically fast.
     let folder = tempfile::tempdir_in(table::target()).unwrap();
     let (mut picture, file) = (vec![0; MAX_FILE as usize], folder.path().join("wound.jpg"));
@@ -295,14 +301,14 @@ pub fn measure(wearables: usize, pictures: usize, lengths: &[u64]) -> String {
         code: None,
         network: None,
         lifetime: OFFER_LIFETIME,
-        by: by(),
+        by: bench_actor(),
     };
     clinic.run(Box::pin(async {
         let code = clinic.gateway().ward().pairing().invite(invitation).await.unwrap().code.parse().ok();
         let program = computer.start(code, |event| matches!(event, AgentEvent::Session { .. })).await;
         // Wait until every wearable has reported a normal heartbeat.
         tokio::time::sleep(Duration::from_secs(5)).await;
-        let times = computer.beside_pictures(&program, pictures, &file).await;
-        format!("{times}\n{}", computer.by_length(program, lengths).await)
+        let times = computer.measure_during_uploads(&program, pictures, &file).await;
+        format!("{times}\n{}", computer.measure_conversation_lengths(program, lengths).await)
     }))
 }

@@ -8,10 +8,10 @@ use protocol::{id::PatientId, time::UnixMillis};
 use serde_json::Value;
 
 use crate::{
+    history_cost::cpu_time,
+    limit_preview::generate_history,
     load::{self, process::Process},
-    past::cpu_time,
-    rehearsal::a_past,
-    years::{field, patient},
+    long_term_storage::{field, patient},
 };
 
 /// Exports `hours` of samples from `beds` wearables, and returns the timings as a Markdown table.
@@ -20,7 +20,8 @@ use crate::{
 /// If the store or the disk fails, or a sample is missing.
 #[must_use]
 pub fn measure(beds: u8, hours: u64) -> String {
-    let (program, ward, count) = (load::gateway(), a_past(beds, hours), u64::from(beds) * hours * 3_600);
+    let (program, ward, count) =
+        (load::gateway(), generate_history(beds, hours), u64::from(beds) * hours * 3_600);
     let before = cpu_time();
     let read = (1..=beds).map(|bed| ward.runtime.block_on(read(ward.store(), patient(bed))));
     assert_eq!(read.sum::<u64>(), count);

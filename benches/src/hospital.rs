@@ -15,7 +15,7 @@ use hospital::{
     keyfile::{self, Entry},
 };
 use host::Clock;
-use mqtt::{Delivery, Link, Login};
+use mqtt::{BrokerSettings, Delivery, Link};
 use rand_chacha::{
     ChaCha8Rng,
     rand_core::{Rng, SeedableRng},
@@ -31,9 +31,9 @@ use crate::{clinic::Clinic, mosquitto::Mosquitto, table};
 pub const HEAD: &str = "| devices | readings per second | forged messages per second | stored | backlog cleared after | CPU per reading | baseline (Ascon and insert) | ratio | cores needed |\n\
                         |---|---|---|---|---|---|---|---|---|";
 /// Timeout for all published messages to be processed.
-const PATIENCE: Duration = Duration::from_secs(180);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(180);
 /// Number of batches published to the broker per second.
-const TURNS: u32 = 100;
+const BATCHES_PER_SECOND: u32 = 100;
 
 fn vitals(rng: &mut ChaCha8Rng, clock: Clock) -> Vitals {
     let usual = [72.0, 97.0, 120.0, 78.0, 16.0, 38.0, 21.0, 36.5, 7.2, 1.1, 95.0];
@@ -42,7 +42,7 @@ fn vitals(rng: &mut ChaCha8Rng, clock: Clock) -> Vitals {
 }
 
 /// Measures the baseline: CPU time to decrypt a reading and insert it into an encrypted table, at 100 rows per commit.
-fn bare(runtime: &Runtime, folder: &Path, commits: u32, clock: Clock) -> Duration {
+fn measure_baseline(runtime: &Runtime, folder: &Path, commits: u32, clock: Clock) -> Duration {
     let mut db = rusqlite::Connection::open(folder.join("bare.db")).unwrap();
     let table = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; CREATE TABLE readings (json BLOB)";
     db.execute_batch(&format!("PRAGMA key = \"x'{}'\"; {table}", "07".repeat(32))).unwrap();
@@ -65,7 +65,7 @@ fn bare(runtime: &Runtime, folder: &Path, commits: u32, clock: Clock) -> Duratio
 
 /// Each second, publishes one reading per device and `wrong` forged messages. The forgeries are valid except for their
 /// key, which makes them the most expensive kind to reject.
-async fn send(login: &Login, devices: &[(Bed, Key)], wrong: u32, seconds: u32, clock: Clock) {
+async fn send(login: &BrokerSettings, devices: &[(Bed, Key)], wrong: u32, seconds: u32, clock: Clock) {
     let (mut link, mut rng) =
         (Link::open(login, "devices", None).await.unwrap(), ChaCha8Rng::seed_from_u64(2));
     let mut payload = |bed: &Bed, key: &Key| {
@@ -73,11 +73,12 @@ async fn send(login: &Login, devices: &[(Bed, Key)], wrong: u32, seconds: u32, c
         Envelope { content: Content::Sealed(sealed), sent: Some(clock.now().wall) }.write(bed, Duration::ZERO)
     };
     let (forged, mut turns) =
-        (payload(&devices[0].0, &Key::new([0; 16])), interval(Duration::from_secs(1) / TURNS));
-    for some in (0..seconds).flat_map(|_| devices.chunks(devices.len() / TURNS as usize)) {
+        (payload(&devices[0].0, &Key::new([0; 16])), interval(Duration::from_secs(1) / BATCHES_PER_SECOND));
+    for some in (0..seconds).flat_map(|_| devices.chunks(devices.len() / BATCHES_PER_SECOND as usize)) {
         turns.tick().await;
         some.iter().for_each(|(bed, key)| link.publish(bed.topic(), payload(bed, key), Delivery::Queued));
-        (0..wrong / TURNS).for_each(|_| link.publish(devices[0].0.topic(), &*forged, Delivery::Queued));
+        (0..wrong / BATCHES_PER_SECOND)
+            .for_each(|_| link.publish(devices[0].0.topic(), &*forged, Delivery::Queued));
         link.confirm().await.unwrap();
     }
 }
@@ -113,15 +114,15 @@ pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
     let device =
         |n| (Bed::new("hospital_1", "ward_1", &format!("patient_{n}")).unwrap(), Key::random(&mut rng));
     let (devices, readings): (Vec<_>, _) = ((0..count).map(device).collect(), count * seconds);
-    let login = Login {
+    let login = BrokerSettings {
         broker: format!("mqtts://127.0.0.1:{}", broker.port),
         ca: Some(folder.join("ca.crt")),
-        ..Login::default()
+        ..BrokerSettings::default()
     };
-    let bare = bare(&runtime, folder, seconds * 10, clock);
+    let bare = measure_baseline(&runtime, folder, seconds * 10, clock);
     let config = config(folder, &devices, &login.broker, clock);
     let gateway = runtime.block_on(Gateway::start(&config, clock)).unwrap();
-    broker.says(ALL_TOPICS);
+    broker.wait_for_log(ALL_TOPICS);
 
     let (before, began) = (Clinic::cpu_time(), clock.elapsed());
     let (took, after) = Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
@@ -134,7 +135,7 @@ pub fn measure(count: u32, wrong: u32, seconds: u32) -> String {
                 return (sent - began, clock.elapsed() - sent);
             }
             assert!(
-                clock.elapsed() - sent < PATIENCE,
+                clock.elapsed() - sent < DRAIN_TIMEOUT,
                 "timed out with {} of {readings} readings stored and {dropped} dropped",
                 status.samples
             );

@@ -41,7 +41,7 @@ use crate::{clinic::Clinic, mosquitto::Mosquitto, table};
 pub const HEAD: &str = "| devices | records per second | stored | at the broker | backlog cleared after | CPU per record | baseline (TCP and AES) | ratio | cores | file size per record |\n\
                         |---|---|---|---|---|---|---|---|---|---|";
 /// Timeout for all sent records to be stored and forwarded.
-const PATIENCE: Duration = Duration::from_secs(120);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
 const IV: &str = "0123456789abcdef";
 
 fn secret(device: u32) -> String {
@@ -79,7 +79,7 @@ fn send(to: SocketAddr, devices: u32, rounds: u32, clock: Clock) -> Duration {
 }
 
 /// Measures the baseline: CPU time to read, hex-decode and decrypt one record on the gateway's runtime.
-fn bare(runtime: &Runtime, devices: u32, rounds: u32, clock: Clock) -> Duration {
+fn measure_baseline(runtime: &Runtime, devices: u32, rounds: u32, clock: Clock) -> Duration {
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
     let address = listener.local_addr().unwrap();
     runtime.spawn(async move {
@@ -115,7 +115,7 @@ impl Broker {
         let port = server.port.to_string();
         let wanted = ["-h", "127.0.0.1", "-p", &port, "-t", "Pico/#", "-C", &messages.to_string()];
         let subscriber = Command::new("mosquitto_sub").args(wanted).stdout(Stdio::null()).spawn().ok()?;
-        server.says("Pico/#");
+        server.wait_for_log("Pico/#");
         Some(Self { port, _server: server, subscriber })
     }
 
@@ -158,7 +158,7 @@ pub fn measure(devices: u32, seconds: u32, has_bridge: bool) -> String {
     if has_bridge && broker.is_none() {
         return "SKIP: the MQTT bridge benchmark needs mosquitto: apt-get install mosquitto mosquitto-clients".into();
     }
-    let bare = bare(&runtime, devices, rounds.div_ceil(10), clock);
+    let bare = measure_baseline(&runtime, devices, rounds.div_ceil(10), clock);
     let config = config(folder.path(), devices, broker.as_ref());
     let gateway = runtime.block_on(Gateway::start(&config, clock)).unwrap();
 
@@ -169,7 +169,7 @@ pub fn measure(devices: u32, seconds: u32, has_bridge: bool) -> String {
     let mut stored = || runtime.block_on(control.ask::<Status>(&Request::Status {})).unwrap().samples;
     while stored() != u64::from(records) || !broker.as_mut().is_none_or(Broker::has_all) {
         assert!(
-            clock.now().mono.since(sent) < PATIENCE,
+            clock.now().mono.since(sent) < DRAIN_TIMEOUT,
             "timed out waiting for records; {} of {records} are stored",
             stored()
         );

@@ -14,15 +14,18 @@ pub mod check;
 pub mod clinic;
 pub mod consultation;
 pub mod export;
+pub mod history_cost;
 pub mod hospital;
 pub mod legacy;
+pub mod limit_preview;
 pub mod load;
+pub mod long_term_storage;
 mod mosquitto;
-pub mod past;
-pub mod rehearsal;
 pub mod report;
-mod worn;
-pub mod years;
+mod sample_source;
 
 pub use bench_kit::{aws_lc, cpu_time, groups, lab, markdown, parties, reference, table};
 pub use instructions::{budget, wearer};
+
+#[doc(hidden)] // Released names.
+pub use self::{history_cost as past, limit_preview as rehearsal, long_term_storage as years};

@@ -33,7 +33,7 @@ impl Mosquitto {
         };
         let mut process = ["mosquitto", "/usr/sbin/mosquitto"].into_iter().find_map(start)?;
         let mut broker = Self { port, log: BufReader::new(process.stderr.take()?), process };
-        broker.says("running");
+        broker.wait_for_log("running");
         Some(broker)
     }
 
@@ -48,7 +48,7 @@ impl Mosquitto {
     }
 
     /// Waits for a broker log line that ends with `end`. A subscription's line ends with its topic filter.
-    pub(crate) fn says(&mut self, end: &str) {
+    pub(crate) fn wait_for_log(&mut self, end: &str) {
         (&mut self.log).lines().map_while(Result::ok).find(|line| line.ends_with(end)).unwrap();
     }
 }

@@ -23,11 +23,11 @@ fn document(table: &Table) -> String {
         HEAD,
         &machine(&date),
         &goals(),
-        &cost_by_past(),
-        &years_of_samples(),
+        &cost_by_history(),
+        &storage_section(),
         &alarms(),
-        &old_devices(),
-        &hospital(),
+        &legacy_devices(),
+        &mqtt_monitors(),
         &consultations(),
         TABLES,
         &table.markdown(),
@@ -100,7 +100,7 @@ baseline is AWS-LC's `BN_mod_exp_mont_consttime` with a 3072-bit modulus and a p
     )
 }
 
-fn cost_by_past() -> String {
+fn cost_by_history() -> String {
     const HEAD: &str = "\
 ## Cost by database size
 
@@ -111,7 +111,7 @@ an operation costs at most 1.2 times as much on a larger database as on a smalle
     format!("{HEAD}\n{}", table::saved("past"))
 }
 
-fn years_of_samples() -> String {
+fn storage_section() -> String {
     const HEAD: &str = "\
 ## Long-term storage
 
@@ -121,7 +121,7 @@ quantities. It also measures the cost of reading and extending a long patient hi
     format!("{HEAD}\n{}", table::saved("years"))
 }
 
-fn old_devices() -> String {
+fn legacy_devices() -> String {
     const HEAD: &str = "\
 ## Legacy devices
 
@@ -145,7 +145,7 @@ in flight, the sample also waits for the next batch.
     format!("{HEAD}\n{}", table::saved("consultation"))
 }
 
-fn hospital() -> String {
+fn mqtt_monitors() -> String {
     const HEAD: &str = "\
 ## MQTT monitors
 

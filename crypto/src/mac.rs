@@ -25,16 +25,16 @@ pub fn verify_mac<P: Purpose>(
     parts: &[&[u8]],
     tag: &[u8],
 ) -> Result<(), VerificationFailed> {
-    started(key.expose(), purpose, parts).verify_slice(tag).map_err(|_| VerificationFailed)
+    framed_hmac(key.expose(), purpose, parts).verify_slice(tag).map_err(|_| VerificationFailed)
 }
 
 /// [`mac`] under a key that is *not* secret, such as a key id: a keyed hash, which authenticates nothing.
 #[must_use]
 pub fn public_mac(key: &[u8], purpose: &str, parts: &[&[u8]]) -> [u8; 32] {
-    started(key, purpose, parts).finalize().into_bytes().into()
+    framed_hmac(key, purpose, parts).finalize().into_bytes().into()
 }
 
-fn started(key: &[u8], purpose: &str, parts: &[&[u8]]) -> Hmac<Sha256> {
+fn framed_hmac(key: &[u8], purpose: &str, parts: &[&[u8]]) -> Hmac<Sha256> {
     let mut mac = bare(key);
     framing::feed(purpose, parts, |piece| mac.update(piece));
     mac

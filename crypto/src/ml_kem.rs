@@ -54,7 +54,7 @@ impl Ephemeral {
     pub fn decapsulate(self, ciphertext: &[u8]) -> Result<Secret<SharedSecret>, InvalidShare> {
         let ciphertext = ciphertext.try_into().map_err(|_| InvalidShare)?;
         let mut shared = self.expand().decapsulate(ciphertext);
-        Ok(taken(&mut shared))
+        Ok(move_into_secret(&mut shared))
     }
 }
 
@@ -74,10 +74,10 @@ pub fn encapsulate(
 ) -> Result<([u8; CIPHERTEXT_LEN], Secret<SharedSecret>), InvalidShare> {
     let peer = ml_kem_768::EncapsulationKey::new_from_slice(peer).map_err(|_| InvalidShare)?;
     let (ciphertext, mut shared) = peer.encapsulate_with_rng(rng);
-    Ok((ciphertext.into(), taken(&mut shared)))
+    Ok((ciphertext.into(), move_into_secret(&mut shared)))
 }
 
-fn taken(shared: &mut ::ml_kem::SharedKey) -> Secret<SharedSecret> {
+fn move_into_secret(shared: &mut ::ml_kem::SharedKey) -> Secret<SharedSecret> {
     let secret = Secret::filled(|bytes| bytes.copy_from_slice(shared));
     shared.as_mut_slice().zeroize();
     secret

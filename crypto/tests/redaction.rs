@@ -22,27 +22,27 @@ const BYTES: [u8; 64] = *b"q7#vz!m2@k9$xw4%jf8^hb3&gd6*yc1(zu5)pn0_rt2+ls7=oe4-a
 
 #[test]
 fn debug_output_redacts_secrets() {
-    clean(&secret::<TrafficKey>());
-    clean(&secret::<MacKey>());
-    clean(&secret::<GroupKey>());
-    clean(&secret::<WrapKey>());
-    clean(&secret::<ResumeKey>());
-    clean(&secret::<ConfirmKey>());
-    clean(&secret::<SharedSecret>());
-    clean(&secret::<PakeKey>());
-    clean(&secret::<ElGamalKey>());
-    clean(&secret::<Ed25519Key>());
-    clean(&secret::<DatabaseKey>());
-    clean(&secret::<RecoveryKey>());
-    clean(&Prk::from_secret(&secret::<GroupKey>()));
-    clean(&AeadKey::new(&secret::<TrafficKey>()));
-    clean(&AeadKey::ascon(&Secret::<TrafficKey, 16>::new(*BYTES.first_chunk().unwrap())));
-    clean(&ml_kem::Ephemeral::generate(&mut Fixed(&BYTES)));
-    clean(&identity::SigningKey::from_secret(&secret()));
-    clean(&exchange::Ephemeral::generate(&mut Fixed(&BYTES)));
-    clean(&Pake::start_a(&mut Fixed(&BYTES), &BYTES, b"a", b"b").0);
-    clean(&elgamal::SigningKey::from_secret(&secret()).unwrap());
-    clean(&elgamal::kem::Ephemeral::generate(&mut Fixed(&BYTES)));
+    assert_redacted(&secret::<TrafficKey>());
+    assert_redacted(&secret::<MacKey>());
+    assert_redacted(&secret::<GroupKey>());
+    assert_redacted(&secret::<WrapKey>());
+    assert_redacted(&secret::<ResumeKey>());
+    assert_redacted(&secret::<ConfirmKey>());
+    assert_redacted(&secret::<SharedSecret>());
+    assert_redacted(&secret::<PakeKey>());
+    assert_redacted(&secret::<ElGamalKey>());
+    assert_redacted(&secret::<Ed25519Key>());
+    assert_redacted(&secret::<DatabaseKey>());
+    assert_redacted(&secret::<RecoveryKey>());
+    assert_redacted(&Prk::from_secret(&secret::<GroupKey>()));
+    assert_redacted(&AeadKey::new(&secret::<TrafficKey>()));
+    assert_redacted(&AeadKey::ascon(&Secret::<TrafficKey, 16>::new(*BYTES.first_chunk().unwrap())));
+    assert_redacted(&ml_kem::Ephemeral::generate(&mut Fixed(&BYTES)));
+    assert_redacted(&identity::SigningKey::from_secret(&secret()));
+    assert_redacted(&exchange::Ephemeral::generate(&mut Fixed(&BYTES)));
+    assert_redacted(&Pake::start_a(&mut Fixed(&BYTES), &BYTES, b"a", b"b").0);
+    assert_redacted(&elgamal::SigningKey::from_secret(&secret()).unwrap());
+    assert_redacted(&elgamal::kem::Ephemeral::generate(&mut Fixed(&BYTES)));
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn errors_do_not_reveal_rejected_input() {
         Box::new(Pake::start_a(&mut Fixed(&BYTES), &BYTES, b"a", b"b").0.finish(&BYTES).unwrap_err()),
     ];
     for error in errors {
-        clean(&error);
+        assert_redacted(&error);
         assert!(!leaks(&error.to_string()), "{error}");
         assert!(
             error.source().is_none(),
@@ -80,15 +80,18 @@ fn panic_messages_redact_secrets() {
     let zero = Secret::<MacKey>::new([0; 32]);
     let signing = || elgamal::SigningKey::from_secret(&secret());
     for panic in [
-        panic_of(|| assert_eq!(secret::<MacKey>(), zero)),
-        panic_of(|| panic!("{:?}", secret::<TrafficKey>())),
-        panic_of(|| signing().unwrap_err()),
-        panic_of(|| exchange::Ephemeral::generate(&mut Fixed(&BYTES)).agree(&[9; 32]).unwrap_err()),
+        panic_message(|| assert_eq!(secret::<MacKey>(), zero)),
+        panic_message(|| panic!("{:?}", secret::<TrafficKey>())),
+        panic_message(|| signing().unwrap_err()),
+        panic_message(|| exchange::Ephemeral::generate(&mut Fixed(&BYTES)).agree(&[9; 32]).unwrap_err()),
     ] {
         assert!(panic.contains("..)"), "{panic}");
         assert!(!leaks(&panic), "{panic}");
     }
-    assert!(leaks(&panic_of(|| assert_eq!(BYTES, [0; 64]))), "leaks in panic messages must be detectable");
+    assert!(
+        leaks(&panic_message(|| assert_eq!(BYTES, [0; 64]))),
+        "leaks in panic messages must be detectable"
+    );
 }
 
 #[test]
@@ -100,13 +103,13 @@ fn leak_detector_finds_bytes_in_every_format() {
     assert!(!leaks("Secret<GroupKey>(..)"));
 }
 
-fn clean(value: &impl Debug) {
+fn assert_redacted(value: &impl Debug) {
     for text in [format!("{value:?}"), format!("{value:#?}"), format!("{value:x?}")] {
         assert!(!leaks(&text), "{text}");
     }
 }
 
-fn panic_of<T>(work: impl FnOnce() -> T) -> String {
+fn panic_message<T>(work: impl FnOnce() -> T) -> String {
     *catch_unwind(AssertUnwindSafe(work)).map(drop).unwrap_err().downcast().unwrap()
 }
 

@@ -40,7 +40,7 @@ const SECRET: [u8; 64] = *b"q7#vz!m2@k9$xw4%jf8^hb3&gd6*yc1(zu5)pn0_rt2+ls7=oe4-
 const HALF: [u8; 32] = *SECRET.first_chunk().unwrap();
 
 #[track_caller]
-fn wiped(secret: &[u8], work: impl FnOnce()) {
+fn assert_wiped(secret: &[u8], work: impl FnOnce()) {
     let freed = freed(secret, work);
     assert!(freed.blocks > 0, "no memory was freed");
     assert_eq!(freed.with_secret, 0, "freed memory still contained the secret: {freed:?}");
@@ -76,7 +76,7 @@ fn c_allocations_are_searched_too() {
 
 #[test]
 fn moved_secrets_are_wiped() {
-    wiped(&SECRET, || {
+    assert_wiped(&SECRET, || {
         let secret = Secret::<GroupKey, 64>::new(SECRET);
         let many: Vec<_> = (0..9).map(|_| secret.duplicate()).collect();
         let mut moved = Vec::new();
@@ -96,7 +96,7 @@ fn hkdf_inputs_and_outputs_are_wiped() {
     let okm = *derive().expose();
     let (chained, _) = Hkdf::<Sha256>::extract(Some(b"more"), &[&32_u32.to_be_bytes(), &prk[..]].concat());
     for secret in [&HALF[..], &prk, &okm, &chained] {
-        wiped(secret, || {
+        assert_wiped(secret, || {
             drop(derive());
             drop(Prk::extract(b"salt", &[&HALF]).chain(b"more").expand::<MacKey, 32>("label", &[]));
             drop(Prk::from_secret(&Secret::<GroupKey>::new(HALF)).expand::<GroupKey, 32>("label", &[]));
@@ -106,7 +106,7 @@ fn hkdf_inputs_and_outputs_are_wiped() {
 
 #[test]
 fn mac_keys_are_wiped() {
-    wiped(&HALF, || {
+    assert_wiped(&HALF, || {
         let key = Secret::<MacKey>::new(HALF);
         let tag = mac(&key, "test", &[b"message"]);
         assert_eq!(verify_mac(&key, "test", &[b"message"], &tag), Ok(()));
@@ -116,7 +116,7 @@ fn mac_keys_are_wiped() {
 /// This also covers the AES key schedule, whose first round keys are the key itself.
 #[test]
 fn aead_keys_are_wiped() {
-    wiped(&HALF, || {
+    assert_wiped(&HALF, || {
         let key = AeadKey::new(&Secret::<TrafficKey>::new(HALF));
         let mut frame = key.seal(&[0; 12], b"aad", b"plaintext").unwrap();
         assert_eq!(key.open(&[0; 12], b"aad", &frame).unwrap(), b"plaintext");
@@ -128,7 +128,7 @@ fn aead_keys_are_wiped() {
 #[test]
 fn ascon_keys_are_wiped() {
     let key = *HALF.first_chunk::<16>().unwrap();
-    wiped(&key, || {
+    assert_wiped(&key, || {
         let key = AeadKey::ascon(&Secret::<TrafficKey, 16>::new(key));
         let mut frame = key.seal(&[0; 16], b"aad", b"plaintext").unwrap();
         assert_eq!(key.open(&[0; 16], b"aad", &frame).unwrap(), b"plaintext");
@@ -145,7 +145,7 @@ fn ml_kem_seeds_and_shared_secrets_are_wiped() {
     let (ciphertext, shared) = encapsulate();
     let shared = *shared.expose();
     for secret in [&SECRET[..], &shared] {
-        wiped(secret, || {
+        assert_wiped(secret, || {
             drop(encapsulate());
             assert_eq!(ours().decapsulate(&ciphertext).unwrap().expose(), &shared);
             assert!(ours().decapsulate(&ciphertext[1..]).is_err());
@@ -157,7 +157,7 @@ fn ml_kem_seeds_and_shared_secrets_are_wiped() {
 fn ed25519_keys_are_wiped() {
     let expanded: [u8; 64] = Sha512::digest(HALF).into();
     for secret in [&HALF[..], &expanded] {
-        wiped(secret, || {
+        assert_wiped(secret, || {
             let key = identity::SigningKey::from_secret(&Secret::new(HALF));
             let signature = key.sign("test", &[b"message"]);
             assert_eq!(key.verifying_key().verify("test", &[b"message"], &signature), Ok(()));
@@ -172,7 +172,7 @@ fn x25519_keys_and_shared_secrets_are_wiped() {
     let agree = || exchange::Ephemeral::generate(&mut Fixed(&HALF)).agree(&peer);
     let shared = *agree().unwrap().expose();
     for secret in [HALF, shared] {
-        wiped(&secret, || {
+        assert_wiped(&secret, || {
             drop(agree());
             assert!(exchange::Ephemeral::generate(&mut Fixed(&HALF)).agree(&[0; 32]).is_err());
         });
@@ -198,7 +198,7 @@ fn elgamal_keys_and_nonces_are_wiped() {
     assert_eq!(number(params::G).modpow(&k, &number(params::P)).to_bytes_be(), r);
     let inverse_of_k = k.modinv(&q).unwrap();
     for secret in [&HALF[..], &k.to_bytes_be(), &inverse_of_k.to_bytes_be(), hedge] {
-        wiped(secret, || {
+        assert_wiped(secret, || {
             let again = key().sign(role, ids, message, &mut Fixed(hedge));
             assert_eq!(again.to_bytes(), signature);
             drop(elgamal::SigningKey::generate(&mut Fixed(key().to_secret().expose())));
@@ -214,7 +214,7 @@ fn kem_exponents_and_shared_secrets_are_wiped() {
     let agree = || kem::Ephemeral::generate(&mut Fixed(&exponent)).agree(&peer);
     let shared = *agree().unwrap().expose();
     for secret in [&exponent[..], &shared] {
-        wiped(secret, || {
+        assert_wiped(secret, || {
             drop(agree());
             assert!(kem::Ephemeral::generate(&mut Fixed(&exponent)).agree(&[0; 384]).is_err());
         });
@@ -226,7 +226,7 @@ fn pairing_key_is_wiped() {
     let start_a = || Pake::start_a(&mut Fixed(&SECRET), &HALF, b"a", b"b");
     let (b, message_b) = Pake::start_b(&mut Fixed(&SECRET), &HALF, b"a", b"b");
     let key = *b.finish(&start_a().1).unwrap().expose();
-    wiped(&key, || drop(start_a().0.finish(&message_b)));
+    assert_wiped(&key, || drop(start_a().0.finish(&message_b)));
 }
 
 /// The only known unwiped secret is `spake2`'s copy of the password. If this test fails, the crate has been fixed:

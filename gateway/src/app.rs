@@ -18,7 +18,7 @@ use gateway_ingest::{
     tls,
 };
 use gateway_integrations::{metrics::MetricsPort, mqtt::Bridge};
-pub use gateway_model::settings::{DATABASE, Facts};
+pub use gateway_model::settings::{DATABASE, GatewayInfo};
 use gateway_model::{
     actor::Actor,
     event::WardEvent,
@@ -30,15 +30,15 @@ use gateway_model::{
 use gateway_replication::backup::Backup;
 use gateway_store::{
     Store, keyfile,
-    unrecorded::{Left, Note},
+    unrecorded::{UnsavedWrites, UnsavedWritesFile},
 };
 use gateway_ward::{Ward, pending::Pending};
-use gateway_web::Pages;
+use gateway_web::WebServer;
 use host::{
     Boxed, Clock,
     datadir::{DataDir, advice},
-    exit::Stop,
-    nearby,
+    discovery,
+    exit::ExitError,
 };
 use protocol::{credential::ClientKind, replay::ReplayCache, time::UnixMillis};
 use tokio::{
@@ -50,23 +50,26 @@ use tokio::{
 use self::integrations::Integrations;
 use crate::{config::Config, replication, simulated_device::simulate};
 
+#[doc(hidden)] // Released names.
+pub use self::{BackupViewer as Shown, GatewayInfo as Facts};
+
 /// Interval between updates of the file that lists pending writes.
 const NOTE_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for each shutdown step: closing sessions, and flushing pending writes.
-const FAREWELL_LIMIT: Duration = Duration::from_secs(3);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A running gateway. Dropping it stops it abruptly, like a crash.
 #[derive(Debug)]
 pub struct Gateway {
     ward: Arc<Ward>,
     store: Store,
-    facts: Facts,
+    facts: GatewayInfo,
     backup: Arc<Backup>,
     tasks: JoinSet<()>,
     /// The name of the first essential task that ended, if any.
     dead: watch::Sender<Option<&'static str>>,
     closing: watch::Sender<bool>,
-    note: Note,
+    note: UnsavedWritesFile,
     pending: Pending,
     /// The user who requested a shutdown, if any.
     stopping: watch::Receiver<Option<Actor>>,
@@ -80,12 +83,12 @@ pub struct Gateway {
 }
 
 /// A guard held by each essential task. It reports the task's name when the task returns or panics.
-struct Part {
+struct TaskGuard {
     name: &'static str,
     dead: watch::Sender<Option<&'static str>>,
 }
 
-impl Drop for Part {
+impl Drop for TaskGuard {
     fn drop(&mut self) {
         self.dead.send_if_modified(|dead| {
             let is_first = dead.is_none();
@@ -99,17 +102,17 @@ impl Gateway {
     /// Starts a gateway. When this returns, clients can connect and CLI commands work.
     ///
     /// # Errors
-    /// A [`Stop`] with a specific exit status if the user can fix the cause.
+    /// A [`ExitError`] with a specific exit status if the user can fix the cause.
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let integrations = Integrations::validate(config)?;
             let descriptors = raise_descriptor_limit().saturating_sub(config.metrics.sockets());
-            let legacy_places = config.legacy.places(descriptors);
+            let legacy_places = config.legacy.connection_limit(descriptors);
             let limits = Limits::new(descriptors - legacy_places * SOCKETS_EACH);
             let tables = tokio::task::spawn_blocking(crypto::elgamal::prepare);
             let (data_dir, store, protection) = open_store(config).await?;
 
-            let (left, note) = Note::open(&data_dir)?;
+            let (left, note) = UnsavedWritesFile::open(&data_dir)?;
             let left_unrecorded = left.unrecorded;
             if !left_unrecorded.is_nothing() {
                 tracing::warn!("{left_unrecorded}");
@@ -117,13 +120,13 @@ impl Gateway {
             let now = clock.now().wall;
             let identity = identity(&store, config, left_unrecorded, now).await?;
             let ward = Ward::new(Arc::new(identity.keys), store.clone(), clock);
-            config.profile.into_iter().for_each(|profile| ward.run_for(profile));
+            config.profile.into_iter().for_each(|profile| ward.set_profile(profile));
             let pending = ward.recover(&data_dir).await?;
             ward.take_over(&left).await?;
-            if keyfile::is_untold(&data_dir) {
+            if keyfile::has_unjournalled_change(&data_dir) {
                 let found = JournalEvent::KeyProtected { protection: protection.into(), interrupted: true };
                 // A failed journal write must not prevent monitoring. The next start retries it.
-                ward.note_now(found).await.inspect(|()| keyfile::is_told(&data_dir)).ok();
+                ward.commit_event(found).await.inspect(|()| keyfile::mark_journalled(&data_dir)).ok();
             }
             ward.provisioning().load_authority().await?;
             let tls = tls::server_config(Arc::clone(&ward), config.require_post_quantum)?;
@@ -143,14 +146,14 @@ impl Gateway {
             // down.
             let (mut tasks, dead, since_then) = (JoinSet::new(), watch::Sender::new(None), ward.subscribe());
             let primary = Arc::default();
-            let own = (replication::inherited(config), replication::equipment(config));
-            let second = Box::pin(gateway_replication::keep(&ward, &primary, own)).await?;
-            keep(&mut tasks, &dead, "the replication task", second);
+            let own = (replication::inherited(config), replication::enabled_features(config));
+            let second = Box::pin(gateway_replication::start_replication(&ward, &primary, own)).await?;
+            spawn_essential(&mut tasks, &dead, "the replication task", second);
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
             let legacy = LegacyPort::open(&config.legacy, legacy_places, &ward).await?;
             let metrics = MetricsPort::open(&config.metrics, &ward).await?;
-            let facts = Facts {
+            let facts = GatewayInfo {
                 patients: patients_address,
                 wearables: wearables_address,
                 metrics: metrics.as_ref().map(|port| port.address),
@@ -167,19 +170,19 @@ impl Gateway {
             let backup = Backup::open(Arc::clone(&ward), data_dir.path()).await?;
             let api = Api::new(Arc::clone(&ward), facts.clone(), limits, Arc::clone(&backup), primary)
                 .with_simulator(|by| Box::pin(simulate(by)));
-            let api = Arc::new(api.with_old_peer(config.score.as_ref())?);
+            let api = Arc::new(api.with_hs256_secret(config.score.as_ref())?);
             let mut control = gateway_api::socket::Server::bind(data_dir.path(), Arc::clone(&api))?;
             if config.announced {
                 control.announce(&config.id);
             }
-            let pages = Pages::open(config.web, Arc::clone(&api)).await?;
+            let pages = WebServer::open(config.web, Arc::clone(&api)).await?;
             let patients = Port { listener: patients, kind: ClientKind::Patient, tls: Some(tls) };
             let wearables = Port { listener: wearables, kind: ClientKind::Wearable, tls: None };
             let (closing, closed) = watch::channel(false);
             let first_events = (!config.mqtt.is_empty()
                 || config.central.is_some()
                 || !config.channels.is_empty()
-                || ward.second_view().is_some())
+                || ward.replica_view().is_some())
             .then_some(since_then);
             let mut gateway = Self {
                 ward,
@@ -192,30 +195,32 @@ impl Gateway {
                 note,
                 pending,
                 stopping: api.stopping(),
-                web: api.served().borrow().url(),
+                web: api.web_listener().borrow().url(),
                 legacy: legacy.as_ref().map(|port| port.address),
                 bridges: Vec::new(),
                 first_events,
                 data_dir,
             };
-            gateway.keep("the patient listener", patients.serve(Arc::clone(&context), closed.clone()));
-            gateway.keep("the wearable listener", serve_wearables(wearables, context, closed));
+            gateway.spawn_essential(
+                "the patient listener",
+                patients.serve(Arc::clone(&context), closed.clone()),
+            );
+            gateway.spawn_essential("the wearable listener", serve_wearables(wearables, context, closed));
             if config.mdns && config.announced {
-                let announced =
-                    keep_announced(Arc::clone(&gateway.ward), patients_address, wearables_address);
-                gateway.keep("the mDNS responder", announced);
+                let announced = run_mdns(Arc::clone(&gateway.ward), patients_address, wearables_address);
+                gateway.spawn_essential("the mDNS responder", announced);
             }
             if let Some(legacy) = legacy {
-                gateway.keep("the legacy device listener", legacy.serve());
+                gateway.spawn_essential("the legacy device listener", legacy.serve());
             }
             if let Some(metrics) = metrics {
-                gateway.keep("the metrics server", metrics.serve());
+                gateway.spawn_essential("the metrics server", metrics.serve());
             }
             integrations.spawn(&mut gateway, &api, config);
 
-            gateway.keep("the control socket", control.serve());
+            gateway.spawn_essential("the control socket", control.serve());
             if let Some(pages) = pages {
-                gateway.keep("the web server", pages.serve());
+                gateway.spawn_essential("the web server", pages.serve());
             }
             gateway.spawn_maintenance(api);
             Ok(gateway)
@@ -223,13 +228,13 @@ impl Gateway {
     }
 
     /// Spawns an essential task. The gateway exits if the task ends.
-    fn keep(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        keep(&mut self.tasks, &self.dead, name, Box::pin(task));
+    fn spawn_essential(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        spawn_essential(&mut self.tasks, &self.dead, name, Box::pin(task));
     }
 
     /// Waits until an essential task ends unexpectedly. The caller should then exit, so that the gateway is restarted
     /// instead of appearing healthy without monitoring.
-    pub fn failed(&self) -> impl Future<Output = Stop> + Send + use<> {
+    pub fn failed(&self) -> impl Future<Output = ExitError> + Send + use<> {
         let mut dead = self.dead.subscribe();
         async move {
             let name = dead.wait_for(Option::is_some).await.ok().and_then(|dead| *dead);
@@ -269,7 +274,7 @@ impl Gateway {
 
     /// The gateway's addresses, data directory and other start-up properties.
     #[must_use]
-    pub const fn facts(&self) -> &Facts {
+    pub const fn facts(&self) -> &GatewayInfo {
         &self.facts
     }
 
@@ -306,19 +311,19 @@ impl Gateway {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
             };
-            if tokio::time::timeout(FAREWELL_LIMIT, empty).await.is_err() {
+            if tokio::time::timeout(SHUTDOWN_TIMEOUT, empty).await.is_err() {
                 tracing::warn!("some sessions did not end in time");
             }
             // Writes that fail or time out here are reported below as unrecorded.
             let late =
                 async { tokio::join!(self.ward.broadcasts().write_pending(), self.ward.write_journal()) };
-            tokio::time::timeout(FAREWELL_LIMIT, late).await.ok();
+            tokio::time::timeout(SHUTDOWN_TIMEOUT, late).await.ok();
             let bridges = self.bridges.drain(..).map(|bridge| async move { bridge.stop().await });
             bridges.collect::<JoinSet<()>>().join_all().await;
             self.tasks.shutdown().await;
             self.backup.stop().await;
             let left = self.ward.unrecorded();
-            if left != Left::default() {
+            if left != UnsavedWrites::default() {
                 tracing::error!(
                     "some pending writes could not be saved; the next start will report what is missing"
                 );
@@ -336,24 +341,29 @@ impl Gateway {
         let (ticking, threads, copying) =
             (Arc::clone(&self.ward), self.store.clone(), Arc::clone(&self.backup));
         let (unrecorded, noting) = (Arc::clone(&self.ward), self.note.clone());
-        self.keep("the snapshot publisher", async move { api.keep_pictures().await });
-        self.keep("the ward's timer task", async move { ticking.run().await });
-        self.keep("the task that tracks pending writes", async move { keep_note(&unrecorded, noting).await });
-        self.keep("the task that saves pending alarms", self.pending.clone().run(Arc::clone(&self.ward)));
-        self.keep("the backup task", async move { copying.run().await });
-        self.keep("a database thread", async move { threads.ended().await });
+        self.spawn_essential("the snapshot publisher", async move { api.publish_snapshots().await });
+        self.spawn_essential("the ward's timer task", async move { ticking.run().await });
+        self.spawn_essential("the task that tracks pending writes", async move {
+            track_pending_writes(&unrecorded, noting).await
+        });
+        self.spawn_essential(
+            "the task that saves pending alarms",
+            self.pending.clone().run(Arc::clone(&self.ward)),
+        );
+        self.spawn_essential("the backup task", async move { copying.run().await });
+        self.spawn_essential("a database thread", async move { threads.ended().await });
     }
 }
 
 /// A read-only view of a backup, which CLI commands can query until this is dropped. Patients and wearables cannot
 /// connect.
 #[derive(Debug)]
-pub struct Shown {
+pub struct BackupViewer {
     _control: JoinSet<()>,
     _data_dir: DataDir,
 }
 
-impl Shown {
+impl BackupViewer {
     /// Serves the store in `data_dir` read-only.
     ///
     /// # Errors
@@ -362,9 +372,9 @@ impl Shown {
         let identity = store.read(|view| view.identity()).await?.context("the backup has no identity")?;
         let ward = Ward::new(Arc::new(identity.keys), store.clone(), Clock::start());
         ward.monitoring().become_viewer();
-        ward.take_over(&Left::default()).await?;
+        ward.take_over(&UnsavedWrites::default()).await?;
         let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
-        let facts = Facts {
+        let facts = GatewayInfo {
             patients: nowhere,
             wearables: nowhere,
             metrics: None,
@@ -387,13 +397,13 @@ impl Shown {
     }
 }
 
-fn keep(
+fn spawn_essential(
     tasks: &mut JoinSet<()>,
     dead: &watch::Sender<Option<&'static str>>,
     name: &'static str,
     task: Boxed<'static, ()>,
 ) {
-    let part = Part { name, dead: dead.clone() };
+    let part = TaskGuard { name, dead: dead.clone() };
     tasks.spawn(async move {
         let _part = part;
         task.await;
@@ -402,14 +412,14 @@ fn keep(
 
 /// Advertises the gateway over mDNS, except while it is superseded, because clients use the first gateway that answers.
 /// Never returns.
-async fn keep_announced(ward: Arc<Ward>, patients: SocketAddr, wearables: SocketAddr) {
-    let mut happenings = ward.happenings();
+async fn run_mdns(ward: Arc<Ward>, patients: SocketAddr, wearables: SocketAddr) {
+    let mut happenings = ward.subscribe_to_journal();
     let mut announced = None;
     loop {
         if ward.failover().replaced_since().is_some() {
             announced = None;
         } else if announced.is_none() {
-            let said = nearby::announce(ward.identity().gateway, patients, wearables);
+            let said = discovery::announce(ward.identity().gateway, patients, wearables);
             announced = Some(said.inspect_err(|error| {
                 tracing::warn!("mDNS is unavailable, so clients will not find this gateway if its address changes: {error}");
             }));
@@ -424,9 +434,9 @@ async fn keep_announced(ward: Arc<Ward>, patients: SocketAddr, wearables: Socket
 }
 
 /// Saves the list of pending writes whenever it changes. Never returns.
-async fn keep_note(ward: &Ward, note: Note) {
+async fn track_pending_writes(ward: &Ward, note: UnsavedWritesFile) {
     // The previous run's list is already in the journal, so the file can be overwritten.
-    let mut noted: Option<Left> = None;
+    let mut noted: Option<UnsavedWrites> = None;
     let mut tick = tokio::time::interval(NOTE_INTERVAL);
     loop {
         tick.tick().await;
@@ -440,7 +450,7 @@ async fn keep_note(ward: &Ward, note: Note) {
 }
 
 /// Rejects a path that is too long for SQLite, whose own error would only say that the file cannot be opened.
-fn refuse_long_path(folder: &Path) -> Result<(), Stop> {
+fn refuse_long_path(folder: &Path) -> Result<(), ExitError> {
     /// SQLite's `MAX_PATHNAME`, minus the database's file name and the longest suffix that SQLite adds.
     const LONGEST: usize = 512 - "-journal".len() - DATABASE.len() - 1;
     // SQLite applies its limit after resolving symbolic links.
@@ -490,14 +500,14 @@ async fn bind(address: SocketAddr) -> anyhow::Result<(TcpListener, SocketAddr)> 
 
 /// Locks the data directory and opens its database. Also returns how the key is protected.
 async fn open_store(config: &Config) -> anyhow::Result<(DataDir, Store, &'static str)> {
-    let data_dir = DataDir::open(&config.data_dir).map_err(Stop::from)?;
+    let data_dir = DataDir::open(&config.data_dir).map_err(ExitError::from)?;
     refuse_long_path(data_dir.path())?;
     let key = keyfile::unlock(&data_dir, config.secret.as_ref())?;
     let (path, doctor) = (data_dir.path().join(DATABASE), config.id.clone());
     if !path.exists() {
         // Create an empty private file: SQLite treats it as a new database, and copies its mode to the auxiliary
         // files.
-        data_dir.write(DATABASE, b"").map_err(Stop::from)?;
+        data_dir.write(DATABASE, b"").map_err(ExitError::from)?;
     }
     let (secret, protection) = (key.key, key.protection);
 
@@ -525,9 +535,9 @@ mod tests {
         for (name, part) in parts {
             let mut gateway = Gateway::start(&config, Clock::start()).await.unwrap();
             let failed = gateway.failed();
-            gateway.keep(name, part);
+            gateway.spawn_essential(name, part);
             let stop = failed.await;
-            assert_eq!(Stop::exit_of(&stop), Exit::Failed);
+            assert_eq!(ExitError::exit_of(&stop), Exit::Failed);
             assert!(stop.to_string().starts_with(&format!("{name} stopped unexpectedly")), "{stop}");
             gateway.stop().await;
         }

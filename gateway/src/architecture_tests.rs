@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 /// Source directories, each with the names that its files must not use.
-const UNKNOWN: &[(&[&str], &[&str])] = &[
+const FORBIDDEN_NAMES: &[(&[&str], &[&str])] = &[
     (&["gateway/web/src"], &["Ward"]),
     (&["gateway/ward/src/state"], &["Ward", "services", "Store", "WriteTx", "ReadTx", "Clock"]),
     (
@@ -20,7 +20,7 @@ const UNKNOWN: &[(&[&str], &[&str])] = &[
 ];
 
 /// Strings with a space that code may compare, because they are exceptions to the rule against parsing display text.
-const COMPARED: &[&str] = &[
+const ALLOWED_COMPARISONS: &[&str] = &[
     // Prefixes of user input, of a key file and of an HTTP header.
     "b ",
     "c ",
@@ -56,7 +56,7 @@ fn sources(path: &str) -> Vec<(String, String)> {
 }
 
 /// The identifiers in a file's imports, and in paths that begin with a crate or module.
-fn named(code: &str) -> Vec<&str> {
+fn referenced_names(code: &str) -> Vec<&str> {
     let ends_word = |letter: char| !letter.is_alphanumeric() && letter != '_';
     let is_import = |at: usize| at == 0 || code[..at].ends_with('\n') || code[..at].ends_with("pub ");
     let imports = code.match_indices("use ").filter(|(at, _)| is_import(*at));
@@ -69,9 +69,9 @@ fn named(code: &str) -> Vec<&str> {
 #[test]
 fn layers_do_not_import_what_is_forbidden_to_them() {
     let mut found = Vec::new();
-    for (folders, unknown) in UNKNOWN {
+    for (folders, unknown) in FORBIDDEN_NAMES {
         for (path, code) in folders.iter().flat_map(|folder| sources(folder)) {
-            let mut names = named(&code);
+            let mut names = referenced_names(&code);
             // Also detect use of the public field `Api::ward`, which exists for the integrations.
             names
                 .extend(["api.ward", "self.ward."].iter().filter(|way| code.contains(**way)).map(|_| "Ward"));
@@ -84,14 +84,14 @@ fn layers_do_not_import_what_is_forbidden_to_them() {
 
 #[test]
 fn no_code_compares_display_text() {
-    const WAYS: [&str; 7] =
+    const COMPARISONS: [&str; 7] =
         ["== ", "!= ", ".contains(", ".starts_with(", ".ends_with(", ".strip_prefix(", ".strip_suffix("];
     let is_words = |text: &&str| text.contains(' ') && text.contains(char::is_alphabetic);
     let mut found = Vec::new();
     for (path, code) in ["gateway", "patient/src"].into_iter().flat_map(sources) {
-        for way in WAYS.map(|way| format!("{way}\"")) {
+        for way in COMPARISONS.map(|way| format!("{way}\"")) {
             let texts = code.split(&way).skip(1).filter_map(|rest| rest.split('"').next());
-            let texts = texts.filter(is_words).filter(|text| !COMPARED.contains(text));
+            let texts = texts.filter(is_words).filter(|text| !ALLOWED_COMPARISONS.contains(text));
             found.extend(texts.map(|text| format!("{path} compares {text:?}")));
         }
     }

@@ -12,30 +12,33 @@ use std::{
 
 use gateway_model::exit;
 use gateway_store::keyfile::Password;
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 
-use crate::cli::Start;
+use crate::cli::StartPlan;
+
+#[doc(hidden)] // Released names.
+pub use self::{detach_terminal as leave_terminal, report_ready as tell_ready};
 
 /// Name of the background gateway's log file in the data directory.
 pub const LOG: &str = "gateway.log";
 /// The final line that the background process writes to its parent after a successful start.
 const READY: &str = "ready\n";
 /// Size in bytes above which the log is truncated.
-const LONGEST_LOG: u64 = 1 << 20;
+const MAX_LOG_BYTES: u64 = 1 << 20;
 /// Interval between checks of the log's size.
 pub const LOG_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Starts a background gateway and waits until it is ready. The database secret is passed through a pipe.
 ///
 /// # Errors
-/// A [`Stop`] with the gateway's start-up error.
-pub async fn start(start: &Start, secret: Option<Password>) -> Result<(), Stop> {
+/// A [`ExitError`] with the gateway's start-up error.
+pub async fn start(start: &StartPlan, secret: Option<Password>) -> Result<(), ExitError> {
     let line = start.command_line();
     let started = tokio::task::spawn_blocking(move || spawn(&line, secret.as_ref()));
     started.await.unwrap_or_else(|error| Err(exit::failed(error)))
 }
 
-fn spawn(line: &[std::ffi::OsString], secret: Option<&Password>) -> Result<(), Stop> {
+fn spawn(line: &[std::ffi::OsString], secret: Option<&Password>) -> Result<(), ExitError> {
     let failed = |error: io::Error| exit::failed(format!("the gateway cannot be started: {error}"));
     let program = std::env::current_exe().map_err(failed)?;
     let mut command = Command::new(program);
@@ -59,14 +62,14 @@ fn spawn(line: &[std::ffi::OsString], secret: Option<&Password>) -> Result<(), S
     let why = said.rsplit_once("gateway: ").map_or(&*said, |(_, why)| why).trim();
     let why =
         if why.is_empty() { format!("the gateway exited during start-up ({ended})") } else { why.to_owned() };
-    Err(Stop::new(exit.map_or(Exit::Failed, Exit::from_code), why))
+    Err(ExitError::new(exit.map_or(Exit::Failed, Exit::from_code), why))
 }
 
 /// Detaches from the terminal, so that closing it does not stop this process.
 ///
 /// # Errors
 /// If `setsid` fails.
-pub fn leave_terminal() -> io::Result<()> {
+pub fn detach_terminal() -> io::Result<()> {
     rustix::process::setsid()?;
     Ok(())
 }
@@ -75,7 +78,7 @@ pub fn leave_terminal() -> io::Result<()> {
 ///
 /// # Errors
 /// If the log cannot be opened or a system call fails.
-pub fn tell_ready(data_dir: &Path) -> io::Result<Log> {
+pub fn report_ready(data_dir: &Path) -> io::Result<Log> {
     let mut options = OpenOptions::new();
     let log = options.create(true).append(true).mode(0o600).open(data_dir.join(LOG))?;
     let log = Log(log);
@@ -97,6 +100,6 @@ impl Log {
     /// # Errors
     /// If the file cannot be inspected or truncated.
     pub fn shorten(&self) -> io::Result<()> {
-        if self.0.metadata()?.len() > LONGEST_LOG { self.0.set_len(0) } else { Ok(()) }
+        if self.0.metadata()?.len() > MAX_LOG_BYTES { self.0.set_len(0) } else { Ok(()) }
     }
 }

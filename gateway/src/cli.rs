@@ -1,7 +1,7 @@
 //! Parses and executes CLI commands. `--json` prints the gateway's response unchanged; `print` formats it as text.
 
 mod access;
-mod added;
+mod added_flags;
 mod alarms;
 mod alert;
 mod appliance;
@@ -10,9 +10,10 @@ mod audit;
 mod backup;
 mod batch;
 mod broker;
-mod carry_out;
 mod channels;
+mod commands;
 mod compat;
+mod dispatch;
 mod erase;
 mod export;
 mod help;
@@ -20,10 +21,10 @@ mod invite;
 mod journal;
 mod keys;
 mod legacy;
+mod limit_preview;
 mod login;
 mod message;
 mod messages;
-mod moment;
 mod news2;
 mod open;
 mod own_keys;
@@ -32,23 +33,22 @@ mod patient;
 mod print;
 mod proof;
 mod provision;
-mod rehearsal;
+mod replica;
 mod restore;
 mod revoke;
 mod rotate;
 mod run;
-mod second;
+mod selectors;
 mod service;
 mod staff;
 mod standby;
 mod store;
+mod time_args;
 mod unlock;
-mod verb;
 mod vitals;
 mod waveform;
 mod wearables;
 mod web;
-mod whom;
 
 use std::{
     fmt::Display,
@@ -71,34 +71,45 @@ use gateway_model::{
 };
 use host::{
     Clock,
-    exit::{Stop, written},
-    plain::{self, Form},
+    exit::{ExitError, written},
+    plain::{self, OutputMode},
 };
 use protocol::{id::DoctorId, time::UnixMillis};
 use serde::{Serialize, de::DeserializeOwned};
 
 pub use self::{
-    access::AccessVerb,
-    alarms::{AlarmVerb, TypedLimits},
-    appliance::{Appliance, HotspotVerb},
+    access::AccessCommand,
+    alarms::{AlarmCommand, LimitArgs},
+    appliance::{Appliance, HotspotCommand},
     channels::{ChannelArgs, HoursArgs},
+    commands::CliCommand,
     erase::EraseArgs,
     export::ExportArgs,
-    help::{arranged, command, instead},
+    help::{command, hint_for_unknown_command, normalise_arguments},
+    limit_preview::LimitsCommand,
     message::MessageArgs,
     messages::MessagesArgs,
     open::{open, show},
-    patient::PatientVerb,
-    proof::AlertsVerb,
-    provision::{CertVerb, ProvisionVerb},
-    rehearsal::LimitsVerb,
-    rotate::{DatabaseKeyVerb, Stopped},
-    run::{RunArgs, Settings, Start},
-    second::SecondVerb,
-    staff::{StaffVerb, Switch, TokenVerb},
-    unlock::secret_of_start,
-    verb::Verb,
-    wearables::FirmwareVerb,
+    patient::PatientCommand,
+    proof::AlertsCommand,
+    provision::{CertCommand, ProvisionCommand},
+    replica::ReplicaCommand,
+    rotate::{DatabaseKeyCommand, StoppedGatewayArgs},
+    run::{RunArgs, Settings, StartPlan},
+    staff::{StaffCommand, Switch, TokenCommand},
+    unlock::startup_secret,
+    wearables::FirmwareCommand,
+};
+
+#[doc(hidden)] // Released names.
+pub use self::{
+    AccessCommand as AccessVerb, AlarmCommand as AlarmVerb, AlertsCommand as AlertsVerb,
+    CertCommand as CertVerb, CliCommand as Verb, CommonArgs as Common, DatabaseKeyCommand as DatabaseKeyVerb,
+    FirmwareCommand as FirmwareVerb, HotspotCommand as HotspotVerb, LimitArgs as TypedLimits,
+    LimitsCommand as LimitsVerb, PatientCommand as PatientVerb, ProvisionCommand as ProvisionVerb,
+    ReplicaCommand as SecondVerb, StaffCommand as StaffVerb, StartPlan as Start,
+    StoppedGatewayArgs as Stopped, TokenCommand as TokenVerb, hint_for_unknown_command as instead,
+    normalise_arguments as arranged, startup_secret as secret_of_start,
 };
 
 /// The clinic's gateway: receives vitals from devices, raises alarms, and broadcasts emergencies with proof of
@@ -108,7 +119,7 @@ pub use self::{
 pub struct Cli {
     /// A command for the gateway that runs on this machine.
     #[command(subcommand)]
-    pub verb: Option<Verb>,
+    pub verb: Option<CliCommand>,
     /// Options for starting a gateway.
     #[command(flatten)]
     pub run: RunArgs,
@@ -119,7 +130,7 @@ const COMMON: &str = "Common options";
 
 /// Options shared by most commands: gateway selection, login and output format.
 #[derive(Debug, Clone, Args)]
-pub struct Common {
+pub struct CommonArgs {
     /// Select the gateway by id, such as D001; optional if only one is running.
     #[arg(long, help_heading = COMMON)]
     id: Option<DoctorId>,
@@ -136,22 +147,22 @@ pub struct Common {
     #[arg(skip)]
     login: Arc<OnceLock<Option<Login>>>,
     #[command(flatten)]
-    added: added::Added,
+    added: added_flags::AddedFlags,
 }
 
 impl Cli {
     /// The output mode of the gateway or console. Other commands print their own output.
     #[must_use]
-    pub fn form(&self) -> Form {
+    pub fn form(&self) -> OutputMode {
         match &self.verb {
-            Some(Verb::Console { plain, .. }) => Form::of(*plain, false),
-            Some(_) => Form::Json,
-            None => Form::of(self.run.plain, self.run.headless),
+            Some(CliCommand::Console { plain, .. }) => OutputMode::of(*plain, false),
+            Some(_) => OutputMode::Json,
+            None => OutputMode::of(self.run.plain, self.run.headless),
         }
     }
 }
 
-impl Common {
+impl CommonArgs {
     /// The gateway selected by `--id` or `--data-dir`.
     #[must_use]
     pub fn target(&self) -> Target {
@@ -161,8 +172,8 @@ impl Common {
     /// The selected gateway, for the console, which prompts for a PIN itself.
     ///
     /// # Errors
-    /// A [`Stop`] if `--as` was given.
-    pub fn target_of_screen(&self) -> Result<Target, Stop> {
+    /// A [`ExitError`] if `--as` was given.
+    pub fn target_of_screen(&self) -> Result<Target, ExitError> {
         if self.who.is_none() {
             return Ok(self.target());
         }
@@ -170,20 +181,20 @@ impl Common {
     }
 
     /// Connects to the selected gateway with the caller's login.
-    async fn connect(&self) -> Result<Client, Stop> {
+    async fn connect(&self) -> Result<Client, ExitError> {
         let login = self.login()?;
         let client = self.target().connect().await?;
         if self.id.is_none() && !self.json {
-            client.say_if_elsewhere();
+            client.note_non_default_gateway();
         }
         Ok(client.logged_in(login))
     }
 
-    async fn ask<T: DeserializeOwned>(&self, request: &Request) -> Result<T, Stop> {
+    async fn ask<T: DeserializeOwned>(&self, request: &Request) -> Result<T, ExitError> {
         self.connect().await?.ask(request).await
     }
 
-    async fn call<O: Operation>(&self, operation: O) -> Result<O::Response, Stop> {
+    async fn call<O: Operation>(&self, operation: O) -> Result<O::Response, ExitError> {
         self.ask(&operation.into()).await
     }
 
@@ -192,7 +203,7 @@ impl Common {
         &self,
         operation: O,
         render: impl FnOnce(&O::Response) -> String,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExitError> {
         self.print_response(&operation.into(), render).await.map(drop)
     }
 
@@ -201,14 +212,14 @@ impl Common {
         &self,
         request: &Request,
         render: impl FnOnce(&T) -> String,
-    ) -> Result<T, Stop> {
+    ) -> Result<T, ExitError> {
         let response: T = self.ask(request).await?;
         if self.json { json(&response) } else { line(render(&response).trim_end()) }?;
         Ok(response)
     }
 
     /// Prints `value` with `--json`, and `text` otherwise.
-    fn output(&self, value: &impl Serialize, text: &str) -> Result<(), Stop> {
+    fn output(&self, value: &impl Serialize, text: &str) -> Result<(), ExitError> {
         if self.json { json(value) } else { line(text) }
     }
 
@@ -228,13 +239,13 @@ fn notice(text: impl Display) {
 }
 
 /// Prints a command's result as text.
-fn line(text: &str) -> Result<(), Stop> {
-    answered(&plain::shown(text))
+fn line(text: &str) -> Result<(), ExitError> {
+    print_result(&plain::printable(text))
 }
 
 /// Prints a command's result as JSON.
-fn json(reply: &impl Serialize) -> Result<(), Stop> {
-    answered(&serde_json::to_string(reply).unwrap_or_default())
+fn json(reply: &impl Serialize) -> Result<(), ExitError> {
+    print_result(&serde_json::to_string(reply).unwrap_or_default())
 }
 
 /// Overwrites the progress line on the terminal. An empty string clears it.
@@ -247,7 +258,7 @@ fn progress(said: &str) {
     }
 }
 
-fn answered(text: &str) -> Result<(), Stop> {
+fn print_result(text: &str) -> Result<(), ExitError> {
     written(writeln!(io::stdout(), "{text}"))
         .map_err(|error| exit::partial(format!("the command succeeded, but {error}")))
 }

@@ -17,9 +17,11 @@ pub mod api {
 }
 
 pub mod backup {
-    pub use gateway_replication::backup::{Backup, BackupError, Trouble};
+    pub use gateway_replication::backup::{Backup, BackupError, BackupFailure as Trouble};
     pub mod restore {
-        pub use gateway_replication::backup::restore::{Found, LetIn, Restored};
+        pub use gateway_replication::backup::restore::{
+            BackupSource as Found, Restored, RestoredClient as LetIn,
+        };
     }
 }
 
@@ -44,13 +46,13 @@ pub mod bridge {
 pub mod console {
     pub use gateway_console::{Closed, run, run_with};
     pub mod observed {
-        pub use gateway_console::observed::Typed;
+        pub use gateway_console::observed::ObservationArgs as Typed;
     }
 }
 
 pub mod control {
     pub use gateway_model::{
-        control::{Asked, Login},
+        control::{ControlRequest as Asked, Login},
         request::Request,
     };
     pub use host::control::Reply;
@@ -71,15 +73,16 @@ pub mod fhir {
 pub mod happening {
     pub use gateway_model::journal::{
         AccessStep, AuditStep, BackupStep, ChannelStep, Client, ConsultationStep, Heart,
-        JournalEvent as Happening, KeyStep, LegacyStep, Provisioning, ProvisioningStep, SecondStep, Shown,
-        StaffStep, Stay, Step,
+        JournalEvent as Happening, KeyStep, LegacyStep, Provisioning, ProvisioningStep,
+        ReplicaStep as SecondStep, StaffStep, Stay, Step, ViewedData as Shown,
     };
 }
 
 pub mod keyfile {
     pub use gateway_store::keyfile::{
-        DatabaseKey, Guard, Password, Protection, Token, WRONG_SECRET, check, is_told, is_untold, obtain,
-        rotate, takes_secret, unlock, wanted,
+        DatabaseKey, Password, Protection, SealMethod as Guard, Token, WRONG_SECRET, check,
+        has_unjournalled_change as is_untold, mark_journalled as is_told, obtain, required_secret as wanted,
+        rotate, takes_secret, unlock,
     };
 }
 
@@ -100,7 +103,8 @@ pub mod net {
 
     pub mod limits {
         pub use gateway_model::limits::{
-            Limits, MAX_CONNECTIONS, MAX_STRANGERS, MAX_STRANGERS_PER_SOURCE, Place, descriptor_limit,
+            ConnectionSlot as Place, Limits, MAX_CONNECTIONS, MAX_UNAUTHENTICATED as MAX_STRANGERS,
+            MAX_UNAUTHENTICATED_PER_SOURCE as MAX_STRANGERS_PER_SOURCE, descriptor_limit,
             raise_descriptor_limit,
         };
     }
@@ -110,52 +114,57 @@ pub mod net {
     }
 
     pub mod tls {
-        pub use gateway_ingest::tls::{Agreed, channel, server_config};
+        pub use gateway_ingest::tls::{HandshakeInfo as Agreed, channel, server_config};
         pub use gateway_ward::identity::new_identity;
     }
 }
 
 pub mod person {
-    pub use gateway_model::person::{Details, LONGEST_STANDBY, Order, Person, Unfit};
+    pub use gateway_model::person::{Details, InvalidDetails as Unfit, LONGEST_STANDBY, Order, Person};
 }
 
 pub mod pin {
-    pub use gateway_model::pin::{Hash, Pin, Unfit, is_right};
+    pub use gateway_model::pin::{Hash, InvalidPin as Unfit, Pin, matches_hash as is_right};
 }
 
 pub mod proof {
     pub use gateway_reports::proof::{
-        Entry, Fingerprint, MAX_FILE, NoFingerprint, NotProved, Proved, Received, Verdict, Wrong, verify,
-        write,
+        Discrepancy as Wrong, Entry, Fingerprint, InvalidFingerprint as NoFingerprint,
+        KeyedReceipt as Proved, MAX_FILE, NotProved, Received, Verdict, verify, write,
     };
 }
 
 pub mod record {
-    pub use gateway_reports::record::{Decimals, Entry, Head, Lines, Paper, Part, Table, Writer};
+    pub use gateway_reports::record::{
+        Decimals, Entry, Head, HtmlWriter as Paper, Lines, Part, Table, Writer,
+    };
 }
 
 pub mod recovery {
-    pub use gateway_store::recovery::{NoRecoveryKey, RecoveryKey, WORDS};
+    pub use gateway_store::recovery::{InvalidRecoveryKey as NoRecoveryKey, RecoveryKey, WORDS};
 }
 
 pub mod second {
-    pub use gateway_model::settings::follows;
+    pub use gateway_model::settings::is_replica_dir as follows;
     pub use gateway_replication::{PORT, recoded};
 
-    pub use crate::replication::Following;
+    pub use crate::replication::ReplicaRunner as Following;
 }
 
 pub mod store {
     pub use gateway_model::storage::StoreHealth;
     pub use gateway_store::{
-        Integrity, ReadTx as View, Stillness, Store, StoreError, WriteTx as Ledger, fits, rekey,
+        Integrity, ReadTx as View, Store, StoreError, TimePause as Stillness, WriteTx as Ledger,
+        key_opens as fits, rekey,
     };
     pub mod alarms {
         pub use gateway_store::alarms::Episode;
     }
 
     pub mod alerts {
-        pub use gateway_store::alerts::{AlertProgress, ReceiptOutcome, RecipientProgress, Signed};
+        pub use gateway_store::alerts::{
+            AlertProgress, ReceiptOutcome, RecipientProgress, RecipientReceipts as Signed,
+        };
     }
 
     pub mod attachments {}
@@ -169,19 +178,19 @@ pub mod store {
     }
 
     pub mod certificates {
-        pub use gateway_store::certificates::{Issued, Origin, Stage};
+        pub use gateway_store::certificates::{IssuedCertificate as Issued, Origin, Stage};
     }
 
     pub mod clients {
-        pub use gateway_store::clients::{Computer, EnrolledClient, Standing};
+        pub use gateway_store::clients::{BindingState as Standing, Computer, EnrolledClient};
     }
 
     pub mod copy {
-        pub use gateway_store::copy::{BackupRecord, Brought, Copy};
+        pub use gateway_store::copy::{BackupDatabase as Copy, BackupOutcome as Brought, BackupRecord};
     }
 
     pub mod drawn {
-        pub use gateway_store::drawn::Undrawn;
+        pub use gateway_store::hourly_trends::PendingTrendHour as Undrawn;
     }
 
     pub mod drills {
@@ -197,7 +206,7 @@ pub mod store {
     pub mod grants {}
 
     pub mod history {
-        pub use gateway_store::history::{Came, Stretch};
+        pub use gateway_store::history::{ArrivedSample as Came, SampleSegment as Stretch};
     }
 
     pub mod hospital {}
@@ -226,7 +235,7 @@ pub mod store {
     pub mod messages {}
 
     pub mod observations {
-        pub use gateway_store::observations::Observed;
+        pub use gateway_store::observations::ObservationRecord as Observed;
     }
 
     pub mod offers {
@@ -236,15 +245,15 @@ pub mod store {
     pub mod patients {}
 
     pub mod record {
-        pub use gateway_store::record::{Span, Walk};
+        pub use gateway_store::record::{SampleScan as Walk, Span};
     }
 
     pub mod retention {
-        pub use gateway_store::retention::Keep;
+        pub use gateway_store::retention::RetentionPolicy as Keep;
     }
 
     pub mod staff {
-        pub use gateway_store::staff::{Access, Duty, Member, key};
+        pub use gateway_store::staff::{ApiToken as Access, Duty, Member, key};
     }
 
     pub mod tokens {
@@ -252,7 +261,7 @@ pub mod store {
     }
 
     pub mod upkeep {
-        pub use gateway_store::upkeep::Figures;
+        pub use gateway_store::maintenance::StorageStats as Figures;
     }
 
     pub mod vitals {
@@ -266,7 +275,7 @@ pub mod store {
 
 pub mod unrecorded {
     pub use gateway_model::storage::Unrecorded;
-    pub use gateway_store::unrecorded::{Left, Note};
+    pub use gateway_store::unrecorded::{UnsavedWrites as Left, UnsavedWritesFile as Note};
 }
 
 pub mod ward {
@@ -275,14 +284,17 @@ pub mod ward {
     pub mod access {}
 
     pub mod alerts {
-        pub use gateway_model::arguments::{LIFE, MESSAGE_LIFE};
+        pub use gateway_model::arguments::{
+            DEFAULT_ALERT_LIFETIME as LIFE, DEFAULT_ANNOUNCEMENT_LIFETIME as MESSAGE_LIFE,
+        };
         pub use gateway_ward::alerts::{
-            AlertError, AlertRequest, LIFE_TYPED, LONGEST_LIFE, MESSAGE_LIFE_TYPED,
+            AlertError, AlertRequest, DEFAULT_EMERGENCY_LIFETIME as LIFE_TYPED,
+            MAX_ALERT_LIFETIME as LONGEST_LIFE, MESSAGE_LIFE_TYPED,
         };
     }
 
     pub mod answering {
-        pub use gateway_ward::answering::AlarmError;
+        pub use gateway_ward::alarm_responses::AlarmError;
     }
 
     pub mod consultation {
@@ -296,18 +308,19 @@ pub mod ward {
 
     pub mod event {
         pub use gateway_model::event::{
-            Beds, Latest, MeasurementView, NO_BEAT, Picture, QuantityView, ReadingView, SampleView,
-            WardEvent, rfc3339,
+            Beds, Latest, MeasurementView, NO_BEAT, QuantityView, ReadingView, SampleView, WardEvent,
+            WardSnapshot as Picture, rfc3339,
         };
     }
 
     pub mod export {
-        pub use gateway_ward::export::{Export, Wanted};
+        pub use gateway_ward::export::{Export, ExportScope as Wanted};
     }
 
     pub mod news2 {
         pub use gateway_model::news2::{
-            ADULT, Consciousness, Impossible, LONGEST, NotAcvpu, Part, Risk, Scale, Score, Signs, Total,
+            ADULT, Consciousness, ImplausibleValue as Impossible, LONGEST, NotAcvpu, Part, Risk, Scale,
+            Score, Signs, Total,
         };
     }
 
@@ -318,7 +331,7 @@ pub mod ward {
     pub mod pairing {
         pub use gateway_model::arguments::PAGE;
         pub use gateway_ward::pairing::{
-            Invitation, LONGEST_OFFER, OFFER_LIFETIME, PAIRING_TRIES, PeopleError,
+            Invitation, MAX_OFFER_LIFETIME as LONGEST_OFFER, OFFER_LIFETIME, PAIRING_TRIES, PeopleError,
         };
     }
 
@@ -330,8 +343,8 @@ pub mod ward {
     }
 
     pub mod rehearsal {
-        pub use gateway_model::backtest::{Rehearsed, Spell};
-        pub use gateway_ward::backtest::{Bed, rehearse};
+        pub use gateway_model::backtest::{BacktestAlarm as Spell, BacktestResult as Rehearsed};
+        pub use gateway_ward::backtest::{BacktestInput as Bed, rehearse};
     }
 
     pub mod staff {
@@ -341,19 +354,21 @@ pub mod ward {
     pub mod view {
         pub use gateway_model::view::{
             AccessView, AddedChannel, AlarmCourse, AlarmList, AlarmView, AlertKind, AlertReport,
-            AttachmentView, BackupView, BedCallsView, CallsView, CentralStatus, CertificateView, ChannelKind,
-            ChannelTest, ChannelView, ClinicView, ClockSet, Compacted, Computer, ConditionCallsView,
-            ConversationView, CopyProgress, CountView, Coverage, DeviceView, DrillView, DroppedView,
-            DutyView, EcgView, EntryView, EpisodeView, GrantView, HoldView, Holder, HospitalStatus,
-            HoursKind, HoursView, ImageView, ImportView, JobView, JournalProof, KeyImportView, KeyState,
-            KeyView, LastDrillView, LegacyDeviceView, LegacyList, LegacyStatus, LimitsView, ManifestView,
-            MemberView, MessageKind, MessageState, MessageView, Missing, MonitoringView, MqttStatus,
-            News2View, NotPaired, ObservedView, OfferView, Offered, OnDuty, OwnKeyView, OwnLimit, PagesView,
-            PartView, PatientView, PersonView, PieceView, ReachView, Reading, RecoveryKeyView, RefusalView,
-            RehearsalView, ResetView, RhythmStatus, RhythmView, RotationView, Row, RuleView, SecondProgress,
-            SecondState, SecondView, SettingsView, ShiftView, ShiftsView, SignTrend, SpellView, SpotView,
-            Status, StatusView, StepView, TokenView, Trend, TrendView, UpdateView, WaveformAsked,
-            WearableView, Without,
+            AttachmentView, BacktestAlarmView as SpellView, BacktestView as RehearsalView, BackupView,
+            BedCallsView, CallsView, CentralStatus, CertificateView, ChannelKind, ChannelTest, ChannelView,
+            ClinicView, ClockSet, Compacted, Computer, ConditionCallsView, ConversationView, CopyProgress,
+            CountView, Coverage, DeviceView, DrillView, DroppedView, DutyView, EcgView, EntryView,
+            EpisodeView, GrantView, HoldView, Holder, HospitalStatus, HoursKind, HoursView, ImageView,
+            ImportView, JobView, JournalProof, KeyImportView, KeyState, KeyView, LastDrillView,
+            LegacyDeviceView, LegacyList, LegacyStatus, LimitsView, ManifestView, MemberView, MessageKind,
+            MessageState, MessageView, Missing, MonitoringView, MqttStatus, News2View,
+            NoVitalsReason as Without, NotPaired, ObservedView, OfferView, OnDuty, OwnKeyView, OwnLimit,
+            PartView, PatientView, PersonView, PieceView, ProvisioningAction as Offered, ReachView, Reading,
+            RecoveryKeyView, RefusalView, ReplicaProgress as SecondProgress, ReplicaState as SecondState,
+            ReplicaView as SecondView, ResetView, RhythmStatus, RhythmView, RotationView, Row, RuleView,
+            SettingsView, ShiftView, ShiftsView, SignTrend, SpotView, Status, StatusView, StepView,
+            TokenView, Trend, TrendView, UpdateView, WaveformAsked, WearableView,
+            WebInterfaceView as PagesView,
         };
     }
 

@@ -20,16 +20,19 @@ use gateway_model::{
     exit,
     settings::{address, length},
 };
-use gateway_store::retention::Keep;
+use gateway_store::retention::RetentionPolicy;
 pub use host::command_line::parse_duration;
 use host::{
     command_line::parse_address,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
 };
 use protocol::id::DoctorId;
 use provision::device::{CODE_LIFETIME, parse_lifetime};
 use serde::{Deserialize, Serialize};
+
+#[doc(hidden)] // Released names.
+pub use self::parse_public_address as parse_reached;
 
 /// Default port for patients.
 pub const PATIENTS_PORT: u16 = 7300;
@@ -67,7 +70,7 @@ pub struct Config {
     /// Whether to reject patient clients without post-quantum TLS key exchange, and wearables without suite 4.
     pub require_post_quantum: bool,
     /// Retention periods for vitals.
-    pub keep: Keep,
+    pub keep: RetentionPolicy,
     /// The host name or address that clients use to reach the gateway, if configured.
     pub address: Option<String>,
     /// Whether to advertise the gateway over mDNS, so that local clients find it after its address changes.
@@ -111,7 +114,7 @@ impl Config {
             secret: None,
             clock_tolerance: CLOCK_TOLERANCE,
             require_post_quantum: false,
-            keep: Keep::default(),
+            keep: RetentionPolicy::default(),
             address: None,
             mdns: true,
             code_lifetime: CODE_LIFETIME,
@@ -195,8 +198,8 @@ impl ConfigFile {
     /// Reads and parses a configuration file.
     ///
     /// # Errors
-    /// A [`Stop`] with [`Exit::Configuration`] that gives the error's location.
-    pub fn read(path: &Path) -> Result<Self, Stop> {
+    /// A [`ExitError`] with [`Exit::Configuration`] that gives the error's location.
+    pub fn read(path: &Path) -> Result<Self, ExitError> {
         let wrong = |why: String| exit::in_file(Exit::Configuration, path, why);
         let text = file::read_text(path, MAX_FILE).map_err(|error| wrong(error.to_string()))?;
         let mut read: Self = toml::from_str(&text).map_err(|error| {
@@ -240,8 +243,8 @@ impl ConfigFile {
     /// Applies the file's settings on top of `config`.
     ///
     /// # Errors
-    /// A [`Stop`] with [`Exit::Configuration`] if a value is invalid.
-    pub fn apply(&self, config: &mut Config) -> Result<(), Stop> {
+    /// A [`ExitError`] with [`Exit::Configuration`] if a value is invalid.
+    pub fn apply(&self, config: &mut Config) -> Result<(), ExitError> {
         let duration = |name: &str, text: &Option<String>, default: Duration| {
             let parsed = text.as_deref().map_or(Ok(default), parse_duration);
             parsed.map_err(|why| exit::configuration(format!("{name}: {why}")))
@@ -257,7 +260,7 @@ impl ConfigFile {
         config.secret_file = self.secret_file.clone().or_else(|| config.secret_file.take());
         config.require_post_quantum = self.require_post_quantum.unwrap_or(config.require_post_quantum);
         if let Some(address) = &self.address {
-            config.address = Some(parse_reached(address).map_err(exit::configuration)?);
+            config.address = Some(parse_public_address(address).map_err(exit::configuration)?);
         }
         config.mdns = self.mdns.unwrap_or(config.mdns);
         if let Some(text) = &self.code_lifetime {
@@ -284,7 +287,7 @@ impl ConfigFile {
 ///
 /// # Errors
 /// A message that shows the accepted formats.
-pub fn parse_reached(text: &str) -> Result<String, String> {
+pub fn parse_public_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     let is_whole = parse_address(text).is_ok();
     let is_host = !text.is_empty() && parse_address(&format!("{text}:1")).is_ok();

@@ -6,18 +6,18 @@ use anyhow::Context;
 use gateway::{
     app::Gateway,
     background::{self, Log},
-    cli::{self, Appliance, Cli, RunArgs, Verb},
+    cli::{self, Appliance, Cli, CliCommand, RunArgs},
     config::Config,
     control::client::Target,
-    second::{self, Following},
+    second::{self, ReplicaRunner},
     ward::event::WardEvent,
 };
 use host::{
     Clock,
-    command_line::{log_to_stderr, typed_as},
+    command_line::{log_to_stderr, parse_args_from},
     events::EventLines,
-    exit::{Exit, Stop},
-    plain::Form,
+    exit::{Exit, ExitError},
+    plain::OutputMode,
     signals::Signals,
 };
 use rustix::fs::{fstat, stat};
@@ -27,34 +27,34 @@ use tokio::sync::broadcast::{
 };
 
 fn main() -> ExitCode {
-    let words = cli::arranged(std::env::args_os());
-    if let Some(said) = cli::instead(&words) {
-        return ended(Err(Stop::new(Exit::Usage, said).into()));
+    let words = cli::normalise_arguments(std::env::args_os());
+    if let Some(said) = cli::hint_for_unknown_command(&words) {
+        return exit_code(Err(ExitError::new(Exit::Usage, said).into()));
     }
-    let cli: Cli = match typed_as(cli::command(), words) {
+    let cli: Cli = match parse_args_from(cli::command(), words) {
         Ok(cli) => cli,
         Err(exit) => return exit,
     };
     let form = cli.form();
-    log_to_stderr(form == Form::Screen);
+    log_to_stderr(form == OutputMode::Screen);
     let runtime = match tokio::runtime::Runtime::new().context("cannot start the runtime") {
         Ok(runtime) => runtime,
-        Err(error) => return ended(Err(error)),
+        Err(error) => return exit_code(Err(error)),
     };
-    ended(runtime.block_on(async move {
+    exit_code(runtime.block_on(async move {
         match cli.verb {
-            Some(Verb::Console { common, .. }) => attach(&common.target_of_screen()?, form).await,
+            Some(CliCommand::Console { common, .. }) => attach(&common.target_of_screen()?, form).await,
             Some(verb) => Ok(verb.carry_out().await?),
-            None if form != Form::Json => Ok(cli::open(form, &cli.run).await?),
+            None if form != OutputMode::Json => Ok(cli::open(form, &cli.run).await?),
             None => run(cli.run).await,
         }
     }))
 }
 
-async fn attach(target: &Target, form: Form) -> anyhow::Result<Exit> {
-    if form == Form::Json {
+async fn attach(target: &Target, form: OutputMode) -> anyhow::Result<Exit> {
+    if form == OutputMode::Json {
         let said = "the console needs a terminal; without one, add --plain or use: gateway status, gateway patients --json";
-        return Err(Stop::new(Exit::Usage, said).into());
+        return Err(ExitError::new(Exit::Usage, said).into());
     }
     Ok(cli::show(form, target, None).await?)
 }
@@ -63,16 +63,16 @@ async fn attach(target: &Target, form: Form) -> anyhow::Result<Exit> {
 async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     let start = args.start()?;
     let mut config = start.config()?;
-    config.secret = cli::secret_of_start(&config, args.background)?;
+    config.secret = cli::startup_secret(&config, args.background)?;
     if args.background {
-        background::leave_terminal().context("cannot detach from the terminal")?;
+        background::detach_terminal().context("cannot detach from the terminal")?;
     }
     let lines = EventLines::to_stdout();
     let mut log = None;
-    if second::follows(&config.data_dir)
-        && let Some(following) = Following::start(&config, Clock::start()).await?
+    if second::is_replica_dir(&config.data_dir)
+        && let Some(following) = ReplicaRunner::start(&config, Clock::start()).await?
     {
-        log = args.background.then(|| background::tell_ready(&config.data_dir)).transpose()?;
+        log = args.background.then(|| background::report_ready(&config.data_dir)).transpose()?;
         if !following.run(&lines).await? {
             return Ok(Exit::Done);
         }
@@ -92,7 +92,7 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     }
     let appliance = Appliance::start(&config, &lines);
     if args.background && log.is_none() {
-        log = Some(background::tell_ready(&config.data_dir)?);
+        log = Some(background::report_ready(&config.data_dir)?);
     }
     let ended = serve(&gateway, &lines, &mut events, log.as_ref()).await;
     if let Some(appliance) = appliance {
@@ -145,7 +145,7 @@ async fn serve(
     }
 }
 
-fn ended(result: anyhow::Result<Exit>) -> ExitCode {
+fn exit_code(result: anyhow::Result<Exit>) -> ExitCode {
     match result {
         Ok(exit) => exit.into(),
         Err(error) => host::exit::failed("gateway", error.as_ref()),

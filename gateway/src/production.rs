@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use gateway_model::{exit, settings::Profile};
-use host::{exit::Stop, file};
+use host::{exit::ExitError, file};
 use toml::de::DeTable;
 
 use crate::config::{Config, MAX_FILE};
 
 /// Reports every setting in the configuration file at `path` that the `production` profile rejects.
-pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
+pub(crate) fn check(config: &Config, path: &Path) -> Result<(), ExitError> {
     if config.profile != Some(Profile::Production) {
         return Ok(());
     }
@@ -21,7 +21,7 @@ pub(crate) fn check(config: &Config, path: &Path) -> Result<(), Stop> {
         unfit.extend(broker.unfit().map(|unfit| ("mqtt", number, unfit)));
     }
     unfit.extend(config.central.iter().filter_map(|central| Some(("central", 0, central.unfit()?))));
-    unfit.extend(config.score.iter().filter_map(|score| Some(("score", 0, score.unfit()?))));
+    unfit.extend(config.score.iter().filter_map(|score| Some(("score", 0, score.production_violation()?))));
     unfit.extend(config.channels.unfit());
     if unfit.is_empty() {
         return Ok(());

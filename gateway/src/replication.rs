@@ -3,25 +3,25 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use gateway_replication::{
-    folder::Inherited,
-    message::Equipment,
+    folder::InheritedSettings,
+    message::LocalFeature,
     replica::{ReplicaConfig, ReplicaServer},
 };
-use gateway_store::{keyfile, retention::Keep};
-use host::{Boxed, Clock, events::EventLines, exit::Stop};
+use gateway_store::{keyfile, retention::RetentionPolicy};
+use host::{Boxed, Clock, events::EventLines, exit::ExitError};
 
 use crate::{app::integrations::Integrations, config::Config};
 
 /// A replica that is ready for the primary's connection.
 #[derive(Debug)]
-pub struct Following(ReplicaServer);
+pub struct ReplicaRunner(ReplicaServer);
 
-impl Following {
+impl ReplicaRunner {
     /// Opens a replica's data directory. Returns `None` if it had already become the primary before it last stopped.
     ///
     /// # Errors
     /// If the directory cannot be opened, or the configuration would prevent a failover.
-    pub fn start(config: &Config, clock: Clock) -> Boxed<'_, Result<Option<Self>, Stop>> {
+    pub fn start(config: &Config, clock: Clock) -> Boxed<'_, Result<Option<Self>, ExitError>> {
         Box::pin(async move {
             // Validate now, so that an invalid setting is not first discovered during a failover.
             Integrations::validate(config)?;
@@ -29,7 +29,7 @@ impl Following {
                 id: &config.id,
                 data_dir: &config.data_dir,
                 secret: config.secret.as_ref(),
-                equipment: &|| equipment(config),
+                equipment: &|| enabled_features(config),
             };
             Ok(ReplicaServer::start(replica, clock).await?.map(Self))
         })
@@ -39,19 +39,19 @@ impl Following {
     ///
     /// # Errors
     /// If signal handlers cannot be installed.
-    pub fn run(self, lines: &EventLines) -> Boxed<'_, Result<bool, Stop>> {
+    pub fn run(self, lines: &EventLines) -> Boxed<'_, Result<bool, ExitError>> {
         self.0.run(lines)
     }
 }
 
 /// The settings that a replica inherits from this gateway.
-pub(crate) fn inherited(config: &Config) -> Inherited {
+pub(crate) fn inherited(config: &Config) -> InheritedSettings {
     let elsewhere = |listen: SocketAddr| {
         let any: IpAddr =
             if listen.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
         (!listen.ip().is_loopback()).then(|| SocketAddr::new(any, listen.port()))
     };
-    Inherited {
+    InheritedSettings {
         listen: [config.listen, config.wearable_listen].map(elsewhere),
         keep: [config.keep.all, config.keep.some],
         clock_tolerance: config.clock_tolerance,
@@ -63,26 +63,26 @@ pub(crate) fn inherited(config: &Config) -> Inherited {
 }
 
 /// Replaces the defaults with the primary's settings, if this data directory is or was a replica's.
-pub(crate) fn inherit(config: &mut Config) -> Result<(), Stop> {
-    let Some(first) = Inherited::load(&config.data_dir)? else { return Ok(()) };
+pub(crate) fn inherit(config: &mut Config) -> Result<(), ExitError> {
+    let Some(first) = InheritedSettings::load(&config.data_dir)? else { return Ok(()) };
     let ([patients, wearables], [all, some]) = (first.listen, first.keep);
     config.listen = patients.unwrap_or(config.listen);
     config.wearable_listen = wearables.unwrap_or(config.wearable_listen);
-    config.keep = Keep { all, some };
+    config.keep = RetentionPolicy { all, some };
     (config.clock_tolerance, config.code_lifetime) = (first.clock_tolerance, first.code_lifetime);
     (config.require_post_quantum, config.mdns) = (first.require_post_quantum, first.mdns);
     config.profile = first.profile;
     Ok(())
 }
 
-pub(crate) fn equipment(config: &Config) -> Vec<Equipment> {
+pub(crate) fn enabled_features(config: &Config) -> Vec<LocalFeature> {
     let all = [
-        (Equipment::Channels, !config.channels.is_empty()),
-        (Equipment::Brokers, !config.mqtt.is_empty()),
-        (Equipment::OldDevices, config.legacy.listen.is_some()),
-        (Equipment::Metrics, config.metrics.listen.is_some()),
-        (Equipment::Scores, config.score.is_some()),
-        (Equipment::KeyProtection, keyfile::takes_secret(&config.data_dir)),
+        (LocalFeature::Channels, !config.channels.is_empty()),
+        (LocalFeature::Brokers, !config.mqtt.is_empty()),
+        (LocalFeature::OldDevices, config.legacy.listen.is_some()),
+        (LocalFeature::Metrics, config.metrics.listen.is_some()),
+        (LocalFeature::Scores, config.score.is_some()),
+        (LocalFeature::KeyProtection, keyfile::takes_secret(&config.data_dir)),
     ];
     all.into_iter().filter_map(|(one, is_there)| is_there.then_some(one)).collect()
 }
@@ -96,7 +96,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let mut config = Config::new("D001".parse().unwrap(), folder.path().into());
         config.central = Some(toml::from_str("clinic = ''\nnats = []").unwrap());
-        let error = Following::start(&config, Clock::start()).await.unwrap_err();
+        let error = ReplicaRunner::start(&config, Clock::start()).await.unwrap_err();
         assert!(error.to_string().starts_with("[central]"), "{error}");
     }
 }

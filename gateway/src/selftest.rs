@@ -19,7 +19,7 @@ use gateway_model::exit;
 use host::{
     Clock,
     entropy::system_rng,
-    exit::{Exit, Stop, written},
+    exit::{Exit, ExitError, written},
 };
 use serde::Serialize;
 
@@ -75,30 +75,30 @@ struct Operation {
 /// Runs every known-answer suite and prints the results.
 ///
 /// # Errors
-/// A [`Stop`] with [`Exit::Failed`] that names every primitive that failed.
-pub(crate) fn run(json: bool, is_wide: bool) -> Result<Exit, Stop> {
+/// A [`ExitError`] with [`Exit::Failed`] that names every primitive that failed.
+pub(crate) fn run(json: bool, is_wide: bool) -> Result<Exit, ExitError> {
     let mut out = io::stdout().lock();
     if json {
         let report = check(SUITES, is_wide, &mut io::sink())?;
-        say(&mut out, &serde_json::to_string(&report).unwrap_or_default())?;
+        print_line(&mut out, &serde_json::to_string(&report).unwrap_or_default())?;
         report.verdict()
     } else {
         let report = check(SUITES, is_wide, &mut out)?;
         let exit = report.verdict()?;
         let summary =
             format!("\nAll {} answers are right: this program may be used on this machine.", report.run);
-        say(&mut out, &summary)?;
+        print_line(&mut out, &summary)?;
         Ok(exit)
     }
 }
 
-fn check(suites: &[Suite], is_wide: bool, out: &mut impl Write) -> Result<Report, Stop> {
+fn check(suites: &[Suite], is_wide: bool, out: &mut impl Write) -> Result<Report, ExitError> {
     let clock = Clock::start();
     let width = |text: fn(&Suite) -> &'static str| suites.iter().map(text).map(str::len).max().unwrap_or(0);
     let widths = [width(|suite| suite.name), width(|suite| suite.origin), width(|suite| suite.used_for)];
     let sizes = |sizes| if is_wide { sizes } else { "" };
     let heads = ["PRIMITIVE", "VECTORS", "RUN", "SKIP", "MS", "USED FOR", sizes("BYTES")];
-    say(out, &row(widths, heads))?;
+    print_line(out, &row(widths, heads))?;
     let mut results = Vec::new();
     for suite in suites {
         let report = SuiteReport::of(suite, &clock);
@@ -108,7 +108,7 @@ fn check(suites: &[Suite], is_wide: bool, out: &mut impl Write) -> Result<Report
         };
         let ms = format!("{:.1}", report.ms);
         let cells = [suite.name, suite.origin, &run, &skipped, &ms, suite.used_for, sizes(suite.sizes)];
-        say(out, &row(widths, cells))?;
+        print_line(out, &row(widths, cells))?;
         results.push(report);
     }
     let mut report = Report {
@@ -121,16 +121,16 @@ fn check(suites: &[Suite], is_wide: bool, out: &mut impl Write) -> Result<Report
     };
     let [run, skipped, ms] =
         [report.run.to_string(), report.skipped.to_string(), format!("{:.1}", report.ms)];
-    say(out, &row(widths, ["total", "", &run, &skipped, &ms, "", ""]))?;
+    print_line(out, &row(widths, ["total", "", &run, &skipped, &ms, "", ""]))?;
     for (reason, count) in report.reasons() {
-        say(out, &format!("skipped {count}: {reason}"))?;
+        print_line(out, &format!("skipped {count}: {reason}"))?;
     }
     if report.passed {
-        say(out, &format!("\n{:<24}  {:>5}  {:>12}", "OPERATION", "BYTES", "MICROSECONDS"))?;
+        print_line(out, &format!("\n{:<24}  {:>5}  {:>12}", "OPERATION", "BYTES", "MICROSECONDS"))?;
         let mut said = Ok(());
         report.operations = operations(&clock, |Operation { name, bytes, us }| {
             if said.is_ok() {
-                said = say(out, &format!("{name:<24}  {bytes:>5}  {us:>12.2}"));
+                said = print_line(out, &format!("{name:<24}  {bytes:>5}  {us:>12.2}"));
             }
         });
         said?;
@@ -139,7 +139,7 @@ fn check(suites: &[Suite], is_wide: bool, out: &mut impl Write) -> Result<Report
 }
 
 /// Prints a line and flushes it.
-fn say(out: &mut impl Write, line: &str) -> Result<(), Stop> {
+fn print_line(out: &mut impl Write, line: &str) -> Result<(), ExitError> {
     written(writeln!(out, "{line}").and_then(|()| out.flush()))
 }
 
@@ -162,7 +162,7 @@ impl Report {
         reasons
     }
 
-    fn verdict(&self) -> Result<Exit, Stop> {
+    fn verdict(&self) -> Result<Exit, ExitError> {
         let wrong: Vec<&str> = self.suites.iter().filter_map(|suite| suite.failure.as_deref()).collect();
         if wrong.is_empty() {
             return Ok(Exit::Done);
@@ -287,7 +287,7 @@ mod tests {
         let said = String::from_utf8(out).unwrap();
 
         let stop = report.verdict().unwrap_err();
-        assert_eq!(Stop::exit_of(&stop), Exit::Failed);
+        assert_eq!(ExitError::exit_of(&stop), Exit::Failed);
         let failure = "SHA-256 (NIST CAVP), vector 1: digest mismatch";
         assert!(stop.to_string().ends_with(failure), "{stop}");
         assert_eq!(report.suites[0].failure.as_deref(), Some(failure));

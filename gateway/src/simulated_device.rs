@@ -6,7 +6,7 @@ use std::{net::Ipv4Addr, sync::Arc};
 use anyhow::Context;
 use gateway_ingest::station::Station;
 use gateway_model::{actor::Actor, settings::WebListen, view::JobView};
-use gateway_ward::provisioning::Plan;
+use gateway_ward::provisioning::ProvisioningPlan;
 use host::{
     Clock,
     drive::ClientLink,
@@ -15,7 +15,7 @@ use host::{
 use protocol::{
     credential::ClientKind,
     endpoint::client::{ClientEndpoint, Event},
-    handshake::{Channel, Terms},
+    handshake::{Channel, ClientOptions},
     id::{ClientId, DeviceId},
     time::ClockFlag,
 };
@@ -43,7 +43,7 @@ pub(crate) async fn simulate(by: &Actor) -> anyhow::Result<JobView> {
         link.inspect_err(|_| device.failed(Failure::ConnectionTest)).ok()
     });
     let station = Station::new(Arc::clone(mock.ward()), mock.facts().clone());
-    let done = station.provision(scan.into(), Some(Plan::default()), by).await;
+    let done = station.provision(scan.into(), Some(ProvisioningPlan::default()), by).await;
     testing.abort();
     mock.stop().await;
     Ok(JobView { patient: None, ..done? })
@@ -67,7 +67,7 @@ pub(crate) fn wearable(serial: &str, clock: Clock) -> anyhow::Result<(Provisione
 pub(crate) async fn log_in(push: Push, clock: Clock) -> anyhow::Result<ClientLink<TcpStream>> {
     let Push { granted, configuration, .. } = push;
     let stream = TcpStream::connect(configuration.address()).await?;
-    let terms = Terms::of(ClientKind::Wearable, Channel::Plain, ClockFlag::Unsynced);
+    let terms = ClientOptions::of(ClientKind::Wearable, Channel::Plain, ClockFlag::Unsynced);
     let (identity, gateway) = (granted.identity.into(), granted.gateway);
     let endpoint = ClientEndpoint::connect(identity, gateway, None, terms, clock.now(), &mut system_rng())?;
     let mut link = ClientLink::new(stream, endpoint, clock);

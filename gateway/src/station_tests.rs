@@ -9,12 +9,12 @@ use std::{
 };
 
 use crypto::identity::SigningKey;
-use gateway_ingest::station::{MINUTE, Station, Target, WRONG_CODES};
-use gateway_model::{actor::Actor, view::Offered};
-use gateway_ward::{Ward, provisioning::Plan};
+use gateway_ingest::station::{MAX_WRONG_CODES, MINUTE, Station, Target};
+use gateway_model::{actor::Actor, view::ProvisioningAction};
+use gateway_ward::{Ward, provisioning::ProvisioningPlan};
 use host::{
     Clock,
-    clock::{Machine, TimeSource},
+    clock::{SystemTimeSource, TimeSource},
     entropy::system_rng,
 };
 use protocol::{
@@ -44,29 +44,29 @@ const DAY: u64 = 86_400;
 
 /// The system clock plus an adjustable offset in seconds.
 #[derive(Debug, Default)]
-struct Ahead(AtomicU64);
+struct OffsetClock(AtomicU64);
 
-impl TimeSource for Ahead {
+impl TimeSource for OffsetClock {
     fn age(&self) -> Duration {
-        Machine.age() + Duration::from_secs(self.0.load(Ordering::SeqCst))
+        SystemTimeSource.age() + Duration::from_secs(self.0.load(Ordering::SeqCst))
     }
 
     fn wall(&self) -> UnixMillis {
-        Machine.wall() + Duration::from_secs(self.0.load(Ordering::SeqCst))
+        SystemTimeSource.wall() + Duration::from_secs(self.0.load(Ordering::SeqCst))
     }
 }
 
-struct Bench {
+struct Harness {
     gateway: Gateway,
     station: Arc<Station>,
-    ahead: &'static Ahead,
+    ahead: &'static OffsetClock,
     config: Config,
     folder: TempDir,
 }
 
 type Device = (Provisioner, mpsc::Receiver<Push>);
 
-fn by() -> Actor {
+fn test_actor() -> Actor {
     Actor::program("a test")
 }
 
@@ -80,14 +80,14 @@ async fn scanned((device, _): &Device) -> Target {
     Scan::parse(&view.qr_code_data.unwrap()).unwrap().into()
 }
 
-impl Bench {
+impl Harness {
     async fn new() -> Self {
         let folder = TempDir::new().unwrap();
         let config = Config { code_lifetime: 5 * MINUTE, ..mock_config(&folder).unwrap() };
         Self::start(config, folder, Box::leak(Box::default())).await
     }
 
-    async fn start(mut config: Config, folder: TempDir, ahead: &'static Ahead) -> Self {
+    async fn start(mut config: Config, folder: TempDir, ahead: &'static OffsetClock) -> Self {
         let gateway = Gateway::start(&config, Clock::start_by(ahead)).await.unwrap();
         config.wearable_listen = gateway.facts().wearables;
         let station = Station::new(Arc::clone(gateway.ward()), gateway.facts().clone());
@@ -103,7 +103,7 @@ impl Bench {
         self.gateway.ward()
     }
 
-    fn pass(&self, seconds: u64) {
+    fn advance_clock(&self, seconds: u64) {
         self.ahead.0.fetch_add(seconds, Ordering::SeqCst);
     }
 
@@ -112,7 +112,7 @@ impl Bench {
     }
 
     /// Plays a successful device: receives its configuration and passes the connection test.
-    async fn test(&self, (device, pushes): &mut Device) -> Configuration {
+    async fn pass_connection_test(&self, (device, pushes): &mut Device) -> Configuration {
         let push = pushes.recv().await.unwrap();
         let configuration = push.configuration.clone();
         log_in(push, Clock::start_by(self.ahead)).await.unwrap();
@@ -120,16 +120,16 @@ impl Bench {
         configuration
     }
 
-    async fn provision(&self, device: &mut Device, plan: Option<Plan>) -> Configuration {
-        let (target, by) = (scanned(device).await, by());
+    async fn provision(&self, device: &mut Device, plan: Option<ProvisioningPlan>) -> Configuration {
+        let (target, by) = (scanned(device).await, test_actor());
         let station = async { self.station.provision(target, plan, &by).await.unwrap() };
-        let (view, configuration) = tokio::join!(station, Box::pin(self.test(device)));
-        assert_eq!((view.state, view.actions), (State::Provisioned, vec![Offered::Start]));
+        let (view, configuration) = tokio::join!(station, Box::pin(self.pass_connection_test(device)));
+        assert_eq!((view.state, view.actions), (State::Provisioned, vec![ProvisioningAction::Start]));
         configuration
     }
 
-    async fn refusal(&self, target: Target, plan: Option<Plan>) -> &'static str {
-        self.station.provision(target, plan, &by()).await.unwrap_err().kind().as_str()
+    async fn refusal(&self, target: Target, plan: Option<ProvisioningPlan>) -> &'static str {
+        self.station.provision(target, plan, &test_actor()).await.unwrap_err().kind().as_str()
     }
 
     /// Runs a query directly on the encrypted database, as an auditor would.
@@ -142,18 +142,18 @@ impl Bench {
     }
 }
 
-fn new_bed() -> Option<Plan> {
-    Some(Plan::default())
+fn new_bed() -> Option<ProvisioningPlan> {
+    Some(ProvisioningPlan::default())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn audit_views_list_all_nine_events_without_the_code() {
-    let bench = Bench::new().await;
+    let bench = Harness::new().await;
     let mut device = bench.device("W1");
     let code = scanned(&device).await.shown.code.to_string();
     bench.provision(&mut device, new_bed()).await;
-    bench.station.reprovision("W1", Plan::default(), true, &by()).await.unwrap();
-    bench.station.cancel(&by()).await.unwrap();
+    bench.station.reprovision("W1", ProvisioningPlan::default(), true, &test_actor()).await.unwrap();
+    bench.station.cancel(&test_actor()).await.unwrap();
     let nine = "provisioning_mode_entered 1,pairing_code_generated 1,pairing_code_validated 1,configuration_received 1,\
                 configuration_applied 1,connection_tested 1,provisioning_completed 1,reprovisioning_started 1,provisioning_failed 0";
     for view in ["provisioning_events", "security_audit_log"] {
@@ -178,20 +178,23 @@ async fn audit_views_list_all_nine_events_without_the_code() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn code_requires_a_start_and_expires_by_gateway_lifetime() {
-    let bench = Bench::new().await;
+    let bench = Harness::new().await;
     let device = bench.device("W1");
-    assert_eq!(bench.station.view(&by()).actions, [Offered::Start]);
+    assert_eq!(bench.station.view(&test_actor()).actions, [ProvisioningAction::Start]);
     assert_eq!(bench.refusal(scanned(&device).await, None).await, "not_started");
-    let started = bench.station.start(Plan::default(), &by()).await.unwrap();
-    assert_eq!(started.actions, [Offered::Scan, Offered::Enter, Offered::Cancel]);
-    bench.pass(300);
+    let started = bench.station.start(ProvisioningPlan::default(), &test_actor()).await.unwrap();
+    assert_eq!(
+        started.actions,
+        [ProvisioningAction::Scan, ProvisioningAction::Enter, ProvisioningAction::Cancel]
+    );
+    bench.advance_clock(300);
     assert_eq!(bench.refusal(scanned(&device).await, None).await, "not_started");
     assert_eq!(
         bench.refusal(scanned(&device).await, new_bed()).await,
         "pairing_code_expired",
         "the gateway's lifetime applies, although the device allows 5 more minutes"
     );
-    assert_eq!(bench.station.retry(&by()).await.unwrap_err().kind().as_str(), "not_now");
+    assert_eq!(bench.station.retry(&test_actor()).await.unwrap_err().kind().as_str(), "not_now");
     assert_eq!(
         bench.ward().admissions().people(true).await.unwrap().len(),
         0,
@@ -201,7 +204,7 @@ async fn code_requires_a_start_and_expires_by_gateway_lifetime() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_use_of_one_code_succeeds_once() {
-    let bench = Bench::new().await;
+    let bench = Harness::new().await;
     let mut device = bench.device("W1");
     let target = scanned(&device).await;
     let all: JoinSet<_> = (0..50)
@@ -216,21 +219,21 @@ async fn concurrent_use_of_one_code_succeeds_once() {
             }
         })
         .collect();
-    bench.test(&mut device).await;
+    bench.pass_connection_test(&mut device).await;
     assert_eq!(all.join_all().await.into_iter().flatten().collect::<Vec<_>>(), ["invalid_pairing_code"; 49]);
     assert_eq!(bench.ward().provisioning().devices().await.unwrap().len(), 1);
-    for _ in 0..WRONG_CODES {
+    for _ in 0..MAX_WRONG_CODES {
         assert_eq!(bench.refusal(target.clone(), new_bed()).await, "invalid_pairing_code");
     }
     assert_eq!(bench.refusal(target, new_bed()).await, "locked");
-    bench.pass(60);
+    bench.advance_clock(60);
     let second = bench.provision(&mut bench.device("W2"), new_bed()).await;
     assert_eq!(second.bed_id, "P002", "an occupied bed is never reused");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn broken_connection_gets_three_attempts_then_manual_retry() {
-    let bench = Bench::new().await;
+    let bench = Harness::new().await;
     let mut device = bench.device("W1");
     let (target, line) = (scanned(&device).await, TcpListener::bind("127.0.0.1:0").await.unwrap());
     let (real, address) = (target.address.unwrap(), line.local_addr().ok());
@@ -243,26 +246,29 @@ async fn broken_connection_gets_three_attempts_then_manual_retry() {
             .await
     });
     assert_eq!(bench.refusal(Target { address, ..target }, new_bed()).await, "network_error");
-    let (view, by) = (bench.station.view(&by()), by());
+    let (view, by) = (bench.station.view(&test_actor()), test_actor());
     assert_eq!(
         (view.state, view.attempts, view.error),
         (State::Error, 3, Some(Failure::Network.to_string()))
     );
-    assert_eq!(view.actions, [Offered::Start, Offered::Retry, Offered::Cancel]);
-    bench.pass(120);
+    assert_eq!(
+        view.actions,
+        [ProvisioningAction::Start, ProvisioningAction::Retry, ProvisioningAction::Cancel]
+    );
+    bench.advance_clock(120);
     let retried = async { bench.station.retry(&by).await.unwrap() };
-    assert_eq!(tokio::join!(retried, bench.test(&mut device)).0.attempts, 1);
+    assert_eq!(tokio::join!(retried, bench.pass_connection_test(&mut device)).0.attempts, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn provisioning_completes_across_a_gateway_restart() {
-    let bench = Bench::new().await;
+    let bench = Harness::new().await;
     let mut device = bench.device("W1");
     let (station, target) = (Arc::clone(&bench.station), scanned(&device).await);
     let selector = target.shown.code.selector;
-    tokio::spawn(async move { station.provision(target, new_bed(), &by()).await });
+    tokio::spawn(async move { station.provision(target, new_bed(), &test_actor()).await });
     let push = device.1.recv().await.unwrap();
-    assert_eq!(bench.station.view(&by()).actions, []);
+    assert_eq!(bench.station.view(&test_actor()).actions, []);
     assert!(
         bench.ward().sessions().spend_guess(selector).await.is_err(),
         "a provisioning code cannot be used for pairing"
@@ -278,7 +284,7 @@ async fn provisioning_completes_across_a_gateway_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cancel_invalidates_a_configuration_that_failed_its_test() {
-    let bench = Bench::new().await;
+    let bench = Harness::new().await;
     let mut device = bench.device("W1");
     let target = scanned(&device).await;
     let fails =
@@ -289,37 +295,48 @@ async fn cancel_invalidates_a_configuration_that_failed_its_test() {
         bench.audit("SELECT event_type FROM provisioning_events WHERE NOT success"),
         ["connection_tested", "provisioning_failed"]
     );
-    bench.station.cancel(&by()).await.unwrap();
+    bench.station.cancel(&test_actor()).await.unwrap();
     assert!(log_in(push, Clock::start()).await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reprovisioning_checks_the_device_and_revokes_its_certificate() {
-    let bench = Bench::new().await;
+    let bench = Harness::new().await;
     let (mut device, other) = (bench.device("W1"), bench.device("W2"));
-    bench.pass(DAY);
+    bench.advance_clock(DAY);
     let old = bench.provision(&mut device, new_bed()).await;
     // Set the clock back, as if it had been a day ahead.
     bench.ahead.0.store(0, Ordering::SeqCst);
     assert_eq!(bench.refusal(scanned(&device).await, new_bed()).await, "already_paired");
     assert_eq!(
-        bench.station.reprovision("w1", Plan::default(), false, &by()).await.unwrap_err().kind().as_str(),
+        bench
+            .station
+            .reprovision("w1", ProvisioningPlan::default(), false, &test_actor())
+            .await
+            .unwrap_err()
+            .kind()
+            .as_str(),
         "unconfirmed"
     );
     assert_eq!(
-        bench.station.reprovision("w1", Plan::default(), true, &by()).await.unwrap().state,
+        bench
+            .station
+            .reprovision("w1", ProvisioningPlan::default(), true, &test_actor())
+            .await
+            .unwrap()
+            .state,
         State::Reprovisioning
     );
     assert_eq!(bench.refusal(scanned(&other).await, None).await, "other_device");
     bench.ward().provisioning().verify_certificate(&old.client_certificate).unwrap();
-    let named_again = Plan { patient: "P001".parse().ok(), ..Plan::default() };
+    let named_again = ProvisioningPlan { patient: "P001".parse().ok(), ..ProvisioningPlan::default() };
     let new = bench.provision(&mut device, Some(named_again)).await;
     assert!(new.bed_id == old.bed_id && new.timestamp > old.timestamp);
     assert_eq!(
         bench.ward().provisioning().verify_certificate(&old.client_certificate),
         Err(CertificateError::Revoked.into())
     );
-    bench.ward().provisioning().reset_device("W1", true, &by()).await.unwrap();
+    bench.ward().provisioning().reset_device("W1", true, &test_actor()).await.unwrap();
     assert_eq!(
         bench.ward().provisioning().verify_certificate(&new.client_certificate),
         Err(CertificateError::Revoked.into())
@@ -332,7 +349,7 @@ async fn reprovisioning_checks_the_device_and_revokes_its_certificate() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn certificate_has_30_day_warning_and_90_day_grace() {
-    let mut bench = Bench::new().await;
+    let mut bench = Harness::new().await;
     let own = bench.provision(&mut bench.device("W1"), new_bed()).await.certificate().unwrap();
     for (day, status) in [
         (334, Status::Valid),
@@ -360,7 +377,7 @@ async fn certificate_has_30_day_warning_and_90_day_grace() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn foreign_and_self_signed_certificates_are_rejected() {
-    let bench = Bench::new().await;
+    let bench = Harness::new().await;
     let key = SigningKey::generate(&mut system_rng());
     // A foreign CA that uses the same name as this gateway's.
     let other = Authority::new(bench.ward().identity().gateway, &key).unwrap();
@@ -381,7 +398,7 @@ async fn foreign_and_self_signed_certificates_are_rejected() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn serial_number_must_match_the_manifest_and_csv_row() {
-    let bench = Bench::new().await;
+    let bench = Harness::new().await;
     let (mut made, impostor) = (bench.device("SN-1"), bench.device("sn-1"));
     let Some(ClientId::Wearable(device)) = scanned(&made).await.shown.claims.unwrap().identity.id else {
         panic!()
@@ -394,9 +411,11 @@ async fn serial_number_must_match_the_manifest_and_csv_row() {
         simulated: true,
     };
     let wrong = Manifest { device: protocol::id::DeviceId::from_bytes([1; 16]), ..manifest.clone() };
-    bench.ward().provisioning().import_manifest(wrong, false, &by()).await.unwrap();
-    assert!(bench.ward().provisioning().import_manifest(manifest.clone(), false, &by()).await.is_err());
-    bench.ward().provisioning().import_manifest(manifest, true, &by()).await.unwrap();
+    bench.ward().provisioning().import_manifest(wrong, false, &test_actor()).await.unwrap();
+    assert!(
+        bench.ward().provisioning().import_manifest(manifest.clone(), false, &test_actor()).await.is_err()
+    );
+    bench.ward().provisioning().import_manifest(manifest, true, &test_actor()).await.unwrap();
     let states = async || {
         bench
             .ward()
@@ -420,8 +439,8 @@ async fn serial_number_must_match_the_manifest_and_csv_row() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pending_assignment_is_not_reused_for_another_device() {
-    let bench = Bench::new().await;
-    let whose = |id: &str| Plan { patient: id.parse().ok(), ..Plan::default() };
+    let bench = Harness::new().await;
+    let whose = |id: &str| ProvisioningPlan { patient: id.parse().ok(), ..ProvisioningPlan::default() };
     let (first, next) = (bench.device("W1"), bench.device("W2"));
     assert_eq!(bench.refusal(scanned(&first).await, Some(whose("P001"))).await, "unknown");
     assert_eq!(
@@ -434,26 +453,26 @@ async fn pending_assignment_is_not_reused_for_another_device() {
         "not_started",
         "the device was meant for P001"
     );
-    bench.station.start(whose("P001"), &by()).await.unwrap();
+    bench.station.start(whose("P001"), &test_actor()).await.unwrap();
     assert_eq!(bench.refusal(scanned(&first).await, None).await, "unknown");
     assert_eq!(
-        bench.station.start(whose("P002"), &by()).await.unwrap_err().kind().as_str(),
+        bench.station.start(whose("P002"), &test_actor()).await.unwrap_err().kind().as_str(),
         "not_now",
         "a second window cannot replace the pending assignment"
     );
-    bench.pass(300);
+    bench.advance_clock(300);
     assert_eq!(
         bench.refusal(scanned(&next).await, new_bed()).await,
         "not_started",
         "the next device does not go to a new bed either"
     );
-    bench.station.cancel(&by()).await.unwrap();
+    bench.station.cancel(&test_actor()).await.unwrap();
     bench.provision(&mut bench.device("W3"), new_bed()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn late_device_is_accepted_only_until_the_next_job_starts() {
-    let bench = Bench::new().await;
+    let bench = Harness::new().await;
     let failed = async |serial| {
         let mut device = bench.device(serial);
         let target = scanned(&device).await;
@@ -464,5 +483,5 @@ async fn late_device_is_accepted_only_until_the_next_job_starts() {
     let (first, second) = (failed("W1").await, failed("W2").await);
     assert!(log_in(first, Clock::start()).await.is_err());
     log_in(second, Clock::start()).await.unwrap();
-    assert_eq!(bench.station.cancel(&by()).await.unwrap().state, State::Provisioned);
+    assert_eq!(bench.station.cancel(&test_actor()).await.unwrap().state, State::Provisioned);
 }

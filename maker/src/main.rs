@@ -6,7 +6,7 @@ use anyhow::Context;
 use check_device::CheckArgs;
 use clap::Parser;
 use host::{
-    command_line::{log_to_stderr, typed},
+    command_line::{log_to_stderr, parse_args},
     exit::Exit,
 };
 use maker::{
@@ -23,7 +23,7 @@ use maker::{
                   maker factory --serial SN-000123 --key maker --label label.svg\n  \
                   maker firmware sign app.bin --key maker --hardware vitalward-sim --version 2 --out v2.img"
 )]
-enum Verb {
+enum MakerCommand {
     /// Sign and verify firmware images
     Firmware(FirmwareArgs),
     /// Create a device's identity, signed manifest and label
@@ -33,22 +33,22 @@ enum Verb {
 }
 
 fn main() -> ExitCode {
-    let verb = match typed() {
+    let verb = match parse_args() {
         Ok(verb) => verb,
         Err(exit) => return exit,
     };
     log_to_stderr(false);
-    match carry_out(verb) {
+    match execute(verb) {
         Ok(exit) => exit.into(),
         Err(error) => host::exit::failed("maker", error.as_ref()),
     }
 }
 
-fn carry_out(verb: Verb) -> anyhow::Result<Exit> {
+fn execute(verb: MakerCommand) -> anyhow::Result<Exit> {
     match verb {
-        Verb::Firmware(args) => firmware::run(&args, &mut io::stdout()).map(|()| Exit::Done),
-        Verb::Factory(args) => factory::run(&args, &mut io::stdout()).map(|()| Exit::Done),
-        Verb::CheckDevice(args) => {
+        MakerCommand::Firmware(args) => firmware::run(&args, &mut io::stdout()).map(|()| Exit::Done),
+        MakerCommand::Factory(args) => factory::run(&args, &mut io::stdout()).map(|()| Exit::Done),
+        MakerCommand::CheckDevice(args) => {
             let runtime =
                 tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start")?;
             Ok(runtime.block_on(args.carry_out())?)

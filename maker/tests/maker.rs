@@ -4,7 +4,7 @@
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use clap::Parser;
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 use maker::{
     factory::{self, FactoryArgs},
     firmware::{self, FirmwareArgs},
@@ -13,36 +13,36 @@ use serde_json::Value;
 
 /// The manufacturer's commands, parsed under any program name.
 #[derive(Parser)]
-enum Verb {
+enum MakerCommand {
     Firmware(FirmwareArgs),
     Factory(FactoryArgs),
 }
 
 /// Runs a command line in which `@name` is a file in `folder`. Returns its output, or its exit status and error
 /// message.
-fn type_in(folder: &Path, line: &str) -> Result<String, (Exit, String)> {
+fn run_command(folder: &Path, line: &str) -> Result<String, (Exit, String)> {
     let place = |word: &str| match word.strip_prefix('@') {
         Some(name) => folder.join(name).display().to_string(),
         None => word.to_owned(),
     };
-    let verb =
-        Verb::try_parse_from(line.split(' ').map(place)).map_err(|error| (Exit::Usage, error.to_string()))?;
+    let verb = MakerCommand::try_parse_from(line.split(' ').map(place))
+        .map_err(|error| (Exit::Usage, error.to_string()))?;
     let mut out = Vec::new();
     let done = match verb {
-        Verb::Firmware(args) => firmware::run(&args, &mut out),
-        Verb::Factory(args) => factory::run(&args, &mut out),
+        MakerCommand::Firmware(args) => firmware::run(&args, &mut out),
+        MakerCommand::Factory(args) => factory::run(&args, &mut out),
     };
     done.map(|()| String::from_utf8(out).unwrap())
-        .map_err(|error| (Stop::exit_of(error.as_ref()), format!("{error:#}")))
+        .map_err(|error| (ExitError::exit_of(error.as_ref()), format!("{error:#}")))
 }
 
 fn json(folder: &Path, line: &str) -> Value {
-    serde_json::from_str(&type_in(folder, line).unwrap()).unwrap()
+    serde_json::from_str(&run_command(folder, line).unwrap()).unwrap()
 }
 
 #[track_caller]
 fn refused(folder: &Path, line: &str, exit: Exit, part: &str) {
-    let (ended, said) = type_in(folder, line).unwrap_err();
+    let (ended, said) = run_command(folder, line).unwrap_err();
     assert!(ended == exit && said.contains(part), "{line}: {ended:?} {said}");
 }
 
@@ -69,7 +69,7 @@ fn signed_image_verifies_only_if_unaltered() {
     );
     assert_eq!(signed["maker"], made["maker"]);
     assert_eq!(json(at, "wearable firmware verify @v7.img --key @maker.pub --json"), signed);
-    let said = type_in(at, "wearable firmware verify @v7.img --key @maker.pub").unwrap();
+    let said = run_command(at, "wearable firmware verify @v7.img --key @maker.pub").unwrap();
     assert!(said.contains("good, version 7 for lm3s6965, 5000 bytes"), "{said}");
     let image = fs::read(at.join("v7.img")).unwrap();
     assert_eq!(image[image.len() - 5_000..], [7; 5_000]);
@@ -90,7 +90,7 @@ fn signed_image_verifies_only_if_unaltered() {
     fs::write(at.join("other.img"), vec![0; 3 << 20]).unwrap();
     refused(at, verify, Exit::Usage, "is longer than");
 
-    type_in(at, "wearable firmware keygen --out @second").unwrap();
+    run_command(at, "wearable firmware keygen --out @second").unwrap();
     refused(
         at,
         "wearable firmware verify @v7.img --key @second.pub",
@@ -104,7 +104,7 @@ fn wrong_keys_and_overwrites_are_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     fs::write(at.join("built.bin"), b"body").unwrap();
-    type_in(at, "wearable firmware keygen --out @maker").unwrap();
+    run_command(at, "wearable firmware keygen --out @maker").unwrap();
     let secret = fs::read(at.join("maker")).unwrap();
     refused(at, "wearable firmware keygen --out @maker", Exit::Usage, "will not be overwritten");
     fs::remove_file(at.join("maker")).unwrap();
@@ -116,13 +116,13 @@ fn wrong_keys_and_overwrites_are_rejected() {
     refused(at, "wearable firmware keygen --out @maker", Exit::Usage, "maker.pub");
     assert!(!at.join("maker").exists(), "no private key may remain without its public key");
     fs::remove_file(at.join("maker.pub")).unwrap();
-    type_in(at, "wearable firmware keygen --out @maker").unwrap();
+    run_command(at, "wearable firmware keygen --out @maker").unwrap();
     fs::remove_file(at.join("maker")).unwrap();
     fs::write(at.join("maker"), &secret).unwrap();
     let sign = "wearable firmware sign @built.bin --key @maker --hardware b --version 1 --out @a.img";
     refused(at, sign, Exit::Configuration, "chmod go-rwx");
     fs::set_permissions(at.join("maker"), fs::Permissions::from_mode(0o600)).unwrap();
-    type_in(at, sign).unwrap();
+    run_command(at, sign).unwrap();
     refused(at, sign, Exit::Usage, "a.img exists");
 
     refused(at, "wearable firmware verify @a.img --key @maker", Exit::Usage, "is a private key");
@@ -157,8 +157,8 @@ fn keys_and_manifests_accept_bom_crlf_and_utf16() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     fs::write(at.join("built.bin"), b"body").unwrap();
-    type_in(at, "wearable firmware keygen --out @maker").unwrap();
-    type_in(
+    run_command(at, "wearable firmware keygen --out @maker").unwrap();
+    run_command(
         at,
         "wearable factory --serial SN-1 --key @maker --label @l.svg --manifest @m.json --data-dir @d",
     )
@@ -175,9 +175,9 @@ fn keys_and_manifests_accept_bom_crlf_and_utf16() {
         ["maker", "maker.pub", "m.json"].into_iter().for_each(|name| save_again(name, save));
         let sign =
             format!("wearable firmware sign @built.bin --key @maker --hardware b --version 1 --out @{image}");
-        type_in(at, &sign).unwrap();
-        type_in(at, &format!("wearable firmware verify @{image} --key @maker.pub")).unwrap();
-        type_in(at, "wearable factory --check @m.json --key @maker.pub").unwrap();
+        run_command(at, &sign).unwrap();
+        run_command(at, &format!("wearable firmware verify @{image} --key @maker.pub")).unwrap();
+        run_command(at, "wearable factory --check @m.json --key @maker.pub").unwrap();
     }
 }
 
@@ -206,7 +206,7 @@ fn scan(svg: &str, which: usize) -> String {
 fn factory_creates_a_device_with_manifest_and_label() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
-    type_in(at, "wearable firmware keygen --out @maker").unwrap();
+    run_command(at, "wearable firmware keygen --out @maker").unwrap();
     let make = "wearable factory --serial SN-000042 --key @maker --label @out.svg --manifest @out.json --data-dir @device";
     let made = json(at, &format!("{make} --json"));
     assert_eq!((&made["serial"], &made["simulated"]), (&"SN-000042".into(), &true.into()));
@@ -224,14 +224,14 @@ fn factory_creates_a_device_with_manifest_and_label() {
     }
     let hex = id.replace('-', "").to_uppercase();
     assert_eq!(scan(&svg, 0), format!("VITALWARD:1:SN-000042:{hex}:SIMULATED"));
-    let hotspot = |folder: &str| provision::hotspot::Folder::within(&at.join(folder)).label().unwrap();
+    let hotspot = |folder: &str| provision::hotspot::HotspotDir::within(&at.join(folder)).label().unwrap();
     let own = hotspot("device");
     assert_eq!(scan(&svg, 1), format!("WIFI:T:WPA;S:{};P:{};;", own.ssid(), own.expose()));
     assert!(svg.contains(&format!(">{}<", own.expose())));
     assert!(!format!("{made} {}", fs::read_to_string(at.join("out.json")).unwrap()).contains(own.expose()));
     assert_eq!((mode(&at.join("out.svg")), mode(&device.join("hotspot/label"))), (0o600, 0o600));
 
-    let said = type_in(at, "wearable factory --check @out.json --key @maker.pub").unwrap();
+    let said = run_command(at, "wearable factory --check @out.json --key @maker.pub").unwrap();
     assert!(
         said.starts_with(&format!("SIMULATED device SN-000042 ({id}), vitalward-sim, made 20")),
         "{said}"
@@ -258,14 +258,14 @@ fn factory_creates_a_device_with_manifest_and_label() {
 fn failed_device_creation_can_be_retried() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
-    type_in(at, "wearable firmware keygen --out @maker").unwrap();
+    run_command(at, "wearable firmware keygen --out @maker").unwrap();
     let make = "wearable factory --serial SN-7 --key @maker --label @out.svg --manifest @none/out.json --data-dir @device";
     refused(at, make, Exit::Usage, "cannot write");
     assert!(!at.join("out.svg").exists() && !at.join("device").exists());
     // Simulate a power cut that left the device directory half written.
     fs::write(at.join("device.making/device-id"), "half").unwrap();
     fs::remove_file(at.join("device.making/storage-key")).unwrap();
-    let said = type_in(at, &make.replace("none/", "")).unwrap();
+    let said = run_command(at, &make.replace("none/", "")).unwrap();
     for part in ["out.svg", "out.json", "wearable --name SN-7 --provision --data-dir", "--show-code"] {
         assert!(said.contains(part), "{part} in {said}");
     }
@@ -276,12 +276,12 @@ fn failed_device_creation_can_be_retried() {
 fn data_dir_needs_a_name_and_allows_a_trailing_slash() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
-    type_in(at, "wearable firmware keygen --out @maker").unwrap();
+    run_command(at, "wearable firmware keygen --out @maker").unwrap();
     let make = "wearable factory --serial SN-7 --key @maker --label @out.svg --data-dir";
     for nameless in [".", "..", "@..", "/"] {
         refused(at, &format!("{make} {nameless}"), Exit::Usage, "does not end in a directory name");
     }
-    type_in(at, &format!("{make} @dev1/")).unwrap();
+    run_command(at, &format!("{make} @dev1/")).unwrap();
     assert!(at.join("dev1/storage-key").exists() && !at.join("dev1/.making").exists());
 }
 
@@ -289,7 +289,7 @@ fn data_dir_needs_a_name_and_allows_a_trailing_slash() {
 fn real_device_label_is_not_marked_simulated() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
-    type_in(at, "wearable firmware keygen --out @maker").unwrap();
+    run_command(at, "wearable firmware keygen --out @maker").unwrap();
     let longest = format!("SN-{}", "W".repeat(24));
     let make = format!(
         "wearable factory --serial {longest} --key @maker --label @out.svg --data-dir @d --hardware lm3s6965 --json"
@@ -305,9 +305,9 @@ fn altered_or_foreign_manifest_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
     for maker in ["maker", "second"] {
-        type_in(at, &format!("wearable firmware keygen --out @{maker}")).unwrap();
+        run_command(at, &format!("wearable firmware keygen --out @{maker}")).unwrap();
     }
-    type_in(
+    run_command(
         at,
         "wearable factory --serial SN-1 --key @maker --label @l.svg --manifest @good.json --data-dir @d",
     )

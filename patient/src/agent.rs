@@ -7,19 +7,19 @@
 //! senders are dropped, it closes the session and exits.
 
 mod alerts;
-mod ending;
+mod credential_trial;
+mod disconnect;
+mod discovery;
 mod event;
 mod help;
 mod inbox;
 mod keys;
 pub(crate) mod login;
 mod member;
+mod messaging;
 mod pairing;
-mod place;
 mod probe;
 mod provisioned;
-mod talk;
-mod trial;
 
 use std::{pin::pin, time::Duration};
 
@@ -28,7 +28,7 @@ use protocol::{
     endpoint::{HEARTBEAT_INTERVAL, SILENCE_LIMIT, client::Event},
     error::{Fault, Refusal},
     id::{DoctorId, PatientId},
-    message::{Farewell, Instruction},
+    message::{DisconnectReason, Instruction},
     pairing::code::PairingCode,
     time::{Monotonic, Now, UnixMillis},
 };
@@ -36,28 +36,31 @@ use provision::device::{Action, Flags, Provisioner};
 use tokio::{net::TcpStream, sync::mpsc, task::JoinHandle};
 use tokio_rustls::client::TlsStream;
 
-pub use self::event::{AgentCommand, AgentError, AgentEvent, AlertNotice, Call, Ending};
+pub use self::event::{AgentCommand, AgentError, AgentEvent, AlertNotice, HelpCallStatus, StopReason};
 use self::{
-    ending::{connection_lost, farewell},
-    help::OwnCall,
+    credential_trial::{CredentialTrial, VerifiedCredentials},
+    disconnect::{close_session, connection_lost},
+    discovery::DiscoveryState,
+    help::ActiveCall,
     login::Login,
-    member::{Member, off_thread},
-    place::Places,
+    member::{PairedClient, off_thread},
+    messaging::ConversationHandle,
     provisioned::Renewal,
-    talk::Talk,
-    trial::{Passed, Trial},
 };
 use crate::{
     control::Control,
-    conversation::scribe::Order,
+    conversation::worker::WorkerCommand,
     link::{self, Connection, LinkError, LinkSettings},
     provisioning,
-    store::{Place, Store},
+    store::{Store, StoreLocation},
     wording,
 };
 
+#[doc(hidden)] // Released names.
+pub use self::{HelpCallStatus as Call, StopReason as Ending};
+
 /// How often a second instance of the client checks whether the first has exited.
-const TAKE_OVER: Duration = Duration::from_secs(2);
+const INSTANCE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Capacity of the agent's event channel.
 const EVENT_QUEUE: usize = 256;
 /// Capacity of the agent's command channel.
@@ -65,13 +68,13 @@ const COMMAND_QUEUE: usize = 16;
 /// Clock differences below this are ignored, because login latency alone can cause them.
 const CLOCK_NOISE: Duration = Duration::from_secs(2);
 /// Timeout for disk operations, so that a stalled disk cannot drop the session or delay an emergency alert.
-const DISK_LIMIT: Duration = Duration::from_secs(1);
+const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an abandoned login may still complete on an older gateway with a stalled disk, displacing this client's
 /// newer session.
-const OWN_LOGIN: Duration = Duration::from_secs(60);
+const LATE_LOGIN_WINDOW: Duration = Duration::from_secs(60);
 /// Heartbeats without a vital signs report after which the patient is assumed to wear no device. The gateway normally
 /// reports every few seconds.
-const UNREPORTED: u32 = 12;
+const MAX_HEARTBEATS_WITHOUT_VITALS: u32 = 12;
 
 /// The agent's expected identity and its pairing and acknowledgement options.
 #[derive(Debug, Clone)]
@@ -99,7 +102,7 @@ pub struct AgentHandle {
 #[derive(Debug)]
 pub struct Agent {
     config: AgentConfig,
-    place: Place,
+    place: StoreLocation,
     link: LinkSettings,
     clock: Clock,
     backoff: Backoff,
@@ -112,12 +115,12 @@ pub struct Agent {
     /// When a login last timed out without a response from the gateway.
     given_up: Option<Monotonic>,
     /// Alternative gateway addresses discovered on the local network.
-    places: Places,
+    places: DiscoveryState,
     /// The patient's active call for help, if any.
-    call: Option<OwnCall>,
-    talk: Talk,
+    call: Option<ActiveCall>,
+    talk: ConversationHandle,
     provisioner: Provisioner,
-    trial: Trial,
+    trial: CredentialTrial,
     /// Whether the provisioning code requested by `--provision` has yet to be shown.
     shows_code: bool,
     control: Option<Control>,
@@ -127,7 +130,7 @@ pub(crate) type Link = ClientLink<TlsStream<TcpStream>>;
 
 /// Why the agent's main loop ended: new credentials, a stop request or an error.
 enum Halt {
-    Provisioned(Passed),
+    Provisioned(VerifiedCredentials),
     Asked,
     Error(AgentError),
 }
@@ -139,14 +142,14 @@ impl<E: Into<AgentError>> From<E> for Halt {
 }
 
 /// What to do after a session or connection attempt ends: retry soon, retry later or stay offline.
-enum After {
+enum Reconnect {
     Again(String),
     Slowly(String),
     Out,
 }
 
 /// The outcome of an operation that a user command can interrupt.
-enum Meanwhile<T> {
+enum Interruptible<T> {
     Done(T),
     Return,
     Left,
@@ -157,7 +160,7 @@ impl Agent {
     #[must_use]
     pub fn start(
         config: AgentConfig,
-        place: Place,
+        place: StoreLocation,
         link: LinkSettings,
     ) -> (AgentHandle, JoinHandle<Result<(), AgentError>>) {
         let (handle, task, _) = Self::start_with(config, place, link, None);
@@ -167,7 +170,7 @@ impl Agent {
     /// Starts an agent and also returns its provisioner. With `flags`, the agent serves the `patient ctl` socket.
     pub(crate) fn start_with(
         config: AgentConfig,
-        place: Place,
+        place: StoreLocation,
         link: LinkSettings,
         flags: Option<Flags>,
     ) -> (AgentHandle, JoinHandle<Result<(), AgentError>>, Provisioner) {
@@ -177,7 +180,7 @@ impl Agent {
         let (provisioner, pushes) = provisioning::open(&config, flags.unwrap_or_default(), clock);
         let agent = Self {
             provisioner: provisioner.clone(),
-            trial: Trial::new(provisioner.clone(), pushes, place.clone(), clock),
+            trial: CredentialTrial::new(provisioner.clone(), pushes, place.clone(), clock),
             shows_code: flags.is_some_and(|flags| flags.provision),
             control: flags.map(|_| Control::new(provisioner.clone())),
             config,
@@ -190,9 +193,9 @@ impl Agent {
             gateway_clock: clock.now(),
             woke: None,
             given_up: None,
-            places: Places::default(),
+            places: DiscoveryState::default(),
             call: None,
-            talk: Talk::default(),
+            talk: ConversationHandle::default(),
         };
         (AgentHandle { events, commands }, tokio::spawn(Box::pin(agent.run())), provisioner)
     }
@@ -200,9 +203,9 @@ impl Agent {
     async fn run(mut self) -> Result<(), AgentError> {
         let (mut has_told, mut provisioned) = (false, None);
         loop {
-            let lived = Box::pin(self.live(provisioned.take())).await;
-            for event in tokio::time::timeout(DISK_LIMIT, self.talk.close()).await.unwrap_or_default() {
-                self.tell(event).await;
+            let lived = Box::pin(self.run_with_identity(provisioned.take())).await;
+            for event in tokio::time::timeout(DISK_TIMEOUT, self.talk.close()).await.unwrap_or_default() {
+                self.emit(event).await;
             }
             let error = match lived {
                 Err(Halt::Provisioned(passed)) => {
@@ -214,118 +217,126 @@ impl Agent {
             };
             self.provisioner.act(Action::Cancel).await.ok();
             // A second instance waits to take over, so that alerts still arrive if the user closes the first window.
-            let waits = self.config.asks_for_code && error.ending() == Ending::RunsAlready;
+            let waits = self.config.asks_for_code && error.ending() == StopReason::RunsAlready;
             if !has_told || !waits {
-                self.tell(AgentEvent::Ends(error.ending())).await;
-                self.tell(AgentEvent::Stopped { message: error.to_string() }).await;
+                self.emit(AgentEvent::Ends(error.ending())).await;
+                self.emit(AgentEvent::Stopped { message: error.to_string() }).await;
                 has_told = true;
             }
-            if !waits || self.unless_stopped(tokio::time::sleep(TAKE_OVER)).await.is_err() {
+            if !waits || self.unless_stopped(tokio::time::sleep(INSTANCE_POLL_INTERVAL)).await.is_err() {
                 return Err(error);
             }
         }
     }
 
-    async fn live(&mut self, provisioned: Option<Passed>) -> Result<(), Halt> {
+    async fn run_with_identity(&mut self, provisioned: Option<VerifiedCredentials>) -> Result<(), Halt> {
         let (mut member, mut begun) = if let Some(passed) = provisioned {
-            (self.go_over(passed.0).await?, Some(passed.1))
+            (self.activate_credentials(passed.0).await?, Some(passed.1))
         } else {
             let (member, paired_on) = Box::pin(self.identify()).await?;
-            self.stand(&member.binding);
-            self.open_up(Some(&member.store)).await?;
+            self.publish_configuration(&member.binding);
+            self.enable_provisioning(Some(&member.store)).await?;
             let begun =
                 paired_on.map(|connection| Login::begin(&member.binding, connection, None, self.clock));
             (member, begun.transpose()?)
         };
         let (patient, doctor) = (member.binding.patient.clone(), member.binding.gateway.doctor.clone());
         let kept = member.inbox.iter().map(|kept| member.notice(kept, kept.seen, None)).collect();
-        self.tell(AgentEvent::Identified { patient, doctor, kept }).await;
-        self.tell(AgentEvent::Names(member.names.clone())).await;
+        self.emit(AgentEvent::Identified { patient, doctor, kept }).await;
+        self.emit(AgentEvent::Names(member.names.clone())).await;
         if member.is_worn {
-            self.tell(AgentEvent::Worn(true)).await;
+            self.emit(AgentEvent::Worn(true)).await;
         }
         self.resume_call(&member).await;
-        self.open_talk(&member);
+        self.start_conversation_worker(&member);
         if let Err(error) = member.store.writable() {
             let reason = format!(
                 "This computer cannot save data ({error}). Messages and emergency alerts are shown, but the \
                  clinic gets no receipt for them."
             );
-            self.tell_storage(&mut member, Some(reason)).await;
+            self.report_storage_state(&mut member, Some(reason)).await;
         }
         loop {
-            self.keep_again(&mut member).await;
+            self.retry_pending_writes(&mut member).await;
             let after = match begun.take() {
-                Some(login) => Box::pin(self.attend(&mut member, login)).await?,
+                Some(login) => Box::pin(self.run_session(&mut member, login)).await?,
                 None => Box::pin(self.connect(&mut member)).await?,
             };
-            member.inbox.lost();
-            self.lose_call();
+            member.inbox.requeue_unconfirmed();
+            self.mark_call_unconfirmed();
             self.talk.lost();
             let (reason, retry) = match after {
-                After::Again(reason) => {
-                    self.trial.again();
+                Reconnect::Again(reason) => {
+                    self.trial.retry();
                     (reason, self.backoff.wait(&mut system_rng()))
                 }
-                After::Slowly(reason) => (reason, self.slowly()),
-                After::Out => {
-                    self.stay_out(&mut member).await?;
+                Reconnect::Slowly(reason) => (reason, self.refusal_delay()),
+                Reconnect::Out => {
+                    self.stay_offline(&mut member).await?;
                     continue;
                 }
             };
-            self.tell(AgentEvent::Waiting { reason, retry }).await;
-            if let Meanwhile::Left = self.meanwhile(&mut member, tokio::time::sleep(retry), true).await? {
-                self.leave_unheard(&member).await?;
-                self.stay_out(&mut member).await?;
+            self.emit(AgentEvent::Waiting { reason, retry }).await;
+            if let Interruptible::Left =
+                self.run_interruptible(&mut member, tokio::time::sleep(retry), true).await?
+            {
+                self.leave_without_session(&member).await?;
+                self.stay_offline(&mut member).await?;
             }
         }
     }
 
     /// Makes one attempt to connect and log in, then runs the session until it ends.
-    async fn connect(&mut self, member: &mut Member) -> Result<After, Halt> {
+    async fn connect(&mut self, member: &mut PairedClient) -> Result<Reconnect, Halt> {
         if std::mem::take(&mut self.places.met_old_copy) {
-            match self.elsewhere(member).await? {
-                Meanwhile::Done(Some(connection)) => {
-                    return Box::pin(self.converse(member, connection)).await;
+            match self.discover_gateway(member).await? {
+                Interruptible::Done(Some(connection)) => {
+                    return Box::pin(self.log_in_and_run(member, connection)).await;
                 }
-                Meanwhile::Left => return self.out(member).await,
-                Meanwhile::Done(None) | Meanwhile::Return => {}
+                Interruptible::Left => return self.go_offline(member).await,
+                Interruptible::Done(None) | Interruptible::Return => {}
             }
         }
-        self.tell(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
+        self.emit(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
         let (settings, binding) = (self.link.clone(), member.binding.clone());
         let dialling = link::dial_as(&settings, &binding);
-        match self.meanwhile(member, Box::pin(dialling), false).await? {
-            Meanwhile::Done(Ok(connection)) => Box::pin(self.converse(member, connection)).await,
-            Meanwhile::Done(Err(error)) => match self.elsewhere(member).await? {
-                Meanwhile::Done(Some(connection)) => Box::pin(self.converse(member, connection)).await,
-                Meanwhile::Done(None) if matches!(error, LinkError::Stranger { .. }) => {
-                    self.not_the_gateway(member).await
+        match self.run_interruptible(member, Box::pin(dialling), false).await? {
+            Interruptible::Done(Ok(connection)) => Box::pin(self.log_in_and_run(member, connection)).await,
+            Interruptible::Done(Err(error)) => match self.discover_gateway(member).await? {
+                Interruptible::Done(Some(connection)) => {
+                    Box::pin(self.log_in_and_run(member, connection)).await
                 }
-                Meanwhile::Done(None) => Ok(After::Again(wording::sentence(&error.to_string()))),
-                Meanwhile::Return => Ok(After::Again("Trying again.".to_owned())),
-                Meanwhile::Left => self.out(member).await,
+                Interruptible::Done(None) if matches!(error, LinkError::Stranger { .. }) => {
+                    self.handle_wrong_gateway(member).await
+                }
+                Interruptible::Done(None) => Ok(Reconnect::Again(wording::sentence(&error.to_string()))),
+                Interruptible::Return => Ok(Reconnect::Again("Trying again.".to_owned())),
+                Interruptible::Left => self.go_offline(member).await,
             },
-            Meanwhile::Return => Ok(After::Again("Trying again.".to_owned())),
-            Meanwhile::Left => self.out(member).await,
+            Interruptible::Return => Ok(Reconnect::Again("Trying again.".to_owned())),
+            Interruptible::Left => self.go_offline(member).await,
         }
     }
 
-    async fn out(&self, member: &Member) -> Result<After, Halt> {
-        self.leave_unheard(member).await?;
-        Ok(After::Out)
+    async fn go_offline(&self, member: &PairedClient) -> Result<Reconnect, Halt> {
+        self.leave_without_session(member).await?;
+        Ok(Reconnect::Out)
     }
 
     /// Logs in over an open connection to the pinned gateway and runs the session until it ends.
-    async fn converse(&mut self, member: &mut Member, connection: Connection) -> Result<After, Halt> {
+    async fn log_in_and_run(
+        &mut self,
+        member: &mut PairedClient,
+        connection: Connection,
+    ) -> Result<Reconnect, Halt> {
         let now = self.clock.now();
         let ticket = member.with_store(move |store| Ok(store.take_ticket(now.wall))).await.ok().flatten();
         let login = Login::begin(&member.binding, connection, ticket, self.clock)?;
-        Box::pin(self.attend(member, login)).await
+        Box::pin(self.run_session(member, login)).await
     }
 
     /// Completes a login, then handles gateway events and user commands until the session ends.
-    async fn attend(&mut self, member: &mut Member, login: Login) -> Result<After, Halt> {
+    async fn run_session(&mut self, member: &mut PairedClient, login: Login) -> Result<Reconnect, Halt> {
         let Login { mut link, post_quantum: protected, mut heard } = login;
         let mut renewal = Renewal::None;
         let mut was_in = false;
@@ -336,22 +347,22 @@ impl Agent {
                 Some(event) = async { heard.pop_front() } => Ok(event),
                 event = link.next_event(), if is_caught_up => event,
                 passed = self.trial.passed() => return Err(Halt::Provisioned(passed)),
-                () = due => match self.go_on_calling(member, Some(&mut link)).await {
+                () = due => match self.resend_call(member, Some(&mut link)).await {
                     Ok(()) => continue,
                     Err(fault) => return Ok(self.lost(&fault).await),
                 },
-                Some(output) = self.talk.next() => match self.pass_on(output, Some(&mut link)).await {
+                Some(output) = self.talk.next() => match self.relay_output(output, Some(&mut link)).await {
                     Ok(()) => continue,
                     Err(fault) => return Ok(self.lost(&fault).await),
                 },
                 command = self.commands.recv() => match command {
                     Some(AgentCommand::Talk(wish)) => {
-                        self.wish(wish).await;
+                        self.submit_conversation_action(wish).await;
                         continue;
                     }
                     Some(AgentCommand::Acknowledge(id)) => {
                         self.acknowledge(member, id).await;
-                        match self.say_owed(member, &mut link).await {
+                        match self.send_pending_receipts(member, &mut link).await {
                             Ok(()) => continue,
                             Err(fault) => return Ok(self.lost(&fault).await),
                         }
@@ -360,10 +371,10 @@ impl Agent {
                         self.want_help(member, wanted, link.is_established()).await;
                         continue;
                     }
-                    Some(AgentCommand::Leave) => return self.leave(member, link).await.map(|()| After::Out),
+                    Some(AgentCommand::Leave) => return self.leave(member, link).await.map(|()| Reconnect::Out),
                     Some(AgentCommand::Code(_) | AgentCommand::Return) => continue,
                     Some(AgentCommand::Stop) | None => {
-                        farewell(link, Farewell::Shutdown).await;
+                        close_session(link, DisconnectReason::Shutdown).await;
                         return Err(Halt::Asked);
                     }
                 },
@@ -372,60 +383,60 @@ impl Agent {
                 Ok(event) => event,
                 Err(error) if link.is_established() => {
                     let reason = connection_lost(&error);
-                    self.tell(AgentEvent::Disconnected { reason: reason.clone(), stays_out: false }).await;
-                    return Ok(After::Again(reason));
+                    self.emit(AgentEvent::Disconnected { reason: reason.clone(), stays_out: false }).await;
+                    return Ok(Reconnect::Again(reason));
                 }
-                Err(error) => return self.broken(member, &error).await,
+                Err(error) => return self.handle_connection_error(member, &error).await,
             };
-            member.inbox.heard(self.clock.now().mono);
-            self.begin_talk(member, &link, matches!(event, Event::GatewayTime(_))).await;
+            member.inbox.confirm_delivered(self.clock.now().mono);
+            self.begin_conversation_sync(member, &link, matches!(event, Event::GatewayTime(_))).await;
             match event {
                 Event::Established { session, resumed, gateway_time, .. } => {
                     was_in = true;
-                    self.hear_time(gateway_time);
+                    self.set_gateway_time(gateway_time);
                     self.backoff.reset();
-                    member.inbox.forget(self.gateway_now());
-                    let address = self.places.said(&self.link).to_owned();
+                    member.inbox.prune(self.gateway_now());
+                    let address = self.places.usual_address(&self.link).to_owned();
                     if let Err(error) = member.with_store(move |store| store.keep_address(&address)).await {
                         tracing::warn!(%error, "cannot store the gateway address");
                     }
-                    self.stand(&member.binding);
-                    self.tell(AgentEvent::Session { session, resumed, protected }).await;
+                    self.publish_configuration(&member.binding);
+                    self.emit(AgentEvent::Session { session, resumed, protected }).await;
                     self.call_again();
-                    if let Err(fault) = self.say_owed(member, &mut link).await {
+                    if let Err(fault) = self.send_pending_receipts(member, &mut link).await {
                         return Ok(self.lost(&fault).await);
                     }
                 }
                 Event::Ticket { ticket, expires } => {
                     let is_sealed = member.binding.certified.is_some();
-                    let keep = if is_sealed { Store::keep_sealed_ticket } else { Store::keep_ticket };
+                    let keep = if is_sealed { Store::save_sealed_ticket } else { Store::keep_ticket };
                     let kept = member.with_store(move |store| keep(store, &ticket, expires)).await;
                     // Not fatal: without a session ticket, the next login uses a full handshake.
                     if let Err(error) = kept {
                         tracing::warn!(%error, "cannot store the session ticket");
                     }
                 }
-                Event::GroupKey(epoch) => self.tell(AgentEvent::Group(epoch)).await,
+                Event::GroupKey(epoch) => self.emit(AgentEvent::Group(epoch)).await,
                 Event::Alert { alert, epoch } => {
-                    if let Err(fault) = self.take(member, &mut link, alert, epoch).await {
+                    if let Err(fault) = self.handle_alert(member, &mut link, alert, epoch).await {
                         return Ok(self.lost(&fault).await);
                     }
                 }
                 Event::AlertRefused(fault) => {
                     let reason = format!("A message could not be opened or verified ({fault}).");
-                    self.tell(AgentEvent::AlertRefused { reason }).await;
+                    self.emit(AgentEvent::AlertRefused { reason }).await;
                 }
                 Event::Probe(probe) => {
-                    if let Err(fault) = self.answer(member, &mut link, &probe).await {
+                    if let Err(fault) = self.answer_probe(member, &mut link, &probe).await {
                         return Ok(self.lost(&fault).await);
                     }
                 }
                 Event::Notice(why) => {
                     let reason = wording::notice(&why);
-                    self.tell_refusal(&reason, Some(why)).await;
+                    self.emit_refusal(&reason, Some(why)).await;
                 }
                 Event::Names(names) => {
-                    self.tell(AgentEvent::Names(names.clone())).await;
+                    self.emit(AgentEvent::Names(names.clone())).await;
                     if names != member.names {
                         member.names = names.clone();
                         let kept = member.with_store(move |store| store.keep_names(&names)).await;
@@ -439,9 +450,9 @@ impl Agent {
                 Event::OwnVitals(vitals) => {
                     unreported = 0;
                     self.set_worn(member, !vitals.quantities.is_empty()).await;
-                    self.tell(AgentEvent::OwnVitals(vitals)).await;
+                    self.emit(AgentEvent::OwnVitals(vitals)).await;
                 }
-                Event::HelpState(state) => self.hear_of_call(member, state).await,
+                Event::HelpState(state) => self.handle_help_state(member, state).await,
                 Event::Life(life) => {
                     member.binding.life = life;
                     let binding = member.binding.clone();
@@ -451,16 +462,16 @@ impl Agent {
                 }
                 Event::Keys(gateway) => {
                     if member.adopt(*gateway).await {
-                        farewell(link, Farewell::Spent).await;
+                        close_session(link, DisconnectReason::Spent).await;
                         let reason = "the clinic has new keys";
-                        self.tell(AgentEvent::Disconnected { reason: reason.into(), stays_out: false }).await;
-                        return Ok(After::Again(wording::sentence(reason)));
+                        self.emit(AgentEvent::Disconnected { reason: reason.into(), stays_out: false }).await;
+                        return Ok(Reconnect::Again(wording::sentence(reason)));
                     }
                 }
                 Event::GatewayTime(time) => {
-                    self.hear_heartbeat(time);
+                    self.handle_heartbeat(time);
                     unreported += 1;
-                    if unreported == UNREPORTED {
+                    if unreported == MAX_HEARTBEATS_WITHOUT_VITALS {
                         self.set_worn(member, false).await;
                     }
                     if self.trial.is_outlived() {
@@ -468,16 +479,16 @@ impl Agent {
                         member.with_store(Store::drop_pending).await.ok();
                     }
                     self.install(member, &mut link, &mut renewal).await;
-                    self.keep_again(member).await;
-                    if let Err(fault) = self.say_owed(member, &mut link).await {
+                    self.retry_pending_writes(member).await;
+                    if let Err(fault) = self.send_pending_receipts(member, &mut link).await {
                         return Ok(self.lost(&fault).await);
                     }
                 }
                 Event::Instruction(Instruction::Provision(order)) => {
-                    self.obey(member, &mut link, &mut renewal, &order).await?;
+                    self.handle_provision_command(member, &mut link, &mut renewal, &order).await?;
                 }
-                Event::Consult(body) => self.talk.hear(Order::Heard(body)),
-                Event::Audit(body) => self.talk.hear_audit(body, member),
+                Event::Consult(body) => self.talk.forward(WorkerCommand::Heard(body)),
+                Event::Audit(body) => self.talk.forward_audit(body, member),
                 // These events apply only to wearables: the patient client sends no vital signs and accepts no other
                 // instructions.
                 Event::VitalsAcked(_) | Event::Instruction(_) => {}
@@ -489,7 +500,7 @@ impl Agent {
                     if let Fault::DeniedOldCopy { .. } = fault {
                         // Close cleanly to flush the queued message that informs the gateway that it has been
                         // superseded.
-                        farewell(link, Farewell::Shutdown).await;
+                        close_session(link, DisconnectReason::Shutdown).await;
                     }
                     return self.closed(member, fault).await;
                 }
@@ -498,19 +509,21 @@ impl Agent {
     }
 
     /// Remembers whether a device is worn, so that a run that starts during an outage warns the patient too.
-    async fn set_worn(&self, member: &mut Member, is_worn: bool) {
+    async fn set_worn(&self, member: &mut PairedClient, is_worn: bool) {
         if std::mem::replace(&mut member.is_worn, is_worn) != is_worn {
-            self.tell(AgentEvent::Worn(is_worn)).await;
-            if let Err(error) = member.with_store(move |store| store.keep_worn(is_worn)).await {
+            self.emit(AgentEvent::Worn(is_worn)).await;
+            if let Err(error) = member.with_store(move |store| store.save_worn(is_worn)).await {
                 tracing::warn!(%error, "could not store whether a device is worn");
             }
         }
     }
 
     /// Stays offline until the patient asks to reconnect or calls for help.
-    async fn stay_out(&mut self, member: &mut Member) -> Result<(), Halt> {
+    async fn stay_offline(&mut self, member: &mut PairedClient) -> Result<(), Halt> {
         while !self.is_calling() {
-            if let Meanwhile::Return = self.meanwhile(member, std::future::pending::<()>(), true).await? {
+            if let Interruptible::Return =
+                self.run_interruptible(member, std::future::pending::<()>(), true).await?
+            {
                 break;
             }
         }
@@ -520,24 +533,24 @@ impl Agent {
 
     /// Runs `work` while handling user commands outside a session. If `is_waiting`, `work` is only a delay, and a call
     /// for help cuts it short.
-    async fn meanwhile<T>(
+    async fn run_interruptible<T>(
         &mut self,
-        member: &mut Member,
+        member: &mut PairedClient,
         work: impl Future<Output = T>,
         is_waiting: bool,
-    ) -> Result<Meanwhile<T>, Halt> {
+    ) -> Result<Interruptible<T>, Halt> {
         let mut work = pin!(work);
         loop {
             let due = self.call_due();
             let command = tokio::select! {
-                done = &mut work => return Ok(Meanwhile::Done(done)),
+                done = &mut work => return Ok(Interruptible::Done(done)),
                 passed = self.trial.passed() => return Err(Halt::Provisioned(passed)),
                 () = due => {
-                    self.go_on_calling(member, None).await.ok();
+                    self.resend_call(member, None).await.ok();
                     continue;
                 }
                 Some(output) = self.talk.next() => {
-                    self.pass_on(output, None).await.ok();
+                    self.relay_output(output, None).await.ok();
                     continue;
                 }
                 command = self.commands.recv() => command,
@@ -547,38 +560,38 @@ impl Agent {
                 Some(AgentCommand::Help(wanted)) => {
                     self.want_help(member, wanted, false).await;
                     if wanted && is_waiting {
-                        return Ok(Meanwhile::Return);
+                        return Ok(Interruptible::Return);
                     }
                 }
-                Some(AgentCommand::Return) => return Ok(Meanwhile::Return),
-                Some(AgentCommand::Leave) => return Ok(Meanwhile::Left),
-                Some(AgentCommand::Talk(wish)) => self.wish(wish).await,
+                Some(AgentCommand::Return) => return Ok(Interruptible::Return),
+                Some(AgentCommand::Leave) => return Ok(Interruptible::Left),
+                Some(AgentCommand::Talk(wish)) => self.submit_conversation_action(wish).await,
                 Some(AgentCommand::Code(_)) => {}
                 Some(AgentCommand::Stop) | None => return Err(Halt::Asked),
             }
         }
     }
 
-    async fn tell(&self, event: AgentEvent) {
+    async fn emit(&self, event: AgentEvent) {
         // Ignore a closed channel: the agent keeps running without an event receiver.
         let _unread = self.events.send(event).await.is_err();
     }
 
-    async fn tell_refusal(&self, reason: &str, refusal: Option<Refusal>) {
+    async fn emit_refusal(&self, reason: &str, refusal: Option<Refusal>) {
         if let Some(refusal) = refusal {
-            self.tell(AgentEvent::GatewayRefused(refusal)).await;
+            self.emit(AgentEvent::GatewayRefused(refusal)).await;
         }
-        self.tell(AgentEvent::Refused { reason: reason.to_owned() }).await;
+        self.emit(AgentEvent::Refused { reason: reason.to_owned() }).await;
     }
 
     /// Updates the gateway time from a heartbeat. Heartbeats buffered during sleep must not move it backwards, or old
     /// alerts would look new.
-    fn hear_heartbeat(&mut self, said: UnixMillis) {
+    fn handle_heartbeat(&mut self, said: UnixMillis) {
         let now = self.clock.now().mono;
         if now.since(self.gateway_clock.mono) > HEARTBEAT_INTERVAL + CLOCK_NOISE {
             self.woke = Some(now);
         }
-        self.hear_time(if self.has_just_woken() { said.max(self.gateway_now()) } else { said });
+        self.set_gateway_time(if self.has_just_woken() { said.max(self.gateway_now()) } else { said });
     }
 
     /// Whether this computer resumed from sleep so recently that incoming data may be stale.
@@ -586,7 +599,7 @@ impl Agent {
         self.woke.is_some_and(|woke| self.clock.now().mono.since(woke) < SILENCE_LIMIT)
     }
 
-    fn hear_time(&mut self, said: UnixMillis) {
+    fn set_gateway_time(&mut self, said: UnixMillis) {
         let now = self.clock.now();
         let is_same = said.abs_diff(now.wall) < CLOCK_NOISE;
         self.gateway_clock = if is_same { now } else { Now { wall: said, ..now } };

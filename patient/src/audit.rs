@@ -1,16 +1,19 @@
 //! Verifies the clinic's audit journal from the patient's computer. At each login, `auditor` requests proof that the
-//! journal was not rewritten and fetches the entries about this patient. `patient audit` ([`verb`]) verifies all
+//! journal was not rewritten and fetches the entries about this patient. `patient audit` ([`command`]) verifies all
 //! entries again and prints them.
 
 pub(crate) mod auditor;
-pub mod verb;
-pub(crate) mod words;
+pub mod command;
+pub(crate) mod formatting;
 
 use std::time::Duration;
 
-use audit::witness::Memory;
+use audit::witness::WitnessState;
 use protocol::time::UnixMillis;
 use serde::{Deserialize, Serialize};
+
+#[doc(hidden)] // Released names.
+pub use self::{AuditStatus as Standing, command as verb};
 
 /// How long the screen shows a notice of an altered or restored journal. `patient audit` reports both permanently.
 const ALTERED_IS_SHOWN: Duration = Duration::from_secs(30 * 86_400);
@@ -32,7 +35,7 @@ pub enum Verdict {
 
 impl Verdict {
     /// Derives the verdict from the stored findings. With `now`, ignores findings too old to show on screen.
-    fn of(memory: &Memory, is_unproved: bool, now: Option<UnixMillis>) -> Self {
+    fn of(memory: &WitnessState, is_unproved: bool, now: Option<UnixMillis>) -> Self {
         let counts = |found: Option<UnixMillis>, shown| {
             found.is_some_and(|found| now.is_none_or(|now| now.since(found) < shown))
         };
@@ -50,7 +53,7 @@ impl Verdict {
 
 /// The audit status, emitted after each verification and at start-up if a problem is on record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Standing {
+pub struct AuditStatus {
     pub verdict: Verdict,
     /// The number of journal entries covered by the stored signed tree head.
     pub size: u64,
@@ -66,5 +69,5 @@ pub(crate) struct Report {
     verdict: Verdict,
     /// Why the entries could not be verified again for this report, if so.
     unchecked: Option<String>,
-    memory: Memory,
+    memory: WitnessState,
 }

@@ -6,7 +6,7 @@ use clap::{Parser, Subcommand};
 use host::{
     command_line::{ClientFlags, GivenCode, parse_address},
     datadir,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
     invitation::Invitation,
 };
@@ -19,8 +19,11 @@ use crate::{
     agent::AgentConfig,
     control::Request,
     link::LinkSettings,
-    store::{Place, StoreError},
+    store::{StoreError, StoreLocation},
 };
+
+#[doc(hidden)] // Released names.
+pub use self::PatientCommand as Verb;
 
 /// The default gateway address: the patient port on this machine.
 pub const DEFAULT_GATEWAY: &str = "127.0.0.1:7300";
@@ -42,7 +45,7 @@ pub const DEFAULT_GATEWAY: &str = "127.0.0.1:7300";
 pub struct Args {
     /// Command to run instead of showing messages
     #[command(subcommand)]
-    pub verb: Option<Verb>,
+    pub verb: Option<PatientCommand>,
 
     /// Patient ID; optional when pairing or if only one patient uses this computer
     #[arg(long, value_name = "ID")]
@@ -83,7 +86,7 @@ pub struct Args {
 
 /// The subcommands of the patient app.
 #[derive(Debug, Clone, Subcommand)]
-pub enum Verb {
+pub enum PatientCommand {
     /// Start the app automatically when you log in to this computer
     Install {
         /// Patient ID, if several patients use this computer
@@ -108,7 +111,7 @@ pub enum Verb {
     /// Control the patient app that is running on this computer
     Ctl(Ctl),
     /// Show and verify the clinic's log of who read your data
-    Audit(crate::audit::verb::Audit),
+    Audit(crate::audit::command::Audit),
 }
 
 /// Arguments of `patient ctl`.
@@ -165,13 +168,13 @@ impl Args {
     /// prompting the user.
     ///
     /// # Errors
-    /// [`Stop`] with [`Exit::Usage`] if two addresses were given, or [`Exit::Configuration`] if no data directory can
+    /// [`ExitError`] with [`Exit::Usage`] if two addresses were given, or [`Exit::Configuration`] if no data directory can
     /// be determined.
     pub fn into_parts(
         self,
         code: Option<PairingCode>,
         in_terminal: bool,
-    ) -> Result<(AgentConfig, Place, LinkSettings), Stop> {
+    ) -> Result<(AgentConfig, StoreLocation, LinkSettings), ExitError> {
         let invited = self.invite.map(|invitation| (invitation.code, invitation.place));
         let code = code.or_else(|| invited.as_ref().map(|(code, _)| *code));
         let invited = invited.and_then(|(_, place)| place);
@@ -184,7 +187,7 @@ impl Args {
             .map_or((None, None), |said| (Some(said.id), said.address));
         let gateway = match (said, self.gateway) {
             (Some(_), Some(_)) => {
-                return Err(Stop::new(
+                return Err(ExitError::new(
                     Exit::Usage,
                     "give the gateway's address only once: with --gateway, or after the @ in --doctor_id",
                 ));
@@ -192,10 +195,11 @@ impl Args {
             (said, gateway) => said.or(gateway),
         };
         let place = match self.flags.data_dir {
-            Some(folder) => Place::Folder(folder),
-            None => Place::Home {
-                home: datadir::home()
-                    .map_err(|error| Stop::new(Exit::Configuration, StoreError::from(error).to_string()))?,
+            Some(folder) => StoreLocation::Folder(folder),
+            None => StoreLocation::Home {
+                home: datadir::home().map_err(|error| {
+                    ExitError::new(Exit::Configuration, StoreError::from(error).to_string())
+                })?,
                 create: self.flags.create,
             },
         };
@@ -241,7 +245,7 @@ mod tests {
         assert_eq!(gateway_of("patient --doctor_id D001@[::1]:7 --data-dir x"), "[::1]:7");
         assert_eq!(gateway_of("patient --doctor_id D001 --gateway clinic:7300 --data-dir x"), "clinic:7300");
         let twice = parse("patient --doctor_id D001@a:1 --gateway b:2 --data-dir x").unwrap();
-        assert_eq!(Stop::exit_of(&twice.into_parts(None, false).unwrap_err()), Exit::Usage);
+        assert_eq!(ExitError::exit_of(&twice.into_parts(None, false).unwrap_err()), Exit::Usage);
     }
 
     #[test]

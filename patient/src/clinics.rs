@@ -3,17 +3,17 @@
 
 use std::{future::poll_fn, slice, task::Poll, time::Duration};
 
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 use provision::device::{Flags, Provisioner};
 use tokio::{sync::mpsc, task::JoinHandle};
 
 use crate::{
     agent::{Agent, AgentCommand, AgentError, AgentEvent, AgentHandle},
-    plan::{LeftOut, Start},
+    plan::{AgentSpec, SkippedClinics},
 };
 
 /// How long to wait at shutdown for an agent to close its session.
-const GOODBYE: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Capacity of the overflow queue for a busy agent. Messages may use only half, so that calls for help and stop
 /// commands always fit.
 const BACKLOG: usize = 4_096;
@@ -33,15 +33,15 @@ pub(crate) struct Clinics {
     all: Vec<Clinic>,
     /// Index of the agent polled last, for round-robin fairness.
     turn: usize,
-    left_out: LeftOut,
+    left_out: SkippedClinics,
     /// An extra event to emit next on behalf of the first clinic.
     due: Option<AgentEvent>,
 }
 
 impl Clinics {
     /// Starts an agent for each clinic. `--provision` applies only to the first.
-    pub(crate) fn start(starts: Vec<Start>, flags: Flags, left_out: LeftOut) -> Self {
-        let start = |(at, (config, place, link)): (usize, Start)| {
+    pub(crate) fn start(starts: Vec<AgentSpec>, flags: Flags, left_out: SkippedClinics) -> Self {
+        let start = |(at, (config, place, link)): (usize, AgentSpec)| {
             let doctor = config.doctor.as_ref().map(ToString::to_string);
             let flags = if at == 0 { flags } else { Flags::default() };
             let (handle, task, provisioner) = Agent::start_with(config, place, link, Some(flags));
@@ -75,7 +75,7 @@ impl Clinics {
 
     /// Returns the index of the clinic that a script addresses. With several clinics the doctor ID is required, so that
     /// no message goes to the wrong one.
-    pub(crate) fn of(&self, doctor: Option<&str>) -> Result<usize, String> {
+    pub(crate) fn index_of(&self, doctor: Option<&str>) -> Result<usize, String> {
         let is_meant = |clinic: &Clinic| match (doctor, &clinic.doctor) {
             (Some(meant), Some(known)) => meant.eq_ignore_ascii_case(known),
             (meant, _) => meant.is_none() && self.all.len() == 1,
@@ -120,13 +120,13 @@ impl Clinics {
     }
 
     /// Sends a command to one agent without waiting, and returns whether it was queued.
-    pub(crate) fn tell(&self, at: usize, command: AgentCommand) -> bool {
+    pub(crate) fn try_send(&self, at: usize, command: AgentCommand) -> bool {
         self.all.get(at).is_some_and(|clinic| clinic.handle.commands.try_send(command).is_ok())
     }
 
     /// Queues a command for in-order delivery to a possibly busy agent, and returns whether it fitted. Never blocks,
     /// because another clinic may send an emergency alert.
-    pub(crate) fn tell_surely(&self, at: usize, command: AgentCommand) -> bool {
+    pub(crate) fn enqueue(&self, at: usize, command: AgentCommand) -> bool {
         let reserved = if matches!(command, AgentCommand::Talk(_)) { BACKLOG / 2 } else { 0 };
         self.all.get(at).is_some_and(|clinic| {
             clinic.backlog.capacity() > reserved && clinic.backlog.try_send(command).is_ok()
@@ -134,7 +134,7 @@ impl Clinics {
     }
 
     /// Stops all agents, waits up to two seconds for them, and returns the first error.
-    pub(crate) async fn end(self, see: impl Fn(Option<&str>, &AgentEvent)) -> Result<(), Stop> {
+    pub(crate) async fn end(self, see: impl Fn(Option<&str>, &AgentEvent)) -> Result<(), ExitError> {
         let ends = self.all.into_iter().map(|clinic| clinic.end(&see));
         futures_util::future::join_all(ends).await.into_iter().collect()
     }
@@ -152,7 +152,7 @@ fn backlog(commands: mpsc::Sender<AgentCommand>) -> mpsc::Sender<AgentCommand> {
 }
 
 impl Clinic {
-    async fn end(self, see: impl Fn(Option<&str>, &AgentEvent)) -> Result<(), Stop> {
+    async fn end(self, see: impl Fn(Option<&str>, &AgentEvent)) -> Result<(), ExitError> {
         let Self { doctor, handle: AgentHandle { mut events, .. }, backlog, task, .. } = self;
         let abort = task.abort_handle();
         let goodbye = async {
@@ -163,11 +163,11 @@ impl Clinic {
                 see(doctor.as_deref(), &event);
             }
             match task.await {
-                Ok(ended) => ended.map_err(|error| Stop::new(error.exit(), error.to_string())),
-                Err(error) => Err(Stop::new(Exit::Failed, error.to_string())),
+                Ok(ended) => ended.map_err(|error| ExitError::new(error.exit(), error.to_string())),
+                Err(error) => Err(ExitError::new(Exit::Failed, error.to_string())),
             }
         };
-        tokio::time::timeout(GOODBYE, goodbye).await.unwrap_or_else(|_| {
+        tokio::time::timeout(SHUTDOWN_TIMEOUT, goodbye).await.unwrap_or_else(|_| {
             abort.abort();
             Ok(())
         })

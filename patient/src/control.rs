@@ -9,9 +9,9 @@ use std::{
 };
 
 use host::{
-    control::{ANSWER_LIMIT, Caller, ControlSocket, Desk},
+    control::{CONTROL_REPLY_TIMEOUT, ControlClient, ControlHandler, ControlSocket},
     datadir::{self, DataDir},
-    exit::{Exit, Stop, written},
+    exit::{Exit, ExitError, written},
 };
 use protocol::id::PatientId;
 use provision::{
@@ -27,11 +27,14 @@ use tokio::{
 };
 
 use crate::{
-    audit::auditor::Order,
+    audit::auditor::AuditorCommand,
     cli::Ctl,
     provisioning,
     store::{self, Store},
 };
+
+#[doc(hidden)] // Released names.
+pub use self::run_ctl as ask;
 
 const NEW: &str = "patient.new";
 pub(crate) const PROGRAM: &str = "patient app";
@@ -52,11 +55,11 @@ pub enum Request {
 }
 
 /// A weak handle to the audit task, if one has been started.
-type Auditor = Option<mpsc::WeakSender<Order>>;
+type Auditor = Option<mpsc::WeakSender<AuditorCommand>>;
 
-struct Answers(Provisioner, watch::Receiver<Auditor>);
+struct RequestHandler(Provisioner, watch::Receiver<Auditor>);
 
-impl Desk for Answers {
+impl ControlHandler for RequestHandler {
     type Request = Request;
     type Event = ();
     const PROGRAM: &'static str = PROGRAM;
@@ -69,27 +72,30 @@ impl Desk for Answers {
         broadcast::channel(1).1
     }
 
-    async fn carry_out(&self, request: Request, _: &UCred) -> Result<Value, Stop> {
+    async fn carry_out(&self, request: Request, _: &UCred) -> Result<Value, ExitError> {
         if let Request::Provision { action } = request {
             return provisioning::act(&self.0, action).await.map(|view| json!(view));
         }
         let (to, report) = oneshot::channel();
         if let Some(auditor) = self.1.borrow().as_ref().and_then(mpsc::WeakSender::upgrade) {
-            auditor.try_send(Order::Report(to)).ok();
+            auditor.try_send(AuditorCommand::Report(to)).ok();
         } else {
             drop(to);
         }
         let busy = |_| {
-            Stop::new(Exit::Unavailable, "the patient app is busy or is being paired; try again in a moment")
+            ExitError::new(
+                Exit::Unavailable,
+                "the patient app is busy or is being paired; try again in a moment",
+            )
         };
         report.await.map(|report| json!(report)).map_err(busy)
     }
 }
 
 /// A temporary directory that holds only the control socket and is removed on drop.
-struct Lobby(DataDir);
+struct TempSocketDir(DataDir);
 
-impl Drop for Lobby {
+impl Drop for TempSocketDir {
     fn drop(&mut self) {
         fs::remove_file(self.0.path().join("lock")).and_then(|()| fs::remove_dir(self.0.path())).ok();
     }
@@ -108,7 +114,7 @@ impl Control {
         Self { provisioner, auditor: watch::Sender::new(None), serving: None }
     }
 
-    pub(crate) fn audits_by(&self, auditor: mpsc::WeakSender<Order>) {
+    pub(crate) fn set_auditor(&self, auditor: mpsc::WeakSender<AuditorCommand>) {
         self.auditor.send_replace(Some(auditor));
     }
 
@@ -120,15 +126,15 @@ impl Control {
     /// Serves the control socket from a temporary directory, for a computer that has no data directory yet.
     pub(crate) fn serve_below(&mut self, home: &Path, id: Option<&PatientId>) {
         let folder = home.join(format!("{NEW}-{}", id.map_or("", PatientId::as_str)));
-        self.serve(&folder, || Ok(Lobby(DataDir::open(&folder)?)));
+        self.serve(&folder, || Ok(TempSocketDir(DataDir::open(&folder)?)));
     }
 
-    fn serve<L: Send + 'static>(&mut self, folder: &Path, lock: impl FnOnce() -> Result<L, Stop>) {
+    fn serve<L: Send + 'static>(&mut self, folder: &Path, lock: impl FnOnce() -> Result<L, ExitError>) {
         if self.serving.as_ref().is_some_and(|(served, _)| served == folder) {
             return;
         }
         let (desk, mut task) =
-            (Arc::new(Answers(self.provisioner.clone(), self.auditor.subscribe())), JoinSet::new());
+            (Arc::new(RequestHandler(self.provisioner.clone(), self.auditor.subscribe())), JoinSet::new());
         match lock().and_then(|lock| Ok((ControlSocket::bind(folder)?, lock))) {
             Ok(bound) => drop(task.spawn(async move {
                 // Remove the socket before releasing the lock. Afterwards its path may belong to another instance.
@@ -144,21 +150,21 @@ impl Control {
 /// Sends a request to the running patient app and prints the response.
 ///
 /// # Errors
-/// [`Stop`] if no instance is running, several match, or the request is rejected.
-pub async fn ask(ctl: Ctl) -> Result<(), Stop> {
-    let view: View = find(&ctl).await?.request_within(ANSWER_LIMIT, &ctl.request).await?;
+/// [`ExitError`] if no instance is running, several match, or the request is rejected.
+pub async fn run_ctl(ctl: Ctl) -> Result<(), ExitError> {
+    let view: View = find(&ctl).await?.request_within(CONTROL_REPLY_TIMEOUT, &ctl.request).await?;
     let said = if ctl.json { json!(view).to_string() } else { view.printed() };
     written(writeln!(io::stdout(), "{said}"))
 }
 
-async fn find(ctl: &Ctl) -> Result<Caller, Stop> {
+async fn find(ctl: &Ctl) -> Result<ControlClient, ExitError> {
     let none = || {
         let said =
             "the patient app is not running; start it (patient --provision), or give its --id or --data-dir";
-        Stop::new(Exit::Unavailable, said)
+        ExitError::new(Exit::Unavailable, said)
     };
     if let Some(folder) = &ctl.data_dir {
-        return Caller::connect(Answers::PROGRAM, folder).await.map_err(|_| none());
+        return ControlClient::connect(RequestHandler::PROGRAM, folder).await.map_err(|_| none());
     }
     let (home, wanted) = (datadir::home()?, ctl.id.as_ref().map_or("", PatientId::as_str));
     let (mut ids, mut found) = (Vec::new(), None);
@@ -166,7 +172,7 @@ async fn find(ctl: &Ctl) -> Result<Caller, Stop> {
         for id in datadir::existing(&home, kind) {
             if (wanted.is_empty() || wanted.eq_ignore_ascii_case(&id))
                 && let Ok(caller) =
-                    Caller::connect(Answers::PROGRAM, &home.join(format!("{kind}-{id}"))).await
+                    ControlClient::connect(RequestHandler::PROGRAM, &home.join(format!("{kind}-{id}"))).await
             {
                 if id == wanted {
                     return Ok(caller);
@@ -178,7 +184,7 @@ async fn find(ctl: &Ctl) -> Result<Caller, Stop> {
     }
     if ids.len() > 1 {
         let said = format!("the patient app is running for {}; choose one with --id", ids.join(", "));
-        return Err(Stop::new(Exit::Usage, said));
+        return Err(ExitError::new(Exit::Usage, said));
     }
     found.ok_or_else(none)
 }

@@ -1,11 +1,11 @@
-//! The interface to the conversation with one clinic: each [`Wish`] is an action by the patient, and each [`Letter`] a
+//! The interface to the conversation with one clinic: each [`ConversationAction`] is an action by the patient, and each [`ChatMessage`] a
 //! message to display. A worker thread stores the conversation, so a slow disk or large file never delays an alert.
 
 mod files;
 mod log;
-pub(crate) mod scribe;
 #[cfg(test)]
 mod tests;
+pub(crate) mod worker;
 
 use std::{fmt, path::PathBuf};
 
@@ -17,12 +17,17 @@ use protocol::{
 
 pub(crate) use self::files::FOLDER;
 
-/// The number of messages loaded initially, and added by each [`Wish::Older`].
-pub const AT_ONCE: usize = 50;
+#[doc(hidden)] // Released names.
+pub use self::{
+    ChatMessage as Letter, ConversationAction as Wish, LocalAttachment as Enclosure, MESSAGE_BATCH as AT_ONCE,
+};
+
+/// The number of messages loaded initially, and added by each [`ConversationAction::Older`].
+pub const MESSAGE_BATCH: usize = 50;
 
 /// An action by the patient in the conversation with the clinic.
 #[derive(Debug, Clone)]
-pub enum Wish {
+pub enum ConversationAction {
     /// Sends a message. It is stored at once and transmitted when connected.
     Say(Draft),
     /// Withdraws one of the patient's own messages.
@@ -53,7 +58,7 @@ pub enum Source {
 
 /// A conversation message with the details that the user interface displays.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Letter {
+pub struct ChatMessage {
     pub id: MessageId,
     /// When the message was written, by its author's clock.
     pub time: UnixMillis,
@@ -61,12 +66,12 @@ pub struct Letter {
     /// The message content, or `None` if it was withdrawn.
     pub body: Option<Body>,
     pub status: Status,
-    pub file: Option<Enclosure>,
+    pub file: Option<LocalAttachment>,
 }
 
 /// A message's attachment, with its transfer state and local path.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Enclosure {
+pub struct LocalAttachment {
     pub attachment: Attachment,
     pub state: FileState,
     /// The attachment's local path. The file exists only once fully downloaded.
@@ -78,16 +83,16 @@ pub struct Enclosure {
 pub struct Conversation {
     /// Messages that were added or changed status since the last snapshot. An attachment counts as a change only when
     /// it completes.
-    pub changed: Vec<Letter>,
+    pub changed: Vec<ChatMessage>,
     /// The newest messages, oldest first.
-    pub shown: Vec<Letter>,
+    pub shown: Vec<ChatMessage>,
     /// The number of older messages not included in `shown`.
     pub older: usize,
     /// The number of unread messages in the whole conversation.
     pub unread: usize,
 }
 
-impl Letter {
+impl ChatMessage {
     /// Whether the patient wrote this message.
     #[must_use]
     pub const fn is_own(&self) -> bool {
@@ -135,4 +140,4 @@ macro_rules! hidden {
         }
     )+};
 }
-hidden!(Draft, Source, Letter, Enclosure);
+hidden!(Draft, Source, ChatMessage, LocalAttachment);

@@ -6,21 +6,21 @@ use std::{
 };
 
 use futures_util::future::select_all;
-use host::{events::EventLines, exit::Stop, plain::Lines, signals::Signals};
+use host::{events::EventLines, exit::ExitError, plain::Lines, signals::Signals};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
     agent::{AgentCommand, AgentEvent},
     clinics::Clinics,
-    conversation::{Draft, Source, Wish},
+    conversation::{ConversationAction, Draft, Source},
     report,
 };
 
 /// A JSON command read from standard input.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Typed {
+struct ScriptCommand {
     doctor: Option<String>,
     say: Option<String>,
     attach: Option<PathBuf>,
@@ -29,7 +29,7 @@ struct Typed {
     read: bool,
 }
 
-pub(crate) async fn run(mut clinics: Clinics, mut signals: Signals) -> Result<(), Stop> {
+pub(crate) async fn run(mut clinics: Clinics, mut signals: Signals) -> Result<(), ExitError> {
     let lines = EventLines::to_stdout();
     // Do not read from a terminal, because another program may be using it in the foreground.
     let mut typed = (!io::stdin().is_terminal()).then(Lines::typed);
@@ -50,7 +50,7 @@ pub(crate) async fn run(mut clinics: Clinics, mut signals: Signals) -> Result<()
             next = clinics.next() => next,
             _ = select_all(changes) => continue,
             Some(line) = next_line(&mut typed) => {
-                if let Err(reason) = obey(&clinics, &line) {
+                if let Err(reason) = execute_line(&clinics, &line) {
                     emit(&lines, None, json!({"event": "message_refused", "reason": reason}));
                 }
                 continue;
@@ -61,38 +61,41 @@ pub(crate) async fn run(mut clinics: Clinics, mut signals: Signals) -> Result<()
         tell(clinics.doctor(at), &event);
         if let AgentEvent::Disconnected { stays_out: true, .. } = event {
             // Stop the agent, because no user is present to request a reconnection.
-            clinics.tell_surely(at, AgentCommand::Stop);
+            clinics.enqueue(at, AgentCommand::Stop);
         }
     }
     clinics.end(tell).await
 }
 
-fn obey(clinics: &Clinics, line: &str) -> Result<(), String> {
+fn execute_line(clinics: &Clinics, line: &str) -> Result<(), String> {
     let (whom, command) = match &*line.to_ascii_lowercase() {
         word @ ("help" | "over") => (0..clinics.iter().len(), AgentCommand::Help(word == "help")),
         _ if line.starts_with('{') => {
-            let (doctor, wish) = understand(line)?;
-            let at = clinics.of(doctor.as_deref())?;
+            let (doctor, wish) = parse_command(line)?;
+            let at = clinics.index_of(doctor.as_deref())?;
             (at..at + 1, AgentCommand::Talk(wish))
         }
         // Ignore unrecognised lines: a script's standard input may carry data meant for other programs.
         _ => return Ok(()),
     };
-    let missed = whom.filter(|at| !clinics.tell_surely(*at, command.clone())).count();
+    let missed = whom.filter(|at| !clinics.enqueue(*at, command.clone())).count();
     if missed == 0 { Ok(()) } else { Err("This computer is busy; try again in a moment.".to_owned()) }
 }
 
-fn understand(line: &str) -> Result<(Option<String>, Wish), &'static str> {
+fn parse_command(line: &str) -> Result<(Option<String>, ConversationAction), &'static str> {
     const FORMS: &str =
         r#"Invalid command. Use {"say":"TEXT","attach":"PATH"}, {"withdraw":"ID"} or {"read":true}."#;
     // Discard the parser's error, because it may quote private message text.
-    let Typed { doctor, say, attach, withdraw, read } = serde_json::from_str(line).map_err(|_| FORMS)?;
+    let ScriptCommand { doctor, say, attach, withdraw, read } =
+        serde_json::from_str(line).map_err(|_| FORMS)?;
     let wish = match (say.is_some() || attach.is_some(), withdraw, read) {
         (true, None, false) => {
-            Wish::Say(Draft { text: say.unwrap_or_default(), file: attach.map(Source::Path) })
+            ConversationAction::Say(Draft { text: say.unwrap_or_default(), file: attach.map(Source::Path) })
         }
-        (false, Some(id), false) => Wish::Withdraw(id.parse().map_err(|_| "The message ID is not valid.")?),
-        (false, None, true) => Wish::ReadAll,
+        (false, Some(id), false) => {
+            ConversationAction::Withdraw(id.parse().map_err(|_| "The message ID is not valid.")?)
+        }
+        (false, None, true) => ConversationAction::ReadAll,
         _ => return Err(FORMS),
     };
     Ok((doctor, wish))

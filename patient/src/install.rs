@@ -10,7 +10,7 @@ use std::{
 
 use host::{
     datadir,
-    exit::{Exit, Stop, written},
+    exit::{Exit, ExitError, written},
 };
 use protocol::id::PatientId;
 use serde::Serialize;
@@ -30,15 +30,15 @@ const TERMINALS: [&str; 3] = ["x-terminal-emulator", "konsole", "xterm"];
 /// Installs an autostart entry that opens this patient's app at desktop login.
 ///
 /// # Errors
-/// A [`Stop`] with advice if there is no desktop, or if several patients are stored and none was chosen.
-pub fn install(id: Option<&PatientId>, as_json: bool) -> Result<(), Stop> {
+/// A [`ExitError`] with advice if there is no desktop, or if several patients are stored and none was chosen.
+pub fn install(id: Option<&PatientId>, as_json: bool) -> Result<(), ExitError> {
     let has_desktop = ["WAYLAND_DISPLAY", "DISPLAY", "XDG_CURRENT_DESKTOP"];
     if !has_desktop.iter().any(|name| env::var_os(name).is_some_and(|value| !value.is_empty())) {
         let id = id.map_or_else(String::new, |id| format!(" --id {id}"));
         let said = format!(
             "this machine has no desktop. Enable automatic login, and put this line at the end of ~/.profile: patient{id}"
         );
-        return Err(Stop::new(Exit::Unavailable, said).coded("no_desktop"));
+        return Err(ExitError::new(Exit::Unavailable, said).coded("no_desktop"));
     }
     let kept = datadir::home().map(|home| datadir::existing(&home, "patient")).unwrap_or_default();
     if let ([_, _, ..], None) = (&*kept, id) {
@@ -46,14 +46,14 @@ pub fn install(id: Option<&PatientId>, as_json: bool) -> Result<(), Stop> {
             "several patients use this computer; choose one: patient install --id {}",
             kept.join(" or --id ")
         );
-        return Err(Stop::new(Exit::Usage, said));
+        return Err(ExitError::new(Exit::Usage, said));
     }
     terminal()?;
     let file = file()?;
     let program = env::current_exe().map_err(|error| failed(&error))?;
     let folder = file.parent().map_or(Ok(()), fs::create_dir_all);
     folder.and_then(|()| fs::write(&file, entry(&program, id))).map_err(|error| failed(&error))?;
-    tell(
+    print_result(
         as_json,
         &file,
         "From now on this computer opens the window with your messages when you log in. To open it now, run: patient",
@@ -64,37 +64,37 @@ pub fn install(id: Option<&PatientId>, as_json: bool) -> Result<(), Stop> {
 ///
 /// # Errors
 /// Fails if the entry cannot be located or deleted.
-pub fn uninstall(as_json: bool) -> Result<(), Stop> {
+pub fn uninstall(as_json: bool) -> Result<(), ExitError> {
     let file = file()?;
     match fs::remove_file(&file) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&error)),
-        _ => tell(as_json, &file, "The window with your messages does not open by itself any more."),
+        _ => print_result(as_json, &file, "The window with your messages does not open by itself any more."),
     }
 }
 
-fn tell(as_json: bool, file: &Path, said: &str) -> Result<(), Stop> {
+fn print_result(as_json: bool, file: &Path, said: &str) -> Result<(), ExitError> {
     let json = || serde_json::to_string(&Installed { file }).unwrap_or_default();
     written(writeln!(io::stdout(), "{}", if as_json { json() } else { said.to_owned() }))
 }
 
-fn failed(error: &io::Error) -> Stop {
-    Stop::new(Exit::Failed, error.to_string())
+fn failed(error: &io::Error) -> ExitError {
+    ExitError::new(Exit::Failed, error.to_string())
 }
 
-fn file() -> Result<PathBuf, Stop> {
+fn file() -> Result<PathBuf, ExitError> {
     let given = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let config = given("XDG_CONFIG_HOME").or_else(|| Some(given("HOME")?.join(".config")));
-    let config =
-        config.ok_or_else(|| Stop::new(Exit::Configuration, "cannot find the home directory; set HOME"))?;
+    let config = config
+        .ok_or_else(|| ExitError::new(Exit::Configuration, "cannot find the home directory; set HOME"))?;
     Ok(config.join("autostart").join(ENTRY))
 }
 
 /// Finds a terminal emulator on `PATH`.
-fn terminal() -> Result<PathBuf, Stop> {
+fn terminal() -> Result<PathBuf, ExitError> {
     let folders: Vec<PathBuf> = env::var_os("PATH").iter().flat_map(env::split_paths).collect();
     let mut places = TERMINALS.iter().flat_map(|name| folders.iter().map(move |folder| folder.join(name)));
     places.find(|place| place.is_file()).ok_or_else(|| {
-        Stop::new(
+        ExitError::new(
             Exit::Unavailable,
             "no terminal emulator was found; install one, for example: sudo apt install xterm",
         )
@@ -105,8 +105,8 @@ fn terminal() -> Result<PathBuf, Stop> {
 /// would count as delivered although never displayed.
 ///
 /// # Errors
-/// A [`Stop`] if no terminal emulator can be started.
-pub fn open_window(id: Option<&PatientId>) -> Result<(), Stop> {
+/// A [`ExitError`] if no terminal emulator can be started.
+pub fn open_window(id: Option<&PatientId>) -> Result<(), ExitError> {
     const AGAIN: &str = r#"until "$0" "$@"; do sleep 5; done"#;
     let program = env::current_exe().map_err(|error| failed(&error))?;
     let mut window = Command::new(terminal()?);

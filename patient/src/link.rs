@@ -8,8 +8,8 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use crate::{
     cli::DEFAULT_GATEWAY,
-    store::{Binding, Certified},
-    trust::{self, Secured, Trust},
+    store::{Binding, ClientCertificate},
+    trust::{self, HandshakeInfo, Trust},
 };
 
 /// The gateway's address and the connection timeouts.
@@ -64,7 +64,7 @@ pub enum LinkError {
 pub struct Connection {
     pub stream: TlsStream<TcpStream>,
     /// The security properties negotiated in the TLS handshake.
-    pub secured: Secured,
+    pub secured: HandshakeInfo,
 }
 
 /// Opens a TLS connection to the gateway.
@@ -83,7 +83,7 @@ pub(crate) async fn dial_as(settings: &LinkSettings, binding: &Binding) -> Resul
 async fn dial_with(
     settings: &LinkSettings,
     trust: Trust,
-    own: Option<&Certified>,
+    own: Option<&ClientCertificate>,
 ) -> Result<Connection, LinkError> {
     let late = || {
         let said = format!("no answer within {} s", settings.dial_limit.as_secs());
@@ -95,7 +95,11 @@ async fn dial_with(
         .unwrap_or_else(|_| Err(late()))
 }
 
-async fn connect(address: &str, trust: Trust, own: Option<&Certified>) -> Result<Connection, LinkError> {
+async fn connect(
+    address: &str,
+    trust: Trust,
+    own: Option<&ClientCertificate>,
+) -> Result<Connection, LinkError> {
     let address = || address.to_owned();
     let tls = |source| LinkError::Tls { address: address(), source };
     let unreachable = |source| LinkError::Unreachable { address: address(), source };
@@ -108,9 +112,9 @@ async fn connect(address: &str, trust: Trust, own: Option<&Certified>) -> Result
             let stranger = source
                 .get_ref()
                 .and_then(|inner| inner.downcast_ref::<rustls::Error>())
-                .is_some_and(trust::is_stranger);
+                .is_some_and(trust::is_wrong_server);
             if stranger { LinkError::Stranger { address: address() } } else { tls(source) }
         })?;
-    let secured = Secured::of(stream.get_ref().1).map_err(|error| tls(io::Error::other(error)))?;
+    let secured = HandshakeInfo::of(stream.get_ref().1).map_err(|error| tls(io::Error::other(error)))?;
     Ok(Connection { stream, secured })
 }

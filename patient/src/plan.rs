@@ -3,39 +3,45 @@
 
 use std::path::PathBuf;
 
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 use protocol::id::{DoctorId, PatientId};
 
 use crate::{
     agent::AgentConfig,
     cli::DoctorAddress,
     link::LinkSettings,
-    store::{Place, further, patients},
+    store::{StoreLocation, extra_clinics, patients},
 };
 
 /// The configuration, storage location and connection settings for one agent.
-pub(crate) type Start = (AgentConfig, Place, LinkSettings);
+pub(crate) type AgentSpec = (AgentConfig, StoreLocation, LinkSettings);
 
 /// Returns the settings of every agent to start, given the command-line settings for the first clinic and any further
 /// doctors in `more`.
-pub(crate) fn plan(said: Start, more: Vec<DoctorAddress>, provisions: bool) -> Result<Vec<Start>, Stop> {
+pub(crate) fn plan(
+    said: AgentSpec,
+    more: Vec<DoctorAddress>,
+    provisions: bool,
+) -> Result<Vec<AgentSpec>, ExitError> {
     let (config, place, link) = &said;
     // A pairing code given without a patient ID may be for a new patient.
     let may_be_new = more.is_empty() && (config.code.is_some() || provisions);
     let Some(folder) = place.folder(config.id.as_ref(), may_be_new) else {
-        let unknown = || Stop::new(Exit::Usage, "with several clinics, give the patient ID with --id");
+        let unknown = || ExitError::new(Exit::Usage, "with several clinics, give the patient ID with --id");
         return if more.is_empty() { Ok(vec![said]) } else { Err(unknown()) };
     };
-    let kept = further::kept(&folder);
+    let kept = extra_clinics::paired_clinics(&folder);
     let Some(doctor) = config.doctor.clone() else {
-        let others = kept.into_iter().map(|(id, folder)| beside(config, id, folder, LinkSettings::at(None)));
+        let others = kept
+            .into_iter()
+            .map(|(id, folder)| additional_clinic(config, id, folder, LinkSettings::at(None)));
         let mut starts: Vec<_> = others.collect();
         // The first clinic may have erased its pairing while other clinics remain paired.
         if starts.is_empty() || may_be_new {
             starts.insert(0, said);
-        } else if further::is_paired(&folder) {
+        } else if extra_clinics::is_paired(&folder) {
             // Load the doctor ID now, so that even the first output line identifies its clinic.
-            let first = AgentConfig { doctor: further::doctor(&folder), ..config.clone() };
+            let first = AgentConfig { doctor: extra_clinics::doctor(&folder), ..config.clone() };
             starts.insert(0, (first, place.clone(), link.clone()));
         }
         return Ok(starts);
@@ -44,32 +50,32 @@ pub(crate) fn plan(said: Start, more: Vec<DoctorAddress>, provisions: bool) -> R
         |id: &DoctorId| kept.iter().find(|(kept, _)| same(kept, id)).map(|(_, folder)| folder.clone());
     if more.is_empty() {
         let Some(own) = folder_of(&doctor) else { return Ok(vec![said]) };
-        let (alone, place, link) = beside(config, doctor, own, link.clone());
+        let (alone, place, link) = additional_clinic(config, doctor, own, link.clone());
         return Ok(vec![(AgentConfig { code: config.code, ..alone }, place, link)]);
     }
     let mut named = vec![(doctor, link.clone())];
     for DoctorAddress { id, address } in more {
         if named.iter().any(|(other, _)| same(other, &id)) {
-            return Err(Stop::new(Exit::Usage, format!("--doctor_id {id} is given twice")));
+            return Err(ExitError::new(Exit::Usage, format!("--doctor_id {id} is given twice")));
         }
         named.push((id, LinkSettings::at(address)));
     }
-    let first = if further::is_paired(&folder) {
-        further::doctor(&folder)
+    let first = if extra_clinics::is_paired(&folder) {
+        extra_clinics::doctor(&folder)
     } else {
         named.iter().map(|(id, _)| id.clone()).find(|id| folder_of(id).is_none())
     };
     let start = |(id, link): (DoctorId, LinkSettings)| {
         if first.as_ref().is_some_and(|first| same(first, &id)) {
             let config = AgentConfig { doctor: Some(id), code: None, ..config.clone() };
-            return (config, Place::Folder(folder.clone()), link);
+            return (config, StoreLocation::Folder(folder.clone()), link);
         }
-        let own = folder_of(&id).unwrap_or_else(|| further::folder(&folder, &id));
-        beside(config, id, own, link)
+        let own = folder_of(&id).unwrap_or_else(|| extra_clinics::folder(&folder, &id));
+        additional_clinic(config, id, own, link)
     };
     let mut starts: Vec<_> = named.into_iter().map(start).collect();
     // A pairing code applies to one clinic: the first unpaired one, or else the last.
-    let needs = |(_, place, _): &Start| !matches!(place, Place::Folder(own) if further::is_paired(own));
+    let needs = |(_, place, _): &AgentSpec| !matches!(place, StoreLocation::Folder(own) if extra_clinics::is_paired(own));
     let at = starts.iter().position(needs).unwrap_or(starts.len() - 1);
     if let Some((paired, ..)) = starts.get_mut(at) {
         paired.code = config.code;
@@ -78,13 +84,13 @@ pub(crate) fn plan(said: Start, more: Vec<DoctorAddress>, provisions: bool) -> R
 }
 
 /// The paired clinics that this run does not connect to, listed per possible patient. A patient of `None` matches any.
-pub(crate) struct LeftOut(Vec<(Option<PatientId>, Vec<DoctorId>)>);
+pub(crate) struct SkippedClinics(Vec<(Option<PatientId>, Vec<DoctorId>)>);
 
-impl LeftOut {
+impl SkippedClinics {
     /// Finds the paired clinics missing from `starts`. `place` and `id` come from the command line.
-    pub(crate) fn by(starts: &[Start], place: &Place, id: Option<&PatientId>) -> Self {
+    pub(crate) fn by(starts: &[AgentSpec], place: &StoreLocation, id: Option<&PatientId>) -> Self {
         let whose: Vec<Option<PatientId>> = match starts.first() {
-            Some((_, Place::Home { home, .. }, _)) if id.is_none() => {
+            Some((_, StoreLocation::Home { home, .. }, _)) if id.is_none() => {
                 patients(home).into_iter().filter_map(|(id, _)| id.parse().ok()).map(Some).collect()
             }
             _ => vec![None],
@@ -93,13 +99,13 @@ impl LeftOut {
             let first = place.folder(patient.as_ref().or(id), false)?;
             let is_started = |own: &PathBuf| {
                 starts.iter().any(|(_, place, _)| {
-                    own == if let Place::Folder(folder) = place { folder } else { &first }
+                    own == if let StoreLocation::Folder(folder) = place { folder } else { &first }
                 })
             };
-            let all = further::doctor(&first)
+            let all = extra_clinics::doctor(&first)
                 .map(|id| (id, first.clone()))
                 .into_iter()
-                .chain(further::kept(&first));
+                .chain(extra_clinics::paired_clinics(&first));
             Some((patient, all.filter(|(_, own)| !is_started(own)).map(|(id, _)| id).collect()))
         };
         Self(whose.into_iter().filter_map(left_out).collect())
@@ -113,10 +119,15 @@ impl LeftOut {
 }
 
 /// Builds the settings for an additional clinic, which may know the patient by a different ID.
-fn beside(config: &AgentConfig, doctor: DoctorId, folder: PathBuf, link: LinkSettings) -> Start {
+fn additional_clinic(
+    config: &AgentConfig,
+    doctor: DoctorId,
+    folder: PathBuf,
+    link: LinkSettings,
+) -> AgentSpec {
     (
         AgentConfig { id: None, doctor: Some(doctor), code: None, ..config.clone() },
-        Place::Folder(folder),
+        StoreLocation::Folder(folder),
         link,
     )
 }

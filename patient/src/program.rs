@@ -3,11 +3,11 @@
 use std::io::{self, IsTerminal, Write};
 
 use host::{
-    BoxedHere,
+    LocalBoxed,
     command_line::GivenCode,
     datadir,
-    exit::{Exit, Stop},
-    plain::{self, Form},
+    exit::{Exit, ExitError},
+    plain::{self, OutputMode},
     signals::Signals,
 };
 use protocol::id::PatientId;
@@ -15,23 +15,27 @@ use protocol::id::PatientId;
 use crate::{
     cli::Args,
     clinics::Clinics,
-    console::{self, Shape},
+    console::{self, UiMode},
     headless,
-    plan::{LeftOut, plan},
+    plan::{SkippedClinics, plan},
     store,
 };
 
 /// Runs the app until the user quits, a signal arrives or the agent stops.
 ///
 /// # Errors
-/// [`Stop`] with the exit status and a message for the user.
-pub fn run(mut args: Args) -> BoxedHere<'static, Result<(), Stop>> {
+/// [`ExitError`] with the exit status and a message for the user.
+pub fn run(mut args: Args) -> LocalBoxed<'static, Result<(), ExitError>> {
     Box::pin(async move {
         let on_page = args.web;
         // The browser interface works without a terminal.
-        let form = if on_page { Form::Plain } else { args.flags.form() };
-        if form != Form::Json && plain::is_terminal() && args.id.is_none() && args.flags.data_dir.is_none() {
-            args.id = whose(args.pair.is_some() || args.invite.is_some())?;
+        let form = if on_page { OutputMode::Plain } else { args.flags.form() };
+        if form != OutputMode::Json
+            && plain::is_terminal()
+            && args.id.is_none()
+            && args.flags.data_dir.is_none()
+        {
+            args.id = choose_patient(args.pair.is_some() || args.invite.is_some())?;
         }
         let code = match args.pair {
             None => None,
@@ -45,26 +49,26 @@ pub fn run(mut args: Args) -> BoxedHere<'static, Result<(), Stop>> {
         };
         let flags = args.provisioning;
         let more = args.doctor.iter().skip(1).cloned().collect();
-        let said = args.into_parts(code, form != Form::Json)?;
+        let said = args.into_parts(code, form != OutputMode::Json)?;
         let (id, place) = (said.0.id.clone(), said.1.clone());
         let starts = plan(said, more, flags.provision)?;
-        let left_out = LeftOut::by(&starts, &place, id.as_ref());
-        let signals =
-            Signals::listen(form != Form::Json && plain::is_terminal()).map_err(|error| failed(&error))?;
-        let views = starts.iter().map(|(config, _, link)| console::Opening::of(config, link)).collect();
+        let left_out = SkippedClinics::by(&starts, &place, id.as_ref());
+        let signals = Signals::listen(form != OutputMode::Json && plain::is_terminal())
+            .map_err(|error| failed(&error))?;
+        let views = starts.iter().map(|(config, _, link)| console::InitialState::of(config, link)).collect();
         let clinics = Clinics::start(starts, flags, left_out);
         let shape = match form {
-            Form::Json => return Box::pin(headless::run(clinics, signals)).await,
-            _ if on_page => Shape::Web,
-            Form::Plain => Shape::Plain,
-            Form::Screen => Shape::Screen,
+            OutputMode::Json => return Box::pin(headless::run(clinics, signals)).await,
+            _ if on_page => UiMode::Web,
+            OutputMode::Plain => UiMode::Plain,
+            OutputMode::Screen => UiMode::Screen,
         };
         Box::pin(console::run(shape, views, clinics, signals)).await
     })
 }
 
 /// Prompts the user to choose a patient if several use this computer.
-fn whose(is_new: bool) -> Result<Option<PatientId>, Stop> {
+fn choose_patient(is_new: bool) -> Result<Option<PatientId>, ExitError> {
     let kept = datadir::home().map(|home| store::patients(&home)).unwrap_or_default();
     if is_new || kept.len() < 2 {
         return Ok(None);
@@ -79,7 +83,7 @@ fn whose(is_new: bool) -> Result<Option<PatientId>, Stop> {
         plain::print("Type the number, then Enter:").map_err(said)?;
         let mut typed = String::new();
         if io::stdin().read_line(&mut typed).map_err(said)? == 0 {
-            return Err(Stop::new(Exit::Usage, "no patient was chosen; choose one with --id"));
+            return Err(ExitError::new(Exit::Usage, "no patient was chosen; choose one with --id"));
         }
         let typed = typed.trim();
         let chosen = typed.parse::<usize>().ok().and_then(|number| kept.get(number.checked_sub(1)?));
@@ -90,13 +94,13 @@ fn whose(is_new: bool) -> Result<Option<PatientId>, Stop> {
     }
 }
 
-fn failed(error: &dyn std::error::Error) -> Stop {
-    Stop::new(Exit::Failed, error.to_string())
+fn failed(error: &dyn std::error::Error) -> ExitError {
+    ExitError::new(Exit::Failed, error.to_string())
 }
 
 /// Whether the program shows its full-screen interface.
 #[deprecated(note = "use `args.flags.form()`")]
 #[must_use]
 pub fn has_screen(args: &Args) -> bool {
-    !args.web && args.flags.form() == Form::Screen
+    !args.web && args.flags.form() == OutputMode::Screen
 }

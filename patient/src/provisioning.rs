@@ -3,7 +3,7 @@
 
 use host::{
     Clock,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
 };
 use protocol::id::ClientId;
 use provision::{
@@ -29,12 +29,12 @@ pub(crate) fn open(config: &AgentConfig, flags: Flags, clock: Clock) -> (Provisi
 }
 
 /// Performs a provisioning action. Refuses to show a code if this machine could not encrypt the resulting keys.
-pub(crate) async fn act(provisioner: &Provisioner, action: Action) -> Result<View, Stop> {
+pub(crate) async fn act(provisioner: &Provisioner, action: Action) -> Result<View, ExitError> {
     if matches!(action, Action::Start | Action::Regenerate) {
-        MachineKey::own().map_err(|error| Stop::new(Exit::Configuration, error.to_string()))?;
+        MachineKey::own().map_err(|error| ExitError::new(Exit::Configuration, error.to_string()))?;
     }
     provisioner.act(action).await.map_err(|error| match error {
-        ActionError::NotNow(_) => Stop::new(Exit::Failed, error.to_string()),
-        ActionError::Listen(..) => Stop::new(Exit::Unavailable, error.to_string()),
+        ActionError::NotNow(_) => ExitError::new(Exit::Failed, error.to_string()),
+        ActionError::Listen(..) => ExitError::new(Exit::Unavailable, error.to_string()),
     })
 }

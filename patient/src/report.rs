@@ -8,12 +8,12 @@ use provision::{certificate::Status, state::State, view::View};
 use serde_json::{Value, json};
 
 use crate::{
-    agent::{AgentEvent, AlertNotice, Call},
+    agent::{AgentEvent, AlertNotice, HelpCallStatus},
     audit::{
-        Standing, Verdict,
-        words::{RESTORED, alarm},
+        AuditStatus, Verdict,
+        formatting::{RESTORED, audit_warning},
     },
-    conversation::Letter,
+    conversation::ChatMessage,
     wording,
 };
 
@@ -43,7 +43,7 @@ fn unread(alert: &AlertNotice) -> Value {
     })
 }
 
-fn message(letter: &Letter) -> Value {
+fn message(letter: &ChatMessage) -> Value {
     let attachment = letter.file.as_ref().map(|file| {
         json!({
             "name": file.attachment.file_name(),
@@ -82,14 +82,15 @@ pub fn line(event: &AgentEvent) -> Option<Value> {
         AgentEvent::Conversation(_) | AgentEvent::MessageKept => return None,
         AgentEvent::MessageRefused { reason } => json!({"event": "message_refused", "reason": reason}),
         AgentEvent::MessagesLost { reason } => json!({"event": "messages_lost", "reason": reason}),
-        AgentEvent::Audit(Standing { verdict, size, named }) => {
-            let reason = if *verdict == Verdict::Restored { Some(RESTORED) } else { alarm(*verdict, false) };
+        AgentEvent::Audit(AuditStatus { verdict, size, named }) => {
+            let reason =
+                if *verdict == Verdict::Restored { Some(RESTORED) } else { audit_warning(*verdict, false) };
             json!({"event": "audit", "verdict": verdict, "size": size, "named": named, "reason": reason})
         }
         AgentEvent::LeftOut(doctors) => json!({
             "event": "left_out",
             "doctors": doctors.iter().map(ToString::to_string).collect::<Vec<_>>(),
-            "reason": wording::left_out(doctors),
+            "reason": wording::skipped_clinics(doctors),
         }),
         AgentEvent::ConversationFault(Some(reason)) => json!({"event": "messages_held", "reason": reason}),
         AgentEvent::Converses(false) => json!({"event": "messages_held", "reason": wording::NO_CONVERSATION}),
@@ -136,12 +137,16 @@ pub fn line(event: &AgentEvent) -> Option<Value> {
             json!({"event": "receipt", "alert": alert.to_string(), "stage": stage.to_string()})
         }
         AgentEvent::Help(call) => match call {
-            Call::Sent => json!({"event": "help", "state": "sent"}),
-            Call::NotReached { phone } => json!({"event": "help", "state": "not_reached", "phone": phone}),
-            Call::Unanswered { phone } => json!({"event": "help", "state": "unanswered", "phone": phone}),
-            Call::Heard => json!({"event": "help", "state": "heard"}),
-            Call::Coming { by } => json!({"event": "help", "state": "coming", "by": by}),
-            Call::Over => json!({"event": "help", "state": "over"}),
+            HelpCallStatus::Sent => json!({"event": "help", "state": "sent"}),
+            HelpCallStatus::NotReached { phone } => {
+                json!({"event": "help", "state": "not_reached", "phone": phone})
+            }
+            HelpCallStatus::Unanswered { phone } => {
+                json!({"event": "help", "state": "unanswered", "phone": phone})
+            }
+            HelpCallStatus::Heard => json!({"event": "help", "state": "heard"}),
+            HelpCallStatus::Coming { by } => json!({"event": "help", "state": "coming", "by": by}),
+            HelpCallStatus::Over => json!({"event": "help", "state": "over"}),
         },
         AgentEvent::Storage { fault: None } => json!({"event": "stores_again"}),
         AgentEvent::Refused { reason } | AgentEvent::Storage { fault: Some(reason) } => {

@@ -16,7 +16,7 @@ use crypto::identity;
 use host::{
     command_line::parse_address,
     datadir::{self, DataDir, DataDirError},
-    text::harmless,
+    text::sanitise_line,
 };
 use protocol::{
     ability::Abilities,
@@ -24,9 +24,9 @@ use protocol::{
     credential::{ClientIdentity, ClientKind, PinnedGateway},
     handshake::resume::Ticket,
     id::{AlertId, PatientId},
-    life::Life,
+    incarnation::SignedIncarnation,
     opcode::Opcode,
-    own::{MAX_NAME, Names},
+    patient_info::{MAX_NAME, Names},
     time::UnixMillis,
 };
 use provision::seal::{self, MachineKey, SealError};
@@ -35,17 +35,23 @@ use thiserror::Error;
 use zeroize::Zeroizing;
 
 mod audit;
-pub(crate) mod further;
-mod kept;
+pub(crate) mod extra_clinics;
+mod formats;
 mod provisioned;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use self::kept::{AlertFile, KeptAddress, KeptBinding, KeptCall, KeptTicket};
-pub use self::provisioned::Certified;
+use self::formats::{AddressFile, AlertFile, CallFile, IdentityFile, TicketFile};
+pub use self::provisioned::ClientCertificate;
+
+#[doc(hidden)] // Released names.
+pub use self::{
+    ALERT_RETENTION as MEMORY, ClientCertificate as Certified, StoreLocation as Place,
+    StoredAlert as KeptAlert,
+};
 
 /// How long alerts are retained to detect duplicates. Older alerts are rejected.
-pub const MEMORY: Duration = Duration::from_secs(30 * 24 * 3_600);
+pub const ALERT_RETENTION: Duration = Duration::from_secs(30 * 24 * 3_600);
 
 pub(crate) const PROGRAM: &str = "patient";
 const VERSION: u32 = 1;
@@ -109,7 +115,7 @@ impl From<DataDirError> for StoreError {
 
 /// Where patient data directories are located.
 #[derive(Debug, Clone)]
-pub enum Place {
+pub enum StoreLocation {
     /// Use exactly this directory, regardless of the patient ID.
     Folder(PathBuf),
     /// Use a `patient-ID` subdirectory of `home`.
@@ -121,7 +127,7 @@ pub enum Place {
     },
 }
 
-impl Place {
+impl StoreLocation {
     /// Opens the store for `id` (ignoring case), or the only store if no ID is given. Returns `None` if there is none
     /// yet. `pairing` means that a code was given, so a new ID is intentional.
     ///
@@ -132,10 +138,10 @@ impl Place {
             (Self::Folder(folder), _) => Some(folder.clone()),
             // Match the ID exactly when pairing: the code may be for another patient whose ID differs only in case.
             (Self::Home { home, .. }, Some(id)) if pairing => Some(folder_of(home, id)),
-            (Self::Home { home, .. }, Some(id)) => Some(meant(home, id)?),
+            (Self::Home { home, .. }, Some(id)) => Some(resolve_directory(home, id)?),
             (Self::Home { .. }, None) if pairing => None,
             (Self::Home { home, .. }, None) => match &*known(home) {
-                [] => provisioned::cut_off(home, None),
+                [] => provisioned::find_interrupted(home, None),
                 [only] => Some(home.join(format!("{PROGRAM}-{only}"))),
                 several => return Err(StoreError::WhichOne(several.to_vec())),
             },
@@ -196,13 +202,13 @@ fn folder_of(home: &Path, id: &PatientId) -> PathBuf {
 }
 
 /// Resolves a patient ID to its data directory: the exact match, or else the only case-insensitive match.
-fn meant(home: &Path, id: &PatientId) -> Result<PathBuf, StoreError> {
+fn resolve_directory(home: &Path, id: &PatientId) -> Result<PathBuf, StoreError> {
     let exact = folder_of(home, id);
     let mut alike = known(home);
     alike.retain(|known| known.eq_ignore_ascii_case(id.as_str()));
     match &*alike {
         _ if exact.join(IDENTITY).exists() => Ok(exact),
-        [] => Ok(provisioned::cut_off(home, Some(id)).unwrap_or(exact)),
+        [] => Ok(provisioned::find_interrupted(home, Some(id)).unwrap_or(exact)),
         [only] => Ok(home.join(format!("{PROGRAM}-{only}"))),
         _ => Err(StoreError::WhichOne(alike)),
     }
@@ -214,7 +220,7 @@ pub fn patients(home: &Path) -> Vec<(String, Option<String>)> {
     let name = |id: &str| {
         let kept = fs::read(home.join(format!("{PROGRAM}-{id}")).join(NAMES)).ok()?;
         let names: Names = serde_json::from_slice(&kept).ok()?;
-        Some(harmless(&names.patient)).filter(|name| !name.is_empty())
+        Some(sanitise_line(&names.patient)).filter(|name| !name.is_empty())
     };
     known(home).into_iter().map(|id| (id.clone(), name(&id))).collect()
 }
@@ -224,7 +230,7 @@ fn known(home: &Path) -> Vec<String> {
     let mut ids = datadir::existing(home, PROGRAM);
     ids.retain(|id| {
         let folder = home.join(format!("{PROGRAM}-{id}"));
-        further::is_paired(&folder) || !further::kept(&folder).is_empty()
+        extra_clinics::is_paired(&folder) || !extra_clinics::paired_clinics(&folder).is_empty()
     });
     ids
 }
@@ -239,10 +245,10 @@ pub struct Binding {
     /// The gateway's previous alert keys, oldest first. Used only to verify data stored before a key rotation.
     pub former: Vec<identity::VerifyingKey>,
     /// The gateway's latest known incarnation, which changes at each restore or failover.
-    pub life: Life,
+    pub life: SignedIncarnation,
     pub paired: UnixMillis,
     /// The client certificate from provisioning, or `None` if paired by invitation.
-    pub certified: Option<Certified>,
+    pub certified: Option<ClientCertificate>,
 }
 
 impl Binding {
@@ -254,7 +260,7 @@ impl Binding {
 
 /// A stored alert and its acknowledgement status.
 #[derive(Debug, Clone)]
-pub struct KeptAlert {
+pub struct StoredAlert {
     /// The alert, as signed.
     pub alert: Alert,
     /// When the alert first arrived.
@@ -309,7 +315,7 @@ impl Store {
     /// # Errors
     /// [`StoreError`].
     pub fn binding(&self) -> Result<Option<Binding>, StoreError> {
-        let Some(kept) = self.read::<KeptBinding>(IDENTITY)? else { return Ok(None) };
+        let Some(kept) = self.read::<IdentityFile>(IDENTITY)? else { return Ok(None) };
         kept.restore().map(Some).map_err(|what| self.damaged(IDENTITY, what))
     }
 
@@ -333,16 +339,16 @@ impl Store {
     /// [`StoreError`].
     pub fn update_binding(&self, binding: &Binding) -> Result<(), StoreError> {
         let _alone = self.keys.lock();
-        self.write_as(IDENTITY, &KeptBinding::of(binding), binding.certified.is_some())
+        self.write_as(IDENTITY, &IdentityFile::of(binding), binding.certified.is_some())
     }
 
     /// Deletes and returns the single-use session ticket. A ticket that cannot be deleted is not returned.
     #[must_use]
     pub fn take_ticket(&self, now: UnixMillis) -> Option<Ticket> {
         // Treat an unreadable ticket as missing, which leads to a full login.
-        let kept = self.read::<KeptTicket>(TICKET).ok().flatten();
+        let kept = self.read::<TicketFile>(TICKET).ok().flatten();
         let is_gone = self.remove(TICKET).unwrap_or(false);
-        kept.filter(|kept| is_gone && !kept.expired(now)).and_then(KeptTicket::restore)
+        kept.filter(|kept| is_gone && !kept.expired(now)).and_then(TicketFile::restore)
     }
 
     /// Stores a session ticket for [`Self::take_ticket`].
@@ -350,7 +356,7 @@ impl Store {
     /// # Errors
     /// [`StoreError`].
     pub fn keep_ticket(&self, ticket: &Ticket, expires: UnixMillis) -> Result<(), StoreError> {
-        self.write(TICKET, &KeptTicket::of(ticket, expires))
+        self.write(TICKET, &TicketFile::of(ticket, expires))
     }
 
     /// Deletes the ticket, if there is one.
@@ -386,7 +392,7 @@ impl Store {
     /// Returns the time of a stored call for help that staff have not accepted.
     #[must_use]
     pub fn call(&self) -> Option<UnixMillis> {
-        let kept = self.read::<KeptCall>(CALL).ok().flatten();
+        let kept = self.read::<CallFile>(CALL).ok().flatten();
         kept.map(|kept| kept.called)
     }
 
@@ -395,21 +401,21 @@ impl Store {
     /// # Errors
     /// [`StoreError`].
     pub fn keep_call(&self, called: Option<UnixMillis>) -> Result<(), StoreError> {
-        called.map_or_else(|| self.remove(CALL).map(drop), |called| self.write(CALL, &KeptCall { called }))
+        called.map_or_else(|| self.remove(CALL).map(drop), |called| self.write(CALL, &CallFile { called }))
     }
 
     pub(crate) fn is_worn(&self) -> bool {
         self.path().join(WORN).exists()
     }
 
-    pub(crate) fn keep_worn(&self, is_worn: bool) -> Result<(), StoreError> {
+    pub(crate) fn save_worn(&self, is_worn: bool) -> Result<(), StoreError> {
         if is_worn { Ok(self.folder.write(WORN, &[])?) } else { self.remove(WORN).map(drop) }
     }
 
     /// Returns the gateway address stored at the last successful login.
     #[must_use]
     pub fn address(&self) -> Option<String> {
-        let kept = self.read::<KeptAddress>(ADDRESS).ok().flatten();
+        let kept = self.read::<AddressFile>(ADDRESS).ok().flatten();
         kept.map(|kept| kept.gateway).filter(|address| parse_address(address).is_ok())
     }
 
@@ -421,7 +427,7 @@ impl Store {
         if self.address().as_deref() == Some(gateway) {
             return Ok(());
         }
-        self.write(ADDRESS, &KeptAddress { gateway: gateway.to_owned() })
+        self.write(ADDRESS, &AddressFile { gateway: gateway.to_owned() })
     }
 
     /// Loads the stored alerts, oldest first, and deletes those past retention. Skips alerts not signed by this
@@ -433,12 +439,12 @@ impl Store {
         &self,
         gateway: &[identity::VerifyingKey],
         now: UnixMillis,
-    ) -> Result<Vec<KeptAlert>, StoreError> {
+    ) -> Result<Vec<StoredAlert>, StoreError> {
         let mut alerts = Vec::new();
         for name in self.files()? {
             let id = name.strip_prefix("alert-").and_then(|rest| rest.strip_suffix(".json"));
             let Some(id) = id.and_then(|id| id.parse::<AlertId>().ok()) else { continue };
-            if created(id) + MEMORY < now {
+            if created(id) + ALERT_RETENTION < now {
                 if let Err(error) = self.remove(&name) {
                     tracing::warn!(%error, "cannot delete an alert that is past retention");
                 }
@@ -457,7 +463,7 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError`].
-    pub fn keep_alert(&self, kept: &KeptAlert) -> Result<(), StoreError> {
+    pub fn keep_alert(&self, kept: &StoredAlert) -> Result<(), StoreError> {
         self.write(&format!("alert-{}.json", kept.alert.id()), &AlertFile::of(kept))
     }
 

@@ -21,7 +21,10 @@ use rustls::{
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 
-use crate::store::Certified;
+use crate::store::ClientCertificate;
+
+#[doc(hidden)] // Released names.
+pub use self::{HandshakeInfo as Secured, is_wrong_server as is_stranger};
 
 /// Label of the exported value that ties a login to its TLS session (RFC 9266).
 const EXPORTER_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
@@ -51,7 +54,7 @@ pub fn client_config(trust: Trust) -> Result<Arc<ClientConfig>, Error> {
 
 /// Builds the TLS configuration with an optional client certificate, which TLS 1.3 sends only after verifying the
 /// server.
-pub(crate) fn config_as(trust: Trust, own: Option<&Certified>) -> Result<Arc<ClientConfig>, Error> {
+pub(crate) fn config_as(trust: Trust, own: Option<&ClientCertificate>) -> Result<Arc<ClientConfig>, Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let verifier = PinVerifier { trust, provider: Arc::clone(&provider) };
     let builder = ClientConfig::builder_with_provider(provider)
@@ -59,7 +62,7 @@ pub(crate) fn config_as(trust: Trust, own: Option<&Certified>) -> Result<Arc<Cli
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match own {
-        Some(Certified { configuration, key }) => builder.with_client_auth_cert(
+        Some(ClientCertificate { configuration, key }) => builder.with_client_auth_cert(
             vec![configuration.client_certificate.clone().into()],
             pkcs8(key).into(),
         )?,
@@ -80,7 +83,7 @@ pub(crate) fn server_name(trust: Trust) -> io::Result<ServerName<'static>> {
 
 /// Whether a TLS error means that the server is not the pinned gateway.
 #[must_use]
-pub fn is_stranger(error: &Error) -> bool {
+pub fn is_wrong_server(error: &Error) -> bool {
     matches!(error, Error::InvalidCertificate(_))
 }
 
@@ -113,7 +116,7 @@ impl Rejection {
 
 /// The security properties of a completed TLS handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Secured {
+pub struct HandshakeInfo {
     /// Binds the login to this connection.
     pub channel: Channel,
     /// SHA-256 of the server's SubjectPublicKeyInfo.
@@ -122,7 +125,7 @@ pub struct Secured {
     pub post_quantum: bool,
 }
 
-impl Secured {
+impl HandshakeInfo {
     /// Reads the security properties from an established TLS connection.
     ///
     /// # Errors

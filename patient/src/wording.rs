@@ -12,6 +12,9 @@ use protocol::{
 
 use crate::trust::Rejection;
 
+#[doc(hidden)] // Released names.
+pub use self::{short_time as shortly, superseded_gateway as old_copy, wrong_gateway as not_the_gateway};
+
 /// The message shown after a factory reset.
 pub(crate) const ERASED: &str = "The clinic has erased its keys and messages from this computer. To set it up again, start with --provision.";
 
@@ -56,7 +59,7 @@ pub fn not_paired_yet(patient: Option<&PatientId>, doctor: Option<&DoctorId>) ->
 
 /// Returns the error message for a server that is not the paired gateway.
 #[must_use]
-pub fn not_the_gateway(address: &str, patient: &PatientId) -> String {
+pub fn wrong_gateway(address: &str, patient: &PatientId) -> String {
     format!(
         "This is NOT the gateway that you paired with. Nothing was sent. Check the address {address}; if the clinic \
          says that its gateway was replaced, {}.",
@@ -66,7 +69,7 @@ pub fn not_the_gateway(address: &str, patient: &PatientId) -> String {
 
 /// Returns the warning for a superseded gateway, which another machine replaced at `since`.
 #[must_use]
-pub fn old_copy(since: UnixMillis) -> String {
+pub fn superseded_gateway(since: UnixMillis) -> String {
     format!(
         "This gateway is an old copy: your clinic moved to another server on {}. Emergency alerts will NOT \
          reach you until this app connects to the new server. Please contact the clinic. Trying again every \
@@ -119,7 +122,7 @@ pub fn refusal(refusal: &Refusal, patient: Option<&PatientId>) -> String {
                 local_time(*since)
             )
         }
-        Refusal::OldCopy { since } => old_copy(*since),
+        Refusal::OldCopy { since } => superseded_gateway(*since),
         Refusal::CodeWrong { tries_left: 0 } => {
             format!("Wrong code, and no tries are left. {}", how_to_get_a_code(patient))
         }
@@ -155,7 +158,7 @@ pub fn moment(time: UnixMillis, now: UnixMillis) -> String {
 
 /// Formats a time compactly: `15:25` for today, otherwise `yesterday` or `20 Dec`.
 #[must_use]
-pub fn shortly(time: UnixMillis, now: UnixMillis) -> String {
+pub fn short_time(time: UnixMillis, now: UnixMillis) -> String {
     day(time, now).unwrap_or_else(|| format_time(time, "%H:%M"))
 }
 
@@ -189,7 +192,7 @@ pub(crate) fn sentence(text: &str) -> String {
 }
 
 /// Returns the warning that this run does not connect to some of the patient's clinics.
-pub(crate) fn left_out(doctors: &[DoctorId]) -> String {
+pub(crate) fn skipped_clinics(doctors: &[DoctorId]) -> String {
     let named: Vec<_> = doctors.iter().map(|doctor| format!("Clinic {doctor}")).collect();
     format!(
         "NOT REACHED: {}. You get no emergency alerts from there, and calls for help do not go there. To \

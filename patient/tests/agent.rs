@@ -14,19 +14,19 @@ use std::{fs, sync::atomic::Ordering};
 
 use host::exit::Exit;
 use patient::{
-    agent::{AgentCommand, AgentConfig, AgentError, AgentEvent, Call, Ending},
+    agent::{AgentCommand, AgentConfig, AgentError, AgentEvent, HelpCallStatus, StopReason},
     store::{Binding, Store},
     wording,
 };
 use protocol::{
     alert::{NoReceipt, Stage},
-    message::Farewell,
-    own::Names,
+    message::DisconnectReason,
+    patient_info::Names,
     time::UnixMillis,
 };
 use tokio::net::TcpListener;
 
-use crate::support::{Patient, TlsIdentity, Ward, config, ending, folder, names, vitals};
+use crate::support::{Patient, TlsIdentity, Ward, config, disconnecting_gateway, folder, names, vitals};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pairs_logs_in_and_sends_receipts_on_one_connection() {
@@ -53,7 +53,7 @@ async fn pairs_logs_in_and_sends_receipts_on_one_connection() {
     );
     assert!(alert.epoch.is_some(), "the alert arrives as a broadcast");
     ward.until_receipt(id, Stage::Decrypted).await;
-    patient.tell(AgentCommand::Acknowledge(id)).await;
+    patient.send_command(AgentCommand::Acknowledge(id)).await;
     ward.until_receipt(id, Stage::Acknowledged).await;
     patient.stop().await;
     ward.until_empty().await;
@@ -109,7 +109,7 @@ async fn interactive_client_retries_after_wrong_gateway() {
     let on_a_screen = AgentConfig { asks_for_code: true, ..config(None) };
     let mut patient = Patient::start(on_a_screen, &folder, stranger.address);
     patient.next("the retry delay", |event| matches!(event, AgentEvent::Waiting { .. }).then_some(())).await;
-    patient.tell(AgentCommand::Return).await;
+    patient.send_command(AgentCommand::Return).await;
     stranger.until_tried(2).await;
     assert_eq!(stranger.heard.load(Ordering::SeqCst), 0);
     patient.stop().await;
@@ -207,9 +207,9 @@ async fn wrong_code_reports_remaining_tries_and_prompts_again() {
         _ => None,
     };
     assert_eq!(patient.next("the code prompt", wanted).await, None);
-    patient.tell(AgentCommand::Code(wrong)).await;
+    patient.send_command(AgentCommand::Code(wrong)).await;
     assert_eq!(patient.next("the code prompt", wanted).await.unwrap(), "Wrong code; 1 try is left.");
-    patient.tell(AgentCommand::Code(right)).await;
+    patient.send_command(AgentCommand::Code(right)).await;
     patient.until_in_group().await;
     patient.stop().await;
 
@@ -271,7 +271,7 @@ async fn names_and_device_status_are_available_offline() {
         AgentEvent::Names(told) => Some(told.clone()),
         _ => None,
     };
-    let address = ending(&ward, &[Farewell::Shutdown]).await;
+    let address = disconnecting_gateway(&ward, &[DisconnectReason::Shutdown]).await;
     let mut patient = Patient::start(config(None), &folder, address);
     assert_eq!(patient.next("no names", told).await, Names::default());
     assert_eq!(patient.next("names", told).await, names());
@@ -330,9 +330,9 @@ async fn client_disconnects_from_superseded_gateway() {
     // Simulate a client that has already connected to this gateway's successor.
     let store = Store::open(&folder).unwrap();
     let binding = store.binding().unwrap().unwrap();
-    store.update_binding(&Binding { life: ward.life(began), ..binding }).unwrap();
+    store.update_binding(&Binding { life: ward.incarnation(began), ..binding }).unwrap();
     drop(store);
-    let sentence = wording::old_copy(began);
+    let sentence = wording::superseded_gateway(began);
     assert!(sentence.contains(&wording::local_time(began)));
     let mut patient = Patient::start(config(None), &folder, ward.address);
     assert_eq!(patient.next_disconnect().await, (sentence.clone(), false));
@@ -348,7 +348,7 @@ async fn revocation_stops_agent_with_pairing_instructions() {
     ward.revoke("P001").await;
     let (told, ended) = patient.end().await;
     assert!(
-        matches!(&*told, [.., AgentEvent::Ends(Ending::Revoked), AgentEvent::Stopped { .. }]),
+        matches!(&*told, [.., AgentEvent::Ends(StopReason::Revoked), AgentEvent::Stopped { .. }]),
         "{told:#?}"
     );
     let error = ended.unwrap_err();
@@ -382,7 +382,7 @@ async fn shared_or_copied_data_directory_is_detected() {
     let first = Patient::paired(&ward, &folder).await;
     let (_, ended) = Patient::start(config(None), &folder, ward.address).end().await;
     let error = ended.unwrap_err();
-    assert_eq!((error.exit(), error.ending()), (Exit::Unavailable, Ending::RunsAlready), "{error}");
+    assert_eq!((error.exit(), error.ending()), (Exit::Unavailable, StopReason::RunsAlready), "{error}");
 
     let copy = parent.path().join("copy");
     drop(Store::open(&copy).unwrap());
@@ -399,13 +399,13 @@ async fn client_stays_offline_until_patient_reconnects() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
-    patient.tell(AgentCommand::Leave).await;
+    patient.send_command(AgentCommand::Leave).await;
     assert_eq!(patient.next_disconnect().await, ("ended by the patient".to_owned(), true));
     ward.until_empty().await;
     assert!(!folder.join("ticket.json").exists());
     let tried = ward.tried.load(Ordering::SeqCst);
     let missed = ward.raise("Fire", None).await;
-    patient.tell(AgentCommand::Return).await;
+    patient.send_command(AgentCommand::Return).await;
     assert_eq!(patient.next_session().await, (false, true), "a full login");
     assert_eq!(ward.tried.load(Ordering::SeqCst), tried + 1, "no connection attempt is made while offline");
     let alert = patient.next_alert().await;
@@ -422,8 +422,13 @@ async fn reconnects_after_shutdown_but_not_after_doctor_disconnect() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
-    let reasons = &[Farewell::Shutdown, Farewell::Spent, Farewell::EndedByDoctor, Farewell::Displaced];
-    let mut patient = Patient::start(config(None), &folder, ending(&ward, reasons).await);
+    let reasons = &[
+        DisconnectReason::Shutdown,
+        DisconnectReason::Spent,
+        DisconnectReason::EndedByDoctor,
+        DisconnectReason::Displaced,
+    ];
+    let mut patient = Patient::start(config(None), &folder, disconnecting_gateway(&ward, reasons).await);
     for reason in ["the other side shuts down", "the session has expired"] {
         assert_eq!(patient.next_disconnect().await, (reason.to_owned(), false));
     }
@@ -431,7 +436,7 @@ async fn reconnects_after_shutdown_but_not_after_doctor_disconnect() {
     let sessions =
         |told: &[AgentEvent]| told.iter().filter(|event| matches!(event, AgentEvent::Session { .. })).count();
     assert_eq!(sessions(&patient.told), 3);
-    patient.tell(AgentCommand::Return).await;
+    patient.send_command(AgentCommand::Return).await;
     let (told, ended) = patient.end().await;
     assert_eq!(sessions(&told), 4, "the client reconnects only on request");
     assert!(matches!(ended, Err(AgentError::Displaced(_))));
@@ -488,7 +493,7 @@ async fn classical_key_exchange_is_accepted_but_flagged() {
     patient.stop().await;
 }
 
-const fn called(event: &AgentEvent) -> Option<&Call> {
+const fn called(event: &AgentEvent) -> Option<&HelpCallStatus> {
     match event {
         AgentEvent::Help(call) => Some(call),
         _ => None,
@@ -500,25 +505,29 @@ async fn call_for_help_is_resent_until_confirmed() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
-    ward.deaf(true);
-    patient.tell(AgentCommand::Help(true)).await;
-    let lost = patient
-        .next("the call to time out", |event| called(event).filter(|call| **call != Call::Sent).cloned());
-    assert_eq!(lost.await, Call::NotReached { phone: String::new() });
+    ward.drop_client_data(true);
+    patient.send_command(AgentCommand::Help(true)).await;
+    let lost = patient.next("the call to time out", |event| {
+        called(event).filter(|call| **call != HelpCallStatus::Sent).cloned()
+    });
+    assert_eq!(lost.await, HelpCallStatus::NotReached { phone: String::new() });
     // The first call is lost with the connection; the client must resend it without user action.
-    ward.deaf(false);
+    ward.drop_client_data(false);
     ward.cut();
     let next = |event: &AgentEvent| called(event).cloned();
-    assert_eq!(patient.next("heard", next).await, Call::Heard);
-    ward.answer_at_once().await;
-    let unanswered = Call::Unanswered { phone: String::new() };
+    assert_eq!(patient.next("heard", next).await, HelpCallStatus::Heard);
+    ward.escalate_immediately().await;
+    let unanswered = HelpCallStatus::Unanswered { phone: String::new() };
     assert_eq!(patient.next("the call to be reported as unanswered", next).await, unanswered);
-    ward.take_call().await;
-    assert_eq!(patient.next("the call to be accepted", next).await, Call::Coming { by: String::new() });
+    ward.accept_call().await;
+    assert_eq!(
+        patient.next("the call to be accepted", next).await,
+        HelpCallStatus::Coming { by: String::new() }
+    );
     ward.cut();
     patient.next_session().await;
-    patient.tell(AgentCommand::Help(false)).await;
-    assert_eq!(patient.next("the call to end", next).await, Call::Over);
+    patient.send_command(AgentCommand::Help(false)).await;
+    assert_eq!(patient.next("the call to end", next).await, HelpCallStatus::Over);
     ward.until("the call's alarm to clear", async |ward| {
         ward.monitoring().alarms().iter().all(|alarm| alarm.owner.is_none())
     })
@@ -531,19 +540,20 @@ async fn offline_call_reconnects_and_shows_clinic_phone() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
-    let address = ending(&ward, &[Farewell::EndedByDoctor]).await;
+    let address = disconnecting_gateway(&ward, &[DisconnectReason::EndedByDoctor]).await;
     let mut patient = Patient::start(config(None), &folder, address);
     patient.next_disconnect().await;
-    patient.tell(AgentCommand::Help(true)).await;
+    patient.send_command(AgentCommand::Help(true)).await;
     patient
         .next("a reconnection attempt", |event| matches!(event, AgentEvent::Connecting { .. }).then_some(()))
         .await;
-    let lost = patient
-        .next("the call to time out", |event| called(event).filter(|call| **call != Call::Sent).cloned());
-    assert_eq!(lost.await, Call::NotReached { phone: names().phone });
+    let lost = patient.next("the call to time out", |event| {
+        called(event).filter(|call| **call != HelpCallStatus::Sent).cloned()
+    });
+    assert_eq!(lost.await, HelpCallStatus::NotReached { phone: names().phone });
     patient.stop().await;
     // The call for help resumes after the client restarts.
-    let heard = |event: &AgentEvent| called(event).filter(|call| **call == Call::Heard).cloned();
+    let heard = |event: &AgentEvent| called(event).filter(|call| **call == HelpCallStatus::Heard).cloned();
     let mut patient = Patient::start(config(None), &folder, ward.address);
     patient.next("heard", heard).await;
     patient.stop().await;
@@ -553,16 +563,18 @@ async fn offline_call_reconnects_and_shows_clinic_phone() {
 async fn a_call_for_help_stays_on_disk_until_staff_accept_it() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
-    let heard = |event: &AgentEvent| called(event).filter(|call| **call == Call::Heard).cloned();
+    let heard = |event: &AgentEvent| called(event).filter(|call| **call == HelpCallStatus::Heard).cloned();
     let mut patient = Patient::paired(&ward, &folder).await;
-    patient.tell(AgentCommand::Help(true)).await;
+    patient.send_command(AgentCommand::Help(true)).await;
     patient.next("heard", heard).await;
     patient.stop().await;
     assert!(folder.join("call.json").exists());
     let mut patient = Patient::start(config(None), &folder, ward.address);
     patient.next("the resumed call to be confirmed", heard).await;
-    ward.take_call().await;
-    patient.next("accepted", |event| matches!(called(event), Some(Call::Coming { .. })).then_some(())).await;
+    ward.accept_call().await;
+    patient
+        .next("accepted", |event| matches!(called(event), Some(HelpCallStatus::Coming { .. })).then_some(()))
+        .await;
     patient.stop().await;
     assert!(!folder.join("call.json").exists());
 }

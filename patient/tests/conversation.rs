@@ -19,7 +19,7 @@ use std::{
 use gateway::{api::By, ward::view::MessageState};
 use patient::{
     agent::{AgentCommand, AgentEvent},
-    conversation::{Conversation, Draft, Letter, Source, Wish},
+    conversation::{ChatMessage, Conversation, ConversationAction, Draft, Source},
 };
 use protocol::{
     alert::Stage,
@@ -31,12 +31,12 @@ use crate::support::{Patient, Ward, config, folder};
 const MB: usize = 1 << 20;
 
 impl Patient {
-    async fn wish(&self, wish: Wish) {
-        self.tell(AgentCommand::Talk(wish)).await;
+    async fn submit(&self, wish: ConversationAction) {
+        self.send_command(AgentCommand::Talk(wish)).await;
     }
 
-    async fn say(&self, text: &str, file: Option<Source>) {
-        self.wish(Wish::Say(Draft { text: text.to_owned(), file })).await;
+    async fn send_message(&self, text: &str, file: Option<Source>) {
+        self.submit(ConversationAction::Say(Draft { text: text.to_owned(), file })).await;
     }
 
     async fn conversation(&mut self) -> Conversation {
@@ -47,7 +47,7 @@ impl Patient {
         self.next("the conversation", pick).await
     }
 
-    async fn until(&mut self, is: impl Fn(&Letter) -> bool) -> Letter {
+    async fn until(&mut self, is: impl Fn(&ChatMessage) -> bool) -> ChatMessage {
         loop {
             if let Some(letter) = self.conversation().await.shown.into_iter().find(&is) {
                 return letter;
@@ -64,11 +64,11 @@ impl Patient {
     }
 }
 
-fn is(text: &str, status: Status) -> impl Fn(&Letter) -> bool {
+fn is(text: &str, status: Status) -> impl Fn(&ChatMessage) -> bool {
     move |letter| letter.text() == Some(text) && letter.status == status
 }
 
-fn is_whole(letter: &Letter) -> bool {
+fn is_whole(letter: &ChatMessage) -> bool {
     letter.file.as_ref().is_some_and(|file| file.state == FileState::Whole)
 }
 
@@ -93,21 +93,21 @@ fn silent() -> (std::net::TcpListener, SocketAddr) {
 async fn messages_flow_both_ways_and_need_explicit_read() {
     let (ward, (_parent, folder)) = (Ward::start().await, folder());
     let mut patient = Patient::paired(&ward, &folder).await;
-    patient.say("It itches", None).await;
+    patient.send_message("It itches", None).await;
     patient.until(is("It itches", Status::Waiting)).await;
     patient.until(is("It itches", Status::Delivered)).await;
     ward.write("Do not scratch", None).await;
-    let answer = patient.until(Letter::is_new).await;
+    let answer = patient.until(ChatMessage::is_new).await;
     ward.until("the message to be delivered", async |_| {
         ward.messages().await[1].state == MessageState::Delivered
     })
     .await;
     patient.until(is("It itches", Status::Read)).await;
     assert_eq!(ward.messages().await[1].state, MessageState::Delivered);
-    patient.wish(Wish::Read(vec![answer.id])).await;
+    patient.submit(ConversationAction::Read(vec![answer.id])).await;
     ward.until("the message to be read", async |_| ward.messages().await[1].state == MessageState::Read)
         .await;
-    patient.wish(Wish::Withdraw(answer.id)).await;
+    patient.submit(ConversationAction::Withdraw(answer.id)).await;
     assert!(patient.refusal().await.contains("that you wrote"));
     let told = format!("{:?}", patient.stop().await);
     assert!(!told.contains("itches") && !told.contains("scratch"), "{told}");
@@ -120,8 +120,8 @@ async fn offline_messages_are_sent_later_despite_torn_log_tail() {
     let original = parent.path().join("rash.png");
     fs::write(&original, picture(50_000)).unwrap();
     let mut away = Patient::start(config(None), &folder, nowhere);
-    away.say("first", Some(Source::Path(original.clone()))).await;
-    away.say("torn", None).await;
+    away.send_message("first", Some(Source::Path(original.clone()))).await;
+    away.send_message("torn", None).await;
     away.until(is("torn", Status::Waiting)).await;
     away.stop().await;
     fs::remove_file(original).unwrap();
@@ -136,19 +136,19 @@ async fn offline_messages_are_sent_later_despite_torn_log_tail() {
 
     let mut back = Patient::start(config(None), &folder, ward.address);
     back.until(is_whole).await;
-    back.say("second", None).await;
+    back.send_message("second", None).await;
     back.until(is("second", Status::Delivered)).await;
     back.stop().await;
     assert_eq!(ward.texts().await, ["first", "second"]);
     let kept = Patient::start(config(None), &folder, nowhere).conversation().await.shown;
-    assert_eq!(kept.iter().filter_map(Letter::text).collect::<Vec<_>>(), ["first", "second"]);
+    assert_eq!(kept.iter().filter_map(ChatMessage::text).collect::<Vec<_>>(), ["first", "second"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn upload_resumes_after_disconnect_without_delaying_alerts() {
     let (ward, (_parent, folder)) = (Ward::start().await, folder());
     let mut patient = Patient::paired(&ward, &folder).await;
-    patient.say("", Some(Source::Bytes("rash.png".into(), Private(picture(20 * MB))))).await;
+    patient.send_message("", Some(Source::Bytes("rash.png".into(), Private(picture(20 * MB))))).await;
     let heard = || ward.heard.load(Ordering::SeqCst);
     ward.until("a partial upload", async |_| heard() > 4 * MB).await;
     ward.cut();
@@ -166,7 +166,7 @@ async fn download_resumes_is_verified_and_is_deleted_on_withdrawal() {
     let (ward, (_parent, folder), bytes) = (Ward::start().await, folder(), picture(16 * MB));
     let mut patient = Patient::paired(&ward, &folder).await;
     let number = ward.write("Look", Some(&bytes)).await;
-    let path = patient.until(Letter::is_new).await.file.unwrap().path;
+    let path = patient.until(ChatMessage::is_new).await.file.unwrap().path;
     let part = || files(&folder).into_iter().find(|path| path.metadata().unwrap().len() > MB as u64);
     ward.until("a partial download", async |_| part().is_some()).await;
     patient.stop().await;
@@ -196,11 +196,11 @@ async fn new_pairing_neither_shows_nor_sends_old_messages() {
         (Ward::start().await, Ward::start().await, folder(), silent());
     Patient::paired(&ward, &folder).await.stop().await;
     let mut away = Patient::start(config(None), &folder, nowhere);
-    away.say("for the first gateway", None).await;
+    away.send_message("for the first gateway", None).await;
     away.conversation().await;
     away.stop().await;
     let mut patient = Patient::paired(&other, &folder).await;
-    patient.say("new", None).await;
+    patient.send_message("new", None).await;
     assert_eq!(patient.conversation().await.shown.len(), 1);
     patient.until(is("new", Status::Delivered)).await;
     assert_eq!(other.texts().await, ["new"]);
@@ -218,7 +218,7 @@ async fn invalid_message_is_rejected_and_not_stored() {
         ("a", Some(Source::Path(parent.path().to_owned())), "not a file"),
         ("a", Some(Source::Path(parent.path().join("none"))), "cannot be read"),
     ] {
-        patient.say(text, file).await;
+        patient.send_message(text, file).await;
         let said = patient.refusal().await;
         assert!(said.contains(why), "{said}");
     }
@@ -230,7 +230,7 @@ async fn unread_messages_are_reported_again_after_restart() {
     let (ward, (_parent, folder), (_held, nowhere)) = (Ward::start().await, folder(), silent());
     let mut patient = Patient::paired(&ward, &folder).await;
     ward.write("Look", None).await;
-    let letter = patient.until(Letter::is_new).await;
+    let letter = patient.until(ChatMessage::is_new).await;
     patient.stop().await;
     assert_eq!(Patient::start(config(None), &folder, nowhere).conversation().await.changed, [letter]);
 }

@@ -11,9 +11,9 @@ mod support;
 use std::{path::Path, process::Stdio};
 
 use gateway::ward::alarms::Condition;
-use protocol::message::Farewell;
+use protocol::message::DisconnectReason;
 use serde_json::Value;
-use support::{PATIENCE, Ward, ending};
+use support::{WAIT_TIMEOUT, Ward, disconnecting_gateway};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Lines},
     process::{Child, ChildStdout, Command},
@@ -57,7 +57,7 @@ impl Program {
             }
             None
         };
-        let found = timeout(PATIENCE, waiting).await.ok().flatten();
+        let found = timeout(WAIT_TIMEOUT, waiting).await.ok().flatten();
         found.unwrap_or_else(|| panic!("no {event} event; received {:#?}", self.told))
     }
 
@@ -88,7 +88,7 @@ impl Program {
             self.child.stderr.take().unwrap().read_to_string(&mut said).await.unwrap();
             (self.child.wait().await.unwrap().code().unwrap(), said)
         };
-        timeout(PATIENCE, ending).await.expect("the process did not exit")
+        timeout(WAIT_TIMEOUT, ending).await.expect("the process did not exit")
     }
 }
 
@@ -180,7 +180,8 @@ async fn headless_client_exits_when_doctor_ends_session() {
     program.next("group").await;
     program.signal("-TERM").await;
     assert_eq!(program.end().await.0, 0);
-    let address = ending(&ward, &[Farewell::Shutdown, Farewell::EndedByDoctor]).await;
+    let address =
+        disconnecting_gateway(&ward, &[DisconnectReason::Shutdown, DisconnectReason::EndedByDoctor]).await;
     let mut program = Program::start(home.path(), &format!("--doctor_id D001@{address} --headless"));
     assert_eq!(program.next("disconnected").await["reason"], "the other side shuts down");
     assert_eq!(program.next("disconnected").await["reason"], "ended by the doctor");

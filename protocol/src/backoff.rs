@@ -5,8 +5,8 @@ use core::time::Duration;
 
 use rand_core::Rng;
 
-const FIRST: Duration = Duration::from_millis(500);
-const LONGEST: Duration = Duration::from_secs(15);
+const INITIAL_DELAY: Duration = Duration::from_millis(500);
+const MAX_DELAY: Duration = Duration::from_secs(15);
 
 /// Exponential backoff between the retries of one connection.
 #[derive(Debug, Clone)]
@@ -16,7 +16,7 @@ pub struct Backoff {
 
 impl Default for Backoff {
     fn default() -> Self {
-        Self { next: FIRST }
+        Self { next: INITIAL_DELAY }
     }
 }
 
@@ -24,7 +24,7 @@ impl Backoff {
     /// Returns the delay before the next attempt.
     pub fn wait(&mut self, rng: &mut impl Rng) -> Duration {
         let longest = self.next;
-        self.next = (longest * 2).min(LONGEST);
+        self.next = (longest * 2).min(MAX_DELAY);
         let jitter = rng.next_u32() % 1_000;
         longest / 2 + longest / 2 * jitter / 1_000
     }
@@ -51,6 +51,6 @@ mod tests {
             assert!((longest / 2..=longest).contains(&wait), "{wait:?} of {longest:?}");
         }
         backoff.reset();
-        assert!(backoff.wait(&mut rng) <= FIRST);
+        assert!(backoff.wait(&mut rng) <= INITIAL_DELAY);
     }
 }

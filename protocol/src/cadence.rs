@@ -8,7 +8,7 @@ use thiserror::Error;
 
 /// The cap on a reported interval, in milliseconds. A device that samples or uploads less often does not provide
 /// monitoring.
-const LONGEST_BELIEVED_MS: u32 = 600_000;
+const MAX_INTERVAL_MS: u32 = 600_000;
 
 /// A wearable's reported sampling and upload intervals, from which the gateway decides when a value is stale.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ impl Cadence {
     /// upload interval if samples are batched. Each interval is capped at 10 min.
     #[must_use]
     pub fn age_by_design(self) -> Duration {
-        let [sample, upload] = [self.sample_ms, self.upload_ms].map(|ms| ms.min(LONGEST_BELIEVED_MS));
+        let [sample, upload] = [self.sample_ms, self.upload_ms].map(|ms| ms.min(MAX_INTERVAL_MS));
         let waits = if upload > sample { upload } else { 0 };
         Duration::from_millis(u64::from(sample) + u64::from(waits))
     }

@@ -14,8 +14,8 @@ use serde::{
 use zeroize::Zeroizing;
 
 use crate::{
+    client_error::ClientProtocolError,
     error::{Fault, Malformed},
-    mistake::Mistake,
     opcode::Opcode,
 };
 
@@ -46,13 +46,13 @@ pub(crate) fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u
 
 /// Decodes a client's whole message. On failure, the error names the malformed field.
 pub(crate) fn read<T: DeserializeOwned>(opcode: Opcode, bytes: &[u8]) -> Result<T, Fault> {
-    decode(bytes).map_err(|_| misread::<T>(opcode, bytes))
+    decode(bytes).map_err(|_| decode_error::<T>(opcode, bytes))
 }
 
 /// Builds the error for a client message that is not exactly one `T`, with the failing field and offset.
-fn misread<T: DeserializeOwned>(opcode: Opcode, bytes: &[u8]) -> Fault {
+fn decode_error<T: DeserializeOwned>(opcode: Opcode, bytes: &[u8]) -> Fault {
     let (field, at) = trace::trace::<T>(bytes);
-    Fault::Mistake(Mistake::Field { opcode, field, at })
+    Fault::Mistake(ClientProtocolError::Field { opcode, field, at })
 }
 
 /// Decodes a client's message and its trailing `N`-byte signature or MAC.
@@ -61,9 +61,13 @@ pub(crate) fn read_signed<'a, T: DeserializeOwned, const N: usize>(
     proof: &'static str,
     bytes: &'a [u8],
 ) -> Result<(T, &'a [u8; N]), Fault> {
-    let (value, rest) = decode_prefix(bytes).map_err(|_| misread::<T>(opcode, bytes))?;
+    let (value, rest) = decode_prefix(bytes).map_err(|_| decode_error::<T>(opcode, bytes))?;
     let at = bytes.len() - rest.len();
-    Ok((value, rest.try_into().map_err(|_| Fault::Mistake(Mistake::Field { opcode, field: proof, at }))?))
+    Ok((
+        value,
+        rest.try_into()
+            .map_err(|_| Fault::Mistake(ClientProtocolError::Field { opcode, field: proof, at }))?,
+    ))
 }
 
 /// Deserialises a byte array field in a loop. The wire format equals that of serde's own implementation, whose unrolled

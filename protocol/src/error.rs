@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::{
+    client_error::{self, ClientProtocolError},
     frame::FrameError,
-    mistake::{self, Mistake},
     opcode::Opcode,
     time::{Readable, UnixMillis},
 };
@@ -29,8 +29,8 @@ pub enum Fault {
     #[error("peer sent a malformed {0:?}")]
     PeerMalformed(Opcode),
     /// A client's protocol error, with diagnostic details.
-    #[error(fmt = mistake::say)]
-    Mistake(Mistake),
+    #[error(fmt = client_error::say)]
+    Mistake(ClientProtocolError),
     /// A known opcode that is not allowed in the current state.
     #[error("peer sent {opcode:?} while {state}")]
     PeerOutOfOrder {
@@ -231,7 +231,11 @@ impl Fault {
         Some(match self {
             Self::PeerFrame(_)
             | Self::PeerMalformed(_)
-            | Self::Mistake(Mistake::Field { .. } | Mistake::Share { .. } | Mistake::Channel(_))
+            | Self::Mistake(
+                ClientProtocolError::Field { .. }
+                | ClientProtocolError::Share { .. }
+                | ClientProtocolError::Channel(_),
+            )
             | Self::PeerOutOfOrder { .. }
             | Self::PeerLimit(_) => Refusal::Protocol,
             Self::PeerVersion(_) => Refusal::Version { supported: crate::VERSION },
@@ -247,8 +251,8 @@ impl Fault {
             }
             Self::DeniedNotPostQuantum => Refusal::NotPostQuantum,
             Self::DeniedOldCopy { since } => Refusal::OldCopy { since: *since },
-            Self::DeniedToken | Self::Mistake(Mistake::ResumeMac) => Refusal::Token,
-            Self::DeniedCodeUnknown | Self::Mistake(Mistake::CodeUsed) => Refusal::CodeUnknown,
+            Self::DeniedToken | Self::Mistake(ClientProtocolError::ResumeMac) => Refusal::Token,
+            Self::DeniedCodeUnknown | Self::Mistake(ClientProtocolError::CodeUsed) => Refusal::CodeUnknown,
             Self::DeniedCodeWrong { tries_left } => Refusal::CodeWrong { tries_left: *tries_left },
             Self::DeniedCodeForAnother => Refusal::CodeForAnother,
             Self::DeniedPairedElsewhere { since, last_seen } => {
@@ -259,7 +263,7 @@ impl Fault {
             Self::PeerRecord(_)
             | Self::PeerSilent(_)
             | Self::PeerSlow
-            | Self::Mistake(Mistake::Unfinished { .. })
+            | Self::Mistake(ClientProtocolError::Unfinished { .. })
             | Self::PeerNotReading
             | Self::DeniedGateway
             | Self::LocalSessionSpent

@@ -4,7 +4,7 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{error::Fault, open_set::open_set, own::MAX_NAME};
+use crate::{error::Fault, open_set::open_set, patient_info::MAX_NAME};
 
 /// Body of HELP. The client repeats it until `HELP_STATE` arrives, and the gateway treats repeats as the same call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

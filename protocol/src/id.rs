@@ -62,7 +62,7 @@ macro_rules! text_id {
         impl FromStr for $name {
             type Err = InvalidId;
             fn from_str(text: &str) -> Result<Self, InvalidId> {
-                if Self::is_valid(text) { Ok(Self(filled_up(text))) } else { Err(InvalidId) }
+                if Self::is_valid(text) { Ok(Self(zero_padded(text))) } else { Err(InvalidId) }
             }
         }
 
@@ -92,7 +92,7 @@ macro_rules! text_id {
     };
 }
 
-fn filled_up(text: &str) -> [u8; MAX_TEXT_ID] {
+fn zero_padded(text: &str) -> [u8; MAX_TEXT_ID] {
     let mut bytes = [0; MAX_TEXT_ID];
     bytes.iter_mut().zip(text.bytes()).for_each(|(place, byte)| *place = byte);
     bytes

@@ -293,7 +293,7 @@ mod tests {
         [header.bytes().as_slice(), body].concat()
     }
 
-    fn judge(file: &[u8], key: &SigningKey) -> Result<(), Refusal> {
+    fn verify_image(file: &[u8], key: &SigningKey) -> Result<(), Refusal> {
         let (header, body) = split(file)?;
         header.verify(&key.verifying_key())?;
         header.check_body(body)
@@ -305,7 +305,7 @@ mod tests {
         let (header, body) = split(&file).unwrap();
         assert_eq!((header.hardware(), header.version(), header.length()), ("lm3s6965", 7, 8));
         assert_eq!(body, b"the body");
-        assert_eq!(judge(&file, &maker(1)), Ok(()));
+        assert_eq!(verify_image(&file, &maker(1)), Ok(()));
         assert_eq!(format!("{header:?}"), "Header(lm3s6965 version 7, 8 bytes)");
         let longest = "x".repeat(32);
         let header = Header::sign(b"b", &longest.parse().unwrap(), 1, &maker(1)).unwrap();
@@ -334,7 +334,7 @@ mod tests {
         for bit in 0..file.len() * 8 {
             let mut altered = file.clone();
             altered[bit / 8] ^= 1 << (bit % 8);
-            assert!(judge(&altered, &maker(1)).is_err(), "bit {bit}");
+            assert!(verify_image(&altered, &maker(1)).is_err(), "bit {bit}");
         }
     }
 
@@ -344,9 +344,9 @@ mod tests {
         let with = |offset: usize, bytes: &[u8]| {
             let mut file = file.clone();
             file[offset..offset + bytes.len()].copy_from_slice(bytes);
-            judge(&file, &maker(1))
+            verify_image(&file, &maker(1))
         };
-        assert_eq!(judge(&file, &maker(2)), Err(Refusal::OTHER_MAKER));
+        assert_eq!(verify_image(&file, &maker(2)), Err(Refusal::OTHER_MAKER));
         assert_eq!(with(88, &[0; 64]), Err(Refusal::UNSIGNED));
         assert_eq!(with(88, &[1]), Err(Refusal::ALTERED), "signature");
         assert_eq!(with(51, &[9]), Err(Refusal::ALTERED), "version");
@@ -362,10 +362,10 @@ mod tests {
         assert_eq!(with(52, &[0; 4]), Err(Refusal::NOT_AN_IMAGE), "length 0");
         assert_eq!(with(52, &[0xff; 4]), Err(Refusal::TOO_LARGE));
         for cut in 4..file.len() {
-            assert_eq!(judge(&file[..cut], &maker(1)), Err(Refusal::INCOMPLETE), "{cut}");
+            assert_eq!(verify_image(&file[..cut], &maker(1)), Err(Refusal::INCOMPLETE), "{cut}");
         }
-        assert_eq!(judge(&[&file[..], &[0]].concat(), &maker(1)), Err(Refusal::INCOMPLETE));
-        assert_eq!(judge(b"", &maker(1)), Err(Refusal::NOT_AN_IMAGE));
+        assert_eq!(verify_image(&[&file[..], &[0]].concat(), &maker(1)), Err(Refusal::INCOMPLETE));
+        assert_eq!(verify_image(b"", &maker(1)), Err(Refusal::NOT_AN_IMAGE));
     }
 
     #[test]

@@ -10,9 +10,12 @@ use crate::{
     error::Fault,
 };
 
+#[doc(hidden)] // Released names.
+pub use self::SERVER_NAME_SUFFIX as NAME_ENDS;
+
 const PURPOSE: &str = "next keys";
 /// The suffix of every TLS server name (SNI) with which a patient client selects a certificate.
-pub const NAME_ENDS: &str = ".vitalward.invalid";
+pub const SERVER_NAME_SUFFIX: &str = ".vitalward.invalid";
 
 /// Body of KEYS: the gateway's new keys, not yet verified by the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,8 +59,8 @@ impl NextKeys {
 #[must_use]
 pub fn server_name(tls_spki: Option<&[u8; 32]>) -> String {
     match tls_spki.and_then(|hash| hash.first_chunk()) {
-        Some(start) => format!("{:016x}{NAME_ENDS}", u64::from_be_bytes(*start)),
-        None => format!("newest{NAME_ENDS}"),
+        Some(start) => format!("{:016x}{SERVER_NAME_SUFFIX}", u64::from_be_bytes(*start)),
+        None => format!("newest{SERVER_NAME_SUFFIX}"),
     }
 }
 

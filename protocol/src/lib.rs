@@ -23,6 +23,7 @@ pub mod ability;
 pub mod alert;
 pub mod backoff;
 pub mod cadence;
+pub mod client_error;
 pub mod codec;
 pub mod consult;
 pub mod credential;
@@ -35,14 +36,13 @@ pub mod handshake;
 pub mod help;
 pub mod id;
 pub mod image;
+pub mod incarnation;
 pub mod keys;
-pub mod life;
 pub mod message;
-pub mod mistake;
 pub mod opcode;
 mod open_set;
-pub mod own;
 pub mod pairing;
+pub mod patient_info;
 pub mod reading;
 pub mod replay;
 pub mod rhythm;
@@ -54,6 +54,9 @@ pub mod testkit;
 pub mod time;
 pub mod vitals;
 pub mod waveform;
+
+#[doc(hidden)] // Released names.
+pub use self::{client_error as mistake, incarnation as life, patient_info as own};
 
 /// The protocol version, sent at the start of every connection.
 pub const VERSION: u8 = 1;

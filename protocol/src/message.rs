@@ -17,23 +17,26 @@ use crate::{
     group::WrappedKey,
     help::{Help, HelpState},
     id::{AlertId, Seq},
+    incarnation::SignedIncarnation,
     keys::NextKeys,
-    life::Life,
     opcode::Opcode,
-    own::{Names, OwnVitals},
+    patient_info::{Names, OwnVitals},
     status::DeviceStatus,
     time::UnixMillis,
     vitals::{Sample, UnverifiedBatch, VitalsBatch},
     waveform::{Waveform, WaveformRequest},
 };
 
+#[doc(hidden)] // Released names.
+pub use self::DisconnectReason as Farewell;
+
 /// Whether this build supports patient messages such as alerts. Wearable builds lack the patient login and reject these
 /// messages, which saves 3 KB of flash.
-pub(crate) const PATIENTS: bool = cfg!(feature = "elgamal");
+pub(crate) const SUPPORTS_PATIENTS: bool = cfg!(feature = "elgamal");
 
 /// The reason for closing a session cleanly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Farewell {
+pub enum DisconnectReason {
     /// The doctor ended the session. The patient client does not reconnect until the patient asks it to.
     EndedByDoctor,
     /// The patient disconnected deliberately, so no alarm is raised for the lost connection.
@@ -48,7 +51,7 @@ pub enum Farewell {
     Spent,
 }
 
-impl fmt::Display for Farewell {
+impl fmt::Display for DisconnectReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::EndedByDoctor => "ended by the doctor",
@@ -61,7 +64,7 @@ impl fmt::Display for Farewell {
     }
 }
 
-impl Farewell {
+impl DisconnectReason {
     /// Whether a client may send this disconnect reason. The others are reserved for the gateway.
     const fn may_come_from_client(self) -> bool {
         matches!(self, Self::EndedByPatient | Self::Shutdown | Self::Spent)
@@ -94,13 +97,13 @@ pub enum ToGateway {
     /// `LIVE_SAMPLE`: a wearable's newest sample, as a batch of one.
     LiveSample(UnverifiedBatch),
     /// LIFE: a newer gateway incarnation that the client knows.
-    Life(Life),
+    Life(SignedIncarnation),
     /// PROVISION: an undecoded reply to a provisioning instruction.
     Provision(Vec<u8>),
     /// HEARTBEAT: keeps an idle session alive.
     Heartbeat,
     /// DISCONNECT: closes the session, with a reason.
-    Disconnect(Farewell),
+    Disconnect(DisconnectReason),
 }
 
 impl ToGateway {
@@ -119,11 +122,13 @@ impl ToGateway {
             Opcode::Consult => codec::read(opcode, body).map(Self::Consult),
             Opcode::Audit => Ok(Self::Audit(Private(body.to_vec()))),
             Opcode::LiveSample => codec::read(opcode, body).map(UnverifiedBatch::of).map(Self::LiveSample),
-            Opcode::Life => Life::decode(body).map(Self::Life).map_err(|_| Fault::PeerMalformed(opcode)),
+            Opcode::Life => {
+                SignedIncarnation::decode(body).map(Self::Life).map_err(|_| Fault::PeerMalformed(opcode))
+            }
             Opcode::Provision => Ok(Self::Provision(body.to_vec())),
             Opcode::Heartbeat if body.is_empty() => Ok(Self::Heartbeat),
             Opcode::Heartbeat => Err(Fault::PeerLimit("a client's heartbeat is empty")),
-            Opcode::Disconnect => match codec::read::<Farewell>(opcode, body)? {
+            Opcode::Disconnect => match codec::read::<DisconnectReason>(opcode, body)? {
                 farewell if farewell.may_come_from_client() => Ok(Self::Disconnect(farewell)),
                 _ => Err(Fault::PeerLimit("only the gateway may use this disconnect reason")),
             },
@@ -158,13 +163,13 @@ pub enum FromClient<'a> {
     /// `LIVE_SAMPLE`: a wearable's newest sample, for display.
     LiveSample(&'a Sample),
     /// LIFE: the newest incarnation that the client knows, sent to a superseded gateway.
-    Life(&'a Life),
+    Life(&'a SignedIncarnation),
     /// PROVISION: the answer to an [`Instruction::Provision`].
     Provision(&'a [u8]),
     /// HEARTBEAT: keeps an idle session alive.
     Heartbeat,
     /// DISCONNECT: closes the session, with a reason.
-    Disconnect(Farewell),
+    Disconnect(DisconnectReason),
 }
 
 impl FromClient<'_> {
@@ -175,11 +180,13 @@ impl FromClient<'_> {
             Self::Waveform(waveform) => (Opcode::Waveform, codec::encode(waveform)),
             Self::FirmwareRequest(request) => (Opcode::FirmwareRequest, codec::encode(request)),
             Self::FirmwareStatus(status) => (Opcode::FirmwareStatus, codec::encode(status)),
-            Self::Receipt(receipt) => (Opcode::DecMsg, of_patients(|| receipt.encode())),
-            Self::NoReceipt(alert, why) => (Opcode::NoReceipt, of_patients(|| codec::encode(&(alert, why)))),
-            Self::Help(help) => (Opcode::Help, of_patients(|| codec::encode(help))),
-            Self::Consult(request) => (Opcode::Consult, of_patients(|| codec::encode(request))),
-            Self::Audit(body) => (Opcode::Audit, of_patients(|| body.0.clone())),
+            Self::Receipt(receipt) => (Opcode::DecMsg, encode_for_patients(|| receipt.encode())),
+            Self::NoReceipt(alert, why) => {
+                (Opcode::NoReceipt, encode_for_patients(|| codec::encode(&(alert, why))))
+            }
+            Self::Help(help) => (Opcode::Help, encode_for_patients(|| codec::encode(help))),
+            Self::Consult(request) => (Opcode::Consult, encode_for_patients(|| codec::encode(request))),
+            Self::Audit(body) => (Opcode::Audit, encode_for_patients(|| body.0.clone())),
             Self::LiveSample(sample) => (Opcode::LiveSample, codec::encode(sample)),
             Self::Life(life) => (Opcode::Life, life.as_bytes().to_vec()),
             Self::Provision(body) => (Opcode::Provision, body.to_vec()),
@@ -190,8 +197,8 @@ impl FromClient<'_> {
 }
 
 /// Encodes a patient-only message. The encoder is compiled out of wearable firmware.
-fn of_patients(encode: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
-    if PATIENTS { encode() } else { Vec::new() }
+fn encode_for_patients(encode: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
+    if SUPPORTS_PATIENTS { encode() } else { Vec::new() }
 }
 
 /// Body of `SESSION_TOKEN`: a resumption token and its expiry time.
@@ -258,7 +265,7 @@ pub(crate) enum ToClient {
     Token(SessionToken),
     Abilities(Abilities),
     Notice(Refusal),
-    Life(Life),
+    Life(SignedIncarnation),
     Keys(NextKeys),
     Names(Names),
     OwnVitals(OwnVitals),
@@ -270,7 +277,7 @@ pub(crate) enum ToClient {
     VitalsAck(Seq),
     Instruction(Instruction),
     Heartbeat(UnixMillis),
-    Disconnect(Farewell),
+    Disconnect(DisconnectReason),
 }
 
 impl ToClient {
@@ -282,22 +289,24 @@ impl ToClient {
         match opcode {
             Opcode::SessionToken => codec::decode(body).map(Self::Token).map_err(malformed),
             Opcode::Abilities => Abilities::from_bytes(body).map(Self::Abilities),
-            Opcode::Life => Life::decode(body).map(Self::Life).map_err(malformed),
+            Opcode::Life => SignedIncarnation::decode(body).map(Self::Life).map_err(malformed),
             Opcode::Keys => Ok(Self::Keys(NextKeys(body.to_vec()))),
-            Opcode::Notice if PATIENTS => codec::decode(body).map(Self::Notice).map_err(malformed),
-            Opcode::Names if PATIENTS => {
+            Opcode::Notice if SUPPORTS_PATIENTS => codec::decode(body).map(Self::Notice).map_err(malformed),
+            Opcode::Names if SUPPORTS_PATIENTS => {
                 codec::decode::<Names>(body).map_err(malformed)?.check().map(Self::Names)
             }
-            Opcode::OwnVitals if PATIENTS => {
+            Opcode::OwnVitals if SUPPORTS_PATIENTS => {
                 codec::decode::<OwnVitals>(body).map_err(malformed)?.check().map(Self::OwnVitals)
             }
-            Opcode::HelpState if PATIENTS => {
+            Opcode::HelpState if SUPPORTS_PATIENTS => {
                 codec::decode::<HelpState>(body).map_err(malformed)?.check().map(Self::HelpState)
             }
-            Opcode::Consult if PATIENTS => Ok(Self::Consult(Private(body.to_vec()))),
-            Opcode::Audit if PATIENTS => Ok(Self::Audit(Private(body.to_vec()))),
-            Opcode::GroupKey if PATIENTS => codec::decode(body).map(Self::GroupKey).map_err(malformed),
-            Opcode::DirectMsg if PATIENTS => {
+            Opcode::Consult if SUPPORTS_PATIENTS => Ok(Self::Consult(Private(body.to_vec()))),
+            Opcode::Audit if SUPPORTS_PATIENTS => Ok(Self::Audit(Private(body.to_vec()))),
+            Opcode::GroupKey if SUPPORTS_PATIENTS => {
+                codec::decode(body).map(Self::GroupKey).map_err(malformed)
+            }
+            Opcode::DirectMsg if SUPPORTS_PATIENTS => {
                 UnverifiedAlert::decode(body).map(Self::DirectMsg).map_err(malformed)
             }
             Opcode::VitalsAck => codec::decode(body).map(Self::VitalsAck).map_err(malformed),
@@ -318,7 +327,7 @@ pub enum FromGateway<'a> {
     Notice(Refusal),
     /// LIFE: the gateway's incarnation. Only the token and ABILITIES may precede it; otherwise the client assumes that
     /// the gateway was never restored.
-    Life(Life),
+    Life(SignedIncarnation),
     /// KEYS: the gateway's new keys after a key rotation.
     Keys(&'a NextKeys),
     /// NAMES: the display names of the clinic and the patient.
@@ -342,7 +351,7 @@ pub enum FromGateway<'a> {
     /// HEARTBEAT: keeps the session alive and carries the gateway's time.
     Heartbeat(UnixMillis),
     /// DISCONNECT: closes the session, with a reason.
-    Disconnect(Farewell),
+    Disconnect(DisconnectReason),
 }
 
 // `Debug` prints only the opcode, so that session tokens are never logged.

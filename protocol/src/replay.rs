@@ -6,8 +6,11 @@ use core::time::Duration;
 
 use crate::time::Monotonic;
 
+#[doc(hidden)] // Released names.
+pub use self::MAX_FINGERPRINTS as MAX_REMEMBERED;
+
 /// The maximum number of cached fingerprints.
-pub const MAX_REMEMBERED: usize = 65_536;
+pub const MAX_FINGERPRINTS: usize = 65_536;
 
 /// The fingerprints of recent successful logins.
 #[derive(Debug)]
@@ -33,7 +36,7 @@ impl ReplayCache {
     /// Records the fingerprint of a verified login. Returns `false` if it is a replay.
     pub fn insert(&mut self, fingerprint: [u8; 32], now: Monotonic) -> bool {
         while let Some((since, oldest)) = self.order.front()
-            && (now.since(*since) > self.window || self.order.len() >= MAX_REMEMBERED)
+            && (now.since(*since) > self.window || self.order.len() >= MAX_FINGERPRINTS)
         {
             self.seen.remove(oldest);
             self.order.pop_front();
@@ -58,11 +61,11 @@ mod tests {
         assert!(cache.contains(&[1; 32]));
         assert!(cache.insert([2; 32], Monotonic(60_001)));
         assert!(!cache.contains(&[1; 32]), "evicted after twice the tolerance");
-        for n in 0..=MAX_REMEMBERED {
+        for n in 0..=MAX_FINGERPRINTS {
             let mut fingerprint = [0; 32];
             fingerprint[..8].copy_from_slice(&n.to_be_bytes());
             cache.insert(fingerprint, Monotonic(60_002));
         }
-        assert_eq!(cache.seen.len(), MAX_REMEMBERED);
+        assert_eq!(cache.seen.len(), MAX_FINGERPRINTS);
     }
 }

@@ -22,6 +22,9 @@ use crate::{
     vitals::{Decimal, SampleTime, is_short_text},
 };
 
+#[doc(hidden)] // Released names.
+pub use self::signal_label as signal_in_words;
+
 /// The maximum duration of a waveform request, in seconds.
 pub const MAX_SECONDS: u16 = 600;
 /// The maximum number of samples in a waveform batch.
@@ -66,7 +69,7 @@ impl Signal {
 
 /// Maps a signal name to the label shown to nurses and patients. Unknown names are returned unchanged.
 #[must_use]
-pub fn signal_in_words(name: &str) -> &str {
+pub fn signal_label(name: &str) -> &str {
     match name {
         "ecg" => "ECG",
         "ppg-infrared" | "ppg-red" | "pulse" => "pulse wave",

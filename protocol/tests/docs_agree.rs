@@ -51,7 +51,7 @@ fn rows(document: &str, heading: &str) -> Vec<Vec<String>> {
 }
 
 /// Converts a name such as `HelloReply` to the document's form, `HELLO_REPLY`.
-fn shouted(name: &str) -> String {
+fn upper_snake_case(name: &str) -> String {
     let mut text = String::new();
     for c in name.chars() {
         if c.is_uppercase() && !text.is_empty() {
@@ -70,7 +70,9 @@ fn opcode_table_matches_code() {
         .collect();
     let coded: Vec<(String, String, bool)> = Opcode::ALL
         .iter()
-        .map(|opcode| ((*opcode as u8).to_string(), shouted(&format!("{opcode:?}")), opcode.is_announced()))
+        .map(|opcode| {
+            ((*opcode as u8).to_string(), upper_snake_case(&format!("{opcode:?}")), opcode.is_announced())
+        })
         .collect();
     assert_eq!(documented, coded);
 }

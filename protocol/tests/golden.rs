@@ -52,7 +52,7 @@ use vitalward_protocol::{
     frame::{FrameReader, HEADER_LEN, MAX_BODY_BEFORE_LOGIN},
     group::GroupOwner,
     handshake::{
-        Channel, Terms,
+        Channel, ClientOptions,
         responder::Login,
         resume::{ResumeRecord, TOKEN_LIFETIME, Ticket, token_hash},
     },
@@ -60,16 +60,16 @@ use vitalward_protocol::{
     id::MessageId,
     id::{AlertId, ClientId, GatewayId, KeyId, PatientId, Seq, SessionId},
     image::Refusal,
+    incarnation::SignedIncarnation,
     keys::NextKeys,
-    life::Life,
-    message::{Farewell, FromClient, FromGateway, Instruction},
+    message::{DisconnectReason, FromClient, FromGateway, Instruction},
     opcode::Opcode,
-    own::{Names, OwnVitals},
     pairing::{
         code::PairingCode,
         initiator::{Candidate, Granted},
         network::NetworkCredentials,
     },
+    patient_info::{Names, OwnVitals},
     status::{Battery, DeviceStatus, LinkQuality},
     time::{ClockFlag, Monotonic, Now, UnixMillis},
     waveform::{Signal, WaveformRequest},
@@ -148,12 +148,12 @@ fn refusal_and_disconnect_codes_are_stable() {
         assert_eq!(hex::encode(&error_frame(fault.clone())[HEADER_LEN..]), body, "{fault:?}");
     }
     let farewells = [
-        Farewell::EndedByDoctor,
-        Farewell::EndedByPatient,
-        Farewell::Shutdown,
-        Farewell::Displaced,
-        Farewell::Revoked,
-        Farewell::Spent,
+        DisconnectReason::EndedByDoctor,
+        DisconnectReason::EndedByPatient,
+        DisconnectReason::Shutdown,
+        DisconnectReason::Displaced,
+        DisconnectReason::Revoked,
+        DisconnectReason::Spent,
     ];
     for (number, farewell) in farewells.into_iter().enumerate() {
         assert_eq!(postcard::to_allocvec(&farewell).unwrap(), [u8::try_from(number).unwrap()]);

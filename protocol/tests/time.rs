@@ -21,7 +21,7 @@ fn gateway_sends_time_every_5_s_despite_traffic_and_clock_jumps() {
     let hour = 3_600_000;
     let mut told = Vec::new();
     for second in 1..=18 {
-        clinic.pass(Duration::from_secs(1));
+        clinic.advance_time(Duration::from_secs(1));
         match second {
             7 => clinic.now.wall = UnixMillis(clinic.now.wall.0 - 90_000),
             9 => clinic.now.wall = UnixMillis(clinic.now.wall.0 + hour),

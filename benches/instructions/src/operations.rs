@@ -2,7 +2,7 @@
 
 use std::{hint::black_box, time::Duration};
 
-use alarms::Watch;
+use alarms::SignEvaluator;
 use crypto::{
     AeadKey, Secret,
     elgamal::{SigningKey, kem::Ephemeral},
@@ -10,7 +10,7 @@ use crypto::{
 };
 use instructions::{
     budget::SIGNAL_SECONDS,
-    wearer::{Wearer, Worn},
+    wearer::{ActiveSensors, Wearer},
 };
 use protocol::{
     frame::{self, FrameReader, MAX_BODY},
@@ -30,12 +30,12 @@ pub(crate) const OPERATIONS: &[(&str, fn())] = &[
     ("seal_256", seal_256),
     ("frame_decode_256", frame_decode_256),
     ("judge_sample", judge_sample),
-    ("signals_ecg", || signals(Worn::ECG)),
-    ("signals_ppg", || signals(Worn::PPG)),
-    ("signals_ppg_running", || signals(Worn::PPG_MOVING)),
-    ("signals_impedance", || signals(Worn::IMPEDANCE)),
-    ("signals_ecg_and_ppg", || signals(Worn::ECG_PPG)),
-    ("signals_all_running", || signals(Worn::ALL)),
+    ("signals_ecg", || signals(ActiveSensors::ECG)),
+    ("signals_ppg", || signals(ActiveSensors::PPG)),
+    ("signals_ppg_running", || signals(ActiveSensors::PPG_MOVING)),
+    ("signals_impedance", || signals(ActiveSensors::IMPEDANCE)),
+    ("signals_ecg_and_ppg", || signals(ActiveSensors::ECG_PPG)),
+    ("signals_all_running", || signals(ActiveSensors::ALL)),
 ];
 
 const MESSAGE: [u8; 64] = [7; 64];
@@ -90,7 +90,7 @@ fn judge_sample() {
     const HOLDS: Duration = Duration::from_secs(15);
     let warm = Ok(Celsius::from_hundredths(3650));
     let quantities = sensing::quantities(&Second {
-        readings: Wearer::new(Worn::ECG_PPG).seconds(1),
+        readings: Wearer::new(ActiveSensors::ECG_PPG).seconds(1),
         body: warm,
         mcu: warm,
         imu: warm,
@@ -99,13 +99,13 @@ fn judge_sample() {
     });
     let taken = SampleTime { since_boot_ms: 0, wall: None };
     let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities };
-    let mut watch = Watch::default();
+    let mut watch = SignEvaluator::default();
     watch.hear(DEVICE, &sample, Monotonic(0), HOLDS);
     counted(|| watch.hear(DEVICE, &sample, Monotonic(1_000), HOLDS));
 }
 
 /// Counts ten seconds of signal processing, so that the starting point in the heartbeat does not matter.
-fn signals(worn: Worn) {
+fn signals(worn: ActiveSensors) {
     let mut wearer = Wearer::new(worn);
     counted(|| wearer.seconds(SIGNAL_SECONDS));
 }

@@ -4,9 +4,12 @@ use std::f64::consts::TAU;
 
 use wearable_core::dsp::{Monitor, Readings, SampleRates, spo2::Calibration};
 
+#[doc(hidden)] // Released names.
+pub use self::ActiveSensors as Worn;
+
 /// The set of active sensors.
 #[derive(Debug, Clone, Copy)]
-pub struct Worn {
+pub struct ActiveSensors {
     /// Whether ECG is sampled, at 360 Hz.
     pub ecg: bool,
     /// Whether red and infrared PPG are sampled, at 100 Hz.
@@ -17,9 +20,10 @@ pub struct Worn {
     pub impedance: bool,
 }
 
-const NOTHING: Worn = Worn { ecg: false, ppg: false, acceleration: false, impedance: false };
+const NOTHING: ActiveSensors =
+    ActiveSensors { ecg: false, ppg: false, acceleration: false, impedance: false };
 
-impl Worn {
+impl ActiveSensors {
     /// Only the ECG sensor.
     pub const ECG: Self = Self { ecg: true, ..NOTHING };
     /// Only the PPG sensor.
@@ -54,7 +58,7 @@ const SETTLED_SECONDS: u32 = 400;
 /// A warmed-up signal-processing monitor and the synthetic signals that feed it.
 #[derive(Debug, Clone)]
 pub struct Wearer {
-    worn: Worn,
+    worn: ActiveSensors,
     monitor: Monitor,
     second: usize,
     ecg: Vec<i32>,
@@ -66,7 +70,7 @@ pub struct Wearer {
 impl Wearer {
     /// Creates a monitor and warms it up until the cost per second is steady.
     #[must_use]
-    pub fn new(worn: Worn) -> Self {
+    pub fn new(worn: ActiveSensors) -> Self {
         let rates = SampleRates { ecg_hz: 360, ppg_hz: 100, acceleration_hz: 100, impedance_hz: 100 };
         let mut wearer = Self {
             worn,
@@ -152,9 +156,9 @@ mod tests {
     /// Without valid readings, the benchmark would only measure the cost of rejecting a signal.
     #[test]
     fn synthetic_signals_produce_valid_readings() {
-        let readings = Wearer::new(Worn::ALL).seconds(1);
+        let readings = Wearer::new(ActiveSensors::ALL).seconds(1);
         assert!(readings.heart_rate.is_ok() && readings.respiration.is_ok(), "{readings:?}");
-        let resting = Wearer::new(Worn::ECG_PPG).seconds(1);
+        let resting = Wearer::new(ActiveSensors::ECG_PPG).seconds(1);
         assert!(resting.heart_rate.is_ok() && resting.pulse_rate.is_ok(), "{resting:?}");
         assert!(resting.spo2.is_ok() && resting.respiration.is_ok(), "{resting:?}");
     }

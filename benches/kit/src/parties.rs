@@ -9,7 +9,7 @@ use protocol::{
     frame::{Frame, FrameReader},
     group::GroupOwner,
     handshake::{
-        Channel, Established, Terms,
+        Channel, ClientOptions, Established,
         initiator::AwaitReply,
         responder::Login,
         resume::{AwaitResumeReply, ResumeRecord, Resumption, Ticket},
@@ -29,7 +29,7 @@ pub const NOW: Now = Now { wall: UnixMillis(1_700_000_000_000), mono: Monotonic(
 #[derive(Debug)]
 pub struct Parties {
     kind: ClientKind,
-    terms: Terms,
+    terms: ClientOptions,
     gateway: GatewayIdentity,
     client: Arc<ClientIdentity>,
     pinned_gateway: PinnedGateway,
@@ -79,7 +79,8 @@ impl Parties {
             receipts: client.receipts.as_ref().map(SigningKey::verifying_key),
         };
         let pinned_gateway = gateway.pinned(kind);
-        let terms = Terms { suites: vec![suite], ..Terms::of(kind, channel, ClockFlag::Synced) };
+        let terms =
+            ClientOptions { suites: vec![suite], ..ClientOptions::of(kind, channel, ClockFlag::Synced) };
         Self { kind, terms, gateway, client: Arc::new(client), pinned_gateway, pinned_client, rng }
     }
 

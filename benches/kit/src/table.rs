@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::catalogue::{FAMILIES, Family, Operation, Reference, source_figure};
 
 /// Results measured further apart than this are treated as separate runs.
-const ONE_RUN: Duration = Duration::from_secs(3_600);
+const MAX_RUN_SPAN: Duration = Duration::from_secs(3_600);
 
 /// One benchmark result in the timing table.
 #[derive(Debug, Clone)]
@@ -64,7 +64,7 @@ impl Row {
 
     fn is_of_run(&self, time: SystemTime) -> bool {
         let apart = self.measured.duration_since(time).or_else(|_| time.duration_since(self.measured));
-        apart.is_ok_and(|apart| apart < ONE_RUN)
+        apart.is_ok_and(|apart| apart < MAX_RUN_SPAN)
     }
 
     /// Reads one criterion result from its `new` directory, which every run writes regardless of the baseline name.
@@ -168,7 +168,7 @@ impl Table {
                     readable(row.median_ns) + earlier,
                     readable(row.spread_ns),
                     reference.map(|other| ratio(row, other)).unwrap_or_default(),
-                    reference.map(|other| name_beside(other, row)).unwrap_or_default(),
+                    reference.map(|other| baseline_label(other, row)).unwrap_or_default(),
                     source_figure(&row.id()).unwrap_or_default().into(),
                 ]
             })
@@ -221,7 +221,7 @@ fn ratio(row: &Row, reference: &Row) -> String {
 }
 
 /// Labels a row's baseline with its implementation, adding its input if the operation differs.
-fn name_beside(reference: &Row, row: &Row) -> String {
+fn baseline_label(reference: &Row, row: &Row) -> String {
     if reference.operation == row.operation {
         reference.by.clone()
     } else {
@@ -293,7 +293,7 @@ mod tests {
         measure(folder.path(), ["AES-256-GCM seal", "ours", "64"], 64, 300.0);
         let old = measure(folder.path(), ["AES-256-GCM seal", "aws-lc-rs", "64"], 64, 200.0);
         let newest = Table::read(folder.path()).newest().unwrap();
-        File::options().write(true).open(old).unwrap().set_modified(newest - 2 * ONE_RUN).unwrap();
+        File::options().write(true).open(old).unwrap().set_modified(newest - 2 * MAX_RUN_SPAN).unwrap();
         let markdown = Table::read(folder.path()).markdown();
         let rows = cells(&markdown, "| AES-256-GCM");
         assert_eq!((&*rows[0][4], &*rows[1][6]), ("200.0 ns (earlier)", ""));

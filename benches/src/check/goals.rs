@@ -13,7 +13,7 @@ use protocol::credential::Suite;
 use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 use sha2::{Digest, Sha512};
 
-use super::{Operation, Ratio, Sides};
+use super::{Comparison, Operation, Ratio};
 use crate::{aws_lc::ModExp, parties::Parties, reference};
 
 const MESSAGE: [u8; 64] = [7; 64];
@@ -21,7 +21,7 @@ const KEY_IDS: [u8; 32] = [8; 32];
 const NONCE: [u8; 12] = [0; 12];
 
 pub(super) fn ratios() -> Vec<Ratio> {
-    let goals: [(_, _, fn() -> Sides); 11] = [
+    let goals: [(_, _, fn() -> Comparison); 11] = [
         ("variable-base exponentiation", 1.1, exponentiation),
         ("ElGamal sign", 0.30, sign),
         ("ElGamal verify", 1.25, verify),
@@ -45,10 +45,10 @@ fn times(count: u32, mut exponentiation: ModExp) -> Operation {
     Operation::new(move || (0..count).for_each(|_| exponentiation.run()))
 }
 
-fn exponentiation() -> Sides {
+fn exponentiation() -> Comparison {
     let (mut prepared, mut rng) = (rng(), rng());
     let peer = elgamal::kem::Ephemeral::generate(&mut rng).public();
-    Sides {
+    Comparison {
         subject: Operation::prepared(
             move || elgamal::kem::Ephemeral::generate(&mut prepared),
             move |own| own.agree(&peer).unwrap(),
@@ -59,12 +59,12 @@ fn exponentiation() -> Sides {
     }
 }
 
-fn sign() -> Sides {
+fn sign() -> Comparison {
     let mut rng = rng();
     let key = elgamal::SigningKey::generate(&mut rng);
     let public = key.verifying_key().to_bytes();
     let r = reference::bytes(elgamal::params::G);
-    Sides {
+    Comparison {
         subject: Operation::new(move || key.sign("login", &KEY_IDS, black_box(&MESSAGE), &mut rng)),
         reference: times(1, reference::exponentiation_256()),
         reference_name: "one 256-bit exponentiation",
@@ -85,12 +85,12 @@ fn hashing_of_a_signature(public: &[u8], r: &[u8]) -> ([[u8; 32]; 7], [u8; 64]) 
     (macs, Sha512::digest(challenge).into())
 }
 
-fn verify() -> Sides {
+fn verify() -> Comparison {
     let mut rng = rng();
     let key = elgamal::SigningKey::generate(&mut rng);
     let signature = key.sign("login", &KEY_IDS, &MESSAGE, &mut rng);
     let verifying = key.verifying_key().clone();
-    Sides {
+    Comparison {
         subject: Operation::new(move || {
             verifying.verify("login", &KEY_IDS, black_box(&MESSAGE), &signature).unwrap();
         }),
@@ -100,9 +100,9 @@ fn verify() -> Sides {
     }
 }
 
-fn kem() -> Sides {
+fn kem() -> Comparison {
     let mut rng = rng();
-    Sides {
+    Comparison {
         subject: Operation::new(move || {
             let [ours, theirs] = [(); 2].map(|()| elgamal::kem::Ephemeral::generate(&mut rng));
             let shares = [ours.public(), theirs.public()];
@@ -115,7 +115,7 @@ fn kem() -> Sides {
 }
 
 /// Measures Ed25519 verification over several keys, because its time depends on the input.
-fn ed25519_verify() -> Sides {
+fn ed25519_verify() -> Comparison {
     let mut rng = rng();
     let message = framed("bench", &[&MESSAGE]);
     let (ours, theirs): (Vec<_>, Vec<_>) = (0..16)
@@ -126,7 +126,7 @@ fn ed25519_verify() -> Sides {
             ((verifying, signature), (parsed, signature.to_bytes()))
         })
         .unzip();
-    Sides {
+    Comparison {
         subject: in_turn(ours, |(key, signature)| {
             key.verify("bench", &[black_box(&MESSAGE)], signature).unwrap();
         }),
@@ -151,9 +151,9 @@ fn gcm() -> (AeadKey, reference::Gcm, [u8; 256]) {
     (AeadKey::new(&key), reference::Gcm::new(key.expose()), [7; 256])
 }
 
-fn seal() -> Sides {
+fn seal() -> Comparison {
     let (ours, theirs, plaintext) = gcm();
-    Sides {
+    Comparison {
         subject: Operation::new(move || ours.seal(&NONCE, b"", black_box(&plaintext)).unwrap()),
         reference: Operation::new(move || theirs.seal(&NONCE, b"", black_box(&plaintext))),
         reference_name: "aws-lc-rs",
@@ -161,11 +161,11 @@ fn seal() -> Sides {
     }
 }
 
-fn open() -> Sides {
+fn open() -> Comparison {
     let (ours, theirs, plaintext) = gcm();
     let sealed = ours.seal(&NONCE, b"", &plaintext).unwrap();
     let same = sealed.clone();
-    Sides {
+    Comparison {
         subject: Operation::new(move || ours.open(&NONCE, b"", black_box(&sealed)).unwrap()),
         reference: Operation::new(move || theirs.open(&NONCE, b"", black_box(&same))),
         reference_name: "aws-lc-rs",
@@ -174,7 +174,7 @@ fn open() -> Sides {
 }
 
 /// Measures HKDF as a login uses it: one key from a 384-byte secret and the TLS exporter.
-fn hkdf() -> Sides {
+fn hkdf() -> Comparison {
     let (salt, secret, exporter) = ([1; 32], [2; 384], [3; 32]);
     let ikm = [&384_u32.to_be_bytes(), &secret[..], &32_u32.to_be_bytes(), &exporter].concat();
     let info = framed("c2g", &[&salt]);
@@ -182,7 +182,7 @@ fn hkdf() -> Sides {
         Prk::extract(black_box(&salt), &[&secret, &exporter]).expand("c2g", &[&salt])
     };
     assert_eq!(derive().expose(), &reference::hkdf(&salt, &ikm, &info));
-    Sides {
+    Comparison {
         subject: Operation::new(derive),
         reference: Operation::new(move || reference::hkdf(black_box(&salt), &ikm, &info)),
         reference_name: "aws-lc-rs",
@@ -190,9 +190,9 @@ fn hkdf() -> Sides {
     }
 }
 
-fn full_login() -> Sides {
+fn full_login() -> Comparison {
     let mut parties = Parties::new(Suite::Patient);
-    Sides {
+    Comparison {
         subject: Operation::self_timed(move || parties.log_in().gateway),
         reference: times(1, reference::exponentiation_256()),
         reference_name: "one 256-bit exponentiation",
@@ -200,10 +200,10 @@ fn full_login() -> Sides {
     }
 }
 
-fn resumed_login_at_gateway() -> Sides {
+fn resumed_login_at_gateway() -> Comparison {
     let [mut full, mut resumed] = [(); 2].map(|()| Parties::new(Suite::Patient));
     let session = resumed.log_in();
-    Sides {
+    Comparison {
         subject: Operation::self_timed(move || resumed.resume(&session).gateway),
         reference: Operation::self_timed(move || full.log_in().gateway),
         reference_name: "a full login",
@@ -211,10 +211,10 @@ fn resumed_login_at_gateway() -> Sides {
     }
 }
 
-fn resumed_login() -> Sides {
+fn resumed_login() -> Comparison {
     let [mut full, mut resumed] = [(); 2].map(|()| Parties::new(Suite::Patient));
     let session = resumed.log_in();
-    Sides {
+    Comparison {
         subject: Operation::new(move || resumed.resume(&session)),
         reference: Operation::new(move || full.log_in()),
         reference_name: "a full login",

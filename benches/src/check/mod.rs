@@ -143,7 +143,7 @@ impl Operation {
     }
 
     /// Warms up the operation and returns the number of iterations that fill a measurement slice.
-    fn times_in_a_slice(&mut self) -> u32 {
+    fn iterations_per_slice(&mut self) -> u32 {
         (0..20).map(|power| 1 << power).find(|times| (self.0)(*times) >= SLICE).unwrap_or(1 << 20)
     }
 }
@@ -152,10 +152,10 @@ impl Operation {
 struct Ratio {
     name: &'static str,
     limit: f64,
-    sides: fn() -> Sides,
+    sides: fn() -> Comparison,
 }
 
-struct Sides {
+struct Comparison {
     subject: Operation,
     reference: Operation,
     reference_name: &'static str,
@@ -164,12 +164,12 @@ struct Sides {
 
 impl Ratio {
     fn measure(&self) -> Outcome {
-        let Sides { subject, reference, reference_name, on_top } = (self.sides)();
+        let Comparison { subject, reference, reference_name, on_top } = (self.sides)();
         let (on_top_name, on_top) = on_top.unzip();
         let mut sides: Vec<(u32, Operation)> = [Some(subject), Some(reference), on_top]
             .into_iter()
             .flatten()
-            .map(|mut operation| (operation.times_in_a_slice(), operation))
+            .map(|mut operation| (operation.iterations_per_slice(), operation))
             .collect();
         let repeats: Vec<Vec<f64>> = (0..REPEATS).map(|_| medians(&mut sides)).collect();
         let measured = median(repeats.iter().map(|times| match times[..] {

@@ -5,19 +5,19 @@ use std::hint::black_box;
 use crypto::identity::SigningKey;
 use host::entropy::system_rng;
 
-use super::{Figures, median, ms, rows::Row, ward::Measured};
+use super::{Figures, median, ms, rows::Row, ward::GatewayResults};
 use crate::{cpu_time, reference};
 
 /// The cost of the gateway's unavoidable cryptographic operations, measured in this run.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Units {
+pub(super) struct CryptoCosts {
     /// Time of one exponentiation with a 256-bit exponent and a 3072-bit modulus.
     pub(super) exponentiation_ms: f64,
     /// Time to verify one Ed25519 signature.
     pub(super) verification_us: f64,
 }
 
-impl Units {
+impl CryptoCosts {
     pub(super) fn measure() -> Self {
         let (mut power, key) = (reference::exponentiation_256(), SigningKey::generate(&mut system_rng()));
         let (public, signature) = (key.verifying_key(), key.sign("receipt", &[&[1; 100]]));
@@ -40,41 +40,44 @@ fn time_ms(mut work: impl FnMut()) -> f64 {
 
 /// Builds the result rows for patient clients. `peers` holds the results of the baseline server, mosquitto and
 /// nats-server. docs/load.md explains the missed goals and the lower bounds.
-pub(super) fn of_patients(
-    ours: &Measured,
+pub(super) fn patient_rows(
+    ours: &GatewayResults,
     peers: &[Option<Figures>; 3],
-    units: Units,
+    units: CryptoCosts,
     count: usize,
 ) -> Vec<Row> {
     let all = |figure: fn(&Figures) -> f64| peers.each_ref().map(|peer| peer.as_ref().map(figure));
     let common = |what, unit, figure: fn(&Figures) -> f64| {
-        Row::new(what, figure(&ours.common), unit).beside(all(figure))
+        Row::new(what, figure(&ours.common), unit).with_peers(all(figure))
     };
     let bare = peers[0].as_ref().unwrap();
     let only = |bare| [Some(bare), None, None];
     let verifications_ms = units.verification_us * super::number(count) / 1e3;
     vec![
         common("broadcast, CPU for each patient", "us", |of| of.broadcast_us)
-            .times(1.3)
-            .held(3.5 * bare.broadcast_us, "3.5 x bare"),
+            .goal_ratio(1.3)
+            .regression_limit(3.5 * bare.broadcast_us, "3.5 x bare"),
         common("broadcast, until the last has it", "ms", |of| of.last_ms)
-            .times(1.3)
-            .held(6.0 * bare.last_ms, "6 x bare"),
+            .goal_ratio(1.3)
+            .regression_limit(6.0 * bare.last_ms, "6 x bare"),
         Row::new("with receipts stored and reported, CPU for each", ours.receipt_us, "us")
-            .beside(only(bare.broadcast_us))
-            .times(3.0)
-            .held(5.0 * (bare.broadcast_us + units.verification_us), "5 x bare with a verification"),
+            .with_peers(only(bare.broadcast_us))
+            .goal_ratio(3.0)
+            .regression_limit(
+                5.0 * (bare.broadcast_us + units.verification_us),
+                "5 x bare with a verification",
+            ),
         Row::new("until they are reported", ours.reported_ms, "ms")
-            .beside(only(bare.last_ms))
-            .times(3.0)
-            .held(6.0 * (bare.last_ms + verifications_ms), "6 x bare with the verifications"),
+            .with_peers(only(bare.last_ms))
+            .goal_ratio(3.0)
+            .regression_limit(6.0 * (bare.last_ms + verifications_ms), "6 x bare with the verifications"),
         common("full login, CPU", "ms", |of| of.login_ms)
             .goal(bare.login_ms + 3.3 * units.exponentiation_ms, "bare and 3.3 exponentiations")
-            .held(bare.login_ms + 6.0 * units.exponentiation_ms, "bare and 6"),
+            .regression_limit(bare.login_ms + 6.0 * units.exponentiation_ms, "bare and 6"),
         Row::new("resumed login, CPU", ours.resumed_ms, "ms")
-            .beside(only(bare.login_ms))
-            .times(1.5)
-            .held(6.0 * bare.login_ms, "6 x bare"),
+            .with_peers(only(bare.login_ms))
+            .goal_ratio(1.5)
+            .regression_limit(6.0 * bare.login_ms, "6 x bare"),
         common("memory of an idle patient", "KiB", |of| of.idle_kib).goal(16.0, ""),
         Row::new("CPU of an idle patient in a second", ours.idle_us, "us"),
         Row::new(
@@ -93,17 +96,17 @@ pub(super) fn of_patients(
 }
 
 /// Builds the result rows for samples from each server's CPU microseconds per sample and samples per second.
-pub(super) fn of_samples([ours, heard, bare]: [[f64; 2]; 3]) -> Vec<Row> {
+pub(super) fn sample_rows([ours, heard, bare]: [[f64; 2]; 3]) -> Vec<Row> {
     vec![
         Row::new("sample stored, CPU", ours[0], "us")
-            .beside([Some(bare[0]), None, None])
-            .times(1.3)
-            .held(5.0 * bare[0], "5 x bare"),
-        Row::new("the same if a script reads its event line", heard[0], "us").beside([
+            .with_peers([Some(bare[0]), None, None])
+            .goal_ratio(1.3)
+            .regression_limit(5.0 * bare[0], "5 x bare"),
+        Row::new("the same if a script reads its event line", heard[0], "us").with_peers([
             Some(bare[0]),
             None,
             None,
         ]),
-        Row::new("samples stored in a second", ours[1], "").beside([Some(bare[1]), None, None]),
+        Row::new("samples stored in a second", ours[1], "").with_peers([Some(bare[1]), None, None]),
     ]
 }

@@ -2,15 +2,15 @@
 //! turn. This process simulates all clients, on one thread and from one address.
 
 pub mod bare;
-mod crowd;
+mod client_pool;
 mod goals;
-mod marks;
+mod milestone;
 mod peers;
 pub(crate) mod process;
 mod rows;
 mod samples;
-mod site;
 mod slope;
+mod test_gateway;
 mod ward;
 
 use std::{
@@ -23,7 +23,7 @@ use host::Clock;
 use tokio::runtime::{Builder, Runtime};
 
 use self::{
-    goals::Units,
+    goals::CryptoCosts,
     peers::{Kind, Peer},
 };
 pub use self::{rows::Table, slope::slope};
@@ -32,9 +32,9 @@ use crate::{check, table};
 /// Size of a broadcast in bytes.
 const MESSAGE: usize = 256;
 /// Number of concurrent logins while logins are timed.
-const AT_ONCE: usize = 64;
+const CONCURRENT_LOGINS: usize = 64;
 /// Delay before each measurement, so that the server can finish earlier work.
-const PAUSE: Duration = Duration::from_millis(300);
+const SETTLE_DELAY: Duration = Duration::from_millis(300);
 
 /// The scale of the load test.
 #[derive(Debug, Clone, Copy)]
@@ -93,18 +93,20 @@ pub fn measure(program: &Path, size: Size, only: Option<Part>) -> Table {
             };
             Some(runtime.block_on(peer.measure(size, clock)))
         });
-        let (units, beside) =
-            (Units::measure(), Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap());
+        let (units, beside) = (
+            CryptoCosts::measure(),
+            Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap(),
+        );
         let ours = runtime.block_on(ward::measure(program, size, clock, beside.handle()));
-        table.rows.extend(goals::of_patients(&ours, &peers, units, size.patients));
-        let Units { exponentiation_ms, verification_us } = units;
+        table.rows.extend(goals::patient_rows(&ours, &peers, units, size.patients));
+        let CryptoCosts { exponentiation_ms, verification_us } = units;
         table.notes.push(format!(
             "{} patients. An exponentiation takes {exponentiation_ms:.2} ms, an Ed25519 verification {verification_us:.0} us.",
             size.patients
         ));
     }
     if only != Some(Part::Patients) {
-        table.rows.extend(goals::of_samples(runtime.block_on(samples::measure(
+        table.rows.extend(goals::sample_rows(runtime.block_on(samples::measure(
             program,
             folder.path(),
             size,
@@ -127,7 +129,7 @@ fn number(count: usize) -> f64 {
     u32::try_from(count).unwrap().into()
 }
 
-fn each(all: f64, count: usize) -> f64 {
+fn per_item(all: f64, count: usize) -> f64 {
     all / number(count)
 }
 

@@ -15,9 +15,9 @@ use tokio::{
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::{
-    AT_ONCE, Figures, MESSAGE, PAUSE, Size, each,
-    marks::Marks,
-    median, ms,
+    CONCURRENT_LOGINS, Figures, MESSAGE, SETTLE_DELAY, Size, median,
+    milestone::Milestone,
+    ms, per_item,
     process::{Process, Usage},
 };
 use crate::mosquitto::Mosquitto;
@@ -78,9 +78,10 @@ impl Peer {
     /// Measures the server's login cost, memory use and broadcast performance.
     pub(super) async fn measure(&self, size: Size, clock: Clock) -> Figures {
         let (kind, address, count) = (self.kind, self.address, size.patients);
-        let marks = Arc::new([Marks::new("have subscribed", clock), Marks::new("have the message", clock)]);
+        let marks =
+            Arc::new([Milestone::new("have subscribed", clock), Milestone::new("have the message", clock)]);
         let (places, mut clients, empty) =
-            (Arc::new(Semaphore::new(AT_ONCE)), JoinSet::new(), self.usage.kib());
+            (Arc::new(Semaphore::new(CONCURRENT_LOGINS)), JoinSet::new(), self.usage.kib());
         for number in 0..count {
             let (marks, places) = (Arc::clone(&marks), Arc::clone(&places));
             clients.spawn(async move {
@@ -97,25 +98,25 @@ impl Peer {
                 }
             });
         }
-        let logins = self.usage.during("peer logins", marks[0].of(count)).await;
+        let logins = self.usage.cpu_time_during("peer logins", marks[0].wait_for(count)).await;
         let mut publisher = Box::pin(kind.subscribe(address)).await.unwrap();
         let (mut cpu, mut last) = (Vec::new(), Vec::new());
-        sleep(PAUSE).await;
-        let idle_kib = each(self.usage.kib() - empty, count);
+        sleep(SETTLE_DELAY).await;
+        let idle_kib = per_item(self.usage.kib() - empty, count);
         for _ in 0..size.rounds {
-            sleep(PAUSE).await;
+            sleep(SETTLE_DELAY).await;
             marks[1].clear();
-            let spent = self.usage.during("peer broadcast", async {
+            let spent = self.usage.cpu_time_during("peer broadcast", async {
                 let begin = clock.elapsed();
                 publisher.write_all(&kind.message()).await.unwrap();
                 publisher.flush().await.unwrap();
-                last.push(ms(marks[1].last_of(count).await - begin));
+                last.push(ms(marks[1].wait_for_last(count).await - begin));
             });
-            cpu.push(each(ms(spent.await) * 1e3, count));
+            cpu.push(per_item(ms(spent.await) * 1e3, count));
         }
         clients.shutdown().await;
         Figures {
-            login_ms: each(ms(logins), count),
+            login_ms: per_item(ms(logins), count),
             idle_kib,
             broadcast_us: median(cpu),
             last_ms: median(last),

@@ -27,7 +27,7 @@ impl Process {
     }
 
     /// Starts a program and discards its output.
-    pub(super) fn unheard(command: &mut Command) -> Self {
+    pub(super) fn start_silent(command: &mut Command) -> Self {
         Self(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap())
     }
 
@@ -61,7 +61,7 @@ impl Usage {
     /// Returns the CPU time that the process uses while `work` runs. Also prints the `perf report` arguments that
     /// select this interval in a recording made with the monotonic clock.
     #[expect(clippy::print_stderr, reason = "progress")]
-    pub(super) async fn during(self, what: &str, work: impl Future) -> Duration {
+    pub(super) async fn cpu_time_during(self, what: &str, work: impl Future) -> Duration {
         let now = || Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap().as_secs_f64();
         let (before, begin) = (self.threads(), now());
         work.await;

@@ -31,7 +31,7 @@ impl Row {
         Self { what: what.into(), unit, gateway, ..Self::default() }
     }
 
-    pub(super) fn beside(self, [bare, mosquitto, nats]: [Option<f64>; 3]) -> Self {
+    pub(super) fn with_peers(self, [bare, mosquitto, nats]: [Option<f64>; 3]) -> Self {
         Self { bare, mosquitto, nats, ..self }
     }
 
@@ -40,12 +40,12 @@ impl Row {
     }
 
     /// Sets the goal to `ratio` times the baseline server's result.
-    pub(super) fn times(self, ratio: f64) -> Self {
+    pub(super) fn goal_ratio(self, ratio: f64) -> Self {
         let at_most = self.bare.unwrap() * ratio;
         self.goal(at_most, &format!("{ratio} x bare"))
     }
 
-    pub(super) fn held(self, at_most: f64, is: &str) -> Self {
+    pub(super) fn regression_limit(self, at_most: f64, is: &str) -> Self {
         Self { held: Some(Bound { at_most, is: is.into() }), ..self }
     }
 
@@ -136,9 +136,9 @@ mod tests {
     #[test]
     fn missed_goal_is_reported_even_within_regression_limit() {
         let table = |gateway, held: Option<f64>| {
-            let row = Row::new("x", gateway, "us").beside([Some(10.0), None, None]).times(1.3);
+            let row = Row::new("x", gateway, "us").with_peers([Some(10.0), None, None]).goal_ratio(1.3);
             Table {
-                rows: vec![held.into_iter().fold(row, |row, held| row.held(held, "floor"))],
+                rows: vec![held.into_iter().fold(row, |row, held| row.regression_limit(held, "floor"))],
                 notes: Vec::new(),
             }
         };

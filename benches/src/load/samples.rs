@@ -21,12 +21,13 @@ use tokio::{
 };
 
 use super::{
-    AT_ONCE, PAUSE, Size, each,
-    marks::Marks,
-    median, ms,
+    CONCURRENT_LOGINS, SETTLE_DELAY, Size, median,
+    milestone::Milestone,
+    ms,
     peers::{Kind, Peer, connect},
+    per_item,
     process::Usage,
-    site::{Door, Lines, Site},
+    test_gateway::{EventOutput, PortClients, TestGateway},
 };
 use crate::clinic;
 
@@ -35,7 +36,7 @@ pub(super) struct Devices {
     count: usize,
     clock: Clock,
     wanted: watch::Sender<u64>,
-    done: Arc<Marks>,
+    done: Arc<Milestone>,
     tasks: JoinSet<()>,
 }
 
@@ -44,7 +45,7 @@ struct Device {
     number: usize,
     clock: Clock,
     wanted: watch::Receiver<u64>,
-    done: Arc<Marks>,
+    done: Arc<Milestone>,
     quantities: Vec<Quantity>,
     sent: u64,
     previous: [u8; 32],
@@ -56,8 +57,8 @@ impl Devices {
         clock: Clock,
         run: impl Fn(Device) -> F,
     ) -> Self {
-        let (wanted, quantities) = (watch::Sender::new(0), crate::worn::calm());
-        let done = Arc::new(Marks::new("wearables have had all samples acknowledged", clock));
+        let (wanted, quantities) = (watch::Sender::new(0), crate::sample_source::healthy_readings());
+        let done = Arc::new(Milestone::new("wearables have had all samples acknowledged", clock));
         let device = |number| Device {
             number,
             clock,
@@ -72,8 +73,8 @@ impl Devices {
     }
 
     /// Connects the wearables to the gateway. `most` is the maximum number of samples per batch.
-    pub(super) async fn at(door: &Door, most: u64, clock: Clock) -> Self {
-        let places = Arc::new(Semaphore::new(AT_ONCE));
+    pub(super) async fn connect_to(door: &PortClients, most: u64, clock: Clock) -> Self {
+        let places = Arc::new(Semaphore::new(CONCURRENT_LOGINS));
         let devices = Self::start(door.clients.len(), clock, |device| {
             let login = clinic::log_in(
                 door.address,
@@ -86,24 +87,24 @@ impl Devices {
                 let place = places.acquire().await;
                 let link = Box::pin(login).await;
                 drop(place);
-                device.wear(link, most).await;
+                device.send_to_gateway(link, most).await;
             }
         });
-        devices.done.of(devices.count).await;
+        devices.done.wait_for(devices.count).await;
         devices
     }
 
     /// Makes each wearable send `samples` more samples, one per batch. Returns the server's CPU microseconds per sample
     /// and the samples stored per second.
     async fn round(&self, samples: u64, usage: Usage) -> [f64; 2] {
-        sleep(PAUSE).await;
+        sleep(SETTLE_DELAY).await;
         self.done.clear();
         let (begin, count) = (self.clock.elapsed(), self.count * usize::try_from(samples).unwrap());
-        let spent = usage.during("samples", async {
+        let spent = usage.cpu_time_during("samples", async {
             self.wanted.send_modify(|wanted| *wanted += samples);
-            self.done.of(self.count).await
+            self.done.wait_for(self.count).await
         });
-        [each(ms(spent.await) * 1e3, count), 1e3 / each(ms(self.clock.elapsed() - begin), count)]
+        [per_item(ms(spent.await) * 1e3, count), 1e3 / per_item(ms(self.clock.elapsed() - begin), count)]
     }
 
     /// Makes each wearable send a sample at the interval `every`, until one loses its session.
@@ -137,7 +138,7 @@ impl Device {
         Some(batch)
     }
 
-    async fn wear(mut self, mut link: ClientLink<TcpStream>, most: u64) {
+    async fn send_to_gateway(mut self, mut link: ClientLink<TcpStream>, most: u64) {
         loop {
             let is_sent =
                 self.batch(most).map(|batch| link.say(&FromClient::Vitals(&batch)).unwrap()).is_some();
@@ -171,14 +172,14 @@ impl Device {
 /// gateway whose event output is read, and the baseline server.
 pub(super) async fn measure(program: &Path, folder: &Path, size: Size, clock: Clock) -> [[f64; 2]; 3] {
     let (mut sites, mut sides) = (Vec::new(), Vec::new());
-    for lines in [Lines::Discarded, Lines::Read] {
-        let site = Site::open(program, 0, size.wearables, lines).await;
-        sides.push((Devices::at(&site.wearables, 1, clock).await, site.usage, Vec::new()));
+    for lines in [EventOutput::Discarded, EventOutput::Read] {
+        let site = TestGateway::open(program, 0, size.wearables, lines).await;
+        sides.push((Devices::connect_to(&site.wearables, 1, clock).await, site.usage, Vec::new()));
         sites.push(site);
     }
     let bare = Peer::start(Kind::Bare, folder).unwrap();
     let theirs = Devices::start(size.wearables, clock, |device| device.insert(bare.plain.unwrap()));
-    theirs.done.of(size.wearables).await;
+    theirs.done.wait_for(size.wearables).await;
     sides.push((theirs, bare.usage, Vec::new()));
     for _ in 0..size.rounds {
         for (devices, usage, rounds) in &mut sides {

@@ -7,27 +7,27 @@ use host::Clock;
 use tokio::{runtime::Handle, time::interval};
 
 use super::{
-    AT_ONCE,
-    crowd::Crowd,
+    CONCURRENT_LOGINS,
+    client_pool::ClientPool,
     median, runtime,
     samples::Devices,
-    site::{Lines, Site},
+    test_gateway::{EventOutput, TestGateway},
 };
 
 const READINGS: u32 = 60;
 /// Memory growth tolerated as allocator noise, in KiB per hour. Leaking one byte per sample with 200 patients would be
 /// seven times as much.
-const NONE: f64 = 1_024.0;
+const MAX_GROWTH_KIB_PER_HOUR: f64 = 1_024.0;
 
 /// Reports each memory reading and the growth rate through the callback. Returns whether the growth is within
 /// tolerance.
 pub fn slope(program: &Path, patients: usize, long: Duration, mut tell: impl FnMut(&str)) -> bool {
     let clock = Clock::start();
     let readings = runtime().block_on(async {
-        let site = Site::open(program, patients, patients, Lines::Read).await;
-        let crowd = Crowd::new(&site.patients, clock);
-        let _computers = crowd.come(0..patients, AT_ONCE, &Handle::current());
-        let mut wearables = Devices::at(&site.wearables, 32, clock).await;
+        let site = TestGateway::open(program, patients, patients, EventOutput::Read).await;
+        let crowd = ClientPool::new(&site.patients, clock);
+        let _computers = crowd.connect_clients(0..patients, CONCURRENT_LOGINS, &Handle::current());
+        let mut wearables = Devices::connect_to(&site.wearables, 32, clock).await;
         let (mut tick, mut readings) = (interval(long / READINGS), Vec::new());
         let read = async {
             for reading in 0..=READINGS {
@@ -46,11 +46,11 @@ pub fn slope(program: &Path, patients: usize, long: Duration, mut tell: impl FnM
     });
     // Ignore the first half of the run, while caches are still filling.
     let slope = median_slope(&readings[readings.len() / 2..]);
-    let verdict = if slope <= NONE { "met" } else { "MISSED" };
+    let verdict = if slope <= MAX_GROWTH_KIB_PER_HOUR { "met" } else { "MISSED" };
     tell(&format!(
-        "memory growth in the second half of the run: {slope:.0} KiB per hour; limit {NONE}: {verdict}"
+        "memory growth in the second half of the run: {slope:.0} KiB per hour; limit {MAX_GROWTH_KIB_PER_HOUR}: {verdict}"
     ));
-    slope <= NONE
+    slope <= MAX_GROWTH_KIB_PER_HOUR
 }
 
 /// Returns the Theil-Sen slope: the median over all pairs of points, which a single spike does not affect.

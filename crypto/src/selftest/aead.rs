@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use ascon_v1::{Ascon128, aead::AeadInPlace};
 
-use super::case::{Case, Outcome, Verdict, Wrong, ensure};
+use super::case::{Case, Outcome, VectorError, Verdict, ensure};
 use crate::{AeadKey, Secret, purpose::TrafficKey};
 
 /// The cipher operations that test vectors exercise.
@@ -19,12 +19,12 @@ trait Cipher: Sized {
 }
 
 /// The production cipher, selected by key size: 256 bits for AES-GCM, 128 for Ascon.
-struct Ours<const KEY_BITS: usize>(AeadKey);
+struct ProductionCipher<const KEY_BITS: usize>(AeadKey);
 
-type AesGcm = Ours<256>;
-type AsconAead = Ours<128>;
+type AesGcm = ProductionCipher<256>;
+type AsconAead = ProductionCipher<128>;
 
-impl<const BITS: usize> Cipher for Ours<BITS> {
+impl<const BITS: usize> Cipher for ProductionCipher<BITS> {
     const KEY_BITS: usize = BITS;
     const NONCE_BITS: usize = if BITS == 256 { 96 } else { 128 };
 
@@ -68,27 +68,27 @@ impl Cipher for Ascon128 {
     }
 }
 
-pub(super) fn aes_gcm(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn aes_gcm(case: &Case) -> Result<Outcome, VectorError> {
     wycheproof::<AesGcm>(case)
 }
 
-pub(super) fn ascon_aead128(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn ascon_aead128(case: &Case) -> Result<Outcome, VectorError> {
     wycheproof::<AsconAead>(case)
 }
 
-pub(super) fn ascon128(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn ascon128(case: &Case) -> Result<Outcome, VectorError> {
     wycheproof::<Ascon128>(case)
 }
 
-pub(super) fn aes_gcm_known(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn aes_gcm_known(case: &Case) -> Result<Outcome, VectorError> {
     known::<AesGcm>(case)
 }
 
-pub(super) fn ascon128_known(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn ascon128_known(case: &Case) -> Result<Outcome, VectorError> {
     known::<Ascon128>(case)
 }
 
-fn wycheproof<C: Cipher>(case: &Case) -> Result<Outcome, Wrong> {
+fn wycheproof<C: Cipher>(case: &Case) -> Result<Outcome, VectorError> {
     if case.number("keySize")? != C::KEY_BITS {
         return Ok(Outcome::Skipped("key of another length"));
     }
@@ -99,19 +99,20 @@ fn wycheproof<C: Cipher>(case: &Case) -> Result<Outcome, Wrong> {
         return Ok(Outcome::Skipped("truncated tag"));
     }
     let valid = case.verdict()? == Verdict::Valid;
-    judge::<C>(case, ["key", "iv", "aad", "msg", "ct", "tag"], valid)
+    check_vector::<C>(case, ["key", "iv", "aad", "msg", "ct", "tag"], valid)
 }
 
-fn known<C: Cipher>(case: &Case) -> Result<Outcome, Wrong> {
-    judge::<C>(case, ["Key", "IV", "AAD", "PT", "CT", "Tag"], true)
+fn known<C: Cipher>(case: &Case) -> Result<Outcome, VectorError> {
+    check_vector::<C>(case, ["Key", "IV", "AAD", "PT", "CT", "Tag"], true)
 }
 
-fn judge<C: Cipher>(case: &Case, names: [&str; 6], valid: bool) -> Result<Outcome, Wrong> {
+fn check_vector<C: Cipher>(case: &Case, names: [&str; 6], valid: bool) -> Result<Outcome, VectorError> {
     let [key, nonce, aad, plaintext, body, tag] = names;
-    let cipher = C::new(&case.bytes(key)?).ok_or_else(|| Wrong::new("a valid key was rejected"))?;
+    let cipher = C::new(&case.bytes(key)?).ok_or_else(|| VectorError::new("a valid key was rejected"))?;
     let (nonce, aad, plaintext) = (case.bytes(nonce)?, case.bytes(aad)?, case.bytes(plaintext)?);
     let ciphertext = [case.bytes(body)?, case.bytes(tag)?].concat();
-    let sealed = cipher.seal(&nonce, &aad, &plaintext).ok_or_else(|| Wrong::new("encryption failed"))?;
+    let sealed =
+        cipher.seal(&nonce, &aad, &plaintext).ok_or_else(|| VectorError::new("encryption failed"))?;
     let opened = cipher.open(&nonce, &aad, &ciphertext);
     if valid {
         ensure(sealed == ciphertext, "ciphertext mismatch")?;

@@ -21,17 +21,17 @@ pub(super) enum Outcome {
 }
 
 /// Describes an incorrect result or a malformed vector file.
-pub(super) struct Wrong(pub(super) String);
+pub(super) struct VectorError(pub(super) String);
 
-impl Wrong {
+impl VectorError {
     pub(super) fn new(what: &str) -> Self {
         Self(what.into())
     }
 }
 
 /// Returns an error with the message `otherwise` unless the condition holds.
-pub(super) fn ensure(holds: bool, otherwise: &str) -> Result<(), Wrong> {
-    if holds { Ok(()) } else { Err(Wrong::new(otherwise)) }
+pub(super) fn ensure(holds: bool, otherwise: &str) -> Result<(), VectorError> {
+    if holds { Ok(()) } else { Err(VectorError::new(otherwise)) }
 }
 
 /// One test vector.
@@ -47,54 +47,56 @@ impl Case {
     }
 
     /// Reads a string field. In `path`, `/` descends into nested objects and arrays.
-    pub(super) fn text(&self, path: &str) -> Result<&str, Wrong> {
-        self.field(path).and_then(Value::as_str).ok_or_else(|| Wrong(format!("missing text field {path}")))
+    pub(super) fn text(&self, path: &str) -> Result<&str, VectorError> {
+        self.field(path)
+            .and_then(Value::as_str)
+            .ok_or_else(|| VectorError(format!("missing text field {path}")))
     }
 
     /// Reads a hexadecimal field as bytes.
-    pub(super) fn bytes(&self, path: &str) -> Result<Vec<u8>, Wrong> {
-        hex::decode(self.text(path)?).map_err(|_| Wrong(format!("{path} is not hexadecimal")))
+    pub(super) fn bytes(&self, path: &str) -> Result<Vec<u8>, VectorError> {
+        hex::decode(self.text(path)?).map_err(|_| VectorError(format!("{path} is not hexadecimal")))
     }
 
     /// Reads a hexadecimal field of exactly `N` bytes.
-    pub(super) fn array<const N: usize>(&self, path: &str) -> Result<[u8; N], Wrong> {
-        self.bytes(path)?.try_into().map_err(|_| Wrong(format!("{path} is not {N} bytes")))
+    pub(super) fn array<const N: usize>(&self, path: &str) -> Result<[u8; N], VectorError> {
+        self.bytes(path)?.try_into().map_err(|_| VectorError(format!("{path} is not {N} bytes")))
     }
 
     /// Reads a hexadecimal integer field, with or without leading zeros.
-    pub(super) fn integer<const LIMBS: usize>(&self, path: &str) -> Result<Uint<LIMBS>, Wrong> {
+    pub(super) fn integer<const LIMBS: usize>(&self, path: &str) -> Result<Uint<LIMBS>, VectorError> {
         let digits: Vec<u8> = self.bytes(path)?.into_iter().skip_while(|&digit| digit == 0).collect();
         let zeros = Uint::<LIMBS>::BYTES.checked_sub(digits.len());
-        let zeros = zeros.ok_or_else(|| Wrong(format!("{path} is too long")))?;
+        let zeros = zeros.ok_or_else(|| VectorError(format!("{path} is too long")))?;
         Ok(Uint::from_be_slice(&[vec![0; zeros], digits].concat()))
     }
 
     /// Reads an array of hexadecimal strings.
-    pub(super) fn list(&self, path: &str) -> Result<Vec<Vec<u8>>, Wrong> {
+    pub(super) fn list(&self, path: &str) -> Result<Vec<Vec<u8>>, VectorError> {
         let list = self
             .field(path)
             .and_then(Value::as_array)
-            .ok_or_else(|| Wrong(format!("missing list field {path}")))?;
+            .ok_or_else(|| VectorError(format!("missing list field {path}")))?;
         (0..list.len()).map(|index| self.bytes(&format!("{path}/{index}"))).collect()
     }
 
     /// Reads a numeric field, written as a JSON number or string.
-    pub(super) fn number(&self, path: &str) -> Result<usize, Wrong> {
+    pub(super) fn number(&self, path: &str) -> Result<usize, VectorError> {
         let number = match self.field(path) {
             Some(Value::String(text)) => text.parse().ok(),
             Some(value) => value.as_u64().and_then(|number| usize::try_from(number).ok()),
             None => None,
         };
-        number.ok_or_else(|| Wrong(format!("missing numeric field {path}")))
+        number.ok_or_else(|| VectorError(format!("missing numeric field {path}")))
     }
 
     /// Reads the result that Wycheproof expects for this vector.
-    pub(super) fn verdict(&self) -> Result<Verdict, Wrong> {
+    pub(super) fn verdict(&self) -> Result<Verdict, VectorError> {
         match self.text("result")? {
             "valid" => Ok(Verdict::Valid),
             "acceptable" => Ok(Verdict::Acceptable),
             "invalid" => Ok(Verdict::Invalid),
-            other => Err(Wrong(format!("unknown result {other}"))),
+            other => Err(VectorError(format!("unknown result {other}"))),
         }
     }
 }
@@ -109,14 +111,15 @@ pub(super) enum Verdict {
 }
 
 /// Parses a Wycheproof file. Each test inherits the fields of its group.
-pub(super) fn wycheproof(json: &str) -> Result<Vec<Case>, Wrong> {
+pub(super) fn wycheproof(json: &str) -> Result<Vec<Case>, VectorError> {
     let file = parse(json)?;
     let list =
         |value: &Value, name: &str| value.get(name).and_then(Value::as_array).cloned().unwrap_or_default();
     let mut cases = Vec::new();
     for mut group in list(&file, "testGroups") {
         let tests = list(&group, "tests");
-        let shared = group.as_object_mut().ok_or_else(|| Wrong::new("a test group is not a JSON object"))?;
+        let shared =
+            group.as_object_mut().ok_or_else(|| VectorError::new("a test group is not a JSON object"))?;
         shared.remove("tests");
         for test in tests {
             let number = test.get("tcId").map(Value::to_string).unwrap_or_default();
@@ -133,16 +136,16 @@ pub(super) fn wycheproof(json: &str) -> Result<Vec<Case>, Wrong> {
 }
 
 /// Parses test vectors from the array of objects at a JSON pointer.
-pub(super) fn objects(json: &str, pointer: &str) -> Result<Vec<Case>, Wrong> {
+pub(super) fn objects(json: &str, pointer: &str) -> Result<Vec<Case>, VectorError> {
     let mut file = parse(json)?;
     match file.pointer_mut(pointer).map(Value::take) {
         Some(Value::Array(list)) => Ok(numbered(list)),
-        _ => Err(Wrong::new("the file contains no array of test vectors")),
+        _ => Err(VectorError::new("the file contains no array of test vectors")),
     }
 }
 
 /// Parses one test vector per line, with colon-terminated columns.
-pub(super) fn columns(text: &str, names: &[&str]) -> Result<Vec<Case>, Wrong> {
+pub(super) fn columns(text: &str, names: &[&str]) -> Result<Vec<Case>, VectorError> {
     let line = |line: &str| {
         let columns = names.iter().zip(line.split(':')).map(|(&name, value)| (name.into(), value.into()));
         Value::Object(columns.collect())
@@ -152,7 +155,7 @@ pub(super) fn columns(text: &str, names: &[&str]) -> Result<Vec<Case>, Wrong> {
 
 /// Parses `NAME = value` lines. A repeated name starts the next vector, which inherits the fields that preceded that
 /// name.
-pub(super) fn records(text: &str) -> Result<Vec<Case>, Wrong> {
+pub(super) fn records(text: &str) -> Result<Vec<Case>, VectorError> {
     let object = |fields: &[(&str, &str)]| {
         Value::Object(fields.iter().map(|&(name, value)| (name.into(), value.into())).collect())
     };
@@ -171,8 +174,8 @@ pub(super) fn records(text: &str) -> Result<Vec<Case>, Wrong> {
     Ok(numbered(vectors))
 }
 
-fn parse(json: &str) -> Result<Value, Wrong> {
-    serde_json::from_str(json).map_err(|error| Wrong(error.to_string()))
+fn parse(json: &str) -> Result<Value, VectorError> {
+    serde_json::from_str(json).map_err(|error| VectorError(error.to_string()))
 }
 
 fn numbered(vectors: Vec<Value>) -> Vec<Case> {
@@ -181,9 +184,9 @@ fn numbered(vectors: Vec<Value>) -> Vec<Case> {
 }
 
 /// A fake random generator that returns a test vector's bytes, followed by zeros.
-pub(super) struct Given<'a>(pub(super) &'a [u8]);
+pub(super) struct FixedRng<'a>(pub(super) &'a [u8]);
 
-impl TryRng for Given<'_> {
+impl TryRng for FixedRng<'_> {
     type Error = Infallible;
 
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {
@@ -207,4 +210,4 @@ impl TryRng for Given<'_> {
     }
 }
 
-impl TryCryptoRng for Given<'_> {}
+impl TryCryptoRng for FixedRng<'_> {}

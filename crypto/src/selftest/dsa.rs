@@ -8,7 +8,7 @@ use crypto_bigint::{
 };
 use sha2::{Digest, Sha256};
 
-use super::case::{Case, Outcome, Verdict, Wrong, ensure};
+use super::case::{Case, Outcome, VectorError, Verdict, ensure};
 use crate::elgamal::{group::SignatureGroup, nonce::Nonces};
 
 type Scalar = FixedMontyForm<{ U256::LIMBS }>;
@@ -17,7 +17,7 @@ type Scalar = FixedMontyForm<{ U256::LIMBS }>;
 const NIST: [&str; 2] = ["P", "G"];
 
 /// Checks public key derivation, y = g^x.
-pub(super) fn key_pair(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn key_pair(case: &Case) -> Result<Outcome, VectorError> {
     ensure(
         group(case, NIST)?.pow_generator(&case.integer("X")?) == case.integer("Y")?,
         "public key mismatch",
@@ -26,7 +26,7 @@ pub(super) fn key_pair(case: &Case) -> Result<Outcome, Wrong> {
 }
 
 /// Checks signing with the nonce given in the vector.
-pub(super) fn signature(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn signature(case: &Case) -> Result<Outcome, VectorError> {
     let (group, order) = (group(case, NIST)?, Order::read(case, "Q")?);
     let (k, digest) = (case.integer("K")?, digest(case, "Msg")?);
     let [r, s] = [case.integer("R")?, case.integer("S")?];
@@ -38,7 +38,7 @@ pub(super) fn signature(case: &Case) -> Result<Outcome, Wrong> {
 
 /// Checks RFC 6979's deterministic nonces and the resulting signatures. The production arithmetic does not support the
 /// RFC's 2048-bit p, so crypto-bigint computes g^k here.
-pub(super) fn rfc_6979(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn rfc_6979(case: &Case) -> Result<Outcome, VectorError> {
     let (order, digest) = (Order::read(case, "Q")?, digest(case, "Msg")?);
     let k = *Nonces::new(order.q(), &case.array("X")?, &digest, &[]).draw();
     ensure(k == case.integer("K")?, "nonce mismatch")?;
@@ -54,7 +54,7 @@ pub(super) fn rfc_6979(case: &Case) -> Result<Outcome, Wrong> {
 }
 
 /// Checks signature verification against NIST's expected results.
-pub(super) fn verdict(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn verdict(case: &Case) -> Result<Outcome, VectorError> {
     let signature = [case.integer("R")?, case.integer("S")?];
     let (order, y, digest) = (Order::read(case, "Q")?, case.integer("Y")?, digest(case, "Msg")?);
     let accepted = verify(&group(case, NIST)?, &order, &y, &digest, signature);
@@ -63,7 +63,7 @@ pub(super) fn verdict(case: &Case) -> Result<Outcome, Wrong> {
 }
 
 /// Checks verification of 64-byte signatures against Wycheproof's expected results.
-pub(super) fn wycheproof(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn wycheproof(case: &Case) -> Result<Outcome, VectorError> {
     let (group, order) = (group(case, ["publicKey/p", "publicKey/g"])?, Order::read(case, "publicKey/q")?);
     let (y, digest) = (case.integer("publicKey/y")?, digest(case, "msg")?);
     let accepted = <[u8; 64]>::try_from(case.bytes("sig")?).is_ok_and(|signature| {
@@ -86,7 +86,7 @@ fn verify(group: &SignatureGroup, order: &Order, y: &U3072, digest: &[u8; 32], [
 struct Order(FixedMontyParams<{ U256::LIMBS }>);
 
 impl Order {
-    fn read(case: &Case, q: &str) -> Result<Self, Wrong> {
+    fn read(case: &Case, q: &str) -> Result<Self, VectorError> {
         Ok(Self(FixedMontyParams::new_vartime(odd(case, q)?)))
     }
 
@@ -108,16 +108,16 @@ impl Order {
     }
 }
 
-fn group(case: &Case, [p, g]: [&str; 2]) -> Result<SignatureGroup, Wrong> {
+fn group(case: &Case, [p, g]: [&str; 2]) -> Result<SignatureGroup, VectorError> {
     let p = odd(case, p)?;
     ensure(p.bits() == U3072::BITS, "p is not 3072 bits long")?;
     Ok(SignatureGroup::new(&p, &case.integer(g)?))
 }
 
-fn odd<const LIMBS: usize>(case: &Case, field: &str) -> Result<Odd<Uint<LIMBS>>, Wrong> {
-    Odd::new(case.integer(field)?).into_option().ok_or_else(|| Wrong::new("a modulus is even"))
+fn odd<const LIMBS: usize>(case: &Case, field: &str) -> Result<Odd<Uint<LIMBS>>, VectorError> {
+    Odd::new(case.integer(field)?).into_option().ok_or_else(|| VectorError::new("a modulus is even"))
 }
 
-fn digest(case: &Case, message: &str) -> Result<[u8; 32], Wrong> {
+fn digest(case: &Case, message: &str) -> Result<[u8; 32], VectorError> {
     Ok(Sha256::digest(case.bytes(message)?).into())
 }

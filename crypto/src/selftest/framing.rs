@@ -2,14 +2,14 @@
 
 use alloc::vec::Vec;
 
-use super::case::{Case, Outcome, Wrong, ensure};
+use super::case::{Case, Outcome, VectorError, ensure};
 use crate::{
     Prk, Secret, framed, mac, public_mac,
     purpose::{MacKey, TrafficKey},
     sha256, verify_mac,
 };
 
-pub(super) fn check(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn check(case: &Case) -> Result<Outcome, VectorError> {
     let purpose = case.text("purpose")?;
     let parts = case.list("parts")?;
     let parts: Vec<_> = parts.iter().map(Vec::as_slice).collect();
@@ -26,7 +26,7 @@ pub(super) fn check(case: &Case) -> Result<Outcome, Wrong> {
     ensure(verify_mac(&key, purpose, &parts, &tag).is_ok(), "a valid tag was rejected")?;
 
     let prk = Prk::extract(&salt, &parts);
-    let expands = |prk: &Prk, to: &str| -> Result<bool, Wrong> {
+    let expands = |prk: &Prk, to: &str| -> Result<bool, VectorError> {
         Ok(prk.expand::<TrafficKey, 80>(purpose, &parts).expose().as_slice() == case.bytes(to)?)
     };
     ensure(expands(&prk, "expanded")?, "derived key mismatch")?;

@@ -12,25 +12,25 @@ use crypto_bigint::{
 use crypto_primes::{Flavor, is_prime};
 use sha2::{Digest, Sha256};
 
-use super::case::{Case, Outcome, Verdict, Wrong, ensure};
+use super::case::{Case, Outcome, VectorError, Verdict, ensure};
 
-pub(super) fn primes(case: &Case) -> Result<Outcome, Wrong> {
-    let (p, q) = primes_of(&case.integer("domain_parameter_seed")?, case.number("counter")?);
+pub(super) fn primes(case: &Case) -> Result<Outcome, VectorError> {
+    let (p, q) = prime_candidates(&case.integer("domain_parameter_seed")?, case.number("counter")?);
     ensure(q == case.integer("Q")?, "prime q mismatch")?;
     ensure(p == case.integer("P")?, "prime p mismatch")?;
     ensure(is_prime(Flavor::Any, &q) && is_prime(Flavor::Any, &p), "p or q is not prime")?;
     Ok(Outcome::Right)
 }
 
-pub(super) fn verdict(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn verdict(case: &Case) -> Result<Outcome, VectorError> {
     let (p, q) = (case.integer("P")?, case.integer("Q")?);
-    let derived = primes_of(&case.integer("Seed")?, case.number("c")?) == (p, q);
+    let derived = prime_candidates(&case.integer("Seed")?, case.number("c")?) == (p, q);
     let accepted = derived && is_prime(Flavor::Any, &q) && is_prime(Flavor::Any, &p);
     ensure(accepted == case.text("Result")?.starts_with('P'), "validation result mismatch")?;
     Ok(Outcome::Right)
 }
 
-pub(super) fn generator(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn generator(case: &Case) -> Result<Outcome, VectorError> {
     let seed = match case.bytes("domain_parameter_seed") {
         Ok(seed) => seed,
         // Shawe-Taylor primes have three seeds, which are concatenated.
@@ -38,7 +38,7 @@ pub(super) fn generator(case: &Case) -> Result<Outcome, Wrong> {
     };
     let (p, q) = (case.integer("P")?, case.integer::<{ U256::LIMBS }>("Q")?);
     let (p, q) = (Odd::new(p).into_option(), NonZero::new(q.resize::<{ U3072::LIMBS }>()).into_option());
-    let (p, q) = p.zip(q).ok_or_else(|| Wrong::new("p is even or q is 0"))?;
+    let (p, q) = p.zip(q).ok_or_else(|| VectorError::new("p is even or q is 0"))?;
     let cofactor = p.wrapping_sub(&U3072::ONE).wrapping_div(&q);
     let p = FixedMontyParams::new_vartime(p);
     let index = case.bytes("index")?;
@@ -51,30 +51,35 @@ pub(super) fn generator(case: &Case) -> Result<Outcome, Wrong> {
     Ok(Outcome::Right)
 }
 
-pub(super) fn primality(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn primality(case: &Case) -> Result<Outcome, VectorError> {
     // Values are in two's complement, so a set top bit means negative.
     if case.bytes("value")?.first().is_some_and(|byte| byte & 0x80 != 0) {
         return Ok(Outcome::Skipped("negative number"));
     }
     const Q: usize = U256::LIMBS;
-    let widths = [in_width::<Q>, in_width::<{ 5 * Q }>, in_width::<{ 9 * Q }>, in_width::<{ 12 * Q }>];
+    let widths = [
+        is_prime_if_fits::<Q>,
+        is_prime_if_fits::<{ 5 * Q }>,
+        is_prime_if_fits::<{ 9 * Q }>,
+        is_prime_if_fits::<{ 12 * Q }>,
+    ];
     let prime = widths
         .iter()
         .find_map(|is_prime| is_prime(case))
-        .ok_or_else(|| Wrong::new("the number is too large"))?;
+        .ok_or_else(|| VectorError::new("the number is too large"))?;
     ensure(prime == (case.verdict()? == Verdict::Valid), "validation result mismatch")?;
     Ok(Outcome::Right)
 }
 
 /// Tests primality, or returns `None` if the number does not fit in `LIMBS` limbs. Narrower types make small numbers
 /// faster to test.
-fn in_width<const LIMBS: usize>(case: &Case) -> Option<bool> {
+fn is_prime_if_fits<const LIMBS: usize>(case: &Case) -> Option<bool> {
     case.integer::<LIMBS>("value").ok().map(|number| is_prime(Flavor::Any, &number))
 }
 
 /// Derives the candidates for p and q from a seed and counter, without testing primality (FIPS 186-4 A.1.1.2, steps 6
 /// to 11.6).
-fn primes_of(seed: &U256, counter: usize) -> (U3072, U256) {
+fn prime_candidates(seed: &U256, counter: usize) -> (U3072, U256) {
     let digest_of = |number: U256| Sha256::digest(number.to_be_bytes());
     let top_and_one = U256::ONE.shl(U256::BITS - 1) | U256::ONE;
     let q = U256::from_be_slice(&digest_of(*seed)) | top_and_one;

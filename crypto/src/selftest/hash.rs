@@ -4,17 +4,17 @@ use alloc::vec::Vec;
 
 use sha2::{Digest, Sha256, Sha512};
 
-use super::case::{Case, Outcome, Wrong, ensure};
+use super::case::{Case, Outcome, VectorError, ensure};
 
-pub(super) fn sha256(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn sha256(case: &Case) -> Result<Outcome, VectorError> {
     check::<Sha256>(case)
 }
 
-pub(super) fn sha512(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn sha512(case: &Case) -> Result<Outcome, VectorError> {
     check::<Sha512>(case)
 }
 
-fn check<D: Digest>(case: &Case) -> Result<Outcome, Wrong> {
+fn check<D: Digest>(case: &Case) -> Result<Outcome, VectorError> {
     let mut message: Vec<u8> = case.bytes("Msg")?;
     // The vector file represents the empty message as one zero byte.
     message.truncate(case.number("Len")? / 8);

@@ -2,10 +2,10 @@
 
 use alloc::{vec, vec::Vec};
 
-use super::case::{Case, Outcome, Verdict, Wrong, ensure};
+use super::case::{Case, Outcome, VectorError, Verdict, ensure};
 use crate::Prk;
 
-pub(super) fn wycheproof(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn wycheproof(case: &Case) -> Result<Outcome, VectorError> {
     let prk = extract(case, "ikm")?;
     let okm = expand(&prk, &case.bytes("info")?, case.number("size")?);
     if case.verdict()? == Verdict::Valid {
@@ -16,7 +16,7 @@ pub(super) fn wycheproof(case: &Case) -> Result<Outcome, Wrong> {
     Ok(Outcome::Right)
 }
 
-pub(super) fn rfc_5869(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn rfc_5869(case: &Case) -> Result<Outcome, VectorError> {
     let prk = extract(case, "IKM")?;
     ensure(prk.0.expose().as_slice() == case.bytes("PRK")?, "pseudorandom key mismatch")?;
     let okm = expand(&prk, &case.bytes("info")?, case.number("L")?);
@@ -24,7 +24,7 @@ pub(super) fn rfc_5869(case: &Case) -> Result<Outcome, Wrong> {
     Ok(Outcome::Right)
 }
 
-fn extract(case: &Case, ikm: &str) -> Result<Prk, Wrong> {
+fn extract(case: &Case, ikm: &str) -> Result<Prk, VectorError> {
     let ikm = case.bytes(ikm)?;
     Ok(Prk::extract_bare(&case.bytes("salt")?, |absorb| absorb(&ikm)))
 }

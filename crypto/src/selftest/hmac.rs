@@ -2,21 +2,21 @@
 
 use hmac::Mac;
 
-use super::case::{Case, Outcome, Verdict, Wrong, ensure};
+use super::case::{Case, Outcome, VectorError, Verdict, ensure};
 use crate::mac;
 
-pub(super) fn wycheproof(case: &Case) -> Result<Outcome, Wrong> {
+pub(super) fn wycheproof(case: &Case) -> Result<Outcome, VectorError> {
     if case.number("tagSize")? != 256 {
         return Ok(Outcome::Skipped("truncated tag"));
     }
-    judge(case, ["key", "msg", "tag"], case.verdict()? == Verdict::Valid)
+    check_vector(case, ["key", "msg", "tag"], case.verdict()? == Verdict::Valid)
 }
 
-pub(super) fn rfc_4231(case: &Case) -> Result<Outcome, Wrong> {
-    judge(case, ["Key", "Msg", "MD"], true)
+pub(super) fn rfc_4231(case: &Case) -> Result<Outcome, VectorError> {
+    check_vector(case, ["Key", "Msg", "MD"], true)
 }
 
-fn judge(case: &Case, [key, message, tag]: [&str; 3], valid: bool) -> Result<Outcome, Wrong> {
+fn check_vector(case: &Case, [key, message, tag]: [&str; 3], valid: bool) -> Result<Outcome, VectorError> {
     let (message, tag) = (case.bytes(message)?, case.bytes(tag)?);
     let mac = mac::bare(&case.bytes(key)?).chain_update(&message);
     ensure((mac.clone().finalize().into_bytes().as_slice() == tag) == valid, "tag mismatch")?;

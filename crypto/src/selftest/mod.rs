@@ -24,7 +24,7 @@ use alloc::{collections::BTreeMap, string::String, vec::Vec};
 
 use thiserror::Error;
 
-use self::case::{Case, Outcome, Wrong};
+use self::case::{Case, Outcome, VectorError};
 pub use self::suites::SUITES;
 
 /// The known-answer vectors for one primitive from one source.
@@ -39,8 +39,8 @@ pub struct Suite {
     /// The sizes of the primitive's keys, nonces, tags, shares or signatures, in bytes.
     pub sizes: &'static str,
     vectors: &'static str,
-    read: fn(&str) -> Result<Vec<Case>, Wrong>,
-    check: fn(&Case) -> Result<Outcome, Wrong>,
+    read: fn(&str) -> Result<Vec<Case>, VectorError>,
+    check: fn(&Case) -> Result<Outcome, VectorError>,
 }
 
 impl Suite {
@@ -49,7 +49,7 @@ impl Suite {
     /// # Errors
     /// [`Failure`] if a result is wrong, the vectors cannot be parsed, or no vector was run.
     pub fn run(&self) -> Result<Tally, Failure> {
-        let failure = |case: &str, wrong: Wrong| Failure {
+        let failure = |case: &str, wrong: VectorError| Failure {
             suite: self.name,
             origin: self.origin,
             case: case.into(),
@@ -63,7 +63,7 @@ impl Suite {
             }
         }
         if tally.run == 0 {
-            return Err(failure("all vectors", Wrong::new("no vector was run")));
+            return Err(failure("all vectors", VectorError::new("no vector was run")));
         }
         Ok(tally)
     }

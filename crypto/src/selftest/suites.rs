@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::{
     Suite, aead,
-    case::{Case, Outcome, Wrong, objects, records, wycheproof},
+    case::{Case, Outcome, VectorError, objects, records, wycheproof},
     dsa, ed25519, elgamal, framing, group, hash, hkdf, hmac, ml_kem, pake, x25519,
 };
 
@@ -70,7 +70,7 @@ pub const SUITES: &[Suite] = &[
         ML_KEM,
         wycheproof!("ml_kem_768_decapsulation"),
         wycheproof,
-        ml_kem::long_key,
+        ml_kem::expanded_key,
     ),
     suite("prime numbers", WYCHEPROOF, GROUP, wycheproof!("primality"), wycheproof, group::primality),
     suite("DSA primes", PQG_GEN, GROUP, file!("pqg_primes.rsp"), records, group::primes),
@@ -132,12 +132,12 @@ const fn suite(
     origin: &'static str,
     (used_for, sizes): Use,
     vectors: &'static str,
-    read: fn(&str) -> Result<Vec<Case>, Wrong>,
-    check: fn(&Case) -> Result<Outcome, Wrong>,
+    read: fn(&str) -> Result<Vec<Case>, VectorError>,
+    check: fn(&Case) -> Result<Outcome, VectorError>,
 ) -> Suite {
     Suite { name, origin, used_for, sizes, vectors, read, check }
 }
 
-fn list(json: &str) -> Result<Vec<Case>, Wrong> {
+fn list(json: &str) -> Result<Vec<Case>, VectorError> {
     objects(json, "")
 }

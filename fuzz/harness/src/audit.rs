@@ -6,7 +6,7 @@ use audit::{
     Head, Row,
     tree::Frontier,
     wire::{self, Entry, Reply, Request},
-    witness::{Memory, Witness},
+    witness::{Witness, WitnessState},
 };
 use gateway::{
     audit::file::{self, Export},
@@ -47,7 +47,7 @@ pub(crate) fn bodies(bytes: &[u8]) {
     }
     let Ok(reply) = wire::decode::<Reply>(&body) else { return };
     let (mut witness, key) =
-        (Witness::new(GATEWAY.gateway, Memory::default()), GATEWAY.alerts.verifying_key());
+        (Witness::new(GATEWAY.gateway, WitnessState::default()), GATEWAY.alerts.verifying_key());
     witness.begin(true);
     witness.hear(Reply::Head { since: 0, head: head(), proof: Vec::new() }, &key, NOW.wall);
     witness.hear(reply.clone(), &key, NOW.wall);

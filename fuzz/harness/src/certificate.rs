@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use patient::trust::{Secured, Trust, client_config};
+use patient::trust::{HandshakeInfo, Trust, client_config};
 use rcgen::{CertificateParams, KeyPair, PublicKeyData};
 use rustls::{
     ClientConnection, ServerConfig, ServerConnection,
@@ -49,7 +49,7 @@ pub(crate) fn certificate(bytes: &[u8]) {
 }
 
 /// Runs a TLS handshake with a server that presents `certificate`. Returns the client's result, or `None` on failure.
-fn handshake(trust: Trust, certificate: &[u8]) -> Option<Secured> {
+fn handshake(trust: Trust, certificate: &[u8]) -> Option<HandshakeInfo> {
     let mut client =
         ClientConnection::new(client_config(trust).unwrap(), ServerName::try_from("gateway").unwrap())
             .unwrap();
@@ -63,7 +63,7 @@ fn handshake(trust: Trust, certificate: &[u8]) -> Option<Secured> {
         client.read_tls(&mut &*back).unwrap();
         client.process_new_packets().ok()?;
     }
-    Secured::of(&client).ok()
+    HandshakeInfo::of(&client).ok()
 }
 
 fn server(certificate: &[u8]) -> ServerConfig {
@@ -71,16 +71,16 @@ fn server(certificate: &[u8]) -> ServerConfig {
         .with_protocol_versions(&[&TLS13])
         .unwrap()
         .with_no_client_auth()
-        .with_cert_resolver(Arc::new(Shows(certificate.to_vec())));
+        .with_cert_resolver(Arc::new(RawCertificateResolver(certificate.to_vec())));
     config.send_tls13_tickets = 0;
     config
 }
 
 /// A certificate resolver that presents arbitrary bytes as the server's certificate.
 #[derive(Debug)]
-struct Shows(Vec<u8>);
+struct RawCertificateResolver(Vec<u8>);
 
-impl ResolvesServerCert for Shows {
+impl ResolvesServerCert for RawCertificateResolver {
     fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let key = any_supported_type(&PrivatePkcs8KeyDer::from(pkcs8()).into()).unwrap();
         Some(Arc::new(CertifiedKey::new(vec![CertificateDer::from(self.0.clone())], key)))

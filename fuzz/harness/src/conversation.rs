@@ -2,7 +2,7 @@
 //! signs, alerts, receipts, revocation and enrolment. Outsiders and misbehaving clients delay, merge, split, reorder,
 //! replay, alter, drop, reflect, misroute and forge messages.
 
-mod judge;
+mod invariants;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -14,7 +14,7 @@ use arbitrary::{Arbitrary, Unstructured};
 use crypto::{Secret, identity::SigningKey};
 use gateway::{
     api::By,
-    store::{clients::Standing, offers::Offer, tokens::TokenRecord},
+    store::{clients::BindingState, offers::Offer, tokens::TokenRecord},
     ward::{
         alerts::{AlertError, AlertRequest},
         pairing::PeopleError,
@@ -28,11 +28,11 @@ use protocol::{
     endpoint::client::{ClientEndpoint, Event},
     frame,
     handshake::{
-        Terms,
+        ClientOptions,
         resume::{TOKEN_LIFETIME, Ticket, token_hash},
     },
     id::{AlertId, BootId, ClientId, DeviceId, Seq},
-    message::{Farewell, FromClient},
+    message::{DisconnectReason, FromClient},
     opcode::Opcode,
     pairing::code::PairingCode,
     testkit::ConnId,
@@ -46,11 +46,11 @@ use crate::fixture::{PATIENT, WEARABLE, channel, pinned, rng};
 
 const MAX_OPERATIONS: usize = 64;
 /// Maximum body length of a forged message.
-const MAX_MADE_UP: usize = 256;
+const MAX_FORGED_BODY: usize = 256;
 
 /// The recipient of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Arbitrary)]
-enum To {
+enum Destination {
     Gateway,
     Client,
 }
@@ -59,7 +59,7 @@ enum To {
 #[derive(Debug, Clone, Copy, Arbitrary)]
 struct Wire {
     who: u8,
-    to: To,
+    to: Destination,
 }
 
 /// A step chosen by the fuzzer. Client and message indices wrap around to the valid range.
@@ -95,7 +95,7 @@ enum Operation {
 }
 
 /// A client's connection: its endpoint and the messages in flight.
-struct Talk {
+struct ClientConnection {
     endpoint: ClientEndpoint,
     conn: ConnId,
     to_gateway: VecDeque<Vec<u8>>,
@@ -104,11 +104,11 @@ struct Talk {
     closed: bool,
 }
 
-impl Talk {
-    fn wire(&mut self, to: To) -> &mut VecDeque<Vec<u8>> {
+impl ClientConnection {
+    fn wire(&mut self, to: Destination) -> &mut VecDeque<Vec<u8>> {
         match to {
-            To::Gateway => &mut self.to_gateway,
-            To::Client => &mut self.to_client,
+            Destination::Gateway => &mut self.to_gateway,
+            Destination::Client => &mut self.to_client,
         }
     }
 }
@@ -116,7 +116,7 @@ impl Talk {
 struct Client {
     identity: Arc<ClientIdentity>,
     ticket: Option<Ticket>,
-    talk: Option<Talk>,
+    talk: Option<ClientConnection>,
     shown: Vec<Alert>,
     unsent: VecDeque<Seq>,
     acknowledged: Option<Seq>,
@@ -150,7 +150,7 @@ static GATEWAY: LazyLock<Mutex<Node>> = LazyLock::new(|| {
     Mutex::new(world.node)
 });
 
-static SECOND: LazyLock<Arc<ClientIdentity>> = LazyLock::new(|| {
+static SECOND_PATIENT: LazyLock<Arc<ClientIdentity>> = LazyLock::new(|| {
     Arc::new(ClientIdentity {
         id: ClientId::Patient("P002".parse().unwrap()),
         login: LoginKey::from_secret(ClientKind::Patient, [21; 32]).unwrap(),
@@ -180,7 +180,7 @@ impl World {
     fn new() -> Self {
         let mut world = Self::of(GATEWAY.lock().unwrap_or_else(PoisonError::into_inner).copy());
         for who in 0..world.clients.len() {
-            world.hand_ticket(who);
+            world.issue_ticket(who);
             world.connect(who);
         }
         world.settle();
@@ -190,7 +190,7 @@ impl World {
     fn of(node: Node) -> Self {
         Self {
             node,
-            clients: [&*PATIENT, &*SECOND, &*WEARABLE].map(Client::new).into(),
+            clients: [&*PATIENT, &*SECOND_PATIENT, &*WEARABLE].map(Client::new).into(),
             alerts: Vec::new(),
             rows: BTreeMap::new(),
             cursor: 0,
@@ -201,26 +201,26 @@ impl World {
         }
     }
 
-    fn who(&self, number: u8) -> usize {
+    fn client_index(&self, number: u8) -> usize {
         usize::from(number) % self.clients.len()
     }
 
     /// Returns the queue of messages in flight in one direction, unless it is empty.
     fn wire(&mut self, Wire { who, to }: Wire) -> Option<&mut VecDeque<Vec<u8>>> {
-        let who = self.who(who);
+        let who = self.client_index(who);
         self.clients[who].talk.as_mut().map(|talk| talk.wire(to)).filter(|wire| !wire.is_empty())
     }
 
     fn apply(&mut self, operation: Operation) {
         match operation {
-            Operation::Connect(who) => self.connect(self.who(who)),
+            Operation::Connect(who) => self.connect(self.client_index(who)),
             Operation::LogIn(who) => {
-                let who = self.who(who);
+                let who = self.client_index(who);
                 self.clients[who].ticket = None;
                 self.connect(who);
             }
             Operation::Deliver(wire, messages) => {
-                self.deliver(self.who(wire.who), wire.to, 1 + usize::from(messages % 4));
+                self.deliver(self.client_index(wire.who), wire.to, 1 + usize::from(messages % 4));
             }
             Operation::DeliverPart(wire, bytes) => {
                 if let Some(messages) = self.wire(wire) {
@@ -228,7 +228,7 @@ impl World {
                     let (part, rest) = first.split_at(usize::from(bytes) % first.len().max(1));
                     messages.push_front(rest.to_vec());
                     messages.push_front(part.to_vec());
-                    self.deliver(self.who(wire.who), wire.to, 1);
+                    self.deliver(self.client_index(wire.who), wire.to, 1);
                 }
             }
             Operation::Settle => self.settle(),
@@ -250,7 +250,8 @@ impl World {
             }
             Operation::Drop(wire) => drop(self.wire(wire).and_then(VecDeque::pop_front)),
             Operation::Reflect(wire) => {
-                let back = if wire.to == To::Gateway { To::Client } else { To::Gateway };
+                let back =
+                    if wire.to == Destination::Gateway { Destination::Client } else { Destination::Gateway };
                 if let Some(message) = self.wire(wire).map(|messages| messages[0].clone()) {
                     self.put(Wire { to: back, ..wire }, message);
                 }
@@ -266,7 +267,7 @@ impl World {
                 }
             }
             Operation::MakeUp(wire, opcode, body) => {
-                let body = &body[..body.len().min(MAX_MADE_UP)];
+                let body = &body[..body.len().min(MAX_FORGED_BODY)];
                 self.put(wire, frame::encode(any_opcode(opcode), body));
             }
             Operation::Inject(wire, bytes) => self.put(wire, bytes),
@@ -276,39 +277,39 @@ impl World {
                 self.put(wire, flood);
             }
             Operation::Misuse(who, opcode, body) => {
-                let (who, now) = (self.who(who), self.node.now());
+                let (who, now) = (self.client_index(who), self.node.now());
                 if let Some(talk) = &mut self.clients[who].talk {
-                    let body = &body[..body.len().min(MAX_MADE_UP)];
+                    let body = &body[..body.len().min(MAX_FORGED_BODY)];
                     talk.endpoint.say_bytes(any_opcode(opcode), body, now).unwrap();
                 }
             }
-            Operation::Pass(ms) => self.pass(Duration::from_millis(ms.into())),
-            Operation::Cut(who) => self.cut(self.who(who)),
+            Operation::Pass(ms) => self.advance_time(Duration::from_millis(ms.into())),
+            Operation::Cut(who) => self.cut(self.client_index(who)),
             Operation::Leave(who) => {
-                let (who, now) = (self.who(who), self.node.now());
+                let (who, now) = (self.client_index(who), self.node.now());
                 if let Some(talk) = &mut self.clients[who].talk {
-                    talk.endpoint.disconnect(Farewell::EndedByPatient, now);
+                    talk.endpoint.disconnect(DisconnectReason::EndedByPatient, now);
                 }
             }
             Operation::Measure(samples) => self.measure(usize::from(samples % 8) + 1),
             Operation::Raise(selected) => drop(self.raise(selected)),
-            Operation::Acknowledge(who) => self.acknowledge(self.who(who)),
+            Operation::Acknowledge(who) => self.acknowledge(self.client_index(who)),
             Operation::Revoke(who) => {
-                let id = &self.clients[self.who(who)].identity.id;
+                let id = &self.clients[self.client_index(who)].identity.id;
                 let (kind, name) = (id.kind(), id.to_string());
                 let revoked = self
                     .node
                     .ask(async |ward| ward.pairing().revoke(kind, &name, &By::program("fate")).await);
                 assert!(matches!(revoked, Ok(_) | Err(PeopleError::NoSuchClient { .. })), "{revoked:?}");
             }
-            Operation::Enrol(who) => self.enrol(self.who(who)),
+            Operation::Enrol(who) => self.enrol(self.client_index(who)),
             Operation::CrashGateway => {
                 self.node.crash();
                 (0..self.clients.len()).for_each(|who| self.clients[who].talk = None);
                 self.node.start();
             }
         }
-        self.carry();
+        self.collect_output();
     }
 
     /// Enrols a client directly in the database, unless it is already enrolled.
@@ -331,7 +332,7 @@ impl World {
         };
         let offer = Offer { patient, ..offer };
         self.node.write(move |ledger| {
-            if ledger.client(&client.id)?.is_some_and(|known| known.standing == Standing::Active) {
+            if ledger.client(&client.id)?.is_some_and(|known| known.standing == BindingState::Active) {
                 return Ok(());
             }
             ledger.create_offer(&offer)?;
@@ -341,7 +342,7 @@ impl World {
     }
 
     /// Gives a client a resumption ticket, because a full ElGamal login per input would make fuzzing too slow.
-    fn hand_ticket(&mut self, who: usize) {
+    fn issue_ticket(&mut self, who: usize) {
         let client = &mut self.clients[who];
         let (id, now) = (client.identity.id.clone(), self.node.now().wall);
         let suite = id.kind().suites()[0];
@@ -369,12 +370,18 @@ impl World {
         let (identity, kind) = (Arc::clone(&client.identity), client.identity.id.kind());
         self.node.accept(conn, kind, channel(kind));
         let (pinned, ticket) = (self.node.identity().pinned(kind), client.ticket.take());
-        let terms = Terms::of(kind, channel(kind), ClockFlag::Synced);
+        let terms = ClientOptions::of(kind, channel(kind), ClockFlag::Synced);
         let now = self.node.now();
         let endpoint = ClientEndpoint::connect(identity, pinned, ticket, terms, now, &mut self.rng);
         let (to_gateway, to_client) = (VecDeque::new(), VecDeque::new());
-        client.talk = Some(Talk { endpoint: endpoint.unwrap(), conn, to_gateway, to_client, closed: false });
-        self.carry();
+        client.talk = Some(ClientConnection {
+            endpoint: endpoint.unwrap(),
+            conn,
+            to_gateway,
+            to_client,
+            closed: false,
+        });
+        self.collect_output();
     }
 
     fn cut(&mut self, who: usize) {
@@ -384,7 +391,7 @@ impl World {
     }
 
     /// Queues the pending output of the gateway and clients, and handles the clients' events.
-    fn carry(&mut self) {
+    fn collect_output(&mut self) {
         self.node.settle();
         for (conn, bytes) in self.node.take_output() {
             let talk =
@@ -402,7 +409,7 @@ impl World {
             while let Some(event) =
                 self.clients[who].talk.as_mut().and_then(|talk| talk.endpoint.poll_event())
             {
-                self.tell(who, event);
+                self.handle_event(who, event);
             }
             if let Some(talk) = &mut self.clients[who].talk {
                 while let Some(bytes) = talk.endpoint.poll_transmit() {
@@ -413,7 +420,7 @@ impl World {
         }
     }
 
-    fn tell(&mut self, who: usize, event: Event) {
+    fn handle_event(&mut self, who: usize, event: Event) {
         let client = &mut self.clients[who];
         match event {
             Event::Ticket { ticket, .. } => client.ticket = Some(ticket),
@@ -447,7 +454,7 @@ impl World {
     }
 
     fn put(&mut self, Wire { who, to }: Wire, message: Vec<u8>) {
-        let who = self.who(who);
+        let who = self.client_index(who);
         if let Some(talk) = &mut self.clients[who].talk
             && !message.is_empty()
         {
@@ -456,25 +463,25 @@ impl World {
     }
 
     /// Delivers the next queued messages to their recipient in a single read.
-    fn deliver(&mut self, who: usize, to: To, messages: usize) {
+    fn deliver(&mut self, who: usize, to: Destination, messages: usize) {
         let now = self.node.now();
         let Some(talk) = &mut self.clients[who].talk else { return };
         let wire = talk.wire(to);
         let bytes: Vec<u8> = wire.drain(..messages.min(wire.len())).flatten().collect();
         match to {
-            To::Gateway => self.node.deliver(talk.conn, &bytes),
-            To::Client => talk.endpoint.handle_bytes(&bytes, now, &mut self.rng),
+            Destination::Gateway => self.node.deliver(talk.conn, &bytes),
+            Destination::Client => talk.endpoint.handle_bytes(&bytes, now, &mut self.rng),
         }
-        self.carry();
+        self.collect_output();
     }
 
     /// Delivers messages in order until none is in flight.
     fn settle(&mut self) {
-        self.carry();
+        self.collect_output();
         loop {
             let mut moved = false;
             for who in 0..self.clients.len() {
-                for to in [To::Gateway, To::Client] {
+                for to in [Destination::Gateway, Destination::Client] {
                     let waits = self.clients[who].talk.as_mut().is_some_and(|talk| !talk.wire(to).is_empty());
                     if waits {
                         moved = true;
@@ -488,7 +495,7 @@ impl World {
         }
     }
 
-    fn pass(&mut self, duration: Duration) {
+    fn advance_time(&mut self, duration: Duration) {
         let end = self.node.time() + u64::try_from(duration.as_millis()).unwrap();
         while self.node.time() < end {
             self.node.work_until(end);
@@ -498,7 +505,7 @@ impl World {
                 talk.endpoint.handle_timeout(self.node.now());
             }
         }
-        self.carry();
+        self.collect_output();
     }
 
     fn wearable(&self) -> usize {
@@ -512,7 +519,7 @@ impl World {
             self.clients[wearable].unsent.push_back(Seq(self.last_seq));
         }
         self.send_vitals(wearable);
-        self.carry();
+        self.collect_output();
     }
 
     /// Sends the client's unacknowledged samples, oldest first.
@@ -529,7 +536,7 @@ impl World {
 
     /// Raises an emergency alert. Returns `None` if the selected patient is not enrolled.
     fn raise(&mut self, selected: Option<u8>) -> Option<AlertId> {
-        let chosen = selected.map(|number| match &self.clients[self.who(number)].identity.id {
+        let chosen = selected.map(|number| match &self.clients[self.client_index(number)].identity.id {
             ClientId::Patient(patient) => BTreeSet::from([patient.clone()]),
             ClientId::Wearable(_) => BTreeSet::new(),
         });
@@ -546,7 +553,7 @@ impl World {
             raised => Some(raised.unwrap()),
         };
         self.alerts.extend(raised);
-        self.carry();
+        self.collect_output();
         raised
     }
 

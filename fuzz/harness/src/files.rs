@@ -11,17 +11,17 @@ use arbitrary::{Arbitrary, Unstructured};
 use crypto::Secret;
 use gateway::{
     keyfile,
-    proof::{self, Entry, Fingerprint, Proved},
+    proof::{self, Entry, Fingerprint, KeyedReceipt},
 };
 use host::datadir::DataDir;
-use patient::store::{Binding, KeptAlert, Store};
+use patient::store::{Binding, Store, StoredAlert};
 use protocol::{
     alert::Stage,
     credential::{ClientKind, Suite},
     handshake::resume::Ticket,
     id::{BootId, Seq},
-    life::Life,
-    own::Names,
+    incarnation::SignedIncarnation,
+    patient_info::Names,
     time::UnixMillis,
     vitals::{Sample, SampleTime},
 };
@@ -120,12 +120,12 @@ fn receipts(bytes: &[u8]) {
     let lines = |text: &str| -> Vec<String> {
         text.lines().map(|line| line.trim().to_owned()).filter(|line| !line.is_empty()).collect()
     };
-    assert_eq!(verdict.wrong.is_empty(), lines(&text) == lines(&proved()));
+    assert_eq!(verdict.wrong.is_empty(), lines(&text) == lines(&genuine_proof()));
 }
 
-fn proved() -> String {
+fn genuine_proof() -> String {
     let entry = |patient: &str| {
-        let receipt = Proved {
+        let receipt = KeyedReceipt {
             gateway: None,
             receipt: content::receipt(),
             key: content::receipts().verifying_key(),
@@ -273,7 +273,10 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
         identity: std::sync::Arc::clone(&PATIENT),
         gateway: gateway(ClientKind::Patient),
         former: Vec::new(),
-        life: Life::sign(NOW.wall, &crypto::identity::SigningKey::from_secret(&Secret::new([9; 32]))),
+        life: SignedIncarnation::sign(
+            NOW.wall,
+            &crypto::identity::SigningKey::from_secret(&Secret::new([9; 32])),
+        ),
         paired: NOW.wall,
     };
     store.keep_binding(&binding).unwrap();
@@ -283,7 +286,7 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
             UnixMillis(u64::MAX),
         )
         .unwrap();
-    let kept = KeptAlert {
+    let kept = StoredAlert {
         alert: content::alert(),
         seen: NOW.wall,
         stage: Stage::Acknowledged,
@@ -297,7 +300,7 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let more = [(5, "identity.json"), (6, "ticket.json"), (7, &*alert), (8, "names.json")];
     let files = names.iter().chain(&more).map(|(which, name)| [&[*which][..], &folder.get(name)].concat());
     files
-        .chain([vec![4, 9, 3, 1, 90, 0, 0], [&[9], proved().as_bytes()].concat()])
+        .chain([vec![4, 9, 3, 1, 90, 0, 0], [&[9], genuine_proof().as_bytes()].concat()])
         .chain(crate::audit::genuine())
         .collect()
 }

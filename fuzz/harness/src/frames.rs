@@ -26,7 +26,7 @@ pub fn frames(data: &[u8]) {
 
     pico(stream, cuts.first().map_or(1, |length| usize::from(*length) + 1));
     hospital(stream);
-    let (whole, end, left) = cut(limit, [stream]);
+    let (whole, end, left) = parse_frames(limit, [stream]);
     let again: Vec<u8> = whole.iter().flat_map(|f| frame::encode(f.opcode, &f.body)).collect();
     assert_eq!(again, stream[..again.len()], "frames must re-encode to their original bytes");
     assert_eq!(again.len() + left, stream.len(), "every byte must be parsed or buffered exactly once");
@@ -41,7 +41,7 @@ pub fn frames(data: &[u8]) {
     });
     let mut pieces: Vec<&[u8]> = pieces.collect();
     pieces.push(rest);
-    let (cut_whole, cut_end, _) = cut(limit, pieces);
+    let (cut_whole, cut_end, _) = parse_frames(limit, pieces);
     assert_eq!((cut_whole, cut_end), (whole, end), "the result must not depend on read boundaries");
 }
 
@@ -94,7 +94,7 @@ fn pico(bytes: &[u8], piece: usize) {
 }
 
 /// Parses a stream and returns its frames, any error that ended it, and the number of bytes left over.
-fn cut<'a>(
+fn parse_frames<'a>(
     limit: usize,
     pieces: impl IntoIterator<Item = &'a [u8]>,
 ) -> (Vec<Frame>, Option<FrameError>, usize) {

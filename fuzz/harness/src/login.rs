@@ -6,7 +6,7 @@ use protocol::{
     credential::{ClientKind, Suite},
     frame::{Frame, HEADER_LEN},
     handshake::{
-        Terms,
+        ClientOptions,
         initiator::{AwaitConfirmation, AwaitReply},
         responder::{AwaitProof, Login},
         resume::{AwaitResumeReply, ResumeRecord, Resumption, Ticket},
@@ -70,12 +70,12 @@ fn hello(suite: Suite, bytes: &[u8]) {
 
 fn hello_reply(suite: Suite, bytes: &[u8]) {
     let (state, hello) = start(suite);
-    let (_, genuine) = answered(suite, hello);
+    let (_, genuine) = run_until_reply(suite, hello);
     assert_eq!(state.handle_reply(bytes, &mut rng(3)).is_ok(), bytes == genuine);
 }
 
 fn proof(suite: Suite, bytes: &[u8]) {
-    let (awaits, _, genuine) = proved(suite);
+    let (awaits, _, genuine) = run_until_proof(suite);
     let opened = awaits.open(bytes.to_vec());
     assert_eq!(opened.is_ok(), bytes == genuine);
     if let Ok(claimed) = opened {
@@ -85,7 +85,7 @@ fn proof(suite: Suite, bytes: &[u8]) {
 }
 
 fn confirmation(suite: Suite, bytes: &[u8]) {
-    let (gateway, state, proof) = proved(suite);
+    let (gateway, state, proof) = run_until_proof(suite);
     let (theirs, genuine) =
         gateway.open(proof).unwrap().verify(Some(&pinned(&client(suite.kind()))), NOW).unwrap();
     let record = Frame { opcode: Opcode::KeyVerification, body: bytes.to_vec() };
@@ -134,23 +134,23 @@ fn start(suite: Suite) -> (AwaitReply, Vec<u8>) {
     AwaitReply::start(client(suite.kind()), gateway(suite.kind()), terms(suite), NOW, &mut rng(1)).unwrap()
 }
 
-fn terms(suite: Suite) -> Terms {
+fn terms(suite: Suite) -> ClientOptions {
     let more: &[Suite] = if suite == Suite::Hybrid { &[Suite::Wearable, Suite::Ascon] } else { &[] };
     let suites = [&[suite], more].concat();
-    Terms { suites, ..Terms::of(suite.kind(), channel(suite.kind()), ClockFlag::Synced) }
+    ClientOptions { suites, ..ClientOptions::of(suite.kind(), channel(suite.kind()), ClockFlag::Synced) }
 }
 
 /// Returns the gateway's state after `HELLO`, and the body of its `HELLO_REPLY`.
-fn answered(suite: Suite, hello: Vec<u8>) -> (AwaitProof, Vec<u8>) {
+fn run_until_reply(suite: Suite, hello: Vec<u8>) -> (AwaitProof, Vec<u8>) {
     let login = Login::parse(hello, suite.kind(), channel(suite.kind())).unwrap();
     let (state, frame) = login.answer(&GATEWAY, NOW, &mut rng(2)).unwrap();
     (state, frame[HEADER_LEN..].to_vec())
 }
 
 /// Returns both sides' states just before `KEY_VERIFICATION` is delivered, and that message's body.
-fn proved(suite: Suite) -> (AwaitProof, AwaitConfirmation, Vec<u8>) {
+fn run_until_proof(suite: Suite) -> (AwaitProof, AwaitConfirmation, Vec<u8>) {
     let (client, hello) = start(suite);
-    let (gateway, reply) = answered(suite, hello);
+    let (gateway, reply) = run_until_reply(suite, hello);
     let (client, proof) = client.handle_reply(&reply, &mut rng(3)).unwrap();
     (gateway, client, proof)
 }
@@ -176,8 +176,8 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for (highest, suite) in (0_u8..).zip(SUITES) {
         let (_, hello) = start(suite);
-        let (_, reply) = answered(suite, hello.clone());
-        let (gateway, _, proof) = proved(suite);
+        let (_, reply) = run_until_reply(suite, hello.clone());
+        let (gateway, _, proof) = run_until_proof(suite);
         let (_, confirmation) =
             gateway.open(proof.clone()).unwrap().verify(Some(&pinned(&client(suite.kind()))), NOW).unwrap();
         let (_, resume) = resuming(suite);

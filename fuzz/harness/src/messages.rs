@@ -10,7 +10,7 @@ pub fn messages(data: &[u8]) {
     if which == region::SELECTOR {
         return region::messages(bytes);
     }
-    between_machines(bytes);
+    replication_messages(bytes);
     let (name, recode) = CODECS[usize::from(which) % CODECS.len()];
     let Some(encoded) = recode(bytes) else { return };
     assert!(encoded.len() <= bytes.len(), "{name}: re-encoding made the message longer");
@@ -22,7 +22,7 @@ pub fn messages(data: &[u8]) {
 }
 
 /// Checks that replication messages round-trip. That protocol allows trailing bytes, so they are not tested.
-fn between_machines(bytes: &[u8]) {
+fn replication_messages(bytes: &[u8]) {
     for (kind, encoded) in gateway::second::recoded(bytes).into_iter().enumerate() {
         let Some(encoded) = encoded else { continue };
         assert!(encoded.len() <= bytes.len(), "{kind}: re-encoding made the message longer");

@@ -184,7 +184,7 @@ fn variant(index: u32, count: u32) -> [u8; 4] {
     (u32::MAX / count * index + count).to_le_bytes()
 }
 
-struct Worn {
+struct MonitorHarness {
     monitor: Monitor,
     rates: SampleRates,
     /// Samples fed so far to each stream: ECG, PPG, acceleration and impedance.
@@ -199,7 +199,7 @@ pub fn monitor(data: &[u8]) {
     let Ok(device) = Device::arbitrary(&mut input) else { return };
     let (rates, calibration) = (device.rates(), device.calibration());
     let fresh = Monitor::new(rates, calibration).unwrap();
-    let mut worn = Worn { monitor: fresh.clone(), rates, pushed: [0; 4], left: MAX_SAMPLES };
+    let mut worn = MonitorHarness { monitor: fresh.clone(), rates, pushed: [0; 4], left: MAX_SAMPLES };
     for _ in 0..MAX_OPERATIONS {
         if input.is_empty() || worn.left == 0 {
             break;
@@ -214,7 +214,7 @@ pub fn monitor(data: &[u8]) {
     }
 }
 
-impl Worn {
+impl MonitorHarness {
     fn apply(&mut self, operation: &Operation) {
         match *operation {
             Operation::Ecg(signal, samples) => {
@@ -296,9 +296,9 @@ impl Worn {
         assert_eq!(readings, self.monitor.clone().readings());
         let Readings { heart_rate, pulse_rate, respiration, spo2, perfusion, .. } = readings;
         // Readings must be within the measurement ranges in docs/signals.md.
-        within(heart_rate, 30..=3000);
-        within(pulse_rate, 30..=3000);
-        within(respiration, 30..=1200);
+        assert_in_range(heart_rate, 30..=3000);
+        assert_in_range(pulse_rate, 30..=3000);
+        assert_in_range(respiration, 30..=1200);
         assert!(spo2.is_err() || spo2.is_ok_and(|spo2| (500..=1000).contains(&spo2.value.tenths())));
         assert!(perfusion.is_err() || perfusion.is_ok_and(|perfusion| perfusion.value.hundredths() <= 2000));
 
@@ -313,6 +313,6 @@ impl Worn {
     }
 }
 
-fn within(rate: Reading<Rate>, tenths: RangeInclusive<u16>) {
+fn assert_in_range(rate: Reading<Rate>, tenths: RangeInclusive<u16>) {
     assert!(rate.is_err() || rate.is_ok_and(|rate| tenths.contains(&rate.value.tenths())), "{rate:?}");
 }

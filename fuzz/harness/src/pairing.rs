@@ -53,7 +53,7 @@ fn pair_start(kind: ClientKind, bytes: &[u8]) {
         match Pairing::parse(bytes.to_vec(), port, channel(port)) {
             Ok(pairing) => {
                 assert_eq!(pairing.kind(), port);
-                if let Ok((state, reply)) = pairing.answer(&the_code().password, 2, &mut rng(2)) {
+                if let Ok((state, reply)) = pairing.answer(&test_code().password, 2, &mut rng(2)) {
                     let (theirs, _) = start(kind);
                     let (_, enrol) = theirs.handle_reply(&reply[HEADER_LEN..], &mut rng(3)).unwrap();
                     assert_eq!(
@@ -73,7 +73,7 @@ fn pair_start(kind: ClientKind, bytes: &[u8]) {
 
 fn pair_reply(kind: ClientKind, bytes: &[u8]) {
     let (state, said) = start(kind);
-    let (gateway, genuine) = answered(kind, said);
+    let (gateway, genuine) = run_until_reply(kind, said);
     match state.handle_reply(bytes, &mut rng(3)) {
         Ok((_, enrol)) => {
             assert_eq!(
@@ -87,12 +87,12 @@ fn pair_reply(kind: ClientKind, bytes: &[u8]) {
 }
 
 fn pair_enrol(kind: ClientKind, bytes: &[u8]) {
-    let (gateway, _, genuine) = enrolling(kind);
+    let (gateway, _, genuine) = run_until_enrol(kind);
     assert_eq!(gateway.open(bytes).is_ok(), bytes == genuine);
 }
 
 fn pair_grant(kind: ClientKind, bytes: &[u8]) {
-    let (_, state, _) = enrolling(kind);
+    let (_, state, _) = run_until_enrol(kind);
     let genuine = granted(kind);
     let granted = state.handle_grant(bytes);
     assert_eq!(granted.is_ok(), bytes == genuine);
@@ -102,7 +102,7 @@ fn pair_grant(kind: ClientKind, bytes: &[u8]) {
     }
 }
 
-fn the_code() -> PairingCode {
+fn test_code() -> PairingCode {
     "ABC-DEF-GH2".parse().unwrap()
 }
 
@@ -114,19 +114,19 @@ fn start(kind: ClientKind) -> (AwaitPairReply, Vec<u8>) {
         login: LoginKey::from_secret(kind, [9; 32]).unwrap(),
         receipts: (kind == ClientKind::Patient).then(|| SigningKey::from_secret(&Secret::new([10; 32]))),
     };
-    AwaitPairReply::start(candidate, the_code(), channel(kind), &mut rng(1))
+    AwaitPairReply::start(candidate, test_code(), channel(kind), &mut rng(1))
 }
 
-fn answered(kind: ClientKind, start: Vec<u8>) -> (AwaitEnrol, Vec<u8>) {
+fn run_until_reply(kind: ClientKind, start: Vec<u8>) -> (AwaitEnrol, Vec<u8>) {
     let pairing = Pairing::parse(start, kind, channel(kind)).unwrap();
-    let (state, frame) = pairing.answer(&the_code().password, 2, &mut rng(2)).unwrap();
+    let (state, frame) = pairing.answer(&test_code().password, 2, &mut rng(2)).unwrap();
     (state, frame[HEADER_LEN..].to_vec())
 }
 
 /// Returns both sides' states just before `PAIR_ENROL` is delivered, and that message's body.
-fn enrolling(kind: ClientKind) -> (AwaitEnrol, AwaitGrant, Vec<u8>) {
+fn run_until_enrol(kind: ClientKind) -> (AwaitEnrol, AwaitGrant, Vec<u8>) {
     let (client, said) = start(kind);
-    let (gateway, reply) = answered(kind, said);
+    let (gateway, reply) = run_until_reply(kind, said);
     let (client, enrol) = client.handle_reply(&reply, &mut rng(3)).unwrap();
     (gateway, client, enrol)
 }
@@ -139,7 +139,7 @@ fn network(kind: ClientKind) -> Option<NetworkCredentials> {
 
 /// Runs a pairing and returns the body of its `PAIR_GRANT` message.
 fn granted(kind: ClientKind) -> Vec<u8> {
-    let (gateway, _, enrol) = enrolling(kind);
+    let (gateway, _, enrol) = run_until_enrol(kind);
     let enrolment = gateway.open(&enrol).unwrap();
     let id = client(kind).id.clone();
     assert!(enrolment.binding(id.clone()).is_ok());
@@ -152,8 +152,8 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
         vec![b"\0ABC-DEF-GH2".to_vec(), b"\0abc def gh2".to_vec(), b"\0ABC".to_vec(), b"\0DEFGH2".to_vec()];
     for (bit, kind) in [(0, ClientKind::Wearable), (0x80, ClientKind::Patient)] {
         let (_, said) = start(kind);
-        let (_, reply) = answered(kind, said.clone());
-        let (_, _, enrol) = enrolling(kind);
+        let (_, reply) = run_until_reply(kind, said.clone());
+        let (_, _, enrol) = run_until_enrol(kind);
         for (which, message) in (1_u8..).zip([said, reply, enrol, granted(kind)]) {
             let selector = (0..=255_u8).find(|s| s & 0x80 == bit && s % 5 == which).unwrap();
             seeds.push([&[selector][..], &message].concat());

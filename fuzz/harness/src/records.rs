@@ -14,7 +14,7 @@ use protocol::{
     },
     frame::{self, HEADER_LEN, MAX_BODY},
     handshake::{
-        Terms,
+        ClientOptions,
         resume::{ResumeRecord, Ticket},
     },
     id::{BootId, Seq},
@@ -31,7 +31,7 @@ const MAX_OPERATIONS: usize = 64;
 
 /// The recipient of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Arbitrary)]
-enum To {
+enum Destination {
     Gateway,
     Client,
 }
@@ -39,22 +39,22 @@ enum To {
 /// A step chosen by the fuzzer: sending, tampering with or delivering records. Indices wrap around to the valid range.
 #[derive(Debug, Arbitrary)]
 enum Operation {
-    Say(To),
-    SayBytes(To, u8, Vec<u8>),
+    Say(Destination),
+    SayBytes(Destination, u8, Vec<u8>),
     Pass {
         minutes: u8,
     },
-    Alter(To, u8, u16, u8),
-    Cut(To, u8, u16),
-    Drop(To, u8),
-    Duplicate(To, u8),
-    Swap(To, u8, u8),
-    Reflect(To, u8),
-    Inject(To, Vec<u8>),
+    Alter(Destination, u8, u16, u8),
+    Cut(Destination, u8, u16),
+    Drop(Destination, u8),
+    Duplicate(Destination, u8),
+    Swap(Destination, u8, u8),
+    Reflect(Destination, u8),
+    Inject(Destination, Vec<u8>),
     /// Injects a frame with an arbitrary declared length and a body far larger than the fuzz input.
-    Flood(To, u16, u8),
-    Deliver(To, u8),
-    DeliverIn(To, u8, u8),
+    Flood(Destination, u16, u8),
+    Deliver(Destination, u8),
+    DeliverIn(Destination, u8, u8),
 }
 
 /// The state of one direction of the session.
@@ -112,7 +112,8 @@ impl Session {
             abilities: Abilities::of(kind),
         };
         let pinned = fixture::gateway(kind);
-        let terms = Terms { suites: vec![suite], ..Terms::of(kind, channel, ClockFlag::Synced) };
+        let terms =
+            ClientOptions { suites: vec![suite], ..ClientOptions::of(kind, channel, ClockFlag::Synced) };
         let mut client = ClientEndpoint::connect(client, pinned, Some(ticket), terms, NOW, &mut rng).unwrap();
         let mut gateway = GatewayEndpoint::new(kind, channel, NOW);
         gateway.handle_bytes(&client.poll_transmit().unwrap(), NOW);
@@ -129,15 +130,15 @@ impl Session {
         Self { kind, client, gateway, to_gateway: fresh(), to_client: fresh(), now: NOW, rng }
     }
 
-    fn direction(&mut self, to: To) -> &mut Direction {
+    fn direction(&mut self, to: Destination) -> &mut Direction {
         match to {
-            To::Gateway => &mut self.to_gateway,
-            To::Client => &mut self.to_client,
+            Destination::Gateway => &mut self.to_gateway,
+            Destination::Client => &mut self.to_client,
         }
     }
 
     /// Marks a direction as tampered with, and returns its queue and a valid index into it.
-    fn touch(&mut self, to: To, at: u8) -> Option<(&mut VecDeque<Vec<u8>>, usize)> {
+    fn tamper(&mut self, to: Destination, at: u8) -> Option<(&mut VecDeque<Vec<u8>>, usize)> {
         let direction = self.direction(to);
         direction.honest = false;
         let at = usize::from(at).checked_rem(direction.wire.len())?;
@@ -146,44 +147,45 @@ impl Session {
 
     fn apply(&mut self, operation: Operation) {
         match operation {
-            Operation::Say(to) => self.say(to),
-            Operation::SayBytes(to, opcode, body) => self.say_bytes(to, opcode, &body),
+            Operation::Say(to) => self.send_numbered(to),
+            Operation::SayBytes(to, opcode, body) => self.send_raw(to, opcode, &body),
             Operation::Pass { minutes } => {
                 let passed = std::time::Duration::from_secs(60 * u64::from(minutes));
                 self.now = Now { wall: self.now.wall + passed, mono: self.now.mono + passed };
             }
             Operation::Alter(to, at, byte, mask) => {
-                if let Some((wire, at)) = self.touch(to, at) {
+                if let Some((wire, at)) = self.tamper(to, at) {
                     let byte = usize::from(byte) % wire[at].len();
                     wire[at][byte] ^= mask;
                 }
             }
             Operation::Cut(to, at, length) => {
-                if let Some((wire, at)) = self.touch(to, at) {
+                if let Some((wire, at)) = self.tamper(to, at) {
                     let length = usize::from(length) % wire[at].len();
                     wire[at].truncate(length.max(1));
                 }
             }
             Operation::Drop(to, at) => {
-                if let Some((wire, at)) = self.touch(to, at) {
+                if let Some((wire, at)) = self.tamper(to, at) {
                     wire.remove(at);
                 }
             }
             Operation::Duplicate(to, at) => {
-                if let Some((wire, at)) = self.touch(to, at) {
+                if let Some((wire, at)) = self.tamper(to, at) {
                     let copy = wire[at].clone();
                     wire.insert(at, copy);
                 }
             }
             Operation::Swap(to, one, other) => {
-                if let Some((wire, one)) = self.touch(to, one) {
+                if let Some((wire, one)) = self.tamper(to, one) {
                     let other = usize::from(other) % wire.len();
                     wire.swap(one, other);
                 }
             }
             Operation::Reflect(to, at) => {
-                let other = if to == To::Gateway { To::Client } else { To::Gateway };
-                if let Some(copy) = self.touch(to, at).map(|(wire, at)| wire[at].clone()) {
+                let other =
+                    if to == Destination::Gateway { Destination::Client } else { Destination::Gateway };
+                if let Some(copy) = self.tamper(to, at).map(|(wire, at)| wire[at].clone()) {
                     self.direction(other).honest = false;
                     self.direction(other).wire.push_back(copy);
                 }
@@ -207,27 +209,27 @@ impl Session {
     }
 
     /// Sends the next numbered message. Patient sessions have no numbered message, so they send an empty one.
-    fn say(&mut self, to: To) {
+    fn send_numbered(&mut self, to: Destination) {
         if self.kind == ClientKind::Patient {
-            return self.say_bytes(to, 0, &[]);
+            return self.send_raw(to, 0, &[]);
         }
         let direction = self.direction(to);
         direction.said += 1;
         let number = Seq(direction.said);
         match to {
-            To::Gateway => self.client.say(&FromClient::Vitals(&batch(number)), self.now).unwrap(),
-            To::Client => self.gateway.say(&FromGateway::VitalsAck(number), self.now).unwrap(),
+            Destination::Gateway => self.client.say(&FromClient::Vitals(&batch(number)), self.now).unwrap(),
+            Destination::Client => self.gateway.say(&FromGateway::VitalsAck(number), self.now).unwrap(),
         }
         self.transmit();
     }
 
     /// Sends an arbitrary message encrypted with the real session keys.
-    fn say_bytes(&mut self, to: To, opcode: u8, body: &[u8]) {
+    fn send_raw(&mut self, to: Destination, opcode: u8, body: &[u8]) {
         let opcode = Opcode::ALL[usize::from(opcode) % Opcode::ALL.len()];
         self.direction(to).numbered = false;
         match to {
-            To::Gateway => self.client.say_bytes(opcode, body, self.now).unwrap(),
-            To::Client => self.gateway.say_bytes(opcode, body, self.now).unwrap(),
+            Destination::Gateway => self.client.say_bytes(opcode, body, self.now).unwrap(),
+            Destination::Client => self.gateway.say_bytes(opcode, body, self.now).unwrap(),
         }
         self.transmit();
     }
@@ -238,15 +240,15 @@ impl Session {
     }
 
     /// Delivers the next one to four messages, in reads of at most `piece` bytes.
-    fn deliver(&mut self, to: To, messages: u8, piece: usize) {
+    fn deliver(&mut self, to: Destination, messages: u8, piece: usize) {
         let direction = self.direction(to);
         let count = (1 + usize::from(messages % 4)).min(direction.wire.len());
         let bytes: Vec<u8> = direction.wire.drain(..count).flatten().collect();
         direction.delivered += count as u64;
         for bytes in bytes.chunks(piece.min(bytes.len()).max(1)) {
             match to {
-                To::Gateway => self.gateway.handle_bytes(bytes, self.now),
-                To::Client => self.client.handle_bytes(bytes, self.now, &mut self.rng),
+                Destination::Gateway => self.gateway.handle_bytes(bytes, self.now),
+                Destination::Client => self.client.handle_bytes(bytes, self.now, &mut self.rng),
             }
         }
         while let Some(event) = self.gateway.poll_event() {

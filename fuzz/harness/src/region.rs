@@ -6,7 +6,10 @@ use protocol::{
     id::{BootId, DeviceId, Seq},
     vitals::{KnownQuantity, Sample, SampleTime},
 };
-use region::{Alarm, Answer, Batch, Bed, Both, MOST_BYTES, Name, Picture, Priority, Record, Row};
+use region::{
+    Alarm, Batch, Bed, ClinicSnapshot, MAX_MESSAGE_BYTES, Name, PerStream, Priority, Record, Row,
+    SnapshotReply,
+};
 
 use crate::fixture::{GATEWAY, NOW};
 
@@ -19,10 +22,10 @@ pub(crate) fn messages(bytes: &[u8]) {
     // Mutated bytes rarely decompress, so also compress them here to reach the inner decoders.
     let packed = [&[1], &zstd::bulk::compress(bytes, 1).unwrap()[..]].concat();
     for message in [bytes, &packed] {
-        reads_back(message, Picture::decode, Picture::encode);
-        reads_back(message, Answer::decode, Answer::encode);
+        assert_round_trip(message, ClinicSnapshot::decode, ClinicSnapshot::encode);
+        assert_round_trip(message, SnapshotReply::decode, SnapshotReply::encode);
         if let Some(Batch { after, until, samples, rows, .. }) =
-            reads_back(message, Batch::decode, Batch::encode)
+            assert_round_trip(message, Batch::decode, Batch::encode)
         {
             assert!(
                 samples.iter().all(|record| after.samples < record.cursor && record.cursor <= until.samples)
@@ -37,7 +40,7 @@ pub(crate) fn messages(bytes: &[u8]) {
     }
 }
 
-fn reads_back<T: PartialEq + Debug>(
+fn assert_round_trip<T: PartialEq + Debug>(
     message: &[u8],
     decode: fn(&[u8]) -> Result<T, String>,
     encode: fn(&T) -> Result<Vec<u8>, String>,
@@ -49,7 +52,7 @@ fn reads_back<T: PartialEq + Debug>(
 
 /// Returns fuzzing seeds: one message of each type, compressed and uncompressed.
 pub(crate) fn genuine() -> Vec<Vec<u8>> {
-    let (gateway, one) = (GATEWAY.gateway, Both { samples: 1, journal: 1 });
+    let (gateway, one) = (GATEWAY.gateway, PerStream { samples: 1, journal: 1 });
     let record = Record {
         cursor: 1,
         patient: "P001".parse().unwrap(),
@@ -70,9 +73,9 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
         parent: Some((0, one)),
         round: 1,
         made: NOW.wall,
-        after: Both::default(),
+        after: PerStream::default(),
         until: one,
-        gone: Both::default(),
+        gone: PerStream::default(),
         samples: vec![record],
         rows: vec![Row { n: 1, time: NOW.wall, happening: r#"{"event":"started"}"#.into() }],
     };
@@ -85,7 +88,7 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
         with: None,
         for_ms: 1,
     };
-    let picture = Picture {
+    let picture = ClinicSnapshot {
         gateway,
         life: 1,
         is_replaced: false,
@@ -98,9 +101,10 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
         open_alarms: 1,
         alarms: vec![alarm],
     };
-    let answer = Answer { gateway, life: 1, has: Some(one), hole: Some(1), refusal: None };
+    let answer = SnapshotReply { gateway, life: 1, has: Some(one), hole: Some(1), refusal: None };
     let packed = [batch.encode(), picture.encode(), answer.encode()].map(Result::unwrap);
-    let plain = packed.each_ref().map(|message| zstd::bulk::decompress(&message[1..], MOST_BYTES).unwrap());
+    let plain =
+        packed.each_ref().map(|message| zstd::bulk::decompress(&message[1..], MAX_MESSAGE_BYTES).unwrap());
     let all = packed.into_iter().chain(plain).chain([b"vitalward.from.north-2.records".to_vec()]);
     all.map(|bytes| [&[SELECTOR], &bytes[..]].concat()).collect()
 }

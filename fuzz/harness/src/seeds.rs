@@ -25,12 +25,12 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         "monitor" => monitor::genuine(),
         "pairing" => pairing::genuine(),
         "text" => text::genuine(),
-        _ => fates(),
+        _ => random_operations(),
     }
 }
 
 /// Returns random seeds of various lengths, for targets that read their input as a list of operations.
-fn fates() -> Vec<Vec<u8>> {
+fn random_operations() -> Vec<Vec<u8>> {
     let mut rng = rng(1);
     let lengths = [8, 16, 32, 64, 128, 256, 256, 256];
     lengths

@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 
 use gateway::{
     config::{Config, ConfigFile, parse_duration},
-    control::{Asked, Reply},
+    control::{ControlRequest, Reply},
     recovery::RecoveryKey,
     ward::event::WardEvent,
 };
@@ -21,7 +21,7 @@ use protocol::{
 use provision::{
     certificate::{Root, requested_key},
     configuration::SignedConfiguration,
-    message::{Answer, Order, decode},
+    message::{ProvisionCommand, ProvisionResponse, decode},
     token::{Claims, Scan},
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -49,7 +49,7 @@ pub fn text(data: &[u8]) {
             recovery_key(bytes);
             provisioning(bytes, &text);
         }
-        5 => json::<Asked>(&text),
+        5 => json::<ControlRequest>(&text),
         6 => json::<Reply>(&text),
         7 => json::<WardEvent>(&text),
         _ => recording(bytes),
@@ -72,7 +72,12 @@ fn config(text: &str) {
 
 /// Checks that provisioning parsers never panic, and that a token's claims round-trip through its QR code.
 fn provisioning(bytes: &[u8], text: &str) {
-    drop((Scan::parse(text), decode::<Order>(bytes), decode::<Answer>(bytes), requested_key(bytes)));
+    drop((
+        Scan::parse(text),
+        decode::<ProvisionCommand>(bytes),
+        decode::<ProvisionResponse>(bytes),
+        requested_key(bytes),
+    ));
     drop(decode::<SignedConfiguration>(bytes).map(|signed| signed.to_json()));
     drop(Root::new(bytes.to_vec()).map(|root| root.verify(bytes, protocol::time::UnixMillis(0))));
     if let Some(claims) = decode::<Claims>(bytes).filter(|_| bytes.len() < 256) {
@@ -140,7 +145,7 @@ fn json<T: DeserializeOwned + Serialize>(text: &str) {
 }
 
 /// Checks that the CSV and WFDB recording parsers produce output bounded by the input's length.
-fn others_recording(bytes: &[u8]) {
+fn third_party_recording(bytes: &[u8]) {
     assert!(wfdb::annotations(bytes).map_or(0, |found| found.len()) <= bytes.len() / 2);
     let Ok(text) = file::text(bytes) else { return };
     if let Ok(table) = Table::parse(&text) {
@@ -155,7 +160,7 @@ fn others_recording(bytes: &[u8]) {
 }
 
 fn recording(bytes: &[u8]) {
-    others_recording(bytes);
+    third_party_recording(bytes);
     let Ok(recording) = Recording::parse(bytes) else { return };
     let rates = match recording.kind() {
         Kind::Ecg => 100..=500,

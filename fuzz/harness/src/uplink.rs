@@ -122,7 +122,7 @@ impl Device {
                 self.flash.flip(usize::from(*address) % (PAGES * 256), *bits);
             }
             Operation::Erase => {
-                if self.done(|uplink, flash| uplink.erase(flash)).is_some() {
+                if self.run_or_restart(|uplink, flash| uplink.erase(flash)).is_some() {
                     self.owed.clear();
                 } else {
                     // An interrupted erase leaves the flash contents unspecified.
@@ -130,14 +130,14 @@ impl Device {
                 }
             }
             Operation::BeginChain => {
-                self.done(|uplink, flash| uplink.begin_chain(flash));
+                self.run_or_restart(|uplink, flash| uplink.begin_chain(flash));
                 self.last = Seq(0);
             }
         }
     }
 
     /// Runs a queue operation. If it fails, restarts the device and returns `None`.
-    fn done<T>(
+    fn run_or_restart<T>(
         &mut self,
         work: impl FnOnce(&mut Uplink, &mut RamFlash<256>) -> Result<T, StoreError>,
     ) -> Option<T> {
@@ -192,7 +192,7 @@ impl Device {
             simulated: true,
             quantities: vec![reading],
         };
-        let Some(gap) = self.done(|uplink, flash| {
+        let Some(gap) = self.run_or_restart(|uplink, flash| {
             assert!(
                 uplink.take(flash, &Sample { seq: uplink.taken(), ..sample.clone() }).is_err(),
                 "accepted a duplicate sequence number"
@@ -210,7 +210,7 @@ impl Device {
     }
 
     fn send(&mut self) {
-        while let Some(batch) = self.done(|uplink, flash| uplink.next_batch(flash)).flatten() {
+        while let Some(batch) = self.run_or_restart(|uplink, flash| uplink.next_batch(flash)).flatten() {
             let most = self.limits.samples_per_batch.clamp(1, 64);
             assert!(self.damaged || (1..=most).contains(&batch.samples.len()));
             assert!(batch.samples.len() == 1 || batch.encode().len() <= self.limits.batch_bytes);
@@ -229,7 +229,7 @@ impl Device {
 
     fn acknowledge(&mut self, seq: Seq) {
         let before = self.uplink.acknowledged();
-        let Some(done) = self.done(|uplink, flash| uplink.acknowledge(flash, seq)) else {
+        let Some(done) = self.run_or_restart(|uplink, flash| uplink.acknowledge(flash, seq)) else {
             // The state after the restart shows whether the acknowledgement was saved before the power cut.
             let after = self.uplink.acknowledged();
             assert!(
@@ -251,10 +251,10 @@ impl Device {
         self.flash.power_on();
         let mut arrived = 0;
         self.reconnect();
-        while let Some(batch) = self.done(|uplink, flash| uplink.next_batch(flash)).flatten() {
+        while let Some(batch) = self.run_or_restart(|uplink, flash| uplink.next_batch(flash)).flatten() {
             arrived += batch.samples.iter().filter(|sample| self.owed.contains_key(&sample.seq.0)).count();
             if let Some(last) = batch.last() {
-                self.done(|uplink, flash| uplink.acknowledge(flash, last));
+                self.run_or_restart(|uplink, flash| uplink.acknowledge(flash, last));
             }
         }
         assert!(self.damaged || self.uplink.waiting() == 0);

@@ -69,7 +69,7 @@ fn inputs(corpus: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![3 => altered, 1 => vec(any::<u8>(), 0..600)]
 }
 
-fn holds(name: &str) {
+fn run_target(name: &str) {
     let (_, target) = TARGETS.iter().find(|(known, _)| *known == name).unwrap();
     let corpus = corpus(name);
     corpus.iter().for_each(|file| target(file));
@@ -86,7 +86,7 @@ macro_rules! targets {
     ($($name:ident)+) => {
         $(#[test]
         fn $name() {
-            holds(stringify!($name));
+            run_target(stringify!($name));
         })+
 
         #[test]

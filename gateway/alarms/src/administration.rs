@@ -13,7 +13,7 @@ impl Alarms {
 
     /// Interrupts the alarms that came from a patient's devices, when the last device is removed.
     pub fn leave(&mut self, patient: &PatientId, now: Now) {
-        self.interrupt_all(patient, Condition::is_said_by_devices, Latch::DeviceRemoved, now);
+        self.interrupt_all(patient, Condition::depends_on_devices, Latch::DeviceRemoved, now);
     }
 
     /// Interrupts a patient's alarms for a standby or discharge. Calls for help and questions continue.

@@ -8,10 +8,10 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Call, Condition, Level, Moment, Priority, Standing, deterioration::Baseline};
+use super::{Condition, Escalation, EscalationStage, Level, Moment, Priority, deterioration::Baseline};
 
 /// Maximum number of steps in an alarm's history. The journal records every step.
-pub(crate) const HISTORY: usize = 200;
+pub(crate) const MAX_HISTORY: usize = 200;
 /// Time within which an entered observation is stored and has raised its alarm.
 pub const ENTERED_WITHIN: Duration = Duration::from_secs(5);
 
@@ -70,9 +70,9 @@ pub struct Alarm {
     #[serde(default)]
     pub failing: [bool; 3],
     /// The alarm's escalation to staff, and their responses.
-    pub call: Call,
+    pub call: Escalation,
     /// The escalation stage that was last published.
-    pub(crate) told: Option<Standing>,
+    pub(crate) told: Option<EscalationStage>,
     /// The alarm's steps with their times, oldest first.
     pub history: Vec<(UnixMillis, Step)>,
     /// How often the condition has returned.
@@ -185,7 +185,7 @@ impl Alarm {
 
     /// Whether a staff member has accepted the alarm at its present severity.
     #[must_use]
-    pub fn is_seen(&self) -> bool {
+    pub fn was_accepted(&self) -> bool {
         self.call.owner().or_else(|| self.call.reminded()).is_some()
     }
 
@@ -239,7 +239,7 @@ impl Alarm {
 
     /// Whether the alarm was escalated to all staff and is still unanswered.
     pub fn is_unanswered(&self) -> bool {
-        self.told == Some(Standing::Unanswered {})
+        self.told == Some(EscalationStage::Unanswered {})
     }
 
     /// The effective priority: at most medium after a confirmed recovery, so that patients still in danger come first.
@@ -255,7 +255,7 @@ impl Alarm {
 
     /// Appends `step` to the alarm's history, if there is room, and returns the change to publish.
     pub(crate) fn change(&mut self, step: Option<Step>, now: Now) -> Change {
-        if let Some(step) = step.clone().filter(|_| self.history.len() < HISTORY) {
+        if let Some(step) = step.clone().filter(|_| self.history.len() < MAX_HISTORY) {
             self.history.push((now.wall, step));
         }
         Change { alarm: self.clone(), step }
@@ -290,7 +290,7 @@ pub enum Step {
     Call {
         /// The new escalation stage.
         #[serde(flatten)]
-        standing: Standing,
+        standing: EscalationStage,
     },
     /// A staff member escalated the alarm to the next person.
     Passed {

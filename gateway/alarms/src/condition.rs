@@ -266,7 +266,7 @@ impl Condition {
     }
 
     /// Whether the condition depends on devices, and so ends when the patient's last device is removed.
-    pub(crate) const fn is_said_by_devices(self) -> bool {
+    pub(crate) const fn depends_on_devices(self) -> bool {
         !self.is_observed() && !matches!(self, Self::Help | Self::ObservationDue | Self::Question)
     }
 

@@ -7,7 +7,7 @@ use protocol::id::DeviceId;
 
 use super::{
     Finding, Level, Priority, Side,
-    limits::Place,
+    limits::LimitZone,
     track::{At, Delays, ISOLATED, JITTER, Reading, Track},
 };
 
@@ -52,7 +52,7 @@ impl LateEpisode {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Course {
+pub(crate) struct MeasurementTracks {
     pub(crate) live: Track,
     pub(crate) late: Option<Box<Track>>,
     /// When the last late report arrived.
@@ -65,11 +65,11 @@ pub(crate) struct Course {
     interval: Duration,
 }
 
-impl Course {
+impl MeasurementTracks {
     /// The fast path of [`Self::add`] for nearly all readings: current, normal, and directly after other normal ones. Returns
     /// whether it applied.
     #[inline]
-    pub(crate) fn add_normal(&mut self, place: Place, at: At) -> bool {
+    pub(crate) fn add_normal(&mut self, place: LimitZone, at: At) -> bool {
         let (count, previous) = self.series;
         let follows = u128::try_from(at.0.wrapping_sub(previous.0))
             .is_ok_and(|ms| JITTER.as_millis() < ms && ms <= GAP.as_millis());

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use protocol::time::Monotonic;
 use serde::{Deserialize, Serialize};
 
-use super::{Finding, Priority, Sign, Times, Watch, dwell::Timer};
+use super::{EscalationTimes, Finding, Priority, Sign, SignEvaluator, dwell::Timer};
 
 /// The part of each outage that is not counted as downtime, because any reconnect takes this long.
 const RECONNECT: Duration = Duration::from_secs(2);
@@ -65,7 +65,12 @@ const fn yes() -> bool {
 
 impl Coverage {
     /// The finding for a patient who has had no data for `lost`, or has data.
-    pub fn link(&mut self, lost: Option<Duration>, times: &Times, now: Monotonic) -> Option<Finding> {
+    pub fn link(
+        &mut self,
+        lost: Option<Duration>,
+        times: &EscalationTimes,
+        now: Monotonic,
+    ) -> Option<Finding> {
         let delay = Duration::from_millis(times.unwatched_ms);
         match (self.link.is_bad(), lost) {
             (true, None) => self.link.add(false, now, delay),
@@ -81,7 +86,7 @@ impl Coverage {
     }
 
     /// Starts to expect the signs that devices measure continuously. Returns whether that changed anything.
-    pub fn learn(&mut self, watch: &Watch, now: Monotonic) -> bool {
+    pub fn update_expected(&mut self, watch: &SignEvaluator, now: Monotonic) -> bool {
         let mut has_changed = self
             .analysis
             .as_mut()
@@ -110,9 +115,9 @@ impl Coverage {
     pub fn sign(
         &mut self,
         sign: Sign,
-        watch: &Watch,
+        watch: &SignEvaluator,
         open_for: Option<Duration>,
-        times: &Times,
+        times: &EscalationTimes,
         now: Monotonic,
     ) -> Option<Finding> {
         let expected = self.signs.get_mut(&sign)?;
@@ -124,9 +129,9 @@ impl Coverage {
     /// The finding for missing rhythm analysis: low priority after half of the no-data time, medium after 2.5 times it.
     pub fn analysis(
         &mut self,
-        watch: &Watch,
+        watch: &SignEvaluator,
         open_for: Option<Duration>,
-        times: &Times,
+        times: &EscalationTimes,
         now: Monotonic,
     ) -> Option<Finding> {
         let delay = Duration::from_millis(times.unwatched_ms);
@@ -155,7 +160,7 @@ impl Coverage {
     }
 
     /// After a device was removed, rhythm analysis is expected only if another one provides it.
-    pub fn relearn_analysis(&mut self) {
+    pub fn reset_expected_analysis(&mut self) {
         self.analysis.take_if(|expected| !expected.is_stopped);
     }
 

@@ -8,7 +8,7 @@ use protocol::{
 };
 
 use super::{
-    Alarm, Alarms, Call, Condition, Finding, Key, Latch, Level, Moment, Priority, Step,
+    Alarm, Alarms, Condition, Escalation, Finding, Key, Latch, Level, Moment, Priority, Step,
     deterioration::Baseline,
 };
 
@@ -124,7 +124,7 @@ impl Alarms {
         (alarm.worst, alarm.failing) = (key.condition.worse(alarm.worst, value), failing);
         let taken =
             Monotonic(now.mono.0.saturating_sub(self.sample_age.as_millis().try_into().unwrap_or(u64::MAX)));
-        let has_deteriorated = alarm.is_seen() && alarm.has_deteriorated(is_confirmed, taken);
+        let has_deteriorated = alarm.was_accepted() && alarm.has_deteriorated(is_confirmed, taken);
         // A finding of low priority calls no one, whatever its alarm was before.
         if priority > alarm.priority || has_deteriorated && (priority > Priority::Low || !alarm.is_called()) {
             alarm.priority = alarm.priority.max(priority);
@@ -161,7 +161,7 @@ impl Alarms {
             limit,
             device,
             failing,
-            call: Call::new(now),
+            call: Escalation::new(now),
             told: None,
             history: Vec::new(),
             recurrences: 0,
@@ -187,7 +187,7 @@ impl Alarms {
         let (earlier, recurrence) = (self.ended.get(key)?, key.condition.recurrence()?);
         let pause = earlier.gone?.elapsed(now.mono);
         let is_relapse =
-            earlier.is_seen() && earlier.is_called() && (pause >= RELAPSE || earlier.is_critical());
+            earlier.was_accepted() && earlier.is_called() && (pause >= RELAPSE || earlier.is_critical());
         if is_relapse || pause > recurrence.within || priority < earlier.priority {
             return None;
         }
@@ -227,7 +227,7 @@ impl Alarms {
         }
         self.pending.get_mut(key).into_iter().flatten().for_each(|timer| timer.dwell.halve());
         (alarm.gone, alarm.better) = (Some(alarm.absent.unwrap_or_else(|| Moment::of(now))), None);
-        if alarm.latches() && !alarm.is_seen() {
+        if alarm.latches() && !alarm.was_accepted() {
             self.changes.push(alarm.change(Some(Step::Gone {}), now));
         } else {
             self.finish(key, Step::Ended {}, now);

@@ -11,7 +11,7 @@ use protocol::{
     vitals::{KnownQuantity, Sample},
 };
 
-use super::{Alarm, Alarms, Condition, Finding, Moment, Priority, Watch, track::At};
+use super::{Alarm, Alarms, Condition, Finding, Moment, Priority, SignEvaluator, track::At};
 
 /// A device reports "no beat" after this long without one.
 pub(crate) const NO_BEAT_AFTER: Duration = Duration::from_secs(4);
@@ -131,7 +131,7 @@ impl Asystole {
     }
 }
 
-impl Watch {
+impl SignEvaluator {
     /// The current reports that were taken at about the time of the newest ECG, or later. Other devices cannot contradict
     /// confirmed asystole: they may count P waves, or send averages that lag behind.
     fn reports(&self, now: Monotonic) -> impl Iterator<Item = (DeviceId, Report)> {
@@ -210,7 +210,7 @@ impl Alarms {
     pub(crate) fn follow_asystole(
         &mut self,
         patient: &PatientId,
-        watch: &mut Watch,
+        watch: &mut SignEvaluator,
         report: Report,
         age: Duration,
         now: Now,
@@ -247,7 +247,7 @@ impl Alarms {
         self.check_asystole(patient, watch, now);
     }
 
-    pub(crate) fn check_asystole(&mut self, patient: &PatientId, watch: &Watch, now: Now) {
+    pub(crate) fn check_asystole(&mut self, patient: &PatientId, watch: &SignEvaluator, now: Now) {
         let ongoing = watch.asystole.filter(|asystole| asystole.recovering.is_none());
         let since = ongoing.map(|asystole| asystole.duration(now.mono));
         if since >= Some(ASYSTOLE_AFTER) {
@@ -261,7 +261,7 @@ impl Alarms {
     }
 
     /// Checks for an oximeter without a pulse while no ECG is usable. Without a current oximeter the alarm stays as it is.
-    pub(crate) fn check_pulse(&mut self, patient: &PatientId, watch: &Watch, now: Now) {
+    pub(crate) fn check_pulse(&mut self, patient: &PatientId, watch: &SignEvaluator, now: Now) {
         let oximeters = watch.devices.iter().filter_map(|(id, worn)| {
             let (_, reading) = worn.oximeter.filter(|(at, _)| At::from(now.mono).since(*at) <= worn.limit)?;
             Some((reading.is_ok(), reading == Err(Reason::LOW_PERFUSION), *id))
@@ -280,7 +280,13 @@ impl Alarms {
     }
 
     /// Drops the readings of a device that the patient no longer wears. Asystole lasts only if another device shows it.
-    pub fn remove_device(&mut self, patient: &PatientId, watch: &mut Watch, device: DeviceId, now: Now) {
+    pub fn remove_device(
+        &mut self,
+        patient: &PatientId,
+        watch: &mut SignEvaluator,
+        device: DeviceId,
+        now: Now,
+    ) {
         watch.forget(device);
         if !watch.shows(Ecg::NoBeat, now.mono) && watch.asystole.take().is_some() {
             self.find(Some(patient), Condition::NoHeartbeat, None, now);

@@ -27,7 +27,7 @@ impl Alarms {
         let covers = |alarm: &&Alarm| {
             let known = alarm
                 .baseline
-                .filter(|_| alarm.is_ongoing() && alarm.is_seen())
+                .filter(|_| alarm.is_ongoing() && alarm.was_accepted())
                 .map(Baseline::value)
                 .or(alarm.worst);
             let closed = alarm.call.accepted().filter(|_| alarm.latch.is_some());
@@ -100,7 +100,7 @@ impl Alarms {
             |late: &&Alarm| late.recurrences == 0 && late.gone.is_some_and(|gone| onset.wall <= gone.wall);
         let late =
             self.active.get(summary).filter(is_same).map(|late| (late.began, late.worst, late.priority));
-        let unseen = self.active.get_mut(live).filter(|alarm| !alarm.is_seen());
+        let unseen = self.active.get_mut(live).filter(|alarm| !alarm.was_accepted());
         let Some(((began, worst, _), alarm)) =
             late.zip(unseen).filter(|((.., priority), alarm)| alarm.priority >= *priority)
         else {

@@ -4,19 +4,19 @@
 //!   (one ordered series) and `dwell` (delays); `heart` and `rhythm` (cardiac arrest and arrhythmias); `coverage`
 //!   (missing readings)
 //! - From findings to alarms: `signs`, `episode`, `deterioration`, `late` and `administration`
-//! - From alarms to people: `call` (escalation), and here accepting, reminders and sound
+//! - From alarms to people: `escalation` (escalation), and here accepting, reminders and sound
 //!
 //! `docs/alarms.md` states the guarantees that these rules implement.
 
 mod administration;
 mod alarm;
-mod call;
 mod condition;
 mod course;
 mod coverage;
 mod deterioration;
 mod dwell;
 mod episode;
+mod escalation;
 mod heart;
 mod late;
 mod limits;
@@ -40,18 +40,26 @@ use protocol::{
 };
 use thiserror::Error;
 
-use self::{alarm::HISTORY, deterioration::Baseline, dwell::Timer};
+use self::{alarm::MAX_HISTORY, deterioration::Baseline, dwell::Timer};
 pub use self::{
     alarm::{Alarm, Change, ENTERED_WITHIN, Finding, Latch, State, Step},
-    call::{Call, Moment, Reminders, Standing, Times},
     condition::{Condition, Priority},
     coverage::Coverage,
-    limits::{Level, Limits, NoRange, Profile, Range, Rule, Side, Sign},
-    prescribed::{LimitRisk, Senseless},
+    escalation::{Escalation, EscalationStage, EscalationTimes, Moment, Reminders},
+    limits::{Level, Limits, ParseRangeError, Profile, Range, Rule, Side, Sign},
+    prescribed::{LimitOutOfRange, LimitRisk},
     rhythm::Arrhythmia,
-    signs::{Heard, OUT_OF_SIGHT, is_judged},
-    track::BACK,
-    watch::{IMPLAUSIBLE, Watch, feels_body, is_replayed},
+    signs::{ReceivedSample, UNMEASURED_AFTER, is_evaluated},
+    track::RECOVERY_DELAY,
+    watch::{IMPLAUSIBLE, SignEvaluator, has_body_contact, is_replayed},
+};
+
+#[doc(hidden)] // Released names.
+pub use self::{
+    AcceptError as NotTaken, Escalation as Call, EscalationStage as Standing, EscalationTimes as Times,
+    LimitOutOfRange as Senseless, ParseRangeError as NoRange, RECOVERY_DELAY as BACK,
+    ReceivedSample as Heard, SignEvaluator as Watch, UNMEASURED_AFTER as OUT_OF_SIGHT,
+    has_body_contact as feels_body, is_evaluated as is_judged,
 };
 
 /// The longest time for which alarms can be silenced.
@@ -59,7 +67,7 @@ pub const LONGEST_SILENCE: Duration = Duration::from_secs(120);
 
 /// Why an alarm cannot be accepted or escalated.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum NotTaken {
+pub enum AcceptError {
     /// The alarm is already resolved or does not exist.
     #[error("alarm {0} is resolved or does not exist; gateway alarms lists the open alarms")]
     Over(u64),
@@ -219,25 +227,25 @@ impl Alarms {
         }
     }
 
-    fn numbered(&mut self, number: u64) -> Result<&mut Alarm, NotTaken> {
-        self.active.values_mut().find(|alarm| alarm.number == number).ok_or(NotTaken::Over(number))
+    fn numbered(&mut self, number: u64) -> Result<&mut Alarm, AcceptError> {
+        self.active.values_mut().find(|alarm| alarm.number == number).ok_or(AcceptError::Over(number))
     }
 
     /// Accepts an alarm on behalf of `by`. If two people accept it, the first becomes its owner.
     ///
     /// # Errors
-    /// [`NotTaken`] if the alarm is not open or has another owner.
-    pub fn take(&mut self, number: u64, by: &str, now: Now) -> Result<Alarm, NotTaken> {
+    /// [`AcceptError`] if the alarm is not open or has another owner.
+    pub fn take(&mut self, number: u64, by: &str, now: Now) -> Result<Alarm, AcceptError> {
         let alarm = self.numbered(number)?;
         if let Some(owner) = alarm.call.owner().filter(|owner| *owner != by) {
-            return Err(NotTaken::Taken { by: owner.to_owned() });
+            return Err(AcceptError::Taken { by: owner.to_owned() });
         }
         let is_new = alarm.call.owner().is_none();
         if is_new {
-            alarm.call.take(by, now);
+            alarm.call.accept(by, now);
             alarm.baseline = Baseline::of(alarm);
         }
-        let standing = Standing::Taken { by: by.to_owned() };
+        let standing = EscalationStage::Taken { by: by.to_owned() };
         alarm.told = Some(standing.clone());
         let change = alarm.change(is_new.then_some(Step::Call { standing }), now);
         let taken = change.alarm.clone();
@@ -253,11 +261,11 @@ impl Alarms {
     /// Escalates an alarm to the next person, giving it up if `by` had accepted it.
     ///
     /// # Errors
-    /// [`NotTaken`] if the alarm is not open or has another owner.
-    pub fn pass(&mut self, number: u64, by: &str, now: Now) -> Result<Alarm, NotTaken> {
+    /// [`AcceptError`] if the alarm is not open or has another owner.
+    pub fn pass(&mut self, number: u64, by: &str, now: Now) -> Result<Alarm, AcceptError> {
         let alarm = self.numbered(number)?;
         if let Some(owner) = alarm.call.owner().filter(|owner| *owner != by) {
-            return Err(NotTaken::Taken { by: owner.to_owned() });
+            return Err(AcceptError::Taken { by: owner.to_owned() });
         }
         let was_quiet = alarm.call.owner().is_some();
         alarm.call.pass(by, now);
@@ -274,7 +282,7 @@ impl Alarms {
     /// changes.
     pub fn note(&mut self, number: u64, step: Step, now: Now) {
         let Ok(alarm) = self.numbered(number) else { return };
-        let has_room = alarm.history.len() < HISTORY / 2;
+        let has_room = alarm.history.len() < MAX_HISTORY / 2;
         let change = alarm.change(has_room.then(|| step.clone()), now);
         self.changes.push(Change { step: Some(step), ..change });
     }
@@ -296,12 +304,12 @@ impl Alarms {
         }
     }
 
-    /// Advances every alarm's escalation and records stage changes. For `on_duty` and `all`, see [`Call::standing`].
+    /// Advances every alarm's escalation and records stage changes. For `on_duty` and `all`, see [`Escalation::standing`].
     pub fn tick<'a>(
         &mut self,
         on_duty: impl Fn(Option<&PatientId>) -> &'a [String],
         all: &[String],
-        times: &Times,
+        times: &EscalationTimes,
         now: Now,
     ) {
         self.escalate(None, on_duty, all, times, now);
@@ -313,7 +321,7 @@ impl Alarms {
         only: Option<&PatientId>,
         on_duty: impl Fn(Option<&PatientId>) -> &'a [String],
         all: &[String],
-        times: &Times,
+        times: &EscalationTimes,
         now: Now,
     ) {
         let mut is_unanswered = false;
@@ -322,9 +330,9 @@ impl Alarms {
         for alarm in alarms.filter(|alarm| alarm.is_called()) {
             let standing = alarm.call.standing(on_duty(alarm.patient.as_ref()), all, times, now.mono);
             if alarm.told.as_ref() != Some(&standing) {
-                is_unanswered |= standing == Standing::Unanswered {};
+                is_unanswered |= standing == EscalationStage::Unanswered {};
                 alarm.told = Some(standing.clone());
-                alarm.call.tell(&standing);
+                alarm.call.record_stage(&standing);
                 self.changes.push(alarm.change(Some(Step::Call { standing }), now));
             }
         }

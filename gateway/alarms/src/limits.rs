@@ -145,7 +145,7 @@ impl Sign {
     }
 
     /// The vital sign that a quantity measures, and how directly it does so.
-    pub(crate) fn of(code: &Code) -> Option<(Self, Witness)> {
+    pub(crate) fn of(code: &Code) -> Option<(Self, SourceKind)> {
         const fn mdc(known: KnownQuantity) -> u32 {
             match known.code {
                 protocol::vitals::KnownCode::Mdc(code) => code,
@@ -164,16 +164,16 @@ impl Sign {
         const CO2: u32 = mdc(KnownQuantity::ETCO2);
         let Code::Mdc(code) = code else { return None };
         Some(match *code {
-            HEART => (Self::HeartRate, Witness::Own),
-            PULSE => (Self::HeartRate, Witness::StandsIn),
-            SKIN => (Self::Temperature, Witness::OnlyHigh),
-            OXYGEN => (Self::SpO2, Witness::Own),
-            BREATHS => (Self::Respiration, Witness::Own),
-            BODY => (Self::Temperature, Witness::Own),
-            UPPER => (Self::Systolic, Witness::Own),
-            LOWER => (Self::Diastolic, Witness::Own),
-            MEAN => (Self::MeanPressure, Witness::Own),
-            CO2 => (Self::EndTidalCo2, Witness::Own),
+            HEART => (Self::HeartRate, SourceKind::Own),
+            PULSE => (Self::HeartRate, SourceKind::StandsIn),
+            SKIN => (Self::Temperature, SourceKind::OnlyHigh),
+            OXYGEN => (Self::SpO2, SourceKind::Own),
+            BREATHS => (Self::Respiration, SourceKind::Own),
+            BODY => (Self::Temperature, SourceKind::Own),
+            UPPER => (Self::Systolic, SourceKind::Own),
+            LOWER => (Self::Diastolic, SourceKind::Own),
+            MEAN => (Self::MeanPressure, SourceKind::Own),
+            CO2 => (Self::EndTidalCo2, SourceKind::Own),
             _ => return None,
         })
     }
@@ -181,7 +181,7 @@ impl Sign {
 
 /// How directly a measured quantity represents a vital sign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Witness {
+pub(crate) enum SourceKind {
     /// The quantity measures the sign directly.
     Own,
     /// The quantity is a fallback for when there is no direct measurement.
@@ -229,8 +229,8 @@ impl From<Range> for String {
 }
 
 impl TryFrom<String> for Range {
-    type Error = NoRange;
-    fn try_from(text: String) -> Result<Self, NoRange> {
+    type Error = ParseRangeError;
+    fn try_from(text: String) -> Result<Self, ParseRangeError> {
         text.parse()
     }
 }
@@ -238,11 +238,11 @@ impl TryFrom<String> for Range {
 /// The text is not a valid range of alarm limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("enter limits as 50..120, 90.. or ..38.5 (lower limit first), or \"off\"")]
-pub struct NoRange;
+pub struct ParseRangeError;
 
 impl FromStr for Range {
-    type Err = NoRange;
-    fn from_str(text: &str) -> Result<Self, NoRange> {
+    type Err = ParseRangeError;
+    fn from_str(text: &str) -> Result<Self, ParseRangeError> {
         if text == "off" {
             return Ok(Self::default());
         }
@@ -256,13 +256,14 @@ impl FromStr for Range {
                 .filter(|n| (0.0..1e4).contains(n))
                 .map(Level::of)
                 .map(Some)
-                .ok_or(NoRange),
+                .ok_or(ParseRangeError),
         };
-        let (low, high) = text.split_once("..").or_else(|| text.split_once(['-', '–'])).ok_or(NoRange)?;
+        let (low, high) =
+            text.split_once("..").or_else(|| text.split_once(['-', '–'])).ok_or(ParseRangeError)?;
         let range = Self { low: end(low)?, high: end(high)? };
         let is_some = range.low.is_some() || range.high.is_some();
         let is_ordered = range.low.zip(range.high).is_none_or(|(low, high)| low < high);
-        if is_some && is_ordered { Ok(range) } else { Err(NoRange) }
+        if is_some && is_ordered { Ok(range) } else { Err(ParseRangeError) }
     }
 }
 
@@ -288,7 +289,7 @@ impl fmt::Display for Profile {
 }
 
 /// The alarm delay for a value that is only marginally outside its limit.
-const BARELY: Duration = Duration::from_secs(60);
+const MARGINAL_DELAY: Duration = Duration::from_secs(60);
 
 /// The alarm limits and delays for one vital sign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -310,7 +311,7 @@ pub struct Rule {
 
 /// A value's position relative to its alarm limits, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Place {
+pub(crate) enum LimitZone {
     Within,
     /// Inside the limit on this side, but within the hysteresis margin.
     Near(Side),
@@ -319,7 +320,7 @@ pub(crate) enum Place {
     Far(Side),
 }
 
-impl Place {
+impl LimitZone {
     pub(crate) const fn priority(self) -> Option<Priority> {
         match self {
             Self::Within | Self::Near(_) => None,
@@ -347,25 +348,33 @@ pub enum Side {
 }
 
 impl Rule {
-    pub(crate) fn place(&self, value: Level) -> Place {
+    pub(crate) fn place(&self, value: Level) -> LimitZone {
         let Self { range: Range { low, high }, margin, .. } = *self;
         let far = self.far();
         let is_far_below = far.low.is_some_and(|far| value < far);
         let is_far_above = far.high.is_some_and(|far| value > far);
         if is_far_below {
-            Place::Far(Side::Low)
+            LimitZone::Far(Side::Low)
         } else if is_far_above {
-            Place::Far(Side::High)
+            LimitZone::Far(Side::High)
         } else if let Some(low) = low.filter(|low| value < *low) {
-            if value < low.below(margin) { Place::Beyond(Side::Low) } else { Place::Barely(Side::Low) }
+            if value < low.below(margin) {
+                LimitZone::Beyond(Side::Low)
+            } else {
+                LimitZone::Barely(Side::Low)
+            }
         } else if let Some(high) = high.filter(|high| value > *high) {
-            if value > high.above(margin) { Place::Beyond(Side::High) } else { Place::Barely(Side::High) }
+            if value > high.above(margin) {
+                LimitZone::Beyond(Side::High)
+            } else {
+                LimitZone::Barely(Side::High)
+            }
         } else if low.is_some_and(|low| value <= low.above(margin)) {
-            Place::Near(Side::Low)
+            LimitZone::Near(Side::Low)
         } else if high.is_some_and(|high| value >= high.below(margin)) {
-            Place::Near(Side::High)
+            LimitZone::Near(Side::High)
         } else {
-            Place::Within
+            LimitZone::Within
         }
     }
 
@@ -477,7 +486,7 @@ impl Limits {
             far: (far.0.map(Level::whole), far.1.map(Level::whole)),
             margin: if sign == Sign::Temperature { Level(5) } else { Level::whole(margin) },
             held: held.0,
-            held_barely: BARELY,
+            held_barely: MARGINAL_DELAY,
             held_far: held.1,
         })
     }
@@ -491,7 +500,7 @@ mod tests {
     fn values_are_classified_by_limit_and_margin() {
         let limits = Limits::default();
         let place = |sign, value| limits.rule(sign).unwrap().place(Level::of(value));
-        use Place::{Barely, Beyond, Far, Near, Within};
+        use LimitZone::{Barely, Beyond, Far, Near, Within};
         use Side::{High, Low};
         for (sign, value, expected) in [
             (Sign::HeartRate, 44.9, Beyond(Low)),
@@ -550,7 +559,7 @@ mod tests {
             ranges,
             ["50..120 60", "90.. 60", "10..25 60", "90..140 60", "55..95 60", "", "", "30..45 60"]
         );
-        assert_eq!(limits.rule(Sign::SpO2).unwrap().place(Level::of(60.0)), Place::Beyond(Side::Low));
+        assert_eq!(limits.rule(Sign::SpO2).unwrap().place(Level::of(60.0)), LimitZone::Beyond(Side::Low));
     }
 
     #[test]

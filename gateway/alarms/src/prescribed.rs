@@ -8,14 +8,14 @@ use super::{Level, Limits, Profile, Range, Sign};
 /// Limits outside the range that can be set.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{}, for example {example}; \"off\" disables the alarm", self.bounds())]
-pub struct Senseless {
+pub struct LimitOutOfRange {
     sign: &'static str,
     least: i32,
     most: i32,
     example: &'static str,
 }
 
-impl Senseless {
+impl LimitOutOfRange {
     /// The message without its example, which is in the command line's syntax.
     pub fn bounds(&self) -> String {
         format!("{} limits must be between {} and {}", self.sign, self.least, self.most)
@@ -53,12 +53,12 @@ impl Range {
     /// Checks that these limits can be set for a sign.
     ///
     /// # Errors
-    /// [`Senseless`] if a limit is outside the allowed range.
-    pub fn check(self, sign: Sign) -> Result<(), Senseless> {
+    /// [`LimitOutOfRange`] if a limit is outside the allowed range.
+    pub fn check(self, sign: Sign) -> Result<(), LimitOutOfRange> {
         let (least, most, _, example) = bounds(sign);
         let is_allowed = |level: Level| (Level::whole(least)..=Level::whole(most)).contains(&level);
         let is_fine = self.low.into_iter().chain(self.high).all(is_allowed);
-        if is_fine { Ok(()) } else { Err(Senseless { sign: sign.label(), least, most, example }) }
+        if is_fine { Ok(()) } else { Err(LimitOutOfRange { sign: sign.label(), least, most, example }) }
     }
 }
 

@@ -12,9 +12,9 @@ use protocol::{
 use strum::IntoEnumIterator;
 
 use super::{
-    Alarms, Condition, Finding, Level, Priority, Range, Side, Sign, Watch,
-    course::{Course, Timing},
-    limits::Place,
+    Alarms, Condition, Finding, Level, Priority, Range, Side, Sign, SignEvaluator,
+    course::{MeasurementTracks, Timing},
+    limits::LimitZone,
     track::{At, Delays, Reading},
     watch::Evaluated,
 };
@@ -119,7 +119,7 @@ impl Arrhythmia {
         };
         let excess = rate.zip(limits.high).map(|(rate, high)| rate.below(high));
         let is_urgent = is_urgent || self == Self::Tachycardia && excess > Some(Level::whole(30));
-        let place = if is_urgent { Place::Far(Side::High) } else { Place::Beyond(Side::High) };
+        let place = if is_urgent { LimitZone::Far(Side::High) } else { LimitZone::Beyond(Side::High) };
         Some(Reading { place, value: rate, ..Reading::NORMAL })
     }
 
@@ -133,14 +133,14 @@ impl Arrhythmia {
 #[derive(Debug, Default)]
 pub(crate) struct Analysis {
     /// When the ECG was analysed. Each arrhythmia's course starts as a copy of it, so a healthy heart costs only this one.
-    analysed: Course,
-    courses: Vec<(Arrhythmia, Course)>,
+    analysed: MeasurementTracks,
+    courses: Vec<(Arrhythmia, MeasurementTracks)>,
     /// The electrodes have been on the patient.
     was_attached: bool,
 }
 
 impl Analysis {
-    pub(crate) fn course(&mut self, kind: Arrhythmia) -> Option<&mut Course> {
+    pub(crate) fn course(&mut self, kind: Arrhythmia) -> Option<&mut MeasurementTracks> {
         if self.courses.iter().all(|(known, _)| *known != kind) {
             self.courses.push((kind, self.analysed.clone()));
         }
@@ -175,7 +175,8 @@ impl Analysis {
             }
             evaluated.has_rhythm |= was_alarm || course.live.alarm.is_some();
         }
-        if !(rhythm.is_ok() && timing.is_current() && self.analysed.add_normal(Place::Within, timing.at)) {
+        if !(rhythm.is_ok() && timing.is_current() && self.analysed.add_normal(LimitZone::Within, timing.at))
+        {
             self.analysed.add(rhythm.ok().map(|_| Reading::NORMAL), timing, Delays::default());
         }
     }
@@ -200,7 +201,7 @@ impl Analysis {
     }
 }
 
-impl Watch {
+impl SignEvaluator {
     /// Whether a device is analysing the ECG.
     pub(crate) fn is_analysed(&self, now: Monotonic) -> bool {
         self.devices.values().any(|worn| worn.analysis.is_running(now.into(), worn.limit))
@@ -226,7 +227,8 @@ impl Watch {
     /// raises no new one.
     fn arrhythmia(&self, kind: Arrhythmia, is_open: bool, now: Monotonic) -> Option<Finding> {
         let found = self.devices.iter().filter_map(|(device, worn)| {
-            let (_, Course { live, .. }) = worn.analysis.courses.iter().find(|(known, _)| *known == kind)?;
+            let (_, MeasurementTracks { live, .. }) =
+                worn.analysis.courses.iter().find(|(known, _)| *known == kind)?;
             let ((_, priority), (at, value)) = live.alarm.zip(live.abnormal)?;
             let counts = if worn.analysis.is_running(now.into(), worn.limit) {
                 is_open || live.reported == Some(at)
@@ -241,7 +243,7 @@ impl Watch {
 
 impl Alarms {
     /// Updates a patient's rhythm alarms.
-    pub fn update_rhythms(&mut self, patient: &PatientId, watch: &Watch, now: Now) {
+    pub fn update_rhythms(&mut self, patient: &PatientId, watch: &SignEvaluator, now: Now) {
         for kind in Arrhythmia::iter() {
             let open = self.get(Some(patient), Condition::Rhythm(kind)).filter(|alarm| alarm.is_ongoing());
             let is_incessant = kind == Arrhythmia::VentricularTachycardia

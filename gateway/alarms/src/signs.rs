@@ -9,17 +9,17 @@ use protocol::{
 };
 
 use super::{
-    Alarms, Condition, Finding, Latch, Level, Moment, Priority, Side, Sign, Watch,
+    Alarms, Condition, Finding, Latch, Level, Moment, Priority, Side, Sign, SignEvaluator,
     course::Timing,
-    feels_body,
+    has_body_contact,
     heart::Report,
-    limits::Place,
+    limits::LimitZone,
     track::{At, Delays, Reading},
     watch::Evaluated,
 };
 
 /// A sign counts as no longer measured after this long. Every device measures at least every 5 minutes.
-pub const OUT_OF_SIGHT: Duration = Duration::from_secs(660);
+pub const UNMEASURED_AFTER: Duration = Duration::from_secs(660);
 
 /// An alarm from a sample that waited this long for its upload is dated back, and latches.
 const DELAYED: Duration = Duration::from_secs(15);
@@ -28,7 +28,7 @@ const UNDATED: At = At(i64::MIN / 2);
 
 /// A sample received from a patient's device.
 #[derive(Debug, Clone, Copy)]
-pub struct Heard<'a> {
+pub struct ReceivedSample<'a> {
     /// The patient who wears the device.
     pub patient: &'a PatientId,
     /// The device that sent the sample.
@@ -43,14 +43,19 @@ pub struct Heard<'a> {
 
 /// Whether a quantity is evaluated against alarm limits.
 #[must_use]
-pub fn is_judged(code: &Code) -> bool {
+pub fn is_evaluated(code: &Code) -> bool {
     Sign::of(code).is_some()
 }
 
 impl Alarms {
     /// Evaluates a sample of any age. Returns when it was taken, if it is current and the device was on a body.
-    pub fn hear(&mut self, watch: &mut Watch, heard: &Heard<'_>, now: Now) -> Option<Monotonic> {
-        let Heard { patient, device, sample, taken, limit } = *heard;
+    pub fn hear(
+        &mut self,
+        watch: &mut SignEvaluator,
+        heard: &ReceivedSample<'_>,
+        now: Now,
+    ) -> Option<Monotonic> {
+        let ReceivedSample { patient, device, sample, taken, limit } = *heard;
         let (age, arrival) = (taken.map(|taken| now.wall.since(taken)), At::from(now.mono));
         let uptime = At::from(Monotonic(sample.taken.since_boot_ms)).0.min(i64::MAX / 8);
         let at = age.map_or(At(UNDATED.0 + uptime), |age| arrival.minus(age));
@@ -60,24 +65,24 @@ impl Alarms {
         self.apply(patient, watch, evaluated, now);
         self.sample_age = Duration::ZERO;
         self.follow_asystole(patient, watch, report, age?, now);
-        (age? <= limit && feels_body(sample) == Some(true))
+        (age? <= limit && has_body_contact(sample) == Some(true))
             .then(|| Monotonic(at.0.try_into().unwrap_or_default()))
     }
 
     /// Adds the early warning score of a sample, and reports the episodes in late data. The caller reports the live score.
-    pub fn hear_score(
+    pub fn evaluate_score(
         &mut self,
-        watch: &mut Watch,
-        heard: &Heard<'_>,
+        watch: &mut SignEvaluator,
+        heard: &ReceivedSample<'_>,
         points: Level,
         priority: Option<Priority>,
         now: Now,
     ) {
         let Some((worn, taken)) = watch.devices.get_mut(&heard.device).zip(heard.taken) else { return };
         let place = match priority {
-            Some(Priority::High) => Place::Far(Side::High),
-            Some(Priority::Medium) => Place::Beyond(Side::High),
-            _ => Place::Within,
+            Some(Priority::High) => LimitZone::Far(Side::High),
+            Some(Priority::Medium) => LimitZone::Beyond(Side::High),
+            _ => LimitZone::Within,
         };
         let arrival = At::from(now.mono);
         let timing = Timing { at: arrival.minus(now.wall.since(taken)), now: arrival, limit: heard.limit };
@@ -96,14 +101,14 @@ impl Alarms {
     }
 
     /// Checks for cardiac arrest and confirms isolated readings. Call this about once a second.
-    pub fn advance(&mut self, patient: &PatientId, watch: &mut Watch, now: Now) {
+    pub fn advance(&mut self, patient: &PatientId, watch: &mut SignEvaluator, now: Now) {
         let evaluated = watch.advance(now.mono.into());
         self.apply(patient, watch, evaluated, now);
         self.check_asystole(patient, watch, now);
         self.check_pulse(patient, watch, now);
     }
 
-    fn apply(&mut self, patient: &PatientId, watch: &Watch, evaluated: Evaluated, now: Now) {
+    fn apply(&mut self, patient: &PatientId, watch: &SignEvaluator, evaluated: Evaluated, now: Now) {
         if evaluated.has_rhythm {
             self.update_rhythms(patient, watch, now);
         }
@@ -122,7 +127,7 @@ impl Alarms {
     }
 
     /// Updates the alarms of one sign.
-    pub fn tell_sign(&mut self, patient: &PatientId, watch: &Watch, sign: Sign, now: Now) {
+    pub fn tell_sign(&mut self, patient: &PatientId, watch: &SignEvaluator, sign: Sign, now: Now) {
         let delay = self.upload_delay();
         for (condition, found) in [
             (Condition::TooLow(sign), watch.beyond(sign, Side::Low, now.mono)),
@@ -143,7 +148,7 @@ impl Alarms {
     pub fn judge_again(
         &mut self,
         patient: &PatientId,
-        watch: Option<&Watch>,
+        watch: Option<&SignEvaluator>,
         felt: Option<Monotonic>,
         now: Now,
     ) {
@@ -152,7 +157,7 @@ impl Alarms {
             .filter(|alarm| alarm.gone.is_none())
             .map(|alarm| (alarm.condition, alarm.is_ongoing()))
             .collect();
-        let is_out_of_sight = felt.is_none_or(|felt| now.mono.since(felt) > OUT_OF_SIGHT);
+        let is_out_of_sight = felt.is_none_or(|felt| now.mono.since(felt) > UNMEASURED_AFTER);
         for (condition, is_ongoing) in standing {
             match (condition, watch) {
                 _ if !is_ongoing => self.close_if_settled(patient, condition, now),

@@ -34,8 +34,8 @@ fn high_priority_alarm_latches_until_accepted() {
     alarms.find(Some(&patient), HEART, None, at(50));
     assert_eq!(alarms.take(1, "A", at(99)).unwrap().state(), State::Off);
     assert_eq!(state(&alarms), []);
-    assert_eq!(alarms.take(1, "B", at(99)), Err(NotTaken::Over(1)));
-    let taken = Step::Call { standing: Standing::Taken { by: "A".into() } };
+    assert_eq!(alarms.take(1, "B", at(99)), Err(AcceptError::Over(1)));
+    let taken = Step::Call { standing: EscalationStage::Taken { by: "A".into() } };
     let expected = [Step::Began {}, Step::Gone {}, Step::Again {}, Step::Gone {}, taken, Step::Ended {}];
     assert_eq!(steps(&mut alarms), expected);
 }
@@ -62,7 +62,7 @@ fn accepted_alarm_ends_with_its_condition() {
     assert_eq!(alarms.iter().next().unwrap().state(), State::Ack);
     assert_eq!(
         alarms.take(1, "B", at(99)),
-        Err(NotTaken::Taken { by: "A".into() }),
+        Err(AcceptError::Taken { by: "A".into() }),
         "an alarm has only one owner"
     );
     assert_eq!(alarms.loudest(), None);

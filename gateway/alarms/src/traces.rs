@@ -82,12 +82,12 @@ impl World {
         (self.now.wall, self.now.mono) = (self.now.wall + time, self.now.mono + time);
     }
 
-    fn standing(&self, alarm: &Alarm) -> Standing {
+    fn standing(&self, alarm: &Alarm) -> EscalationStage {
         let all = STAFF.map(str::to_owned);
-        alarm.call.standing(&self.on_duty, &all, &Times::default(), self.now.mono)
+        alarm.call.standing(&self.on_duty, &all, &EscalationTimes::default(), self.now.mono)
     }
 
-    fn happen(&mut self, event: &Event) {
+    fn apply(&mut self, event: &Event) {
         let (now, patient) = (self.now, |n: &u8| format!("P{n}").parse::<PatientId>().unwrap());
         let number = |alarms: &Alarms, n: &u8| alarms.iter().nth(usize::from(*n)).map(|alarm| alarm.number);
         match event {
@@ -143,7 +143,7 @@ impl World {
         let kept: Vec<String> =
             self.alarms.iter().map(|alarm| serde_json::to_string(alarm).unwrap()).collect();
         self.wait(seconds);
-        let before: Vec<(u64, State, Standing)> =
+        let before: Vec<(u64, State, EscalationStage)> =
             self.alarms.iter().map(|alarm| (alarm.number, alarm.state(), self.standing(alarm))).collect();
         let kept = kept.iter().map(|alarm| serde_json::from_str(alarm).unwrap()).collect();
         // The monotonic clock starts again after a restart.
@@ -156,19 +156,19 @@ impl World {
     /// Asserts the invariants that must hold after every event.
     fn check(&mut self) {
         let all = STAFF.map(str::to_owned);
-        self.alarms.tick(|_| self.on_duty.as_slice(), &all, &Times::default(), self.now);
+        self.alarms.tick(|_| self.on_duty.as_slice(), &all, &EscalationTimes::default(), self.now);
         for alarm in self.alarms.iter().filter(|alarm| alarm.priority == Priority::High) {
             if alarm.call.owner().is_none() && alarm.condition.is_of_body() {
                 self.unseen.insert(alarm.number);
             }
             match self.standing(alarm) {
-                Standing::Taken { by } => {
+                EscalationStage::Taken { by } => {
                     assert_eq!(self.owners.get(&alarm.number), Some(&&*by), "the alarm has the wrong owner");
                 }
-                Standing::Asked { who } => {
+                EscalationStage::Asked { who } => {
                     assert!(self.on_duty.contains(&who), "{who} was called while off duty")
                 }
-                Standing::Everybody {} | Standing::Unanswered {} => {}
+                EscalationStage::Everybody {} | EscalationStage::Unanswered {} => {}
             }
             assert_eq!(alarm.told.as_ref(), Some(&self.standing(alarm)), "the stage was not published");
         }
@@ -192,7 +192,7 @@ fn urgent_alarms_are_never_lost_or_left_unescalated() {
     proptest!(config, |(events in vec(event(), 1..40))| {
         let mut world = World::new();
         for event in &events {
-            world.happen(event);
+            world.apply(event);
             world.check();
         }
     });

@@ -5,11 +5,11 @@ use std::time::Duration;
 use super::{
     Level, Priority, Side,
     dwell::Dwell,
-    limits::{Place, Rule},
+    limits::{LimitZone, Rule},
 };
 
 /// An alarm clears when the value has been inside its limit by more than the margin for this long.
-pub const BACK: Duration = Duration::from_secs(5);
+pub const RECOVERY_DELAY: Duration = Duration::from_secs(5);
 /// An alarm also clears when the value has been inside its limit, however narrowly, for this long.
 const INSIDE: Duration = Duration::from_secs(30);
 /// Readings that are farther apart are unrelated: a continuous device measures at least every 5 minutes.
@@ -58,7 +58,7 @@ impl From<&Rule> for Delays {
 /// A usable reading.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Reading {
-    pub(crate) place: Place,
+    pub(crate) place: LimitZone,
     pub(crate) value: Option<Level>,
     /// Whether the reading counts without confirmation by further readings.
     pub(crate) is_spot: bool,
@@ -69,7 +69,7 @@ pub(crate) struct Reading {
 impl Reading {
     /// A normal reading in a continuous series.
     pub(crate) const NORMAL: Self =
-        Self { place: Place::Within, value: None, is_spot: false, is_continuous: true };
+        Self { place: LimitZone::Within, value: None, is_spot: false, is_continuous: true };
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -86,7 +86,7 @@ pub(crate) struct Track {
     /// The last abnormal reading.
     pub(crate) abnormal: Option<(At, Option<Level>)>,
     /// The last usable reading.
-    pub(crate) last: Option<(At, Place)>,
+    pub(crate) last: Option<(At, LimitZone)>,
     /// The last report, with or without a value.
     pub(crate) reported: Option<At>,
     /// The last reading counts as a spot reading unless another follows within its delay.
@@ -119,7 +119,7 @@ impl Track {
         let elapsed = if is_bridged { elapsed.min(gap.max(BRIDGED)) } else { elapsed };
         let mut sustained = None;
         for (side, dwells) in [Side::Low, Side::High].into_iter().zip(&mut self.dwells) {
-            let grades = [Place::Barely(side), Place::Beyond(side), Place::Far(side)];
+            let grades = [LimitZone::Barely(side), LimitZone::Beyond(side), LimitZone::Far(side)];
             for ((dwell, delay), grade) in dwells.iter_mut().zip(delays.0).zip(grades) {
                 if dwell.add(place.beyond() == Some(side) && place >= grade, elapsed, delay) {
                     sustained = Some(grade);
@@ -141,10 +141,10 @@ impl Track {
     pub(crate) fn advance(&mut self, now: At, Delays([barely, clearly, far]): Delays) -> bool {
         let Some((last, place)) = self.last.filter(|_| self.is_isolated) else { return false };
         let delay = match place {
-            Place::Far(_) => far,
-            Place::Beyond(_) => clearly,
-            Place::Barely(_) => barely,
-            Place::Near(_) | Place::Within => INSIDE,
+            LimitZone::Far(_) => far,
+            LimitZone::Beyond(_) => clearly,
+            LimitZone::Barely(_) => barely,
+            LimitZone::Near(_) | LimitZone::Within => INSIDE,
         };
         self.is_isolated = now.since(last) < delay;
         if !self.is_isolated {
@@ -153,16 +153,16 @@ impl Track {
         !self.is_isolated
     }
 
-    fn confirm(&mut self, place: Place) {
+    fn confirm(&mut self, place: LimitZone) {
         let Some((side, priority)) = place.beyond().zip(place.priority()) else { return self.clear() };
         let before = self.alarm.filter(|(known, _)| *known == side);
         self.alarm = before.max(Some((side, priority)));
     }
 
-    fn recover(&mut self, place: Place, at: At) {
+    fn recover(&mut self, place: LimitZone, at: At) {
         let Some((side, _)) = self.alarm else { return };
-        let is_back = place.beyond().is_none() && place != Place::Near(side);
-        let ways = [(is_back, BACK), (place.beyond() != Some(side), INSIDE)];
+        let is_back = place.beyond().is_none() && place != LimitZone::Near(side);
+        let ways = [(is_back, RECOVERY_DELAY), (place.beyond() != Some(side), INSIDE)];
         let mut has_recovered = false;
         for (since, (is_good, delay)) in self.recovering.iter_mut().zip(ways) {
             *since = is_good.then(|| since.unwrap_or(at));

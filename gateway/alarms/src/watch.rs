@@ -14,10 +14,10 @@ use protocol::{
 
 use super::{
     Alarm, Condition, Finding, Priority, Range,
-    course::{Course, LateEpisode, Timing, episode},
+    course::{LateEpisode, MeasurementTracks, Timing, episode},
     dwell::Dwell,
     heart::{ASYSTOLE_AFTER, Asystole, NO_BEAT_AFTER, Report, UNCONFIRMED_AFTER},
-    limits::{Level, Limits, Place, Rule, Side, Sign, Witness},
+    limits::{Level, LimitZone, Limits, Rule, Side, Sign, SourceKind},
     rhythm::Analysis,
     track::{At, Delays, ISOLATED, JITTER, Reading, Track},
 };
@@ -25,7 +25,7 @@ use super::{
 /// How long impossible values must persist before they raise a technical alarm.
 pub const IMPLAUSIBLE: Duration = Duration::from_secs(60);
 /// The median window for legacy devices, which send 19 raw readings a second. Unfiltered noise would hide a fever.
-const RAW: usize = 19;
+const MEDIAN_WINDOW: usize = 19;
 /// This many readings in a series make a measurement continuous. A cuff is often repeated a few times.
 const SERIES: u8 = 3;
 const CUFF_SERIES: u8 = 10;
@@ -78,21 +78,21 @@ impl Evaluated {
 
 /// Evaluates one patient's vital signs against their alarm limits.
 #[derive(Debug)]
-pub struct Watch {
+pub struct SignEvaluator {
     limits: Limits,
     rules: [Option<Rule>; Sign::ALL.len()],
-    pub(crate) devices: BTreeMap<DeviceId, Worn>,
+    pub(crate) devices: BTreeMap<DeviceId, DeviceSigns>,
     pub(crate) asystole: Option<Asystole>,
 }
 
 /// The evaluation state of one of a patient's devices.
 #[derive(Debug, Default)]
-pub(crate) struct Worn {
+pub(crate) struct DeviceSigns {
     channels: [Channel; Sign::ALL.len()],
-    arrests: [Course; ARRESTS.len()],
+    arrests: [MeasurementTracks; ARRESTS.len()],
     pub(crate) analysis: Analysis,
     /// The early warning score of the device's samples, for finding episodes in late data.
-    pub(crate) score: Course,
+    pub(crate) score: MeasurementTracks,
     /// The cardiac findings of the device's newest sample.
     pub(crate) report: Option<(At, Report)>,
     pub(crate) oximeter: Option<(At, Result<bool, Reason>)>,
@@ -102,7 +102,7 @@ pub(crate) struct Worn {
     raw: VecDeque<Level>,
 }
 
-impl Worn {
+impl DeviceSigns {
     fn add_heart(
         &mut self,
         (device, sample): (DeviceId, &Sample),
@@ -120,15 +120,15 @@ impl Worn {
             self.analysis.add((device, sample), rhythm, limits, timing, evaluated);
         }
         for (index, course) in self.arrests.iter_mut().enumerate() {
-            if is_current && report.has_pulse && course.add_normal(Place::Within, at) {
+            if is_current && report.has_pulse && course.add_normal(LimitZone::Within, at) {
                 continue;
             }
             let ((condition, lead, delays), is_present) = (ARRESTS[index], report.arrests()[index]);
             let arrest = Reading {
                 place: if condition == Condition::HeartbeatUnconfirmed {
-                    Place::Beyond(Side::Low)
+                    LimitZone::Beyond(Side::Low)
                 } else {
-                    Place::Far(Side::Low)
+                    LimitZone::Far(Side::Low)
                 },
                 is_spot: report.confirms_asystole(),
                 ..Reading::NORMAL
@@ -149,7 +149,7 @@ impl Worn {
 /// One sign of one device.
 #[derive(Debug, Default)]
 struct Channel {
-    course: Course,
+    course: MeasurementTracks,
     impossible: Dwell,
     is_implausible: bool,
     /// The device has reported a sensor that works but gives no value.
@@ -166,13 +166,13 @@ impl Channel {
     }
 }
 
-impl Default for Watch {
+impl Default for SignEvaluator {
     fn default() -> Self {
         Self::new(Limits::default())
     }
 }
 
-impl Watch {
+impl SignEvaluator {
     /// Creates an evaluator that has received no samples yet.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
@@ -195,7 +195,7 @@ impl Watch {
                 if rule == before {
                     continue;
                 }
-                let Course { live, late, .. } = &mut channel.course;
+                let MeasurementTracks { live, late, .. } = &mut channel.course;
                 let value = live.abnormal.and_then(|(_, value)| value);
                 let side = value.zip(rule.as_ref()).and_then(|(value, rule)| rule.place(value).beyond());
                 if side.is_none() || live.alarm.is_some_and(|(of, _)| Some(of) != side) {
@@ -224,7 +224,7 @@ impl Watch {
             (Condition::TooLow(sign), _) => self.resume(sign, Side::Low, found, now),
             (Condition::TooHigh(sign), _) => self.resume(sign, Side::High, found, now),
             (Condition::Rhythm(kind), Some(device)) => {
-                if let Some(Course { live, .. }) =
+                if let Some(MeasurementTracks { live, .. }) =
                     self.devices.entry(device).or_default().analysis.course(kind)
                 {
                     (live.alarm, live.abnormal) = (Some((Side::High, priority)), Some((now.into(), value)));
@@ -273,9 +273,11 @@ impl Watch {
         let signs = Sign::ALL.into_iter().zip(&self.rules).zip(&mut worn.channels).zip(&sources);
         for (((sign, rule), channel), source) in signs {
             let Some((quantity, witness, mut value)) = *source else { continue };
-            let place_of = |value| match rule.as_ref().map_or(Place::Within, |rule| rule.place(value)) {
+            let place_of = |value| match rule.as_ref().map_or(LimitZone::Within, |rule| rule.place(value)) {
                 // Cool skin says nothing about the body.
-                place if witness == Witness::OnlyHigh && place.beyond() == Some(Side::Low) => Place::Within,
+                place if witness == SourceKind::OnlyHigh && place.beyond() == Some(Side::Low) => {
+                    LimitZone::Within
+                }
                 place => place,
             };
             let is_ordinary = is_current && beats && worn.raw.is_empty() && channel.impossible.is_empty();
@@ -288,7 +290,7 @@ impl Watch {
             let is_impossible = quantity.reading.is_ok() && value.is_none();
             if sign == Sign::Temperature {
                 // Without body contact, the thermometer measures its surroundings.
-                value = value.filter(|_| feels_body(sample) != Some(false));
+                value = value.filter(|_| has_body_contact(sample) != Some(false));
                 if elapsed > timing.limit {
                     worn.raw.clear();
                 }
@@ -300,7 +302,7 @@ impl Watch {
             let is_streamed = is_continuous && elapsed < ISOLATED;
             let reading = value.map(|value| {
                 let place = place_of(value);
-                let is_spot = sign.is_pressure() && (!is_streamed || matches!(place, Place::Far(_)));
+                let is_spot = sign.is_pressure() && (!is_streamed || matches!(place, LimitZone::Far(_)));
                 Reading { place, value: Some(value), is_spot, is_continuous }
             });
             let late =
@@ -308,7 +310,7 @@ impl Watch {
             let Some(rule) = rule else { continue };
             evaluated.add_limit(device, sign, rule, late);
             if channel.course.live.reported == Some(timing.at) {
-                let counts = is_impossible && feels_body(sample) != Some(false);
+                let counts = is_impossible && has_body_contact(sample) != Some(false);
                 channel.is_implausible = channel.impossible.add(counts, elapsed, IMPLAUSIBLE);
                 channel.has_sensor |= quantity
                     .reading
@@ -378,7 +380,7 @@ impl Watch {
             found.value.is_some()
                 && reported
                     .zip(abnormal)
-                    .is_some_and(|(now, (then, _))| now.since(then) > super::OUT_OF_SIGHT)
+                    .is_some_and(|(now, (then, _))| now.since(then) > super::UNMEASURED_AFTER)
         })
     }
 
@@ -426,7 +428,7 @@ impl Watch {
 
     /// Drops the last readings of a sign from the devices that no longer measure it.
     pub fn supersede(&mut self, sign: Sign, now: Monotonic) {
-        for Worn { channels, limit, analysis, .. } in self.devices.values_mut() {
+        for DeviceSigns { channels, limit, analysis, .. } in self.devices.values_mut() {
             if sign == Sign::HeartRate {
                 analysis.supersede(now.into(), *limit);
             }
@@ -446,7 +448,7 @@ impl Watch {
 /// Adds `next` to the window of recent values and returns their median.
 fn median(last: &mut VecDeque<Level>, next: Level) -> Level {
     last.push_front(next);
-    last.truncate(RAW);
+    last.truncate(MEDIAN_WINDOW);
     *Vec::from(last.clone()).select_nth_unstable(last.len() / 2).1
 }
 
@@ -457,18 +459,18 @@ pub fn is_replayed(sample: &Sample) -> bool {
 }
 
 /// A quantity, how well it represents its sign, and its usable value.
-type Source<'a> = (&'a Quantity, Witness, Option<Level>);
+type Source<'a> = (&'a Quantity, SourceKind, Option<Level>);
 
 /// The best quantity of a sample for each sign.
 fn sources(sample: &Sample) -> [Option<Source<'_>>; Sign::ALL.len()] {
     let rank = |(quantity, witness, value): Source<'_>| {
-        (value.is_some(), quantity.reading.is_ok(), witness == Witness::Own)
+        (value.is_some(), quantity.reading.is_ok(), witness == SourceKind::Own)
     };
     let mut sources = [None; Sign::ALL.len()];
     for quantity in &sample.quantities {
         let Some((sign, witness)) = Sign::of(&quantity.code) else { continue };
         let Some(best) = sources.get_mut(sign as usize) else { continue };
-        if !matches!(best, Some((_, Witness::Own, Some(_)))) {
+        if !matches!(best, Some((_, SourceKind::Own, Some(_)))) {
             let source = (quantity, witness, sign.value_of(quantity));
             if best.is_none_or(|best| rank(source) > rank(best)) {
                 *best = Some(source);
@@ -479,7 +481,7 @@ fn sources(sample: &Sample) -> [Option<Source<'_>>; Sign::ALL.len()] {
 }
 
 /// Whether the sample shows that the device has body contact; `None` if it has no quantity that could show it.
-pub fn feels_body(sample: &Sample) -> Option<bool> {
+pub fn has_body_contact(sample: &Sample) -> Option<bool> {
     const SIGNS: [KnownQuantity; 5] = [
         KnownQuantity::HEART_RATE,
         KnownQuantity::PULSE_RATE,

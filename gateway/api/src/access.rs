@@ -9,15 +9,15 @@ use gateway_model::{
     request::Request,
     view::{AccessView, AlertReport},
 };
-use gateway_ward::Tie;
-use host::exit::Stop;
+use gateway_ward::AccessBasis;
+use host::exit::ExitError;
 use protocol::id::PatientId;
 
 use crate::{Api, value};
 
 /// A caller's access to one patient. The caller's role must also have the matching permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct May {
+pub(crate) struct PatientAccess {
     /// May see the patient's name, vitals, alarms, observations and other bedside data.
     bed: bool,
     pub(crate) conversation: bool,
@@ -25,13 +25,13 @@ pub(crate) struct May {
     give: bool,
 }
 
-impl May {
+impl PatientAccess {
     /// Derives access from the caller's role and relationship to the patient. `is_member` means a staff member with a
     /// PIN, whom the journal can identify by name.
-    const fn of(role: Role, is_member: bool, tie: Tie) -> Self {
-        let is_theirs = matches!(tie, Tie::Ward | Tie::Given);
-        let has_tie = !matches!(tie, Tie::None);
-        let is_treating = is_theirs || matches!(tie, Tie::Emergency);
+    const fn of(role: Role, is_member: bool, tie: AccessBasis) -> Self {
+        let is_theirs = matches!(tie, AccessBasis::Ward | AccessBasis::Given);
+        let has_tie = !matches!(tie, AccessBasis::None);
+        let is_treating = is_theirs || matches!(tie, AccessBasis::Emergency);
         let (bed, conversation, give) = match role {
             Role::Owner => return Self { bed: true, conversation: true, give: true },
             Role::Doctor => (has_tie, is_treating, is_theirs),
@@ -45,57 +45,62 @@ impl May {
 }
 
 impl Api {
-    pub(crate) fn may(&self, by: &Actor, patient: &PatientId) -> May {
-        May::of(by.role(), by.is_member(), self.ward.grants().tie(by, patient))
+    pub(crate) fn patient_access(&self, by: &Actor, patient: &PatientId) -> PatientAccess {
+        PatientAccess::of(by.role(), by.is_member(), self.ward.grants().tie(by, patient))
     }
 
     /// Whether the caller may export the patient's record. Temporary access through an alarm is only for responding to
     /// it, so it does not allow exports.
-    pub(crate) fn may_copy(&self, by: &Actor, patient: &PatientId) -> bool {
-        self.may(by, patient).bed
-            && (by.role() == Role::Owner || self.ward.grants().tie(by, patient) != Tie::Alarm)
+    pub(crate) fn may_export(&self, by: &Actor, patient: &PatientId) -> bool {
+        self.patient_access(by, patient).bed
+            && (by.role() == Role::Owner || self.ward.grants().tie(by, patient) != AccessBasis::Alarm)
     }
 
     /// Whether the caller may see every patient, so that results need no filtering.
     pub(crate) fn sees_all(&self, by: &Actor) -> bool {
-        by.role() == Role::Owner || !self.ward.grants().is_divided()
+        by.role() == Role::Owner || !self.ward.grants().has_restricted_patients()
     }
 
     /// Whether the caller may see this patient's bedside data.
     pub(crate) fn sees(&self, by: &Actor, patient: &str) -> bool {
-        self.sees_all(by) || patient.parse().is_ok_and(|patient| self.may(by, &patient).bed)
+        self.sees_all(by) || patient.parse().is_ok_and(|patient| self.patient_access(by, &patient).bed)
     }
 
     /// Whether the caller may see a journal event. The check uses the event's `patient` field, so it also covers event
     /// types added later.
-    pub(crate) fn sees_happening(&self, by: &Actor, happening: &JournalEvent) -> bool {
+    pub(crate) fn sees_event(&self, by: &Actor, happening: &JournalEvent) -> bool {
         if let JournalEvent::Access { patient, step: AccessStep::Emergency { .. }, .. } = happening {
             // The reason for emergency access is as confidential as the conversation, but users who grant access may
             // also read it.
-            let may = self.may(by, patient);
+            let may = self.patient_access(by, patient);
             return may.conversation || may.bed && may.give;
         }
         self.sees_all(by) || happening.patient().is_none_or(|patient| self.sees(by, patient.as_str()))
     }
 
     /// Removes read receipts of patients whom the caller may not see. Missed deliveries stay visible to all staff.
-    pub fn seen_report(&self, by: &Actor, mut report: AlertReport) -> AlertReport {
+    pub fn filter_report(&self, by: &Actor, mut report: AlertReport) -> AlertReport {
         report.read.retain(|patient| self.sees(by, patient));
         report
     }
 
     /// Removes the list items about patients whom the caller may not see.
-    pub(crate) fn seen<T>(&self, by: &Actor, mut all: Vec<T>, whose: fn(&T) -> Option<&str>) -> Vec<T> {
+    pub(crate) fn filter_visible<T>(
+        &self,
+        by: &Actor,
+        mut all: Vec<T>,
+        whose: fn(&T) -> Option<&str>,
+    ) -> Vec<T> {
         all.retain(|one| whose(one).is_none_or(|patient| self.sees(by, patient)));
         all
     }
 
-    pub(crate) fn must_see(&self, by: &Actor, patient: &str) -> Result<(), Stop> {
+    pub(crate) fn must_see(&self, by: &Actor, patient: &str) -> Result<(), ExitError> {
         if self.sees(by, patient) { Ok(()) } else { Err(no_access(by, patient)) }
     }
 
     /// Requires access to every patient. Used for signed documents, which cannot be filtered.
-    pub(crate) fn must_see_all(&self, by: &Actor) -> Result<(), Stop> {
+    pub(crate) fn must_see_all(&self, by: &Actor) -> Result<(), ExitError> {
         if self.sees_all(by) {
             return Ok(());
         }
@@ -106,13 +111,18 @@ impl Api {
     }
 
     /// Checks that the caller's access to this patient allows the request.
-    pub(crate) fn allow_for(&self, patient: &PatientId, request: &Request, by: &Actor) -> Result<(), Stop> {
-        let (may, right) = (self.may(by, patient), request.right());
+    pub(crate) fn authorise_for_patient(
+        &self,
+        patient: &PatientId,
+        request: &Request,
+        by: &Actor,
+    ) -> Result<(), ExitError> {
+        let (may, right) = (self.patient_access(by, patient), request.permission());
         let is_allowed = match right {
             Permission::Consult if matches!(request, Request::EmergencyAccess { .. }) => by.is_member(),
             Permission::Consult => may.conversation,
             Permission::Give => may.give,
-            Permission::See if matches!(request, Request::Fhir { .. }) => self.may_copy(by, patient),
+            Permission::See if matches!(request, Request::Fhir { .. }) => self.may_export(by, patient),
             Permission::See
             | Permission::Alarms
             | Permission::Observe
@@ -120,7 +130,7 @@ impl Api {
             | Permission::Order
             | Permission::Admit
             | Permission::Unwatch => may.bed,
-            Permission::Record => self.may_copy(by, patient),
+            Permission::Record => self.may_export(by, patient),
             Permission::Pair => self.may_pair(by, patient.as_str()),
             Permission::Alert
             | Permission::Duty
@@ -158,27 +168,27 @@ impl Api {
     }
 
     /// Hides the patient's name from callers without access. The care team stays visible to all staff.
-    pub(crate) fn told(&self, by: &Actor, access: AccessView) -> AccessView {
+    pub(crate) fn redact_patient_name(&self, by: &Actor, access: AccessView) -> AccessView {
         AccessView { name: access.name.filter(|_| self.sees(by, &access.patient)), ..access }
     }
 
     /// Journals a denied request for a conversation, a record, an erasure or an access change.
-    pub(crate) async fn note_refusal(&self, request: &Request, by: &Actor) {
+    pub(crate) async fn audit_denial(&self, request: &Request, by: &Actor) {
         let is_audited = matches!(
-            request.right(),
+            request.permission(),
             Permission::Consult | Permission::Give | Permission::Record | Permission::Forget
         );
         if let Some(typed) = request.patient().filter(|_| is_audited)
-            && let Ok(patient) = self.named(typed).await
+            && let Ok(patient) = self.resolve_patient(typed).await
         {
             let verb = value(request).ok().and_then(|asked| Some(asked.get("verb")?.as_str()?.to_owned()));
             let step = AccessStep::Refused { verb: verb.unwrap_or_default() };
-            self.ward.happened(JournalEvent::Access { patient, step, by: by.clone() });
+            self.ward.log_event(JournalEvent::Access { patient, step, by: by.clone() });
         }
     }
 }
 
-fn no_access(by: &Actor, patient: &str) -> Stop {
+fn no_access(by: &Actor, patient: &str) -> ExitError {
     let mut said = format!(
         "not done: {by} has no access to {patient}. `gateway access list` shows the care team; a doctor on the team, or an administrator, can grant access"
     );

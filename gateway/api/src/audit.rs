@@ -1,42 +1,46 @@
 //! Journals who read patient data, and answers the requests of `gateway audit`.
 
-use gateway_model::{actor::Actor, journal::Shown, request::Request};
+use gateway_model::{actor::Actor, journal::ViewedData, request::Request};
 use gateway_reports::audit;
-use host::exit::Stop;
+use host::exit::ExitError;
 use serde_json::Value;
 
 use crate::Api;
 
 impl Api {
-    /// After a successful request, journals the read that [`Request::shows`] declared for it.
-    pub(crate) async fn has_shown(&self, shown: Option<(Shown, Option<String>)>, by: &Actor) {
+    /// After a successful request, journals the read that [`Request::audited_read`] declared for it.
+    pub(crate) async fn audit_read(&self, shown: Option<(ViewedData, Option<String>)>, by: &Actor) {
         match shown {
             Some((what, Some(typed))) => {
                 let patient = self.ward.admissions().named(&typed).await.ok();
-                self.shows(patient.as_ref().map_or(&typed, |patient| patient.as_str()), what, by);
+                self.check_and_audit_read(
+                    patient.as_ref().map_or(&typed, |patient| patient.as_str()),
+                    what,
+                    by,
+                );
             }
-            Some((what, None)) => self.ward.audit().was_read(None, what, by),
+            Some((what, None)) => self.ward.audit().log_read(None, what, by),
             None => {}
         }
     }
 
     /// Returns whether the caller may see the patient and, if so, journals the read.
-    pub fn shows(&self, patient: &str, what: Shown, by: &Actor) -> bool {
+    pub fn check_and_audit_read(&self, patient: &str, what: ViewedData, by: &Actor) -> bool {
         let sees = self.sees(by, patient);
         if sees && let Ok(patient) = patient.parse() {
-            self.ward.audit().was_read(Some(patient), what, by);
+            self.ward.audit().log_read(Some(patient), what, by);
         }
         sees
     }
 
     /// Journals that the caller opened the live ward overview.
-    pub fn is_watched_by(&self, by: &Actor) {
-        self.ward.audit().was_read(None, Shown::Ward, by);
+    pub fn audit_ward_view(&self, by: &Actor) {
+        self.ward.audit().log_read(None, ViewedData::Ward, by);
     }
 
-    pub(crate) async fn read_audit(&self, request: Request) -> Result<Value, Stop> {
+    pub(crate) async fn read_audit(&self, request: Request) -> Result<Value, ExitError> {
         let ward = &self.ward;
-        Ok(audit::answer(request, ward.store(), ward.identity().gateway, ward.now().wall).await?)
+        Ok(audit::handle_request(request, ward.store(), ward.identity().gateway, ward.now().wall).await?)
     }
 }
 
@@ -57,12 +61,12 @@ mod tests {
                 step_ms: 60_000,
                 overview,
             };
-            trend.shows(by, UnixMillis(now)).unwrap().0
+            trend.audited_read(by, UnixMillis(now)).unwrap().0
         };
         let (owner, nurse) = (Actor::program("a test"), Actor::screen(Role::Nurse, [127, 0, 0, 1].into()));
-        assert_eq!(shown(true, OVERVIEW_MS, &owner), Shown::Ward);
-        assert_eq!(shown(false, OVERVIEW_MS, &owner), Shown::Vitals);
-        assert_eq!(shown(true, OVERVIEW_MS + 1, &owner), Shown::Vitals);
-        assert_eq!(shown(true, OVERVIEW_MS, &nurse), Shown::Vitals);
+        assert_eq!(shown(true, OVERVIEW_MS, &owner), ViewedData::Ward);
+        assert_eq!(shown(false, OVERVIEW_MS, &owner), ViewedData::Vitals);
+        assert_eq!(shown(true, OVERVIEW_MS + 1, &owner), ViewedData::Vitals);
+        assert_eq!(shown(true, OVERVIEW_MS, &nurse), ViewedData::Vitals);
     }
 }

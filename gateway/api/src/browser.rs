@@ -23,7 +23,7 @@ use gateway_reports::handover::Style;
 use gateway_store::staff::Member;
 use gateway_ward::handover;
 use hmac::{Hmac, KeyInit, Mac};
-use host::{command_line::parse_address, entropy::random_bytes, exit::Stop, lock};
+use host::{command_line::parse_address, entropy::random_bytes, exit::ExitError, lock};
 use protocol::{
     id::{DoctorId, GatewayId},
     time::{Monotonic, Now, UnixMillis},
@@ -40,21 +40,21 @@ use crate::{
 };
 
 /// A session expires after this long without a request. An open page renews it much sooner.
-const REMEMBERED: Duration = Duration::from_secs(12 * 3_600);
+const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3_600);
 /// After this long without user activity, a change requires signing in again, because the screen may be unattended in a
 /// corridor.
-const ATTENDED: Duration = Duration::from_secs(15 * 60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Lifetime of a sign-in link.
-const LINK: Duration = Duration::from_secs(10 * 60);
+const LINK_LIFETIME: Duration = Duration::from_secs(10 * 60);
 /// Maximum number of unused sign-in links.
-const LINKS: usize = 20;
+const MAX_LINKS: usize = 20;
 /// Maximum number of signed-out sessions that are remembered until they expire.
-const ENDED: usize = 10_000;
+const MAX_ENDED_SESSIONS: usize = 10_000;
 
 /// Credentials for signing in from a browser.
 #[derive(Deserialize)]
 #[serde(untagged, deny_unknown_fields, expecting = "a sign-in link's code, a name with a pin, or a token")]
-pub enum Entry {
+pub enum SignInCredentials {
     /// The code from the sign-in link that `gateway web` prints.
     Link { link: String },
     /// A staff member's name and PIN.
@@ -64,14 +64,14 @@ pub enum Entry {
 }
 
 // Implemented manually to keep credentials out of logs.
-impl fmt::Debug for Entry {
+impl fmt::Debug for SignInCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Entry(..)")
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-enum Who {
+enum Principal {
     /// The owner of the data directory, by user name.
     Owner(String),
     /// A staff member's name, and the hash of their PIN at sign-in.
@@ -84,7 +84,7 @@ enum Who {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     number: [u8; 16],
-    who: Who,
+    who: Principal,
     /// When the page last renewed the session, in Unix milliseconds.
     seen: u64,
     /// When the user last signed in or made a change, in Unix milliseconds.
@@ -100,7 +100,7 @@ pub struct Session {
 
 /// The state of the web server's listener.
 #[derive(Debug, Clone, Default)]
-pub struct Served {
+pub struct WebListenerState {
     /// The web server's address, or `None` if it is off.
     pub listen: Option<SocketAddr>,
     /// Whether browsers on the clinic's network should be accepted.
@@ -111,7 +111,7 @@ pub struct Served {
     pub authority: Vec<u8>,
 }
 
-impl Served {
+impl WebListenerState {
     /// The URL of the web interface for browsers on this machine.
     pub fn url(&self) -> Option<String> {
         let listen = self.listen?;
@@ -127,7 +127,7 @@ pub(crate) struct Browsers {
     links: Mutex<BTreeMap<[u8; 32], (String, Monotonic)>>,
     /// Sign-out times by session number.
     ended: Mutex<BTreeMap<[u8; 16], UnixMillis>>,
-    pub(crate) served: watch::Sender<Served>,
+    pub(crate) served: watch::Sender<WebListenerState>,
 }
 
 impl fmt::Debug for Browsers {
@@ -178,11 +178,11 @@ impl Browsers {
         let link = hex::encode(random_bytes::<16>());
         let mut links = lock(&self.links);
         links.retain(|_, (_, until)| *until > now);
-        if links.len() >= LINKS {
+        if links.len() >= MAX_LINKS {
             let first = links.iter().min_by_key(|(_, (_, until))| *until).map(|(hash, _)| *hash);
             first.and_then(|first| links.remove(&first));
         }
-        links.insert(link_hash(&link), (person.to_owned(), now + LINK));
+        links.insert(link_hash(&link), (person.to_owned(), now + LINK_LIFETIME));
         link
     }
 }
@@ -192,22 +192,26 @@ impl Api {
     ///
     /// # Errors
     /// As [`Self::who`], or `link_used` for a used or expired link.
-    pub async fn enter(&self, entry: &Entry, source: IpAddr) -> Result<Session, Stop> {
+    pub async fn open_session(
+        &self,
+        entry: &SignInCredentials,
+        source: IpAddr,
+    ) -> Result<Session, ExitError> {
         let who = match entry {
-            Entry::Link { link } => {
+            SignInCredentials::Link { link } => {
                 let found = lock(&self.browsers.links).remove(&link_hash(link));
                 let owner = found.filter(|(_, until)| *until > self.ward.now().mono);
                 let message =
                     "this sign-in link has expired or was already used; create a new one: gateway web";
                 let (person, _) = owner.ok_or_else(|| ErrorCode::LinkUsed.error(message))?;
-                Who::Owner(person)
+                Principal::Owner(person)
             }
-            Entry::Pin { name, pin } => {
-                let (by, source) = (Actor::stranger(source), Source::Browser(network_of(source)));
-                let member = self.member(&by, source, name, pin).await?;
-                Who::Member(member.name.clone(), pin_hash(&member))
+            SignInCredentials::Pin { name, pin } => {
+                let (by, source) = (Actor::anonymous(source), Source::Browser(network_of(source)));
+                let member = self.verify_pin(&by, source, name, pin).await?;
+                Principal::Member(member.name.clone(), pin_hash(&member))
             }
-            Entry::Token { token } => Who::Token(self.access(token)?.1),
+            SignInCredentials::Token { token } => Principal::Token(self.access(token)?.1),
         };
         let (now, key) = (self.ward.now().wall.0, self.ward.keyring().alert_key().verifying_key().to_bytes());
         Ok(Session { number: random_bytes(), who, seen: now, acted: now, is_program: false, key })
@@ -217,8 +221,11 @@ impl Api {
     ///
     /// # Errors
     /// `token_expired` if the token is invalid.
-    pub async fn enter_once(&self, token: &str, source: IpAddr) -> Result<Session, Stop> {
-        Ok(Session { is_program: true, ..self.enter(&Entry::Token { token: token.into() }, source).await? })
+    pub async fn authenticate_bearer(&self, token: &str, source: IpAddr) -> Result<Session, ExitError> {
+        Ok(Session {
+            is_program: true,
+            ..self.open_session(&SignInCredentials::Token { token: token.into() }, source).await?
+        })
     }
 
     /// Verifies a browser's signed session value and returns the session if it is still valid.
@@ -226,33 +233,35 @@ impl Api {
         let keyring = self.ward.keyring();
         let read = SessionKey::of(keyring.alert_key()).read(signed)?;
         let key = keyring.alert_key().verifying_key().to_bytes();
-        Some(Session { key, ..read }).filter(|session| self.is_good(session))
+        Some(Session { key, ..read }).filter(|session| self.is_session_valid(session))
     }
 
-    fn is_good(&self, session: &Session) -> bool {
-        let is_recent = self.ward.now().wall.since(UnixMillis(session.seen)) < REMEMBERED;
+    fn is_session_valid(&self, session: &Session) -> bool {
+        let is_recent = self.ward.now().wall.since(UnixMillis(session.seen)) < SESSION_LIFETIME;
         // Token sessions do not time out, because a wall display may be switched off overnight.
-        (is_recent || matches!(session.who, Who::Token(_)))
+        (is_recent || matches!(session.who, Principal::Token(_)))
             && !lock(&self.browsers.ended).contains_key(&session.number)
             && session.key == self.ward.keyring().alert_key().verifying_key().to_bytes()
     }
 
     /// Returns the session's user, if the session and its credentials are still valid.
-    pub fn visitor(&self, session: &Session, source: IpAddr) -> Option<Actor> {
+    pub fn session_actor(&self, session: &Session, source: IpAddr) -> Option<Actor> {
         let via = Via::Browser(source);
         match &session.who {
-            _ if !self.is_good(session) => None,
-            Who::Owner(person) => Some(Actor::owner(person, source)),
-            Who::Member(name, pin) => {
+            _ if !self.is_session_valid(session) => None,
+            Principal::Owner(person) => Some(Actor::owner(person, source)),
+            Principal::Member(name, pin) => {
                 let member = self.ward.personnel().member(name).filter(|member| pin_hash(member) == *pin)?;
                 Some(Actor::authenticated(&member.name, member.role, via))
             }
-            Who::Token(hash) => self.ward.personnel().access(hash).map(|access| token_actor(&access, via)),
+            Principal::Token(hash) => {
+                self.ward.personnel().access(hash).map(|access| token_actor(&access, via))
+            }
         }
     }
 
     /// Renews a session and returns the signed value for the browser to store.
-    pub fn remember(&self, session: &Session) -> Option<String> {
+    pub fn renew_session(&self, session: &Session) -> Option<String> {
         let keyring = self.ward.keyring();
         if session.is_program || session.key != keyring.alert_key().verifying_key().to_bytes() {
             return None;
@@ -261,11 +270,11 @@ impl Api {
     }
 
     /// Ends a session.
-    pub fn leave(&self, session: &Session) {
+    pub fn end_session(&self, session: &Session) {
         let now = self.ward.now().wall;
         let mut ended = lock(&self.browsers.ended);
-        ended.retain(|_, since| now.since(*since) < REMEMBERED);
-        if ended.len() < ENDED {
+        ended.retain(|_, since| now.since(*since) < SESSION_LIFETIME);
+        if ended.len() < MAX_ENDED_SESSIONS {
             ended.insert(session.number, now);
         }
     }
@@ -275,29 +284,29 @@ impl Api {
     /// # Errors
     /// As [`Self::carry_out`]; `not_here` if the operation is unavailable to browsers; `show_again` if the user must
     /// sign in again.
-    pub async fn carry_out_for(
+    pub async fn execute_for_session(
         &self,
         request: Request,
         session: &mut Session,
         source: IpAddr,
-    ) -> Result<Value, Stop> {
-        let by = self.visitor(session, source);
+    ) -> Result<Value, ExitError> {
+        let by = self.session_actor(session, source);
         let by = by.ok_or_else(|| ErrorCode::SignedOut.error("your session has ended; sign in again"))?;
         if !request.is_for_browsers() {
             return Err(
                 ErrorCode::NotHere.error("this operation is only available on the gateway's own machine")
             );
         }
-        let (is_change, now) = (!request.is_for_any_time(), self.ward.now().wall);
-        let is_alone = matches!(session.who, Who::Owner(_)) && self.ward.personnel().staff().is_empty();
-        let is_attended =
-            now.since(UnixMillis(session.acted)) < ATTENDED && !matches!(session.who, Who::Token(_));
+        let (is_change, now) = (!request.is_allowed_when_idle(), self.ward.now().wall);
+        let is_alone = matches!(session.who, Principal::Owner(_)) && self.ward.personnel().staff().is_empty();
+        let is_attended = now.since(UnixMillis(session.acted)) < IDLE_TIMEOUT
+            && !matches!(session.who, Principal::Token(_));
         // FHIR searches count as reads, so that a client with an administrator's token can fetch `AuditEvent`
         // resources.
         let is_change = is_change && !(session.is_program && matches!(request, Request::Fhir { .. }));
         // Tokens may manage keys, to allow unattended rotation. Other changes are refused, so that a wall display's
         // token cannot modify the ward.
-        if is_change && session.is_program && request.right() != Permission::Keys {
+        if is_change && session.is_program && request.permission() != Permission::Keys {
             let said = "over HTTPS a token can only read data and manage keys; for this operation add a login with name and pin";
             return Err(ErrorCode::ShowAgain.error(said));
         }
@@ -308,10 +317,10 @@ impl Api {
         // A staff member whom an alarm is calling may answer by name on any screen. That action, like any on an idle
         // screen, is not attributed to the signed-in user.
         let names_another = matches!(&request, Request::TakeAlarm { name: Some(name), .. } | Request::PassAlarm { name: Some(name), .. } if *name != by.to_string());
-        let is_somebody = is_attended || is_alone || matches!(session.who, Who::Token(_));
+        let is_somebody = is_attended || is_alone || matches!(session.who, Principal::Token(_));
         // Reads keep the signed-in user's identity, so the screen continues to show that user's patients.
-        let is_nameless = (names_another || !is_somebody) && request.right() != Permission::See;
-        let is_by_hand = request.is_by_hand();
+        let is_nameless = (names_another || !is_somebody) && request.permission() != Permission::See;
+        let is_by_hand = request.is_user_activity();
         let by = if is_nameless { Actor::screen(by.role(), source) } else { by };
         let done = self.carry_out(request, &by).await?;
         if is_by_hand {
@@ -330,13 +339,15 @@ impl Api {
         source: IpAddr,
         time: Duration,
         german: bool,
-    ) -> Result<String, Stop> {
-        let by = self.visitor(session, source);
+    ) -> Result<String, ExitError> {
+        let by = self.session_actor(session, source);
         let by = by.ok_or_else(|| ErrorCode::SignedOut.error("your session has ended; sign in again"))?;
         let span_ms = u64::try_from(time.as_millis()).unwrap_or_default();
         let since = UnixMillis(self.ward.now().wall.0.saturating_sub(span_ms));
-        self.allow(&Request::Handover { since_ms: since.0, german }, &by).await?;
-        let sees = |patient: &str| self.shows(patient, gateway_model::journal::Shown::Handover, &by);
+        self.authorise(&Request::Handover { since_ms: since.0, german }, &by).await?;
+        let sees = |patient: &str| {
+            self.check_and_audit_read(patient, gateway_model::journal::ViewedData::Handover, &by)
+        };
         Ok(handover::page(&self.ward, sees, since, Language::german_if(german), Style::Linked).await?)
     }
 
@@ -351,9 +362,9 @@ impl Api {
     }
 
     /// Recent journal events, newest first, limited to those that the caller could have seen live.
-    pub async fn lately(&self, count: u32, by: &Actor) -> Option<Value> {
+    pub async fn recent_events(&self, count: u32, by: &Actor) -> Option<Value> {
         let entries = self.ward.records().recent_events(count, |event| {
-            self.sees_happening(by, event) && event.for_nurses(ToString::to_string).is_some()
+            self.sees_event(by, event) && event.for_nurses(ToString::to_string).is_some()
         });
         serde_json::to_value(entries.await.ok()?).ok()
     }
@@ -363,7 +374,7 @@ impl Api {
     }
 
     /// This machine's host names and its configured public address.
-    pub fn reached_names(&self) -> Vec<String> {
+    pub fn host_names(&self) -> Vec<String> {
         let address = self.facts.address.as_deref();
         let address = address.map(|said| parse_address(said).unwrap_or_else(|_| format!("{said}:1")));
         let address =
@@ -379,69 +390,71 @@ impl Api {
     }
 
     /// The web server's address, and whether it should accept browsers from the network.
-    pub const fn served(&self) -> &watch::Sender<Served> {
+    pub const fn web_listener(&self) -> &watch::Sender<WebListenerState> {
         &self.browsers.served
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use gateway_model::view::PagesView;
+    use gateway_model::view::WebInterfaceView;
     use serde_json::json;
 
     use super::*;
     use crate::fixtures::api;
 
-    const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
     async fn ask(api: &Api, session: &mut Session, request: Value) -> Result<Value, String> {
         let request: Request = serde_json::from_value(request).unwrap();
-        let done = api.carry_out_for(request, session, HERE).await;
+        let done = api.execute_for_session(request, session, LOOPBACK).await;
         done.map_err(|stop| stop.code().unwrap_or_default().to_owned())
     }
 
-    async fn staffed(api: &Api) -> Session {
+    async fn sign_in_with_staff(api: &Api) -> Session {
         for name in ["Ann", "Ben", "Cleo"] {
             let request = json!({ "verb": "add_staff", "name": name, "role": "nurse", "pin": "4071" });
             let request = serde_json::from_value(request).unwrap();
             api.carry_out(request, &Actor::program("a test")).await.unwrap();
         }
-        let entry = Entry::Pin { name: "ann".into(), pin: "4071".into() };
-        api.enter(&entry, HERE).await.unwrap()
+        let entry = SignInCredentials::Pin { name: "ann".into(), pin: "4071".into() };
+        api.open_session(&entry, LOOPBACK).await.unwrap()
     }
 
     #[tokio::test]
     async fn session_survives_restart_and_ends_on_pin_change() {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
-        let session = staffed(&api).await;
-        let kept = api.remember(&session).unwrap();
+        let session = sign_in_with_staff(&api).await;
+        let kept = api.renew_session(&session).unwrap();
         let again = SessionKey::of(&api.ward.identity().alerts);
         assert!(again.read::<Session>(&kept).is_some());
         for bad in [&kept[2..], &kept[..kept.len() - 2], "", "00.00", &kept.replacen('0', "1", 1)] {
             assert!(again.read::<Session>(bad).is_none(), "{bad}");
         }
-        assert_eq!(api.visitor(&session, HERE).map(|by| by.to_string()).as_deref(), Some("Ann"));
+        assert_eq!(api.session_actor(&session, LOOPBACK).map(|by| by.to_string()).as_deref(), Some("Ann"));
         let renew =
             serde_json::from_value(json!({ "verb": "change_pin", "name": "Ann", "pin": "5082" })).unwrap();
         api.carry_out(renew, &Actor::program("a test")).await.unwrap();
-        assert!(api.visitor(&session, HERE).is_none());
-        let old = Session { seen: session.seen - 12 * 3_600_000, ..staffed_again(&api).await };
+        assert!(api.session_actor(&session, LOOPBACK).is_none());
+        let old = Session { seen: session.seen - 12 * 3_600_000, ..sign_in_with_new_pin(&api).await };
         assert!(
             api.session(&again.sign(&old).unwrap()).is_none(),
             "a session expires after 12 hours without use"
         );
     }
 
-    async fn staffed_again(api: &Api) -> Session {
-        api.enter(&Entry::Pin { name: "Ann".into(), pin: "5082".into() }, HERE).await.unwrap()
+    async fn sign_in_with_new_pin(api: &Api) -> Session {
+        api.open_session(&SignInCredentials::Pin { name: "Ann".into(), pin: "5082".into() }, LOOPBACK)
+            .await
+            .unwrap()
     }
 
     #[tokio::test]
     async fn idle_screen_allows_only_reads_and_alarm_responses() {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
-        let mut session = staffed(&api).await;
+        let mut session = sign_in_with_staff(&api).await;
         let admit = || json!({ "verb": "admit", "person": { "name": "A" } });
         assert!(ask(&api, &mut session, admit()).await.is_ok());
         session.acted -= 15 * 60_000;
@@ -452,12 +465,14 @@ mod tests {
             api.carry_out(duty, &Actor::program("a test")).await.unwrap();
         }
         let call = protocol::help::Help { is_needed: true, ms_ago: 0 };
-        api.ward.monitoring().take_help(&"P001".parse().unwrap(), call);
+        api.ward.monitoring().handle_help(&"P001".parse().unwrap(), call);
         let take = |name| json!({ "verb": "take_alarm", "alarm": 1, "name": name });
         assert_eq!(ask(&api, &mut session, take("Cleo")).await, Err("pin_needed".into()));
         // The alarm is not calling Cleo, so she needs her PIN: anyone could be using her idle session.
-        let mut theirs =
-            api.enter(&Entry::Pin { name: "Cleo".into(), pin: "4071".into() }, HERE).await.unwrap();
+        let mut theirs = api
+            .open_session(&SignInCredentials::Pin { name: "Cleo".into(), pin: "4071".into() }, LOOPBACK)
+            .await
+            .unwrap();
         theirs.acted -= 15 * 60_000;
         assert_eq!(ask(&api, &mut theirs, take("Cleo")).await, Err("pin_needed".into()));
         // The alarm is calling Ann, so she can accept it on Cleo's screen.
@@ -472,12 +487,13 @@ mod tests {
         let owner = Actor::program("root");
         let off = api.carry_out(web(), &owner).await.unwrap_err();
         assert_eq!(off.code(), Some("web_off"));
-        api.served().send_modify(|served| served.listen = Some("127.0.0.1:8443".parse().unwrap()));
-        let pages: PagesView = serde_json::from_value(api.carry_out(web(), &owner).await.unwrap()).unwrap();
+        api.web_listener().send_modify(|served| served.listen = Some("127.0.0.1:8443".parse().unwrap()));
+        let pages: WebInterfaceView =
+            serde_json::from_value(api.carry_out(web(), &owner).await.unwrap()).unwrap();
         let link = pages.link.unwrap().split_once('#').unwrap().1.to_owned();
-        let entry = Entry::Link { link };
-        let mut session = api.enter(&entry, HERE).await.unwrap();
-        assert_eq!(api.enter(&entry, HERE).await.unwrap_err().code(), Some("link_used"));
+        let entry = SignInCredentials::Link { link };
+        let mut session = api.open_session(&entry, LOOPBACK).await.unwrap();
+        assert_eq!(api.open_session(&entry, LOOPBACK).await.unwrap_err().code(), Some("link_used"));
         assert_eq!(
             ask(&api, &mut session, json!({ "verb": "web", "link": true })).await,
             Err("not_here".into())

@@ -12,19 +12,19 @@ use gateway_model::{
     view::{ChannelKind, ChannelView},
 };
 use gateway_store::staff::Member;
-use host::{entropy::random_bytes, exit::Stop, lock};
+use host::{entropy::random_bytes, exit::ExitError, lock};
 use protocol::time::{Monotonic, UnixMillis};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::Api;
 
 /// Lifetime of a chat sign-in code.
-pub(crate) const CODE_LIFE: Duration = Duration::from_secs(600);
+pub(crate) const CHAT_CODE_LIFETIME: Duration = Duration::from_secs(600);
 /// The code alphabet: five bits per character, without look-alike characters.
 const LETTERS: &[u8; 32] = b"ABCDEFGHJKLMNPQRSTUVWXYZ23456789";
 
 /// A request to test a notification channel, with the sender for its result.
-pub type Trial = (ChannelView, oneshot::Sender<Result<String, String>>);
+pub type ChannelTestRequest = (ChannelView, oneshot::Sender<Result<String, String>>);
 
 /// Chat sign-in state. Codes are held in memory, so a restart invalidates them.
 #[derive(Debug, Default)]
@@ -32,7 +32,7 @@ pub struct Chats {
     /// Pending sign-in codes by staff member, at most one each.
     codes: Mutex<BTreeMap<String, Code>>,
     pub bot_name: OnceLock<String>,
-    pub trials: OnceLock<mpsc::Sender<Trial>>,
+    pub trials: OnceLock<mpsc::Sender<ChannelTestRequest>>,
 }
 
 #[derive(Debug)]
@@ -47,7 +47,7 @@ struct Code {
 impl Chats {
     /// Creates a member's sign-in code, which replaces their previous one.
     pub(crate) fn issue_code(&self, member: &Member, names: bool, made: Monotonic) -> String {
-        let code = [drawn::<4>(), drawn::<4>(), drawn::<4>()].join("-");
+        let code = [random_letters::<4>(), random_letters::<4>(), random_letters::<4>()].join("-");
         let issued = Code { hash: code_hash(&code), made, member_since: member.added, names };
         lock(&self.codes).insert(member.name.clone(), issued);
         code
@@ -61,7 +61,7 @@ impl Chats {
 
 impl Api {
     /// Returns the staff member linked to a Telegram chat, and whether the chat may receive patient names.
-    pub fn in_chat(&self, chat: i64) -> Option<(Actor, bool)> {
+    pub fn chat_actor(&self, chat: i64) -> Option<(Actor, bool)> {
         let address = chat.to_string();
         let mut contacts = self.ward.notifications().contacts().into_iter();
         let contact =
@@ -74,10 +74,10 @@ impl Api {
     ///
     /// # Errors
     /// If the channel cannot be stored.
-    pub async fn sign_in(&self, chat: i64, typed: &str) -> Result<Option<Actor>, Stop> {
+    pub async fn sign_in(&self, chat: i64, typed: &str) -> Result<Option<Actor>, ExitError> {
         let (hash, now) = (code_hash(typed), self.ward.now().mono);
         let found = lock(&self.chats.codes).extract_if(.., |_, code| code.hash == hash).next();
-        let Some((name, code)) = found.filter(|(_, code)| now.since(code.made) < CODE_LIFE) else {
+        let Some((name, code)) = found.filter(|(_, code)| now.since(code.made) < CHAT_CODE_LIFETIME) else {
             return Ok(None);
         };
         let member = self.ward.personnel().member(&name);
@@ -91,7 +91,7 @@ impl Api {
     }
 }
 
-pub(crate) fn drawn<const N: usize>() -> String {
+pub(crate) fn random_letters<const N: usize>() -> String {
     let bytes = random_bytes::<N>();
     bytes.iter().filter_map(|byte| LETTERS.get(usize::from(byte % 32))).copied().map(char::from).collect()
 }

@@ -1,13 +1,13 @@
 //! FHIR search. The request names its patient, so permissions and patient access are checked before this code runs.
 
-use gateway_model::{actor::Actor, arguments::Kind, errors::usage, journal::Shown, view::FhirPage};
+use gateway_model::{actor::Actor, arguments::Kind, errors::usage, journal::ViewedData, view::FhirPage};
 use gateway_reports::{
-    fhir::{id::Place, query::Query},
+    fhir::{id::ResourceKey, query::Query},
     search,
 };
 use gateway_store::StoreError;
 use gateway_ward::pairing::PeopleError;
-use host::exit::Stop;
+use host::exit::ExitError;
 use serde_json::Value;
 
 use crate::Api;
@@ -19,23 +19,23 @@ pub(crate) async fn search(
     patient: Option<String>,
     parameters: &[(String, String)],
     by: &Actor,
-) -> Result<FhirPage, Stop> {
+) -> Result<FhirPage, ExitError> {
     let query = Query::read(kind, parameters).map_err(usage)?;
     let is_page = |page: &str| match kind {
-        Kind::Observation | Kind::Communication => Place::read(page).is_some(),
+        Kind::Observation | Kind::Communication => ResourceKey::read(page).is_some(),
         Kind::AuditEvent => page.parse::<u64>().is_ok(),
         Kind::Patient | Kind::Device => true,
     };
     if !query.page.as_deref().is_none_or(is_page) {
         return Err(usage("_page is not valid for this search; follow the next link unchanged"));
     }
-    let (store, failed) = (api.ward.store(), |error: StoreError| Stop::from(PeopleError::from(error)));
-    let patient = api.named_if_any(patient).await?;
+    let (store, failed) = (api.ward.store(), |error: StoreError| ExitError::from(PeopleError::from(error)));
+    let patient = api.resolve_optional_patient(patient).await?;
     // Audit events stay searchable after a patient is erased.
     if let Some(patient) = patient.clone().filter(|_| kind != Kind::AuditEvent) {
         let id = patient.clone();
         let known = store.list(move |view| view.refuse_if_erased(&id).and_then(|()| view.person(&id)));
-        known.await.map_err(failed)?.ok_or_else(|| Stop::from(PeopleError::NoPatient(patient)))?;
+        known.await.map_err(failed)?.ok_or_else(|| ExitError::from(PeopleError::NoPatient(patient)))?;
     }
     if query.span.is_empty() || query.count == 0 {
         return Ok(FhirPage::default());
@@ -45,7 +45,7 @@ pub(crate) async fn search(
         (Kind::Patient | Kind::Device, patient) => {
             let list = if kind == Kind::Patient { search::patients } else { search::devices };
             let listed = store.list(move |view| list(view, patient.as_ref(), &asked)).await;
-            listed.map(|listed| listed.seen(&query, |whose| api.may_copy(by, whose)))
+            listed.map(|listed| listed.seen(&query, |whose| api.may_export(by, whose)))
         }
         (Kind::AuditEvent, patient) => {
             api.ward.await_journal().await;
@@ -65,7 +65,7 @@ pub(crate) async fn search(
     // Each `Patient` resource includes a name and birth date, so journal a read for each.
     for one in found.resources.iter().filter(|_| kind == Kind::Patient) {
         let id = one.pointer("/identifier/0/value").and_then(Value::as_str);
-        api.shows(id.unwrap_or_default(), Shown::Details, by);
+        api.check_and_audit_read(id.unwrap_or_default(), ViewedData::Details, by);
     }
     Ok(found)
 }

@@ -3,14 +3,14 @@
 
 use std::{path::Path, sync::Arc};
 
-use gateway_model::{limits::Limits, settings::Facts, storage::Unrecorded};
+use gateway_model::{limits::Limits, settings::GatewayInfo, storage::Unrecorded};
 use gateway_replication::backup::Backup;
 use gateway_ward::fixtures::ward;
 
 use crate::Api;
 
 pub async fn api(folder: &Path) -> Api {
-    let facts = Facts {
+    let facts = GatewayInfo {
         patients: "127.0.0.1:1".parse().unwrap(),
         wearables: "127.0.0.1:2".parse().unwrap(),
         metrics: None,

@@ -29,14 +29,14 @@ use gateway_model::{
     exit,
     limits::Limits,
     request::Request,
-    settings::Facts,
-    text::replaced,
+    settings::GatewayInfo,
+    text::superseded_warning,
     view::JobView,
 };
 use gateway_replication::backup::Backup;
 use gateway_store::StoreError;
 use gateway_ward::Ward;
-use host::{Boxed, exit::Stop};
+use host::{Boxed, exit::ExitError};
 use protocol::id::{DeviceId, PatientId};
 use serde::Serialize;
 use serde_json::Value;
@@ -44,17 +44,17 @@ use tokio::sync::watch;
 
 use self::{
     browser::Browsers,
-    login::{Attempts, Proved},
+    login::{Attempts, VerifiedLogins},
     snapshot::Snapshots,
 };
 pub use self::{
-    browser::{Entry, Served, Session},
+    browser::{Session, SignInCredentials, WebListenerState},
     snapshot::Values,
     viewer::Viewer,
 };
 
 /// Maximum number of journal rows or past alarms in one response.
-pub const MOST_ROWS: u32 = 10_000;
+pub const MAX_LISTED_ROWS: u32 = 10_000;
 /// Maximum length of a stream reader's name, in bytes.
 const MAX_READER: usize = 64;
 /// The longest wait that a caller can request for new rows, a delivery or a backup.
@@ -67,16 +67,16 @@ type Simulator = fn(&Actor) -> Boxed<'_, anyhow::Result<JobView>>;
 #[derive(Debug)]
 pub struct Api {
     pub ward: Arc<Ward>,
-    facts: Facts,
+    facts: GatewayInfo,
     limits: Limits,
     backup: Arc<Backup>,
     primary: Arc<gateway_replication::Primary>,
     simulator: Option<Simulator>,
     pictures: Snapshots,
     tries: tokio::sync::Mutex<Attempts>,
-    proved: Proved,
+    proved: VerifiedLogins,
     browsers: Browsers,
-    old_peer: Option<jwt::OldPeer>,
+    old_peer: Option<jwt::Hs256Secret>,
     exports: handlers::exports::Exports,
     pub chats: channels::Chats,
     station: Arc<Station>,
@@ -87,7 +87,7 @@ pub struct Api {
 impl Api {
     pub fn new(
         ward: Arc<Ward>,
-        facts: Facts,
+        facts: GatewayInfo,
         limits: Limits,
         backup: Arc<Backup>,
         primary: Arc<gateway_replication::Primary>,
@@ -104,7 +104,7 @@ impl Api {
             simulator: None,
             pictures: Snapshots::new(),
             tries: tokio::sync::Mutex::default(),
-            proved: Proved::default(),
+            proved: VerifiedLogins::default(),
             browsers: Browsers::default(),
             chats: channels::Chats::default(),
             stopping: watch::Sender::new(None),
@@ -120,13 +120,13 @@ impl Api {
         self.stopping.subscribe()
     }
 
-    async fn named(&self, typed: &str) -> Result<PatientId, Stop> {
+    async fn resolve_patient(&self, typed: &str) -> Result<PatientId, ExitError> {
         Ok(self.ward.admissions().named(typed).await?)
     }
 
-    async fn named_if_any(&self, typed: Option<String>) -> Result<Option<PatientId>, Stop> {
+    async fn resolve_optional_patient(&self, typed: Option<String>) -> Result<Option<PatientId>, ExitError> {
         match typed {
-            Some(typed) => self.named(&typed).await.map(Some),
+            Some(typed) => self.resolve_patient(&typed).await.map(Some),
             None => Ok(None),
         }
     }
@@ -134,38 +134,40 @@ impl Api {
     /// Authorises and executes a request.
     ///
     /// # Errors
-    /// A [`Stop`] with a machine-readable code and a message.
-    pub fn carry_out<'a>(&'a self, request: Request, by: &'a Actor) -> Boxed<'a, Result<Value, Stop>> {
-        Box::pin(self.answer(request, by))
+    /// A [`ExitError`] with a machine-readable code and a message.
+    pub fn carry_out<'a>(&'a self, request: Request, by: &'a Actor) -> Boxed<'a, Result<Value, ExitError>> {
+        Box::pin(self.authorise_and_dispatch(request, by))
     }
 
-    async fn answer(&self, request: Request, by: &Actor) -> Result<Value, Stop> {
-        if let Err(refusal) = self.allow(&request, by).await {
+    async fn authorise_and_dispatch(&self, request: Request, by: &Actor) -> Result<Value, ExitError> {
+        if let Err(refusal) = self.authorise(&request, by).await {
             if request.is_provisioning() {
-                self.station.note_refusal(&refusal, by);
+                self.station.record_refusal(&refusal, by);
             }
-            self.note_refusal(&request, by).await;
+            self.audit_denial(&request, by).await;
             return Err(refusal);
         }
-        if self.facts.is_only_shown && !request.right().only_reads() {
+        if self.facts.is_only_shown && !request.permission().only_reads() {
             let said = "this is a read-only view of a backup; nothing can be changed";
             return Err(ErrorCode::OnlyShown.error(said));
         }
         // Clients have left a superseded primary, so its changes and messages would never reach them.
         if let Some(since) = self.ward.failover().replaced_since()
-            && request.right().is_lost_in_an_old_copy()
+            && request.permission().needs_current_primary()
             && !matches!(request, Request::Offers { .. } | Request::Tokens {})
         {
-            return Err(ErrorCode::OldCopy.error(format!("not done: {}", replaced(&rfc3339(since)))));
+            return Err(
+                ErrorCode::OldCopy.error(format!("not done: {}", superseded_warning(&rfc3339(since))))
+            );
         }
-        let shown = request.shows(by, self.ward.now().wall);
+        let shown = request.audited_read(by, self.ward.now().wall);
         let answer = request.dispatch(self, by).await?;
-        self.has_shown(shown, by).await;
+        self.audit_read(shown, by).await;
         Ok(answer)
     }
 
     /// Whether this is the UUID of a legacy device.
-    pub fn is_old_device(&self, id: &str) -> bool {
+    pub fn is_legacy_device(&self, id: &str) -> bool {
         id.parse::<DeviceId>().is_ok_and(|id| self.ward.legacy().watch_legacy().borrow().contains_key(&id))
     }
 
@@ -194,11 +196,11 @@ impl Api {
     }
 }
 
-fn value(from: &impl Serialize) -> Result<Value, Stop> {
+fn value(from: &impl Serialize) -> Result<Value, ExitError> {
     serde_json::to_value(from).map_err(exit::failed)
 }
 
-fn maker_key(text: &str) -> Result<VerifyingKey, Stop> {
+fn parse_manufacturer_key(text: &str) -> Result<VerifyingKey, ExitError> {
     let mut bytes = [0; 32];
     hex::decode_to_slice(text, &mut bytes)
         .map_err(|_| usage("a manufacturer's public key must have 64 hexadecimal digits"))?;

@@ -16,24 +16,24 @@ use gateway_model::{
     journal::{JournalEvent, StaffStep},
     pin,
 };
-use gateway_store::staff::{Access, Member, key, token_name};
-use host::{entropy::random_bytes, exit::Stop, lock};
+use gateway_store::staff::{ApiToken, Member, key, token_name};
+use host::{entropy::random_bytes, exit::ExitError, lock};
 use protocol::time::{Monotonic, Readable};
 use tokio::{net::unix::UCred, task::spawn_blocking};
 
 use crate::Api;
 
 /// Number of wrong PINs from one source that locks an account for that source.
-const TRIES: u8 = 5;
+const MAX_ATTEMPTS: u8 = 5;
 /// Limits on wrong PINs from browsers: per account across all addresses, and (below) per address across all accounts.
-const OF_ACCOUNT: u32 = 25;
-const OF_ADDRESS: u32 = 100;
+const MAX_FAILURES_PER_ACCOUNT: u32 = 25;
+const MAX_FAILURES_PER_ADDRESS: u32 = 100;
 /// Duration of a lockout.
-const LOCKED: Duration = Duration::from_secs(15 * 60);
+const LOCKOUT: Duration = Duration::from_secs(15 * 60);
 /// Maximum number of account and source pairs that are tracked.
-const MOST: usize = 1_000;
+const MAX_TRACKED: usize = 1_000;
 /// Prefix of every access token, so that a leaked token is easy to recognise.
-const TOKEN: &str = "vitalward_";
+const TOKEN_PREFIX: &str = "vitalward_";
 
 /// The origin of a sign-in attempt. Wrong PINs lock an account for that origin only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,52 +57,54 @@ impl Attempts {
     /// # Errors
     /// The remaining lockout time, if the account is locked for this source.
     fn begin(&mut self, account: &Account, now: Monotonic) -> Result<(), Duration> {
-        self.0.retain(|_, (_, last)| now.since(*last) < LOCKED);
+        self.0.retain(|_, (_, last)| now.since(*last) < LOCKOUT);
         let (_, name, source) = account;
         if matches!(source, Source::Browser(_)) {
             let wrong = |is: &dyn Fn(&Account) -> bool| -> u32 {
                 self.0.iter().filter(|(tried, _)| is(tried)).map(|(_, (wrong, _))| u32::from(*wrong)).sum()
             };
             let everywhere = wrong(&|(_, tried, from)| tried == name && matches!(from, Source::Browser(_)));
-            if everywhere >= OF_ACCOUNT || wrong(&|(_, _, from)| from == source) >= OF_ADDRESS {
-                return Err(LOCKED);
+            if everywhere >= MAX_FAILURES_PER_ACCOUNT
+                || wrong(&|(_, _, from)| from == source) >= MAX_FAILURES_PER_ADDRESS
+            {
+                return Err(LOCKOUT);
             }
         }
-        if self.0.len() >= MOST && !self.0.contains_key(account) {
+        if self.0.len() >= MAX_TRACKED && !self.0.contains_key(account) {
             // Evict unknown names first, so that a flood of them cannot reset the counts of real accounts.
             let oldest = self.0.iter().min_by_key(|((is_known, ..), (_, last))| (*is_known, *last));
             let oldest = oldest.map(|(account, _)| account.clone());
             oldest.and_then(|oldest| self.0.remove(&oldest));
         }
         let (wrong, last) = self.0.entry(account.clone()).or_insert((0, now));
-        if *wrong >= TRIES {
-            return Err(LOCKED.saturating_sub(now.since(*last)));
+        if *wrong >= MAX_ATTEMPTS {
+            return Err(LOCKOUT.saturating_sub(now.since(*last)));
         }
         (*wrong, *last) = (*wrong + 1, now);
         Ok(())
     }
 
     /// Clears an account's failed attempts after its PIN was changed.
-    pub(crate) fn forgive(&mut self, name: &str) {
+    pub(crate) fn reset(&mut self, name: &str) {
         self.0.retain(|(_, account, _), _| *account != key(name));
     }
 
     /// Number of attempts left before the account is locked.
     fn left(&self, account: &Account) -> u8 {
-        TRIES - self.0.get(account).map_or(0, |(wrong, _)| *wrong)
+        MAX_ATTEMPTS - self.0.get(account).map_or(0, |(wrong, _)| *wrong)
     }
 }
 
 /// Which processes have presented which staff members' PINs, newest first.
 #[derive(Debug, Default)]
-pub(crate) struct Proved(Mutex<VecDeque<(Via, String)>>);
+pub(crate) struct VerifiedLogins(Mutex<VecDeque<(Via, String)>>);
 
-impl Proved {
-    fn keep(&self, via: Via, name: &str) {
+impl VerifiedLogins {
+    fn insert(&self, via: Via, name: &str) {
         let (mut all, new) = (lock(&self.0), (via, key(name)));
         all.retain(|known| *known != new);
         all.push_front(new);
-        all.truncate(MOST);
+        all.truncate(MAX_TRACKED);
     }
 
     fn has(&self, via: Via, name: &str) -> bool {
@@ -114,7 +116,7 @@ impl Api {
     /// Identifies the user of a console that reports a signed-in name. The name is accepted if that process presented
     /// the member's PIN earlier; otherwise the caller is the owner. This never checks a PIN or fails, so PIN guessing
     /// and lockouts cannot delay an emergency broadcast.
-    pub(crate) fn at_terminal(&self, caller: &UCred, name: &str) -> Actor {
+    pub(crate) fn console_actor(&self, caller: &UCred, name: &str) -> Actor {
         match self.ward.personnel().member(name).filter(|member| self.proved.has(via(caller), &member.name)) {
             Some(member) => Actor::at_terminal(&member.name, member.role, caller),
             None => Actor::process(caller),
@@ -125,22 +127,22 @@ impl Api {
     /// only user who can connect.
     ///
     /// # Errors
-    /// A [`Stop`] coded `wrong_pin`, `locked`, `no_such_staff` or `token_expired`.
-    pub async fn who(&self, caller: &UCred, login: Option<&Login>) -> Result<Actor, Stop> {
+    /// A [`ExitError`] coded `wrong_pin`, `locked`, `no_such_staff` or `token_expired`.
+    pub async fn who(&self, caller: &UCred, login: Option<&Login>) -> Result<Actor, ExitError> {
         match login {
             None => Ok(Actor::process(caller)),
             Some(Login::Token { token }) => Ok(token_actor(&self.access(token)?.0, via(caller))),
             Some(Login::Pin { name, pin }) => {
                 let member =
-                    self.member(&Actor::process(caller), Source::User(caller.uid()), name, pin).await?;
-                self.proved.keep(via(caller), &member.name);
+                    self.verify_pin(&Actor::process(caller), Source::User(caller.uid()), name, pin).await?;
+                self.proved.insert(via(caller), &member.name);
                 Ok(Actor::authenticated(&member.name, member.role, via(caller)))
             }
         }
     }
 
     /// Looks up an access token, and returns its access rights and its hash.
-    pub(crate) fn access(&self, token: &str) -> Result<(Access, [u8; 32]), Stop> {
+    pub(crate) fn access(&self, token: &str) -> Result<(ApiToken, [u8; 32]), ExitError> {
         let hash = token_hash(token.trim());
         let access = self.ward.personnel().access(&hash).ok_or_else(|| {
             let said = "this token is expired, revoked or mistyped; create a new one: gateway token create --role ROLE --expires 30d";
@@ -150,13 +152,13 @@ impl Api {
     }
 
     /// Verifies a staff member's PIN. If the attempt locks the account, the journal names `by` as the cause.
-    pub(crate) async fn member(
+    pub(crate) async fn verify_pin(
         &self,
         by: &Actor,
         source: Source,
         name: &str,
         pin: &str,
-    ) -> Result<Member, Stop> {
+    ) -> Result<Member, ExitError> {
         // Verify one PIN at a time, so that parallel guesses gain no extra attempts and use no extra memory.
         let mut tries = self.tries.lock().await;
         let member = self.ward.personnel().member(name);
@@ -164,7 +166,8 @@ impl Api {
         tries.begin(&account, self.ward.now().mono).map_err(|left| locked(name, left))?;
         let kept = member.as_ref().and_then(|member| member.pin.clone());
         let typed = pin.to_owned();
-        let is_right = spawn_blocking(move || pin::is_right(&typed, kept.as_ref())).await.unwrap_or(false);
+        let is_right =
+            spawn_blocking(move || pin::matches_hash(&typed, kept.as_ref())).await.unwrap_or(false);
         let member = match member {
             Some(member) if is_right => {
                 tries.0.remove(&account);
@@ -181,14 +184,14 @@ impl Api {
             0 => {
                 if let Some(Member { name: who, .. }) = member {
                     let by = by.clone();
-                    self.ward.happened(JournalEvent::Staff { step: StaffStep::Locked {}, who, by });
+                    self.ward.log_event(JournalEvent::Staff { step: StaffStep::Locked {}, who, by });
                 }
-                Err(locked(name, LOCKED))
+                Err(locked(name, LOCKOUT))
             }
             left => {
                 let said = format!(
                     "wrong PIN for {name} (tries left: {left}, then the account is locked here for {}). Try again, or ask an administrator to reset the PIN: gateway staff pin {name:?}",
-                    Readable(LOCKED)
+                    Readable(LOCKOUT)
                 );
                 Err(ErrorCode::WrongPin.error(said))
             }
@@ -196,7 +199,7 @@ impl Api {
     }
 }
 
-fn locked(name: &str, left: Duration) -> Stop {
+fn locked(name: &str, left: Duration) -> ExitError {
     let said = format!(
         "too many wrong PINs for {name} from here; wait {}, or ask an administrator to reset the PIN: gateway staff pin {name:?}",
         Readable(left)
@@ -206,12 +209,12 @@ fn locked(name: &str, left: Duration) -> Stop {
 
 /// Generates an access token and the hash to store for it.
 pub(crate) fn new_token() -> (String, [u8; 32]) {
-    let token = TOKEN.to_owned() + &hex::encode(random_bytes::<32>());
+    let token = TOKEN_PREFIX.to_owned() + &hex::encode(random_bytes::<32>());
     let hash = token_hash(&token);
     (token, hash)
 }
 
-pub(crate) fn token_actor(access: &Access, via: Via) -> Actor {
+pub(crate) fn token_actor(access: &ApiToken, via: Via) -> Actor {
     Actor::authenticated(&token_name(access), access.role, via)
 }
 
@@ -229,7 +232,7 @@ mod tests {
         request::Request,
         view::{MemberView, TokenView},
     };
-    use host::control::{Caller, ControlSocket};
+    use host::control::{ControlClient, ControlSocket};
     use tokio::net::UnixStream;
 
     use super::*;
@@ -268,11 +271,11 @@ mod tests {
         add(&api, "Nurse B", Role::Nurse).await;
         let by = api.who(&caller(), Some(&pin("nurse a", PIN))).await.unwrap();
         assert_eq!((by.to_string().as_str(), by.role()), ("Nurse A", Role::Nurse));
-        for _ in 1..TRIES {
+        for _ in 1..MAX_ATTEMPTS {
             assert_eq!(code(&api, &pin("Nurse A", "4072")).await.as_deref(), Some("wrong_pin"));
         }
         assert_eq!(code(&api, &pin("Nurse A", PIN)).await, None, "the correct PIN resets the count");
-        for _ in 1..TRIES {
+        for _ in 1..MAX_ATTEMPTS {
             assert_eq!(code(&api, &pin("Nurse A", "4072")).await.as_deref(), Some("wrong_pin"));
         }
         assert_eq!(code(&api, &pin("NURSE A", "")).await.as_deref(), Some("locked"));
@@ -297,14 +300,14 @@ mod tests {
         for second in 0..5 {
             tries.begin(&here, at(second)).unwrap();
         }
-        assert_eq!(tries.begin(&here, at(64)), Err(LOCKED - Duration::from_secs(60)));
+        assert_eq!(tries.begin(&here, at(64)), Err(LOCKOUT - Duration::from_secs(60)));
         assert!(tries.begin(&elsewhere, at(64)).is_ok());
         assert!(tries.begin(&here, at(903)).is_err() && tries.begin(&here, at(904)).is_ok());
         assert_eq!(tries.left(&here), 4);
         for source in 0..2_000 {
             tries.begin(&of("b", Source::User(source)), at(905)).unwrap();
         }
-        assert_eq!(tries.0.len(), MOST);
+        assert_eq!(tries.0.len(), MAX_TRACKED);
         // Attempts from many browsers add up, and a flood of unknown names does not reset a real account's count.
         let mut tries = Attempts::default();
         let browser = |last: u8| Source::Browser([192, 0, 2, last].into());
@@ -401,7 +404,7 @@ mod tests {
         assert_eq!(stop.code(), Some("not_allowed"));
 
         // Send raw JSON lines, as a script would.
-        let mut caller = Caller::connect("gateway", folder.path()).await.unwrap();
+        let mut caller = ControlClient::connect("gateway", folder.path()).await.unwrap();
         let mut refused = async |line: &str| {
             let line: serde_json::Value = serde_json::from_str(line).unwrap();
             caller.request::<serde_json::Value>(&line).await.err().map(|stop| stop.to_string())
@@ -441,7 +444,7 @@ mod tests {
         };
         assert_eq!(admitted_by().await[1], "owner", "a name without a verified PIN is ignored");
         assert_eq!(code(&api, &pin("Cleo", PIN)).await, None);
-        for _ in 0..TRIES {
+        for _ in 0..MAX_ATTEMPTS {
             code(&api, &pin("Cleo", "4072")).await;
         }
         let guessing = api.tries.lock().await;

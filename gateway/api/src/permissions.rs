@@ -4,10 +4,10 @@
 use gateway_model::{
     actor::{Actor, Role},
     errors::ErrorCode,
-    permission::Whose,
+    permission::DutyRelation,
     request::{Request, Scope},
 };
-use host::exit::Stop;
+use host::exit::ExitError;
 
 use crate::Api;
 
@@ -15,30 +15,30 @@ impl Api {
     /// Checks that the caller may make this request. The owner may do everything.
     ///
     /// # Errors
-    /// A [`Stop`] coded `not_allowed` that names the permitted roles, or `no_access` if the caller has no access to the
+    /// A [`ExitError`] coded `not_allowed` that names the permitted roles, or `no_access` if the caller has no access to the
     /// patient.
-    pub(crate) async fn allow(&self, request: &Request, by: &Actor) -> Result<(), Stop> {
-        let (role, right) = (by.role(), request.right());
+    pub(crate) async fn authorise(&self, request: &Request, by: &Actor) -> Result<(), ExitError> {
+        let (role, right) = (by.role(), request.permission());
         if role == Role::Owner {
             return Ok(());
         }
-        if !role.may(right, Whose::Own) {
-            let who = Role::OF_STAFF.iter().filter(|role| role.may(right, Whose::Own));
+        if !role.may(right, DutyRelation::Own) {
+            let who = Role::OF_STAFF.iter().filter(|role| role.may(right, DutyRelation::Own));
             let who = who.map(ToString::to_string).collect::<Vec<_>>().join(" or ");
             let said = format!("not done: {by} has the role {role}, and this may only be done by: {who}");
             return Err(ErrorCode::NotAllowed.error(said));
         }
         let patient = match request.policy().scope {
             Scope::Ward => None,
-            Scope::Patient(patient) => Some(self.named(patient).await?),
-            Scope::Alarm(alarm) => self.ward.grants().whose_alarm(alarm),
+            Scope::Patient(patient) => Some(self.resolve_patient(patient).await?),
+            Scope::Alarm(alarm) => self.ward.grants().patient_of_alarm(alarm),
             Scope::Client { kind, name } => match kind.parse() {
                 Ok(kind) => self.ward.pairing().owner_of(kind, name).await,
                 Err(_) => None,
             },
         };
-        patient.iter().try_for_each(|patient| self.allow_for(patient, request, by))?;
-        if role.may(right, Whose::Other)
+        patient.iter().try_for_each(|patient| self.authorise_for_patient(patient, request, by))?;
+        if role.may(right, DutyRelation::Other)
             || self.ward.personnel().is_on_duty(&by.to_string(), patient.as_ref())
         {
             return Ok(());
@@ -110,7 +110,7 @@ mod tests {
             let line: Vec<&str> = lines.next().unwrap().split_whitespace().collect();
             assert_eq!(line[0], format!("{right:?}"));
             for (role, said) in roles.iter().zip(&line[1..]) {
-                let may = [Whose::Own, Whose::Other].map(|whose| role.may(right, whose));
+                let may = [DutyRelation::Own, DutyRelation::Other].map(|whose| role.may(right, whose));
                 let means = match *said {
                     "+" => [true, true],
                     "o" => [true, false],

@@ -3,13 +3,13 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use gateway_model::{
-    event::{Beds, Latest, Picture, WardEvent},
+    event::{Beds, Latest, WardEvent, WardSnapshot},
     journal::JournalEvent,
     view::{PatientView, Status},
 };
 use gateway_ward::{
     elapsed_ms,
-    snapshot::{AT_ONCE, Paired},
+    snapshot::{BEDS_PER_LOCK, PairedClients},
 };
 use protocol::{id::PatientId, time::Monotonic};
 use serde::Serialize;
@@ -22,20 +22,20 @@ use tokio::{
 use crate::Api;
 
 /// Number of events buffered for a slow screen.
-const EVENTS: usize = 1_024;
+const EVENT_CAPACITY: usize = 1_024;
 /// Number of vitals updates buffered for a slow screen.
-const VALUES: usize = 16;
+const VALUES_CAPACITY: usize = 16;
 /// Interval between live vitals updates.
-const AT_ONCE_EVERY: Duration = Duration::from_millis(100);
+const VALUES_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between checks for changes that need a new snapshot.
-const SOON: Duration = Duration::from_millis(250);
+const CHANGE_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval between snapshots when no event occurs.
-const OFTEN: Duration = Duration::from_secs(1);
+const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay between the parts of a large ward's snapshot, once all screens have received the previous part. An alarm
 /// therefore queues behind at most one part.
 const NEXT_PART: Duration = Duration::from_millis(5);
 /// How long the next snapshot part waits for a screen that has stopped reading.
-const PATIENCE: Duration = Duration::from_millis(25);
+const SLOW_SCREEN_TIMEOUT: Duration = Duration::from_millis(25);
 
 /// The beds whose vitals have changed.
 #[derive(Debug, Clone, Serialize)]
@@ -57,8 +57,8 @@ pub(crate) struct Snapshots {
 impl Snapshots {
     pub(crate) fn new() -> Self {
         Self {
-            to: broadcast::channel(EVENTS).0,
-            values: broadcast::channel(VALUES).0,
+            to: broadcast::channel(EVENT_CAPACITY).0,
+            values: broadcast::channel(VALUES_CAPACITY).0,
             newcomer: Notify::new(),
         }
     }
@@ -73,7 +73,7 @@ fn ticker(period: Duration) -> Interval {
 
 impl Api {
     /// Subscribes to ward events and periodic snapshots.
-    pub fn watch_picture(&self) -> broadcast::Receiver<WardEvent> {
+    pub fn watch_snapshots(&self) -> broadcast::Receiver<WardEvent> {
         let events = self.pictures.to.subscribe();
         self.pictures.newcomer.notify_one();
         events
@@ -85,19 +85,20 @@ impl Api {
     }
 
     /// Publishes snapshots and events to screens until the ward is dropped.
-    pub async fn keep_pictures(&self) {
-        let mut happenings = self.ward.happenings();
-        let mut tick = ticker(SOON);
+    pub async fn publish_snapshots(&self) {
+        let mut happenings = self.ward.subscribe_to_journal();
+        let mut tick = ticker(CHANGE_INTERVAL);
         // Paired clients are loaded in a separate task, so that a slow query does not blank the screens.
-        let (mut paired, mut reading) = (None::<Paired>, JoinSet::new());
+        let (mut paired, mut reading) = (None::<PairedClients>, JoinSet::new());
         let (mut is_old, mut last) = (true, None::<Instant>);
         let mut has_alarms = false;
         // The number of beds already sent in this snapshot, and the beds still to send.
         let (mut told, mut rest) = (0, None::<VecDeque<PatientId>>);
         let (mut next_part, mut sent) = (ticker(NEXT_PART), Instant::now());
-        let mut values = ticker(AT_ONCE_EVERY);
+        let mut values = ticker(VALUES_INTERVAL);
         // Only the newest snapshot is kept alive, so lagging screens skip older ones.
-        let (mut parts, mut _newest, mut _values) = (Vec::new(), None::<Arc<Picture>>, None::<Arc<Values>>);
+        let (mut parts, mut _newest, mut _values) =
+            (Vec::new(), None::<Arc<WardSnapshot>>, None::<Arc<Values>>);
         loop {
             tokio::select! {
                 happened = happenings.recv() => {
@@ -146,17 +147,17 @@ impl Api {
                 is_old = false;
             }
             let Some(paired) = &paired else { continue };
-            if rest.is_none() && last.is_none_or(|last| last.elapsed() >= OFTEN) {
+            if rest.is_none() && last.is_none_or(|last| last.elapsed() >= SNAPSHOT_INTERVAL) {
                 (told, rest, last) =
                     (0, Some(self.ward.overview().all_beds(paired).into()), Some(Instant::now()));
                 parts.clear();
             }
             let Some(beds) = &mut rest else { continue };
-            if !self.pictures.to.is_empty() && sent.elapsed() < PATIENCE {
+            if !self.pictures.to.is_empty() && sent.elapsed() < SLOW_SCREEN_TIMEOUT {
                 continue;
             }
             sent = Instant::now();
-            let some: Vec<PatientId> = beds.drain(..beds.len().min(AT_ONCE)).collect();
+            let some: Vec<PatientId> = beds.drain(..beds.len().min(BEDS_PER_LOCK)).collect();
             let (before, patients) = (told, self.ward.overview().beds_of(paired, &some, false));
             told += patients.len();
             if !beds.is_empty() {
@@ -165,7 +166,7 @@ impl Api {
                 parts.push(part);
                 continue;
             }
-            let picture = Arc::new(Picture {
+            let picture = Arc::new(WardSnapshot {
                 status: self.status(paired),
                 patients,
                 before,
@@ -178,13 +179,13 @@ impl Api {
     }
 
     /// Collects the gateway's overall status.
-    pub(crate) fn status(&self, paired: &Paired) -> Status {
+    pub(crate) fn status(&self, paired: &PairedClients) -> Status {
         let mut status = self.ward.overview().status_of(paired);
         status.patients_listen = self.facts.patients.to_string();
         status.wearables_listen = self.facts.wearables.to_string();
         status.patients_address = self.facts.reached_at(self.facts.patients, true);
         status.wearables_address = self.facts.reached_at(self.facts.wearables, false);
-        status.web = self.served().borrow().url();
+        status.web = self.web_listener().borrow().url();
         status.metrics = self.facts.metrics.map(|address| address.to_string());
         status.pid = std::process::id();
         status.data_dir = self.facts.data_dir.display().to_string();
@@ -195,7 +196,7 @@ impl Api {
         (status.last_backup, status.backup) =
             (backup.last.clone(), (!self.facts.is_temporary).then_some(backup));
         status.load.count(&self.limits);
-        status.web_trouble.clone_from(&self.served().borrow().trouble);
+        status.web_trouble.clone_from(&self.web_listener().borrow().trouble);
         status.resolve_warnings();
         status
     }
@@ -203,7 +204,7 @@ impl Api {
 
 #[cfg(test)]
 mod tests {
-    use gateway_model::{actor::Actor, event::Parts, person::Details};
+    use gateway_model::{actor::Actor, event::SnapshotAssembler, person::Details};
 
     use super::*;
     use crate::fixtures::api;
@@ -214,8 +215,8 @@ mod tests {
         let api = Arc::new(api(folder.path()).await);
         let ward = Arc::clone(&api.ward);
         let keeping = Arc::clone(&api);
-        let keeping = tokio::spawn(async move { keeping.keep_pictures().await });
-        let mut events = api.watch_picture();
+        let keeping = tokio::spawn(async move { keeping.publish_snapshots().await });
+        let mut events = api.watch_snapshots();
         let mut pictures = async || while !matches!(events.recv().await, Ok(WardEvent::Picture(_))) {};
         pictures().await;
         let held = ward.hold_lists().await;
@@ -231,20 +232,22 @@ mod tests {
     async fn large_snapshot_is_reassembled_only_from_all_its_parts() {
         let folder = tempfile::tempdir().unwrap();
         let api = Arc::new(api(folder.path()).await);
-        let count = 2 * AT_ONCE + 1;
+        let count = 2 * BEDS_PER_LOCK + 1;
         for _ in 0..count {
             let details = Details { name: Some("A".into()), ..Details::default() };
             api.ward.admissions().admit_person(None, details, &Actor::program("a test")).await.unwrap();
         }
         let keeping = Arc::clone(&api);
-        let keeping = tokio::spawn(async move { keeping.keep_pictures().await });
-        let mut events = api.watch_picture();
-        let (mut whole, mut torn, mut parts) = (Parts::default(), Parts::default(), 0);
+        let keeping = tokio::spawn(async move { keeping.publish_snapshots().await });
+        let mut events = api.watch_snapshots();
+        let (mut whole, mut torn, mut parts) =
+            (SnapshotAssembler::default(), SnapshotAssembler::default(), 0);
         let picture = loop {
             // Round-trip the event through JSON. A superseded snapshot cannot be serialised, so skip it.
             let Ok(line) = serde_json::to_string(&events.recv().await.unwrap()) else { continue };
             let event = || WardEvent::of_line(&line).unwrap();
-            let is_second = matches!(event(), WardEvent::Beds(part) if part.get().unwrap().before == AT_ONCE);
+            let is_second =
+                matches!(event(), WardEvent::Beds(part) if part.get().unwrap().before == BEDS_PER_LOCK);
             parts += usize::from(is_second);
             if !is_second {
                 assert!(!matches!(torn.join(event()), Some(WardEvent::Picture(_))), "beds are missing");

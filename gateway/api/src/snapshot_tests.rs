@@ -2,7 +2,7 @@
 
 use gateway_model::{
     actor::{Actor, Role},
-    permission::Whose,
+    permission::DutyRelation,
     released::released,
     request::Request,
 };
@@ -14,23 +14,23 @@ fn properties(example: &str) -> String {
     let request: Request = serde_json::from_str(example).unwrap_or_else(|error| panic!("{error}: {example}"));
     let mut words = Vec::new();
     for role in Role::OF_STAFF.into_iter().chain([Role::Scorer, Role::Stranger]) {
-        if role.may(request.right(), Whose::Other) {
+        if role.may(request.permission(), DutyRelation::Other) {
             words.push(role.to_string());
-        } else if role.may(request.right(), Whose::Own) {
+        } else if role.may(request.permission(), DutyRelation::Own) {
             words.push(format!("{role}(own)"));
         }
     }
     let flags = [
         ("browser", request.is_for_browsers()),
-        ("idle-screen", request.is_for_any_time()),
-        ("user-activity", request.is_by_hand()),
+        ("idle-screen", request.is_allowed_when_idle()),
+        ("user-activity", request.is_user_activity()),
         ("patient-scope", request.patient().is_some()),
         ("provisioning", request.is_provisioning()),
         ("stale-warning", request.may_be_stale()),
-        ("not-on-old-copy", request.right().is_lost_in_an_old_copy()),
+        ("not-on-old-copy", request.permission().needs_current_primary()),
     ];
     words.extend(flags.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| (*name).to_owned()));
-    let read = request.shows(&Actor::program("a test"), UnixMillis(1));
+    let read = request.audited_read(&Actor::program("a test"), UnixMillis(1));
     words.extend(read.map(|(shown, _)| format!("read-audit={}", json!(shown))));
     words.join(" ")
 }

@@ -2,10 +2,10 @@
 
 use std::{path::Path, sync::Arc};
 
-use gateway_model::{actor::Actor, control::Asked, event::WardEvent, request::Request};
+use gateway_model::{actor::Actor, control::ControlRequest, event::WardEvent, request::Request};
 use host::{
-    control::{ControlSocket, Desk, Filter},
-    exit::Stop,
+    control::{ControlHandler, ControlSocket, Filter},
+    exit::ExitError,
 };
 use protocol::id::DoctorId;
 use serde_json::Value;
@@ -24,8 +24,8 @@ impl Server {
     /// Binds the control socket in a data directory. The caller must hold the directory's lock.
     ///
     /// # Errors
-    /// A [`Stop`] naming the path.
-    pub fn bind(data_dir: &Path, api: Arc<Api>) -> Result<Self, Stop> {
+    /// A [`ExitError`] naming the path.
+    pub fn bind(data_dir: &Path, api: Arc<Api>) -> Result<Self, ExitError> {
         Ok(Self { socket: ControlSocket::bind(data_dir)?, api })
     }
 
@@ -44,37 +44,41 @@ impl Server {
     }
 }
 
-async fn who(api: &Api, asked: &Asked, caller: &UCred) -> Result<Actor, Stop> {
+async fn identify_caller(api: &Api, asked: &ControlRequest, caller: &UCred) -> Result<Actor, ExitError> {
     match (&asked.login, &asked.signed_in) {
-        (None, Some(name)) => Ok(api.at_terminal(caller, name)),
+        (None, Some(name)) => Ok(api.console_actor(caller, name)),
         (login, _) => api.who(caller, login.as_ref()).await,
     }
 }
 
-impl Desk for Api {
-    type Request = Asked;
+impl ControlHandler for Api {
+    type Request = ControlRequest;
     type Event = WardEvent;
     const PROGRAM: &'static str = "gateway";
 
-    fn watches(asked: &Asked) -> bool {
+    fn watches(asked: &ControlRequest) -> bool {
         matches!(asked.request, Request::Watch { .. })
     }
 
-    async fn may_watch(&self, asked: &Asked, caller: &UCred) -> Result<Filter<'_, WardEvent>, Stop> {
-        let by = who(self, asked, caller).await?;
-        self.is_watched_by(&by);
+    async fn may_watch(
+        &self,
+        asked: &ControlRequest,
+        caller: &UCred,
+    ) -> Result<Filter<'_, WardEvent>, ExitError> {
+        let by = identify_caller(self, asked, caller).await?;
+        self.audit_ward_view(&by);
         let mut viewer = Viewer::new(by);
         Ok(Box::new(move |event| viewer.event(self, event)))
     }
 
-    fn subscribe(&self, asked: &Asked) -> broadcast::Receiver<WardEvent> {
+    fn subscribe(&self, asked: &ControlRequest) -> broadcast::Receiver<WardEvent> {
         match asked.request {
-            Request::Watch { picture: true, .. } => self.watch_picture(),
+            Request::Watch { picture: true, .. } => self.watch_snapshots(),
             _ => self.ward.subscribe(),
         }
     }
 
-    fn tells(asked: &Asked, event: &WardEvent) -> bool {
+    fn tells(asked: &ControlRequest, event: &WardEvent) -> bool {
         match (&asked.request, event) {
             (Request::Watch { signals_of: Some(wanted), .. }, event) => {
                 matches!(event, WardEvent::Waveform { device, .. } if device == wanted)
@@ -88,8 +92,8 @@ impl Desk for Api {
         }
     }
 
-    async fn carry_out(&self, asked: Asked, caller: &UCred) -> Result<Value, Stop> {
-        let by = who(self, &asked, caller).await?;
+    async fn carry_out(&self, asked: ControlRequest, caller: &UCred) -> Result<Value, ExitError> {
+        let by = identify_caller(self, &asked, caller).await?;
         self.carry_out(asked.request, &by).await
     }
 }
@@ -97,7 +101,7 @@ impl Desk for Api {
 #[cfg(test)]
 mod tests {
     use gateway_model::{
-        event::{Latest, Picture},
+        event::{Latest, WardSnapshot},
         fixtures,
     };
 
@@ -109,7 +113,7 @@ mod tests {
         let told = |signals_of: Option<&str>, event| {
             let request =
                 Request::Watch { picture: false, parts: false, signals_of: signals_of.map(str::to_owned) };
-            Api::tells(&Asked { login: None, signed_in: None, request }, &event)
+            Api::tells(&ControlRequest { login: None, signed_in: None, request }, &event)
         };
         assert!(told(Some("a"), signal("a")));
         assert!(!told(Some("a"), signal("b")) && !told(Some("a"), WardEvent::LinesLost { count: 1 }));
@@ -119,10 +123,15 @@ mod tests {
     #[test]
     fn older_console_receives_no_partial_snapshot() {
         let told = |parts, before| {
-            let WardEvent::Picture(picture) = fixtures::picture(Vec::new(), Vec::new()) else { panic!() };
-            let picture = Latest::Taken(Arc::new(Picture { before, ..picture.take().unwrap() }));
+            let WardEvent::Picture(picture) = fixtures::snapshot_event(Vec::new(), Vec::new()) else {
+                panic!()
+            };
+            let picture = Latest::Taken(Arc::new(WardSnapshot { before, ..picture.take().unwrap() }));
             let request = Request::Watch { picture: true, parts, signals_of: None };
-            Api::tells(&Asked { login: None, signed_in: None, request }, &WardEvent::Picture(picture))
+            Api::tells(
+                &ControlRequest { login: None, signed_in: None, request },
+                &WardEvent::Picture(picture),
+            )
         };
         assert!(told(true, 25) && told(false, 0) && !told(false, 25));
     }

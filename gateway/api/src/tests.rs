@@ -1,7 +1,7 @@
 //! Tests that call the API directly, without a socket.
 
 use gateway_model::person::Details;
-use protocol::{life::Life, time::UnixMillis};
+use protocol::{incarnation::SignedIncarnation, time::UnixMillis};
 
 use super::*;
 use crate::fixtures::api;
@@ -29,7 +29,7 @@ async fn superseded_primary_rejects_changes_and_alerts() {
         done.err().and_then(|stop| stop.code().map(str::to_owned))
     };
     assert_eq!(code(Request::TakeOver {}).await.as_deref(), Some("not_replaced"));
-    let later = Life::sign(UnixMillis(9), &api.ward.identity().alerts);
+    let later = SignedIncarnation::sign(UnixMillis(9), &api.ward.identity().alerts);
     api.ward.failover().hear_life(&later).await.unwrap();
     let fire = || Request::Alert {
         text: "Fire".into(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use gateway_model::{
     actor::Actor,
-    event::{Beds, Latest, Picture, WardEvent},
+    event::{Beds, Latest, WardEvent, WardSnapshot},
     view::{AlarmList, AlarmView, PatientView},
 };
 
@@ -34,9 +34,9 @@ impl Viewer {
                 return Some(WardEvent::Beds(Latest::Taken(Arc::new(Beds { before, patients }))));
             }
             WardEvent::Picture(picture) => {
-                let Picture { status, patients, before, wearables, calls } = picture.take()?;
+                let WardSnapshot { status, patients, before, wearables, calls } = picture.take()?;
                 let ((before, patients), calls) = (self.part(api, before, patients), self.alarms(api, calls));
-                let picture = Picture { status, patients, before, wearables, calls };
+                let picture = WardSnapshot { status, patients, before, wearables, calls };
                 return Some(WardEvent::Picture(Latest::Taken(Arc::new(picture))));
             }
             WardEvent::Alarms(list) => return Some(WardEvent::Alarms(self.alarms(api, list))),
@@ -45,7 +45,7 @@ impl Viewer {
                 let wearer = device.parse().ok().and_then(|device| api.ward.grants().wearer(device));
                 wearer.is_some_and(|patient| api.sees(&self.by, patient.as_str()))
             }
-            WardEvent::Happened(ref happening) => api.sees_happening(&self.by, happening),
+            WardEvent::Happened(ref happening) => api.sees_event(&self.by, happening),
             WardEvent::Listening { .. } | WardEvent::LinesLost { .. } => true,
         };
         is_seen.then_some(event)
@@ -56,19 +56,23 @@ impl Viewer {
             return values;
         }
         let values = Arc::unwrap_or_clone(values);
-        Arc::new(Values { patients: api.seen(&self.by, values.patients, |bed| Some(&bed.id)), ..values })
+        Arc::new(Values {
+            patients: api.filter_visible(&self.by, values.patients, |bed| Some(&bed.id)),
+            ..values
+        })
     }
 
     /// Filters one snapshot part and adjusts its offset, which screens use to detect a missing part.
     fn part(&mut self, api: &Api, before: usize, beds: Vec<PatientView>) -> (usize, Vec<PatientView>) {
         let (left_out, all) = (if before == 0 { 0 } else { self.left_out }, beds.len());
-        let beds = api.seen(&self.by, beds, |bed| Some(&bed.id));
+        let beds = api.filter_visible(&self.by, beds, |bed| Some(&bed.id));
         self.left_out = left_out + all - beds.len();
         (before.saturating_sub(left_out), beds)
     }
 
     fn alarms(&self, api: &Api, list: AlarmList) -> AlarmList {
-        let alarms: Vec<AlarmView> = api.seen(&self.by, list.alarms, |alarm| alarm.patient.as_deref());
+        let alarms: Vec<AlarmView> =
+            api.filter_visible(&self.by, list.alarms, |alarm| alarm.patient.as_deref());
         // A screen must not sound for an alarm that it does not show.
         let most = alarms.iter().map(|alarm| alarm.priority).max();
         AlarmList { sound: list.sound.min(most), alarms, ..list }

@@ -16,9 +16,9 @@ use crate::settings::Settings;
 const MIGRATIONS: [(&str, &str); 1] = [("V1__first", include_str!("migrations/V1__first.sql"))];
 
 /// Total connection timeout across all configured PostgreSQL servers.
-const PATIENCE: Duration = Duration::from_secs(15);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The end of the year 9999 in Unix milliseconds. Later timestamps are clamped to this value.
-pub(crate) const LATEST: u64 = 253_402_300_799_000;
+pub(crate) const MAX_TIMESTAMP_MS: u64 = 253_402_300_799_000;
 
 /// PostgreSQL session settings. Keepalives let the server detect a dead client and release its locks. JIT is off
 /// because compiling would take longer than running any of our statements.
@@ -43,7 +43,7 @@ pub(crate) async fn connect(settings: &Settings) -> anyhow::Result<Client> {
         client.batch_execute(SESSION).await?;
         anyhow::Ok(client)
     };
-    timeout(PATIENCE, Box::pin(connected))
+    timeout(CONNECT_TIMEOUT, Box::pin(connected))
         .await
         .unwrap_or_else(|_| Err(anyhow!("timed out")))
         .context("cannot connect to a PostgreSQL primary (check `postgres` and the certificates; promote the standby only if the primary is down)")
@@ -67,10 +67,10 @@ pub(crate) async fn migrate(db: &mut Client) -> anyhow::Result<()> {
 }
 
 /// Deserialises rows that consist of a single JSON column.
-pub(crate) fn parsed<T: DeserializeOwned>(rows: &[Row]) -> anyhow::Result<Vec<T>> {
+pub(crate) fn parse_json_rows<T: DeserializeOwned>(rows: &[Row]) -> anyhow::Result<Vec<T>> {
     rows.iter().map(|row| Ok(serde_json::from_str(row.try_get(0)?)?)).collect()
 }
 
 pub(crate) fn time(UnixMillis(ms): UnixMillis) -> SystemTime {
-    SystemTime::UNIX_EPOCH + Duration::from_millis(ms.min(LATEST))
+    SystemTime::UNIX_EPOCH + Duration::from_millis(ms.min(MAX_TIMESTAMP_MS))
 }

@@ -11,17 +11,17 @@ use serde_json::Value;
 
 use crate::{
     Central,
-    settings::Settings,
-    stage::{
-        Stage,
+    local_cluster::{
+        LocalCluster,
         process::{Process, command, output},
     },
+    settings::Settings,
 };
 
 /// Each demo clinic's name on the central server, display name and number of patients.
 const CLINICS: [(&str, &str, usize); 2] = [("north", "North clinic", 3), ("south", "South practice", 2)];
 /// A spare clinic name under which the user can connect their own gateway.
-const YOURS: &str = "yours";
+const USER_CLINIC: &str = "yours";
 /// Simulates a cardiac arrest so that the demo shows an alarm.
 const SCENARIO: &str = "format = \"vitalward-scenario 1\"\ntitle = \"The heart stops\"\n[[timeline]]\nat = 20\ndo = \"heart stop\"\n";
 
@@ -31,12 +31,12 @@ const SCENARIO: &str = "format = \"vitalward-scenario 1\"\ntitle = \"The heart s
 /// Fails if a required program is missing or does not start.
 pub async fn run(clock: Clock) -> anyhow::Result<()> {
     let (mut signals, mut out) = (Signals::listen(true)?, stdout());
-    Stage::needs()?;
+    LocalCluster::needs()?;
     writeln!(
         out,
         "Starting three NATS nodes, PostgreSQL with a standby, and a leaf node for each clinic ..."
     )?;
-    let stage = Stage::open(&[CLINICS[0].0, CLINICS[1].0, YOURS])?;
+    let stage = LocalCluster::open(&[CLINICS[0].0, CLINICS[1].0, USER_CLINIC])?;
     let mut central = Central::start(Settings::read(&stage.settings())?, EventLines::silent(), clock).await?;
     let (programs, mut clinics) = (std::env::current_exe()?.with_file_name(""), Vec::new());
     if ["gateway", "wearable"].iter().all(|program| programs.join(program).exists()) {
@@ -65,7 +65,11 @@ pub async fn run(clock: Clock) -> anyhow::Result<()> {
         "By SQL:          psql 'host={} port={port} user=central sslmode=verify-full {keys}'",
         stage.address
     )?;
-    writeln!(out, "Your own clinic: gateway --id D001 --config {}", stage.settings_of(YOURS).display())?;
+    writeln!(
+        out,
+        "Your own clinic: gateway --id D001 --config {}",
+        stage.settings_of(USER_CLINIC).display()
+    )?;
     writeln!(out, "\nPress Ctrl-C to stop the demo and remove {}.", stage.path().display())?;
     tokio::select! {
         () = signals.next() => Ok(()),
@@ -74,7 +78,7 @@ pub async fn run(clock: Clock) -> anyhow::Result<()> {
 }
 
 fn open_clinic(
-    stage: &Stage,
+    stage: &LocalCluster,
     programs: &Path,
     clinic: (&str, &str, usize),
     running: &mut Vec<Process>,

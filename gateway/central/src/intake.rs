@@ -10,13 +10,13 @@ use async_nats::jetstream::{
     stream::{Config, DiscardPolicy, RetentionPolicy, Stream},
 };
 use futures_util::TryStreamExt;
-use region::{ALL_RECORDS, MOST_BYTES, Name};
+use region::{ALL_RECORDS, MAX_MESSAGE_BYTES, Name};
 use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{
     Shared, database,
     settings::Settings,
-    writer::{Came, Writer},
+    writer::{ReceivedBatch, Writer},
 };
 
 pub(crate) const PART: &str = "intake";
@@ -24,12 +24,12 @@ pub(crate) const STREAM: &str = "VITALWARD";
 pub(crate) const CONSUMER: &str = "central";
 
 /// Maximum messages per database transaction.
-pub(crate) const AT_ONCE: usize = 200;
-const GATHERED: Duration = Duration::from_millis(500);
+pub(crate) const MAX_BATCH_MESSAGES: usize = 200;
+const BATCH_WINDOW: Duration = Duration::from_millis(500);
 /// Timeout for a reply from the stream's leader. Requests sent during a leader election get no reply.
-const PATIENCE: Duration = Duration::from_secs(2);
+const STREAM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a database commit.
-const COMMIT: Duration = Duration::from_secs(60);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
     let settings = &shared.settings;
@@ -37,12 +37,12 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
         "cannot open the stream (a majority of NATS nodes must be running; a new stream needs as many nodes as replicas, each with room for stream_megabytes)",
     )?;
     let mut writer = Writer::new(database::open(settings).await?, settings.keep).await?;
-    let consumer = from_the_oldest(&stream)
+    let consumer = recreate_consumer(&stream)
         .await
         .context("cannot read the stream (a majority of NATS nodes must be running)")?;
     let mut delivered = 0;
     loop {
-        shared.stands(PART, None);
+        shared.report_task_health(PART, None);
         let messages = next(&consumer, &mut delivered)
             .await
             .context("restarting from the oldest message in the stream")?;
@@ -55,9 +55,11 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
             .map(|message| (Name::of_subject(&message.subject), message.payload.clone()))
             .collect();
         // Skip messages whose subject has no valid clinic name: no clinic account can publish to such a subject.
-        let decode = |(name, payload): (Option<Name>, _)| Some(Came::new(name?, &Vec::from(payload)));
-        let came: Vec<Came> = spawn_blocking(move || raw.into_iter().filter_map(decode).collect()).await?;
-        let written = timeout(COMMIT, writer.write(&came)).await;
+        let decode =
+            |(name, payload): (Option<Name>, _)| Some(ReceivedBatch::new(name?, &Vec::from(payload)));
+        let came: Vec<ReceivedBatch> =
+            spawn_blocking(move || raw.into_iter().filter_map(decode).collect()).await?;
+        let written = timeout(COMMIT_TIMEOUT, writer.write(&came)).await;
         let news =
             written.context("the PostgreSQL commit timed out (is its synchronous standby running?)")?;
         news.context("cannot write the records to PostgreSQL")?
@@ -71,7 +73,7 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
 
 pub(crate) async fn jetstream(settings: &Settings) -> anyhow::Result<jetstream::Context> {
     let mut context = jetstream::new(settings.login.connect().await.map_err(|why| anyhow!(why))?);
-    context.set_timeout(PATIENCE);
+    context.set_timeout(STREAM_TIMEOUT);
     Ok(context)
 }
 
@@ -83,27 +85,33 @@ fn stream(settings: &Settings) -> Config {
         retention: RetentionPolicy::WorkQueue,
         num_replicas: settings.replicas,
         max_bytes: settings.stream_bytes,
-        max_message_size: i32::try_from(MOST_BYTES).unwrap_or(i32::MAX),
+        max_message_size: i32::try_from(MAX_MESSAGE_BYTES).unwrap_or(i32::MAX),
         discard: DiscardPolicy::New,
         ..Config::default()
     }
 }
 
 /// Recreates the consumer. The old one would withhold its unacknowledged messages, which would then appear to be lost.
-async fn from_the_oldest(stream: &Stream) -> anyhow::Result<PullConsumer> {
+async fn recreate_consumer(stream: &Stream) -> anyhow::Result<PullConsumer> {
     // Ignore errors: the consumer may not exist, and the sequence check detects one that was not deleted.
     stream.delete_consumer(CONSUMER).await.ok();
-    let config =
-        pull::Config { durable_name: Some(CONSUMER.into()), ack_wait: 2 * COMMIT, ..pull::Config::default() };
+    let config = pull::Config {
+        durable_name: Some(CONSUMER.into()),
+        ack_wait: 2 * COMMIT_TIMEOUT,
+        ..pull::Config::default()
+    };
     Ok(stream.create_consumer(config).await?)
 }
 
 /// Fetches the next messages in stream order, and fails if one was skipped.
 async fn next(consumer: &PullConsumer, delivered: &mut u64) -> anyhow::Result<Vec<Message>> {
-    let mut batch = consumer.batch().max_messages(AT_ONCE).expires(GATHERED).messages().await?;
+    let mut batch =
+        consumer.batch().max_messages(MAX_BATCH_MESSAGES).expires(BATCH_WINDOW).messages().await?;
     let mut messages = Vec::new();
-    while let Some(message) =
-        timeout(PATIENCE, batch.try_next()).await.context("timed out")?.map_err(|error| anyhow!(error))?
+    while let Some(message) = timeout(STREAM_TIMEOUT, batch.try_next())
+        .await
+        .context("timed out")?
+        .map_err(|error| anyhow!(error))?
     {
         *delivered += 1;
         let number = message.info().map_err(|error| anyhow!(error))?.consumer_sequence;

@@ -1,19 +1,19 @@
 //! A region's central server: stores each record from its gateways exactly once in PostgreSQL, and shows all clinics.
 //!
 //! Three tasks run concurrently, each with its own connections, and restart after an error. `intake` consumes the
-//! record stream, `listener` stores and answers ward snapshots, and `keeper` applies erasure and retention. `status`
+//! record stream, `listener` stores and answers ward snapshots, and `retention` applies erasure and retention. `status`
 //! and `web` only read the database.
 
-mod books;
 mod database;
 pub mod demo;
 mod intake;
-mod keeper;
 mod listener;
+pub mod local_cluster;
 pub mod measure;
+mod progress;
+mod retention;
 mod rows;
 pub mod settings;
-pub mod stage;
 pub mod status;
 mod web;
 mod writer;
@@ -26,14 +26,17 @@ use std::{
     time::Duration,
 };
 
-use host::{Clock, events::EventLines, exit::Stop};
+use host::{Clock, events::EventLines, exit::ExitError};
 use serde_json::json;
 use tokio::task::JoinSet;
 
 use crate::settings::Settings;
 
+#[doc(hidden)] // Released names.
+pub use self::local_cluster as stage;
+
 /// Delay before a failed task restarts.
-const AGAIN: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// A running central server, which stops when dropped. Stopping is always safe because only committed records are
 /// acknowledged.
@@ -58,17 +61,17 @@ impl Central {
     ///
     /// # Errors
     /// Fails if the web port is in use or the token cannot be read.
-    pub async fn start(settings: Settings, lines: EventLines, clock: Clock) -> Result<Self, Stop> {
+    pub async fn start(settings: Settings, lines: EventLines, clock: Clock) -> Result<Self, ExitError> {
         let shared = Arc::new(Shared { settings, lines, troubles: Mutex::default() });
-        let pages = web::Pages::open(&shared, clock).await?;
+        let pages = web::WebServer::open(&shared, clock).await?;
         let web = pages.as_ref().map(|pages| pages.address);
         shared
             .lines
             .emit(&json!({"event": "listening", "web": web.map(|address| format!("http://{address}"))}));
         let mut parts = JoinSet::new();
-        parts.spawn(keep(Arc::clone(&shared), intake::PART, intake::run));
-        parts.spawn(keep(Arc::clone(&shared), listener::PART, listener::run));
-        parts.spawn(keep(shared, keeper::PART, keeper::run));
+        parts.spawn(supervise(Arc::clone(&shared), intake::PART, intake::run));
+        parts.spawn(supervise(Arc::clone(&shared), listener::PART, listener::run));
+        parts.spawn(supervise(shared, retention::PART, retention::run));
         if let Some(pages) = pages {
             parts.spawn(pages.serve());
         }
@@ -83,26 +86,26 @@ impl Central {
     }
 }
 
-async fn keep<F>(shared: Arc<Shared>, part: &'static str, run: fn(Arc<Shared>) -> F) -> Infallible
+async fn supervise<F>(shared: Arc<Shared>, part: &'static str, run: fn(Arc<Shared>) -> F) -> Infallible
 where
     F: Future<Output = anyhow::Result<Infallible>>,
 {
     loop {
         let Err(error) = Box::pin(run(Arc::clone(&shared))).await;
-        shared.stands(part, Some(format!("{error:#}")));
-        tokio::time::sleep(AGAIN).await;
+        shared.report_task_health(part, Some(format!("{error:#}")));
+        tokio::time::sleep(RESTART_DELAY).await;
     }
 }
 
 impl Shared {
-    fn troubles(&self) -> MutexGuard<'_, BTreeMap<&'static str, Option<String>>> {
+    fn task_errors(&self) -> MutexGuard<'_, BTreeMap<&'static str, Option<String>>> {
         self.troubles.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a task's health and emits an event if it changed.
-    fn stands(&self, part: &'static str, trouble: Option<String>) {
+    fn report_task_health(&self, part: &'static str, trouble: Option<String>) {
         let line = json!({"event": "part", "part": part, "works": trouble.is_none(), "trouble": trouble});
-        let mut troubles = self.troubles();
+        let mut troubles = self.task_errors();
         if troubles.get(part) != Some(&trouble) {
             troubles.insert(part, trouble);
             self.lines.emit(&line);

@@ -10,25 +10,25 @@ use std::{
 
 use anyhow::{Context, anyhow};
 use futures_util::StreamExt;
-use region::{ALL_PICTURES, Answer, Both, Name, Picture};
+use region::{ALL_SNAPSHOTS, ClinicSnapshot, Name, PerStream, SnapshotReply};
 use serde_json::json;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_postgres::Client;
 
-use crate::{Shared, books::TAKEN, database};
+use crate::{Shared, database, progress::NAME_IN_USE};
 
 pub(crate) const PART: &str = "listener";
 /// How long snapshots are collected before they are stored in one statement.
-const GATHERED: Duration = Duration::from_millis(500);
+const BATCH_WINDOW: Duration = Duration::from_millis(500);
 /// Maximum snapshots decoded per clinic in each round, which bounds the cost of a flood.
-const OF_EACH: usize = 3;
+const MAX_PER_CLINIC: usize = 3;
 /// Timeout for storing snapshots. On timeout, queued snapshots are dropped with the connection so that they are not
 /// shown as current.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Stores snapshots. If two copies of a gateway report, the later incarnation wins while it keeps sending. Snapshots
 /// from another installation are ignored.
-const KEEP: &str = "
+const STORE_SNAPSHOTS: &str = "
     WITH new AS (
         SELECT new.*, coalesce(clinics.gateway <> new.gateway, false) AS is_another, samples, journal, hole,
                CASE WHEN hole IS NOT NULL AND to_timestamp(refused_ms / 1000) > now() - interval '1 minute' THEN refusal END AS refusal
@@ -44,30 +44,30 @@ const KEEP: &str = "
     SELECT is_another, samples, journal, hole, refusal FROM new ORDER BY place";
 
 /// The latest snapshot, decoded and raw, from each incarnation of each clinic's gateway.
-type Heard = BTreeMap<Name, Vec<(Picture, Vec<u8>)>>;
+type ReceivedSnapshots = BTreeMap<Name, Vec<(ClinicSnapshot, Vec<u8>)>>;
 
 pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
     let db = database::open(&shared.settings).await?;
     // Snapshots are replaced every second, so do not wait for the disk or the standby.
     db.batch_execute("SET synchronous_commit = off").await?;
     let nats = shared.settings.login.connect().await.map_err(|why| anyhow!(why))?;
-    let mut messages = nats.subscribe(ALL_PICTURES).await?;
+    let mut messages = nats.subscribe(ALL_SNAPSHOTS).await?;
     loop {
-        let (mut came, end) = (BTreeMap::<_, VecDeque<_>>::new(), Instant::now() + GATHERED);
+        let (mut came, end) = (BTreeMap::<_, VecDeque<_>>::new(), Instant::now() + BATCH_WINDOW);
         while Instant::now() < end
             && let Ok(message) = timeout_at(end, messages.next()).await
         {
             let message = message.context("the connection to NATS broke")?;
             let Some(name) = Name::of_subject(&message.subject) else { continue };
             let last = came.entry(name).or_default();
-            last.truncate(OF_EACH - 1);
+            last.truncate(MAX_PER_CLINIC - 1);
             last.push_front(message.payload);
         }
-        let mut heard = Heard::new();
+        let mut heard = ReceivedSnapshots::new();
         for (clinic, messages) in came {
             let lives = heard.entry(clinic.clone()).or_default();
             for message in messages {
-                match Picture::decode(&message) {
+                match ClinicSnapshot::decode(&message) {
                     Ok(old)
                         if lives
                             .iter()
@@ -79,17 +79,21 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
                 }
             }
         }
-        for (name, answer) in
-            timeout(PATIENCE, keep(&db, &heard)).await.context("PostgreSQL is not responding")??
+        for (name, answer) in timeout(STORE_TIMEOUT, store_snapshots(&db, &heard))
+            .await
+            .context("PostgreSQL is not responding")??
         {
             // Never use the message's own reply subject: it could name a subject reserved for the central server.
             nats.publish(name.answers(), answer.encode().map_err(|why| anyhow!(why))?.into()).await?;
         }
-        shared.stands(PART, None);
+        shared.report_task_health(PART, None);
     }
 }
 
-async fn keep<'a>(db: &Client, heard: &'a Heard) -> anyhow::Result<Vec<(&'a Name, Answer)>> {
+async fn store_snapshots<'a>(
+    db: &Client,
+    heard: &'a ReceivedSnapshots,
+) -> anyhow::Result<Vec<(&'a Name, SnapshotReply)>> {
     let all: Vec<_> = heard
         .iter()
         .flat_map(|(name, lives)| lives.iter().map(move |(picture, raw)| (name, picture, raw)))
@@ -100,24 +104,24 @@ async fn keep<'a>(db: &Client, heard: &'a Heard) -> anyhow::Result<Vec<(&'a Name
     let clocks: Vec<_> = all.iter().map(|(_, picture, _)| database::time(picture.clock)).collect();
     let raw: Vec<_> = all.iter().map(|(.., raw)| raw.as_slice()).collect();
     let rows = db
-        .query(KEEP, &[&names, &gateways, &lives, &clocks, &raw])
+        .query(STORE_SNAPSHOTS, &[&names, &gateways, &lives, &clocks, &raw])
         .await
         .context("cannot write the ward snapshots to PostgreSQL")?;
     let mut answers = Vec::new();
     for ((name, picture, _), row) in all.into_iter().zip(rows) {
         let number =
             |column| row.try_get::<_, Option<i64>>(column).map(|number| number.map(i64::cast_unsigned));
-        let mut answer = Answer {
+        let mut answer = SnapshotReply {
             gateway: picture.gateway,
             life: picture.life,
             has: None,
             hole: None,
-            refusal: Some(TAKEN.into()),
+            refusal: Some(NAME_IN_USE.into()),
         };
         if !row.try_get::<_, bool>("is_another")? {
             answer.has = number("samples")?
                 .zip(number("journal")?)
-                .map(|(samples, journal)| Both { samples, journal });
+                .map(|(samples, journal)| PerStream { samples, journal });
             answer.hole = number("hole")?.and_then(|round| round.try_into().ok());
             answer.refusal = row.try_get("refusal")?;
         }

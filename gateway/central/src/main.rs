@@ -11,7 +11,7 @@ use central::{Central, demo, measure, settings::Settings, status::Status};
 use clap::{Parser, Subcommand, value_parser};
 use host::{
     Clock,
-    command_line::{log_to_stderr, typed},
+    command_line::{log_to_stderr, parse_args},
     events::EventLines,
     exit::{Exit, written},
     signals::Signals,
@@ -27,11 +27,11 @@ struct Cli {
     #[arg(long, global = true, value_name = "FILE", default_value = "central.toml")]
     config: PathBuf,
     #[command(subcommand)]
-    verb: Option<Verb>,
+    verb: Option<CentralCommand>,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum CentralCommand {
     /// Run a demo region with SIMULATED clinics on this machine, in a temporary directory.
     Demo,
     /// Show each clinic's last contact, backlog and alarms.
@@ -55,7 +55,7 @@ enum Verb {
 }
 
 fn main() -> ExitCode {
-    let cli: Cli = match typed() {
+    let cli: Cli = match parse_args() {
         Ok(cli) => cli,
         Err(exit) => return exit,
     };
@@ -70,9 +70,11 @@ fn main() -> ExitCode {
 async fn run(Cli { config, verb }: Cli) -> anyhow::Result<()> {
     let clock = Clock::start();
     match verb {
-        Some(Verb::Demo) => Box::pin(demo::run(clock)).await,
-        Some(Verb::Status { json }) => print(&Box::pin(Status::read(&Settings::read(&config)?)).await?, json),
-        Some(Verb::Measure { gateways, seconds, json }) => {
+        Some(CentralCommand::Demo) => Box::pin(demo::run(clock)).await,
+        Some(CentralCommand::Status { json }) => {
+            print(&Box::pin(Status::read(&Settings::read(&config)?)).await?, json)
+        }
+        Some(CentralCommand::Measure { gateways, seconds, json }) => {
             let mut signals = Signals::listen(true)?;
             tokio::select! {
                 () = signals.next() => Err(anyhow::anyhow!("interrupted; nothing was measured")),

@@ -10,16 +10,19 @@ use protocol::{
     time::UnixMillis,
     vitals::{KnownQuantity, Sample, SampleTime},
 };
-use region::{Batch, Both, Name, Record};
+use region::{Batch, Name, PerStream, Record};
 use serde::Serialize;
 use tokio::{task::JoinSet, time::sleep};
 
 use crate::{
-    AGAIN, Central, database, intake,
-    rows::{Filing, copy_samples},
+    Central, RESTART_DELAY, database, intake,
+    local_cluster::LocalCluster,
+    rows::{PlacedRecord, copy_samples},
     settings::Settings,
-    stage::Stage,
 };
+
+#[doc(hidden)] // Released names.
+pub use self::simulated_batch as made_up;
 
 /// Beds per clinic. Each bed sends one sample a second, and each batch covers one second.
 const BEDS: u64 = 20;
@@ -46,7 +49,7 @@ pub struct Figures {
 
 /// Returns a batch with one second of SIMULATED samples for `beds` beds.
 #[must_use]
-pub fn made_up(second: u64, beds: u64, began: UnixMillis) -> Batch {
+pub fn simulated_batch(second: u64, beds: u64, began: UnixMillis) -> Batch {
     let (now, first) = (UnixMillis(began.0 + second * 1_000), second * beds);
     let record = |bed: u64| {
         let noise = crypto::sha256("made up", &[&(first + bed).to_be_bytes()]);
@@ -68,9 +71,9 @@ pub fn made_up(second: u64, beds: u64, began: UnixMillis) -> Batch {
         parent: None,
         round: 0,
         made: now,
-        after: Both { samples: first, journal: 0 },
-        until: Both { samples: first + beds, journal: 0 },
-        gone: Both::default(),
+        after: PerStream { samples: first, journal: 0 },
+        until: PerStream { samples: first + beds, journal: 0 },
+        gone: PerStream::default(),
         samples: (1..=beds).filter_map(record).collect(),
         rows: Vec::new(),
     }
@@ -81,7 +84,7 @@ pub fn made_up(second: u64, beds: u64, began: UnixMillis) -> Batch {
 /// # Errors
 /// Fails if a required program is missing or fails, or if a sample is lost or duplicated.
 pub async fn run(gateways: usize, seconds: u64, clock: Clock) -> anyhow::Result<Figures> {
-    let stage = Stage::open(&[])?;
+    let stage = LocalCluster::open(&[])?;
     let settings = Settings::read(&stage.settings())?;
     let _central = Central::start(settings.clone(), EventLines::silent(), clock).await?;
     let names = (0..gateways)
@@ -90,7 +93,7 @@ pub async fn run(gateways: usize, seconds: u64, clock: Clock) -> anyhow::Result<
         .map_err(|why| anyhow!(why))?;
     let batches: Vec<Batch> = {
         let began = clock.now().wall;
-        (0..seconds).map(|second| made_up(second, BEDS, began)).collect()
+        (0..seconds).map(|second| simulated_batch(second, BEDS, began)).collect()
     };
     let messages =
         batches.iter().map(Batch::encode).collect::<Result<Vec<_>, _>>().map_err(|why| anyhow!(why))?;
@@ -104,8 +107,8 @@ pub async fn run(gateways: usize, seconds: u64, clock: Clock) -> anyhow::Result<
         .await
         .is_err()
     {
-        ensure!(clock.elapsed() < waited + 60 * AGAIN, "the NATS stream did not start in time");
-        sleep(AGAIN).await;
+        ensure!(clock.elapsed() < waited + 60 * RESTART_DELAY, "the NATS stream did not start in time");
+        sleep(RESTART_DELAY).await;
     }
     let samples = gateways as u64 * seconds * BEDS;
     let per_second = |since| {
@@ -132,7 +135,7 @@ pub async fn run(gateways: usize, seconds: u64, clock: Clock) -> anyhow::Result<
         && row.try_get::<_, i64>(0)?.cast_unsigned() < samples
     {
         ensure!(row.try_get::<_, i64>(1)? == 0, "the stream has lost a batch; measure again");
-        sleep(AGAIN / 20).await;
+        sleep(RESTART_DELAY / 20).await;
     }
     let (stored_per_second, log_bytes) = (per_second(began)?, (log()? - log_before) / samples);
     ensure!(number("SELECT count(*) FROM samples")? == samples, "samples were lost or duplicated");
@@ -140,9 +143,14 @@ pub async fn run(gateways: usize, seconds: u64, clock: Clock) -> anyhow::Result<
     db.batch_execute("CREATE TABLE bare (LIKE samples, is_doubtful boolean)").await?;
     let began = clock.elapsed();
     for batch in &batches {
-        for some in names.chunks(intake::AT_ONCE) {
+        for some in names.chunks(intake::MAX_BATCH_MESSAGES) {
             let filings = |clinic| {
-                batch.samples.iter().map(move |record| Filing { clinic, record, week: 0, is_doubtful: false })
+                batch.samples.iter().map(move |record| PlacedRecord {
+                    clinic,
+                    record,
+                    week: 0,
+                    is_doubtful: false,
+                })
             };
             let transaction = db.transaction().await?;
             copy_samples(&transaction, "bare", &Vec::from_iter(some.iter().flat_map(filings))).await?;

@@ -22,7 +22,7 @@ pub(crate) type Week = i32;
 
 /// The weekly partition, if any, in which a record is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Filed {
+pub(crate) enum Placement {
     /// The record is stored in the week of its timestamp.
     In(Week),
     /// The timestamp is implausible and must not create a partition, so the record is stored in the week of its
@@ -32,7 +32,7 @@ pub(crate) enum Filed {
     Expired,
 }
 
-impl Filed {
+impl Placement {
     /// Chooses a record's partition. `received` and `made` are the gateway's times of receiving and sending it; `now`
     /// is the central server's time.
     pub(crate) fn of(
@@ -59,7 +59,7 @@ impl Filed {
 
 /// A record to be inserted, with its clinic and partition.
 #[derive(Debug)]
-pub(crate) struct Filing<'a, T> {
+pub(crate) struct PlacedRecord<'a, T> {
     pub(crate) clinic: &'a Name,
     pub(crate) record: &'a T,
     pub(crate) week: Week,
@@ -113,7 +113,7 @@ fn storable(value: Value) -> Value {
 pub(crate) async fn copy_samples(
     db: &Transaction<'_>,
     table: &str,
-    samples: &[Filing<'_, Record>],
+    samples: &[PlacedRecord<'_, Record>],
 ) -> anyhow::Result<()> {
     // In the binary `COPY` format, a date is encoded as an integer and a UUID as raw bytes.
     let types = [
@@ -124,7 +124,7 @@ pub(crate) async fn copy_samples(
     let sink = db.copy_in(&format!("COPY {table} FROM STDIN BINARY")).await?;
     let mut copy = pin!(BinaryCopyInWriter::new(sink, types.as_flattened()));
     let mut layouts = HashMap::new();
-    for Filing { clinic, record, week, is_doubtful } in samples {
+    for PlacedRecord { clinic, record, week, is_doubtful } in samples {
         let sample = &record.sample;
         let shapes: Vec<_> = sample.quantities.iter().map(shape).collect();
         let (id, _) = layouts.entry(shapes).or_insert_with_key(|shapes| layout(shapes));
@@ -164,13 +164,13 @@ pub(crate) async fn copy_samples(
 /// A journal event's JSON, sanitised for storage. It is held as text because parsed JSON can take a hundred times the
 /// memory.
 #[derive(Debug)]
-pub(crate) struct Happening {
+pub(crate) struct EventJson {
     text: String,
     /// The patient whose data this event erases, if any.
     pub(crate) erases: Option<String>,
 }
 
-impl Happening {
+impl EventJson {
     pub(crate) fn of(row: &Row) -> Result<Self, &'static str> {
         let parsed = serde_json::from_str(&row.happening).map(storable).unwrap_or_default();
         let word = |key| parsed.get(key).and_then(Value::as_str).filter(|word| word.len() <= 64);
@@ -187,12 +187,12 @@ impl Happening {
 /// Copies journal rows into the staging table `new_rows`.
 pub(crate) async fn copy_rows(
     db: &Transaction<'_>,
-    rows: &[(Filing<'_, Row>, &Happening)],
+    rows: &[(PlacedRecord<'_, Row>, &EventJson)],
 ) -> anyhow::Result<()> {
     let types = [Type::INT8, Type::TIMESTAMPTZ, Type::INT4, Type::TEXT, Type::TEXT, Type::BOOL];
     let mut copy =
         pin!(BinaryCopyInWriter::new(db.copy_in("COPY new_rows FROM STDIN BINARY").await?, &types));
-    for (Filing { clinic, record, week, is_doubtful }, happening) in rows {
+    for (PlacedRecord { clinic, record, week, is_doubtful }, happening) in rows {
         let (n, text) = (record.n.cast_signed(), &happening.text);
         copy.as_mut().write(&[&n, &time(record.time), week, &clinic.as_str(), text, is_doubtful]).await?;
     }
@@ -210,20 +210,20 @@ mod tests {
         let (today, monday) = (20_454, 9_494);
         let filed = |time: u64, made: u64| {
             let [time, made, now] = [time, made, today].map(|days| UnixMillis(days.saturating_mul(DAY)));
-            Filed::of([time, time], made, now, Duration::from_millis(30 * DAY))
+            Placement::of([time, time], made, now, Duration::from_millis(30 * DAY))
         };
-        assert_eq!(filed(today - 3, today), Filed::In(monday));
-        assert_eq!(filed(today - 4, today), Filed::In(monday - 7));
-        assert_eq!(filed(today - 31, today), Filed::Expired);
+        assert_eq!(filed(today - 3, today), Placement::In(monday));
+        assert_eq!(filed(today - 4, today), Placement::In(monday - 7));
+        assert_eq!(filed(today - 31, today), Placement::Expired);
         let [of_device, now] = [today - 400, today].map(|days| UnixMillis(days * DAY));
         assert_eq!(
-            Filed::of([of_device, now], now, now, Duration::from_millis(30 * DAY)),
-            Filed::Astray(monday)
+            Placement::of([of_device, now], now, now, Duration::from_millis(30 * DAY)),
+            Placement::Astray(monday)
         );
         for (time, made) in
             [(0, today), (today - 400, today - 400), (today + 8, today + 8), (u64::MAX, today)]
         {
-            assert_eq!(filed(time, made), Filed::Astray(monday), "{time}");
+            assert_eq!(filed(time, made), Placement::Astray(monday), "{time}");
         }
     }
 }

@@ -9,10 +9,10 @@ use std::{
 
 use host::{
     command_line::parse_duration,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
 };
-use region::Login;
+use region::NatsSettings;
 use serde::Deserialize;
 use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
 use zeroize::Zeroizing;
@@ -24,7 +24,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// The configuration file before validation. Paths are relative to its directory.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct RawSettings {
     nats: Vec<String>,
     postgres: String,
     postgres_password_file: Option<PathBuf>,
@@ -46,7 +46,7 @@ struct Written {
 #[derive(Clone)]
 pub struct Settings {
     /// NATS connection settings. The same certificates are used for PostgreSQL.
-    pub login: Login,
+    pub login: NatsSettings,
     pub(crate) postgres: tokio_postgres::Config,
     pub(crate) replicas: usize,
     pub(crate) stream_bytes: i64,
@@ -68,22 +68,22 @@ impl Settings {
     ///
     /// # Errors
     /// Fails if the file is unreadable or invalid; the message explains the fix.
-    pub fn read(path: &Path) -> Result<Self, Stop> {
+    pub fn read(path: &Path) -> Result<Self, ExitError> {
         let text = file::read_text(path, MAX_FILE).map_err(|error| {
             format!("{error}; specify the configuration file with --config, or try: central demo")
         });
         text.and_then(|text| Self::parse(&text, path))
-            .map_err(|why| Stop::new(Exit::Configuration, format!("{}: {why}", path.display())))
+            .map_err(|why| ExitError::new(Exit::Configuration, format!("{}: {why}", path.display())))
     }
 
     fn parse(text: &str, path: &Path) -> Result<Self, String> {
         // Do not quote the offending line: it may contain a password, and this error is logged.
-        let written: Written = toml::from_str(text).map_err(|error| {
+        let written: RawSettings = toml::from_str(text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             format!("line {}: {}", before.split('\n').count(), error.message())
         })?;
         let beside = |file: &Option<PathBuf>| file.as_ref().map(|file| path.with_file_name("").join(file));
-        let login = Login {
+        let login = NatsSettings {
             nats: written.nats.clone(),
             allow_plain: written.allow_plain,
             ca: beside(&written.ca),
@@ -112,7 +112,7 @@ impl Settings {
     }
 }
 
-impl Written {
+impl RawSettings {
     fn postgres(&self) -> Result<tokio_postgres::Config, String> {
         let config: Option<tokio_postgres::Config> = self.postgres.parse().ok();
         let mut config = config.filter(|config| !config.get_hosts().is_empty()).ok_or(

@@ -3,9 +3,9 @@
 use std::{fmt, time::Duration};
 
 use anyhow::Context;
-use host::text::harmless;
+use host::text::sanitise_line;
 use protocol::time::Readable;
-use region::{Alarm, Bed, Both, Name, Picture};
+use region::{Alarm, Bed, ClinicSnapshot, Name, PerStream};
 use serde::Serialize;
 use tokio_postgres::Client;
 
@@ -60,7 +60,7 @@ pub(crate) struct ClinicStatus {
     /// Whether any of the clinic's vitals are simulated.
     pub(crate) simulated: bool,
     /// Approximate number of the clinic's records not yet in the database.
-    pub(crate) behind: Both,
+    pub(crate) behind: PerStream,
     pub(crate) patients: usize,
     pub(crate) open_alarms: usize,
     pub(crate) alarms: Vec<Alarm>,
@@ -99,9 +99,9 @@ pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<
             ..ClinicStatus::default()
         };
         if let Some(picture) =
-            row.try_get::<_, Option<&[u8]>>("picture")?.and_then(|raw| Picture::decode(raw).ok())
+            row.try_get::<_, Option<&[u8]>>("picture")?.and_then(|raw| ClinicSnapshot::decode(raw).ok())
         {
-            status.show(picture, only.is_some());
+            status.apply_snapshot(picture, only.is_some());
         }
         let refusal = number("refused_ms")?
             .filter(|ms| *ms < REFUSAL_MS)
@@ -127,7 +127,7 @@ pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<
 }
 
 impl ClinicStatus {
-    fn show(&mut self, picture: Picture, with_beds: bool) {
+    fn apply_snapshot(&mut self, picture: ClinicSnapshot, with_beds: bool) {
         self.worries.extend(
             picture
                 .is_replaced
@@ -143,7 +143,7 @@ impl ClinicStatus {
     }
 
     /// Formats the time since the clinic's last snapshot.
-    pub(crate) fn heard(&self) -> String {
+    pub(crate) fn last_contact(&self) -> String {
         match self.heard_ms {
             None => "NEVER HEARD".into(),
             Some(ms) if self.silent => format!("SILENT for {}", age(ms)),
@@ -152,8 +152,8 @@ impl ClinicStatus {
     }
 
     /// Formats the number of the clinic's records not yet in the database.
-    pub(crate) fn lacks(&self) -> String {
-        let Both { samples, journal } = self.behind;
+    pub(crate) fn backlog(&self) -> String {
+        let PerStream { samples, journal } = self.behind;
         let count = |count: u64, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
         match (samples, journal) {
             _ if self.silent => "not known".into(),
@@ -169,7 +169,7 @@ pub(crate) fn age(ms: u64) -> Readable {
 
 /// Sanitises text from a gateway for display and truncates it to 200 characters.
 pub(crate) fn short(text: &str) -> String {
-    format!("{:.200}", harmless(text))
+    format!("{:.200}", sanitise_line(text))
 }
 
 impl Status {
@@ -228,10 +228,10 @@ impl fmt::Display for Status {
                 f,
                 "{:width$}  {:18}  {:8}  {:6}  {}{}",
                 one.clinic,
-                one.heard(),
+                one.last_contact(),
                 one.patients,
                 one.open_alarms,
-                one.lacks(),
+                one.backlog(),
                 if one.simulated { "  SIMULATED" } else { "" }
             )?;
             one.worries.iter().try_for_each(|worry| writeln!(f, "  WARNING: {worry}"))?;

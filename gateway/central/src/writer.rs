@@ -4,17 +4,17 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::ensure;
 use protocol::time::UnixMillis;
-use region::{Batch, Both, Name, Record, Row};
+use region::{Batch, Name, PerStream, Record, Row};
 use tokio_postgres::{Client, Transaction};
 
 use crate::{
-    books::{Books, Clinic, Life, News, Taken},
-    database::{LATEST, parsed},
-    rows::{self, Filed, Filing, Happening, Week},
+    database::{MAX_TIMESTAMP_MS, parse_json_rows},
+    progress::{AcceptedBatch, Clinic, ClinicProgress, IncarnationRow, IntakeEvent},
+    rows::{self, EventJson, PlacedRecord, Placement, Week},
 };
 
 /// The status message while another instance holds the writer lock. This is usually not a fault.
-pub(crate) const STANDS_BY: &str = "another central is writing to this database; this one takes over when it stops. If no other is running, a commit is waiting for the PostgreSQL standby";
+pub(crate) const WRITER_LOCK_HELD: &str = "another central is writing to this database; this one takes over when it stops. If no other is running, a commit is waiting for the PostgreSQL standby";
 
 /// Creates staging tables, which are needed because `COPY` does not support `ON CONFLICT`.
 const STAGING: &str = "
@@ -44,7 +44,7 @@ const ROWS: &str = "
     ON CONFLICT DO NOTHING";
 
 /// Finds new samples of erased patients. A restored gateway does not know of admissions or erasures after its backup.
-const OF_ERASED: &str =
+const ERASED_PATIENT_SAMPLES: &str =
     "SELECT DISTINCT clinic, patient FROM new_samples JOIN erased USING (clinic, patient)";
 const ADMITTED_TWICE: &str = "
     SELECT clinic, text::jsonb ->> 'patient' FROM new_rows AS new
@@ -55,17 +55,17 @@ const ADMITTED_TWICE: &str = "
 
 /// A decoded message from the record stream.
 #[derive(Debug)]
-pub(crate) struct Came {
+pub(crate) struct ReceivedBatch {
     /// The sending clinic, taken from the NATS subject.
     clinic: Name,
     /// The batch with the JSON of each journal row, or the reason for rejecting it.
-    batch: Result<(Batch, Vec<Happening>), String>,
+    batch: Result<(Batch, Vec<EventJson>), String>,
 }
 
-impl Came {
+impl ReceivedBatch {
     pub(crate) fn new(clinic: Name, message: &[u8]) -> Self {
         let batch = Batch::decode(message).and_then(|batch| {
-            let happenings = batch.rows.iter().map(Happening::of).collect::<Result<_, _>>()?;
+            let happenings = batch.rows.iter().map(EventJson::of).collect::<Result<_, _>>()?;
             Ok((batch, happenings))
         });
         Self { clinic, batch }
@@ -81,9 +81,9 @@ pub(crate) struct Writer {
 
 /// The records to be stored in one transaction.
 #[derive(Default)]
-struct New<'a> {
-    samples: Vec<Filing<'a, Record>>,
-    rows: Vec<(Filing<'a, Row>, &'a Happening)>,
+struct PendingRecords<'a> {
+    samples: Vec<PlacedRecord<'a, Record>>,
+    rows: Vec<(PlacedRecord<'a, Row>, &'a EventJson)>,
     /// The patients to erase, as parallel lists of clinic names and patient ids.
     erased: (Vec<&'a str>, Vec<&'a str>),
     weeks: BTreeSet<Week>,
@@ -92,15 +92,15 @@ struct New<'a> {
 impl Writer {
     pub(crate) async fn new(db: Client, keep: Duration) -> anyhow::Result<Self> {
         let is_alone = db.query_one("SELECT pg_try_advisory_lock(hashtext(current_schema), 2)", &[]).await?;
-        ensure!(is_alone.try_get::<_, bool>(0)?, STANDS_BY);
+        ensure!(is_alone.try_get::<_, bool>(0)?, WRITER_LOCK_HELD);
         db.batch_execute(STAGING).await?;
         Ok(Self { db, keep })
     }
 
     /// Stores the messages. On success, each has been either committed or recorded as rejected.
-    pub(crate) async fn write(&mut self, came: &[Came]) -> anyhow::Result<Vec<News>> {
+    pub(crate) async fn write(&mut self, came: &[ReceivedBatch]) -> anyhow::Result<Vec<IntakeEvent>> {
         match self.commit(came).await {
-            Err(error) if is_of_the_data(&error) => {}
+            Err(error) if is_data_error(&error) => {}
             written => return written,
         }
         // PostgreSQL rejected data that passed validation. Retry each message alone, so that one bad batch cannot
@@ -108,9 +108,9 @@ impl Writer {
         let mut news = Vec::new();
         for one in came.chunks(1) {
             news.extend(match (self.commit(one).await, one) {
-                (Err(error), [Came { clinic, .. }]) if is_of_the_data(&error) => {
+                (Err(error), [ReceivedBatch { clinic, .. }]) if is_data_error(&error) => {
                     let batch = Err("a batch contains data that PostgreSQL rejects".into());
-                    self.commit(&[Came { clinic: clinic.clone(), batch }]).await?
+                    self.commit(&[ReceivedBatch { clinic: clinic.clone(), batch }]).await?
                 }
                 (written, _) => written?,
             });
@@ -118,22 +118,22 @@ impl Writer {
         Ok(news)
     }
 
-    async fn commit(&mut self, came: &[Came]) -> anyhow::Result<Vec<News>> {
+    async fn commit(&mut self, came: &[ReceivedBatch]) -> anyhow::Result<Vec<IntakeEvent>> {
         let db = self.db.transaction().await?;
         let now: i64 =
             db.query_one("SELECT (extract(epoch FROM now()) * 1000)::bigint", &[]).await?.try_get(0)?;
         let now = UnixMillis(now.try_into()?);
-        let (mut books, mut new) = (read_books(&db, came).await?, New::default());
-        for Came { clinic, batch } in came {
+        let (mut books, mut new) = (load_progress(&db, came).await?, PendingRecords::default());
+        for ReceivedBatch { clinic, batch } in came {
             match batch {
                 Ok((batch, happenings)) => match books.take(clinic, batch) {
                     Ok(Some(taken)) => {
-                        let file = |times| Filed::of(times, batch.made, now, self.keep);
+                        let file = |times| Placement::of(times, batch.made, now, self.keep);
                         let (expired, ahead) = new.add(clinic, batch, happenings, taken, file);
                         let known = books.clinic(clinic);
                         known.expired += expired;
                         if ahead > now {
-                            known.ahead_ms = known.ahead_ms.max(ahead.0.min(LATEST));
+                            known.ahead_ms = known.ahead_ms.max(ahead.0.min(MAX_TIMESTAMP_MS));
                         }
                         let (all_expired, all_gone) = (known.expired, known.gone);
                         if expired > 0 {
@@ -142,7 +142,7 @@ impl Writer {
                             );
                             books.note(clinic, "expired", text, now);
                         }
-                        if batch.gone != Both::default() && all_gone > 0 {
+                        if batch.gone != PerStream::default() && all_gone > 0 {
                             let text = format!(
                                 "about {all_gone} records were deleted on the gateway before they could be sent"
                             );
@@ -158,13 +158,13 @@ impl Writer {
         for (clinic, kind, text) in new.store(&db).await? {
             books.note(&clinic, kind, text, now);
         }
-        write_books(&db, &books).await?;
+        save_progress(&db, &books).await?;
         db.commit().await?;
         Ok(books.news)
     }
 }
 
-impl<'a> New<'a> {
+impl<'a> PendingRecords<'a> {
     /// Adds a batch's records; returns the number of expired records and the latest implausible timestamp.
     ///
     /// Records with known cursors are added too, because a gateway whose data directory was rolled back reuses cursors.
@@ -172,19 +172,19 @@ impl<'a> New<'a> {
         &mut self,
         clinic: &'a Name,
         batch: &'a Batch,
-        happenings: &'a [Happening],
-        Taken { had, has_other_lives, ahead }: Taken,
-        file: impl Fn([UnixMillis; 2]) -> Filed,
+        happenings: &'a [EventJson],
+        AcceptedBatch { had, has_other_lives, ahead }: AcceptedBatch,
+        file: impl Fn([UnixMillis; 2]) -> Placement,
     ) -> (u64, UnixMillis) {
         let (mut expired, mut astray) = (0, UnixMillis(0));
         let mut place = |times @ [time, _]: [UnixMillis; 2], is_own_time: bool, came_before: bool| {
             let (week, is_sure) = match file(times) {
-                Filed::In(week) => (week, is_own_time && time > ahead),
-                Filed::Astray(week) => {
+                Placement::In(week) => (week, is_own_time && time > ahead),
+                Placement::Astray(week) => {
                     astray = astray.max(time);
                     (week, false)
                 }
-                Filed::Expired => {
+                Placement::Expired => {
                     expired += u64::from(!came_before);
                     return None;
                 }
@@ -195,7 +195,7 @@ impl<'a> New<'a> {
         for record in &batch.samples {
             let times = [rows::taken(record), record.received];
             let placed = place(times, record.sample.taken.wall.is_some(), record.cursor <= had.samples);
-            self.samples.extend(placed.map(|(week, is_doubtful)| Filing {
+            self.samples.extend(placed.map(|(week, is_doubtful)| PlacedRecord {
                 clinic,
                 record,
                 week,
@@ -208,7 +208,7 @@ impl<'a> New<'a> {
                 self.erased.1.push(patient);
             }
             if let Some((week, is_doubtful)) = place([record.time; 2], false, record.n <= had.journal) {
-                self.rows.push((Filing { clinic, record, week, is_doubtful }, happening));
+                self.rows.push((PlacedRecord { clinic, record, week, is_doubtful }, happening));
             }
         }
         (expired, astray)
@@ -232,7 +232,7 @@ impl<'a> New<'a> {
         if !self.samples.is_empty() {
             rows::copy_samples(db, "new_samples", &self.samples).await?;
             note(
-                db.query(OF_ERASED, &[]).await?,
+                db.query(ERASED_PATIENT_SAMPLES, &[]).await?,
                 "of_erased",
                 "was erased on the central server, so new samples are NOT STORED",
             )?;
@@ -252,20 +252,20 @@ impl<'a> New<'a> {
     }
 }
 
-async fn read_books(db: &Transaction<'_>, came: &[Came]) -> anyhow::Result<Books> {
+async fn load_progress(db: &Transaction<'_>, came: &[ReceivedBatch]) -> anyhow::Result<ClinicProgress> {
     let names: Vec<&str> = came.iter().map(|came| came.clinic.as_str()).collect();
     let sql = |table| format!("SELECT to_json({table})::text FROM {table} WHERE clinic = ANY($1)");
-    let mut books = Books::default();
-    for clinic in parsed::<Clinic>(&db.query(&sql("clinics"), &[&names]).await?)? {
+    let mut books = ClinicProgress::default();
+    for clinic in parse_json_rows::<Clinic>(&db.query(&sql("clinics"), &[&names]).await?)? {
         books.clinics.insert(clinic.clinic.clone(), clinic);
     }
-    for life in parsed::<Life>(&db.query(&sql("lives"), &[&names]).await?)? {
+    for life in parse_json_rows::<IncarnationRow>(&db.query(&sql("lives"), &[&names]).await?)? {
         books.lives.entry(life.clinic.clone()).or_default().push(life);
     }
     Ok(books)
 }
 
-async fn write_books(db: &Transaction<'_>, books: &Books) -> anyhow::Result<()> {
+async fn save_progress(db: &Transaction<'_>, books: &ClinicProgress) -> anyhow::Result<()> {
     let clinics = serde_json::to_string(&Vec::from_iter(books.clinics.values()))?;
     let lives = serde_json::to_string(&Vec::from_iter(books.lives.values().flatten()))?;
     for (table, key, rows) in [("clinics", "clinic", clinics), ("lives", "clinic, life", lives)] {
@@ -286,7 +286,7 @@ async fn write_books(db: &Transaction<'_>, books: &Books) -> anyhow::Result<()> 
 
 /// Returns whether the SQLSTATE class is "data exception" or "program limit exceeded", so that a retry would fail
 /// again.
-fn is_of_the_data(error: &anyhow::Error) -> bool {
+fn is_data_error(error: &anyhow::Error) -> bool {
     let state = error.downcast_ref::<tokio_postgres::Error>().and_then(tokio_postgres::Error::code);
     state.is_some_and(|state| ["22", "54"].iter().any(|class| state.code().starts_with(class)))
 }

@@ -12,23 +12,23 @@ use std::{
 };
 
 use gateway_model::{
-    control::{Asked, Login},
-    event::{Parts, WardEvent},
+    control::{ControlRequest, Login},
+    event::{SnapshotAssembler, WardEvent},
     exit,
     request::{Operation, Request},
     time,
 };
 use host::{
-    control::{ANSWER_LIMIT, Caller, Reply},
+    control::{CONTROL_REPLY_TIMEOUT, ControlClient, Reply},
     datadir,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
 };
 use protocol::id::DoctorId;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 /// Timeout for querying a gateway's data directory.
-const FOLDER_LIMIT: Duration = Duration::from_secs(1);
+const DATA_DIR_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The error code for a gateway that belongs to another system user.
 pub const NOT_YOURS: &str = "another_user";
@@ -36,7 +36,7 @@ pub const NOT_YOURS: &str = "another_user";
 /// A connection to a running gateway. Without a login, requests run as the owner of the data directory.
 #[derive(Debug)]
 pub struct Client {
-    caller: Caller,
+    caller: ControlClient,
     login: Option<Login>,
     signed_in: Option<String>,
     /// The gateway's doctor id, if it belongs to this user but has a non-default data directory, and so may not be the
@@ -67,11 +67,11 @@ impl Target {
     ///
     /// # Errors
     /// [`Exit::Unavailable`] if no matching gateway is running, or [`Exit::Usage`] if several are.
-    pub async fn connect(&self) -> Result<Client, Stop> {
+    pub async fn connect(&self) -> Result<Client, ExitError> {
         if let Some(folder) = &self.data_dir {
             return Client::connect(folder).await.map_err(|error| match error.kind() {
                 io::ErrorKind::PermissionDenied => not_yours(&folder.display().to_string()),
-                _ if gateway_model::settings::follows(folder) => second_is_off(),
+                _ if gateway_model::settings::is_replica_dir(folder) => replica_not_running(),
                 _ => {
                     not_running(&format!("with {}", folder.display()), self.id.as_ref().map(DoctorId::as_str))
                 }
@@ -84,7 +84,7 @@ impl Target {
         let id = self.id.as_ref().map(DoctorId::as_str).or_else(|| kept.first().map(String::as_str));
         for doctor in kept.iter().cloned() {
             let folder = home.join(format!("gateway-{doctor}"));
-            is_second |= is_named(&doctor) && gateway_model::settings::follows(&folder);
+            is_second |= is_named(&doctor) && gateway_model::settings::is_replica_dir(&folder);
             if let Ok(client) = Client::connect(&folder).await {
                 running.push(Running { doctor, folder: Some(folder), client });
             }
@@ -97,7 +97,7 @@ impl Target {
         let where_ = self.id.as_ref().map_or_else(|| "here".into(), |id| format!("for {id}"));
         match (meant.len(), others.len()) {
             (1, _) => Ok(meant.remove(0).client),
-            (0, 0) if is_second => Err(second_is_off()),
+            (0, 0) if is_second => Err(replica_not_running()),
             (0, 0) => match others_users.iter().find(|doctor| is_named(doctor)) {
                 Some(doctor) => Err(not_yours(&format!("the gateway of {doctor}"))),
                 None => Err(not_running(&where_, id)),
@@ -129,7 +129,7 @@ impl Target {
 async fn find_elsewhere(running: &mut Vec<Running>) -> Vec<String> {
     let user = rustix::process::geteuid();
     let mut others_users = Vec::new();
-    for (doctor, caller) in Caller::running("gateway").await {
+    for (doctor, caller) in ControlClient::running("gateway").await {
         let (Ok(peer), Ok(_)) = (caller.peer(), doctor.parse::<DoctorId>()) else { continue };
         let is_it = |known: &Running| known.client.caller.peer().is_ok_and(|known| known.pid() == peer.pid());
         if !user.is_root() && user.as_raw() != peer.uid() {
@@ -154,7 +154,7 @@ async fn flags(gateways: Vec<Running>) -> String {
             Some(folder) => folder.display().to_string(),
             None => {
                 let status: Option<Value> =
-                    client.caller.request_within(FOLDER_LIMIT, &Request::Status {}).await.ok();
+                    client.caller.request_within(DATA_DIR_TIMEOUT, &Request::Status {}).await.ok();
                 let folder = status.as_ref().and_then(|status| status.get("data_dir")?.as_str());
                 folder.map_or_else(
                     || format!("(unknown for {doctor}, which is not responding)"),
@@ -167,31 +167,31 @@ async fn flags(gateways: Vec<Running>) -> String {
     format!("{}: {}", if by_id { "--id" } else { "--data-dir" }, values.join(", "))
 }
 
-fn not_running(where_: &str, id: Option<&str>) -> Stop {
+fn not_running(where_: &str, id: Option<&str>) -> ExitError {
     let id = id.map_or_else(String::new, |id| format!(" --id {id}"));
     exit::unavailable(format!(
         "no gateway is running {where_}; start one with: gateway{id}, or if its machine or data directory was lost, restore a backup: gateway restore DIR"
     ))
 }
 
-fn second_is_off() -> Stop {
+fn replica_not_running() -> ExitError {
     let said = "this replica is not running; to resume replication: gateway. If the primary has failed: gateway take-over";
     exit::unavailable(said).coded("is_second")
 }
 
-fn not_yours(what: &str) -> Stop {
+fn not_yours(what: &str) -> ExitError {
     let said = format!("{what} belongs to another user; run the command as that user or with sudo");
     exit::unavailable(said).coded(NOT_YOURS)
 }
 
 /// Whether the gateway rejected a request because it does not know `field`. The console must still work with an older
 /// gateway that has not been restarted since an upgrade.
-pub fn is_unknown(stop: &Stop, field: &str) -> bool {
+pub fn is_unknown_field(stop: &ExitError, field: &str) -> bool {
     stop.to_string().starts_with(&format!("no request: unknown field `{field}`"))
 }
 
 impl Client {
-    const fn new(caller: Caller) -> Self {
+    const fn new(caller: ControlClient) -> Self {
         Self { caller, login: None, signed_in: None, elsewhere: None }
     }
 
@@ -200,7 +200,7 @@ impl Client {
     /// # Errors
     /// Fails if the socket cannot be reached, usually because no gateway is running.
     pub async fn connect(data_dir: &Path) -> io::Result<Self> {
-        Ok(Self::new(Caller::connect("gateway", data_dir).await?))
+        Ok(Self::new(ControlClient::connect("gateway", data_dir).await?))
     }
 
     /// Sets the credentials that are sent with each request.
@@ -220,11 +220,12 @@ impl Client {
     ///
     /// # Errors
     /// Returns the gateway's error, or [`Exit::Unavailable`] if the connection is lost.
-    pub async fn request<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Stop> {
+    pub async fn request<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, ExitError> {
         loop {
-            let asked = Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request };
+            let asked =
+                ControlRequest { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request };
             match self.caller.request(&asked).await {
-                Err(stop) if self.signed_in.is_some() && is_unknown(&stop, "signed_in") => {
+                Err(stop) if self.signed_in.is_some() && is_unknown_field(&stop, "signed_in") => {
                     self.signed_in = None;
                 }
                 answer => return answer,
@@ -236,7 +237,7 @@ impl Client {
     ///
     /// # Errors
     /// Returns the gateway's error.
-    pub async fn call<O: Operation>(&mut self, operation: O) -> Result<O::Response, Stop> {
+    pub async fn call<O: Operation>(&mut self, operation: O) -> Result<O::Response, ExitError> {
         self.request(&operation.into()).await
     }
 
@@ -249,8 +250,8 @@ impl Client {
         &mut self,
         login: &Login,
         request: &Request,
-    ) -> Result<T, Stop> {
-        self.caller.request(&Asked { login: Some(login), signed_in: None, request }).await
+    ) -> Result<T, ExitError> {
+        self.caller.request(&ControlRequest { login: Some(login), signed_in: None, request }).await
     }
 
     /// Sends a request with a timeout, for CLI commands. Warns once on standard error if the data comes from a
@@ -258,30 +259,31 @@ impl Client {
     ///
     /// # Errors
     /// As [`Self::request`], and [`Exit::Unavailable`] on timeout.
-    pub async fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, Stop> {
+    pub async fn ask<T: DeserializeOwned>(&mut self, request: &Request) -> Result<T, ExitError> {
         // A command may send several requests. Cache the rejection, so that one wrong PIN counts as one failed
         // attempt.
-        static WRONG_PIN: OnceLock<Stop> = OnceLock::new();
+        static WRONG_PIN: OnceLock<ExitError> = OnceLock::new();
         if let Some(refusal) = WRONG_PIN.get().filter(|_| self.login.is_some()) {
             return Err(refusal.clone());
         }
         let asked_for = Duration::from_millis(request.policy().wait_ms);
-        let asked = Asked { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request };
-        let answer = self.caller.request_within(ANSWER_LIMIT.saturating_add(asked_for), &asked).await;
+        let asked = ControlRequest { login: self.login.as_ref(), signed_in: self.signed_in.clone(), request };
+        let answer =
+            self.caller.request_within(CONTROL_REPLY_TIMEOUT.saturating_add(asked_for), &asked).await;
         let answer = answer.inspect_err(|stop| {
             if stop.code() == Some("wrong_pin") {
                 WRONG_PIN.get_or_init(|| stop.clone());
             }
         })?;
         if request.may_be_stale() {
-            self.warn_of_old_copy().await?;
+            self.warn_if_superseded().await?;
         }
         Ok(answer)
     }
 
     /// Prints a note, once, if the command goes to a gateway that was discovered outside the user's default data
     /// directories.
-    pub fn say_if_elsewhere(&self) {
+    pub fn note_non_default_gateway(&self) {
         static IS_SAID: AtomicBool = AtomicBool::new(false);
         if let Some(doctor) = self.elsewhere.as_ref().filter(|_| !IS_SAID.swap(true, Ordering::Relaxed)) {
             let said =
@@ -290,13 +292,17 @@ impl Client {
         }
     }
 
-    async fn warn_of_old_copy(&mut self) -> Result<(), Stop> {
+    async fn warn_if_superseded(&mut self) -> Result<(), ExitError> {
         // A command may open several connections, so check only once per process.
         static IS_ASKED: AtomicBool = AtomicBool::new(false);
         if IS_ASKED.swap(true, Ordering::Relaxed) {
             return Ok(());
         }
-        match self.caller.request_within::<Option<String>>(ANSWER_LIMIT, &Request::ReplacedSince {}).await {
+        match self
+            .caller
+            .request_within::<Option<String>>(CONTROL_REPLY_TIMEOUT, &Request::ReplacedSince {})
+            .await
+        {
             Ok(Some(since)) => {
                 let since = time::exactly(&since);
                 let said = format!("this gateway is a SUPERSEDED PRIMARY and has no ward data after {since}");
@@ -304,7 +310,7 @@ impl Client {
                 Ok(())
             }
             // Fail after a timeout: a late response would be mistaken for that of the next request.
-            Err(stop) if Stop::exit_of(&stop) == Exit::Unavailable => Err(stop),
+            Err(stop) if ExitError::exit_of(&stop) == Exit::Unavailable => Err(stop),
             // Ignore other errors: older gateways do not support this request.
             Ok(None) | Err(_) => Ok(()),
         }
@@ -332,14 +338,16 @@ impl Client {
     }
 
     async fn stream(mut self, request: Request) -> io::Result<Watch> {
-        self.caller.send(&Asked { login: self.login.as_ref(), signed_in: self.signed_in, request }).await?;
-        Ok(Watch(self.caller, Parts::default()))
+        self.caller
+            .send(&ControlRequest { login: self.login.as_ref(), signed_in: self.signed_in, request })
+            .await?;
+        Ok(Watch(self.caller, SnapshotAssembler::default()))
     }
 }
 
 /// A stream of events from a running gateway.
 #[derive(Debug)]
-pub struct Watch(Caller, Parts);
+pub struct Watch(ControlClient, SnapshotAssembler);
 
 impl Watch {
     /// Returns the next event, or `None` when the connection closes. Cancel-safe.

@@ -17,9 +17,9 @@ use protocol::{
 use crate::state::State;
 
 /// Maximum number of entries in the event log.
-const KEPT: usize = 200;
+const MAX_ENTRIES: usize = 200;
 /// Maximum difference, in milliseconds, between the journal's and the console's timestamps for the same event.
-const APART_MS: u64 = 5_000;
+const DUPLICATE_WINDOW_MS: u64 = 5_000;
 
 /// The recent events that are relevant to nurses, oldest first.
 #[derive(Debug, Default)]
@@ -42,11 +42,11 @@ impl Log {
     }
 
     /// Prepends past events, given newest first, skipping any that were already received live.
-    pub(crate) fn begin_with(&mut self, past: impl Iterator<Item = Entry>) {
+    pub(crate) fn prepend_history(&mut self, past: impl Iterator<Item = Entry>) {
         let is_new = |entry: &Entry| !self.entries.iter().any(|known| known.is(entry));
         let past: Vec<Entry> = past.filter(|entry| entry.what.is_for_ward()).filter(is_new).collect();
         for entry in past {
-            if self.entries.len() < KEPT || !entry.gives_way() && self.make_room() {
+            if self.entries.len() < MAX_ENTRIES || !entry.is_evictable() && self.make_room() {
                 self.entries.push_front(entry);
             }
         }
@@ -55,8 +55,8 @@ impl Log {
     /// If the log is full, evicts a receipt or conversation event, so that a flood of those cannot displace an alarm.
     /// Returns whether there is space.
     fn make_room(&mut self) -> bool {
-        let receipt = || self.entries.iter().position(Entry::gives_way);
-        self.entries.len() < KEPT || receipt().is_some_and(|at| self.entries.remove(at).is_some())
+        let receipt = || self.entries.iter().position(Entry::is_evictable);
+        self.entries.len() < MAX_ENTRIES || receipt().is_some_and(|at| self.entries.remove(at).is_some())
     }
 
     pub(crate) const fn pushed(&self) -> usize {
@@ -87,7 +87,7 @@ impl Entry {
         matches!(self.what, JournalEvent::Receipt { .. })
     }
 
-    const fn gives_way(&self) -> bool {
+    const fn is_evictable(&self) -> bool {
         self.is_receipt() || matches!(self.what, JournalEvent::Consultation { .. })
     }
 
@@ -98,11 +98,11 @@ impl Entry {
             (JournalEvent::Alert { alert, .. }, JournalEvent::Alert { alert: other, .. }) => alert == other,
             (what, other) => what == other,
         };
-        is_same && self.at.0.abs_diff(other.at.0) <= APART_MS
+        is_same && self.at.0.abs_diff(other.at.0) <= DUPLICATE_WINDOW_MS
     }
 
     /// The entry's tone and display text. `name` maps a patient id to a display name.
-    pub(crate) fn said(&self, state: &State, name: impl Fn(&str) -> String) -> (Tone, String) {
+    pub(crate) fn describe(&self, state: &State, name: impl Fn(&str) -> String) -> (Tone, String) {
         use JournalEvent as H;
         let who = |Client { id, patient }: &Client| match id {
             ClientId::Patient(_) => format!("{}: patient app", name(patient.as_str())),
@@ -123,7 +123,7 @@ impl Entry {
                 (Tone::Plain, format!("{} has read {text}", name(patient.as_str())))
             }
             H::Pairing { step, kind, patient } => {
-                let (name, thing) = (name(patient.as_str()), thing(*kind));
+                let (name, thing) = (name(patient.as_str()), client_label(*kind));
                 let said = match step {
                     Step::Offered { .. } => format!("{name}: pairing code created for a {thing}"),
                     Step::Cancelled { .. } => format!("{name}: pairing code for a {thing} cancelled"),
@@ -172,7 +172,7 @@ impl Entry {
 }
 
 /// The display name of a kind of client.
-pub(crate) const fn thing(kind: ClientKind) -> &'static str {
+pub(crate) const fn client_label(kind: ClientKind) -> &'static str {
     match kind {
         ClientKind::Patient => "patient app",
         ClientKind::Wearable => "device",

@@ -10,10 +10,10 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use gateway_model::{arguments::PIECE, exit, request::Request, view::PieceView};
-use host::{entropy::random_bytes, exit::Stop};
+use gateway_model::{arguments::ATTACHMENT_CHUNK_BYTES, exit, request::Request, view::PieceView};
+use host::{entropy::random_bytes, exit::ExitError};
 use protocol::{
-    consult::{Attachment, BadFile, MAX_FILE},
+    consult::{Attachment, AttachmentError, MAX_FILE},
     id::MessageId,
 };
 
@@ -36,10 +36,10 @@ impl Outgoing {
     ///
     /// # Errors
     /// If the file is unreadable, too large or of an unsupported type.
-    pub fn read(path: &Path) -> Result<Self, Stop> {
+    pub fn read(path: &Path) -> Result<Self, ExitError> {
         let refused = |why: String| exit::usage(format!("{} cannot be attached: {why}", path.display()));
         let unread = |error: io::Error| match error.kind() {
-            ErrorKind::FileTooLarge => refused(BadFile::Large.to_string()),
+            ErrorKind::FileTooLarge => refused(AttachmentError::Large.to_string()),
             ErrorKind::NotFound => refused("there is no such file".into()),
             _ => refused(error.to_string()),
         };
@@ -63,7 +63,7 @@ impl Outgoing {
         patient: &str,
         id: &str,
         mut progress: impl FnMut(u32, u32),
-    ) -> Result<String, Stop> {
+    ) -> Result<String, ExitError> {
         let (size, mut offset) = (self.checked.size(), 0);
         while let Some(piece) = self.piece(offset) {
             progress(offset, size);
@@ -78,7 +78,7 @@ impl Outgoing {
     }
 
     fn piece(&self, offset: u32) -> Option<&[u8]> {
-        self.bytes.get(offset as usize..)?.chunks(PIECE as usize).next()
+        self.bytes.get(offset as usize..)?.chunks(ATTACHMENT_CHUNK_BYTES as usize).next()
     }
 }
 
@@ -92,7 +92,7 @@ pub async fn save(
     patient: &str,
     message: u64,
     to: Option<&Path>,
-) -> Result<(PathBuf, u32), Stop> {
+) -> Result<(PathBuf, u32), ExitError> {
     let broken = || exit::failed("the download from the gateway was incomplete; try again");
     let mut bytes = Vec::new();
     let of = loop {
@@ -115,7 +115,7 @@ pub async fn save(
     Ok((path, of.size))
 }
 
-fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Stop> {
+fn write_new(path: &Path, bytes: &[u8]) -> Result<(), ExitError> {
     let failed = |error: io::Error| match error.kind() {
         ErrorKind::AlreadyExists => {
             let said = format!("not saved: {} already exists; choose another name", path.display());
@@ -167,9 +167,10 @@ mod tests {
     fn upload_chunks_start_at_the_given_offset() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("plan.txt");
-        fs::write(&path, vec![b'a'; PIECE as usize + 5]).unwrap();
+        fs::write(&path, vec![b'a'; ATTACHMENT_CHUNK_BYTES as usize + 5]).unwrap();
         let file = Outgoing::read(&path).unwrap();
-        let lengths = [0, PIECE, PIECE + 5].map(|offset| file.piece(offset).map(<[u8]>::len));
-        assert_eq!(lengths, [Some(PIECE as usize), Some(5), None]);
+        let lengths = [0, ATTACHMENT_CHUNK_BYTES, ATTACHMENT_CHUNK_BYTES + 5]
+            .map(|offset| file.piece(offset).map(<[u8]>::len));
+        assert_eq!(lengths, [Some(ATTACHMENT_CHUNK_BYTES as usize), Some(5), None]);
     }
 }

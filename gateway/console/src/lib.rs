@@ -3,11 +3,10 @@
 //! `state` holds the data, `view` draws it and `input` handles keys; this file is the event loop that connects them.
 //! `plain` prints the same information as lines of text.
 
-mod ask;
-mod bell;
-mod calls;
+mod alarm_sound;
+mod alarm_state;
 pub mod client;
-mod desk;
+mod conversations;
 mod events;
 mod field;
 pub mod files;
@@ -16,36 +15,37 @@ mod fixtures;
 mod input;
 mod link;
 mod lists;
+pub mod message_format;
 mod messages;
 mod names;
 pub mod observed;
 pub mod pairing;
+mod pending_requests;
 mod plain;
-pub mod said;
+mod requests;
 mod screen;
 pub mod shifts;
 mod signals;
 mod state;
 pub mod table;
-mod talk;
 #[cfg(test)]
 mod tests;
 mod trends;
+mod user_session;
 mod view;
 mod waves;
-mod wishes;
 
 use std::{io, time::Duration};
 
 use alarms::Priority;
 use gateway_model::{event::WardEvent, exit, journal::JournalEvent, request::operations as op, text::Tone};
 use host::{
-    BoxedHere, Clock,
-    exit::Stop,
-    plain::{Form, is_terminal},
+    Clock, LocalBoxed,
+    exit::ExitError,
+    plain::{OutputMode, is_terminal},
     signals::Signals,
     sound::Speaker,
-    terminal::{Input, Page, keys},
+    terminal::{FullScreen, Input, keys},
 };
 use protocol::{
     alert,
@@ -57,26 +57,26 @@ use tokio::{
 };
 
 use self::{
-    ask::{Answer, Ask},
     client::Target,
-    input::Act,
+    input::KeyOutcome,
     link::Link,
-    lists::Asking,
+    lists::ReloadSchedule,
     plain::Plain,
+    requests::{ConsoleRequest, ConsoleResponse},
     state::State,
     view::{Drawn, Palette},
 };
 
 /// Advice to restore before restarting: without its data directory, a gateway gets a new identity that no paired client
 /// recognises.
-const IF_LOST: &str = "If its data was lost, FIRST run: gateway restore DIR";
+const RESTORE_ADVICE: &str = "If its data was lost, FIRST run: gateway restore DIR";
 
 /// Interval at which the event loop checks its timers.
 const TICK: Duration = Duration::from_millis(50);
 /// Minimum time between redraws while typing, so that pasted text does not cause one redraw per character.
-const TYPING: Duration = Duration::from_millis(25);
+const TYPING_REDRAW: Duration = Duration::from_millis(25);
 /// Interval between attempts to reconnect to the gateway.
-const AGAIN: Duration = Duration::from_secs(1);
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum time between redraws, which keeps the displayed ages current.
 const REDRAW: Duration = Duration::from_millis(500);
 
@@ -90,36 +90,41 @@ pub enum Closed {
 }
 
 /// The user interface: full-screen or plain text.
-enum Face {
-    Screen { page: Page, keys: Receiver<Input>, palette: Palette, typed: Option<Monotonic> },
+enum Frontend {
+    Screen { page: FullScreen, keys: Receiver<Input>, palette: Palette, typed: Option<Monotonic> },
     Plain(Plain),
 }
 
 /// User input: a terminal event, or a line in plain mode.
-enum Typed {
+enum UserInput {
     Input(Input),
     Line(String),
 }
 
-impl Face {
-    fn open(form: Form) -> io::Result<Self> {
-        if form == Form::Plain {
+impl Frontend {
+    fn open(form: OutputMode) -> io::Result<Self> {
+        if form == OutputMode::Plain {
             return Ok(Self::Plain(Plain::open()));
         }
-        let page = Page::open()?;
+        let page = FullScreen::open()?;
         Ok(Self::Screen { page, keys: keys(), palette: Palette::of_environment(), typed: None })
     }
 
-    async fn next(&mut self) -> Option<Typed> {
+    async fn next(&mut self) -> Option<UserInput> {
         match self {
-            Self::Screen { keys, .. } => keys.recv().await.map(Typed::Input),
-            Self::Plain(plain) => plain.next().await.map(Typed::Line),
+            Self::Screen { keys, .. } => keys.recv().await.map(UserInput::Input),
+            Self::Plain(plain) => plain.next().await.map(UserInput::Line),
         }
     }
 
-    fn take(&mut self, typed: Option<Typed>, state: &mut State, now: Now) -> io::Result<Act> {
+    fn handle_input(
+        &mut self,
+        typed: Option<UserInput>,
+        state: &mut State,
+        now: Now,
+    ) -> io::Result<KeyOutcome> {
         match (typed, self) {
-            (Some(Typed::Input(input)), Self::Screen { typed, .. }) => {
+            (Some(UserInput::Input(input)), Self::Screen { typed, .. }) => {
                 let before = typed.replace(now.mono);
                 match input {
                     Input::Key(key) if input::is_pasted(state, key, before, now.mono) => {}
@@ -127,18 +132,18 @@ impl Face {
                     Input::Pasted(text) => input::paste(state, &text, now),
                     Input::Resized => {}
                 }
-                Ok(Act::Nothing)
+                Ok(KeyOutcome::Nothing)
             }
-            (Some(Typed::Line(line)), Self::Plain(plain)) => plain.take(state, &line, now),
+            (Some(UserInput::Line(line)), Self::Plain(plain)) => plain.handle_line(state, &line, now),
             // The terminal was closed.
-            _ => Ok(Act::Close),
+            _ => Ok(KeyOutcome::Close),
         }
     }
 
     /// Redraws the screen or, in plain mode, prints the changes.
     fn show(&mut self, state: &mut State, now: Now) -> io::Result<()> {
         match self {
-            Self::Plain(plain) => plain.tell(state, now)?,
+            Self::Plain(plain) => plain.print_updates(state, now)?,
             Self::Screen { page, palette, .. } => {
                 let size = page.size()?;
                 state.fit(size.width, size.height);
@@ -147,7 +152,7 @@ impl Face {
                 state.clamp(seen.last);
                 state.seen = seen.beds;
                 if let Some(fault) = page.fault() {
-                    state.say(Tone::Severe, format!("internal fault: {fault}"), now);
+                    state.show_notice(Tone::Severe, format!("internal fault: {fault}"), now);
                 }
             }
         }
@@ -159,7 +164,11 @@ impl Face {
 ///
 /// # Errors
 /// Fails if the gateway is unreachable, the connection is lost or the terminal is unusable.
-pub fn run(form: Form, target: &Target, welcome: Option<String>) -> BoxedHere<'_, Result<Closed, Stop>> {
+pub fn run(
+    form: OutputMode,
+    target: &Target,
+    welcome: Option<String>,
+) -> LocalBoxed<'_, Result<Closed, ExitError>> {
     run_with(form, target, welcome, Vec::new())
 }
 
@@ -168,24 +177,24 @@ pub fn run(form: Form, target: &Target, welcome: Option<String>) -> BoxedHere<'_
 /// # Errors
 /// As [`run`].
 pub fn run_with(
-    form: Form,
+    form: OutputMode,
     target: &Target,
     welcome: Option<String>,
     about: Vec<String>,
-) -> BoxedHere<'_, Result<Closed, Stop>> {
+) -> LocalBoxed<'_, Result<Closed, ExitError>> {
     Box::pin(async move {
         let clock = Clock::start();
         let mut link = Link::open(target).await?;
-        let mut signals = Signals::listen(is_terminal()).map_err(|error| broken(&error))?;
-        let mut face = Face::open(form).map_err(|error| broken(&error))?;
+        let mut signals = Signals::listen(is_terminal()).map_err(|error| terminal_error(&error))?;
+        let mut face = Frontend::open(form).map_err(|error| terminal_error(&error))?;
         let mut state = State::new(clock.now());
         state.about = about;
         if let Some(welcome) = welcome {
-            state.say(Tone::Good, welcome, clock.now());
+            state.show_notice(Tone::Good, welcome, clock.now());
         }
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut lists = Asking::default();
+        let mut lists = ReloadSchedule::default();
         lists.want(Some(lists::FIRST));
         let speaker = Speaker::open();
         let (mut drawn, mut is_stale, mut is_pressed) = (None::<Monotonic>, true, false);
@@ -193,8 +202,8 @@ pub fn run_with(
         let mut is_urgent = false;
         // Request one trend at a time, because each one reads from the gateway's disk.
         let mut awaits_trend = false;
-        link.ask(Ask::Past);
-        link.ask(Ask::call(op::People { all: false }));
+        link.ask(ConsoleRequest::Past);
+        link.ask(ConsoleRequest::call(op::People { all: false }));
         // The time of the last reconnection attempt.
         let mut tried = clock.now().mono;
         loop {
@@ -203,71 +212,72 @@ pub fn run_with(
                 biased;
                 typed = face.next() => {
                     (is_stale, is_pressed) = (true, true);
-                    face.take(typed, &mut state, now).map_err(|error| broken(&error))?
+                    face.handle_input(typed, &mut state, now).map_err(|error| terminal_error(&error))?
                 }
-                () = signals.next() => Act::Close,
-                _ = tick.tick() => Act::Nothing,
+                () = signals.next() => KeyOutcome::Close,
+                _ = tick.tick() => KeyOutcome::Nothing,
                 Some((ask, answer)) = link.answers.recv() => {
-                    awaits_trend &= !matches!(answer, Answer::Trend { .. });
+                    awaits_trend &= !matches!(answer, ConsoleResponse::Trend { .. });
                     lists.answered(&answer);
                     lists.want(state.answered(&ask, answer, now));
                     is_stale = true;
-                    Act::Nothing
+                    KeyOutcome::Nothing
                 }
                 Some(samples) = link.signals.recv() => {
-                    state.see_signal(samples, now);
+                    state.apply_waveform(samples, now);
                     is_stale = true;
-                    Act::Nothing
+                    KeyOutcome::Nothing
                 }
                 event = link.events.next(), if state.gone.is_none() => {
                     match event {
                         Some(event) => {
                             if let WardEvent::Happened(JournalEvent::Patient { .. }) = event {
-                                link.ask(Ask::call(op::People { all: false }));
+                                link.ask(ConsoleRequest::call(op::People { all: false }));
                             }
                             is_urgent |= matches!(event, WardEvent::Alarms(_));
-                            lists.want(state.see(event, now));
+                            lists.want(state.apply_event(event, now));
                         }
-                        None => state.lose(now),
+                        None => state.mark_disconnected(now),
                     }
                     is_stale = true;
-                    Act::Nothing
+                    KeyOutcome::Nothing
                 }
             };
             match act {
-                Act::Nothing => {}
-                Act::Close => {
+                KeyOutcome::Nothing => {}
+                KeyOutcome::Close => {
                     link.close().await;
-                    return if state.gone.is_some() { Err(went_away()) } else { Ok(Closed::View) };
+                    return if state.gone.is_some() { Err(connection_lost()) } else { Ok(Closed::View) };
                 }
-                Act::Refresh => lists.want(Some(0)),
-                Act::Ask(ask) => wish(&mut link, &mut state, &ask, now),
+                KeyOutcome::Refresh => lists.want(Some(0)),
+                KeyOutcome::Ask(ask) => send_user_request(&mut link, &mut state, &ask, now),
             }
             if state.gone.is_some() && state.ends_gateway {
                 return Ok(Closed::Gateway);
             }
             // Do not reconnect while a message is unsent: that would clear the warning before the user has read it.
             if let Some(gone) = state.gone
-                && now.mono.since(tried.max(gone)) >= AGAIN
+                && now.mono.since(tried.max(gone)) >= RECONNECT_INTERVAL
                 && state.unsent().next().is_none()
             {
                 tried = now.mono;
-                if let Ok(Ok(again)) = timeout(AGAIN, link.again()).await {
-                    (link, state, lists, awaits_trend) = (again, State::new(now), Asking::default(), false);
+                if let Ok(Ok(again)) = timeout(RECONNECT_INTERVAL, link.reconnect()).await {
+                    (link, state, lists, awaits_trend) =
+                        (again, State::new(now), ReloadSchedule::default(), false);
                     // The event log starts empty after reconnecting, so reset plain mode's position in it.
-                    if let Face::Plain(plain) = &mut face {
+                    if let Frontend::Plain(plain) = &mut face {
                         plain.begin_again();
                     }
-                    state.say(Tone::Good, "Reconnected to the gateway.", now);
+                    state.show_notice(Tone::Good, "Reconnected to the gateway.", now);
                     lists.want(Some(lists::FIRST));
-                    link.ask(Ask::Past);
-                    link.ask(Ask::call(op::People { all: false }));
+                    link.ask(ConsoleRequest::Past);
+                    link.ask(ConsoleRequest::call(op::People { all: false }));
                 }
             }
             state.tick(now);
-            link.sign(state.desk.name());
-            if let Some(ask) = state.wanted_in_talk() {
-                wish(&mut link, &mut state, &ask, now);
+            link.set_signed_in(state.desk.name());
+            if let Some(ask) = state.next_conversation_request() {
+                send_user_request(&mut link, &mut state, &ask, now);
             }
             if let Some(ask) = lists.next(&state, now)
                 && !link.ask(ask)
@@ -275,22 +285,23 @@ pub fn run_with(
                 lists.failed();
             }
             if let Some(status) = &state.status {
-                link.stay_with(&status.data_dir);
+                link.pin_data_dir(&status.data_dir);
             }
-            link.look_at(state.all_looked_at());
+            link.stream_waveforms(state.viewed_devices());
             let since = drawn.map_or(REDRAW, |drawn| now.mono.since(drawn));
-            let soon = if is_pressed { TYPING } else { TICK };
+            let soon = if is_pressed { TYPING_REDRAW } else { TICK };
             if since >= REDRAW || is_urgent || (is_stale && since >= soon) {
-                face.show(&mut state, now).map_err(|error| broken(&error))?;
+                face.show(&mut state, now).map_err(|error| terminal_error(&error))?;
                 if let Some(priority) = state.bell.rings(now.mono) {
                     speaker.play(urgency(priority));
                 }
-                if let Some(ask) = state.wanted(awaits_trend, now) {
+                if let Some(ask) = state.next_trend_request(awaits_trend, now) {
                     awaits_trend = link.ask(ask);
                 }
                 // Without input, the console could never be closed.
-                if state.gone.is_some() && matches!(&face, Face::Plain(plain) if plain.is_alone()) {
-                    return Err(went_away());
+                if state.gone.is_some() && matches!(&face, Frontend::Plain(plain) if plain.is_input_closed())
+                {
+                    return Err(connection_lost());
                 }
                 (drawn, is_stale, is_pressed, is_urgent) = (Some(now.mono), false, false, false);
             }
@@ -299,10 +310,10 @@ pub fn run_with(
 }
 
 /// Sends a user's request, with their credentials if it needs them.
-fn wish(link: &mut Link, state: &mut State, ask: &Ask, now: Now) {
+fn send_user_request(link: &mut Link, state: &mut State, ask: &ConsoleRequest, now: Now) {
     if !link.ask_as(state.desk.login(ask).cloned(), ask.clone()) {
         let said = "The gateway is not responding; nothing was done.";
-        state.answered(ask, Answer::Refused(said.into()), now);
+        state.answered(ask, ConsoleResponse::Refused(said.into()), now);
     }
 }
 
@@ -315,10 +326,10 @@ const fn urgency(priority: Priority) -> alert::Priority {
     }
 }
 
-fn went_away() -> Stop {
+fn connection_lost() -> ExitError {
     exit::unavailable("lost the connection to the gateway")
 }
 
-fn broken(error: &io::Error) -> Stop {
+fn terminal_error(error: &io::Error) -> ExitError {
     exit::failed(format!("the terminal cannot be used: {error}; use --headless to run without one"))
 }

@@ -10,7 +10,7 @@ use protocol::{
 };
 
 use crate::{
-    ask::{Answer, Ask},
+    requests::{ConsoleRequest, ConsoleResponse},
     screen::Screen,
     state::State,
 };
@@ -20,7 +20,7 @@ pub(crate) const FIRST: usize = 50;
 /// Number of broadcasts reloaded after a new one, since other staff may have sent some at the same time.
 pub(crate) const NEW: usize = 10;
 /// Minimum interval between list reloads.
-const AT_MOST: Duration = Duration::from_millis(250);
+const MIN_RELOAD_INTERVAL: Duration = Duration::from_millis(250);
 /// Polling interval for pairing codes, because no event reports a wrong attempt at one.
 const CODES: Duration = Duration::from_secs(3);
 /// Polling interval for unread broadcasts, because no event reports why a delivery is failing.
@@ -28,7 +28,7 @@ const MESSAGES: Duration = Duration::from_secs(30);
 
 /// Tracks when the lists need reloading.
 #[derive(Debug, Default)]
-pub(crate) struct Asking {
+pub(crate) struct ReloadSchedule {
     /// How many of the newest broadcasts to reload, along with the pairing codes; `None` if no reload is needed.
     wanted: Option<usize>,
     under_way: Option<usize>,
@@ -36,36 +36,36 @@ pub(crate) struct Asking {
     last_messages: Option<Monotonic>,
 }
 
-impl Asking {
+impl ReloadSchedule {
     /// Schedules a reload of this many of the newest broadcasts; 0 reloads only the pairing codes.
     pub(crate) fn want(&mut self, messages: Option<usize>) {
         self.wanted = self.wanted.max(messages);
     }
 
     /// Returns the reload request that is due, if any.
-    pub(crate) fn next(&mut self, state: &State, now: Now) -> Option<Ask> {
+    pub(crate) fn next(&mut self, state: &State, now: Now) -> Option<ConsoleRequest> {
         let is_over = |last: Option<Monotonic>, time| last.is_none_or(|last| now.mono.since(last) >= time);
         if is_over(self.last, CODES) && !state.offered.is_empty() {
             self.want(Some(0));
         }
         if is_over(self.last_messages, MESSAGES) {
             self.last_messages = Some(now.mono);
-            self.want(state.open_back(now));
+            self.want(state.unread_depth(now));
         }
-        if self.under_way.is_some() || !is_over(self.last, AT_MOST) || state.gone.is_some() {
+        if self.under_way.is_some() || !is_over(self.last, MIN_RELOAD_INTERVAL) || state.gone.is_some() {
             return None;
         }
         let messages = self.wanted.take()?;
         (self.under_way, self.last) = (Some(messages), Some(now.mono));
         let refusals = matches!(state.screens.last(), Some(Screen::Refusals { .. }));
-        Some(Ask::Lists { messages, refusals, asked: now.mono })
+        Some(ConsoleRequest::Lists { messages, refusals, asked: now.mono })
     }
 
     /// Completes the pending reload, or reschedules it if it failed.
-    pub(crate) fn answered(&mut self, answer: &Answer) {
+    pub(crate) fn answered(&mut self, answer: &ConsoleResponse) {
         match answer {
-            Answer::Listed(_) => self.under_way = None,
-            Answer::NotListed(_) => self.failed(),
+            ConsoleResponse::Listed(_) => self.under_way = None,
+            ConsoleResponse::NotListed(_) => self.failed(),
             _ => {}
         }
     }
@@ -79,7 +79,7 @@ impl Asking {
 
 impl State {
     /// How many of the newest broadcasts to reload to cover all that are unread or not yet stored.
-    fn open_back(&self, now: Now) -> Option<usize> {
+    fn unread_depth(&self, now: Now) -> Option<usize> {
         let changes = |message| self.is_open(message, now.wall);
         self.messages.iter().rposition(|message| !message.recorded || changes(message)).map(|at| at + 1)
     }
@@ -95,12 +95,12 @@ impl State {
                 Some(earlier.map_or(NEW, |earlier| (earlier + 1).max(NEW)))
             }
             H::Receipt { alert, .. } => Some(back_to(alert.to_string()).unwrap_or(NEW)),
-            H::Pairing { .. } | H::Patient { .. } => Some(self.open_back(now).unwrap_or_default()),
+            H::Pairing { .. } | H::Patient { .. } => Some(self.unread_depth(now).unwrap_or_default()),
             H::Session { client, .. } | H::Disconnected { client, .. } => {
                 let is_computer = matches!(client.id, ClientId::Patient(_));
-                self.open_back(now).filter(|_| is_computer)
+                self.unread_depth(now).filter(|_| is_computer)
             }
-            H::SessionsEnded { .. } | H::Storage { .. } => self.open_back(now),
+            H::SessionsEnded { .. } | H::Storage { .. } => self.unread_depth(now),
             H::Refused { .. } | H::MoreRefused { .. } => {
                 matches!(self.screens.last(), Some(Screen::Refusals { .. })).then_some(0)
             }
@@ -118,10 +118,10 @@ mod tests {
 
     #[test]
     fn polling_reloads_only_up_to_the_oldest_unread_broadcast() {
-        let (mut state, mut asking) = (ward(), Asking::default());
+        let (mut state, mut asking) = (ward(), ReloadSchedule::default());
         asking.want(Some(FIRST));
-        let messages = |ask: Option<Ask>| match ask {
-            Some(Ask::Lists { messages, .. }) => Some(messages),
+        let messages = |ask: Option<ConsoleRequest>| match ask {
+            Some(ConsoleRequest::Lists { messages, .. }) => Some(messages),
             _ => None,
         };
         assert_eq!(messages(asking.next(&state, START)), Some(FIRST));

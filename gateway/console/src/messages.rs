@@ -3,7 +3,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use gateway_model::{
-    arguments::{LIFE, MESSAGE_LIFE},
+    arguments::{DEFAULT_ALERT_LIFETIME, DEFAULT_ANNOUNCEMENT_LIFETIME},
     text, time,
     view::{AlertKind, AlertReport, PatientView},
 };
@@ -12,8 +12,8 @@ use protocol::time::{Now, UnixMillis};
 use crate::{screen::Draft, state::State};
 
 /// How long an undelivered broadcast stays valid.
-pub(crate) const fn life(is_emergency: bool) -> Duration {
-    if is_emergency { LIFE } else { MESSAGE_LIFE }
+pub(crate) const fn broadcast_lifetime(is_emergency: bool) -> Duration {
+    if is_emergency { DEFAULT_ALERT_LIFETIME } else { DEFAULT_ANNOUNCEMENT_LIFETIME }
 }
 
 impl State {
@@ -94,7 +94,7 @@ impl State {
     }
 
     /// The reason why a broadcast cannot be cancelled; `None` if it can.
-    pub(crate) fn why_valid(&self, report: &AlertReport, now: UnixMillis) -> Option<&'static str> {
+    pub(crate) fn why_not_cancellable(&self, report: &AlertReport, now: UnixMillis) -> Option<&'static str> {
         if report.cancelled_by.is_some() {
             Some("This message is already cancelled.")
         } else if report.cancels.is_some() {
@@ -118,7 +118,7 @@ impl State {
     }
 
     /// A draft's recipients who are still admitted.
-    pub(crate) fn meant(&self, draft: &Draft) -> Vec<&PatientView> {
+    pub(crate) fn draft_recipients(&self, draft: &Draft) -> Vec<&PatientView> {
         let is_meant = |patient: &&PatientView| draft.to.as_ref().is_none_or(|to| to.contains(&patient.id));
         self.patients.iter().filter(is_meant).collect()
     }

@@ -5,8 +5,8 @@ use std::{
     mem,
 };
 
-use gateway_model::{text, text::bare, view::PatientView};
-use host::text::harmless;
+use gateway_model::{text, text::name_or_id, view::PatientView};
+use host::text::sanitise_line;
 
 /// Patients' names, by id.
 #[derive(Debug, Default)]
@@ -20,10 +20,10 @@ impl Names {
     pub(crate) fn of(patients: &[PatientView]) -> Self {
         let mut namesakes: BTreeMap<String, usize> = BTreeMap::new();
         for patient in patients {
-            *namesakes.entry(bare(patient).to_lowercase()).or_default() += 1;
+            *namesakes.entry(name_or_id(patient).to_lowercase()).or_default() += 1;
         }
         let said = |patient: &PatientView| {
-            let name = bare(patient);
+            let name = name_or_id(patient);
             let is_alone = namesakes.get(&name.to_lowercase()).is_none_or(|count| *count < 2);
             match room(patient) {
                 _ if is_alone => name,
@@ -36,7 +36,7 @@ impl Names {
     }
 
     /// Updates the names from the current list of patients.
-    pub(crate) fn learn(&mut self, patients: &[PatientView]) {
+    pub(crate) fn update(&mut self, patients: &[PatientView]) {
         let before = mem::replace(&mut self.here, Self::of(patients).here);
         for (id, name) in before.into_iter().filter(|(id, _)| !self.here.contains_key(id)) {
             // Append the id, since a patient with the same name may be admitted later.
@@ -82,7 +82,7 @@ pub(crate) fn room(patient: &PatientView) -> Option<String> {
 }
 
 pub(crate) fn room_label(room: &str) -> Option<String> {
-    let room = harmless(room).trim().to_owned();
+    let room = sanitise_line(room).trim().to_owned();
     let is_number = room.starts_with(|c: char| c.is_ascii_digit()) || !room.contains(' ');
     let said = if is_number { format!("room {room}") } else { room.clone() };
     Some(said).filter(|_| !room.is_empty())

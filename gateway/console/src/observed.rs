@@ -8,7 +8,7 @@ use host::table::number;
 
 /// Bedside observations as entered by staff.
 #[derive(Debug, Args)]
-pub struct Typed {
+pub struct ObservationArgs {
     /// Blood pressure, such as 120/80.
     #[arg(long, value_name = "SYS/DIA")]
     bp: Option<Pressure>,
@@ -17,7 +17,7 @@ pub struct Typed {
     acvpu: Option<Consciousness>,
     /// Supplemental oxygen: yes, no, or the flow in litres per minute.
     #[arg(long, value_name = "yes|no")]
-    oxygen: Option<Given>,
+    oxygen: Option<OnOxygen>,
     /// Body temperature in °C.
     #[arg(long, value_name = "°C")]
     temp: Option<Number>,
@@ -64,9 +64,9 @@ impl FromStr for Pressure {
 
 /// Whether the patient is on supplemental oxygen.
 #[derive(Debug, Clone, Copy)]
-pub struct Given(pub bool);
+pub struct OnOxygen(pub bool);
 
-impl FromStr for Given {
+impl FromStr for OnOxygen {
     type Err = &'static str;
     fn from_str(typed: &str) -> Result<Self, Self::Err> {
         let typed = typed.trim().to_lowercase();
@@ -89,7 +89,7 @@ pub(crate) fn typed([bp, acvpu, oxygen, temp, resp, spo2, hr]: &[String; 7]) -> 
         let text = Some(text.trim()).filter(|text| !text.is_empty());
         text.map(|text| text.parse().map_err(|error: T::Err| error.to_string())).transpose()
     }
-    let typed = Typed {
+    let typed = ObservationArgs {
         bp: of(bp)?,
         acvpu: of(acvpu)?,
         oxygen: of(oxygen)?,
@@ -103,13 +103,13 @@ pub(crate) fn typed([bp, acvpu, oxygen, temp, resp, spo2, hr]: &[String; 7]) -> 
     Ok(observation)
 }
 
-impl Typed {
+impl ObservationArgs {
     pub fn observation(&self) -> Observation {
         let number = |typed: Option<Number>| typed.map(|Number(number)| number);
         Observation {
             respiration: number(self.resp),
             spo2: number(self.spo2),
-            oxygen: self.oxygen.map(|Given(given)| given),
+            oxygen: self.oxygen.map(|OnOxygen(given)| given),
             systolic: self.bp.map(|Pressure(upper, _)| upper),
             diastolic: self.bp.and_then(|Pressure(_, lower)| lower),
             pulse: number(self.hr),
@@ -128,7 +128,7 @@ mod tests {
         for (typed, given) in
             [("yes", true), ("No", false), ("2", true), ("2 l/min", true), ("0", false), ("air", false)]
         {
-            assert_eq!(typed.parse::<Given>().unwrap().0, given, "{typed}");
+            assert_eq!(typed.parse::<OnOxygen>().unwrap().0, given, "{typed}");
         }
         let Pressure(upper, lower) = "120 / 80".parse().unwrap();
         assert_eq!((upper, lower), (120.0, Some(80.0)));

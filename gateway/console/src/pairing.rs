@@ -3,7 +3,7 @@
 use gateway_model::view::{OfferView, Status};
 
 /// The warning that the gateway accepts only local connections, with the command that enables network access.
-pub fn only_here(doctor: &str) -> String {
+pub fn local_only_warning(doctor: &str) -> String {
     format!(
         "Pairing works on this machine only. To allow network access, run once: gateway --id {doctor} --lan"
     )

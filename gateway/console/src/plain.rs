@@ -2,18 +2,18 @@
 //! Enter.
 
 mod alarms;
-mod talk;
+mod plain_conversation;
 
 use std::{io, time::Duration};
 
 use ::alarms::Step;
 use crossterm::event::KeyCode;
 use gateway_model::{
-    bed::{Bed, Number, ONLY_TEMPERATURE, Rank, Sign, Word, hospital::ABOUT_ANOMALY},
+    bed::{Bed, BedLabel, DisplayValue, ONLY_TEMPERATURE, Rank, Sign, hospital::ABOUT_ANOMALY},
     journal::JournalEvent,
     text,
 };
-use host::plain::{Lines, Teller, print};
+use host::plain::{Lines, TimestampedPrinter, print};
 use protocol::time::{Monotonic, Now, Readable};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
@@ -21,7 +21,7 @@ use crate::{
     events::Entry,
     field::Field,
     input,
-    input::{Act, placed, wording},
+    input::{KeyOutcome, name_with_room, wording},
     screen::Screen,
     state::State,
 };
@@ -31,12 +31,12 @@ const KEYS: &str = "Press Enter for the status of every bed. Or type a letter an
                     hands their alarm back, and q quits.";
 
 /// How long an event's announcement waits for a snapshot that has the patient's name.
-const PATIENCE: Duration = Duration::from_secs(1);
+const SNAPSHOT_WAIT: Duration = Duration::from_secs(1);
 
 /// Plain mode's input, and its record of what has been printed.
 pub(crate) struct Plain {
     lines: Lines,
-    teller: Teller,
+    teller: TimestampedPrinter,
     /// The number of events printed so far; `waits` is when the next ones began waiting for a snapshot.
     told: usize,
     waits: Option<Monotonic>,
@@ -56,7 +56,7 @@ impl Plain {
     pub(crate) fn open() -> Self {
         Self {
             lines: Lines::typed(),
-            teller: Teller::default(),
+            teller: TimestampedPrinter::default(),
             told: 0,
             waits: None,
             alarms: alarms::Announcer::default(),
@@ -76,20 +76,20 @@ impl Plain {
         (self.told, self.waits, self.answers) = (0, None, true);
     }
 
-    pub(crate) const fn is_alone(&self) -> bool {
+    pub(crate) const fn is_input_closed(&self) -> bool {
         self.lines.are_over()
     }
 
     /// Prints everything that has changed since the last call.
-    pub(crate) fn tell(&mut self, state: &mut State, now: Now) -> io::Result<()> {
+    pub(crate) fn print_updates(&mut self, state: &mut State, now: Now) -> io::Result<()> {
         if let Some(notice) = state.notice.take().filter(|_| self.answers) {
             print(&notice.text)?;
         }
         // Keep printing notices while a request is pending.
-        self.answers &= !state.wishes.said(now.mono).is_empty();
-        let talks = state.talk().is_some_and(|open| open.shown.is_some());
+        self.answers &= !state.wishes.status_text(now.mono).is_empty();
+        let talks = state.conversation().is_some_and(|open| open.shown.is_some());
         if talks {
-            talk::news(state, !self.talks, now).iter().try_for_each(|line| print(line))?;
+            plain_conversation::news(state, !self.talks, now).iter().try_for_each(|line| print(line))?;
         } else if self.talks {
             print("The conversation is closed.")?;
             self.asks = false;
@@ -100,11 +100,11 @@ impl Plain {
             self.has_begun = true;
             // A zero screen size disables trend requests and sorts the most urgent beds first.
             state.fit(0, 0);
-            self.tell_beds(state, now)?;
+            self.print_beds(state, now)?;
             print(KEYS)?;
         }
-        self.tell_log(state, now)?;
-        self.tell_troubles(state, now)
+        self.print_events(state, now)?;
+        self.print_alarms(state, now)
     }
 
     /// Prints the prompt of the open dialog, if any.
@@ -115,14 +115,15 @@ impl Plain {
                 consequences.into_iter().chain([what]).collect()
             }
             Some(Screen::Who { ask, names, chosen }) => {
-                let person =
-                    |(at, name): (usize, &String)| format!("{}: {name}, {}", at + 1, state.calls.about(name));
+                let person = |(at, name): (usize, &String)| {
+                    format!("{}: {name}, {}", at + 1, state.calls.role_label(name))
+                };
                 let hint = match chosen.and_then(|at| names.get(at)) {
                     Some(name) => format!("Type a number or a name. Enter alone selects {name}; n cancels."),
                     None => "Type a number or a name. Enter alone cancels.".into(),
                 };
                 let people = names.iter().enumerate().map(person);
-                [state.who_wants(ask)].into_iter().chain(people).chain([hint]).collect()
+                [state.staff_picker_title(ask)].into_iter().chain(people).chain([hint]).collect()
             }
             Some(Screen::Pin { name, .. }) => {
                 vec![format!("Type the PIN of {name}; it is not shown. Enter alone cancels.")]
@@ -135,7 +136,7 @@ impl Plain {
             }
             _ => Vec::new(),
         };
-        show_typing(!matches!(state.screens.last(), Some(Screen::Pin { .. })));
+        set_echo(!matches!(state.screens.last(), Some(Screen::Pin { .. })));
         // Print a prompt only once, even if it contains a time that changes.
         let asks = !lines.is_empty();
         if asks && !self.asks {
@@ -145,24 +146,24 @@ impl Plain {
         Ok(())
     }
 
-    fn tell_log(&mut self, state: &State, now: Now) -> io::Result<()> {
+    fn print_events(&mut self, state: &State, now: Now) -> io::Result<()> {
         if state.log.pushed() == self.told {
             return Ok(());
         }
         // A newly admitted patient's name arrives only with the next snapshot.
         let since = *self.waits.get_or_insert(now.mono);
-        if !state.is_pictured_since(since) && now.mono.since(since) < PATIENCE {
+        if !state.has_snapshot_since(since) && now.mono.since(since) < SNAPSHOT_WAIT {
             return Ok(());
         }
         let name = |id: &str| state.names.get(id).to_owned();
-        for entry in state.log.since(self.told).filter(|entry| !is_told_as_need(entry)) {
-            self.teller.say(entry.at, &entry.said(state, name).1)?;
+        for entry in state.log.since(self.told).filter(|entry| !is_alarm_start_or_end(entry)) {
+            self.teller.say(entry.at, &entry.describe(state, name).1)?;
         }
         (self.told, self.waits) = (state.log.pushed(), None);
         Ok(())
     }
 
-    fn tell_troubles(&mut self, state: &State, now: Now) -> io::Result<()> {
+    fn print_alarms(&mut self, state: &State, now: Now) -> io::Result<()> {
         let deaf = match (state.gone, state.silence(now.mono)) {
             (Some(_), _) => {
                 Some("lost the connection to the gateway. This console is NOT MONITORING patients")
@@ -178,14 +179,14 @@ impl Plain {
             self.outage = Some((said, now.mono));
             self.teller.say(now.wall, &format!("ALARM: {said}"))?;
             if state.gone.is_some() {
-                print(&way_back(state))?;
+                print(&recovery_advice(state))?;
             }
         }
         self.alarms.news(state, now.mono).iter().try_for_each(|line| self.teller.say(now.wall, line))
     }
 
     /// Prints the status of every bed and of unread broadcasts.
-    fn tell_beds(&mut self, state: &State, now: Now) -> io::Result<()> {
+    fn print_beds(&mut self, state: &State, now: Now) -> io::Result<()> {
         let beds = || state.patients.iter().map(|patient| state.bed(patient, now));
         let all = text::patients(state.patients.len());
         let alarms = state.calls.count().map_or_else(String::new, |count| format!(", {count}"));
@@ -196,15 +197,19 @@ impl Plain {
             let bed = state.bed(patient, now);
             let simulated =
                 if state.is_partly_simulated() && bed.is_simulated() { " (SIMULATED)" } else { "" };
-            print(&format!("{}{simulated}: {}.", placed(state, patient), said_of(&bed, now)))?;
+            print(&format!("{}{simulated}: {}.", name_with_room(state, patient), describe_bed(&bed, now)))?;
         }
         let has_no_bed = |id: &str| state.patient(id).is_none();
         for alarm in
             state.calls.list.alarms.iter().filter(|alarm| alarm.patient.as_deref().is_some_and(has_no_bed))
         {
-            print(&format!("{}: {}.", state.whereto(alarm).1, Word::of(alarm, state.age(now)).whole()))?;
+            print(&format!(
+                "{}: {}.",
+                state.alarm_location(alarm).1,
+                BedLabel::of(alarm, state.age(now)).whole()
+            ))?;
         }
-        if beds().any(|bed| bed.is_of_hospital()) {
+        if beds().any(|bed| bed.has_mqtt_monitor()) {
             print(&format!("Anomaly score: {ABOUT_ANOMALY}"))?;
         }
         if let Some(bed) = beds().find(Bed::wants_name) {
@@ -213,7 +218,7 @@ impl Plain {
         if state.is_simulated() && !state.is_partly_simulated() {
             print("All of these numbers are SIMULATED.")?;
         }
-        for name in state.nobodys() {
+        for name in state.unassigned_devices() {
             print(&format!(
                 "Device {name} is sending but unassigned. To assign it: gateway legacy assign {name} PATIENT"
             ))?;
@@ -225,7 +230,7 @@ impl Plain {
     }
 
     /// Handles a line of user input.
-    pub(crate) fn take(&mut self, state: &mut State, line: &str, now: Now) -> io::Result<Act> {
+    pub(crate) fn handle_line(&mut self, state: &mut State, line: &str, now: Now) -> io::Result<KeyOutcome> {
         let press = |state: &mut State, code: KeyCode| input::press(state, code.into(), now);
         (self.answers, self.asks) = (true, false);
         let is_asked = matches!(state.screens.last(), Some(Screen::Ask { .. }));
@@ -252,23 +257,23 @@ impl Plain {
             "y" | "yes" if is_asked => press(state, KeyCode::Char('y')),
             _ if is_asked => press(state, KeyCode::Char('n')),
             _ if matches!(state.screens.last(), Some(Screen::Talk(_) | Screen::Prompt { .. })) => {
-                talk::take(state, line, now)
+                plain_conversation::handle_line(state, line, now)
             }
             _ if let Ok(key @ ('b' | 'c')) = command.parse() => {
-                talk::at_bed(state, key, argument.trim(), now)
+                plain_conversation::at_bed(state, key, argument.trim(), now)
             }
             "q" | "quit" => press(state, KeyCode::Char('q')),
             typed if let Ok(key @ ('a' | 'r' | 's' | 'u')) = typed.parse() => {
                 press(state, KeyCode::Char(key))
             }
             line => {
-                state.bell.quiet(now.mono);
+                state.bell.mute(now.mono);
                 if line.is_empty() {
-                    self.tell_beds(state, now)?;
+                    self.print_beds(state, now)?;
                 } else {
                     print(&format!("{KEYS} For other tasks, see: gateway --help"))?;
                 }
-                Act::Nothing
+                KeyOutcome::Nothing
             }
         })
     }
@@ -276,20 +281,20 @@ impl Plain {
 
 impl Drop for Plain {
     fn drop(&mut self) {
-        show_typing(true);
+        set_echo(true);
     }
 }
 
 /// Recovery instructions for when the connection to the gateway is lost.
-fn way_back(state: &State) -> String {
+fn recovery_advice(state: &State) -> String {
     let command = state.status.as_ref().map_or_else(|| "gateway".into(), |status| status.start_command());
     let second = state.status.as_ref().and_then(|status| status.second.as_ref()?.way_out());
     let second = second.map_or_else(String::new, |way_out| format!(". {way_out}"));
-    format!("Start it again with: {command}{second}. {}", crate::IF_LOST)
+    format!("Start it again with: {command}{second}. {}", crate::RESTORE_ADVICE)
 }
 
 /// Turns terminal echo on or off.
-fn show_typing(is_shown: bool) {
+fn set_echo(is_shown: bool) {
     let input = io::stdin();
     // This does nothing if standard input is not a terminal.
     if let Ok(mut terminal) = tcgetattr(&input)
@@ -301,22 +306,22 @@ fn show_typing(is_shown: bool) {
 }
 
 /// Whether the entry is an alarm's start or end, which the alarm announcer prints instead of the event log.
-fn is_told_as_need(entry: &Entry) -> bool {
+fn is_alarm_start_or_end(entry: &Entry) -> bool {
     matches!(entry.what, JournalEvent::Alarm { step: Step::Began {} | Step::Ended {}, .. })
 }
 
 /// Describes a bed in one line, such as `heart rate 72, SpO2 98, 2 s ago. SpO2 sensor off for 3 min`.
-fn said_of(bed: &Bed<'_>, now: Now) -> String {
+fn describe_bed(bed: &Bed<'_>, now: Now) -> String {
     let number = |sign: Sign| {
         let number = bed.number(sign);
         let name = match number {
-            Number { is_pulse: true, .. } => "pulse",
-            Number { is_skin: true, .. } => "skin temperature",
+            DisplayValue { is_pulse: true, .. } => "pulse",
+            DisplayValue { is_skin: true, .. } => "skin temperature",
             _ => sign.quantity(),
         };
         let doubt = match number {
-            Number { is_plausible: false, .. } => " (doubtful)",
-            Number { is_beyond: true, .. } => " (beyond its limit)",
+            DisplayValue { is_plausible: false, .. } => " (doubtful)",
+            DisplayValue { is_beyond: true, .. } => " (beyond its limit)",
             _ => "",
         };
         let origin = bed.origin().filter(|_| number.is_insecure);
@@ -333,14 +338,20 @@ fn said_of(bed: &Bed<'_>, now: Now) -> String {
         let doubt = if score.total.is_none() { " or more (incomplete)" } else { "" };
         format!("NEWS2 {}{doubt}", score.shown)
     }));
-    let only = (bed.has_only_temperature() && bed.origin().is_some()).then(|| text::begin(ONLY_TEMPERATURE));
+    let only = (bed.has_only_temperature() && bed.origin().is_some())
+        .then(|| text::capitalise_first(ONLY_TEMPERATURE));
     let words = Some(bed.words(now.wall))
         .filter(|words| !words.is_empty() || only.is_some())
         .unwrap_or_else(|| bed.gaps());
     // Spell out the `!` mark, because screen readers skip punctuation.
     let notes = bed.notes().into_iter().map(|note| note.replace('!', " (beyond its limit)"));
-    let words =
-        words.iter().map(Word::whole).chain(notes).chain(bed.rhythm_note()).collect::<Vec<_>>().join("; ");
+    let words = words
+        .iter()
+        .map(BedLabel::whole)
+        .chain(notes)
+        .chain(bed.rhythm_note())
+        .collect::<Vec<_>>()
+        .join("; ");
     let parts =
         [numbers.join(", "), words, only.unwrap_or_default()].into_iter().filter(|part| !part.is_empty());
     parts.chain(bed.wants_name().then(|| "No name yet".into())).collect::<Vec<_>>().join(". ")

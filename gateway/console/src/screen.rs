@@ -7,9 +7,9 @@ use gateway_model::{person::Details, view::OfferView};
 use protocol::time::{Monotonic, UnixMillis};
 
 use crate::{
-    ask::Ask,
+    conversations::{ConversationAction, OpenConversation, Prompt},
     field::Field,
-    talk::{Deed, Prompt, Talk},
+    requests::ConsoleRequest,
 };
 
 /// A screen opened over the ward overview. Screens form a stack, and Esc closes the top one.
@@ -40,7 +40,7 @@ pub(crate) enum Screen {
     /// The message editor.
     Write { draft: Draft, field: Field },
     /// The conversation with a patient.
-    Talk(Box<Talk>),
+    Talk(Box<OpenConversation>),
     /// A single-line prompt for a conversation action.
     Prompt { patient: String, what: Prompt, field: Field },
     /// The prompt for the end time of a patient's standby.
@@ -50,15 +50,15 @@ pub(crate) enum Screen {
     /// Displays an active pairing code.
     Offered { code: String },
     /// A yes-or-no question.
-    Ask { question: Question, first: usize },
+    Ask { question: Confirmation, first: usize },
     /// Asks which staff member makes a request. `chosen` is absent if none is more likely than the others.
-    Who { ask: Ask, names: Vec<String>, chosen: Option<usize> },
+    Who { ask: ConsoleRequest, names: Vec<String>, chosen: Option<usize> },
     /// The prompt for the PIN of the staff member who is making a request.
-    Pin { ask: Ask, name: String, field: Field },
+    Pin { ask: ConsoleRequest, name: String, field: Field },
 }
 
 impl Screen {
-    pub(crate) const fn ask(question: Question) -> Self {
+    pub(crate) const fn ask(question: Confirmation) -> Self {
         Self::Ask { question, first: 0 }
     }
 
@@ -84,7 +84,7 @@ impl Screen {
         Self::Pick(Picker { purpose, field: Field::new(64), chosen, marked: BTreeSet::new() })
     }
 
-    pub(crate) const fn pin(ask: Ask, name: String) -> Self {
+    pub(crate) const fn pin(ask: ConsoleRequest, name: String) -> Self {
         Self::Pin { ask, name, field: Field::new(64) }
     }
 }
@@ -143,7 +143,7 @@ pub(crate) struct Draft {
 
 impl Draft {
     /// The sole recipient of a non-emergency message, which then goes to their confidential conversation.
-    pub(crate) fn only_reader(&self) -> Option<&str> {
+    pub(crate) fn private_recipient(&self) -> Option<&str> {
         match self.to.as_deref() {
             Some([one]) if !self.is_emergency => Some(one),
             _ => None,
@@ -199,14 +199,14 @@ pub(crate) enum Purpose {
 /// A form with one field per line.
 #[derive(Debug)]
 pub(crate) struct Form {
-    pub(crate) about: About,
+    pub(crate) about: FormKind,
     pub(crate) lines: Vec<Line>,
     pub(crate) at: usize,
 }
 
 /// The kind of form.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum About {
+pub(crate) enum FormKind {
     /// Admits a new patient.
     Newcomer,
     /// Edits a patient's details.
@@ -226,11 +226,11 @@ pub(crate) struct Line {
 
 /// An action that the user must confirm with `y`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Question {
+pub(crate) enum Confirmation {
     /// Send a message or an emergency broadcast.
     Send(Draft),
     /// Perform a conversation action.
-    Talk { patient: String, deed: Deed },
+    Talk { patient: String, deed: ConversationAction },
     /// Cancel a sent broadcast.
     CallOff { message: String },
     /// Hide an emergency broadcast that some patients have not read.

@@ -5,7 +5,7 @@ use gateway_model::{
     time,
     view::{CallsView, ShiftsView},
 };
-use host::{plain::local, text::begin};
+use host::{plain::local, text::truncate_to_width};
 
 use crate::table::wide_table;
 
@@ -38,7 +38,7 @@ pub fn shifts(view: &ShiftsView) -> Vec<String> {
                 shifts.filter(|(shift, _)| hour(&shift.since) == Some(first)).map(|(_, count)| count);
             counted.sum::<u64>().to_string()
         });
-        [begin(name, NAME), alarms, early, late, night, urgent, unanswered, after(&bed.calls)]
+        [truncate_to_width(name, NAME), alarms, early, late, night, urgent, unanswered, after(&bed.calls)]
     });
     let mut said = wide_table(["SHIFT", "ALARMS", "A BED", "URGENT", "UNANSWERED", "TAKEN AFTER"], shifts);
     if !view.beds.is_empty() {

@@ -14,15 +14,15 @@ use crate::client::{Client, Target, Watch};
 /// The waveforms requested from a wearable and from a legacy device; a patient may have both.
 pub(crate) const SIGNALS: [&[Signal]; 2] = [&[Signal::ECG, Signal::PPG_INFRARED], &[Signal::PULSE]];
 /// Duration of each waveform request, in seconds. It limits how long a device keeps streaming if the console crashes.
-const ASKED_FOR: u16 = 120;
+const STREAM_SECONDS: u16 = 120;
 /// Interval at which the waveform request is renewed.
-const ASK_AGAIN: Duration = Duration::from_secs(100);
+const RENEW_INTERVAL: Duration = Duration::from_secs(100);
 /// Repeat the request after this long without samples, since the device may have been offline or reconnected.
-const NOTHING_CAME: Duration = Duration::from_secs(10);
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The UUID of the device being viewed, and the signed-in user who is viewing it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Look {
+pub(crate) struct WaveformView {
     pub(crate) device: String,
     pub(crate) by: Option<String>,
 }
@@ -31,18 +31,18 @@ pub(crate) struct Look {
 pub(crate) async fn watch_signals(
     target: Target,
     signals: &[Signal],
-    mut devices: watch::Receiver<Option<Look>>,
+    mut devices: watch::Receiver<Option<WaveformView>>,
     samples: mpsc::Sender<WardEvent>,
 ) {
     loop {
         let look = devices.borrow_and_update().clone();
-        if let Some(Look { device, by }) = &look
+        if let Some(WaveformView { device, by }) = &look
             && let (Ok(watcher), Ok(client)) = (target.connect().await, target.connect().await)
             && let Ok(events) = watcher.signed_in(by.clone()).watch_signals(device).await
         {
             let mut client = client.signed_in(by.clone());
             tokio::select! {
-                () = keep_signals(device, signals, &mut client, events, &samples) => {}
+                () = stream_signals(device, signals, &mut client, events, &samples) => {}
                 _ = devices.changed() => {}
             }
             // Use a new connection: a pending response on the old one would be mistaken for this request's.
@@ -59,7 +59,7 @@ pub(crate) async fn watch_signals(
     }
 }
 
-async fn keep_signals(
+async fn stream_signals(
     device: &str,
     signals: &[Signal],
     client: &mut Client,
@@ -67,10 +67,10 @@ async fn keep_signals(
     samples: &mpsc::Sender<WardEvent>,
 ) {
     loop {
-        ask_signals(client, device, signals, ASKED_FOR).await;
-        let again = Instant::now() + ASK_AGAIN;
+        ask_signals(client, device, signals, STREAM_SECONDS).await;
+        let again = Instant::now() + RENEW_INTERVAL;
         let mut came = Instant::now();
-        while let Ok(event) = timeout_at(again.min(came + NOTHING_CAME), events.next()).await {
+        while let Ok(event) = timeout_at(again.min(came + SAMPLE_TIMEOUT), events.next()).await {
             let Some(event) = event else { return };
             came = Instant::now();
             if samples.send(event).await.is_err() {

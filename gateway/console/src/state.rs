@@ -1,13 +1,13 @@
 //! The console's state, updated by events and responses and read by `view`. It does no I/O and reads no clock.
 
-mod answers;
+mod responses;
 
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use gateway_model::{
     bed,
     bed::Bed,
-    event::{Picture, WardEvent},
+    event::{WardEvent, WardSnapshot},
     journal::{JournalEvent, Step},
     text::Tone,
     view::{AlertReport, PatientView, PersonView, RefusalView, ShiftsView, Status, WearableView},
@@ -15,21 +15,21 @@ use gateway_model::{
 use protocol::time::{Monotonic, Now};
 
 use crate::{
-    ask::Ask,
-    bell::Bell,
-    calls::Calls,
-    desk::Desk,
+    alarm_sound::AlarmSound,
+    alarm_state::AlarmPanel,
     events::{Entry, Log},
     lists,
     names::Names,
+    pending_requests::PendingRequests,
+    requests::ConsoleRequest,
     screen::{Offered, Screen, Span},
     trends::Trends,
+    user_session::UserSession,
     waves::Waves,
-    wishes::Wishes,
 };
 
 /// The gateway is reported as unresponsive after this long without contact.
-const SILENCE: Duration = Duration::from_secs(5);
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the footer shows a hint (`HINT`) and a result or warning (`NOTICE`).
 const HINT: Duration = Duration::from_secs(8);
 const NOTICE: Duration = Duration::from_secs(20);
@@ -63,8 +63,8 @@ pub(crate) struct State {
     pub(crate) patients: Vec<PatientView>,
     pub(crate) names: Names,
     pub(crate) wearables: Vec<WearableView>,
-    pub(crate) calls: Calls,
-    pub(crate) desk: Desk,
+    pub(crate) calls: AlarmPanel,
+    pub(crate) desk: UserSession,
     /// Patients' personal details, such as phone numbers and notes.
     pub(crate) people: Vec<PersonView>,
     /// Sent broadcasts, newest first.
@@ -83,7 +83,7 @@ pub(crate) struct State {
     pub(crate) log: Log,
     /// The stack of open screens, topmost last.
     pub(crate) screens: Vec<Screen>,
-    pub(crate) wishes: Wishes,
+    pub(crate) wishes: PendingRequests,
     /// The forms of rejected requests, with their error messages, waiting to be reopened.
     refused: Vec<(Screen, String)>,
     /// The active pairing codes created at this console, newest last.
@@ -106,7 +106,7 @@ pub(crate) struct State {
     pub(crate) gone: Option<Monotonic>,
     /// Whether this console's user has asked the gateway to stop.
     pub(crate) ends_gateway: bool,
-    pub(crate) bell: Bell,
+    pub(crate) bell: AlarmSound,
     /// Whether the last key press muted the outage sound.
     pub(crate) was_loud: bool,
     /// When the user last responded to an alarm without needing a PIN, or typed a digit of that unneeded PIN.
@@ -120,23 +120,23 @@ impl State {
     }
 
     /// Applies an event. Returns how many of the newest broadcasts to reload; 0 reloads only the other lists.
-    pub(crate) fn see(&mut self, event: WardEvent, now: Now) -> Option<usize> {
+    pub(crate) fn apply_event(&mut self, event: WardEvent, now: Now) -> Option<usize> {
         match event {
-            WardEvent::Picture(picture) => self.picture(picture.take()?, now),
-            WardEvent::Alarms(list) => self.call_at_once(list, now),
+            WardEvent::Picture(picture) => self.apply_snapshot(picture.take()?, now),
+            WardEvent::Alarms(list) => self.apply_alarm_update(list, now),
             WardEvent::LinesLost { .. } => {
-                if let Some(talk) = self.talk_mut() {
+                if let Some(talk) = self.conversation_mut() {
                     talk.is_stale = true;
                 }
                 return Some(lists::FIRST);
             }
-            WardEvent::Happened(happening) => return self.see_journal_event(happening, now),
+            WardEvent::Happened(happening) => return self.apply_journal_event(happening, now),
             _ => {}
         }
         None
     }
 
-    fn see_journal_event(&mut self, happening: JournalEvent, now: Now) -> Option<usize> {
+    fn apply_journal_event(&mut self, happening: JournalEvent, now: Now) -> Option<usize> {
         match &happening {
             JournalEvent::Pairing { step: Step::Enrolled { .. }, kind, patient } => {
                 self.enrolled(*kind, patient.as_str(), now);
@@ -147,20 +147,20 @@ impl State {
                 }
             }
             JournalEvent::PatientErased { patient, .. } => self.names.forget(patient.as_str()),
-            JournalEvent::Stopping { .. } => self.lose(now),
+            JournalEvent::Stopping { .. } => self.mark_disconnected(now),
             _ => {}
         }
-        self.see_in_talk(&happening, now);
+        self.apply_conversation_event(&happening, now);
         let changed = self.changed_by(&happening, now);
         self.log.push(Entry { at: now.wall, what: happening });
         changed
     }
 
-    fn picture(&mut self, picture: Picture, now: Now) {
-        let Picture { status, mut patients, wearables, calls, .. } = picture;
-        self.call(calls, now);
-        bed::place(&mut patients);
-        self.names.learn(&patients);
+    fn apply_snapshot(&mut self, picture: WardSnapshot, now: Now) {
+        let WardSnapshot { status, mut patients, wearables, calls, .. } = picture;
+        self.set_alarms(calls, now);
+        bed::sort_beds(&mut patients);
+        self.names.update(&patients);
         let before = std::mem::replace(&mut self.patients, patients);
         (self.wearables, self.status) = (wearables, Some(status));
         self.contact = Contact { any: now.mono, snapshot: now.mono };
@@ -168,7 +168,7 @@ impl State {
     }
 
     /// Whether a snapshot has arrived since `then`.
-    pub(crate) fn is_pictured_since(&self, then: Monotonic) -> bool {
+    pub(crate) fn has_snapshot_since(&self, then: Monotonic) -> bool {
         self.contact.snapshot > then
     }
 
@@ -178,7 +178,7 @@ impl State {
         let has_left = |id: &str| before.iter().any(|bed| bed.id == id) && !self.names.is_here(id);
         let gone = self.open_bed().filter(|(open, _)| has_left(open));
         if let Some(said) = gone.map(|(open, _)| format!("{} has left the ward.", self.names.get(open))) {
-            self.say(Tone::Warning, said, now);
+            self.show_notice(Tone::Warning, said, now);
         }
         let place = match &self.chosen {
             None => Some(0),
@@ -217,12 +217,12 @@ impl State {
     }
 
     /// Records that the connection to the gateway was lost.
-    pub(crate) fn lose(&mut self, now: Now) {
+    pub(crate) fn mark_disconnected(&mut self, now: Now) {
         if self.gone.is_none() {
             self.gone = Some(now.mono);
             // Restart the outage sound, even if the user muted it while the gateway was merely unresponsive.
-            self.bell.hear(false);
-            self.bell.hear(true);
+            self.bell.set_outage(false);
+            self.bell.set_outage(true);
         }
     }
 
@@ -237,45 +237,49 @@ impl State {
     }
 
     /// Adds waveform samples from the viewed devices, ignoring late samples from a previously opened bed.
-    pub(crate) fn see_signal(&mut self, samples: WardEvent, now: Now) {
-        if matches!(&samples, WardEvent::Waveform { device, .. } if self.all_looked_at().contains(&Some(device)))
+    pub(crate) fn apply_waveform(&mut self, samples: WardEvent, now: Now) {
+        if matches!(&samples, WardEvent::Waveform { device, .. } if self.viewed_devices().contains(&Some(device)))
         {
             self.waves.take(samples, now.mono);
         }
     }
 
     /// Shows a temporary message in the footer.
-    pub(crate) fn say(&mut self, tone: Tone, text: impl Into<String>, now: Now) {
+    pub(crate) fn show_notice(&mut self, tone: Tone, text: impl Into<String>, now: Now) {
         let stays = if tone == Tone::Plain { HINT } else { NOTICE };
         self.notice = Some(Notice { text: text.into(), tone, until: now.mono + stays });
     }
 
     /// Advances all timers: outage detection, idle sign-out, and the expiry of notices and pairing codes.
     pub(crate) fn tick(&mut self, now: Now) {
-        self.bell.hear(self.gone.is_some() || self.silence(now.mono).is_some());
+        self.bell.set_outage(self.gone.is_some() || self.silence(now.mono).is_some());
         self.waves.tick(now.mono);
         self.desk.tick(now.mono);
-        self.guard_talk(now);
-        self.read_line(now.mono);
+        self.close_unattended_conversation(now);
+        self.track_banner(now.mono);
         self.notice.take_if(|notice| notice.until <= now.mono);
         let expired = self.offered.iter().find(|offered| offered.expires <= now.mono);
         if let Some(code) = expired.map(|offered| offered.offer.code.clone()) {
             self.forget(&code);
-            self.say(Tone::Warning, format!("The code {code} has expired; press n for a new one."), now);
+            self.show_notice(
+                Tone::Warning,
+                format!("The code {code} has expired; press n for a new one."),
+                now,
+            );
         }
-        self.give_back(now);
+        self.restore_rejected_input(now);
     }
 
     /// The next trend to request. While one is pending (`is_awaiting`), only a newly opened bed or a change of user
     /// triggers another.
-    pub(crate) fn wanted(&mut self, is_awaiting: bool, now: Now) -> Option<Ask> {
+    pub(crate) fn next_trend_request(&mut self, is_awaiting: bool, now: Now) -> Option<ConsoleRequest> {
         let open = self.open_bed().map(|(patient, span)| (patient.to_owned(), span));
         // The gateway audits bed views through this request, so send it even if the trend is cached.
         let look = open.as_ref().map(|(patient, _)| (patient.clone(), self.desk.name().map(str::to_owned)));
         let is_new = look != self.looked;
         self.looked = look;
         if let Some((patient, span)) = open.clone().filter(|_| is_new) {
-            return Some(Ask::Trend { patient, span, until: now.wall, overview: false });
+            return Some(ConsoleRequest::Trend { patient, span, until: now.wall, overview: false });
         }
         if is_awaiting {
             return None;
@@ -292,11 +296,11 @@ impl State {
             None => chosen.into_iter().chain(seen).collect(),
         };
         let (patient, span) = self.trends.wanted(looked_at.into_iter(), now)?;
-        Some(Ask::Trend { patient, span, until: now.wall, overview: self.looked.is_none() })
+        Some(ConsoleRequest::Trend { patient, span, until: now.wall, overview: self.looked.is_none() })
     }
 
     /// Opens a screen, closing all others except the bed screen.
-    pub(crate) fn over(&mut self, screen: Screen) {
+    pub(crate) fn open_screen(&mut self, screen: Screen) {
         self.screens.retain(|screen| matches!(screen, Screen::Bed { .. }));
         self.screens.push(screen);
     }
@@ -310,7 +314,7 @@ impl State {
     }
 
     /// The device from which to stream the opened bed's ECG and pulse waveforms.
-    pub(crate) fn looked_at(&self) -> Option<&str> {
+    pub(crate) fn viewed_wearable(&self) -> Option<&str> {
         let patient = self.patient(self.open_bed()?.0)?;
         let connected =
             self.wearables_of(&patient.id).find(|wearable| wearable.connected && !wearable.only_sends());
@@ -322,19 +326,19 @@ impl State {
     }
 
     /// The opened bed's legacy device, preferring the one whose readings are displayed.
-    pub(crate) fn old_device(&self) -> Option<&WearableView> {
+    pub(crate) fn viewed_legacy_device(&self) -> Option<&WearableView> {
         let patient = self.patient(self.open_bed()?.0)?;
         let old = self.wearables_of(&patient.id).filter(|wearable| wearable.origin.is_some());
         old.max_by_key(|old| patient.readings.iter().any(|reading| reading.device == old.id))
     }
 
     /// The UUIDs of the opened bed's wearable and legacy device.
-    pub(crate) fn all_looked_at(&self) -> [Option<&str>; 2] {
-        [self.looked_at(), self.old_device().map(|old| old.id.as_str())]
+    pub(crate) fn viewed_devices(&self) -> [Option<&str>; 2] {
+        [self.viewed_wearable(), self.viewed_legacy_device().map(|old| old.id.as_str())]
     }
 
     /// The names of legacy devices that are sending but unassigned.
-    pub(crate) fn nobodys(&self) -> &[String] {
+    pub(crate) fn unassigned_devices(&self) -> &[String] {
         self.status.as_ref().and_then(|status| status.legacy.as_ref()).map_or(&[], |legacy| &legacy.waiting)
     }
 
@@ -405,7 +409,7 @@ impl State {
 
     /// How long the gateway has been unresponsive; `None` below the timeout.
     pub(crate) fn silence(&self, now: Monotonic) -> Option<Duration> {
-        Some(now.since(self.contact.any)).filter(|silence| *silence > SILENCE)
+        Some(now.since(self.contact.any)).filter(|silence| *silence > CONTACT_TIMEOUT)
     }
 
     pub(crate) fn wearables_of(&self, patient: &str) -> impl Iterator<Item = &WearableView> {

@@ -2,7 +2,7 @@
 
 use host::{
     plain,
-    text::{begin, columns, wrap},
+    text::{columns, truncate_to_width, wrap},
 };
 
 /// Formats a table to fit the terminal. Redirected output is neither truncated nor wrapped.
@@ -26,7 +26,7 @@ fn laid_out<const N: usize>(
     const LAST: usize = 20;
     const LEAST: usize = 8;
     let rows: Vec<[String; N]> = std::iter::once(head.map(str::to_owned))
-        .chain(rows.map(|row| row.map(|cell| plain::shown(&cell))))
+        .chain(rows.map(|row| row.map(|cell| plain::printable(&cell))))
         .collect();
     let mut widths: [usize; N] = std::array::from_fn(|column| {
         rows.iter().filter_map(|row| row.get(column)).map(|cell| columns(cell)).max().unwrap_or_default()
@@ -49,7 +49,7 @@ fn laid_out<const N: usize>(
                 let indent = columns(&line);
                 line += &wrap(cell, width).join(&format!("\n{:indent$}", ""));
             } else {
-                let cell = begin(cell, width);
+                let cell = truncate_to_width(cell, width);
                 line += &format!("{cell}{:gap$}", "", gap = width.saturating_sub(columns(&cell)) + GAP);
             }
         }

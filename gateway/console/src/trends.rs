@@ -11,9 +11,9 @@ use crate::screen::Span;
 /// Trends are refreshed on each wall-clock minute, so that all consoles show the same data.
 const MINUTE_MS: u64 = 60_000;
 /// Refresh interval for a trend that has no measurements yet.
-const BEGINNING: Duration = Duration::from_secs(5);
+const EMPTY_REFRESH: Duration = Duration::from_secs(5);
 /// A cached trend is evicted after this long without a refresh.
-const KEPT: Duration = Duration::from_secs(600);
+const CACHE_LIFETIME: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
 pub(crate) struct Trends(HashMap<(String, Span), (Option<TrendView>, Now)>);
@@ -34,14 +34,14 @@ impl Trends {
         // Refresh empty trends sooner, because staff watch a newly paired patient closely.
         let begins = |trend: &Option<TrendView>| trend.as_ref().is_some_and(|trend| trend.signs.is_empty());
         let is_old = |(trend, at): &(Option<TrendView>, Now)| {
-            minute(at) != minute(&now) || begins(trend) && now.mono.since(at.mono) >= BEGINNING
+            minute(at) != minute(&now) || begins(trend) && now.mono.since(at.mono) >= EMPTY_REFRESH
         };
         looked_at.into_iter().find(|key| self.0.get(key).is_none_or(is_old))
     }
 
     /// Caches a trend. `None` records a failed request, which is retried later.
     pub(crate) fn take(&mut self, patient: String, span: Span, trend: Option<TrendView>, now: Now) {
-        self.0.retain(|_, (_, at)| now.mono.since(at.mono) < KEPT);
+        self.0.retain(|_, (_, at)| now.mono.since(at.mono) < CACHE_LIFETIME);
         self.0.insert((patient, span), (trend, now));
     }
 }
@@ -58,7 +58,7 @@ pub(crate) fn middles(points: &[Option<(f32, f32)>]) -> Vec<Option<f32>> {
 }
 
 /// The 10th and 90th percentiles of the points; `None` if there are no values.
-pub(crate) fn usual(points: &[Option<f32>]) -> Option<(f32, f32)> {
+pub(crate) fn typical_range(points: &[Option<f32>]) -> Option<(f32, f32)> {
     let mut known: Vec<f32> = points.iter().copied().flatten().collect();
     known.sort_by(f32::total_cmp);
     let last = known.len().checked_sub(1)?;
@@ -72,9 +72,9 @@ mod tests {
     #[test]
     fn typical_range_is_the_10th_to_90th_percentile() {
         let points: Vec<_> = (0..=20_u8).map(|n| Some(f32::from(n))).chain([None]).collect();
-        assert_eq!(usual(&points), Some((2.0, 18.0)));
-        assert_eq!(usual(&[None, Some(7.0)]), Some((7.0, 7.0)));
-        assert_eq!(usual(&[None]), None);
+        assert_eq!(typical_range(&points), Some((2.0, 18.0)));
+        assert_eq!(typical_range(&[None, Some(7.0)]), Some((7.0, 7.0)));
+        assert_eq!(typical_range(&[None]), None);
     }
 
     #[test]

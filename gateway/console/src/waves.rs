@@ -8,7 +8,7 @@ use protocol::{time::Monotonic, waveform::Signal};
 
 /// High-pass cutoff that removes the offset and the baseline wander from breathing and movement, as bedside monitors
 /// do.
-const SLOWEST_HZ: f64 = 0.5;
+const HIGH_PASS_HZ: f64 = 0.5;
 /// Minimum vertical span of the ECG, in millivolts, so that noise during asystole is not magnified to look like
 /// fibrillation.
 const BEAT_MV: f64 = 1.0;
@@ -19,11 +19,11 @@ const PULSE: f64 = 0.01;
 /// magnified.
 const DARK: f64 = 10_000.0;
 /// Minimum vertical span of a legacy device's pulse waveform, in volts.
-const OLD_VOLTS: f64 = 0.5;
+const LEGACY_SPAN_VOLTS: f64 = 0.5;
 /// Seconds of waveform to buffer.
 const SECONDS: f64 = 12.0;
 /// A waveform shows "no signal" after this long without samples. Devices send about four times a second.
-const SILENCE: Duration = Duration::from_secs(5);
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The waveforms of one bed.
 #[derive(Debug, Default)]
@@ -81,7 +81,7 @@ impl Waves {
         }
         wave.next = (boot, first.saturating_add(count));
         wave.rate_hz = rate_hz;
-        let kept = 1.0 / (1.0 + std::f64::consts::TAU * SLOWEST_HZ / rate_hz.max(1.0));
+        let kept = 1.0 / (1.0 + std::f64::consts::TAU * HIGH_PASS_HZ / rate_hz.max(1.0));
         for sample in samples {
             let sample = f64::from(sample) * worth;
             let (before, drawn) = wave.last.unwrap_or((sample, 0.0));
@@ -94,7 +94,7 @@ impl Waves {
         let light = wave.last.map_or(0.0, |(light, _)| light.abs());
         wave.least = match (is_ecg, is_old) {
             (true, _) => BEAT_MV,
-            (_, true) => OLD_VOLTS,
+            (_, true) => LEGACY_SPAN_VOLTS,
             _ => light.max(DARK) * PULSE,
         };
         while wave.samples.len() as f64 > rate_hz * SECONDS {
@@ -106,7 +106,7 @@ impl Waves {
     pub(crate) fn tick(&mut self, now: Monotonic) {
         for wave in [&mut self.ecg, &mut self.pulse, &mut self.old] {
             let came = *wave.came.get_or_insert(now);
-            if !wave.is_silent && now.since(came) >= SILENCE {
+            if !wave.is_silent && now.since(came) >= SIGNAL_TIMEOUT {
                 *wave = Wave {
                     is_missing: wave.is_missing,
                     is_silent: true,

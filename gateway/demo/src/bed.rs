@@ -6,7 +6,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 use anyhow::{Context, bail};
 use gateway::{
     api::By,
-    app::Facts,
+    app::GatewayInfo,
     ward::{
         Ward,
         pairing::{Invitation, OFFER_LIFETIME},
@@ -15,7 +15,7 @@ use gateway::{
 use patient::{
     agent::{Agent, AgentCommand, AgentConfig, AgentError, AgentEvent, AgentHandle},
     link::LinkSettings,
-    store::Place,
+    store::StoreLocation,
 };
 use protocol::{
     credential::ClientKind,
@@ -27,23 +27,26 @@ use tokio::{
     task::{JoinHandle, JoinSet},
 };
 use wearable::{
-    act::Act,
-    agent::{self as device, Device, DeviceConfig, DeviceError, DeviceEvent, DeviceState, Ended, Order},
+    act::SimCommand,
+    agent::{
+        self as device, CommandRequest, Device, DeviceConfig, DeviceError, DeviceEvent, DeviceState,
+        StopReason,
+    },
     scenario::Scenario,
 };
 use wearable_core::device::Event;
 
 use crate::{
     cable::Cable,
-    news::{Board, What},
+    event_bus::{DemoEventKind, EventBus},
 };
 
 /// Timeout for a client to pair and log in, which takes seconds on a busy machine.
 const ADMISSION_LIMIT: Duration = Duration::from_secs(60);
 /// Timeout for a client to shut down.
-const GOODBYE: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Seconds of simulated wear before a wearable starts, so that its signals have settled and any desaturation has begun.
-const WORN: u32 = 75;
+const WARM_UP_SECONDS: u32 = 75;
 
 /// The configuration of one simulated patient and their wearable.
 #[derive(Debug, Clone)]
@@ -98,7 +101,7 @@ pub struct Patient {
     pub commands: mpsc::Sender<AgentCommand>,
     cable: Cable,
     task: JoinHandle<Result<(), AgentError>>,
-    board: Board,
+    board: EventBus,
     _reader: JoinSet<()>,
 }
 
@@ -106,24 +109,24 @@ pub struct Patient {
 pub struct Wearable {
     pub name: WearableName,
     /// Sends commands to the simulated wearable.
-    pub orders: mpsc::Sender<Order>,
+    pub orders: mpsc::Sender<CommandRequest>,
     /// The wearable's current state.
     pub state: watch::Receiver<DeviceState>,
-    task: JoinHandle<Result<Ended, DeviceError>>,
+    task: JoinHandle<Result<StopReason, DeviceError>>,
     _reader: JoinSet<()>,
 }
 
 /// The gateway handles needed to pair and connect a client.
 #[derive(Debug, Clone)]
-pub(crate) struct Door {
+pub(crate) struct PairingContext {
     pub(crate) ward: Arc<Ward>,
-    pub(crate) facts: Facts,
-    pub(crate) board: Board,
+    pub(crate) facts: GatewayInfo,
+    pub(crate) board: EventBus,
 }
 
 impl Bed {
     /// Pairs and logs in a patient client and a wearable, with their data directories under `home`.
-    pub(crate) async fn admit(plan: Plan, door: Door, home: &Path) -> anyhow::Result<Self> {
+    pub(crate) async fn admit(plan: Plan, door: PairingContext, home: &Path) -> anyhow::Result<Self> {
         let patient = Patient::admit(&plan, &door, home).await?;
         let wearable = Wearable::admit(&plan, &door, home).await?;
         Ok(Self { patient, wearable })
@@ -131,7 +134,7 @@ impl Bed {
 }
 
 impl Patient {
-    async fn admit(plan: &Plan, door: &Door, home: &Path) -> anyhow::Result<Self> {
+    async fn admit(plan: &Plan, door: &PairingContext, home: &Path) -> anyhow::Result<Self> {
         let id = plan.patient.clone();
         let code = door.invite(ClientKind::Patient, &id).await?;
         let cable = Cable::to(door.facts.patients)
@@ -144,12 +147,12 @@ impl Patient {
             asks_for_code: false,
             acknowledges: plan.reading.is_zero(),
         };
-        let place = Place::Folder(home.join(format!("patient-{id}")));
+        let place = StoreLocation::Folder(home.join(format!("patient-{id}")));
         let (mut agent, task) = Agent::start(config, place, LinkSettings::to(cable.address().to_string()));
         let board = door.board.clone();
         let is_in = async {
             while let Some(event) = agent.events.recv().await {
-                board.post(What::Patient(id.clone(), event.clone()));
+                board.post(DemoEventKind::Patient(id.clone(), event.clone()));
                 match event {
                     AgentEvent::Session { .. } => return Ok(()),
                     AgentEvent::Stopped { message } => bail!("{id} stopped: {message}"),
@@ -158,22 +161,22 @@ impl Patient {
             }
             bail!("{id} stopped before it logged in")
         };
-        in_time(&id, is_in).await?;
+        with_admission_timeout(&id, is_in).await?;
         let AgentHandle { events, commands } = agent;
         let mut reader = JoinSet::new();
-        reader.spawn(read(id.clone(), events, commands.clone(), plan.reading, board.clone()));
+        reader.spawn(simulate_patient(id.clone(), events, commands.clone(), plan.reading, board.clone()));
         Ok(Self { id, commands, cable, task, board, _reader: reader })
     }
 
     /// Simulates unplugging the patient's network cable, with no disconnect message to either side.
     pub fn pull_cable(&self) {
-        self.board.post(What::Pulled(self.id.clone()));
+        self.board.post(DemoEventKind::Pulled(self.id.clone()));
         self.cable.pull();
     }
 
     /// Restores the simulated network link. The client reconnects on its next attempt.
     pub fn plug_in(&self) {
-        self.board.post(What::PluggedIn(self.id.clone()));
+        self.board.post(DemoEventKind::PluggedIn(self.id.clone()));
         self.cable.plug_in();
     }
 
@@ -181,7 +184,7 @@ impl Patient {
     pub(crate) async fn stop(self) -> anyhow::Result<Cable> {
         // If the client has already stopped, its task result below gives the reason.
         self.commands.send(AgentCommand::Stop).await.ok();
-        let ended = tokio::time::timeout(GOODBYE, self.task).await;
+        let ended = tokio::time::timeout(SHUTDOWN_TIMEOUT, self.task).await;
         ended
             .with_context(|| format!("{} did not stop in time", self.id))??
             .with_context(|| self.id.to_string())?;
@@ -190,12 +193,12 @@ impl Patient {
 }
 
 /// Forwards the client's events and simulates the patient by acknowledging each alert after the delay `reading`.
-async fn read(
+async fn simulate_patient(
     id: PatientId,
     mut events: mpsc::Receiver<AgentEvent>,
     commands: mpsc::Sender<AgentCommand>,
     reading: Duration,
-    board: Board,
+    board: EventBus,
 ) {
     let mut unread = JoinSet::new();
     loop {
@@ -215,12 +218,12 @@ async fn read(
                 commands.send(AgentCommand::Acknowledge(alert)).await.ok();
             });
         }
-        board.post(What::Patient(id.clone(), event));
+        board.post(DemoEventKind::Patient(id.clone(), event));
     }
 }
 
 impl Wearable {
-    async fn admit(plan: &Plan, door: &Door, home: &Path) -> anyhow::Result<Self> {
+    async fn admit(plan: &Plan, door: &PairingContext, home: &Path) -> anyhow::Result<Self> {
         let name = plan.wearable.clone();
         let code = door.invite(ClientKind::Wearable, &plan.patient).await?;
         let folder = home.join(format!("wearable-{name}"));
@@ -228,7 +231,7 @@ impl Wearable {
             pairing: Some(device::Pairing::Enter(code)),
             scenario: plan.scenario.clone(),
             seed: Some(plan.seed),
-            worn: WORN,
+            worn: WARM_UP_SECONDS,
             ..DeviceConfig::new(name.clone(), door.facts.wearables.to_string(), folder)
         };
         let Device { mut events, state, orders, mut task, .. } =
@@ -237,7 +240,7 @@ impl Wearable {
         let is_in = async {
             while let Some(event) = events.recv().await {
                 let is_in = matches!(event, DeviceEvent::Device(Event::Session { .. }));
-                board.post(What::Wearable(name.clone(), event));
+                board.post(DemoEventKind::Wearable(name.clone(), event));
                 if is_in {
                     return Ok(());
                 }
@@ -245,12 +248,12 @@ impl Wearable {
             (&mut task).await?.with_context(|| format!("{name} stopped"))?;
             bail!("{name} stopped before it logged in")
         };
-        in_time(&name, is_in).await?;
+        with_admission_timeout(&name, is_in).await?;
         let mut reader = JoinSet::new();
         let named = name.clone();
         reader.spawn(async move {
             while let Some(event) = events.recv().await {
-                board.post(What::Wearable(named.clone(), event));
+                board.post(DemoEventKind::Wearable(named.clone(), event));
             }
         });
         Ok(Self { name, orders, state, task, _reader: reader })
@@ -260,8 +263,8 @@ impl Wearable {
     pub(crate) async fn stop(mut self, limit: Duration) -> anyhow::Result<DeviceState> {
         // The caller counts any samples still unacknowledged after the timeout.
         tokio::time::timeout(limit, self.state.wait_for(|state| state.waiting == 0)).await.ok();
-        self.orders.send(Act::Stop.into()).await.ok();
-        let ended = tokio::time::timeout(GOODBYE, self.task).await;
+        self.orders.send(SimCommand::Stop.into()).await.ok();
+        let ended = tokio::time::timeout(SHUTDOWN_TIMEOUT, self.task).await;
         ended
             .with_context(|| format!("{} did not stop in time", self.name))??
             .with_context(|| self.name.to_string())?;
@@ -269,7 +272,7 @@ impl Wearable {
     }
 }
 
-impl Door {
+impl PairingContext {
     async fn invite(&self, kind: ClientKind, patient: &PatientId) -> anyhow::Result<PairingCode> {
         let invitation = Invitation {
             kind,
@@ -281,12 +284,12 @@ impl Door {
             by: By::program("the demo"),
         };
         let code: PairingCode = self.ward.pairing().invite(invitation).await?.code.parse()?;
-        self.board.post(What::Invited { kind, patient: patient.clone(), code });
+        self.board.post(DemoEventKind::Invited { kind, patient: patient.clone(), code });
         Ok(code)
     }
 }
 
-async fn in_time(
+async fn with_admission_timeout(
     who: &impl std::fmt::Display,
     is_in: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<()> {

@@ -27,7 +27,7 @@ impl Cable {
         let address = listener.local_addr()?;
         let (is_in, watched) = watch::channel(true);
         let mut carrier = JoinSet::new();
-        carrier.spawn(carry_all(listener, gateway, watched));
+        carrier.spawn(forward_connections(listener, gateway, watched));
         Ok(Self { address, is_in, _carrier: carrier })
     }
 
@@ -48,13 +48,13 @@ impl Cable {
     }
 }
 
-async fn carry_all(listener: TcpListener, gateway: SocketAddr, is_in: watch::Receiver<bool>) {
+async fn forward_connections(listener: TcpListener, gateway: SocketAddr, is_in: watch::Receiver<bool>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((near, _)) if *is_in.borrow() => {
-                    connections.spawn(carry(near, gateway, is_in.clone()));
+                    connections.spawn(forward_connection(near, gateway, is_in.clone()));
                 }
                 Ok(_) => {}
                 // Probably out of file descriptors; wait for some to be closed.
@@ -65,7 +65,7 @@ async fn carry_all(listener: TcpListener, gateway: SocketAddr, is_in: watch::Rec
     }
 }
 
-async fn carry(mut near: TcpStream, gateway: SocketAddr, mut is_in: watch::Receiver<bool>) {
+async fn forward_connection(mut near: TcpStream, gateway: SocketAddr, mut is_in: watch::Receiver<bool>) {
     // On any error the client just sees its connection close, as with a real network failure.
     let Ok(mut far) = TcpStream::connect(gateway).await else { return };
     if near.set_nodelay(true).and_then(|()| far.set_nodelay(true)).is_err() {

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::Parser;
-use host::plain::Form;
+use host::plain::OutputMode;
 
 /// Default run time in seconds when the console is not shown.
 const SECONDS: u64 = 20;
@@ -49,11 +49,11 @@ pub struct Args {
 impl Args {
     /// Returns the output format. `usual` is the format detected for the terminal, which the flags override.
     #[must_use]
-    pub fn form(&self, usual: Form) -> Form {
+    pub fn form(&self, usual: OutputMode) -> OutputMode {
         match usual {
-            _ if self.json => Form::Json,
-            Form::Screen if self.seconds.is_none() && !self.plain => Form::Screen,
-            _ => Form::Plain,
+            _ if self.json => OutputMode::Json,
+            OutputMode::Screen if self.seconds.is_none() && !self.plain => OutputMode::Screen,
+            _ => OutputMode::Plain,
         }
     }
 
@@ -75,14 +75,14 @@ mod tests {
     #[test]
     fn console_needs_a_terminal_and_no_output_flags() {
         let form = |line: &str, usual| parse(line).unwrap().form(usual);
-        assert_eq!(form("demo", Form::Screen), Form::Screen);
-        for usual in [Form::Plain, Form::Json] {
-            assert_eq!(form("demo", usual), Form::Plain);
+        assert_eq!(form("demo", OutputMode::Screen), OutputMode::Screen);
+        for usual in [OutputMode::Plain, OutputMode::Json] {
+            assert_eq!(form("demo", usual), OutputMode::Plain);
         }
         for line in ["demo --seconds 5", "demo --plain"] {
-            assert_eq!(form(line, Form::Screen), Form::Plain);
+            assert_eq!(form(line, OutputMode::Screen), OutputMode::Plain);
         }
-        assert_eq!(form("demo --json", Form::Screen), Form::Json);
+        assert_eq!(form("demo --json", OutputMode::Screen), OutputMode::Json);
         assert_eq!(parse("demo --patients 12").unwrap().length(), Duration::from_secs(20));
     }
 

@@ -7,12 +7,12 @@ const TICKS: u64 = 100;
 
 /// Peak memory and total CPU time since the process started.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Cost {
+pub(crate) struct ResourceUsage {
     pub(crate) memory_bytes: u64,
     pub(crate) cpu: Duration,
 }
 
-impl Cost {
+impl ResourceUsage {
     /// Reads the process's resource use from `/proc`, or returns `None` if it is unavailable.
     pub(crate) fn so_far() -> Option<Self> {
         let status = fs::read_to_string("/proc/self/status").ok()?;

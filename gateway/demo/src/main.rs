@@ -7,10 +7,10 @@ use anyhow::Context;
 use demo::{
     Ward,
     cli::Args,
-    news::Board,
+    event_bus::EventBus,
+    narration::{Narrator, Printer, Summary},
     phone,
-    story::{PIN, Story},
-    telling::{Summary, Teller, Voice},
+    script::{DemoScript, PIN},
 };
 use gateway::{
     console,
@@ -18,12 +18,12 @@ use gateway::{
         Request,
         client::{Client, Target},
     },
-    ward::view::PagesView,
+    ward::view::WebInterfaceView,
 };
 use host::{
-    command_line::{start_log, typed},
+    command_line::{parse_args, start_log},
     exit::Exit,
-    plain::Form,
+    plain::OutputMode,
 };
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::level_filters::LevelFilter;
@@ -34,12 +34,12 @@ const OVERTIME: Duration = Duration::from_secs(30);
 const ALERTS: u32 = 10_000;
 
 fn main() -> ExitCode {
-    let args: Args = match typed() {
+    let args: Args = match parse_args() {
         Ok(args) => args,
         Err(exit) => return exit,
     };
-    let form = args.form(Form::of(false, false));
-    if form != Form::Screen {
+    let form = args.form(OutputMode::of(false, false));
+    if form != OutputMode::Screen {
         start_log(LevelFilter::ERROR);
     }
     let ended = tokio::runtime::Runtime::new()
@@ -48,21 +48,22 @@ fn main() -> ExitCode {
     ended.map_or_else(|error| host::exit::failed("demo", error.as_ref()), ExitCode::from)
 }
 
-async fn run(args: &Args, form: Form) -> anyhow::Result<Exit> {
+async fn run(args: &Args, form: OutputMode) -> anyhow::Result<Exit> {
     let patients = usize::from(args.patients);
     let settings = args.phone.as_deref().map(phone::settings).transpose()?.unwrap_or_default();
-    let (voice, board) = (Voice::new(form), Board::default());
-    if form == Form::Plain {
+    let (voice, board) = (Printer::new(form), EventBus::default());
+    if form == OutputMode::Plain {
         voice.print("SIMULATED: invented patients, recorded signals. Not a medical device.\n");
     }
     let vitals_every = (args.length() / 5).clamp(Duration::from_secs(2), Duration::from_secs(10));
-    let telling = tokio::spawn(Teller::new(voice.clone(), patients).listen(board.subscribe(), vitals_every));
+    let telling =
+        tokio::spawn(Narrator::new(voice.clone(), patients).listen(board.subscribe(), vitals_every));
     let mut ward = Ward::open(board.clone(), &settings).await?;
     let link = link(&ward).await?;
-    if form == Form::Plain {
+    if form == OutputMode::Plain {
         voice.print(&format!("Open the ward in a browser on this machine: {link}\nThe link works once, within 10 minutes; afterwards sign in as Nurse A, PIN {PIN}.\n"));
     }
-    let story = Story { patients, length: None, phone: args.phone.is_some() };
+    let story = DemoScript { patients, length: None, phone: args.phone.is_some() };
     if story.phone {
         let mut terminate = signal(SignalKind::terminate())?;
         tokio::select! {
@@ -72,8 +73,8 @@ async fn run(args: &Args, form: Form) -> anyhow::Result<Exit> {
         }
     }
     let told = match form {
-        Form::Screen => on_screen(&mut ward, story, &link).await?,
-        Form::Plain | Form::Json => in_lines(&mut ward, story, args.length()).await?,
+        OutputMode::Screen => run_with_console(&mut ward, story, &link).await?,
+        OutputMode::Plain | OutputMode::Json => run_with_line_output(&mut ward, story, args.length()).await?,
     };
     let alerts = ward.gateway().broadcasts().alerts(ALERTS).await?;
     let stocks = ward.stop().await;
@@ -96,44 +97,48 @@ async fn run(args: &Args, form: Form) -> anyhow::Result<Exit> {
 /// Returns a single-use sign-in link for the web interface.
 async fn link(ward: &Ward) -> anyhow::Result<String> {
     let mut gateway = Client::connect(ward.data_dir()).await?;
-    let pages: PagesView = gateway.ask(&Request::Web { link: true, network: None }).await?;
+    let pages: WebInterfaceView = gateway.ask(&Request::Web { link: true, network: None }).await?;
     pages.link.context("the gateway returned no sign-in link")
 }
 
 /// The outcome of the demo script.
 #[derive(Debug, Default)]
-struct Told {
+struct ScriptOutcome {
     broken: Option<anyhow::Error>,
     interrupted: bool,
 }
 
-async fn in_lines(ward: &mut Ward, story: Story, length: Duration) -> anyhow::Result<Told> {
+async fn run_with_line_output(
+    ward: &mut Ward,
+    story: DemoScript,
+    length: Duration,
+) -> anyhow::Result<ScriptOutcome> {
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let failed = ward.failed();
-    let limit = length + if story.phone { phone::PERSON } else { OVERTIME };
-    let story = Story { length: Some(length), ..story }.tell(ward);
+    let limit = length + if story.phone { phone::USER_TIMEOUT } else { OVERTIME };
+    let story = DemoScript { length: Some(length), ..story }.tell(ward);
     let told = tokio::select! {
         told = tokio::time::timeout(limit, story) => told,
-        failure = failed => return Ok(Told { broken: Some(failure.into()), interrupted: false }),
-        _ = interrupt.recv() => return Ok(Told { broken: None, interrupted: true }),
-        _ = terminate.recv() => return Ok(Told { broken: None, interrupted: true }),
+        failure = failed => return Ok(ScriptOutcome { broken: Some(failure.into()), interrupted: false }),
+        _ = interrupt.recv() => return Ok(ScriptOutcome { broken: None, interrupted: true }),
+        _ = terminate.recv() => return Ok(ScriptOutcome { broken: None, interrupted: true }),
     };
     let late = || format!("this machine was too slow to finish the demo in {} s", limit.as_secs());
-    Ok(Told { broken: told.with_context(late).and_then(|told| told).err(), interrupted: false })
+    Ok(ScriptOutcome { broken: told.with_context(late).and_then(|told| told).err(), interrupted: false })
 }
 
 /// Shows the console while the demo script runs in the background.
-async fn on_screen(ward: &mut Ward, story: Story, link: &str) -> anyhow::Result<Told> {
+async fn run_with_console(ward: &mut Ward, story: DemoScript, link: &str) -> anyhow::Result<ScriptOutcome> {
     let target = Target { id: None, data_dir: Some(ward.data_dir().to_owned()) };
     let about = vec![
         format!("A SIMULATED ward: try any key; q quits. The nurses' PIN is {PIN}."),
         format!("In a browser, once within 10 minutes (later as Nurse A): {link}"),
     ];
-    let mut console = pin!(console::run_with(Form::Screen, &target, None, about));
+    let mut console = pin!(console::run_with(OutputMode::Screen, &target, None, about));
     let mut failed = pin!(ward.failed());
     let mut stopped = pin!(ward.asked_to_stop());
     let mut story = pin!(story.tell(ward));
-    let mut told = Told::default();
+    let mut told = ScriptOutcome::default();
     let mut is_told = false;
     loop {
         tokio::select! {
@@ -141,11 +146,11 @@ async fn on_screen(ward: &mut Ward, story: Story, link: &str) -> anyhow::Result<
                 is_told = true;
                 told.broken = ended.err();
             }
-            failure = &mut failed => return Ok(Told { broken: Some(failure.into()), interrupted: false }),
-            () = &mut stopped => return Ok(Told { interrupted: !is_told, ..told }),
+            failure = &mut failed => return Ok(ScriptOutcome { broken: Some(failure.into()), interrupted: false }),
+            () = &mut stopped => return Ok(ScriptOutcome { interrupted: !is_told, ..told }),
             closed = &mut console => {
                 closed?;
-                return Ok(Told { interrupted: !is_told, ..told });
+                return Ok(ScriptOutcome { interrupted: !is_told, ..told });
             }
         }
     }

@@ -13,28 +13,31 @@ use gateway::{
         view::{AddedChannel, ChannelKind, ChannelTest},
     },
 };
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 use serde_json::json;
 
 use crate::{
-    news::What,
-    story::{NURSES, employ, heard},
-    telling::Voice,
+    event_bus::DemoEventKind,
+    narration::Printer,
+    script::{NURSES, add_nurse, wait_for_event},
     ward::Ward,
 };
 
+#[doc(hidden)] // Released names.
+pub use self::USER_TIMEOUT as PERSON;
+
 /// Timeout for the user to respond on their phone; equal to the lifetime of a sign-in code.
-pub const PERSON: Duration = Duration::from_secs(600);
+pub const USER_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Reads only `[telegram]` from a gateway's configuration file, so that no SIMULATED data reaches its brokers or
 /// webhooks.
 ///
 /// # Errors
 /// Fails if the file cannot be read or configures no bot.
-pub fn settings(path: &Path) -> Result<ConfigFile, Stop> {
+pub fn settings(path: &Path) -> Result<ConfigFile, ExitError> {
     let without = || {
         let said = format!("{} has no [telegram] section; see docs/phones.md", path.display());
-        Stop::new(Exit::Configuration, said)
+        ExitError::new(Exit::Configuration, said)
     };
     let telegram = ConfigFile::read(path)?.telegram.ok_or_else(without)?;
     Ok(ConfigFile { telegram: Some(telegram), ..ConfigFile::default() })
@@ -44,7 +47,7 @@ pub fn settings(path: &Path) -> Result<ConfigFile, Stop> {
 ///
 /// # Errors
 /// Fails if the bot does not respond or the code is not sent in time.
-pub async fn sign_in(ward: &Ward, voice: &Voice) -> anyhow::Result<()> {
+pub async fn sign_in(ward: &Ward, voice: &Printer) -> anyhow::Result<()> {
     let [_, nurse] = NURSES;
     let (mut desk, mut news) = (Client::connect(ward.data_dir()).await?, ward.subscribe());
     let kind = ChannelKind::Telegram;
@@ -52,16 +55,19 @@ pub async fn sign_in(ward: &Ward, voice: &Voice) -> anyhow::Result<()> {
     let ChannelTest { confirmed, answer, .. } =
         tests.first().context("the gateway did not test the Telegram bot")?;
     anyhow::ensure!(confirmed, "Telegram: {answer}");
-    employ(&mut desk, nurse).await?;
+    add_nurse(&mut desk, nurse).await?;
     let add = Request::AddChannel { name: nurse.into(), kind, address: None, names: false };
     let code =
         desk.request::<AddedChannel>(&add).await?.code.context("the gateway returned no sign-in code")?;
     voice.print(&format!("You are {nurse}, and {answer}. Send it: /start {code}"));
     voice.emit(ward.age(), "demo", json!({"event": "chat_invited", "who": nurse, "code": code}));
-    let signed_in = heard(&mut news, PERSON, |what| {
+    let signed_in = wait_for_event(&mut news, USER_TIMEOUT, |what| {
         matches!(
             what,
-            What::Gateway(WardEvent::Happened(Happening::Channel { step: ChannelStep::Added { .. }, .. }))
+            DemoEventKind::Gateway(WardEvent::Happened(Happening::Channel {
+                step: ChannelStep::Added { .. },
+                ..
+            }))
         )
     });
     signed_in.await.context("the Telegram bot did not receive the sign-in code")?;

@@ -13,13 +13,13 @@ use gateway::{
     happening::Happening,
     ward::{
         Ward as GatewayWard,
-        alerts::{AlertRequest, LIFE},
+        alerts::{AlertRequest, DEFAULT_ALERT_LIFETIME},
         event::WardEvent,
         pairing::PAGE,
         view::{AlertKind, AlertReport},
     },
 };
-use host::exit::Stop;
+use host::exit::ExitError;
 use protocol::id::{AlertId, DoctorId, PatientId, WearableName};
 use serde::Serialize;
 use tempfile::TempDir;
@@ -29,31 +29,34 @@ use tokio::{
 };
 
 use crate::{
-    bed::{Bed, Door, Plan},
-    news::{Board, News, What},
+    bed::{Bed, PairingContext, Plan},
+    event_bus::{DemoEvent, DemoEventKind, EventBus},
 };
+
+#[doc(hidden)] // Released names.
+pub use self::SampleCounts as Stock;
 
 /// The doctor id of the demo's gateway.
 const DOCTOR: &str = "D001";
 /// Up to this many beds are admitted sequentially, so that their timings are independent. Larger groups are admitted
 /// this many at a time.
-const ONE_BY_ONE: usize = 6;
+const ADMISSION_CONCURRENCY: usize = 6;
 /// Longest wait for the last samples to be acknowledged.
-const LAST_SAMPLES: Duration = Duration::from_secs(3);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A gateway with patient clients and wearables. Dropping it stops them all without a graceful shutdown.
 #[derive(Debug)]
 pub struct Ward {
     gateway: Gateway,
     beds: Vec<Bed>,
-    board: Board,
+    board: EventBus,
     _relay: JoinSet<()>,
     folder: TempDir,
 }
 
 /// Counts of one wearable's stored, pending, lost and duplicated samples.
 #[derive(Debug, Clone, Serialize)]
-pub struct Stock {
+pub struct SampleCounts {
     pub wearable: String,
     pub taken: u64,
     /// Samples in the gateway's database.
@@ -72,7 +75,7 @@ impl Ward {
     ///
     /// # Errors
     /// Fails if the directory cannot be created or the gateway does not start.
-    pub async fn open(board: Board, settings: &ConfigFile) -> anyhow::Result<Self> {
+    pub async fn open(board: EventBus, settings: &ConfigFile) -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new()
             .prefix("vitalward-demo-")
             .permissions(Permissions::from_mode(0o700))
@@ -85,7 +88,7 @@ impl Ward {
         config.listen.set_port(0);
         config.wearable_listen.set_port(0);
         let gateway = Gateway::start(&config, board.clock()).await?;
-        board.post(What::Gateway(gateway.listening()));
+        board.post(DemoEventKind::Gateway(gateway.listening()));
         let by = By::program("the demo");
         gateway
             .ward()
@@ -93,7 +96,7 @@ impl Ward {
             .name_clinic(Some("Demo clinic".into()), Some("555 0100".into()), &by)
             .await?;
         let mut relay = JoinSet::new();
-        relay.spawn(pass_on(gateway.ward().subscribe(), board.clone()));
+        relay.spawn(forward_events(gateway.ward().subscribe(), board.clone()));
         Ok(Self { gateway, beds: Vec::new(), board, _relay: relay, folder })
     }
 
@@ -102,7 +105,7 @@ impl Ward {
     /// # Errors
     /// See [`Self::open`] and [`Self::admit`].
     pub async fn start(patients: usize) -> anyhow::Result<Self> {
-        let mut ward = Self::open(Board::default(), &ConfigFile::default()).await?;
+        let mut ward = Self::open(EventBus::default(), &ConfigFile::default()).await?;
         let plans = (1..=patients).map(Plan::usual).collect::<anyhow::Result<Vec<_>>>()?;
         ward.admit(plans).await?;
         Ok(ward)
@@ -113,15 +116,19 @@ impl Ward {
     /// # Errors
     /// Names the client that failed and the cause. Others in `plans` may already be admitted.
     pub async fn admit(&mut self, plans: Vec<Plan>) -> anyhow::Result<()> {
-        let door = Door {
+        let door = PairingContext {
             ward: Arc::clone(self.gateway.ward()),
             facts: self.gateway.facts().clone(),
             board: self.board.clone(),
         };
-        let permits = Arc::new(Semaphore::new(if plans.len() > ONE_BY_ONE { ONE_BY_ONE } else { 1 }));
+        let permits = Arc::new(Semaphore::new(if plans.len() > ADMISSION_CONCURRENCY {
+            ADMISSION_CONCURRENCY
+        } else {
+            1
+        }));
         let mut admissions = JoinSet::new();
         for plan in plans {
-            self.enter(plan.patient.clone()).await?;
+            self.admit_patient(plan.patient.clone()).await?;
             let (door, home) = (door.clone(), self.folder.path().to_owned());
             let permit = Arc::clone(&permits).acquire_owned().await?;
             admissions.spawn(async move {
@@ -140,7 +147,7 @@ impl Ward {
     }
 
     /// Admits the patient to the ward, as a nurse does before pairing any device.
-    async fn enter(&self, patient: PatientId) -> anyhow::Result<()> {
+    async fn admit_patient(&self, patient: PatientId) -> anyhow::Result<()> {
         let number = patient.as_str().trim_start_matches(['P', '0']).to_owned();
         let person =
             Details { name: Some(format!("Patient {number}")), room: Some(number), ..Details::default() };
@@ -155,7 +162,7 @@ impl Ward {
     }
 
     /// Waits until a gateway task stops unexpectedly; see [`Gateway::failed`].
-    pub fn failed(&self) -> impl Future<Output = Stop> + Send + use<> {
+    pub fn failed(&self) -> impl Future<Output = ExitError> + Send + use<> {
         self.gateway.failed()
     }
 
@@ -184,7 +191,7 @@ impl Ward {
 
     /// Subscribes to the ward's future events.
     #[must_use]
-    pub fn subscribe(&self) -> broadcast::Receiver<News> {
+    pub fn subscribe(&self) -> broadcast::Receiver<DemoEvent> {
         self.board.subscribe()
     }
 
@@ -211,8 +218,14 @@ impl Ward {
         wait: Duration,
     ) -> anyhow::Result<AlertReport> {
         let (text, by) = (text.to_owned(), By::program("the demo"));
-        let request =
-            AlertRequest { text, kind: AlertKind::Emergency, to: None, expires_in: LIFE, cancels, by };
+        let request = AlertRequest {
+            text,
+            kind: AlertKind::Emergency,
+            to: None,
+            expires_in: DEFAULT_ALERT_LIFETIME,
+            cancels,
+            by,
+        };
         let id = self.gateway().broadcasts().raise_alert(request).await?;
         Ok(self.gateway().broadcasts().await_receipts(id, wait).await?)
     }
@@ -242,7 +255,7 @@ impl Ward {
             completed?;
         }
         let report = self.gateway().broadcasts().report(id).await?;
-        self.board.post(What::Counted(report.clone()));
+        self.board.post(DemoEventKind::Counted(report.clone()));
         Ok(report)
     }
 
@@ -251,14 +264,14 @@ impl Ward {
     ///
     /// # Errors
     /// Fails if a client does not stop cleanly or the directory cannot be removed.
-    pub async fn stop(self) -> anyhow::Result<Vec<Stock>> {
+    pub async fn stop(self) -> anyhow::Result<Vec<SampleCounts>> {
         let Self { gateway, beds, board: _board, _relay, folder } = self;
         let mut leaving = JoinSet::new();
         for Bed { patient, wearable } in beds {
             let ward = Arc::clone(gateway.ward());
             leaving.spawn(async move {
                 let name = wearable.name.clone();
-                let state = wearable.stop(LAST_SAMPLES).await?;
+                let state = wearable.stop(DRAIN_TIMEOUT).await?;
                 let numbers = stored_numbers(&ward, &patient.id).await?;
                 let cable = patient.stop().await?;
                 anyhow::Ok((stock(&name, state.taken.0, state.waiting, &numbers), cable))
@@ -270,7 +283,7 @@ impl Ward {
             stocks.push(stock);
             cables.push(cable);
         }
-        stocks.sort_by(|a: &Stock, b| a.wearable.cmp(&b.wearable));
+        stocks.sort_by(|a: &SampleCounts, b| a.wearable.cmp(&b.wearable));
         gateway.stop().await;
         drop(cables);
         let path = folder.path().to_owned();
@@ -292,10 +305,10 @@ async fn stored_numbers(ward: &GatewayWard, patient: &PatientId) -> anyhow::Resu
 }
 
 /// Counts a wearable's lost and duplicated samples. Sequence numbers start at 1 on a new wearable.
-fn stock(wearable: &WearableName, taken: u64, waiting: u64, stored: &[u64]) -> Stock {
+fn stock(wearable: &WearableName, taken: u64, waiting: u64, stored: &[u64]) -> SampleCounts {
     let numbers: BTreeSet<u64> = stored.iter().copied().collect();
     let distinct = numbers.len() as u64;
-    Stock {
+    SampleCounts {
         wearable: wearable.to_string(),
         taken,
         stored: distinct,
@@ -309,10 +322,10 @@ fn parsed(alert: &str) -> anyhow::Result<AlertId> {
     alert.parse().ok().with_context(|| format!("{alert} is not a valid alert id"))
 }
 
-async fn pass_on(mut events: broadcast::Receiver<WardEvent>, board: Board) {
+async fn forward_events(mut events: broadcast::Receiver<WardEvent>, board: EventBus) {
     loop {
         match events.recv().await {
-            Ok(event) => board.post(What::Gateway(event)),
+            Ok(event) => board.post(DemoEventKind::Gateway(event)),
             Err(RecvError::Lagged(missed)) => tracing::warn!(missed, "gateway events were skipped"),
             Err(RecvError::Closed) => return,
         }

@@ -19,10 +19,10 @@ mod support {
     mod ward;
 
     pub(crate) use self::{
-        clock::SetClock,
+        clock::AdjustableClock,
         disk::Disk,
-        program::{Program, Said},
-        ward::{Spot, Ward},
+        program::{Program, ProgramOutput},
+        ward::{TestHost, Ward},
     };
 }
 
@@ -59,14 +59,14 @@ struct Args {
 }
 
 /// Whether any campaign flag was given. `cargo test` also runs this program, with test harness arguments only.
-fn is_meant() -> bool {
+fn has_campaign_flags() -> bool {
     let command = Args::command();
     let mut flags = command.get_arguments().filter_map(clap::Arg::get_long).chain(["help"]);
     flags.any(|flag| std::env::args().any(|word| word.starts_with(&format!("--{flag}"))))
 }
 
 fn main() -> ExitCode {
-    if !is_meant() {
+    if !has_campaign_flags() {
         eprintln!(
             "A short crash campaign runs with the end-to-end tests. For the full one: cargo campaign --cycles 1000"
         );

@@ -30,7 +30,7 @@ pub struct Context {
 
 impl Context {
     /// Returns whether the post-quantum policy allows a session with `suite`.
-    pub(crate) const fn takes(&self, suite: Suite) -> bool {
+    pub(crate) const fn allows_suite(&self, suite: Suite) -> bool {
         !self.require_post_quantum || matches!(suite.kind(), ClientKind::Patient) || suite.is_post_quantum()
     }
 }

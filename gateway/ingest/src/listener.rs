@@ -2,10 +2,11 @@
 
 use std::{io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
-use gateway_model::limits::Place;
-use gateway_store::mirror::Step;
+use gateway_model::limits::ConnectionSlot;
+use gateway_store::mirror::SyncState;
 use protocol::{
-    credential::ClientKind, endpoint::LOGIN_LIMIT, error::Fault, handshake::Channel, mistake::Mistake,
+    client_error::ClientProtocolError, credential::ClientKind, endpoint::LOGIN_LIMIT, error::Fault,
+    handshake::Channel,
 };
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -71,7 +72,7 @@ async fn accept(
     listener: Option<&TcpListener>,
     kind: ClientKind,
     context: &Context,
-) -> io::Result<(TcpStream, SocketAddr, Place)> {
+) -> io::Result<(TcpStream, SocketAddr, ConnectionSlot)> {
     let Some(listener) = listener else {
         return std::future::pending().await;
     };
@@ -89,7 +90,7 @@ type Serving = Pin<Box<dyn Future<Output = ()> + Send>>;
 async fn open(
     stream: TcpStream,
     source: SocketAddr,
-    mut place: Place,
+    mut place: ConnectionSlot,
     kind: ClientKind,
     acceptor: Option<TlsAcceptor>,
     context: Arc<Context>,
@@ -100,7 +101,7 @@ async fn open(
     }
     context.limits.attempt(&mut place, source.ip()).await;
     let Some(acceptor) = acceptor else {
-        let (channel, agreed) = (Channel::Plain, tls::Agreed::default());
+        let (channel, agreed) = (Channel::Plain, tls::HandshakeInfo::default());
         return Some(Box::pin(connection::serve(stream, source, place, kind, channel, agreed, context)));
     };
     let handshake = async {
@@ -138,7 +139,7 @@ fn fault_of(error: &io::Error) -> Option<Fault> {
         Error::InvalidCertificate(_) => "client's certificate is not from this gateway",
         _ => "TLS handshake failed",
     };
-    Some(Fault::Mistake(Mistake::Channel(said)))
+    Some(Fault::Mistake(ClientProtocolError::Channel(said)))
 }
 
 /// Serves the wearable port, but closes it while the replica has taken over. A device whose login is refused backs off
@@ -150,10 +151,10 @@ pub async fn serve_wearables(mut port: Port, context: Arc<Context>, closing: wat
     loop {
         tokio::select! {
             biased;
-            true = async { standing.wait_for(|now| now.step == Step::Refused).await.is_ok() } => {}
+            true = async { standing.wait_for(|now| now.step == SyncState::Refused).await.is_ok() } => {}
             () = port.serve(Arc::clone(&context), closing.clone()) => return,
         }
-        standing.wait_for(|now| now.step != Step::Refused).await.map(drop).ok();
+        standing.wait_for(|now| now.step != SyncState::Refused).await.map(drop).ok();
         port = match TcpListener::bind(address).await {
             Ok(listener) => Port { listener, kind, tls: None },
             Err(error) => return tracing::error!(%error, %address, "cannot reopen the wearable port"),

@@ -4,8 +4,8 @@
 use std::{net::IpAddr, sync::Arc};
 
 use crypto::identity::VerifyingKey;
-use gateway_store::{clients::Standing, offers::Offer};
-use gateway_ward::{Admitted, Arrival, Welcome};
+use gateway_store::{clients::BindingState, offers::Offer};
+use gateway_ward::{ClientSession, LoginConnection, LoginGrant};
 use host::{entropy::system_rng, lock};
 use protocol::{
     endpoint::gateway::{Next, Work},
@@ -17,7 +17,7 @@ use protocol::{
     time::UnixMillis,
 };
 
-use crate::{connection::Done, context::Context};
+use crate::{connection::TaskOutcome, context::Context};
 
 /// The reason for a refusal, with the client's identity if known.
 #[derive(Debug)]
@@ -33,9 +33,9 @@ impl From<Fault> for Refused {
 }
 
 /// A newly authenticated client and the first messages to send to it.
-pub(crate) struct Entry {
-    pub(crate) admitted: Admitted,
-    pub(crate) welcome: Welcome,
+pub(crate) struct SessionStart {
+    pub(crate) admitted: ClientSession,
+    pub(crate) welcome: LoginGrant,
     /// The response frame for the client's login.
     pub(crate) frame: Vec<u8>,
     pub(crate) instruction: Option<Instruction>,
@@ -48,15 +48,15 @@ pub(crate) async fn step(
     work: Work,
     context: Arc<Context>,
     source: IpAddr,
-    arrival: Arrival,
+    arrival: LoginConnection,
     offer: Option<Offer>,
-) -> Result<Done, Refused> {
+) -> Result<TaskOutcome, Refused> {
     let ward = &context.ward;
     if let Some(since) = ward.failover().replaced_since() {
-        return Err(refusal_by_old_copy(&work, since).into());
+        return Err(superseded_refusal(&work, since).into());
     }
     match work {
-        Work::Login(login) if !context.takes(login.suite()) => Err(Fault::DeniedNotPostQuantum.into()),
+        Work::Login(login) if !context.allows_suite(login.suite()) => Err(Fault::DeniedNotPostQuantum.into()),
         Work::Login(login) => {
             if lock(&context.replays).contains(&login.fingerprint()) {
                 return Err(Fault::DeniedReplay.into());
@@ -67,12 +67,12 @@ pub(crate) async fn step(
             let answer = move || login.answer(&keys.key, ward.now(), &mut system_rng());
             let answered = context.limits.full_login(answer).await;
             let (state, frame) = answered.ok_or(Fault::DeniedBusy)??;
-            Ok(Done::Answered(number, Next::Proof(state), frame))
+            Ok(TaskOutcome::Answered(number, Next::Proof(state), frame))
         }
         Work::Proof(proof) => {
             let fingerprint = proof.fingerprint();
             let enrolled = ward.sessions().enrolled(proof.client(), proof.key()).await?;
-            let is_new = enrolled.as_ref().is_some_and(|enrolled| enrolled.standing == Standing::Pending);
+            let is_new = enrolled.as_ref().is_some_and(|enrolled| enrolled.standing == BindingState::Pending);
             let (now, keys) = (ward.now(), Arc::clone(ward));
             let verify = move || {
                 let pinned = match enrolled.map(|enrolled| enrolled.pinned()) {
@@ -93,9 +93,9 @@ pub(crate) async fn step(
                 return Err(Fault::DeniedReplay.into());
             }
             if !is_new {
-                ward.sessions().refuse_copy(&established.client, arrival.connected).await?;
+                ward.sessions().refuse_clone(&established.client, arrival.connected).await?;
             }
-            Ok(admit(&context, established, Arrival { is_first: is_new, ..arrival }, frame).await?)
+            Ok(admit(&context, established, LoginConnection { is_first: is_new, ..arrival }, frame).await?)
         }
         Work::Resume(resumption) => {
             let token = resumption.token_hash();
@@ -104,11 +104,11 @@ pub(crate) async fn step(
             let client = Some(verified.client().clone());
             let resumed = async {
                 // Reject only the token. The client falls back to a full login, which reports the real reason.
-                if !context.takes(verified.suite()) {
+                if !context.allows_suite(verified.suite()) {
                     return Err(Fault::DeniedToken);
                 }
                 let (established, frame) = verified.answer(ward.now(), &mut system_rng())?;
-                admit(&context, established, Arrival { token: Some(token), ..arrival }, frame).await
+                admit(&context, established, LoginConnection { token: Some(token), ..arrival }, frame).await
             };
             resumed.await.map_err(|fault| Refused { fault, client })
         }
@@ -119,20 +119,20 @@ pub(crate) async fn step(
                 return Err(Fault::DeniedCodeForAnother.into());
             }
             let (state, frame) = pairing.answer(&offer.code.password, offer.tries_left, &mut system_rng())?;
-            Ok(Done::Offered(offer, Next::Enrol(state), frame))
+            Ok(TaskOutcome::Offered(offer, Next::Enrol(state), frame))
         }
         Work::Enrol(enrolment) => {
             let offer = offer.ok_or(Fault::DeniedCodeUnknown)?;
             let (client, keys) = ward.sessions().enrol(&enrolment, &offer, &arrival).await?;
             let frame = enrolment.grant(client, &keys, offer.network, &mut system_rng())?;
-            Ok(Done::Step(Next::Login, frame))
+            Ok(TaskOutcome::Step(Next::Login, frame))
         }
     }
 }
 
 /// Chooses the refusal that a superseded primary sends. Older clients that would not understand it get "busy", so they
 /// retry and find the current primary.
-fn refusal_by_old_copy(work: &Work, since: UnixMillis) -> Fault {
+fn superseded_refusal(work: &Work, since: UnixMillis) -> Fault {
     match work {
         Work::Login(login) if login.abilities().takes(Opcode::Life) => Fault::DeniedOldCopy { since },
         // Force a full login, which reveals which messages the client supports.
@@ -144,9 +144,9 @@ fn refusal_by_old_copy(work: &Work, since: UnixMillis) -> Fault {
 async fn admit(
     context: &Context,
     established: Established,
-    arrival: Arrival,
+    arrival: LoginConnection,
     frame: Vec<u8>,
-) -> Result<Done, Fault> {
+) -> Result<TaskOutcome, Fault> {
     let notice = context.ward.sessions().check_clock_of(&established, context.clock_tolerance)?;
     let (client, shown) = (established.client.clone(), arrival.certificate.as_deref().cloned());
     let is_provisioned =
@@ -162,8 +162,8 @@ async fn admit(
         });
     }
     let instruction = match &admitted.client {
-        ClientId::Wearable(device) => context.ward.devices().standing_instruction(*device).await?,
+        ClientId::Wearable(device) => context.ward.devices().initial_settings(*device).await?,
         ClientId::Patient(_) => None,
     };
-    Ok(Done::Admitted(Box::new(Entry { admitted, welcome, frame, instruction, notice })))
+    Ok(TaskOutcome::Admitted(Box::new(SessionStart { admitted, welcome, frame, instruction, notice })))
 }

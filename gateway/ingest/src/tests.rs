@@ -26,9 +26,9 @@ use protocol::{
         pairing::{Outcome as Paired, PairingEndpoint},
     },
     error::{Fault, Refusal},
-    handshake::{Channel, Terms, resume::Ticket},
+    handshake::{Channel, ClientOptions, resume::Ticket},
     id::{BootId, ClientId, DeviceId, Seq},
-    life::Life,
+    incarnation::SignedIncarnation,
     message::{FromClient, Instruction},
     pairing::initiator::Candidate,
     replay::ReplayCache,
@@ -73,14 +73,14 @@ impl<'a> Device<'a> {
         suites: &[Suite],
         ticket: Option<Ticket>,
     ) -> Result<Self, Fault> {
-        let of_kind = Terms::of(ClientKind::Wearable, Channel::Plain, ClockFlag::None);
-        Self::dial_on(context, identity, Terms { suites: suites.to_vec(), ..of_kind }, ticket).await
+        let of_kind = ClientOptions::of(ClientKind::Wearable, Channel::Plain, ClockFlag::None);
+        Self::dial_on(context, identity, ClientOptions { suites: suites.to_vec(), ..of_kind }, ticket).await
     }
 
     async fn dial_on(
         context: &'a Arc<Context>,
         identity: &Arc<ClientIdentity>,
-        terms: Terms,
+        terms: ClientOptions,
         ticket: Option<Ticket>,
     ) -> Result<Self, Fault> {
         let place = context.limits.place(ClientKind::Wearable).await.unwrap();
@@ -92,7 +92,7 @@ impl<'a> Device<'a> {
             place,
             ClientKind::Wearable,
             Channel::Plain,
-            super::tls::Agreed::default(),
+            super::tls::HandshakeInfo::default(),
             Arc::clone(context),
         ));
         let pinned = context.ward.identity().pinned(ClientKind::Wearable);
@@ -231,9 +231,9 @@ async fn superseded_primary_sends_a_refusal_the_client_supports() {
     let identity = Arc::new(pair(&ward, "ABC-DEF-GH2").await);
     let (_, _, ticket) = log_in(&context, &identity, &[Suite::Wearable], None).await.unwrap();
     let since = UnixMillis(5);
-    let terms = || Terms::of(ClientKind::Wearable, Channel::Plain, ClockFlag::None);
-    let knowing = Terms { life: Life::sign(since, &ward.identity().alerts), ..terms() };
-    let early = Terms { abilities: Abilities::default(), ..terms() };
+    let terms = || ClientOptions::of(ClientKind::Wearable, Channel::Plain, ClockFlag::None);
+    let knowing = ClientOptions { life: SignedIncarnation::sign(since, &ward.identity().alerts), ..terms() };
+    let early = ClientOptions { abilities: Abilities::default(), ..terms() };
     let old_copy = Fault::Refused(Refusal::OldCopy { since });
     for (terms, ticket, fault) in [
         (knowing, None, Fault::DeniedOldCopy { since }),
@@ -288,7 +288,7 @@ async fn try_code_slowly(
         place,
         kind,
         channel(),
-        super::tls::Agreed::default(),
+        super::tls::HandshakeInfo::default(),
         Arc::clone(context),
     ));
     loop {
@@ -374,9 +374,9 @@ async fn login_response_and_token_are_sent_in_one_write() {
     let ((mut wire, theirs), (writer, mut writes)) = (tokio::io::duplex(4096), mpsc::channel(16));
     let (stream, place) =
         (tokio::io::join(theirs, Writes(writer)), context.limits.place(kind).await.unwrap());
-    let (source, agreed) = (SocketAddr::from((Ipv4Addr::LOCALHOST, 1)), super::tls::Agreed::default());
+    let (source, agreed) = (SocketAddr::from((Ipv4Addr::LOCALHOST, 1)), super::tls::HandshakeInfo::default());
     tokio::spawn(connection::serve(stream, source, place, kind, Channel::Plain, agreed, context));
-    let (terms, rng) = (Terms::of(kind, Channel::Plain, ClockFlag::None), &mut system_rng());
+    let (terms, rng) = (ClientOptions::of(kind, Channel::Plain, ClockFlag::None), &mut system_rng());
     let pinned = ward.identity().pinned(kind);
     let mut device = ClientEndpoint::connect(identity, pinned, None, terms, ward.now(), rng).unwrap();
     while !device.is_established() {

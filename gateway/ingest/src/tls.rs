@@ -45,7 +45,7 @@ pub fn server_config(ward: Arc<Ward>, require_post_quantum: bool) -> anyhow::Res
 
 /// The results of a TLS handshake. The default value represents a connection without TLS.
 #[derive(Debug, Default)]
-pub struct Agreed {
+pub struct HandshakeInfo {
     /// Whether the key exchange protects recorded traffic against a future quantum computer.
     pub post_quantum: bool,
     /// The client's verified certificate, if it presented one.
@@ -58,14 +58,14 @@ pub struct Agreed {
 ///
 /// # Errors
 /// If the session has no keys to export.
-pub fn channel<S: AsyncRead + AsyncWrite>(stream: &TlsStream<S>) -> Result<(Channel, Agreed), Error> {
+pub fn channel<S: AsyncRead + AsyncWrite>(stream: &TlsStream<S>) -> Result<(Channel, HandshakeInfo), Error> {
     let (_, session) = stream.get_ref();
     let exporter = session.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None)?;
     let group = session.negotiated_key_exchange_group().map(|group| group.name());
     let certificate = Certificate::of_client(session).map(Box::new);
     let name = session.server_name().map(str::to_owned);
     let post_quantum = group == Some(NamedGroup::X25519MLKEM768);
-    Ok((Channel::Tls { exporter }, Agreed { post_quantum, certificate, name }))
+    Ok((Channel::Tls { exporter }, HandshakeInfo { post_quantum, certificate, name }))
 }
 
 /// Selects and verifies certificates through the ward, so that each handshake uses its current clock, keys and

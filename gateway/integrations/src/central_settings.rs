@@ -3,8 +3,8 @@
 
 use std::path::PathBuf;
 
-use gateway_model::{exit, settings::Unfit};
-use host::exit::Stop;
+use gateway_model::{exit, settings::UnsafeSetting};
+use host::exit::ExitError;
 use serde::{Deserialize, Serialize};
 
 /// The `[central]` section: the connection to a central server. Paths are relative to the configuration file.
@@ -33,11 +33,11 @@ impl CentralSettings {
     }
 
     /// Returns the setting, if any, that the `production` profile rejects.
-    pub fn unfit(&self) -> Option<Unfit> {
+    pub fn unfit(&self) -> Option<UnsafeSetting> {
         self.allow_plain.then_some(("allow_plain", "NATS without TLS; write tls://, and delete this line"))
     }
 
-    pub fn refusal(why: &str) -> Stop {
+    pub fn refusal(why: &str) -> ExitError {
         exit::configuration(format!("[central]: {why}"))
     }
 }

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use gateway_model::settings::Unfit;
+use gateway_model::settings::UnsafeSetting;
 use serde::{Deserialize, Serialize};
 
 /// The `[telegram]` section: alarm notifications through a Telegram bot.
@@ -112,13 +112,13 @@ impl ChannelSettings {
     /// # Errors
     /// If a channel is configured, because this build has none.
     #[cfg(not(feature = "chat"))]
-    pub fn refuse(&self) -> Result<(), host::exit::Stop> {
+    pub fn refuse(&self) -> Result<(), host::exit::ExitError> {
         let said = "this program was built without Telegram, ntfy, mail and webhooks; remove them from the configuration file, or build it with --features chat";
         if self.is_empty() { Ok(()) } else { Err(gateway_model::exit::configuration(said)) }
     }
 
     /// Returns the settings that the `production` profile rejects, each with its section name and index.
-    pub fn unfit(&self) -> Vec<(&'static str, usize, Unfit)> {
+    pub fn unfit(&self) -> Vec<(&'static str, usize, UnsafeSetting)> {
         let plain =
             ("allow_plain", "alarms and secrets would be sent unencrypted; use TLS, and delete this line");
         let open = (

@@ -39,8 +39,8 @@ impl Role {
             return Ok(Self::Scorer);
         }
         typed.parse().map_err(|error| match error {
-            NoRole::Auditor => error.to_string(),
-            NoRole::Other => format!("{error}; for POST /predict, use scorer"),
+            ParseRoleError::Auditor => error.to_string(),
+            ParseRoleError::Other => format!("{error}; for POST /predict, use scorer"),
         })
     }
 
@@ -62,7 +62,7 @@ impl fmt::Display for Role {
 
 /// The text does not name an assignable role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum NoRole {
+pub enum ParseRoleError {
     /// An auditor role was requested. Without specific advice, the user might make the auditor an administrator.
     #[error(
         "an auditor needs no account: give them a file (gateway audit export --out FILE) and, apart from it, the fingerprint of the key (gateway keys list alert)"
@@ -74,11 +74,11 @@ pub enum NoRole {
 }
 
 impl FromStr for Role {
-    type Err = NoRole;
+    type Err = ParseRoleError;
 
-    fn from_str(typed: &str) -> Result<Self, NoRole> {
+    fn from_str(typed: &str) -> Result<Self, ParseRoleError> {
         let typed = typed.trim().to_ascii_lowercase();
-        let none = if typed.starts_with("audit") { NoRole::Auditor } else { NoRole::Other };
+        let none = if typed.starts_with("audit") { ParseRoleError::Auditor } else { ParseRoleError::Other };
         Self::OF_STAFF.into_iter().find(|role| role.to_string() == typed).ok_or(none)
     }
 }
@@ -137,11 +137,11 @@ impl Actor {
 
     /// A shared screen where staff answer alarms by name. It has at most the permissions of the signed-in user.
     pub fn screen(role: Role, source: IpAddr) -> Self {
-        Self { role, ..Self::stranger(source) }
+        Self { role, ..Self::anonymous(source) }
     }
 
     /// An unauthenticated browser user.
-    pub fn stranger(source: IpAddr) -> Self {
+    pub fn anonymous(source: IpAddr) -> Self {
         Self::new(format!("browser at {source}"), Role::Stranger, Via::Browser(source))
     }
 
@@ -152,19 +152,19 @@ impl Actor {
     }
 
     /// Whether a name is reserved for system users, tokens or browsers, so that no staff member may have it.
-    pub fn is_taken(name: &str) -> bool {
+    pub fn is_reserved_name(name: &str) -> bool {
         let name = name.to_lowercase();
         name == "root" || ["uid ", "token ", "browser "].iter().any(|taken| name.starts_with(taken))
     }
 
     /// Whether two actors are the same person, regardless of interface.
-    pub fn is_person_of(&self, other: &Self) -> bool {
+    pub fn is_same_person(&self, other: &Self) -> bool {
         self.person == other.person
     }
 
     /// Whether the actor is a staff member, rather than the owner, a token or an anonymous user of a screen.
     pub fn is_member(&self) -> bool {
-        self.role() != Role::Owner && !Self::is_taken(&self.person)
+        self.role() != Role::Owner && !Self::is_reserved_name(&self.person)
     }
 
     /// The role whose permissions apply to the actor.

@@ -76,7 +76,7 @@ pub struct Filter {
 
 impl Filter {
     /// Whether an exported row matches the filter. Must agree with the store's journal search.
-    pub fn fits(&self, row: &audit::Row) -> bool {
+    pub fn matches(&self, row: &audit::Row) -> bool {
         let happening: Value = serde_json::from_str(&row.text).unwrap_or_default();
         let names = |wanted: &Option<String>, places: [&str; 2]| {
             let named = places.iter().find_map(|place| happening.pointer(place)?.as_str());
@@ -190,12 +190,12 @@ impl std::str::FromStr for KeyName {
 }
 
 /// The default time until an emergency alert expires.
-pub const LIFE: Duration = Duration::from_secs(24 * 3_600);
+pub const DEFAULT_ALERT_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
 /// The default time until an announcement expires.
-pub const MESSAGE_LIFE: Duration = Duration::from_secs(7 * 24 * 3_600);
+pub const DEFAULT_ANNOUNCEMENT_LIFETIME: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// The maximum number of attachment bytes uploaded or downloaded per request.
-pub const PIECE: u32 = 1 << 20;
+pub const ATTACHMENT_CHUNK_BYTES: u32 = 1 << 20;
 /// The number of samples to request per page in bulk reads.
 pub const PAGE: u32 = 500;

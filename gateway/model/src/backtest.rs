@@ -7,7 +7,7 @@ use protocol::time::UnixMillis;
 
 /// A vital-sign alarm in a backtest, which assumes that every alarm is accepted immediately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Spell {
+pub struct BacktestAlarm {
     /// The condition that raised the alarm.
     pub condition: Condition,
     /// The highest priority that the alarm reached.
@@ -22,7 +22,7 @@ pub struct Spell {
     pub worst: Option<Level>,
 }
 
-impl Spell {
+impl BacktestAlarm {
     pub fn of(alarm: &Alarm, ended: Option<UnixMillis>) -> Self {
         let worse = alarm.history.iter().rfind(|(_, step)| *step == Step::Worse {});
         Self {
@@ -35,7 +35,7 @@ impl Spell {
         }
     }
 
-    fn meets(&self, other: &Self) -> bool {
+    fn overlaps(&self, other: &Self) -> bool {
         let is_before = |a: &Self, b: &Self| a.ended.is_some_and(|ended| ended < b.began);
         self.condition == other.condition && !is_before(self, other) && !is_before(other, self)
     }
@@ -43,20 +43,21 @@ impl Spell {
 
 /// The backtest result for one patient.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Rehearsed {
+pub struct BacktestResult {
     /// For how long devices measured the patient.
     pub measured: Duration,
     /// The alarms under the current and the proposed limits, each in the order in which they ended.
-    pub spells: [Vec<Spell>; 2],
+    pub spells: [Vec<BacktestAlarm>; 2],
 }
 
-impl Rehearsed {
+impl BacktestResult {
     /// For each alarm under the current limits, how much later the proposed limits raise one as urgent; `None` if
     /// never.
-    pub fn delays(&self) -> impl Iterator<Item = (&Spell, Option<Duration>)> {
+    pub fn delays(&self) -> impl Iterator<Item = (&BacktestAlarm, Option<Duration>)> {
         let [now, then] = &self.spells;
         now.iter().map(move |spell| {
-            let urgent = then.iter().filter(|other| other.priority >= spell.priority && other.meets(spell));
+            let urgent =
+                then.iter().filter(|other| other.priority >= spell.priority && other.overlaps(spell));
             (spell, urgent.map(|other| other.urgent.since(spell.urgent)).min())
         })
     }

@@ -7,7 +7,7 @@ mod monitoring;
 use std::time::Duration;
 
 use alarms::{Arrhythmia, Condition, Latch, Priority, State};
-use host::text::harmless;
+use host::text::sanitise_line;
 use protocol::{
     reading::Reason,
     rhythm::Rhythm,
@@ -18,7 +18,7 @@ use protocol::{
 use crate::{
     event::{NO_BEAT, QuantityView},
     text, time, view,
-    view::{AlarmView, PatientView, VF, Without},
+    view::{AlarmView, NoVitalsReason, PatientView, VF},
 };
 
 /// The warning for a bed that has only a legacy device.
@@ -84,7 +84,7 @@ impl Sign {
     }
 
     /// The corresponding sign in the alarm rules.
-    const fn judged(self) -> alarms::Sign {
+    const fn alarm_sign(self) -> alarms::Sign {
         match self {
             Self::Heart => alarms::Sign::HeartRate,
             Self::Oxygen => alarms::Sign::SpO2,
@@ -101,7 +101,7 @@ impl Sign {
 
 /// A vital-sign value prepared for display.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Number {
+pub struct DisplayValue {
     /// The formatted value; `None` if there is no current value.
     pub value: Option<String>,
     /// Whether the pulse rate is shown in place of a missing heart rate.
@@ -119,7 +119,7 @@ pub struct Number {
     pub source: Option<String>,
 }
 
-impl Number {
+impl DisplayValue {
     /// Selects the value to display for a sign. `of` looks up a quantity by name.
     pub fn of<'a>(sign: Sign, of: impl Fn(&str) -> Option<&'a QuantityView>) -> Self {
         let found = sign.quantities().filter_map(&of).min_by_key(|found| found.measured().is_none());
@@ -168,7 +168,7 @@ impl Number {
 
 /// An alarm or status label of a bed, with its duration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Word {
+pub struct BedLabel {
     pub text: String,
     lasts: Option<Duration>,
     /// The name of the person who accepted the alarm.
@@ -183,9 +183,9 @@ pub struct Word {
     pub ends: &'static str,
 }
 
-impl Word {
+impl BedLabel {
     pub fn new(text: &str, lasts: Option<Duration>) -> Self {
-        let text = harmless(text);
+        let text = sanitise_line(text);
         Self { terse: text.clone(), text, lasts, owner: None, whence: String::new(), calls: None, ends: "" }
     }
 
@@ -200,7 +200,7 @@ impl Word {
             ),
         };
         let terse = match alarm.condition {
-            _ if alarm.state == State::Latched => harmless(&text),
+            _ if alarm.state == State::Latched => sanitise_line(&text),
             Condition::TooLow(sign) => format!("{} low", sign.label()),
             Condition::TooHigh(sign) => format!("{} high", sign.label()),
             Condition::Rhythm(Arrhythmia::VentricularFibrillation) if alarm.is_ongoing() => VF.into(),
@@ -319,14 +319,14 @@ impl<'a> Bed<'a> {
     /// The bed's highest alarm priority, including accepted alarms.
     pub fn priority(&self) -> Option<Priority> {
         let PatientView { needs, without, .. } = self.patient;
-        let is_missing = || *without == Some(Without::Lost) || self.has_fallen_silent();
+        let is_missing = || *without == Some(NoVitalsReason::Lost) || self.has_fallen_silent();
         needs.iter().map(|need| need.priority).max().or_else(|| is_missing().then_some(Priority::Low))
     }
 
     /// The priority of a sign's ongoing alarm, whether accepted or not.
     pub fn alarm_of(&self, sign: Sign) -> Option<Priority> {
         let arrest = self.ongoing_alarms().find(|need| sign == Sign::Heart && need.condition.is_arrest());
-        self.limit_alarm(|found| found == sign.judged()).max(arrest.map(|need| need.priority))
+        self.limit_alarm(|found| found == sign.alarm_sign()).max(arrest.map(|need| need.priority))
     }
 
     /// The highest priority among the ongoing limit alarms of some signs.
@@ -335,23 +335,25 @@ impl<'a> Bed<'a> {
     }
 
     /// The bed's alarm labels, most urgent first, or the reason why it has no values.
-    pub fn words(&self, now: UnixMillis) -> Vec<Word> {
+    pub fn words(&self, now: UnixMillis) -> Vec<BedLabel> {
         let PatientView { needs, without, standby_until, vitals_age_ms, .. } = self.patient;
         let lasts = |ms: Option<u64>| ms.map(|ms| Duration::from_millis(ms) + self.later);
-        let mut words: Vec<Word> = needs.iter().map(|need| Word::of(need, self.later)).collect();
+        let mut words: Vec<BedLabel> = needs.iter().map(|need| BedLabel::of(need, self.later)).collect();
         if let Some(until) = standby_until {
             // The cause comes first: a leading time would read as the start of the standby.
             for (word, need) in
                 words.iter_mut().zip(needs).filter(|(_, need)| need.course.latch == Some(Latch::Standby))
             {
-                (word.text, word.terse) =
-                    (harmless(&need.text), harmless(need.course.figures.as_ref().unwrap_or(&need.text)));
+                (word.text, word.terse) = (
+                    sanitise_line(&need.text),
+                    sanitise_line(need.course.figures.as_ref().unwrap_or(&need.text)),
+                );
             }
-            words.push(Word::new(&format!("on standby until {}", time::shortly(until, now)), None));
+            words.push(BedLabel::new(&format!("on standby until {}", time::shortly(until, now)), None));
         } else if words.is_empty() {
             let last = lasts(*vitals_age_ms);
-            words.extend(self.has_fallen_silent().then(|| Word::new("no data", last)));
-            words.extend(without.map(|without| Word::new(&without.sentence(last), None)));
+            words.extend(self.has_fallen_silent().then(|| BedLabel::new("no data", last)));
+            words.extend(without.map(|without| BedLabel::new(&without.sentence(last), None)));
         }
         // An unanswered question is listed after alarms, but before informational labels.
         let at = if self.priority().is_some() { words.len() } else { 0 };
@@ -360,20 +362,20 @@ impl<'a> Bed<'a> {
     }
 
     /// The label for a patient's unanswered question, unless an alarm already reports it.
-    fn question(&self, now: UnixMillis) -> Option<Word> {
+    fn question(&self, now: UnixMillis) -> Option<BedLabel> {
         let PatientView { needs, question_since, .. } = self.patient;
         let is_alarm = needs.iter().any(|need| need.condition == Condition::Question);
         let since = question_since.as_deref().filter(|_| !is_alarm)?;
-        Some(Word::new("awaiting reply", time::parsed(since).map(|since| now.since(since))))
+        Some(BedLabel::new("awaiting reply", time::parsed(since).map(|since| now.since(since))))
     }
 
     /// Labels that explain why values are missing, where the reason is known.
-    pub fn gaps(&self) -> Vec<Word> {
+    pub fn gaps(&self) -> Vec<BedLabel> {
         if self.has_only_temperature() {
-            return vec![Word::new("only TEMP", None)];
+            return vec![BedLabel::new("only TEMP", None)];
         }
         let why = |sign: Sign| self.number(sign).why_not.map(|why| format!("{}: {why}", sign.label()));
-        Sign::ALL.into_iter().filter_map(why).map(|why| Word::new(&why, None)).collect()
+        Sign::ALL.into_iter().filter_map(why).map(|why| BedLabel::new(&why, None)).collect()
     }
 
     pub fn is_simulated(&self) -> bool {
@@ -390,7 +392,7 @@ impl<'a> Bed<'a> {
         let readings = &self.patient.readings;
         !readings.is_empty()
             && readings.iter().all(|reading| reading.origin.is_some())
-            && !self.is_of_hospital()
+            && !self.has_mqtt_monitor()
     }
 
     /// The UUID of the device that supplies the heart rate or pulse, which is the one being worn.
@@ -407,11 +409,11 @@ impl<'a> Bed<'a> {
         self.current().map(|reading| &reading.quantity).find(|found| found.name == name)
     }
 
-    pub fn number(&self, sign: Sign) -> Number {
-        let number = Number::of(sign, |name| self.quantity(name));
+    pub fn number(&self, sign: Sign) -> DisplayValue {
+        let number = DisplayValue::of(sign, |name| self.quantity(name));
         if number.value.is_some() || number.why_not.is_some() {
-            let is_beyond = number.value.is_some() && self.patient.beyond.contains(&sign.judged());
-            return Number { is_beyond, ..number };
+            let is_beyond = number.value.is_some() && self.patient.beyond.contains(&sign.alarm_sign());
+            return DisplayValue { is_beyond, ..number };
         }
         // This sign has no current value, although other signs may. Show how old its last reading is.
         let is_it = |name: &str| sign.quantities().any(|known| known == name);
@@ -419,7 +421,7 @@ impl<'a> Bed<'a> {
         let is_skin =
             sign == Sign::Temperature && old.is_some() && !self.has(KnownQuantity::BODY_TEMPERATURE);
         let old = old.map(|old| Duration::from_millis(old.age_ms) + self.later);
-        Number { is_skin, why_not: old.map(|age| format!("none for {}", Readable(age))), ..number }
+        DisplayValue { is_skin, why_not: old.map(|age| format!("none for {}", Readable(age))), ..number }
     }
 }
 
@@ -436,7 +438,7 @@ pub fn resolve_tiles(patient: &mut PatientView) {
             .iter_mut()
             .find(|reading| reading.current && number.source.as_ref() == Some(&reading.quantity.name));
         if let Some(reading) = source {
-            reading.tile = Some(view::Tile { sign: sign.judged(), text, mark });
+            reading.tile = Some(view::Tile { sign: sign.alarm_sign(), text, mark });
         }
     }
 }
@@ -447,7 +449,10 @@ pub fn alarm_warnings(alarms: &[AlarmView], later: Duration) -> Vec<String> {
     let latch = urgent()
         .any(|alarm| alarm.owner.is_none())
         .then(|| "Unanswered alarms stay latched until they are accepted.".into());
-    urgent().map(|alarm| format!("ACTIVE ALARM: {}", Word::of(alarm, later).whole())).chain(latch).collect()
+    urgent()
+        .map(|alarm| format!("ACTIVE ALARM: {}", BedLabel::of(alarm, later).whole()))
+        .chain(latch)
+        .collect()
 }
 
 /// Whether to show the pulse in place of an unknown heart rate. "No beat" is a known result, and is never replaced.
@@ -461,31 +466,36 @@ fn stands_in(pulse: &QuantityView, heart: Option<&QuantityView>) -> bool {
 
 /// A segment of a natural sort key, in which `2` comes before `10`.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Piece {
+pub enum SortSegment {
     /// A number without leading zeros: its length, then its digits.
     Digits(usize, String),
     Letters(String),
 }
 
-pub fn pieces(text: &str) -> Vec<Piece> {
+pub fn natural_sort_key(text: &str) -> Vec<SortSegment> {
     let characters: Vec<char> = text.to_lowercase().chars().collect();
     let runs = characters.chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
     let piece = |run: &[char]| {
         let text: String = run.iter().collect();
         if !text.starts_with(|c: char| c.is_ascii_digit()) {
-            return Piece::Letters(text);
+            return SortSegment::Letters(text);
         }
         let digits = text.trim_start_matches('0');
-        Piece::Digits(digits.len(), digits.to_owned())
+        SortSegment::Digits(digits.len(), digits.to_owned())
     };
     runs.map(piece).collect()
 }
 
 /// Sorts beds by room, name and id. Alarms never change a bed's position.
-pub fn place(patients: &mut [PatientView]) {
+pub fn sort_beds(patients: &mut [PatientView]) {
     patients.sort_by_cached_key(|patient| {
-        let room = patient.room.as_deref().map(harmless).filter(|room| !room.is_empty());
-        (room.is_none(), room.map(|room| pieces(&room)), pieces(&text::bare(patient)), pieces(&patient.id))
+        let room = patient.room.as_deref().map(sanitise_line).filter(|room| !room.is_empty());
+        (
+            room.is_none(),
+            room.map(|room| natural_sort_key(&room)),
+            natural_sort_key(&text::name_or_id(patient)),
+            natural_sort_key(&patient.id),
+        )
     });
 }
 

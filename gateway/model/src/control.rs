@@ -9,7 +9,7 @@ use crate::request::Request;
 
 /// A request line with optional credentials. Without credentials, the caller is the owner of the data directory.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Asked<L = Login, R = Request> {
+pub struct ControlRequest<L = Login, R = Request> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub login: Option<L>,
     /// The staff member signed in at the calling terminal, if there is no `login`. Affects attribution, not

@@ -1,7 +1,7 @@
 //! What staff should know before they discharge a patient. The CLI, the console and the browser all show this list.
 
 use alarms::{Condition, Priority};
-use host::text::harmless;
+use host::text::sanitise_line;
 use protocol::time::UnixMillis;
 
 use crate::{
@@ -36,7 +36,7 @@ pub fn consequences<'a>(
         if alarm.priority == Priority::Low && alarm.condition != Condition::Question {
             all.push(Message::new(
                 "discharge.alarm",
-                &[("alarm", &alarm.alarm.to_string()), ("text", &harmless(&alarm.text))],
+                &[("alarm", &alarm.alarm.to_string()), ("text", &sanitise_line(&alarm.text))],
             ));
         }
     }

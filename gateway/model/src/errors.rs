@@ -1,6 +1,6 @@
 //! The errors of operations.
 
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 use protocol::pairing::code::InvalidCode;
 
 macro_rules! codes {
@@ -11,7 +11,7 @@ macro_rules! codes {
         pub enum ErrorCode { $($($name,)+)+ }
 
         impl ErrorCode {
-            pub fn of(error: &Stop) -> Option<Self> {
+            pub fn of(error: &ExitError) -> Option<Self> {
                 match error.code()? { $($($code => Some(Self::$name),)+)+ _ => None }
             }
 
@@ -23,8 +23,8 @@ macro_rules! codes {
                 match self { $($(Self::$name)|+ => $status,)+ }
             }
 
-            pub fn error(self, message: impl Into<String>) -> Stop {
-                Stop::new(match self { $($(Self::$name)|+ => Exit::$exit,)+ }, message).coded(self.as_str())
+            pub fn error(self, message: impl Into<String>) -> ExitError {
+                ExitError::new(match self { $($(Self::$name)|+ => Exit::$exit,)+ }, message).coded(self.as_str())
             }
         }
     };
@@ -85,7 +85,7 @@ pub fn without_command(message: &str) -> String {
 }
 
 /// An error's message for a reader who has no terminal.
-pub fn summary(error: &Stop) -> String {
+pub fn summary(error: &ExitError) -> String {
     error.summary().map_or_else(
         || {
             let message = error.to_string();
@@ -101,12 +101,12 @@ pub fn summary(error: &Stop) -> String {
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "map_err passes the error by value")]
-pub fn usage(error: impl ToString) -> Stop {
+pub fn usage(error: impl ToString) -> ExitError {
     ErrorCode::Usage.error(error.to_string())
 }
 
 /// The usage error for an invalid pairing code. It names the code, since "3 characters are missing" alone is ambiguous.
-pub fn no_code(error: InvalidCode) -> Stop {
+pub fn invalid_code_error(error: InvalidCode) -> ExitError {
     match error {
         InvalidCode::Missing { .. } => {
             usage(format!("the code is too short: {error}; it looks like ABC-DEF-GH2"))

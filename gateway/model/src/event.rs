@@ -81,7 +81,7 @@ pub enum WardEvent {
         samples: Vec<i32>,
     },
     /// A snapshot of the ward, for screens.
-    Picture(Latest<Picture>),
+    Picture(Latest<WardSnapshot>),
     /// Some beds of the next snapshot. A large ward's snapshot is sent in parts, so that it does not delay alarms.
     Beds(Latest<Beds>),
     /// The open alarms, sent to screens as soon as one changes.
@@ -98,7 +98,7 @@ pub enum WardEvent {
 
 /// A snapshot of the ward's current state.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Picture {
+pub struct WardSnapshot {
     /// The gateway's status.
     pub status: Status,
     /// The beds, without their last samples. In transit, this omits the beds already sent in earlier parts.
@@ -170,9 +170,9 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Latest<T> {
 
 /// Reassembles a snapshot from its parts. An incomplete snapshot is dropped, so that no patient appears to have left.
 #[derive(Debug, Default)]
-pub struct Parts(Vec<PatientView>);
+pub struct SnapshotAssembler(Vec<PatientView>);
 
-impl Parts {
+impl SnapshotAssembler {
     /// Buffers snapshot parts and returns the snapshot once it is complete. Other events pass through.
     pub fn join(&mut self, event: WardEvent) -> Option<WardEvent> {
         let Self(beds) = self;
@@ -440,7 +440,7 @@ impl QuantityView {
     #[must_use]
     pub fn why_not(&self) -> Option<&str> {
         /// Clinical wording for the protocol's technical reasons. Must match the web interface.
-        const PLAINLY: [(Reason, &str); 5] = [
+        const CLINICAL_WORDING: [(Reason, &str); 5] = [
             (Reason::NO_BEAT, NO_BEAT),
             (Reason::LEAD_OFF, "lead off"),
             (Reason::LOW_PERFUSION, "weak pulse"),
@@ -451,7 +451,12 @@ impl QuantityView {
         if self.name == KnownQuantity::RHYTHM.name && reason == Reason::LOW_PERFUSION.to_string() {
             return Some("heartbeat unconfirmed");
         }
-        Some(PLAINLY.iter().find(|(known, _)| known.to_string() == reason).map_or(reason, |(_, said)| said))
+        Some(
+            CLINICAL_WORDING
+                .iter()
+                .find(|(known, _)| known.to_string() == reason)
+                .map_or(reason, |(_, said)| said),
+        )
     }
 
     /// Formats the quantity for display: `SpO2 97.6 %` or `SpO2 -- finger off`.

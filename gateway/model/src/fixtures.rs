@@ -3,7 +3,7 @@
 
 use std::{cmp::Reverse, sync::Arc, time::Duration};
 
-use alarms::{Condition, Priority, Standing};
+use alarms::{Condition, EscalationStage, Priority};
 use protocol::{
     id::{BootId, DeviceId, Seq},
     reading::{Method, Reason},
@@ -13,12 +13,14 @@ use protocol::{
 };
 
 use crate::{
-    event::{Latest, MeasurementView, Picture, QuantityView, ReadingView, SampleView, WardEvent, rfc3339},
+    event::{
+        Latest, MeasurementView, QuantityView, ReadingView, SampleView, WardEvent, WardSnapshot, rfc3339,
+    },
     storage::StoreHealth,
     view::{
         AlarmList, AlarmView, AlertKind, AlertReport, BackupView, ClinicView, Computer, ConversationView,
-        MessageKind, MessageState, MessageView, Missing, OfferView, PatientView, Reading, RhythmView,
-        SignTrend, Status, StatusView, TrendView, WearableView, Without,
+        MessageKind, MessageState, MessageView, Missing, NoVitalsReason, OfferView, PatientView, Reading,
+        RhythmView, SignTrend, Status, StatusView, TrendView, WearableView,
     },
 };
 
@@ -128,7 +130,7 @@ pub fn patient(id: &str) -> PatientView {
         epoch: None,
         has_computer: true,
         readings: Vec::new(),
-        without: Some(Without::NoWearable),
+        without: Some(NoVitalsReason::NoWearable),
         last_vitals: None,
         vitals_age_ms: None,
         vitals_current: false,
@@ -152,7 +154,7 @@ pub fn named(id: &str, name: &str, room: &str) -> PatientView {
 }
 
 /// An unaccepted alarm that has been open for seven minutes.
-pub fn need(condition: Condition, text: &str) -> AlarmView {
+pub fn alarm_fixture(condition: Condition, text: &str) -> AlarmView {
     let is_heart = condition == Condition::NoHeartbeat;
     AlarmView {
         phone: None,
@@ -175,7 +177,7 @@ pub fn need(condition: Condition, text: &str) -> AlarmView {
         since: "2026-01-01T00:00:00.000Z".into(),
         for_ms: 426_000,
         owner: None,
-        call: is_heart.then_some(Standing::Everybody {}),
+        call: is_heart.then_some(EscalationStage::Everybody {}),
         text: text.into(),
         what: None,
         origin: None,
@@ -219,7 +221,7 @@ pub fn wearable(patient: &str) -> WearableView {
         since: Some(rfc3339(START.wall)),
         overdue: false,
         set: None,
-        status: Some(told(1_000)),
+        status: Some(status_report(1_000)),
         update_withdrawn: false,
         worn_with_another: false,
         has_dead_sensor: false,
@@ -236,7 +238,7 @@ pub fn wearable(patient: &str) -> WearableView {
     }
 }
 
-pub fn old_device() -> WearableView {
+pub fn legacy_device_view() -> WearableView {
     let (name, origin) = (Some("box1".into()), Some("insecure link".into()));
     WearableView {
         id: OLD.into(),
@@ -249,7 +251,7 @@ pub fn old_device() -> WearableView {
     }
 }
 
-pub fn old_sample(is_replayed: bool) -> SampleView {
+pub fn legacy_sample(is_replayed: bool) -> SampleView {
     let values = [36_600, 27_000, 2_010, -250, 100, 980, 26_500];
     let quantities =
         pico::Record(values.map(|mantissa| Decimal { mantissa, exponent: -3 })).quantities(is_replayed);
@@ -259,13 +261,13 @@ pub fn old_sample(is_replayed: bool) -> SampleView {
 }
 
 /// The bed of P001 with only a legacy device.
-pub fn old_bed() -> PatientView {
-    measured(named("P001", "Name with many letters", "1"), old_sample(false))
+pub fn legacy_bed() -> PatientView {
+    measured(named("P001", "Name with many letters", "1"), legacy_sample(false))
 }
 
 pub fn hospital_device(patient: &str) -> WearableView {
     let (id, name) = (BROKERED.into(), Some(format!("h_{patient}")));
-    WearableView { id, name, patient: patient.into(), origin: None, brokered: true, ..old_device() }
+    WearableView { id, name, patient: patient.into(), origin: None, brokered: true, ..legacy_device_view() }
 }
 
 /// An unnamed bed with every value that an MQTT monitor sends.
@@ -279,7 +281,7 @@ pub fn hospital_bed(id: &str, method: Method, score: Option<f64>) -> PatientView
 }
 
 /// The status of a wearable that measures and uploads every `interval_ms`.
-pub(crate) fn told(interval_ms: u32) -> StatusView {
+pub(crate) fn status_report(interval_ms: u32) -> StatusView {
     StatusView {
         sample_ms: interval_ms,
         upload_ms: interval_ms,
@@ -359,10 +361,16 @@ pub fn status() -> Status {
     }
 }
 
-pub fn picture(patients: Vec<PatientView>, wearables: Vec<WearableView>) -> WardEvent {
+pub fn snapshot_event(patients: Vec<PatientView>, wearables: Vec<WearableView>) -> WardEvent {
     let status = Status { patients_paired: patients.len(), wearables_paired: wearables.len(), ..status() };
     let calls = calls(&patients);
-    WardEvent::Picture(Latest::Taken(Arc::new(Picture { status, patients, before: 0, wearables, calls })))
+    WardEvent::Picture(Latest::Taken(Arc::new(WardSnapshot {
+        status,
+        patients,
+        before: 0,
+        wearables,
+        calls,
+    })))
 }
 
 /// The alarms of these beds, numbered from 1.

@@ -7,7 +7,7 @@ use thiserror::Error;
 
 const DAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 /// The maximum number of spans in a schedule: three per day.
-const MOST: usize = 21;
+const MAX_SPANS: usize = 21;
 /// The length of a day in minutes.
 const DAY: i16 = 24 * 60;
 
@@ -29,7 +29,7 @@ struct Span {
 #[error(
     "write hours like 22:00-06:00, or with days: \"Mon-Fri 06:00-14:00, Sat 08:00-12:00\"; off removes them"
 )]
-pub struct NoHours;
+pub struct ParseHoursError;
 
 impl Hours {
     /// The start of the span that contains this local time, if any.
@@ -95,11 +95,11 @@ impl Span {
 }
 
 impl FromStr for Hours {
-    type Err = NoHours;
+    type Err = ParseHoursError;
 
-    fn from_str(typed: &str) -> Result<Self, NoHours> {
+    fn from_str(typed: &str) -> Result<Self, ParseHoursError> {
         let typed = typed.replace('–', "-").replace(" -", "-").replace("- ", "-");
-        let parts: Vec<&str> = typed.split(',').take(MOST + 1).collect();
+        let parts: Vec<&str> = typed.split(',').take(MAX_SPANS + 1).collect();
         // In `Mon, Wed 6-14` Monday has Wednesday's times.
         let with_times = |at: usize| {
             let (days, times) = (parts.get(at)?, parts.get(at..)?.iter().find(|part| span(part).is_some())?);
@@ -108,7 +108,7 @@ impl FromStr for Hours {
         };
         let spans: Option<Vec<Span>> =
             parts.iter().enumerate().map(|(at, part)| span(part).or_else(|| with_times(at))).collect();
-        spans.filter(|spans| spans.len() <= MOST).map(Self).ok_or(NoHours)
+        spans.filter(|spans| spans.len() <= MAX_SPANS).map(Self).ok_or(ParseHoursError)
     }
 }
 
@@ -204,7 +204,7 @@ mod tests {
             "-1-2",
             &["6-7"; 22].join(","),
         ] {
-            assert_eq!(bad.parse::<Hours>(), Err(NoHours), "{bad}");
+            assert_eq!(bad.parse::<Hours>(), Err(ParseHoursError), "{bad}");
         }
     }
 }

@@ -10,7 +10,7 @@ mod replication;
 mod steps;
 mod text;
 
-use alarms::{Condition, Limits, Priority, Times};
+use alarms::{Condition, EscalationTimes, Limits, Priority};
 use protocol::{
     alert::Stage,
     credential::ClientKind,
@@ -20,11 +20,11 @@ use protocol::{
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    audit::{AuditStep, Shown},
+    audit::{AuditStep, ViewedData},
     channels::ChannelStep,
     consultation::{AccessStep, ConsultationStep},
     provisioning::{Provisioning, ProvisioningStep},
-    replication::SecondStep,
+    replication::ReplicaStep,
     steps::{BackupStep, Heart, KeyStep, LegacyStep, StaffStep, Stay, Step},
 };
 use crate::{
@@ -239,7 +239,7 @@ pub enum JournalEvent {
     /// The alarm escalation times were changed.
     AlarmTimes {
         /// The new escalation times.
-        times: Times,
+        times: EscalationTimes,
         /// Who changed the times.
         by: Actor,
     },
@@ -331,7 +331,7 @@ pub enum JournalEvent {
         /// The patient; null for all patients to whom the user has access.
         patient: Option<PatientId>,
         /// The kind of data viewed.
-        what: Shown,
+        what: ViewedData,
         /// Who viewed the data.
         by: Actor,
     },
@@ -605,7 +605,7 @@ pub enum JournalEvent {
     Second {
         /// The change in replication.
         #[serde(flatten)]
-        step: SecondStep,
+        step: ReplicaStep,
     },
     /// The backup's configuration or health changed, or its recovery key was shown.
     Backup {

@@ -26,12 +26,12 @@ pub const MAX_CONNECTIONS: usize = 12_000;
 /// idle gateway uses 22.
 const RESERVED_DESCRIPTORS: usize = 40;
 /// Maximum concurrent unauthenticated connections per port.
-pub const MAX_STRANGERS: usize = 2_000;
+pub const MAX_UNAUTHENTICATED: usize = 2_000;
 /// Maximum unauthenticated connections per source, so that one host cannot lock out all others.
-pub const MAX_STRANGERS_PER_SOURCE: usize = 1_500;
+pub const MAX_UNAUTHENTICATED_PER_SOURCE: usize = 1_500;
 /// Login attempts available per source. Each connection uses one, which is refunded after a second or on success.
 const ATTEMPTS: usize = 200;
-const ATTEMPT_IS_BACK: Duration = Duration::from_secs(1);
+const ATTEMPT_REFUND_DELAY: Duration = Duration::from_secs(1);
 /// Early refunds of login attempts per client and minute. Each login is journalled, so a client that reconnects
 /// constantly is throttled like an unauthenticated one.
 const LOGINS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(6).expect("6 is not zero");
@@ -80,7 +80,7 @@ pub struct Limits {
 
 /// A slot for one connection, released on drop.
 #[derive(Debug)]
-pub struct Place {
+pub struct ConnectionSlot {
     _connection: OwnedSemaphorePermit,
     stranger: Option<OwnedSemaphorePermit>,
     source: Option<SourceShare>,
@@ -118,8 +118,8 @@ impl Limits {
         Self {
             max_connections,
             connections: Arc::new(Semaphore::new(max_connections)),
-            strange_patients: Arc::new(Semaphore::new(MAX_STRANGERS)),
-            strange_wearables: Arc::new(Semaphore::new(MAX_STRANGERS)),
+            strange_patients: Arc::new(Semaphore::new(MAX_UNAUTHENTICATED)),
+            strange_wearables: Arc::new(Semaphore::new(MAX_UNAUTHENTICATED)),
             sources: Arc::default(),
             full_logins: Arc::new(Semaphore::new(login_cores)),
             attempts: Arc::default(),
@@ -137,22 +137,27 @@ impl Limits {
     }
 
     /// Waits for a free connection slot on the port for this kind of client.
-    pub async fn place(&self, kind: ClientKind) -> Option<Place> {
+    pub async fn place(&self, kind: ClientKind) -> Option<ConnectionSlot> {
         let strangers = match kind {
             ClientKind::Patient => &self.strange_patients,
             ClientKind::Wearable => &self.strange_wearables,
         };
         let stranger = Arc::clone(strangers).acquire_owned().await.ok()?;
         let connection = Arc::clone(&self.connections).acquire_owned().await.ok()?;
-        Some(Place { _connection: connection, stranger: Some(stranger), source: None, attempt: None })
+        Some(ConnectionSlot {
+            _connection: connection,
+            stranger: Some(stranger),
+            source: None,
+            attempt: None,
+        })
     }
 
     /// Counts an unauthenticated connection against its source. Returns false if the source is at its limit.
-    pub fn take_share(&self, place: &mut Place, source: IpAddr) -> bool {
+    pub fn take_share(&self, place: &mut ConnectionSlot, source: IpAddr) -> bool {
         let source = network_of(source);
         let mut sources = lock(&self.sources);
         let count = sources.entry(source).or_default();
-        if *count >= MAX_STRANGERS_PER_SOURCE {
+        if *count >= MAX_UNAUTHENTICATED_PER_SOURCE {
             return false;
         }
         *count += 1;
@@ -161,21 +166,21 @@ impl Limits {
     }
 
     /// Waits until the source may make another login attempt.
-    pub async fn attempt(&self, place: &mut Place, source: IpAddr) {
+    pub async fn attempt(&self, place: &mut ConnectionSlot, source: IpAddr) {
         let attempts = {
             let mut all = lock(&self.attempts);
             Arc::clone(all.entry(network_of(source)).or_insert_with(|| Arc::new(Semaphore::new(ATTEMPTS))))
         };
         let attempt = attempts.acquire_owned().await;
         let keep = async move {
-            tokio::time::sleep(ATTEMPT_IS_BACK).await;
+            tokio::time::sleep(ATTEMPT_REFUND_DELAY).await;
             drop(attempt);
         };
         place.attempt = Some(tokio::spawn(keep).abort_handle());
     }
 
     /// Marks a connection as authenticated, which frees its unauthenticated slot and refunds its login attempt.
-    pub fn known(&self, place: &mut Place, client: &ClientId) {
+    pub fn known(&self, place: &mut ConnectionSlot, client: &ClientId) {
         (place.stranger, place.source) = (None, None);
         if let Some(attempt) = place.attempt.take()
             && self.logins.check_key(client).is_ok()
@@ -229,7 +234,7 @@ impl Default for Limits {
     }
 }
 
-impl Place {
+impl ConnectionSlot {
     /// Stops counting this connection as unauthenticated.
     #[deprecated(note = "use `Limits::known`, which also refunds the login attempt")]
     pub fn known(&mut self) {
@@ -286,7 +291,7 @@ mod tests {
         }
         assert_eq!(begin.elapsed(), Duration::ZERO);
         // The clock is paused, so this sleep takes no real time.
-        tokio::time::sleep(2 * ATTEMPT_IS_BACK).await;
+        tokio::time::sleep(2 * ATTEMPT_REFUND_DELAY).await;
         limits.forget_quiet_sources();
         assert!(limits.attempts.lock().unwrap().is_empty());
     }
@@ -296,7 +301,7 @@ mod tests {
         let limits = Limits::new(20_000);
         let (greedy, other) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
         let mut places = Vec::new();
-        for _ in 0..MAX_STRANGERS_PER_SOURCE {
+        for _ in 0..MAX_UNAUTHENTICATED_PER_SOURCE {
             let mut place = limits.place(ClientKind::Patient).await.unwrap();
             assert!(limits.take_share(&mut place, greedy));
             places.push(place);

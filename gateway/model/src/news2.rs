@@ -168,7 +168,7 @@ pub struct Signs([Option<i16>; 7]);
 /// A value is outside the plausible range of its parameter.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{what} must be {least} to {most}, not {value}")]
-pub struct Impossible {
+pub struct ImplausibleValue {
     what: &'static str,
     least: String,
     most: String,
@@ -194,14 +194,14 @@ impl Signs {
     /// Sets a parameter, rounded to the precision that NEWS2 uses.
     ///
     /// # Errors
-    /// [`Impossible`] if the value is outside the plausible range.
-    pub fn set(&mut self, part: Part, number: f64) -> Result<(), Impossible> {
+    /// [`ImplausibleValue`] if the value is outside the plausible range.
+    pub fn set(&mut self, part: Part, number: f64) -> Result<(), ImplausibleValue> {
         let scale = if part == Part::Temperature { 10.0 } else { 1.0 };
         let (least, most) = part.range();
         let rounded = (number * scale).round();
         if !(f64::from(least)..=f64::from(most)).contains(&rounded) {
             let said = |value: f64| (value / scale).to_string();
-            return Err(Impossible {
+            return Err(ImplausibleValue {
                 what: part.said(),
                 least: said(least.into()),
                 most: said(most.into()),

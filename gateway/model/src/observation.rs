@@ -7,7 +7,7 @@ use protocol::id::PatientId;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::news2::{ADULT, Consciousness, Impossible, Part, Signs};
+use crate::news2::{ADULT, Consciousness, ImplausibleValue, Part, Signs};
 
 /// The observed signs that are also checked against alarm limits.
 const LIMITED: [Sign; 7] = [
@@ -81,7 +81,7 @@ pub enum BadObservation {
     Nothing,
     /// A value is outside its plausible range.
     #[error(transparent)]
-    Impossible(#[from] Impossible),
+    Impossible(#[from] ImplausibleValue),
     /// The diastolic pressure is implausibly low, or not below the systolic pressure.
     #[error(
         "enter blood pressure with the higher number first, such as 120/80; omit a diastolic value below 10"

@@ -62,7 +62,7 @@ pub enum Permission {
 
 /// Whether the caller is on duty for the patient that a request concerns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Whose {
+pub enum DutyRelation {
     /// The caller is on duty for this patient or for the ward.
     Own,
     /// The caller is not on duty for this patient.
@@ -81,7 +81,7 @@ impl Permission {
     }
 
     /// Whether the permission covers changes that would be ineffective or lost on a superseded primary.
-    pub const fn is_lost_in_an_old_copy(self) -> bool {
+    pub const fn needs_current_primary(self) -> bool {
         match self {
             Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip | Erase
             | Keys | Staff | Consult | Give | Forget | Phone => true,
@@ -92,12 +92,12 @@ impl Permission {
 
 impl Role {
     /// The role's permissions, including those limited to patients for whom the user is on duty.
-    pub fn rights(self) -> impl Iterator<Item = Permission> {
-        Permission::ALL.into_iter().filter(move |right| self.may(*right, Whose::Own))
+    pub fn permissions(self) -> impl Iterator<Item = Permission> {
+        Permission::ALL.into_iter().filter(move |right| self.may(*right, DutyRelation::Own))
     }
 
     /// Whether the role has a permission. This is the only table of permissions by role.
-    pub const fn may(self, right: Permission, whose: Whose) -> bool {
+    pub const fn may(self, right: Permission, whose: DutyRelation) -> bool {
         match self {
             Self::Owner => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip
@@ -111,7 +111,7 @@ impl Role {
             },
             Self::Nurse => match right {
                 See | Alert | Alarms | Observe | Admit | Consult | Phone => true,
-                Limits | Unwatch | Duty | Pair | Record => matches!(whose, Whose::Own),
+                Limits | Unwatch | Duty | Pair | Record => matches!(whose, DutyRelation::Own),
                 Order | Equip | Keys | Erase | Maintain | Staff | Export | Backup | Open | Give | Forget => {
                     false
                 }

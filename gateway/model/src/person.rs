@@ -4,7 +4,7 @@ use std::{fmt, time::Duration};
 
 use alarms::Limits;
 use jiff::{Timestamp, civil::Date, fmt::strtime, tz::TimeZone};
-use protocol::{id::PatientId, own::MAX_NAME, time::UnixMillis};
+use protocol::{id::PatientId, patient_info::MAX_NAME, time::UnixMillis};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -45,7 +45,7 @@ impl fmt::Debug for Details {
 
 /// Why a patient's details were rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum Unfit {
+pub enum InvalidDetails {
     /// A field is too long.
     #[error("the {what} must be at most {most} bytes long")]
     Long {
@@ -60,17 +60,17 @@ pub enum Unfit {
 }
 
 /// Normalises text to one trimmed line without control characters, and checks its length.
-fn line(text: &str, what: &'static str, most: usize) -> Result<String, Unfit> {
+fn line(text: &str, what: &'static str, most: usize) -> Result<String, InvalidDetails> {
     let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
     let line = words.collect::<Vec<_>>().join(" ");
-    if line.len() > most { Err(Unfit::Long { what, most }) } else { Ok(line) }
+    if line.len() > most { Err(InvalidDetails::Long { what, most }) } else { Ok(line) }
 }
 
 /// Normalises a name or telephone number of the clinic or a patient.
 ///
 /// # Errors
 /// If the text is too long.
-pub fn name(text: &str, what: &'static str) -> Result<String, Unfit> {
+pub fn name(text: &str, what: &'static str) -> Result<String, InvalidDetails> {
     line(text, what, MAX_NAME)
 }
 
@@ -78,15 +78,15 @@ impl Details {
     /// Validates and normalises the details for storage.
     ///
     /// # Errors
-    /// [`Unfit`] if a field is too long or the date of birth is invalid.
-    pub fn tidied(self, now: UnixMillis) -> Result<Self, Unfit> {
+    /// [`InvalidDetails`] if a field is too long or the date of birth is invalid.
+    pub fn tidied(self, now: UnixMillis) -> Result<Self, InvalidDetails> {
         let Self { name: called, room, phone, born, notes } = self;
         let notes = notes.map(|notes| {
             let notes: String = notes.chars().filter(|c| *c == '\n' || !c.is_control()).collect();
             notes.trim().to_owned()
         });
         if notes.as_ref().is_some_and(|notes| notes.len() > MAX_NOTES) {
-            return Err(Unfit::Long { what: "note", most: MAX_NOTES });
+            return Err(InvalidDetails::Long { what: "note", most: MAX_NOTES });
         }
         Ok(Self {
             name: called.map(|text| name(&text, "name")).transpose()?,
@@ -114,7 +114,7 @@ impl Details {
     }
 }
 
-fn birthday(text: &str, now: UnixMillis) -> Result<String, Unfit> {
+fn birthday(text: &str, now: UnixMillis) -> Result<String, InvalidDetails> {
     if text.is_empty() {
         return Ok(String::new());
     }
@@ -124,7 +124,7 @@ fn birthday(text: &str, now: UnixMillis) -> Result<String, Unfit> {
     // Allow one day beyond UTC, because some time zones are already on the next date.
     let today = today.and_then(|now| now.to_zoned(TimeZone::UTC).date().tomorrow().ok());
     let is_past = |day: &Date| day.year() >= 1880 && today.is_none_or(|today| *day <= today);
-    typed.filter(is_past).map(|day| day.to_string()).ok_or(Unfit::Born)
+    typed.filter(is_past).map(|day| day.to_string()).ok_or(InvalidDetails::Born)
 }
 
 /// A patient's details, admission status and prescribed settings.

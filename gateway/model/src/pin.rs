@@ -12,7 +12,7 @@ use thiserror::Error;
 use zeroize::Zeroizing;
 
 /// The number of digits in a generated PIN.
-const MADE_UP: usize = 6;
+const GENERATED_DIGITS: usize = 6;
 
 /// A staff member's secret PIN.
 #[derive(Clone)]
@@ -26,7 +26,7 @@ impl fmt::Debug for Pin {
 
 /// Why a PIN was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum Unfit {
+pub enum InvalidPin {
     /// The PIN is too short, too long or not all digits.
     #[error("a PIN has 4 to 12 digits")]
     Form,
@@ -38,14 +38,18 @@ pub enum Unfit {
 }
 
 impl FromStr for Pin {
-    type Err = Unfit;
+    type Err = InvalidPin;
 
-    fn from_str(typed: &str) -> Result<Self, Unfit> {
+    fn from_str(typed: &str) -> Result<Self, InvalidPin> {
         let typed = typed.trim();
         if !(4..=12).contains(&typed.len()) || !typed.bytes().all(|byte| byte.is_ascii_digit()) {
-            return Err(Unfit::Form);
+            return Err(InvalidPin::Form);
         }
-        if is_trivial(typed.as_bytes()) { Err(Unfit::Trivial) } else { Ok(Self(typed.to_owned().into())) }
+        if is_trivial(typed.as_bytes()) {
+            Err(InvalidPin::Trivial)
+        } else {
+            Ok(Self(typed.to_owned().into()))
+        }
     }
 }
 
@@ -67,7 +71,7 @@ impl Pin {
     pub fn made_up() -> Self {
         loop {
             let mut rng = system_rng();
-            let digits = (0..MADE_UP).map(|_| char::from(b'0' + digit(&mut rng)));
+            let digits = (0..GENERATED_DIGITS).map(|_| char::from(b'0' + digit(&mut rng)));
             if let Ok(pin) = digits.collect::<String>().parse() {
                 return pin;
             }
@@ -117,7 +121,7 @@ fn hash(typed: &[u8]) -> Hash {
 
 /// Verifies a PIN against its hash. Without a hash it fails equally slowly, so timing does not reveal unknown users.
 #[must_use]
-pub fn is_right(typed: &str, kept: Option<&Hash>) -> bool {
+pub fn matches_hash(typed: &str, kept: Option<&Hash>) -> bool {
     match kept {
         Some(kept) => Argon2::default().verify_password(typed.trim().as_bytes(), kept.0.as_str()).is_ok(),
         None => {
@@ -134,10 +138,10 @@ mod tests {
     #[test]
     fn trivial_and_malformed_pins_are_rejected() {
         for typed in ["1234", "0000", "4321", "7890", "2468", "1212", "1122", "123123", "000001", "987654"] {
-            assert_eq!(typed.parse::<Pin>().err(), Some(Unfit::Trivial), "{typed}");
+            assert_eq!(typed.parse::<Pin>().err(), Some(InvalidPin::Trivial), "{typed}");
         }
         for typed in ["", "123", "1234567890123", "12a4", "١٢٣٤", "-123"] {
-            assert_eq!(typed.parse::<Pin>().err(), Some(Unfit::Form), "{typed}");
+            assert_eq!(typed.parse::<Pin>().err(), Some(InvalidPin::Form), "{typed}");
         }
         for typed in ["4071", " 2580\n", "190455", "603918274455"] {
             assert!(typed.parse::<Pin>().is_ok(), "{typed}");
@@ -150,9 +154,12 @@ mod tests {
         assert_eq!(pin.expose().len(), 6);
         let kept = pin.hash();
         assert!(kept.0.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{}", kept.0);
-        assert!(is_right(pin.expose(), Some(&kept)) && is_right(&format!("{} ", pin.expose()), Some(&kept)));
-        assert!(!is_right("4071", Some(&kept)) && !is_right(pin.expose(), None));
-        assert!(!is_right("", Some(&Hash(String::new()))));
+        assert!(
+            matches_hash(pin.expose(), Some(&kept))
+                && matches_hash(&format!("{} ", pin.expose()), Some(&kept))
+        );
+        assert!(!matches_hash("4071", Some(&kept)) && !matches_hash(pin.expose(), None));
+        assert!(!matches_hash("", Some(&Hash(String::new()))));
         assert_eq!(format!("{pin:?} {kept:?}"), "Pin(..) Hash(..)");
     }
 }

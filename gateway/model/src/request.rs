@@ -75,7 +75,7 @@ mod policy;
 
 use std::fmt;
 
-use host::{Boxed, exit::Stop};
+use host::{Boxed, exit::ExitError};
 use serde::Serialize;
 use serde_json::{Value, json};
 use utoipa::PartialSchema;
@@ -97,10 +97,11 @@ pub trait Operation: Into<Request> {
     note = "add one in gateway/api/src/handlers"
 )]
 pub trait Handle<O: Operation> {
-    fn handle(&self, operation: O, by: &Actor) -> impl Future<Output = Result<O::Response, Stop>> + Send;
+    fn handle(&self, operation: O, by: &Actor)
+    -> impl Future<Output = Result<O::Response, ExitError>> + Send;
 }
 
-type Running<'a> = Boxed<'a, Result<Value, Stop>>;
+type Running<'a> = Boxed<'a, Result<Value, ExitError>>;
 
 fn run<'a, O: Operation + 'a>(handler: &'a impl Handle<O>, operation: O, by: &'a Actor) -> Running<'a> {
     let response = handler.handle(operation, by);

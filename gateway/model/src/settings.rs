@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use host::{command_line::parse_address, nearby};
+use host::{command_line::parse_address, discovery};
 use protocol::{endpoint::gateway::Event, error::Fault};
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -18,7 +18,7 @@ pub const DATABASE: &str = "ward.db";
 
 /// The addresses and start-up settings of a running gateway.
 #[derive(Debug, Clone)]
-pub struct Facts {
+pub struct GatewayInfo {
     /// The patients' port.
     pub patients: SocketAddr,
     /// The wearables' port.
@@ -44,15 +44,15 @@ pub struct Facts {
     pub profile: Option<Profile>,
 }
 
-impl Facts {
+impl GatewayInfo {
     /// The address at which other machines reach a listener. A port in the configured address applies to patients only.
     pub fn reached_at(&self, listen: SocketAddr, is_patients: bool) -> Option<String> {
-        let own = nearby::reached_at(listen)?;
-        self.said_address(listen, is_patients).or_else(|| Some(own.to_string()))
+        let own = discovery::reached_at(listen)?;
+        self.configured_address(listen, is_patients).or_else(|| Some(own.to_string()))
     }
 
     /// A listener's external address, derived from the configured address; `None` if none is configured.
-    pub fn said_address(&self, listen: SocketAddr, is_patients: bool) -> Option<String> {
+    pub fn configured_address(&self, listen: SocketAddr, is_patients: bool) -> Option<String> {
         let said = self.address.as_ref()?;
         match parse_address(said) {
             Err(_) => Some(format!("{said}:{}", listen.port())),
@@ -181,7 +181,7 @@ pub fn is_simulated(event: &Event) -> bool {
 }
 
 /// The key of a setting that is unsafe for production, and the remedy.
-pub type Unfit = (&'static str, &'static str);
+pub type UnsafeSetting = (&'static str, &'static str);
 
 /// Whether a password or secret is too short, too repetitive or looks like a placeholder.
 pub fn is_default_secret(secret: &str) -> bool {
@@ -193,12 +193,12 @@ pub fn is_default_secret(secret: &str) -> bool {
 }
 
 /// The file that marks a data directory as a replica's. No gateway runs on the directory while it exists.
-pub const FOLLOWS: &str = "follows.json";
+pub const REPLICA_MARKER: &str = "follows.json";
 
 /// Whether a data directory belongs to a replica.
 #[must_use]
-pub fn follows(folder: &Path) -> bool {
-    folder.join(FOLLOWS).exists()
+pub fn is_replica_dir(folder: &Path) -> bool {
+    folder.join(REPLICA_MARKER).exists()
 }
 
 /// Deserialises a listen address, with `PORT` as the default port.

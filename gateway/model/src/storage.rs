@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::several;
+use crate::text::pluralise;
 
 /// The outcome of the most recent write.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
@@ -54,7 +54,7 @@ impl fmt::Display for Unrecorded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let counts = [(self.alerts, "alert"), (self.receipts, "receipt"), (self.events, "event")];
         let counts = counts.into_iter().filter(|(count, _)| *count > 0);
-        let all = counts.map(|(count, name)| several(count, name)).collect::<Vec<_>>().join(" and ");
+        let all = counts.map(|(count, name)| pluralise(count, name)).collect::<Vec<_>>().join(" and ");
         write!(f, "{all} NOT RECORDED before the gateway last stopped")?;
         if self.alerts > 0 {
             f.write_str(

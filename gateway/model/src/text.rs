@@ -6,7 +6,7 @@ mod journal;
 use std::{fmt::Display, time::Duration};
 
 use alarms::Priority;
-use host::text::harmless;
+use host::text::sanitise_line;
 use protocol::{alert::MAX_ALERT_TEXT, time::Readable};
 use serde::Serialize;
 use unicode_width::UnicodeWidthStr;
@@ -45,18 +45,18 @@ pub fn short(ms: u64) -> String {
 }
 
 /// Capitalises the first letter.
-pub fn begin(words: &str) -> String {
+pub fn capitalise_first(words: &str) -> String {
     let mut rest = words.chars();
     rest.next().into_iter().flat_map(char::to_uppercase).chain(rest.clone()).collect()
 }
 
 /// Formats a number of patients: `1 patient`, `3 patients`.
 pub fn patients(count: usize) -> String {
-    several(count, "patient")
+    pluralise(count, "patient")
 }
 
 /// Formats a count with a singular or plural noun: `1 sample`, `3 samples`.
-pub fn several(count: impl TryInto<u64>, one: &str) -> String {
+pub fn pluralise(count: impl TryInto<u64>, one: &str) -> String {
     match count.try_into().unwrap_or(u64::MAX) {
         1 => format!("1 {one}"),
         count => format!("{count} {one}s"),
@@ -121,7 +121,7 @@ pub fn named(sentence: &str, name: impl Fn(&str) -> Option<String>) -> String {
 }
 
 /// The text that cancels an alert. It quotes the original, truncated to fit. The patient client parses its prefix.
-pub fn called_off(text: &str) -> String {
+pub fn cancellation_text(text: &str) -> String {
     const CUT: &str = " ..\"";
     let mut said = format!("Called off: {}", quoted(text));
     if said.len() > MAX_ALERT_TEXT {
@@ -144,24 +144,24 @@ pub fn shell_word(path: &std::path::Path) -> String {
 }
 
 /// The patient's name, or their id if no name was entered.
-pub fn bare(patient: &PatientView) -> String {
-    let name = patient.name.as_deref().map(|name| harmless(name).trim().to_owned());
+pub fn name_or_id(patient: &PatientView) -> String {
+    let name = patient.name.as_deref().map(|name| sanitise_line(name).trim().to_owned());
     name.filter(|name| !name.is_empty()).unwrap_or_else(|| patient.id.clone())
 }
 
 /// Names who accepted an alarm: `Ann has it`. The name is omitted if it is not a staff member's.
 pub fn owner(name: &str) -> String {
-    if Actor::is_taken(name) { "taken".into() } else { format!("{} has it", harmless(name)) }
+    if Actor::is_reserved_name(name) { "taken".into() } else { format!("{} has it", sanitise_line(name)) }
 }
 
 /// Names who accepted an alarm in the shortest form: `Ann`.
 pub fn short_owner(name: &str) -> String {
-    if Actor::is_taken(name) { "taken".into() } else { harmless(name) }
+    if Actor::is_reserved_name(name) { "taken".into() } else { sanitise_line(name) }
 }
 
 /// Formats a clock offset, such as `25 h ahead`.
 #[must_use]
-pub fn how_far(ahead_ms: i64) -> String {
+pub fn format_clock_offset(ahead_ms: i64) -> String {
     let way = if ahead_ms < 0 { "behind" } else { "ahead" };
     // Round to the minute, so that a second of latency does not turn 25 h into 24 h.
     let minutes = ahead_ms.unsigned_abs().saturating_add(30_000) / 60_000;
@@ -171,16 +171,16 @@ pub fn how_far(ahead_ms: i64) -> String {
 
 /// The warning for a gateway whose clock disagrees with those of its clients.
 #[must_use]
-pub fn own_clock(ahead_ms: i64) -> String {
+pub fn gateway_clock_warning(ahead_ms: i64) -> String {
     format!(
         "this gateway's clock is probably {}: its computers and wearables agree on another time. Set it, for example with: sudo timedatectl set-ntp true",
-        how_far(ahead_ms)
+        format_clock_offset(ahead_ms)
     )
 }
 
 /// The warning shown on a superseded primary. `since` is in RFC 3339.
 #[must_use]
-pub fn replaced(since: &str) -> String {
+pub fn superseded_warning(since: &str) -> String {
     format!(
         "this gateway is SUPERSEDED: another machine has been the primary since {since}, and clients connect to it. Switch this one off, or to make it the primary: gateway take-over"
     )
@@ -232,9 +232,9 @@ mod tests {
 
     #[test]
     fn cancellation_quotes_the_alert_within_the_size_limit() {
-        assert_eq!(called_off("Fire on\nfloor 2"), "Called off: \"Fire on floor 2\"");
+        assert_eq!(cancellation_text("Fire on\nfloor 2"), "Called off: \"Fire on floor 2\"");
         for text in ["é ".repeat(2_000), "漢".repeat(1_365), "x".repeat(4_096)] {
-            let said = called_off(&text);
+            let said = cancellation_text(&text);
             assert!(said.len() <= MAX_ALERT_TEXT && said.len() > MAX_ALERT_TEXT - 8, "{}", said.len());
             assert!(said.ends_with(" ..\""));
         }

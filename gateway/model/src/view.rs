@@ -2,6 +2,7 @@
 
 mod alarms;
 mod alerts;
+mod backtest;
 mod backup;
 mod central;
 mod channels;
@@ -16,7 +17,6 @@ mod patients;
 mod provisioning;
 pub mod reach;
 mod records;
-mod rehearsal;
 mod replication;
 mod rhythm;
 mod shifts;
@@ -32,6 +32,7 @@ pub use self::{
         Advice, AlarmCourse, AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView,
     },
     alerts::{AlertKind, AlertReport, Missing, UnreadCause},
+    backtest::{BacktestAlarmView, BacktestView, CountView},
     backup::{BackupView, CopyProgress, RecoveryKeyView},
     central::CentralStatus,
     channels::{AddedChannel, ChannelKind, ChannelTest, ChannelView, Coverage, HoursKind, HoursView},
@@ -44,18 +45,17 @@ pub use self::{
     legacy::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus, SAMPLE_KEY_ADVICE},
     mqtt::MqttStatus,
     news2::{News2View, ObservedView, PartView, Trend},
-    pages::PagesView,
+    pages::WebInterfaceView,
     patients::{
-        ClinicView, MonitoringView, OwnLimit, PatientView, PersonView, Reading, SignTrend, SpotView, Tile,
-        TrendView, Without,
+        ClinicView, MonitoringView, NoVitalsReason, OwnLimit, PatientView, PersonView, Reading, SignTrend,
+        SpotView, Tile, TrendView,
     },
-    provisioning::{CertificateView, DeviceView, JobView, ManifestView, Offered, ResetView},
+    provisioning::{CertificateView, DeviceView, JobView, ManifestView, ProvisioningAction, ResetView},
     reach::{DrillView, LastDrillView, ReachView},
     records::{
         Amounts, AuditMatches, AuditPage, AuditSlot, Dispute, ErasureView, ExportPart, FhirPage, HeadView,
     },
-    rehearsal::{CountView, RehearsalView, SpellView},
-    replication::{SecondProgress, SecondState, SecondView},
+    replication::{ReplicaProgress, ReplicaState, ReplicaView},
     rhythm::{RhythmStatus, RhythmView, VF, per_minute},
     shifts::{BedCallsView, CallsView, ConditionCallsView, ShiftView, ShiftsView},
     staff::{DutyView, MemberView, OnDuty, TokenView},
@@ -66,7 +66,7 @@ use crate::{
     journal::{Entry, JournalEvent},
     load::Load,
     storage::{StoreHealth, Unrecorded},
-    text::{own_clock, replaced, several},
+    text::{gateway_clock_warning, pluralise, superseded_warning},
 };
 
 /// The serde default for flags that older gateways omit because they were always true.
@@ -201,7 +201,7 @@ pub struct HoldView {
 }
 
 /// Warn if the disk is expected to be full in fewer than this many days.
-const SHORT_OF_ROOM: u64 = 14;
+const LOW_DISK_DAYS: u64 = 14;
 
 /// The gateway's overall status.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
@@ -348,7 +348,7 @@ pub struct Status {
     pub backup: Option<BackupView>,
     /// The replica's status; absent if there is no replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub second: Option<SecondView>,
+    pub second: Option<ReplicaView>,
     /// The gateway's resource usage and limits.
     #[serde(flatten)]
     pub load: Load,
@@ -395,14 +395,14 @@ impl Status {
     #[must_use]
     pub fn all_worries(&self) -> Vec<String> {
         let storage = storage(self.storage, self.storage_damaged.as_deref());
-        let clock = self.gateway_clock_ahead_ms.map(own_clock);
+        let clock = self.gateway_clock_ahead_ms.map(gateway_clock_warning);
         let left = self.left_unrecorded.as_ref().map(ToString::to_string);
-        let room = self.days_left.and_then(short_of_room);
-        let old_copy = self.replaced_since.as_deref().map(replaced);
+        let room = self.days_left.and_then(low_disk_warning);
+        let old_copy = self.replaced_since.as_deref().map(superseded_warning);
         let backup = self.backup.iter().flat_map(BackupView::worries);
         let worries = old_copy.into_iter().chain(storage).chain(room).chain(clock).chain(left);
         let certificates = (self.certificates_ending > 0).then(|| {
-            let devices = several(self.certificates_ending as u64, "device");
+            let devices = pluralise(self.certificates_ending as u64, "device");
             format!("certificate expiring or expired on {devices}; switch each on to renew it. See: gateway cert list")
         });
         let phone = (self.patients_paired > 0 && self.clinic.phone.is_none()).then(|| {
@@ -415,12 +415,12 @@ impl Status {
             .chain(consultation::unattended(&self.unattended))
             .chain(ChannelView::worries(&self.channels))
 .chain(self.coverage.warnings())
-            .chain(self.second.iter().flat_map(SecondView::worries))
+            .chain(self.second.iter().flat_map(ReplicaView::worries))
             .chain(self.load.worries())
             .chain(self.legacy.iter().flat_map(LegacyStatus::worries))
-            .chain(self.mqtt.iter().filter_map(MqttStatus::worry))
-            .chain(self.central.iter().flat_map(CentralStatus::worries))
-            .chain(self.hospital.iter().flat_map(HospitalStatus::worries))
+            .chain(self.mqtt.iter().filter_map(MqttStatus::warning))
+            .chain(self.central.iter().flat_map(CentralStatus::warnings))
+            .chain(self.hospital.iter().flat_map(HospitalStatus::warnings))
             .chain(backup)
             .chain(self.web_trouble.clone())
             .chain(certificates)
@@ -430,9 +430,12 @@ impl Status {
 }
 
 /// The low-disk-space warning, if `days` until the disk is full is below the threshold.
-fn short_of_room(days: u64) -> Option<String> {
-    (days < SHORT_OF_ROOM).then(|| {
-        format!("the disk will be full in about {}; add space, or shorten keep_vitals", several(days, "day"))
+fn low_disk_warning(days: u64) -> Option<String> {
+    (days < LOW_DISK_DAYS).then(|| {
+        format!(
+            "the disk will be full in about {}; add space, or shorten keep_vitals",
+            pluralise(days, "day")
+        )
     })
 }
 
@@ -462,7 +465,7 @@ mod tests {
 
     #[test]
     fn warns_two_weeks_before_the_disk_is_full() {
-        assert!(short_of_room(13).is_some_and(|said| said.contains("13 days")));
-        assert_eq!(short_of_room(14), None);
+        assert!(low_disk_warning(13).is_some_and(|said| said.contains("13 days")));
+        assert_eq!(low_disk_warning(14), None);
     }
 }

@@ -7,50 +7,56 @@ use gateway_model::{
     errors::ErrorCode,
     event::rfc3339,
     exit::{failed, usage},
-    journal::{JournalEvent, SecondStep},
-    text::replaced,
-    view::{SecondState, SecondView},
+    journal::{JournalEvent, ReplicaStep},
+    text::superseded_warning,
+    view::{ReplicaState, ReplicaView},
 };
 use gateway_store::partners::{Partner, Role};
 use gateway_ward::Ward;
-use host::{command_line::parse_address, exit::Stop};
+use host::{command_line::parse_address, exit::ExitError};
 use protocol::pairing::code::PairingCode;
 use tokio::task::spawn_blocking;
 
 use crate::{
     PORT,
-    message::{Ended, FromPrimary},
+    message::{FromPrimary, LinkEnd},
     primary::{Primary, dial},
     wire,
-    wire::{Met, Wire},
+    wire::{Authenticated, Wire},
 };
 
 /// Connects to a replica, either to pair by code or, using the shared secret, to notify it of its removal.
-async fn visit(ward: &Ward, address: &str, known: wire::Known, by_code: bool) -> Result<Met, Ended> {
+async fn contact_replica(
+    ward: &Ward,
+    address: &str,
+    known: wire::SharedCredential,
+    by_code: bool,
+) -> Result<Authenticated, LinkEnd> {
     let doctor = ward.identity().doctor.clone();
-    let socket = dial(address).await.map_err(|error| match Ended::from(error) {
-        Ended::Trouble(why) => {
-            Ended::said(format!("{why}; on the replica, run: gateway second follow --id {doctor}"))
+    let socket = dial(address).await.map_err(|error| match LinkEnd::from(error) {
+        LinkEnd::Trouble(why) => {
+            LinkEnd::failure(format!("{why}; on the replica, run: gateway second follow --id {doctor}"))
         }
         ended => ended,
     })?;
     let visited = spawn_blocking(move || {
-        let mut met = Wire::call(socket, &doctor, &known, by_code)?;
+        let mut met = Wire::connect(socket, &doctor, &known, by_code)?;
         if !by_code {
             met.wire.send(&FromPrimary::Dismissed, &[])?;
         }
-        met.wire.done().map(|()| met)
+        met.wire.expect_done().map(|()| met)
     });
-    visited.await.map_err(|error| Ended::said(error.to_string()))?
+    visited.await.map_err(|error| LinkEnd::failure(error.to_string()))?
 }
 
 /// Notifies a replica of its removal. Returns whether it acknowledged.
-async fn dismiss(ward: &Ward, second: &Partner) -> bool {
-    visit(ward, &second.address, second.secret.expose().to_vec().into(), false).await.is_ok()
+async fn notify_removed(ward: &Ward, second: &Partner) -> bool {
+    contact_replica(ward, &second.address, second.secret.expose().to_vec().into(), false).await.is_ok()
 }
 
-fn refuse_if_replaced(ward: &Ward) -> Result<(), Stop> {
-    let refusal = |since| ErrorCode::OldCopy.error(format!("not done: {}", replaced(&rfc3339(since))));
+fn refuse_if_replaced(ward: &Ward) -> Result<(), ExitError> {
+    let refusal =
+        |since| ErrorCode::OldCopy.error(format!("not done: {}", superseded_warning(&rfc3339(since))));
     ward.failover().replaced_since().map(refusal).map_or(Ok(()), Err)
 }
 
@@ -64,15 +70,15 @@ pub async fn add(
     address: &str,
     code: &str,
     by: &Actor,
-) -> Result<Option<SecondView>, Stop> {
+) -> Result<Option<ReplicaView>, ExitError> {
     let address =
         parse_address(address).or_else(|why| parse_address(&format!("{address}:{PORT}")).or(Err(why)));
     let address = address.map_err(usage)?;
-    let code = code.parse::<PairingCode>().map_err(gateway_model::errors::no_code)?;
+    let code = code.parse::<PairingCode>().map_err(gateway_model::errors::invalid_code_error)?;
     let _changing = primary.changing.lock().await;
     refuse_if_replaced(ward)?;
     if let Some(second) =
-        ward.second_view().filter(|it| it.state == SecondState::InStep && it.address != address)
+        ward.replica_view().filter(|it| it.state == ReplicaState::InStep && it.address != address)
     {
         let said = format!(
             "{} is already the replica and is in sync; remove it first: gateway second remove",
@@ -80,22 +86,22 @@ pub async fn add(
         );
         return Err(ErrorCode::HasSecond.error(said));
     }
-    let secret = match visit(ward, &address, code.to_string().into_bytes().into(), true).await {
-        Ok(Met { secret: Some(secret), .. }) => secret,
-        Err(Ended::Trouble(why)) => {
+    let secret = match contact_replica(ward, &address, code.to_string().into_bytes().into(), true).await {
+        Ok(Authenticated { secret: Some(secret), .. }) => secret,
+        Err(LinkEnd::Trouble(why)) => {
             let said = format!("{address} was not added: {why}");
             return Err(ErrorCode::SecondRefused.error(said));
         }
-        Ok(_) | Err(Ended::HoldOn | Ended::Lives(_)) => {
+        Ok(_) | Err(LinkEnd::HoldOn | LinkEnd::Lives(_)) => {
             return Err(usage(format!("{address} is a primary gateway, not a replica")));
         }
     };
-    let step = SecondStep::Added { address: address.clone(), by: by.clone() };
+    let step = ReplicaStep::Added { address: address.clone(), by: by.clone() };
     if let Some(before) = replace(ward, primary, Some(Arc::new(Partner { address, secret })), step).await? {
         // If the same server was paired again, it no longer accepts the old secret and ignores this removal.
-        dismiss(ward, &before).await;
+        notify_removed(ward, &before).await;
     }
-    Ok(ward.second_view())
+    Ok(ward.replica_view())
 }
 
 /// Removes the replica and returns whether it was notified. Without a replica, stops listening for the superseded
@@ -103,19 +109,19 @@ pub async fn add(
 ///
 /// # Errors
 /// If there is no replica, or the change cannot be stored.
-pub async fn remove(ward: &Ward, primary: &Primary, by: &Actor) -> Result<bool, Stop> {
+pub async fn remove(ward: &Ward, primary: &Primary, by: &Actor) -> Result<bool, ExitError> {
     let _changing = primary.changing.lock().await;
     refuse_if_replaced(ward)?;
-    if ward.second_view().is_some() {
-        let before = replace(ward, primary, None, SecondStep::Removed { by: by.clone() }).await?;
+    if ward.replica_view().is_some() {
+        let before = replace(ward, primary, None, ReplicaStep::Removed { by: by.clone() }).await?;
         return Ok(match before {
-            Some(before) => dismiss(ward, &before).await,
+            Some(before) => notify_removed(ward, &before).await,
             None => false,
         });
     }
     let forgotten = ward.store().write(|ledger| {
         let was_there = ledger.partner(Role::Former)?.is_some();
-        ledger.forget_partner(Role::Former).map(|()| was_there)
+        ledger.delete_partner(Role::Former).map(|()| was_there)
     });
     if !forgotten.await.map_err(failed)? {
         return Err(ErrorCode::NoSecond.error("this gateway has no replica"));
@@ -130,23 +136,23 @@ async fn replace(
     ward: &Ward,
     primary: &Primary,
     next: Option<Arc<Partner>>,
-    step: SecondStep,
-) -> Result<Option<Arc<Partner>>, Stop> {
-    let (before, _turn) = primary.hang_up(ward).await;
+    step: ReplicaStep,
+) -> Result<Option<Arc<Partner>>, ExitError> {
+    let (before, _turn) = primary.disconnect(ward).await;
     let (happening, now) = (JournalEvent::Second { step }, ward.now().wall);
     let (kept, noted) = (next.clone(), happening.clone());
     let written = ward.store().write(move |ledger| {
         match &kept {
-            Some(second) => ledger.keep_partner(Role::Second, second)?,
-            None => ledger.forget_partner(Role::Second)?,
+            Some(second) => ledger.save_partner(Role::Second, second)?,
+            None => ledger.delete_partner(Role::Second)?,
         }
         ledger.note(&noted, now)
     });
     if let Err(error) = written.await {
-        primary.want(ward, before);
+        primary.set_replica(ward, before);
         return Err(failed(error));
     }
-    primary.want(ward, next);
+    primary.set_replica(ward, next);
     ward.publish(happening);
     Ok(before)
 }

@@ -3,10 +3,10 @@
 
 use std::{collections::BTreeSet, io::ErrorKind, time::Duration};
 
-use gateway_model::view::SecondProgress;
+use gateway_model::view::ReplicaProgress;
 use gateway_store::{
     mirror,
-    mirror::{CONTENT, PageHash, Snapshot, Step, Tap},
+    mirror::{CONTENT, PageHash, Snapshot, SyncState, Tap},
 };
 use gateway_ward::Ward;
 use host::Clock;
@@ -14,47 +14,47 @@ use protocol::time::UnixMillis;
 use tokio::{runtime::Handle, sync::Notify};
 
 use crate::{
-    message::{CHUNK, Commit, Ended, Equipment, FromPrimary, FromReplica},
+    message::{CHUNK, Commit, FromPrimary, FromReplica, LinkEnd, LocalFeature},
     primary::Setup,
-    wire::{USUAL, Wire},
+    wire::{MESSAGE_TIMEOUT, Wire},
 };
 
 /// Heartbeat intervals on an idle connection: one for a replica in sync, and a shorter one while it is catching up.
-const BEAT: Duration = Duration::from_secs(1);
-const HURRIED: Duration = Duration::from_millis(100);
+const HEARTBEAT: Duration = Duration::from_secs(1);
+const CATCH_UP_HEARTBEAT: Duration = Duration::from_millis(100);
 /// Consecutive fast rounds required before commits wait for the replica again. This stops a marginal replica from
 /// flapping.
 const QUICK_ROUNDS: u32 = 3;
-const QUICK: Duration = Duration::from_millis(mirror::PATIENCE.as_secs() * 500);
+const QUICK_ROUND_LIMIT: Duration = Duration::from_millis(mirror::REPLICA_TIMEOUT.as_secs() * 500);
 /// Timeout while the replica writes a large file. A full database copy gets one extra second per `PAGES_A_SECOND`
 /// pages.
-const LONG: Duration = Duration::from_secs(20);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(20);
 const PAGES_A_SECOND: u32 = 500;
 /// How long to wait for a replica to finish failing over before assuming that it crashed.
-const TAKE_OVER: Duration = Duration::from_secs(60);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum backoff for a replica that repeatedly lags. Staying in sync for this long resets the backoff.
-const LONGEST_REST: Duration = Duration::from_secs(300);
+const MAX_BACKOFF: Duration = Duration::from_secs(300);
 /// Number of pages compared between keep-alive messages.
-const AT_ONCE: usize = 1_024;
+const PAGE_BATCH: usize = 1_024;
 /// Limits on the lists accepted from a replica: a century of sample files, and hashes for 256 GiB of pages.
-const MOST_FILES: usize = 1 << 20;
-const MOST_PAGES: usize = 1 << 26;
+const MAX_FILES: usize = 1 << 20;
+const MAX_PAGES: usize = 1 << 26;
 
 /// Backoff before commits wait again for a replica that lagged. Empty rounds are fast on any disk, so without it a slow
 /// replica would keep rejoining and stalling the ward.
 #[derive(Default)]
-struct Rests {
+struct RejoinBackoff {
     joined: Option<Duration>,
     until: Duration,
     next: Duration,
 }
 
-impl Rests {
+impl RejoinBackoff {
     /// Whether the backoff has expired. Call it only while the replica is out of sync.
     fn is_over(&mut self, now: Duration) -> bool {
         if let Some(joined) = self.joined.take() {
-            let rest = if now - joined < LONGEST_REST { self.next } else { Duration::ZERO };
-            (self.until, self.next) = (now + rest, LONGEST_REST.min(2 * rest + BEAT));
+            let rest = if now - joined < MAX_BACKOFF { self.next } else { Duration::ZERO };
+            (self.until, self.next) = (now + rest, MAX_BACKOFF.min(2 * rest + HEARTBEAT));
         }
         now >= self.until
     }
@@ -66,7 +66,7 @@ pub(crate) struct Feed<'a> {
     /// The newest sample file on the replica, and the total size of all sample files at the last round.
     files: (u64, Option<u64>),
     /// Catch-up progress in bytes: missing sample files first, then the database.
-    progress: Option<SecondProgress>,
+    progress: Option<ReplicaProgress>,
 }
 
 impl<'a> Feed<'a> {
@@ -75,89 +75,97 @@ impl<'a> Feed<'a> {
     }
 
     /// Replicates until the connection ends. `welcomed` is notified once the replica has accepted this primary.
-    pub(crate) fn run(mut self, own: &Setup, welcomed: &Notify) -> Ended {
+    pub(crate) fn run(mut self, own: &Setup, welcomed: &Notify) -> LinkEnd {
         let Err(ended) = self.feed(own, welcomed);
-        if !matches!(ended, Ended::HoldOn) {
+        if !matches!(ended, LinkEnd::HoldOn) {
             return ended;
         }
-        self.ward.store().mirror().go(Step::Held);
-        self.wire.wait_up_to(TAKE_OVER);
-        self.wire.answered().err().unwrap_or_else(Ended::nonsense)
+        self.ward.store().mirror().set_sync_state(SyncState::Held);
+        self.wire.set_timeout(FAILOVER_TIMEOUT);
+        self.wire.receive_response().err().unwrap_or_else(LinkEnd::invalid_message)
     }
 
-    fn feed(&mut self, own: &Setup, welcomed: &Notify) -> Result<std::convert::Infallible, Ended> {
+    fn feed(&mut self, own: &Setup, welcomed: &Notify) -> Result<std::convert::Infallible, LinkEnd> {
         let mut tap = self.ward.store().tap()?;
         let (settings, has) = own.clone();
         let hello = FromPrimary::Hello {
             schema: tap.schema()?,
-            life: self.ward.failover().own_life(),
+            life: self.ward.failover().own_incarnation(),
             settings,
             has,
         };
         self.wire.send(&hello, &[])?;
-        let FromReplica::Welcome { past, has } = self.wire.answered()?.0 else {
-            return Err(Ended::nonsense());
+        let FromReplica::Welcome { past, has } = self.wire.receive_response()?.0 else {
+            return Err(LinkEnd::invalid_message());
         };
         let is_earlier =
-            self.ward.store().read(move |view| past.map_or(Ok(true), |past| view.has_passed(&past)));
+            self.ward.store().read(move |view| past.map_or(Ok(true), |past| view.descends_from(&past)));
         if !Handle::current().block_on(is_earlier)? {
-            return Err(Ended::said(
+            return Err(LinkEnd::failure(
                 "it has data that this gateway lacks, so it was not overwritten. If this gateway's data was rolled back, run on the replica: gateway take-over",
             ));
         }
         let mut status = self.ward.replica_status();
-        (status.lacks, status.trouble) = (Equipment::lacking(&own.1, &has), None);
+        (status.lacks, status.trouble) = (LocalFeature::lacking(&own.1, &has), None);
         welcomed.notify_one();
         drop(status);
-        self.wire.wait_up_to(LONG);
+        self.wire.set_timeout(TRANSFER_TIMEOUT);
         self.catch_up(&mut tap)?;
-        self.wire.wait_up_to(USUAL);
+        self.wire.set_timeout(MESSAGE_TIMEOUT);
         let (mirror, clock, mut quick) = (self.ward.store().mirror(), Clock::start(), 0);
-        let mut rests = Rests::default();
+        let mut rests = RejoinBackoff::default();
         loop {
-            if mirror.step() == Step::Alone && rests.is_over(clock.elapsed()) && quick >= QUICK_ROUNDS {
+            if mirror.sync_state() == SyncState::Alone
+                && rests.is_over(clock.elapsed())
+                && quick >= QUICK_ROUNDS
+            {
                 rests.joined = Some(clock.elapsed());
-                mirror.go(Step::Joining);
+                mirror.set_sync_state(SyncState::Joining);
             }
-            let snapshot = tap.next(if mirror.step() == Step::Together { BEAT } else { HURRIED })?;
+            let snapshot = tap.next(if mirror.sync_state() == SyncState::Together {
+                HEARTBEAT
+            } else {
+                CATCH_UP_HEARTBEAT
+            })?;
             let began = clock.elapsed();
             self.round(snapshot, &[])?;
-            quick = if clock.elapsed() - began < QUICK { QUICK_ROUNDS.min(quick + 1) } else { 0 };
+            quick = if clock.elapsed() - began < QUICK_ROUND_LIMIT { QUICK_ROUNDS.min(quick + 1) } else { 0 };
         }
     }
 
     /// Brings the replica up to date. Sample files may take hours, so they are sent before opening a snapshot, which
     /// would block WAL checkpoints.
-    fn catch_up(&mut self, tap: &mut Tap) -> Result<(), Ended> {
+    fn catch_up(&mut self, tap: &mut Tap) -> Result<(), LinkEnd> {
         let mut there = BTreeSet::new();
         loop {
-            match self.wire.answered()?.0 {
+            match self.wire.receive_response()?.0 {
                 FromReplica::Files(files) if files.is_empty() => break,
-                FromReplica::Files(files) if there.len() < MOST_FILES => there.extend(files),
-                _ => return Err(Ended::nonsense()),
+                FromReplica::Files(files) if there.len() < MAX_FILES => there.extend(files),
+                _ => return Err(LinkEnd::invalid_message()),
             }
         }
         let mut files = tap.files(0)?;
         let newest = files.last().map_or(0, |(file, _)| *file);
         files.retain(|file| !there.contains(file));
-        self.progress = Some(SecondProgress { done: 0, all: files.iter().map(|(_, bytes)| bytes).sum() });
+        self.progress = Some(ReplicaProgress { done: 0, all: files.iter().map(|(_, bytes)| bytes).sum() });
         self.send_files(tap, &files)?;
         self.files.0 = newest;
 
         self.wire.send(&FromPrimary::Compare, &[])?;
         let mut hashes = Vec::new();
         loop {
-            match self.wire.answered()? {
+            match self.wire.receive_response()? {
                 (FromReplica::Hashes, bytes) if bytes.is_empty() => break,
-                (FromReplica::Hashes, bytes) if hashes.len() < MOST_PAGES => {
+                (FromReplica::Hashes, bytes) if hashes.len() < MAX_PAGES => {
                     hashes.extend(bytes.as_chunks().0);
                 }
-                _ => return Err(Ended::nonsense()),
+                _ => return Err(LinkEnd::invalid_message()),
             }
         }
         let snapshot = tap.next(Duration::ZERO)?;
         self.progress.iter_mut().for_each(|so_far| so_far.all += u64::from(snapshot.size) * CONTENT as u64);
-        self.wire.wait_up_to(LONG + Duration::from_secs((snapshot.size / PAGES_A_SECOND).into()));
+        self.wire
+            .set_timeout(TRANSFER_TIMEOUT + Duration::from_secs((snapshot.size / PAGES_A_SECOND).into()));
         self.round(snapshot, &hashes)?;
         self.progress = None;
         Ok(())
@@ -165,14 +173,14 @@ impl<'a> Feed<'a> {
 
     /// Sends a snapshot to the replica. `there` holds the replica's page hashes from page 1, if known; matching pages
     /// are skipped.
-    fn round(&mut self, snapshot: Snapshot<'_>, there: &[PageHash]) -> Result<(), Ended> {
+    fn round(&mut self, snapshot: Snapshot<'_>, there: &[PageHash]) -> Result<(), LinkEnd> {
         let (mirror, now) = (self.ward.store().mirror(), self.ward.now().wall);
         let time = UnixMillis(now.0.saturating_sub(snapshot.age.now().mono.0));
-        let is_waited_for = mirror.step() != Step::Alone;
+        let is_waited_for = mirror.sync_state() != SyncState::Alone;
         self.send_files(snapshot.tap, &snapshot.tap.files(self.files.0)?)?;
-        let in_files = Some(snapshot.tap.in_files()?);
+        let in_files = Some(snapshot.tap.total_file_bytes()?);
         let sweeps = std::mem::replace(&mut self.files.1, in_files) != in_files;
-        for some in snapshot.changed().chunks(AT_ONCE) {
+        for some in snapshot.changed().chunks(PAGE_BATCH) {
             let (mut numbers, mut bytes) = (Vec::new(), Vec::new());
             for number in some {
                 let page = snapshot.page(*number)?;
@@ -188,18 +196,18 @@ impl<'a> Feed<'a> {
                 }
             }
             self.wire.send(&FromPrimary::Pages(numbers), &bytes)?;
-            self.has_sent(some.len() * CONTENT);
+            self.add_progress(some.len() * CONTENT);
         }
         let (commit, size, is_tidied) = (snapshot.commit, snapshot.size, snapshot.is_tidied);
         drop(snapshot);
         self.wire.send(&FromPrimary::Commit(Commit { size, time, is_waited_for, is_tidied, sweeps }), &[])?;
-        self.wire.done()?;
+        self.wire.expect_done()?;
         self.ward.replica_status().confirm(time);
         mirror.confirm(commit);
         Ok(())
     }
 
-    fn send_files(&mut self, tap: &Tap, files: &[(u64, u64)]) -> Result<(), Ended> {
+    fn send_files(&mut self, tap: &Tap, files: &[(u64, u64)]) -> Result<(), LinkEnd> {
         for &(file, _) in files {
             self.files.0 = file;
             let content = match tap.file(file) {
@@ -211,21 +219,21 @@ impl<'a> Feed<'a> {
                     continue;
                 }
                 Err(error) => {
-                    return Err(Ended::said(format!(
+                    return Err(LinkEnd::failure(format!(
                         "samples/{file} cannot be read on the primary: {error}"
                     )));
                 }
             };
             for part in content.chunks(CHUNK) {
                 self.wire.send(&FromPrimary::File { file, is_whole: false }, part)?;
-                self.has_sent(part.len());
+                self.add_progress(part.len());
             }
             self.wire.send(&FromPrimary::File { file, is_whole: true }, &[])?;
         }
         Ok(())
     }
 
-    fn has_sent(&mut self, bytes: usize) {
+    fn add_progress(&mut self, bytes: usize) {
         if let Some(so_far) = &mut self.progress {
             so_far.done = so_far.all.min(so_far.done + bytes as u64);
             self.ward.replica_status().copying = Some(*so_far);
@@ -239,7 +247,7 @@ mod tests {
 
     #[test]
     fn repeatedly_lagging_replica_gets_increasing_backoff() {
-        let (mut rests, mut now) = (Rests::default(), 0);
+        let (mut rests, mut now) = (RejoinBackoff::default(), 0);
         let mut rest_after = |in_step: u64| {
             rests.joined = Some(Duration::from_secs(now));
             let fell = now + in_step;

@@ -4,25 +4,25 @@ use std::{fs, io, io::ErrorKind, net::SocketAddr, path::Path, time::Duration};
 
 use gateway_model::{
     exit,
-    settings::{DATABASE, FOLLOWS, Profile},
+    settings::{DATABASE, Profile, REPLICA_MARKER},
 };
 use host::{
     datadir::DataDir,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
 };
 use protocol::time::UnixMillis;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::message::Equipment;
+use crate::message::LocalFeature;
 
 /// The file holding the primary's settings. It remains in use after a failover.
 const INHERITED: &str = "first-settings.json";
-const LONGEST: usize = 4_096;
+const MAX_FILE_BYTES: usize = 4_096;
 
 /// A replica's own state. It is stored outside the database, which must mirror the primary's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Follows {
+pub(crate) struct ReplicaRecord {
     pub(crate) listen: SocketAddr,
     /// Time up to which the replica is complete, by the primary's clock. It is saved periodically after commits, so it
     /// never overstates.
@@ -30,12 +30,12 @@ pub(crate) struct Follows {
     /// Whether the primary's commits were waiting for this replica at `whole_until`.
     pub(crate) was_waited_for: bool,
     pub(crate) is_dismissed: bool,
-    pub(crate) first_has: Vec<Equipment>,
+    pub(crate) first_has: Vec<LocalFeature>,
 }
 
 /// The primary's machine-independent settings, which the replica adopts on failover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Inherited {
+pub struct InheritedSettings {
     /// Listen addresses for patients and wearables. `None` if the primary listens on loopback only.
     pub listen: [Option<SocketAddr>; 2],
     /// Retention periods. With the defaults, a promoted replica could delete data that the clinic chose to retain.
@@ -51,10 +51,10 @@ pub struct Inherited {
 ///
 /// # Errors
 /// If the directory holds a primary or cannot be written.
-pub fn begin_following(data_dir: &DataDir, listen: SocketAddr) -> Result<(), Stop> {
+pub fn init_replica(data_dir: &DataDir, listen: SocketAddr) -> Result<(), ExitError> {
     let folder = data_dir.path();
-    let follows = match read::<Follows>(folder, FOLLOWS)? {
-        Some(follows) => Follows { listen, ..follows },
+    let follows = match read::<ReplicaRecord>(folder, REPLICA_MARKER)? {
+        Some(follows) => ReplicaRecord { listen, ..follows },
         None if folder.join(DATABASE).exists() => {
             let said = format!(
                 "{0} holds a gateway. If it is the superseded primary, keep its data, which may include records that the new primary lacks: \
@@ -63,7 +63,7 @@ pub fn begin_following(data_dir: &DataDir, listen: SocketAddr) -> Result<(), Sto
             );
             return Err(exit::configuration(said));
         }
-        None => Follows {
+        None => ReplicaRecord {
             listen,
             whole_until: None,
             was_waited_for: false,
@@ -71,28 +71,30 @@ pub fn begin_following(data_dir: &DataDir, listen: SocketAddr) -> Result<(), Sto
             first_has: Vec::new(),
         },
     };
-    follows.keep(folder).map_err(|error| wrong(folder, FOLLOWS, &error))
+    follows.save(folder).map_err(|error| file_error(folder, REPLICA_MARKER, &error))
 }
 
-impl Follows {
-    pub(crate) fn of(folder: &Path) -> Result<Self, Stop> {
-        read(folder, FOLLOWS)?.ok_or_else(|| wrong(folder, FOLLOWS, &"the file is missing"))
+impl ReplicaRecord {
+    pub(crate) fn of(folder: &Path) -> Result<Self, ExitError> {
+        read(folder, REPLICA_MARKER)?
+            .ok_or_else(|| file_error(folder, REPLICA_MARKER, &"the file is missing"))
     }
 
-    pub(crate) fn keep(&self, folder: &Path) -> io::Result<()> {
-        file::write_private(&folder.join(FOLLOWS), &serde_json::to_vec(self)?)
+    pub(crate) fn save(&self, folder: &Path) -> io::Result<()> {
+        file::write_private(&folder.join(REPLICA_MARKER), &serde_json::to_vec(self)?)
     }
 
     /// Removes the replica state file, so that the data directory starts as a primary from now on.
-    pub(crate) fn end(folder: &Path) -> Result<(), Stop> {
-        fs::remove_file(folder.join(FOLLOWS)).map_err(|error| wrong(folder, FOLLOWS, &error))
+    pub(crate) fn end(folder: &Path) -> Result<(), ExitError> {
+        fs::remove_file(folder.join(REPLICA_MARKER))
+            .map_err(|error| file_error(folder, REPLICA_MARKER, &error))
     }
 }
 
-impl Inherited {
+impl InheritedSettings {
     /// # Errors
     /// If the file is unreadable or malformed.
-    pub fn load(folder: &Path) -> Result<Option<Self>, Stop> {
+    pub fn load(folder: &Path) -> Result<Option<Self>, ExitError> {
         read(folder, INHERITED)
     }
 
@@ -103,19 +105,19 @@ impl Inherited {
     }
 }
 
-fn read<T: DeserializeOwned>(folder: &Path, name: &str) -> Result<Option<T>, Stop> {
+fn read<T: DeserializeOwned>(folder: &Path, name: &str) -> Result<Option<T>, ExitError> {
     let path = folder.join(name);
     // An inaccessible directory is reported with a clearer error when the data directory is opened.
     if !path.exists() {
         return Ok(None);
     }
-    let read = file::read(&path, LONGEST).and_then(|text| Ok(serde_json::from_slice(&text)?));
+    let read = file::read(&path, MAX_FILE_BYTES).and_then(|text| Ok(serde_json::from_slice(&text)?));
     match read {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        read => read.map(Some).map_err(|error| wrong(folder, name, &error)),
+        read => read.map(Some).map_err(|error| file_error(folder, name, &error)),
     }
 }
 
-fn wrong(folder: &Path, name: &str, why: &dyn std::fmt::Display) -> Stop {
+fn file_error(folder: &Path, name: &str, why: &dyn std::fmt::Display) -> ExitError {
     exit::in_file(Exit::Configuration, &folder.join(name), why)
 }

@@ -9,52 +9,53 @@ use gateway_store::{
 };
 
 use crate::{
-    message::{Commit, Ended, FromPrimary, FromReplica, LONGEST_FILE},
-    replica::{Follower, Holding},
-    wire::{Met, Wire},
+    message::{Commit, FromPrimary, FromReplica, LinkEnd, MAX_SAMPLE_FILE},
+    replica::{Follower, WriteState},
+    wire::{Authenticated, Wire},
 };
 
 /// Receive timeout. The primary sends a message every second unless its disk stalls.
-const SILENCE: Duration = Duration::from_secs(30);
+const PRIMARY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of page hashes or file numbers per message.
-const AT_ONCE: u32 = 1_024;
+const ITEMS_PER_MESSAGE: u32 = 1_024;
 /// Interval at which the replica saves its replication progress.
-const NOTED: Duration = Duration::from_secs(5);
+const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) fn serve(follower: &Follower, socket: TcpStream) {
     let source = socket.peer_addr().ok();
-    let Met { mut wire, secret } =
-        match Wire::answer(socket, &follower.doctor, &|by_code| follower.known(by_code)) {
-            Ok(met) => met,
-            Err(ended) => {
-                return tracing::debug!(?source, ?ended, "rejected a connection that is not from the primary");
-            }
-        };
-    follower.seen().heard = follower.clock.now().mono;
+    let Authenticated { mut wire, secret } = match Wire::accept(socket, &follower.doctor, &|by_code| {
+        follower.credential(by_code)
+    }) {
+        Ok(met) => met,
+        Err(ended) => {
+            return tracing::debug!(?source, ?ended, "rejected a connection that is not from the primary");
+        }
+    };
+    follower.link_state().heard = follower.clock.now().mono;
     let mut link = Link { follower, turn: 0, file: Vec::new() };
     let ended = link.begin().and_then(|()| match secret {
         Some(secret) => link.pair(Partner { address: String::new(), secret }),
         None => link.follow(&mut wire),
     });
-    let mut holding = follower.holding();
+    let mut holding = follower.write_state();
     if holding.turn == link.turn {
         holding.replica = None;
-        follower.seen().is_connected = false;
-        follower.note(&holding);
+        follower.link_state().is_connected = false;
+        follower.save_state(&holding);
     }
     drop(holding);
     let ended = match ended {
         // Ask the primary to wait. Otherwise it would continue alone while a slow disk delays the failover.
-        Err(Ended::HoldOn) if wire.send(&FromReplica::HoldOn, &[]).is_ok() => {
-            follower.settled().is_open().and_then(|()| Err(Ended::said("the failover failed")))
+        Err(LinkEnd::HoldOn) if wire.send(&FromReplica::HoldOn, &[]).is_ok() => {
+            follower.settled().ensure_open().and_then(|()| Err(LinkEnd::failure("the failover failed")))
         }
         ended => ended,
     };
     let last = match ended {
-        Err(Ended::HoldOn) => return,
+        Err(LinkEnd::HoldOn) => return,
         Ok(()) => FromReplica::Done,
-        Err(Ended::Lives(began)) => FromReplica::Lives(began),
-        Err(Ended::Trouble(why)) => FromReplica::Cannot(why),
+        Err(LinkEnd::Lives(began)) => FromReplica::Lives(began),
+        Err(LinkEnd::Trouble(why)) => FromReplica::Cannot(why),
     };
     // Sending may fail, because the connection may already be broken.
     if wire.send(&last, &[]).is_ok() && !matches!(last, FromReplica::Done) {
@@ -72,56 +73,56 @@ struct Link<'a> {
 }
 
 impl Link<'_> {
-    fn begin(&mut self) -> Result<(), Ended> {
-        let mut holding = self.follower.holding();
-        holding.is_open()?;
+    fn begin(&mut self) -> Result<(), LinkEnd> {
+        let mut holding = self.follower.write_state();
+        holding.ensure_open()?;
         holding.turn += 1;
         (self.turn, holding.replica) = (holding.turn, None);
         holding.replica = Some(self.follower.replica()?);
         Ok(())
     }
 
-    fn with<T>(&self, step: impl FnOnce(&mut Replica) -> Result<T, Ended>) -> Result<T, Ended> {
-        let mut holding = self.follower.holding();
-        holding.is_open()?;
+    fn with<T>(&self, step: impl FnOnce(&mut Replica) -> Result<T, LinkEnd>) -> Result<T, LinkEnd> {
+        let mut holding = self.follower.write_state();
+        holding.ensure_open()?;
         let done = match &mut *holding {
-            Holding { turn, replica: Some(replica), .. } if *turn == self.turn => step(replica),
-            _ => Err(Ended::said("a newer connection has replaced this one")),
+            WriteState { turn, replica: Some(replica), .. } if *turn == self.turn => step(replica),
+            _ => Err(LinkEnd::failure("a newer connection has replaced this one")),
         };
         // The primary was waiting for this step, so its duration does not count as silence.
-        self.follower.seen().heard = self.follower.clock.now().mono;
+        self.follower.link_state().heard = self.follower.clock.now().mono;
         done
     }
 
     /// Stores the pairing secret locally, until the primary's copy of the same row is replicated.
-    fn pair(&self, first: Partner) -> Result<(), Ended> {
+    fn pair(&self, first: Partner) -> Result<(), LinkEnd> {
         self.with(|replica| {
-            replica.tables(|ledger| ledger.keep_partner(Role::Second, &first))?;
-            self.follower.seen().is_paired(first.secret);
+            replica.tables(|ledger| ledger.save_partner(Role::Second, &first))?;
+            self.follower.link_state().mark_paired(first.secret);
             Ok(())
         })
     }
 
-    fn follow(&mut self, wire: &mut Wire) -> Result<(), Ended> {
-        wire.wait_up_to(SILENCE);
+    fn follow(&mut self, wire: &mut Wire) -> Result<(), LinkEnd> {
+        wire.set_timeout(PRIMARY_TIMEOUT);
         let follower = self.follower;
         let (schema, settings, has) = match wire.receive()?.0 {
             FromPrimary::Hello { schema, settings, has, .. } => (schema, settings, has),
             FromPrimary::Dismissed => {
-                follower.seen().follows.is_dismissed = true;
+                follower.link_state().follows.is_dismissed = true;
                 return Ok(());
             }
-            _ => return Err(Ended::nonsense()),
+            _ => return Err(LinkEnd::invalid_message()),
         };
         if schema as usize > Replica::SCHEMA {
-            return Err(Ended::said(
+            return Err(LinkEnd::failure(
                 "the replica runs an older version and would be unable to take over; install the same version on both servers",
             ));
         }
         let (past, files) =
-            self.with(|replica| Ok((replica.tables(|tables| tables.past())?, replica.files())))?;
+            self.with(|replica| Ok((replica.tables(|tables| tables.history_position())?, replica.files())))?;
         wire.send(&FromReplica::Welcome { past, has: follower.has.clone() }, &[])?;
-        for some in files.chunks(AT_ONCE as usize).chain([&[][..]]) {
+        for some in files.chunks(ITEMS_PER_MESSAGE as usize).chain([&[][..]]) {
             wire.send(&FromReplica::Files(some.to_vec()), &[])?;
         }
         // Save the settings only once the primary continues after `Welcome`. A primary with outdated data disconnects
@@ -130,15 +131,15 @@ impl Link<'_> {
         loop {
             let (message, bytes) = wire.receive()?;
             if let Some((settings, has)) = settings.take() {
-                let kept = |error| Ended::said(format!("cannot write to the replica's disk: {error}"));
+                let kept = |error| LinkEnd::failure(format!("cannot write to the replica's disk: {error}"));
                 self.with(|_| settings.keep(&follower.folder).map_err(kept))?;
-                follower.seen().is_called(has);
+                follower.link_state().mark_connected(has);
             }
-            follower.seen().heard = follower.clock.now().mono;
+            follower.link_state().heard = follower.clock.now().mono;
             match message {
-                FromPrimary::File { file, is_whole } => self.take_file(file, is_whole, &bytes)?,
+                FromPrimary::File { file, is_whole } => self.receive_file(file, is_whole, &bytes)?,
                 FromPrimary::Compare => self.send_hashes(wire)?,
-                FromPrimary::Pages(numbers) => self.take_pages(&numbers, &bytes)?,
+                FromPrimary::Pages(numbers) => self.receive_pages(&numbers, &bytes)?,
                 FromPrimary::Commit(commit) => {
                     self.commit(commit)?;
                     wire.send(&FromReplica::Done, &[])?;
@@ -150,19 +151,19 @@ impl Link<'_> {
                         }
                     }
                     let now = follower.clock.now().mono;
-                    if noted.is_none_or(|noted| now.since(noted) >= NOTED) {
+                    if noted.is_none_or(|noted| now.since(noted) >= SAVE_INTERVAL) {
                         noted = Some(now);
-                        follower.note(&follower.holding());
+                        follower.save_state(&follower.write_state());
                     }
                 }
-                FromPrimary::Hello { .. } | FromPrimary::Dismissed => return Err(Ended::nonsense()),
+                FromPrimary::Hello { .. } | FromPrimary::Dismissed => return Err(LinkEnd::invalid_message()),
             }
         }
     }
 
-    fn take_file(&mut self, file: u64, is_whole: bool, bytes: &[u8]) -> Result<(), Ended> {
-        if self.file.len() + bytes.len() > LONGEST_FILE {
-            return Err(Ended::nonsense());
+    fn receive_file(&mut self, file: u64, is_whole: bool, bytes: &[u8]) -> Result<(), LinkEnd> {
+        if self.file.len() + bytes.len() > MAX_SAMPLE_FILE {
+            return Err(LinkEnd::invalid_message());
         }
         self.file.extend(bytes);
         if !is_whole {
@@ -172,27 +173,27 @@ impl Link<'_> {
         self.with(|replica| Ok(replica.put_file(file, &content)?))
     }
 
-    fn send_hashes(&self, wire: &mut Wire) -> Result<(), Ended> {
+    fn send_hashes(&self, wire: &mut Wire) -> Result<(), LinkEnd> {
         let size = self.with(|replica| Ok(replica.size()))?;
-        for first in (1..=size).step_by(AT_ONCE as usize) {
-            let pages = first..=size.min(first.saturating_add(AT_ONCE - 1));
+        for first in (1..=size).step_by(ITEMS_PER_MESSAGE as usize) {
+            let pages = first..=size.min(first.saturating_add(ITEMS_PER_MESSAGE - 1));
             wire.send(&FromReplica::Hashes, self.with(|replica| Ok(replica.hashes(pages)?))?.as_flattened())?;
         }
         wire.send(&FromReplica::Hashes, &[])
     }
 
-    fn take_pages(&self, numbers: &[u32], bytes: &[u8]) -> Result<(), Ended> {
+    fn receive_pages(&self, numbers: &[u32], bytes: &[u8]) -> Result<(), LinkEnd> {
         let (pages, rest) = bytes.as_chunks::<CONTENT>();
         if pages.len() != numbers.len() || !rest.is_empty() {
-            return Err(Ended::nonsense());
+            return Err(LinkEnd::invalid_message());
         }
         self.with(|replica| Ok(numbers.iter().zip(pages).try_for_each(|(n, page)| replica.put(*n, page))?))
     }
 
-    fn commit(&self, commit: Commit) -> Result<(), Ended> {
+    fn commit(&self, commit: Commit) -> Result<(), LinkEnd> {
         self.with(|replica| {
             replica.commit(commit.size, commit.is_tidied)?;
-            let follows = &mut self.follower.seen().follows;
+            let follows = &mut self.follower.link_state().follows;
             (follows.whole_until, follows.was_waited_for) = (Some(commit.time), commit.is_waited_for);
             Ok(())
         })

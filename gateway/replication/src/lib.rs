@@ -30,8 +30,8 @@ mod wire;
 
 pub use self::{
     change::{add, remove},
-    folder::begin_following,
-    primary::{Primary, keep},
+    folder::init_replica,
+    primary::{Primary, start_replication},
     replica::Failover,
     wire::recoded,
 };

@@ -3,22 +3,22 @@
 
 use std::{collections::BTreeSet, io, io::ErrorKind};
 
-use gateway_store::{StoreError, mirror::Past};
+use gateway_store::{StoreError, mirror::HistoryPosition};
 use protocol::time::UnixMillis;
 use serde::{Deserialize, Serialize};
 
-use crate::folder::Inherited;
+use crate::folder::InheritedSettings;
 
 /// Maximum payload of one message, in bytes.
 pub(crate) const CHUNK: usize = 256 << 10;
 /// Size limit for a received sample file, far above any real file.
-pub(crate) const LONGEST_FILE: usize = 256 << 20;
+pub(crate) const MAX_SAMPLE_FILE: usize = 256 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum FromPrimary {
     /// Opens replication. The replica responds with `FromReplica::Welcome`, then `FromReplica::Files` until an empty
     /// list.
-    Hello { life: UnixMillis, schema: u32, settings: Inherited, has: Vec<Equipment> },
+    Hello { life: UnixMillis, schema: u32, settings: InheritedSettings, has: Vec<LocalFeature> },
     /// Sent instead of `Hello` when the replica has been removed. The response is `FromReplica::Done`.
     Dismissed,
     /// The payload is the next chunk of a sample file.
@@ -48,8 +48,8 @@ pub(crate) struct Commit {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum FromReplica {
     Welcome {
-        past: Option<Past>,
-        has: Vec<Equipment>,
+        past: Option<HistoryPosition>,
+        has: Vec<LocalFeature>,
     },
     /// Numbers and sizes of the replica's sample files.
     Files(Vec<(u64, u64)>),
@@ -67,7 +67,7 @@ pub(crate) enum FromReplica {
 /// A feature that is configured per server and is not replicated with the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Equipment {
+pub enum LocalFeature {
     Channels,
     Brokers,
     OldDevices,
@@ -76,7 +76,7 @@ pub enum Equipment {
     KeyProtection,
 }
 
-impl Equipment {
+impl LocalFeature {
     /// Describes the features configured on the primary but not on the replica.
     pub(crate) fn lacking(first: &[Self], second: &[Self]) -> Vec<String> {
         let words = |lacking: &Self| match lacking {
@@ -94,7 +94,7 @@ impl Equipment {
 
 /// The reason a replication connection ended.
 #[derive(Debug)]
-pub(crate) enum Ended {
+pub(crate) enum LinkEnd {
     /// A failure, worded to follow "the replica is lagging:".
     Trouble(String),
     /// The replica is performing a failover.
@@ -103,40 +103,40 @@ pub(crate) enum Ended {
     Lives(UnixMillis),
 }
 
-impl Ended {
-    pub(crate) fn said(what: impl Into<String>) -> Self {
+impl LinkEnd {
+    pub(crate) fn failure(what: impl Into<String>) -> Self {
         Self::Trouble(what.into())
     }
 
-    pub(crate) fn nonsense() -> Self {
-        Self::said(
+    pub(crate) fn invalid_message() -> Self {
+        Self::failure(
             "the other server sent an invalid message; check the address, and that both run the same version",
         )
     }
 }
 
-impl From<io::Error> for Ended {
+impl From<io::Error> for LinkEnd {
     fn from(error: io::Error) -> Self {
-        Self::said(match error.kind() {
+        Self::failure(match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => "it is not responding".into(),
             ErrorKind::ConnectionRefused => "it is not running".into(),
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
                 "the connection was lost".into()
             }
-            ErrorKind::InvalidData => return Self::nonsense(),
+            ErrorKind::InvalidData => return Self::invalid_message(),
             _ => format!("it cannot be reached ({error})"),
         })
     }
 }
 
-impl From<StoreError> for Ended {
+impl From<StoreError> for LinkEnd {
     fn from(error: StoreError) -> Self {
-        Self::said(error.to_string())
+        Self::failure(error.to_string())
     }
 }
 
-impl From<rustls::Error> for Ended {
+impl From<rustls::Error> for LinkEnd {
     fn from(error: rustls::Error) -> Self {
-        Self::said(error.to_string())
+        Self::failure(error.to_string())
     }
 }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use gateway_model::{
     actor::Actor,
     exit::{failed, unavailable},
-    view::SecondState,
+    view::ReplicaState,
 };
-use host::{control::Desk, exit::Stop};
+use host::{control::ControlHandler, exit::ExitError};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::{net::unix::UCred, runtime::Handle, sync::broadcast, task::spawn_blocking};
@@ -18,7 +18,7 @@ use crate::replica::Follower;
 /// A request to a replica, in the same JSON format as requests to a gateway.
 #[derive(Deserialize)]
 #[serde(tag = "verb", rename_all = "snake_case")]
-pub(crate) enum Asked {
+pub(crate) enum ReplicaRequest {
     Second,
     SecondCode,
     TakeOver,
@@ -29,36 +29,36 @@ pub(crate) enum Asked {
 
 pub(crate) struct Operations(pub(crate) Arc<Follower>);
 
-impl Desk for Operations {
-    type Request = Asked;
+impl ControlHandler for Operations {
+    type Request = ReplicaRequest;
     type Event = ();
     const PROGRAM: &'static str = "gateway";
 
-    fn watches(_: &Asked) -> bool {
+    fn watches(_: &ReplicaRequest) -> bool {
         false
     }
 
-    fn subscribe(&self, _: &Asked) -> broadcast::Receiver<()> {
+    fn subscribe(&self, _: &ReplicaRequest) -> broadcast::Receiver<()> {
         broadcast::channel(1).1
     }
 
-    async fn carry_out(&self, asked: Asked, caller: &UCred) -> Result<Value, Stop> {
+    async fn carry_out(&self, asked: ReplicaRequest, caller: &UCred) -> Result<Value, ExitError> {
         let follower = Arc::clone(&self.0);
         match asked {
-            Asked::Second => Ok(json!(follower.view())),
-            Asked::SecondCode => Ok(json!(follower.new_code())),
-            Asked::TakeOver => {
+            ReplicaRequest::Second => Ok(json!(follower.view())),
+            ReplicaRequest::SecondCode => Ok(json!(follower.new_code())),
+            ReplicaRequest::TakeOver => {
                 let (by, runtime) = (Actor::process(caller), Handle::current());
                 Ok(json!(spawn_blocking(move || follower.take_over(by, &runtime)).await.map_err(failed)??))
             }
-            Asked::Stop => {
+            ReplicaRequest::Stop => {
                 follower.ends.notify_one();
                 Ok(Value::Null)
             }
-            Asked::OfAGateway => {
+            ReplicaRequest::OfAGateway => {
                 let view = follower.view();
                 let stands = match view.state {
-                    SecondState::Waiting => view.said(),
+                    ReplicaState::Waiting => view.said(),
                     _ => format!(
                         "it is {}. Use the primary; if the primary has failed, run here: gateway take-over",
                         view.said()

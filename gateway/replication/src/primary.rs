@@ -8,12 +8,12 @@ use std::{
 };
 
 use gateway_model::{
-    journal::{JournalEvent, SecondStep},
-    view::SecondState,
+    journal::{JournalEvent, ReplicaStep},
+    view::ReplicaState,
 };
 use gateway_store::{
     StoreError,
-    mirror::{Mirror, Step},
+    mirror::{Mirror, SyncState},
     partners::{Partner, Role},
 };
 use gateway_ward::{Ward, health::ReplicaStatus};
@@ -26,18 +26,18 @@ use tokio::{
 
 use crate::{
     feed::Feed,
-    folder::Inherited,
-    message::{Ended, Equipment},
+    folder::InheritedSettings,
+    message::{LinkEnd, LocalFeature},
     superseded::refuse_former,
-    wire::{Met, Wire},
+    wire::{Authenticated, Wire},
 };
 
-const DIAL: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay before reconnecting to an unreachable replica.
-const AGAIN: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// The primary's settings and locally configured features, which it sends to the replica.
-pub(crate) type Setup = (Inherited, Vec<Equipment>);
+pub(crate) type Setup = (InheritedSettings, Vec<LocalFeature>);
 
 /// The primary's control over its link to the replica. The link's status is reported to the ward.
 #[derive(Debug, Default)]
@@ -54,14 +54,14 @@ pub struct Primary {
 
 impl Primary {
     /// Connects to this replica from now on, and resets the status.
-    pub(crate) fn want(&self, ward: &Ward, second: Option<Arc<Partner>>) {
+    pub(crate) fn set_replica(&self, ward: &Ward, second: Option<Arc<Partner>>) {
         let address = second.as_ref().map(|second| second.address.clone());
         *ward.replica_status() = ReplicaStatus { address, ..ReplicaStatus::default() };
         self.wanted.send_replace(second);
     }
 
     /// Disconnects from the replica. Replication resumes only after the guard is dropped and a replica is set again.
-    pub(crate) async fn hang_up(
+    pub(crate) async fn disconnect(
         &self,
         ward: &Ward,
     ) -> (Option<Arc<Partner>>, tokio::sync::MutexGuard<'_, ()>) {
@@ -76,8 +76,8 @@ fn report_sync(ward: &Ward, is_in_step: bool) {
     if status.reported_in_sync.replace(is_in_step) != Some(is_in_step) {
         let reason = status.trouble.clone().unwrap_or_else(|| "it did not respond in time".into());
         drop(status);
-        let step = if is_in_step { SecondStep::InStep {} } else { SecondStep::Behind { reason } };
-        ward.happened(JournalEvent::Second { step });
+        let step = if is_in_step { ReplicaStep::InStep {} } else { ReplicaStep::Behind { reason } };
+        ward.log_event(JournalEvent::Second { step });
     }
 }
 
@@ -86,20 +86,20 @@ fn report_sync(ward: &Ward, is_in_step: bool) {
 ///
 /// # Errors
 /// If the store fails.
-pub async fn keep(
+pub async fn start_replication(
     ward: &Arc<Ward>,
     primary: &Arc<Primary>,
-    own: (Inherited, Vec<Equipment>),
+    own: (InheritedSettings, Vec<LocalFeature>),
 ) -> Result<Boxed<'static, ()>, StoreError> {
     let read = ward.store().read(|view| Ok((view.partner(Role::Second)?, view.partner(Role::Former)?)));
     let (second, former) = read.await?;
     let has_second = second.is_some();
-    primary.want(ward, second.map(Arc::new));
+    primary.set_replica(ward, second.map(Arc::new));
     let (own, ward, link) = (Arc::new(own), Arc::clone(ward), Arc::clone(primary));
     let mut kept: Boxed<'static, ()> = Box::pin(async move {
         tokio::join!(
-            keep_calling(&ward, &link, &own),
-            keep_telling(&ward),
+            maintain_connection(&ward, &link, &own),
+            report_sync_changes(&ward),
             refuse_former(&ward, &link, former)
         );
     });
@@ -112,84 +112,85 @@ pub async fn keep(
     Ok(kept)
 }
 
-async fn keep_telling(ward: &Ward) {
+async fn report_sync_changes(ward: &Ward) {
     let mut standing = ward.store().mirror().watch();
     for is_in_step in [true, false].into_iter().cycle() {
-        standing.wait_for(|now| (now.step == Step::Together) == is_in_step).await.map(drop).ok();
-        if let Some(SecondState::InStep | SecondState::Behind) = ward.second_view().map(|view| view.state) {
+        standing.wait_for(|now| (now.step == SyncState::Together) == is_in_step).await.map(drop).ok();
+        if let Some(ReplicaState::InStep | ReplicaState::Behind) = ward.replica_view().map(|view| view.state)
+        {
             report_sync(ward, is_in_step);
         }
     }
 }
 
 /// Guard that stops commits from waiting for the replica when the connection loop exits.
-struct Calling<'a>(&'a Mirror);
+struct ReleaseCommits<'a>(&'a Mirror);
 
-impl Drop for Calling<'_> {
+impl Drop for ReleaseCommits<'_> {
     fn drop(&mut self) {
-        self.0.go(Step::Alone);
+        self.0.set_sync_state(SyncState::Alone);
     }
 }
 
-async fn keep_calling(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc<Setup>) {
+async fn maintain_connection(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc<Setup>) {
     let mirror = ward.store().mirror();
     let mut wanted = primary.wanted.subscribe();
     loop {
         wanted.wait_for(Option::is_some).await.map(drop).ok();
         let _turn = primary.turn.lock().await;
         let Some(partner) = wanted.borrow_and_update().clone() else { continue };
-        let _calling = Calling(mirror);
+        let _calling = ReleaseCommits(mirror);
         while !wanted.has_changed().unwrap_or(true) {
             if ward.failover().replaced_since().is_some() {
-                mirror.go(Step::Refused);
+                mirror.set_sync_state(SyncState::Refused);
             } else {
-                if mirror.step() == Step::Refused {
-                    mirror.go(Step::Alone);
+                if mirror.sync_state() == SyncState::Refused {
+                    mirror.set_sync_state(SyncState::Alone);
                 }
                 let before = ward.replica_status().whole_until;
-                let ended = Box::pin(call(ward, primary, &partner, own, wanted.clone())).await;
+                let ended = Box::pin(run_connection(ward, primary, &partner, own, wanted.clone())).await;
                 if wanted.has_changed().unwrap_or(true) {
                     break;
                 }
                 // A healthy connection may have dropped because this machine was suspended. Pending commits keep
                 // waiting through one reconnect.
                 let has_worked =
-                    mirror.step() == Step::Together && ward.replica_status().whole_until != before;
-                if has_worked && matches!(ended, Ended::Trouble(_)) {
+                    mirror.sync_state() == SyncState::Together && ward.replica_status().whole_until != before;
+                if has_worked && matches!(ended, LinkEnd::Trouble(_)) {
                     continue;
                 }
-                hear(ward, ended).await;
+                handle_disconnect(ward, ended).await;
             }
             primary.asked.notify_one();
-            timeout(AGAIN, wanted.clone().changed()).await.ok();
+            timeout(RECONNECT_DELAY, wanted.clone().changed()).await.ok();
         }
     }
 }
 
-async fn hear(ward: &Ward, ended: Ended) {
+async fn handle_disconnect(ward: &Ward, ended: LinkEnd) {
     let trouble = match ended {
-        Ended::Lives(began) if began > ward.failover().own_life() => {
-            ward.store().mirror().go(Step::Refused);
+        LinkEnd::Lives(began) if began > ward.failover().own_incarnation() => {
+            ward.store().mirror().set_sync_state(SyncState::Refused);
             return ward.failover().yield_to(began).await;
         }
-        Ended::Lives(_) => {
+        LinkEnd::Lives(_) => {
             "it is a superseded primary; set it up again as a replica: gateway second follow".into()
         }
-        Ended::HoldOn => "it started a failover and has not reported the result".into(),
-        Ended::Trouble(trouble) => trouble,
+        LinkEnd::HoldOn => "it started a failover and has not reported the result".into(),
+        LinkEnd::Trouble(trouble) => trouble,
     };
     {
         let mut seen = ward.replica_status();
         (seen.trouble, seen.copying) = (Some(trouble), None);
     }
-    ward.store().mirror().go(Step::Alone);
+    ward.store().mirror().set_sync_state(SyncState::Alone);
     report_sync(ward, false);
 }
 
 /// Guard that shuts down the socket, which ends the thread blocked on it.
-struct HangUp(TcpStream, Arc<Mirror>);
+struct SocketGuard(TcpStream, Arc<Mirror>);
 
-impl Drop for HangUp {
+impl Drop for SocketGuard {
     fn drop(&mut self) {
         self.0.shutdown(Shutdown::Both).ok();
         self.1.wake();
@@ -197,28 +198,29 @@ impl Drop for HangUp {
 }
 
 pub(crate) async fn dial(address: &str) -> std::io::Result<TcpStream> {
-    let dialled = timeout(DIAL, tokio::net::TcpStream::connect(address)).await;
+    let dialled = timeout(CONNECT_TIMEOUT, tokio::net::TcpStream::connect(address)).await;
     dialled.map_err(|_| ErrorKind::TimedOut)??.into_std()
 }
 
 /// Runs one replication connection until it ends or the configured replica changes.
-async fn call(
+async fn run_connection(
     ward: &Arc<Ward>,
     primary: &Arc<Primary>,
     partner: &Arc<Partner>,
     own: &Arc<Setup>,
     mut wanted: watch::Receiver<Option<Arc<Partner>>>,
-) -> Ended {
+) -> LinkEnd {
     let (socket, same) =
         match dial(&partner.address).await.and_then(|socket| Ok((socket.try_clone()?, socket))) {
             Ok(both) => both,
             Err(error) => return error.into(),
         };
-    let hang_up = HangUp(same, Arc::clone(ward.store().mirror()));
+    let hang_up = SocketGuard(same, Arc::clone(ward.store().mirror()));
     let (ward, partner, own) = (Arc::clone(ward), Arc::clone(partner), Arc::clone(own));
     let primary = Arc::clone(primary);
     let mut feeding = spawn_blocking(move || {
-        let Met { wire, .. } = Wire::call(socket, &ward.identity().doctor, partner.secret.expose(), false)?;
+        let Authenticated { wire, .. } =
+            Wire::connect(socket, &ward.identity().doctor, partner.secret.expose(), false)?;
         Ok(Feed::new(wire, &ward).run(&own, &primary.asked))
     });
     let ended = tokio::select! {
@@ -228,5 +230,5 @@ async fn call(
             feeding.await
         }
     };
-    ended.map_or_else(|error| Ended::said(error.to_string()), |(Ok(ended) | Err(ended))| ended)
+    ended.map_or_else(|error| LinkEnd::failure(error.to_string()), |(Ok(ended) | Err(ended))| ended)
 }

@@ -15,7 +15,7 @@ use gateway_model::{
     exit::{configuration, failed, unavailable},
     journal::JournalEvent,
     settings::DATABASE,
-    view::{SecondState, SecondView},
+    view::{ReplicaState, ReplicaView},
 };
 use gateway_store::{
     Store, StoreError, keyfile,
@@ -24,7 +24,7 @@ use gateway_store::{
 };
 use host::{
     Boxed, Clock, control::ControlSocket, datadir::DataDir, entropy::system_rng, events::EventLines,
-    exit::Stop, lock, signals::Signals,
+    exit::ExitError, lock, signals::Signals,
 };
 use protocol::{
     id::DoctorId,
@@ -36,20 +36,20 @@ use serde_json::json;
 use tokio::{net::TcpListener, runtime::Handle, sync::Notify, task::spawn_blocking};
 
 use crate::{
-    folder::Follows,
+    folder::ReplicaRecord,
     follow,
-    message::{Ended, Equipment},
+    message::{LinkEnd, LocalFeature},
     operations::Operations,
     wire,
-    wire::Known,
+    wire::SharedCredential,
 };
 
 const CODE_LIFETIME: Duration = Duration::from_secs(600);
 const GUESSES: u8 = 3;
 /// The primary is reported as unresponsive after this long without a message.
-const SILENT: Duration = Duration::from_secs(3);
+const PRIMARY_SILENCE: Duration = Duration::from_secs(3);
 /// Interval for polling status changes, and the grace period for sending the last response at shutdown.
-const MOMENT: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The part of the configuration that a replica needs.
 #[derive(Clone, Copy)]
@@ -59,7 +59,7 @@ pub struct ReplicaConfig<'a> {
     pub data_dir: &'a Path,
     pub secret: Option<&'a keyfile::Password>,
     /// Lists the locally configured features. Called once the key file exists, because key protection is one of them.
-    pub equipment: &'a (dyn Fn() -> Vec<Equipment> + Sync),
+    pub equipment: &'a (dyn Fn() -> Vec<LocalFeature> + Sync),
 }
 
 /// A replica that is ready to accept the primary's connection.
@@ -75,20 +75,20 @@ pub struct ReplicaServer {
 pub(crate) struct Follower {
     pub(crate) doctor: DoctorId,
     pub(crate) folder: PathBuf,
-    pub(crate) has: Vec<Equipment>,
+    pub(crate) has: Vec<LocalFeature>,
     pub(crate) clock: Clock,
     key: Secret<purpose::DatabaseKey>,
     /// Lock order: acquire this before `seen`.
-    holding: Mutex<Holding>,
+    holding: Mutex<WriteState>,
     /// Signalled when a failover finishes, successfully or not.
     settles: Condvar,
-    seen: Mutex<Seen>,
+    seen: Mutex<LinkState>,
     pub(crate) ends: Notify,
 }
 
 /// Decides which connection, or a failover, may write to the replica's data directory.
 #[derive(Debug, Default)]
-pub(crate) struct Holding {
+pub(crate) struct WriteState {
     pub(crate) turn: u64,
     pub(crate) replica: Option<Replica>,
     /// Start of the new incarnation, once this replica has been promoted to primary.
@@ -98,8 +98,8 @@ pub(crate) struct Holding {
 }
 
 #[derive(Debug)]
-pub(crate) struct Seen {
-    pub(crate) follows: Follows,
+pub(crate) struct LinkState {
+    pub(crate) follows: ReplicaRecord,
     pub(crate) is_connected: bool,
     pub(crate) heard: Monotonic,
     secret: Option<Secret<purpose::PartnerKey>>,
@@ -121,23 +121,23 @@ pub struct Failover {
     pub lost_files: usize,
 }
 
-impl Holding {
-    pub(crate) fn is_open(&self) -> Result<(), Ended> {
+impl WriteState {
+    pub(crate) fn ensure_open(&self) -> Result<(), LinkEnd> {
         match self.life {
-            Some(began) => Err(Ended::Lives(began)),
-            None if self.is_taking_over => Err(Ended::HoldOn),
-            None if self.is_closed => Err(Ended::said("it is shutting down")),
+            Some(began) => Err(LinkEnd::Lives(began)),
+            None if self.is_taking_over => Err(LinkEnd::HoldOn),
+            None if self.is_closed => Err(LinkEnd::failure("it is shutting down")),
             None => Ok(()),
         }
     }
 }
 
-impl Seen {
-    pub(crate) fn is_paired(&mut self, secret: Secret<purpose::PartnerKey>) {
+impl LinkState {
+    pub(crate) fn mark_paired(&mut self, secret: Secret<purpose::PartnerKey>) {
         (self.secret, self.code, self.follows.is_dismissed) = (Some(secret), None, false);
     }
 
-    pub(crate) fn is_called(&mut self, first_has: Vec<Equipment>) {
+    pub(crate) fn mark_connected(&mut self, first_has: Vec<LocalFeature>) {
         let follows = &mut self.follows;
         (follows.first_has, follows.is_dismissed, follows.was_waited_for) = (first_has, false, false);
         self.is_connected = true;
@@ -150,11 +150,11 @@ impl ReplicaServer {
     ///
     /// # Errors
     /// If the directory, database or sockets cannot be opened.
-    pub fn start(config: ReplicaConfig<'_>, clock: Clock) -> Boxed<'_, Result<Option<Self>, Stop>> {
+    pub fn start(config: ReplicaConfig<'_>, clock: Clock) -> Boxed<'_, Result<Option<Self>, ExitError>> {
         Box::pin(async move {
             let data_dir = DataDir::open(config.data_dir)?;
             let (folder, database) = (data_dir.path(), data_dir.path().join(DATABASE));
-            let mut follows = Follows::of(folder)?;
+            let mut follows = ReplicaRecord::of(folder)?;
             let key = keyfile::unlock(&data_dir, config.secret)?.key;
             if !database.exists() {
                 data_dir.write(DATABASE, b"")?;
@@ -164,7 +164,7 @@ impl ReplicaServer {
                     .tables(|ledger| Ok((ledger.partner(Role::Second)?, ledger.partner(Role::Former)?)))
             });
             let secret = match partners.map_err(configuration)? {
-                (None, Some(_)) => return Follows::end(folder).map(|()| None),
+                (None, Some(_)) => return ReplicaRecord::end(folder).map(|()| None),
                 (own, _) => own.map(|own| own.secret),
             };
             let listener = TcpListener::bind(follows.listen).await.map_err(|error| {
@@ -179,7 +179,7 @@ impl ReplicaServer {
             if let Err(error) = control.announce("gateway", config.id.as_str()) {
                 tracing::warn!("commands can find this replica only by its data directory: {error}");
             }
-            let seen = Seen { follows, is_connected: false, heard: Monotonic(0), secret, code: None };
+            let seen = LinkState { follows, is_connected: false, heard: Monotonic(0), secret, code: None };
             let follower = Arc::new(Follower {
                 doctor: config.id.clone(),
                 folder: folder.to_owned(),
@@ -191,7 +191,7 @@ impl ReplicaServer {
                 seen: Mutex::new(seen),
                 ends: Notify::new(),
             });
-            follower.note(&follower.holding());
+            follower.save_state(&follower.write_state());
             Ok(Some(Self { follower, listener, control, data_dir }))
         })
     }
@@ -200,7 +200,7 @@ impl ReplicaServer {
     ///
     /// # Errors
     /// If signal handlers cannot be installed.
-    pub fn run(self, lines: &EventLines) -> Boxed<'_, Result<bool, Stop>> {
+    pub fn run(self, lines: &EventLines) -> Boxed<'_, Result<bool, ExitError>> {
         Box::pin(async move {
             let Self { follower, listener, control, data_dir } = self;
             let mut signals = Signals::listen(false).map_err(failed)?;
@@ -208,23 +208,24 @@ impl ReplicaServer {
             let calls = wire::listen(listener, Arc::new(move |socket| follow::serve(&serving, socket)));
             let verbs = control.serve(Arc::new(Operations(Arc::clone(&follower))));
             {
-                let mut serving = pin!(async { tokio::join!(calls, verbs, follower.keep_telling(lines)) });
+                let mut serving =
+                    pin!(async { tokio::join!(calls, verbs, follower.emit_status_changes(lines)) });
                 tokio::select! {
                     _ = &mut serving => {}
                     () = signals.next() => {}
-                    () = follower.ends.notified() => drop(tokio::time::timeout(MOMENT, serving).await),
+                    () = follower.ends.notified() => drop(tokio::time::timeout(POLL_INTERVAL, serving).await),
                 }
             }
             // Close the database before the process exits or reopens it as the primary.
             let closed = spawn_blocking(move || {
                 let mut holding = follower.settled();
-                follower.note(&holding);
+                follower.save_state(&holding);
                 (holding.replica, holding.is_closed) = (None, true);
                 holding.life.is_some()
             });
             let is_gateway = closed.await.map_err(failed)?;
             if is_gateway {
-                Follows::end(data_dir.path())?;
+                ReplicaRecord::end(data_dir.path())?;
             }
             Ok(is_gateway)
         })
@@ -232,18 +233,18 @@ impl ReplicaServer {
 }
 
 impl Follower {
-    pub(crate) fn holding(&self) -> MutexGuard<'_, Holding> {
+    pub(crate) fn write_state(&self) -> MutexGuard<'_, WriteState> {
         lock(&self.holding)
     }
 
     /// Locks the write state after waiting for any failover in progress.
-    pub(crate) fn settled(&self) -> MutexGuard<'_, Holding> {
+    pub(crate) fn settled(&self) -> MutexGuard<'_, WriteState> {
         self.settles
-            .wait_while(self.holding(), |holding| holding.is_taking_over)
+            .wait_while(self.write_state(), |holding| holding.is_taking_over)
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn seen(&self) -> MutexGuard<'_, Seen> {
+    pub(crate) fn link_state(&self) -> MutexGuard<'_, LinkState> {
         lock(&self.seen)
     }
 
@@ -252,10 +253,10 @@ impl Follower {
     }
 
     /// Saves the replication state, unless the replica has been promoted, is failing over or is closed.
-    pub(crate) fn note(&self, holding: &Holding) {
-        let follows = self.seen().follows.clone();
-        if holding.is_open().is_ok()
-            && let Err(error) = follows.keep(&self.folder)
+    pub(crate) fn save_state(&self, holding: &WriteState) {
+        let follows = self.link_state().follows.clone();
+        if holding.ensure_open().is_ok()
+            && let Err(error) = follows.save(&self.folder)
         {
             tracing::warn!(%error, "cannot save the replication progress");
         }
@@ -265,14 +266,14 @@ impl Follower {
     pub(crate) fn new_code(&self) -> String {
         let code = PairingCode::generate(&mut system_rng());
         let shown = code.to_string();
-        self.seen().code = Some((code, self.clock.now().mono + CODE_LIFETIME, GUESSES));
+        self.link_state().code = Some((code, self.clock.now().mono + CODE_LIFETIME, GUESSES));
         shown
     }
 
     /// Returns the code or secret that a peer must prove, and the attempts remaining. Each request for the code uses
     /// one attempt.
-    pub(crate) fn known(&self, by_code: bool) -> Option<(Known, u8)> {
-        let mut seen = self.seen();
+    pub(crate) fn credential(&self, by_code: bool) -> Option<(SharedCredential, u8)> {
+        let mut seen = self.link_state();
         if !by_code {
             return seen.secret.as_ref().map(|secret| (secret.expose().to_vec().into(), 0));
         }
@@ -281,32 +282,34 @@ impl Follower {
         Some((code.to_string().into_bytes().into(), *guesses))
     }
 
-    pub(crate) fn view(&self) -> SecondView {
+    pub(crate) fn view(&self) -> ReplicaView {
         let is_at_work = self.holding.try_lock().is_err();
-        let seen = self.seen();
+        let seen = self.link_state();
         // Silence also counts from process start, because a running primary reconnects within the timeout.
-        let is_silent = !is_at_work && self.clock.now().mono.since(seen.heard) >= SILENT;
+        let is_silent = !is_at_work && self.clock.now().mono.since(seen.heard) >= PRIMARY_SILENCE;
         let state = match &seen.follows {
-            _ if seen.secret.is_none() => SecondState::Waiting,
-            Follows { is_dismissed: true, .. } => SecondState::Removed,
-            Follows { was_waited_for: true, .. } if seen.is_connected && !is_silent => SecondState::InStep,
-            _ => SecondState::Behind,
+            _ if seen.secret.is_none() => ReplicaState::Waiting,
+            ReplicaRecord { is_dismissed: true, .. } => ReplicaState::Removed,
+            ReplicaRecord { was_waited_for: true, .. } if seen.is_connected && !is_silent => {
+                ReplicaState::InStep
+            }
+            _ => ReplicaState::Behind,
         };
-        SecondView {
+        ReplicaView {
             is_this_machine: true,
             address: seen.follows.listen.to_string(),
             state,
             whole_until: seen.follows.whole_until.map(rfc3339),
-            trouble: (state == SecondState::Behind && is_silent)
+            trouble: (state == ReplicaState::Behind && is_silent)
                 .then(|| "the primary is not responding".into()),
             copying: None,
-            lacks: Equipment::lacking(&seen.follows.first_has, &self.has),
+            lacks: LocalFeature::lacking(&seen.follows.first_has, &self.has),
             data_dir: Some(self.folder.display().to_string()),
         }
     }
 
     /// Emits an event line whenever the replication status changes. Never returns.
-    async fn keep_telling(&self, lines: &EventLines) {
+    async fn emit_status_changes(&self, lines: &EventLines) {
         let mut told = None;
         loop {
             let view = self.view();
@@ -314,17 +317,19 @@ impl Follower {
             if std::mem::replace(&mut told, now) != now {
                 lines.emit(&json!({ "event": "following", "second": view }));
             }
-            tokio::time::sleep(MOMENT).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Promotes this replica to primary. The old primary is asked to wait, then notified that it is superseded.
-    pub(crate) fn take_over(&self, by: Actor, runtime: &Handle) -> Result<Failover, Stop> {
-        let mut holding = self.holding();
-        holding.is_open().map_err(|_| failed("the replica is already failing over or is shutting down"))?;
-        let read = self
-            .replica()
-            .and_then(|copy| copy.tables(|tables| Ok((tables.past()?, tables.lacking_samples()?))));
+    pub(crate) fn take_over(&self, by: Actor, runtime: &Handle) -> Result<Failover, ExitError> {
+        let mut holding = self.write_state();
+        holding
+            .ensure_open()
+            .map_err(|_| failed("the replica is already failing over or is shutting down"))?;
+        let read = self.replica().and_then(|copy| {
+            copy.tables(|tables| Ok((tables.history_position()?, tables.missing_sample_files()?)))
+        });
         let (Some(_), lost_files) = read.map_err(failed)? else {
             let said = "this replica has no complete copy yet and cannot take over; to restore a backup instead: gateway restore DIR";
             return Err(failed(said).coded("no_copy"));
@@ -334,26 +339,31 @@ impl Follower {
         holding.is_taking_over = true;
         drop(holding);
         drop(replica);
-        let follows = self.seen().follows.clone();
-        let began = self.begin_life(&follows, by, runtime);
-        let mut holding = self.holding();
+        let follows = self.link_state().follows.clone();
+        let began = self.begin_incarnation(&follows, by, runtime);
+        let mut holding = self.write_state();
         (holding.life, holding.is_taking_over) = (began.as_ref().ok().copied(), false);
         self.settles.notify_all();
         let since = rfc3339(began.map_err(failed)?);
         self.ends.notify_one();
-        let SecondView { whole_until, lacks, .. } = self.view();
+        let ReplicaView { whole_until, lacks, .. } = self.view();
         Ok(Failover { since, whole_until, was_in_step: follows.was_waited_for, lacks, lost_files })
     }
 
-    fn begin_life(&self, follows: &Follows, by: Actor, runtime: &Handle) -> Result<UnixMillis, StoreError> {
-        let Follows { listen, whole_until, .. } = *follows;
+    fn begin_incarnation(
+        &self,
+        follows: &ReplicaRecord,
+        by: Actor,
+        runtime: &Handle,
+    ) -> Result<UnixMillis, StoreError> {
+        let ReplicaRecord { listen, whole_until, .. } = *follows;
         // New sequence numbers derive from this time, so it must not be earlier than the old primary's clock.
         let now = self.clock.now().wall.max(whole_until.unwrap_or(UnixMillis(0)));
         let store = Store::open(&self.folder.join(DATABASE), &self.key, &self.doctor)?;
         let begun = store.write(move |ledger| {
             if let Some(Partner { secret, .. }) = ledger.partner(Role::Second)? {
-                ledger.keep_partner(Role::Former, &Partner { address: listen.to_string(), secret })?;
-                ledger.forget_partner(Role::Second)?;
+                ledger.save_partner(Role::Former, &Partner { address: listen.to_string(), secret })?;
+                ledger.delete_partner(Role::Second)?;
             }
             if let Some(mut backup) = ledger.backup()? {
                 // The backup disk is attached to the old primary.

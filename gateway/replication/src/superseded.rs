@@ -10,7 +10,7 @@ use crate::{
     message::{FromPrimary, FromReplica},
     primary::Primary,
     wire,
-    wire::{Met, Wire},
+    wire::{Authenticated, Wire},
 };
 
 /// Responds to the superseded primary with this gateway's incarnation, and yields if the peer has a later one. Never
@@ -20,11 +20,11 @@ pub(crate) async fn refuse_former(ward: &Arc<Ward>, primary: &Primary, former: O
         let (answering, runtime) = (Arc::clone(ward), Handle::current());
         let answer = move |socket| {
             let known = |by_code: bool| (!by_code).then(|| (secret.expose().to_vec().into(), 0));
-            let Met { mut wire, .. } = Wire::answer(socket, &answering.identity().doctor, &known)?;
+            let Authenticated { mut wire, .. } = Wire::accept(socket, &answering.identity().doctor, &known)?;
             if let FromPrimary::Hello { life, .. } = wire.receive()?.0 {
                 runtime.block_on(answering.failover().yield_to(life));
             }
-            wire.send(&FromReplica::Lives(answering.failover().own_life()), &[])
+            wire.send(&FromReplica::Lives(answering.failover().own_incarnation()), &[])
         };
         let listening = async {
             // A busy port must not stop the ward. The old primary also finds out from clients that it is superseded.

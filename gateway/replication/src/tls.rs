@@ -25,17 +25,17 @@ fn general(error: impl std::fmt::Display) -> Error {
     Error::General(error.to_string())
 }
 
-pub(crate) fn calling() -> Result<Connection, Error> {
+pub(crate) fn client() -> Result<Connection, Error> {
     let config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(ProvedLater))
+        .with_custom_certificate_verifier(Arc::new(DeferredVerifier))
         .with_no_client_auth();
     Ok(ClientConnection::new(Arc::new(config), ServerName::try_from(NAME).map_err(general)?)?.into())
 }
 
 /// Creates the server side of a TLS connection, with a single-use key.
-pub(crate) fn called() -> Result<Connection, Error> {
+pub(crate) fn server() -> Result<Connection, Error> {
     let key = KeyPair::generate_for(&PKCS_ED25519).map_err(general)?;
     let certificate = CertificateParams::new([NAME.to_owned()]).and_then(|named| named.self_signed(&key));
     let chain = vec![certificate.map_err(general)?.into()];
@@ -48,9 +48,9 @@ pub(crate) fn called() -> Result<Connection, Error> {
 }
 
 #[derive(Debug)]
-struct ProvedLater;
+struct DeferredVerifier;
 
-impl ServerCertVerifier for ProvedLater {
+impl ServerCertVerifier for DeferredVerifier {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

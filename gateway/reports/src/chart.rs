@@ -25,14 +25,14 @@ use protocol::time::UnixMillis;
 /// Horizontal position of a panel's title, in pixels.
 const LABEL: i32 = 52;
 /// Minimum panel height, in pixels, at which the title gets its own row above the plot.
-const ROOMY: u32 = 56;
+const TITLE_ROW_MIN_HEIGHT: u32 = 56;
 /// Candidate intervals between time-axis ticks, in minutes. The smallest that fits is used.
 const STEPS: [u32; 11] = [1, 5, 15, 30, 60, 180, 360, 720, 1_440, 10_080, 43_200];
 /// Format for a time of day.
 const CLOCK: &str = "%H:%M";
 
 /// How a vital sign is drawn.
-struct Look {
+struct SignStyle {
     /// The vital sign's name in the trend data.
     sign: &'static str,
     label: &'static str,
@@ -42,18 +42,18 @@ struct Look {
     colours: [RGBColor; 2],
 }
 
-impl Look {
+impl SignStyle {
     const fn new(sign: &'static str, label: &'static str, span: f32, colours: [RGBColor; 2]) -> Self {
         Self { sign, label, span, colours }
     }
 }
 
-const LOOKS: [Look; 5] = [
-    Look::new("heart rate", "HR /min", 40.0, [RGBColor(76, 217, 100), RGBColor(21, 115, 43)]),
-    Look::new("SpO2", "SpO2 %", 10.0, [RGBColor(90, 200, 250), RGBColor(0, 98, 148)]),
-    Look::new("respiration", "RESP /min", 15.0, [RGBColor(255, 214, 10), RGBColor(128, 92, 0)]),
-    Look::new("body temperature", "TEMP °C", 2.0, [RGBColor(230, 230, 235), RGBColor(70, 70, 80)]),
-    Look::new("systolic pressure", "SYS mmHg", 40.0, [RGBColor(255, 255, 255), RGBColor(28, 33, 40)]),
+const SIGN_STYLES: [SignStyle; 5] = [
+    SignStyle::new("heart rate", "HR /min", 40.0, [RGBColor(76, 217, 100), RGBColor(21, 115, 43)]),
+    SignStyle::new("SpO2", "SpO2 %", 10.0, [RGBColor(90, 200, 250), RGBColor(0, 98, 148)]),
+    SignStyle::new("respiration", "RESP /min", 15.0, [RGBColor(255, 214, 10), RGBColor(128, 92, 0)]),
+    SignStyle::new("body temperature", "TEMP °C", 2.0, [RGBColor(230, 230, 235), RGBColor(70, 70, 80)]),
+    SignStyle::new("systolic pressure", "SYS mmHg", 40.0, [RGBColor(255, 255, 255), RGBColor(28, 33, 40)]),
 ];
 
 /// Draws one panel per measured vital sign, leaving gaps where there is no data.
@@ -102,8 +102,8 @@ type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 impl Chart<'_> {
     fn draw(&self, panel: &Area<'_>) -> Result<(), Box<dyn Error>> {
         let Self { trend, sign, time, ticks: (ticks, form), light, .. } = self;
-        let look = LOOKS.iter().find(|look| look.sign == sign.name).ok_or("an unknown vital sign")?;
-        let Look { label: name, span, colours: [dark, bright], .. } = *look;
+        let look = SIGN_STYLES.iter().find(|look| look.sign == sign.name).ok_or("an unknown vital sign")?;
+        let SignStyle { label: name, span, colours: [dark, bright], .. } = *look;
         let colour = if *light { bright } else { dark };
         let text = if *light { RGBColor(60, 66, 74) } else { RGBColor(170, 178, 188) };
         let values = sign.points.iter().flatten();
@@ -114,10 +114,10 @@ impl Chart<'_> {
         let (from, to) = (time.start as f64, time.end as f64);
         let mut chart = ChartBuilder::on(panel)
             .margin(4)
-            .margin_top(if panel.dim_in_pixel().1 < ROOMY { 4 } else { 16 })
+            .margin_top(if panel.dim_in_pixel().1 < TITLE_ROW_MIN_HEIGHT { 4 } else { 16 })
             .x_label_area_size(if self.is_last { 20 } else { 6 })
             .y_label_area_size(40)
-            .build_cartesian_2d(Times { time: from..to, ticks }, (low - spare)..(high + spare))?;
+            .build_cartesian_2d(TimeAxis { time: from..to, ticks }, (low - spare)..(high + spare))?;
         let label = ("sans-serif", 12).into_font().color(&text);
         chart
             .configure_mesh()
@@ -126,8 +126,8 @@ impl Chart<'_> {
             .axis_style(text.mix(0.5))
             .label_style(label.clone())
             .x_labels(ticks.len())
-            .x_label_formatter(&|at| if self.is_last { said(*at, form) } else { String::new() })
-            .y_labels(if panel.dim_in_pixel().1 < 2 * ROOMY { 3 } else { 4 })
+            .x_label_formatter(&|at| if self.is_last { format_time(*at, form) } else { String::new() })
+            .y_labels(if panel.dim_in_pixel().1 < 2 * TITLE_ROW_MIN_HEIGHT { 3 } else { 4 })
             .y_label_formatter(&|value| {
                 if span < 5.0 { format!("{value:.1}") } else { format!("{value:.0}") }
             })
@@ -187,12 +187,12 @@ fn runs(trend: &TrendView, sign: &SignTrend) -> Vec<Vec<Point>> {
 }
 
 /// A time axis with ticks at round times.
-struct Times<'a> {
+struct TimeAxis<'a> {
     time: Range<f64>,
     ticks: &'a [f64],
 }
 
-impl Ranged for Times<'_> {
+impl Ranged for TimeAxis<'_> {
     type FormatOption = NoDefaultFormatting;
     type ValueType = f64;
 
@@ -211,9 +211,9 @@ impl Ranged for Times<'_> {
     }
 }
 
-impl ValueFormatter<f64> for Times<'_> {
+impl ValueFormatter<f64> for TimeAxis<'_> {
     fn format(at: &f64) -> String {
-        said(*at, CLOCK)
+        format_time(*at, CLOCK)
     }
 }
 
@@ -240,7 +240,7 @@ fn ticks(time: &Range<u64>, width: u32) -> (Vec<f64>, bool) {
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "a chart timestamp fits in an i64")]
-pub fn said(at: f64, form: &str) -> String {
+pub fn format_time(at: f64, form: &str) -> String {
     let at = Timestamp::from_millisecond(at as i64).map(|at| at.to_zoned(TimeZone::system()));
     at.map_or_else(|_| String::new(), |at| at.strftime(form).to_string())
 }

@@ -9,7 +9,7 @@ use protocol::{
 /// ECG batches that start further apart than this belong to separate recordings.
 const APART_MS: u64 = 30_000;
 /// Limit on the total ECG samples in an alarm's recordings, regardless of the rates and times a device reports.
-const MOST_SAMPLES: usize = 600_000;
+const MAX_SAMPLES: usize = 600_000;
 
 /// Reads the stored ECG of an alarm that began at `began`.
 pub fn read(stored: &[u8], began: UnixMillis) -> Option<EcgView> {
@@ -23,7 +23,7 @@ pub fn read(stored: &[u8], began: UnixMillis) -> Option<EcgView> {
         .collect();
     episodes.sort_by_key(|episode| episode.first().and_then(|batch| batch.taken.wall));
     let onset = batches.iter().any(is_strip).then_some(began);
-    let most = MOST_SAMPLES.checked_div(episodes.len())?;
+    let most = MAX_SAMPLES.checked_div(episodes.len())?;
     let mut recordings = episodes.into_iter().filter_map(|episode| join(episode, onset, most));
     let first = recordings.next()?;
     Some(EcgView { later: recordings.collect(), ..first })

@@ -16,7 +16,7 @@ use gateway_model::{
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use protocol::time::{Readable, UnixMillis};
 
-use self::text::Says;
+use self::text::Translator;
 use crate::chart;
 
 /// Size of a patient's trend chart in pixels.
@@ -27,7 +27,7 @@ const GAP: Duration = Duration::from_secs(600);
 /// Translates a trend's data source labels into `language`.
 pub fn translated(mut trend: TrendView, language: Language) -> TrendView {
     for origin in trend.signs.iter_mut().filter_map(|sign| sign.origin.as_mut()) {
-        *origin = Says { language }.origin(origin);
+        *origin = Translator { language }.origin(origin);
     }
     trend
 }
@@ -53,7 +53,7 @@ pub struct Bed {
 
 /// A patient who was discharged during the shift.
 #[expect(missing_debug_implementations, reason = "its content must not reach a log")]
-pub struct Left {
+pub struct DischargedPatient {
     pub person: PersonView,
     pub alarms: Vec<EpisodeView>,
     /// Whether the patient's last sample was simulated.
@@ -93,15 +93,17 @@ impl Style {
 /// Renders the handover as HTML. Emergencies are listed only if a patient in `beds` has not confirmed them.
 pub fn write(
     mut beds: Vec<Bed>,
-    left: &[Left],
+    left: &[DischargedPatient],
     emergencies: &[AlertReport],
     clinic: &str,
     shift: Range<UnixMillis>,
     language: Language,
     style: Style,
 ) -> String {
-    beds.sort_by_cached_key(|bed| (place(&bed.patient), gateway_model::bed::pieces(&bed.patient.id)));
-    let (says, until) = (Says { language }, shift.end);
+    beds.sort_by_cached_key(|bed| {
+        (room_order(&bed.patient), gateway_model::bed::natural_sort_key(&bed.patient.id))
+    });
+    let (says, until) = (Translator { language }, shift.end);
     let time = [shift.start, until].map(|end| time::exactly(&gateway_model::event::rfc3339(end))).join(" – ");
     let is_simulated = beds.iter().flat_map(|bed| &bed.patient.readings).any(|reading| reading.simulated)
         || left.iter().any(|left| left.is_simulated);
@@ -118,8 +120,8 @@ pub fn write(
                     @if !left.is_empty() {
                         section {
                             h2 { (says.t("handover.left")) }
-                            @for Left { person: PersonView { id, name, room, discharged, .. }, alarms, .. } in left {
-                                p { (says.who(id, name.as_deref(), room.as_deref())) ": " (says.moment(discharged.as_deref().unwrap_or_default(), until)) }
+                            @for DischargedPatient { person: PersonView { id, name, room, discharged, .. }, alarms, .. } in left {
+                                p { (says.patient_label(id, name.as_deref(), room.as_deref())) ": " (says.moment(discharged.as_deref().unwrap_or_default(), until)) }
                                 (table(alarms, "handover.dismissed", says, until))
                             }
                         }
@@ -132,14 +134,14 @@ pub fn write(
 }
 
 /// Sort key that orders patients numerically by room, so that 9 comes before 10.
-fn place(patient: &PatientView) -> (bool, u32, String, String) {
+fn room_order(patient: &PatientView) -> (bool, u32, String, String) {
     let room = patient.room.clone().unwrap_or_default();
     let digits: String =
         room.chars().skip_while(|c| !c.is_ascii_digit()).take_while(char::is_ascii_digit).collect();
     (room.is_empty(), digits.parse().unwrap_or_default(), room, patient.name.clone().unwrap_or_default())
 }
 
-fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
+fn section(bed: &Bed, says: Translator, until: UnixMillis) -> Markup {
     let Bed { patient, notes, phone, limits, observed, is_observed_cut, since, trend, alarms, unread } = bed;
     let now = gateway_model::bed::Bed::new(patient, Duration::ZERO);
     let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
@@ -161,11 +163,11 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
     };
     html! {
         section {
-            h2 { (says.who(&patient.id, patient.name.as_deref(), patient.room.as_deref())) }
+            h2 { (says.patient_label(&patient.id, patient.name.as_deref(), patient.room.as_deref())) }
             @if let (None, Some(phone)) = (&patient.room, phone) { p { (says.t("person.phone")) " " (phone) } }
             @if now.wants_name() { p { (says.t("nameless")) } }
             @if let Some(origin) = now.origin() {
-                p { (says.t(if now.is_of_hospital() { "device" } else { "old.device" })) ": " (says.origin(origin)) ". " @if now.has_only_temperature() { (says.t("only_temperature")) } }
+                p { (says.t(if now.has_mqtt_monitor() { "device" } else { "old.device" })) ": " (says.origin(origin)) ". " @if now.has_only_temperature() { (says.t("only_temperature")) } }
             }
             @if let Some(numbers) = says.numbers(&now, until) { p { (numbers) } }
             @for note in says.monitoring(&now, until) { p { (note) } }
@@ -173,7 +175,7 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
                 p.urgent[patient.needs.iter().any(is_score)] { (says.score(score, until)) }
             }
             @for need in patient.needs.iter().filter(|need| !is_score(need)) {
-                p class="urgent" { (says.need(need, until)) }
+                p class="urgent" { (says.open_alarm(need, until)) }
             }
             @if let Some(since) = &patient.question_since { p class="urgent" { (says.with_time("question.since", since, until)) } }
             @if let Some(score) = now.anomaly() { p { (says.t("anomaly")) " " (score) ". " (says.t("anomaly.about")) } }
@@ -196,17 +198,17 @@ fn section(bed: &Bed, says: Says, until: UnixMillis) -> Markup {
 }
 
 /// Renders an emergency broadcast with the patients who have not confirmed it, in bed order. Empty if all have.
-fn emergency(report: &AlertReport, beds: &[Bed], says: Says, until: UnixMillis) -> Markup {
+fn emergency(report: &AlertReport, beds: &[Bed], says: Translator, until: UnixMillis) -> Markup {
     let awaited: BTreeMap<&str, &str> = report.awaited(until).collect();
     let said = |Bed { patient, phone, .. }: &Bed| {
         let reason = awaited.get(patient.id.as_str())?;
         let unread = report.unread.iter().find(|missing| missing.patient == patient.id);
         let why = match unread.and_then(|missing| missing.cause.as_ref()) {
-            Some(cause) => says.why(&cause.code, cause.since.as_deref(), until),
-            None => says.why(reason, None, until),
+            Some(cause) => says.unread_reason(&cause.code, cause.since.as_deref(), until),
+            None => says.unread_reason(reason, None, until),
         };
         let phone = phone.as_ref().map(|phone| format!("; {} {phone}", says.t("person.phone")));
-        let who = says.who(&patient.id, patient.name.as_deref(), patient.room.as_deref());
+        let who = says.patient_label(&patient.id, patient.name.as_deref(), patient.room.as_deref());
         Some(format!("{who}: {why}{}", phone.unwrap_or_default()))
     };
     let missing: Vec<String> = beds.iter().filter_map(said).collect();
@@ -222,7 +224,7 @@ fn emergency(report: &AlertReport, beds: &[Bed], says: Says, until: UnixMillis) 
 }
 
 /// Renders the table of manual observations, if there are any.
-fn observations(observed: &[ObservedView], says: Says, until: UnixMillis) -> Markup {
+fn observations(observed: &[ObservedView], says: Translator, until: UnixMillis) -> Markup {
     html! {
         @if !observed.is_empty() {
             table {
@@ -245,7 +247,7 @@ fn observations(observed: &[ObservedView], says: Says, until: UnixMillis) -> Mar
 
 /// Renders the table of alarms and who accepted them, if there are any. `dismissed` is the translation key for alarms
 /// that were dismissed.
-fn table(alarms: &[EpisodeView], dismissed: &str, says: Says, until: UnixMillis) -> Markup {
+fn table(alarms: &[EpisodeView], dismissed: &str, says: Translator, until: UnixMillis) -> Markup {
     let is_dismissal = |step: &StepView| matches!(step.step, Step::Dismissed {});
     html! {
         @if !alarms.is_empty() {
@@ -255,7 +257,7 @@ fn table(alarms: &[EpisodeView], dismissed: &str, says: Says, until: UnixMillis)
                     td { (says.moment(&episode.alarm.since, until)) }
                     td { (says.alarm(&episode.alarm)) (says.worst(&episode.alarm)) }
                     td { (says.lasted(&episode.alarm)) @if episode.history.iter().any(is_dismissal) { ", " (says.t(dismissed)) } }
-                    td { (taken(episode, says).unwrap_or_else(|| says.t("nobody").to_owned())) }
+                    td { (accepted_by(episode, says).unwrap_or_else(|| says.t("nobody").to_owned())) }
                 } } }
             }
         }
@@ -263,8 +265,8 @@ fn table(alarms: &[EpisodeView], dismissed: &str, says: Says, until: UnixMillis)
 }
 
 /// Describes who first accepted an alarm and how quickly, and who accepted it later.
-fn taken(episode: &EpisodeView, says: Says) -> Option<String> {
-    let (names, after) = episode.takers()?;
+fn accepted_by(episode: &EpisodeView, says: Translator) -> Option<String> {
+    let (names, after) = episode.accepted_by()?;
     let (first, later) = names.split_first()?;
     let first = format!("{first}, {}", says.fill("taken_after", "{time}", Readable(after)));
     let later = later.iter().map(|name| says.fill("taken_then", "{name}", name));

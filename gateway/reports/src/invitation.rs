@@ -6,7 +6,7 @@ use gateway_model::{
     exit, time,
     view::{OfferView, Status},
 };
-use host::{exit::Stop, invitation::Invitation};
+use host::{exit::ExitError, invitation::Invitation};
 use maud::{DOCTYPE, html};
 
 use crate::handover::Style;
@@ -18,7 +18,7 @@ const TO_FILL_IN: &str = "____________________";
 ///
 /// # Errors
 /// If the gateway's address is unusable.
-pub fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, Stop> {
+pub fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, ExitError> {
     status.patients_address.as_deref().ok_or_else(|| {
         let said = format!(
             "no other computer can reach this gateway: it accepts only local connections. Run once: gateway --id {} --lan. \
@@ -33,7 +33,7 @@ pub fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, Stop> {
 ///
 /// # Errors
 /// If the offer cannot be written as an invitation.
-pub fn line(status: &Status, offer: &OfferView) -> Result<String, Stop> {
+pub fn line(status: &Status, offer: &OfferView) -> Result<String, ExitError> {
     let doctor = status.doctor.parse().map_err(exit::failed)?;
     let code = offer.code.parse().map_err(exit::failed)?;
     Ok(Invitation { place: Some((doctor, address(status, &offer.patient)?.to_owned())), code }.to_string())

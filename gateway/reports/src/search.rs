@@ -9,7 +9,7 @@ use gateway_model::{
     person::Person,
     view::{AlertKind, FhirPage, PersonView},
 };
-use gateway_store::{ReadTx, StoreError, clients::Standing, record::Sent};
+use gateway_store::{ReadTx, StoreError, clients::BindingState, record::SentAlert};
 use protocol::{
     alert::Audience,
     id::{ClientId, PatientId},
@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use crate::{
     ecg,
-    fhir::{LAST, id, id::Place, observation, query::Query, resources},
+    fhir::{MAX_TIME_MS, id, id::ResourceKey, observation, query::Query, resources},
     record::Entry,
 };
 
@@ -32,26 +32,28 @@ const ECGS: u32 = 20;
 struct Merged<'a> {
     query: &'a Query,
     since: UnixMillis,
-    below: Place,
+    below: ResourceKey,
     /// Results are complete down to this position. Below it, some source has unread rows.
-    known: Option<Place>,
-    all: Vec<(Place, Value)>,
+    known: Option<ResourceKey>,
+    all: Vec<(ResourceKey, Value)>,
 }
 
 impl<'a> Merged<'a> {
     fn new(query: &'a Query) -> Self {
-        let (mut since, mut below) = (query.span.start, Place::at(query.span.end));
-        below = query.page.as_deref().and_then(Place::read).map_or(below, |page| page.min(below));
-        if let Some((_, place)) = query.id.as_deref().and_then(Place::of_id) {
-            (since, below) =
-                (since.max(place.time), below.min(Place { part: place.part.saturating_add(1), ..place }));
+        let (mut since, mut below) = (query.span.start, ResourceKey::at(query.span.end));
+        below = query.page.as_deref().and_then(ResourceKey::read).map_or(below, |page| page.min(below));
+        if let Some((_, place)) = query.id.as_deref().and_then(ResourceKey::of_id) {
+            (since, below) = (
+                since.max(place.time),
+                below.min(ResourceKey { part: place.part.saturating_add(1), ..place }),
+            );
         }
-        Self { query, since: UnixMillis(since.min(LAST)), below, known: None, all: Vec::new() }
+        Self { query, since: UnixMillis(since.min(MAX_TIME_MS)), below, known: None, all: Vec::new() }
     }
 
     /// Returns the time and number of the newest row of `source` that can be below the paging cursor.
     fn up_to(&self, source: char) -> (UnixMillis, u64) {
-        let Place { time, number, .. } = self.below;
+        let ResourceKey { time, number, .. } = self.below;
         match source.cmp(&self.below.source) {
             std::cmp::Ordering::Less => (UnixMillis(time), u64::MAX),
             std::cmp::Ordering::Equal => (UnixMillis(time), number),
@@ -61,20 +63,21 @@ impl<'a> Merged<'a> {
 
     /// Adds rows, keyed by time and number, until the page is full. Reaching `limit` means that the source may have
     /// more.
-    fn take<T>(
+    fn add_rows<T>(
         &mut self,
         source: char,
         limit: u32,
         rows: impl IntoIterator<Item = ((u64, u64), T)>,
-        mut made: impl FnMut(T) -> Result<Vec<(Place, Value)>, StoreError>,
+        mut made: impl FnMut(T) -> Result<Vec<(ResourceKey, Value)>, StoreError>,
     ) -> Result<(), StoreError> {
         let before = self.all.len();
         for (count, ((time, number), row)) in (1..).zip(rows) {
-            let is_wanted = |(place, one): &(Place, Value)| *place < self.below && self.query.fits(one);
+            let is_wanted =
+                |(place, one): &(ResourceKey, Value)| *place < self.below && self.query.matches(one);
             let wanted: Vec<_> = made(row)?.into_iter().filter(is_wanted).collect();
             self.all.extend(wanted);
             if count == limit || self.all.len() - before > self.query.count {
-                self.known = self.known.max(Some(Place { time, source, number, part: 0 }));
+                self.known = self.known.max(Some(ResourceKey { time, source, number, part: 0 }));
                 break;
             }
         }
@@ -90,7 +93,7 @@ impl<'a> Merged<'a> {
 }
 
 /// Rows needed for a page if each yields a resource, plus the previous page's last row and one to detect a next page.
-fn enough(query: &Query) -> u32 {
+fn rows_needed(query: &Query) -> u32 {
     u32::try_from(query.count + 2).unwrap_or(ROWS)
 }
 
@@ -98,26 +101,26 @@ fn enough(query: &Query) -> u32 {
 /// If the store fails.
 pub fn observations(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> Result<FhirPage, StoreError> {
     let (mut merged, whose) = (Merged::new(query), patient.as_str());
-    let only = query.id.as_deref().and_then(Place::of_id).map(|(_, place)| place.source);
+    let only = query.id.as_deref().and_then(ResourceKey::of_id).map(|(_, place)| place.source);
     let (is_asked, since) = (|source| only.is_none_or(|only| only == source), merged.since);
     if is_asked(id::SAMPLE) && query.wants_samples() {
         let (time, cursor) = merged.up_to(id::SAMPLE);
-        let limit = if query.is_narrow() { ROWS } else { enough(query) };
+        let limit = if query.is_narrow() { ROWS } else { rows_needed(query) };
         let samples = view.vitals_between(patient, since, (time, cursor.saturating_add(1)), limit)?;
         let mut wanted = BTreeMap::new();
         let rows = samples.iter().map(|stored| ((stored.taken().0, stored.cursor), stored));
-        merged.take(id::SAMPLE, limit, rows, |stored| {
+        merged.add_rows(id::SAMPLE, limit, rows, |stored| {
             Ok(observation::of_sample(stored, |sign| {
                 *wanted.entry(sign.clone()).or_insert_with(|| query.has_codes(&sign.head(false)))
             }))
         })?;
     }
-    if is_asked(id::TYPED) {
-        let rows = view.observed_up_to(patient, since, merged.up_to(id::TYPED), enough(query))?;
+    if is_asked(id::MANUAL) {
+        let rows = view.observed_up_to(patient, since, merged.up_to(id::MANUAL), rows_needed(query))?;
         let rows = rows.into_iter().map(|(n, one)| ((one.at.0, n), (n, one)));
-        merged.take(id::TYPED, enough(query), rows, |(n, one)| {
+        merged.add_rows(id::MANUAL, rows_needed(query), rows, |(n, one)| {
             let score = one.score.map(|score| score.points);
-            Ok(observation::typed(
+            Ok(observation::manual_observations(
                 whose,
                 (one.at.0, n),
                 &one.by,
@@ -129,7 +132,7 @@ pub fn observations(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> Re
     }
     if is_asked(id::ECG) && query.has_codes(&observation::ecg_head()) {
         let rows = view.ecgs_up_to(patient, since, merged.up_to(id::ECG), ECGS)?;
-        merged.take(id::ECG, ECGS, rows.into_iter().map(|row| (row, row)), |row| {
+        merged.add_rows(id::ECG, ECGS, rows.into_iter().map(|row| (row, row)), |row| {
             let kept = view.ecg(row.1)?.and_then(|kept| ecg::read(&kept, UnixMillis(row.0)));
             Ok(kept.iter().flat_map(|kept| observation::ecg(whose, row, kept)).collect())
         })?;
@@ -141,10 +144,11 @@ pub fn observations(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> Re
 /// If the store fails.
 pub fn communications(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> Result<FhirPage, StoreError> {
     let mut merged = Merged::new(query);
-    let ids = view.alerts_up_to(merged.since, merged.up_to(id::ALERT).0.min(UnixMillis(LAST)), ALERTS)?;
+    let ids =
+        view.alerts_up_to(merged.since, merged.up_to(id::ALERT).0.min(UnixMillis(MAX_TIME_MS)), ALERTS)?;
     // The limit may have split the alerts of the last millisecond, so defer all of them to the next page.
     let last = ids.get(ALERTS as usize - 1).map(|id| id.made().0);
-    merged.known = last.map(|time| Place::at(time + 1));
+    merged.known = last.map(|time| ResourceKey::at(time + 1));
     let sent = view.sent_to(patient, &ids)?.into_iter();
     let all = sent.filter_map(|sent| resources::communication(patient.as_str(), &alert_entry(&sent)));
     merged.all = all.filter(|(place, _)| *place < merged.below).collect();
@@ -169,7 +173,7 @@ pub fn audit_events(
         until_ms: Some(query.span.end),
         ..Filter::default()
     };
-    let limit = if query.is_narrow() { ROWS } else { enough(query) };
+    let limit = if query.is_narrow() { ROWS } else { rows_needed(query) };
     let (rows, before) =
         view.search(&filter, last.saturating_add(1), query.id.as_ref().map_or(limit, |_| 1))?;
     let end = before.map(|before| before.saturating_sub(1).to_string());
@@ -182,28 +186,36 @@ pub fn audit_events(
 ///
 /// # Errors
 /// If the store fails.
-pub fn patients(view: &ReadTx<'_>, patient: Option<&PatientId>, query: &Query) -> Result<Listed, StoreError> {
+pub fn patients(
+    view: &ReadTx<'_>,
+    patient: Option<&PatientId>,
+    query: &Query,
+) -> Result<UnfilteredPage, StoreError> {
     let people = match patient {
         Some(patient) => Vec::from_iter(view.person(patient)?),
-        None => view.people_after(query.page.as_deref().unwrap_or_default(), enough(query))?,
+        None => view.people_after(query.page.as_deref().unwrap_or_default(), rows_needed(query))?,
     };
-    let end = people.get(enough(query) as usize - 1).map(|last| last.patient.to_string());
+    let end = people.get(rows_needed(query) as usize - 1).map(|last| last.patient.to_string());
     let listed = |person: &Person| {
         let resource = resources::patient(&PersonView::new(person, (false, Vec::new()), UnixMillis(0)));
         (person.patient.to_string(), Some(person.patient.clone()), resource)
     };
-    Ok(Listed { all: people.iter().map(listed).collect(), end })
+    Ok(UnfilteredPage { all: people.iter().map(listed).collect(), end })
 }
 
 /// Lists current and former wearables by id. A revoked wearable has no patient.
 ///
 /// # Errors
 /// If the store fails.
-pub fn devices(view: &ReadTx<'_>, patient: Option<&PatientId>, query: &Query) -> Result<Listed, StoreError> {
-    let paired = view.clients()?.into_iter().filter(|client| client.standing != Standing::Pending);
+pub fn devices(
+    view: &ReadTx<'_>,
+    patient: Option<&PatientId>,
+    query: &Query,
+) -> Result<UnfilteredPage, StoreError> {
+    let paired = view.clients()?.into_iter().filter(|client| client.standing != BindingState::Pending);
     let all = paired.filter(|client| matches!(client.id, ClientId::Wearable(_))).filter_map(|client| {
         let (uuid, name) = (client.id.to_string(), client.name.map(|name| name.to_string()));
-        let wearer = (client.standing == Standing::Active).then_some(client.patient);
+        let wearer = (client.standing == BindingState::Active).then_some(client.patient);
         let is_next = query.page.as_ref().is_none_or(|page| uuid > *page);
         (is_next && (patient.is_none() || patient == wearer.as_ref())).then(|| {
             let whose = wearer.as_ref().map(PatientId::as_str);
@@ -211,18 +223,18 @@ pub fn devices(view: &ReadTx<'_>, patient: Option<&PatientId>, query: &Query) ->
             (uuid, wearer, resource)
         })
     });
-    Ok(Listed { all: all.collect(), end: None })
+    Ok(UnfilteredPage { all: all.collect(), end: None })
 }
 
 /// Resources of several patients, not yet filtered by the caller's access.
 #[expect(missing_debug_implementations, reason = "its content must not reach a log")]
-pub struct Listed {
+pub struct UnfilteredPage {
     /// Each resource with the `_page` cursor that follows it and its patient.
     all: Vec<(String, Option<PatientId>, Value)>,
     end: Option<String>,
 }
 
-impl Listed {
+impl UnfilteredPage {
     /// Removes the patients that the caller may not see. Their devices stay listed, without the wearer.
     pub fn seen(self, query: &Query, sees: impl Fn(&PatientId) -> bool) -> FhirPage {
         let all = self.all.into_iter().filter_map(|(after, whose, mut one)| {
@@ -234,7 +246,7 @@ impl Listed {
     }
 }
 
-pub fn alert_entry((alert, delivered, read): &Sent) -> Entry {
+pub fn alert_entry((alert, delivered, read): &SentAlert) -> Entry {
     Entry::Alert {
         alert: alert.id().to_string(),
         time: rfc3339(alert.created()),

@@ -15,9 +15,9 @@ use protocol::{
         pairing::PairingEndpoint,
     },
     error::{Fault, Refusal},
-    handshake::{Channel, Terms, resume::Ticket},
+    handshake::{Channel, ClientOptions, resume::Ticket},
     id::{AlertId, BootId, ClientId, DeviceId, PatientId, Seq},
-    message::{Farewell, FromClient},
+    message::{DisconnectReason, FromClient},
     pairing::{
         code::PairingCode,
         initiator::{Candidate, Granted},
@@ -222,7 +222,7 @@ impl SimClient {
             }
             None => self.log_in(channel, time, rng),
         }
-        self.after(time, rng);
+        self.process_endpoint(time, rng);
     }
 
     fn candidate(&self, rng: &mut ChaCha20Rng) -> Candidate {
@@ -244,7 +244,10 @@ impl SimClient {
             Role::Wearable(_) => ClockFlag::None,
         };
         let (identity, pinned) = (Arc::clone(identity), pinned.clone());
-        let terms = Terms { suites: self.suites.clone(), ..Terms::of(self.id.kind(), channel, clock) };
+        let terms = ClientOptions {
+            suites: self.suites.clone(),
+            ..ClientOptions::of(self.id.kind(), channel, clock)
+        };
         let endpoint =
             ClientEndpoint::connect(identity, pinned, self.ticket.take(), terms, now, rng).unwrap();
         self.phase = Phase::Online(endpoint);
@@ -257,7 +260,7 @@ impl SimClient {
             Phase::Pairing(endpoint) => endpoint.handle_bytes(bytes, now, rng),
             Phase::Online(endpoint) => endpoint.handle_bytes(bytes, now, rng),
         }
-        self.after(time, rng);
+        self.process_endpoint(time, rng);
     }
 
     pub(crate) fn next_time(&self) -> Option<u64> {
@@ -278,11 +281,11 @@ impl SimClient {
             Phase::Pairing(endpoint) => endpoint.handle_timeout(now),
             Phase::Online(endpoint) => endpoint.handle_timeout(now),
         }
-        self.after(time, rng);
+        self.process_endpoint(time, rng);
     }
 
     /// Processes the endpoint's pending output and events, then sends queued samples and messages.
-    fn after(&mut self, time: u64, rng: &mut ChaCha20Rng) {
+    fn process_endpoint(&mut self, time: u64, rng: &mut ChaCha20Rng) {
         self.transmit();
         if let Phase::Pairing(endpoint) = &mut self.phase
             && let Some(outcome) = endpoint.poll_outcome()
@@ -325,14 +328,14 @@ impl SimClient {
             Phase::Online(endpoint),
         ) = (&mut self.role, &mut self.phase)
         {
-            conversation.go_on(endpoint, now);
+            conversation.send_next_request(endpoint, now);
         }
         self.transmit();
     }
 
     fn handle_event(&mut self, event: Event, time: u64, rng: &mut ChaCha20Rng) {
         if let Role::Patient(PatientMemory { conversation: Some(conversation), .. }) = &mut self.role {
-            conversation.hear(&event);
+            conversation.handle_event(&event);
         }
         let connection = self.link;
         if let Event::Established { suite, resumed, .. } = &event {
@@ -360,8 +363,8 @@ impl SimClient {
             Event::Disconnected(farewell) => {
                 self.transmit();
                 self.hangup = true;
-                let retry =
-                    matches!(farewell, Farewell::Shutdown | Farewell::Spent).then(|| backoff(time, rng));
+                let retry = matches!(farewell, DisconnectReason::Shutdown | DisconnectReason::Spent)
+                    .then(|| backoff(time, rng));
                 self.go_offline(retry);
             }
             Event::Closed(fault) => {
@@ -455,7 +458,7 @@ impl SimClient {
         memory.previous = batch.hash();
     }
 
-    pub(crate) fn disconnect(&mut self, farewell: Farewell, time: u64) {
+    pub(crate) fn disconnect(&mut self, farewell: DisconnectReason, time: u64) {
         let now = self.now(time);
         if let Phase::Online(endpoint) = &mut self.phase {
             endpoint.disconnect(farewell, now);
@@ -467,14 +470,14 @@ impl SimClient {
     }
 
     /// Takes the client offline and returns its established endpoint, for use as an eavesdropper.
-    pub(crate) fn defect(&mut self) -> Option<ClientEndpoint> {
+    pub(crate) fn detach_endpoint(&mut self) -> Option<ClientEndpoint> {
         match std::mem::replace(&mut self.phase, Phase::Offline(None)) {
             Phase::Online(endpoint) if endpoint.is_established() => Some(endpoint),
             _ => None,
         }
     }
 
-    pub(crate) fn stay_out(&mut self) {
+    pub(crate) fn stay_offline(&mut self) {
         self.go_offline(None);
     }
 

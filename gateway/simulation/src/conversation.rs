@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use crypto::identity::VerifyingKey;
 use protocol::{
-    consult::{Attachment, Body, CHUNK, Chunk, Heard, Parties, Private, Record, Request, Step, Thread},
+    consult::{Attachment, Body, CHUNK, Chunk, Parties, Private, Record, ReplyAction, Request, Step, Thread},
     credential::ClientIdentity,
     endpoint::client::{ClientEndpoint, Event},
     id::{MessageId, PatientId},
@@ -37,19 +37,21 @@ impl Conversation {
         Self { thread, files: BTreeMap::new(), chunks: 0, records: Vec::new(), parties, identity }
     }
 
-    fn keep(&mut self, record: Record) {
+    fn store_record(&mut self, record: Record) {
         self.records.push(record.encode());
         self.thread.apply(record);
     }
 
-    fn keep_bytes(&mut self, id: MessageId, bytes: &[u8]) {
+    fn store_bytes(&mut self, id: MessageId, bytes: &[u8]) {
         let file = self.files.entry(id).or_default();
         file.extend_from_slice(bytes);
         self.thread.holds(id, file.len().try_into().unwrap());
     }
 
     fn write(&mut self, id: MessageId, time: UnixMillis, body: Body) {
-        self.keep(self.thread.write(id, time, body, self.identity.receipts.as_ref().unwrap()).unwrap());
+        self.store_record(
+            self.thread.write(id, time, body, self.identity.receipts.as_ref().unwrap()).unwrap(),
+        );
     }
 
     /// Rebuilds the conversation from its stored records and files, as after a restart.
@@ -59,22 +61,24 @@ impl Conversation {
         self.files.iter().for_each(|(id, file)| self.thread.holds(*id, file.len().try_into().unwrap()));
     }
 
-    pub(crate) fn hear(&mut self, event: &Event) {
+    pub(crate) fn handle_event(&mut self, event: &Event) {
         match event {
             Event::Established { .. } => self.thread.begin(),
             Event::GatewayTime(_) => self.thread.resume(),
             Event::Consult(body) => match self.thread.hear(body).unwrap() {
-                Heard::Records(records) => records.into_iter().for_each(|record| self.keep(record)),
-                Heard::Chunk(chunk) => {
+                ReplyAction::Records(records) => {
+                    records.into_iter().for_each(|record| self.store_record(record))
+                }
+                ReplyAction::Chunk(chunk) => {
                     self.chunks += 1;
-                    self.keep_bytes(chunk.message, &chunk.bytes.0);
+                    self.store_bytes(chunk.message, &chunk.bytes.0);
                 }
             },
             _ => {}
         }
     }
 
-    pub(crate) fn go_on(&mut self, endpoint: &mut ClientEndpoint, now: Now) {
+    pub(crate) fn send_next_request(&mut self, endpoint: &mut ClientEndpoint, now: Now) {
         let request = match endpoint.takes(Opcode::Consult).then(|| self.thread.next_step()).flatten() {
             Some(Step::Say(request)) => request,
             Some(Step::Upload(message, offset)) => {
@@ -93,27 +97,29 @@ impl Sim {
     /// Sends a message from a patient, with an optional attachment.
     pub fn write(&mut self, client: Index, id: MessageId, text: &str, file: Option<&[u8]>) {
         let attachment = file.map(|file| Attachment::of("file", file).unwrap());
-        self.at_computer(client, |conversation, time| {
-            file.into_iter().for_each(|file| conversation.keep_bytes(id, file));
+        self.with_conversation(client, |conversation, time| {
+            file.into_iter().for_each(|file| conversation.store_bytes(id, file));
             conversation.write(id, time, Body::Text { text: text.into(), attachment });
         });
     }
 
     /// Withdraws the message `of` on behalf of a patient.
     pub fn withdraw(&mut self, client: Index, id: MessageId, of: MessageId) {
-        self.at_computer(client, |conversation, time| conversation.write(id, time, Body::Withdrawal(of)));
+        self.with_conversation(client, |conversation, time| {
+            conversation.write(id, time, Body::Withdrawal(of))
+        });
     }
 
     /// Marks all messages that a patient has received as read.
     pub fn read(&mut self, client: Index) {
-        self.at_computer(client, |conversation, _| {
+        self.with_conversation(client, |conversation, _| {
             let read: Vec<Record> =
                 conversation.thread.unread().filter_map(|id| conversation.thread.read(id)).collect();
-            read.into_iter().for_each(|record| conversation.keep(record));
+            read.into_iter().for_each(|record| conversation.store_record(record));
         });
     }
 
-    fn at_computer(&mut self, client: Index, act: impl FnOnce(&mut Conversation, UnixMillis)) {
+    fn with_conversation(&mut self, client: Index, act: impl FnOnce(&mut Conversation, UnixMillis)) {
         let (time, client) = (self.time(), &mut self.clients[client]);
         let wall = now_at(time, client.skew_ms).wall;
         act(client.converse(), wall);

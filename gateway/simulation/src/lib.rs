@@ -14,9 +14,9 @@
 
 mod client;
 mod conversation;
+mod faults;
 mod network;
 mod node;
-mod trouble;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,7 +25,7 @@ use std::{
 
 use gateway::{
     api::By,
-    store::{alerts::RecipientProgress, clients::Standing},
+    store::{alerts::RecipientProgress, clients::BindingState},
     ward::{
         alerts::AlertRequest,
         pairing::{Invitation, OFFER_LIFETIME, PeopleError},
@@ -39,7 +39,7 @@ use protocol::{
     group::Epoch,
     handshake::Channel,
     id::{AlertId, ClientId, DeviceId, PatientId, Seq},
-    message::Farewell,
+    message::DisconnectReason,
     opcode::Opcode,
     pairing::code::PairingCode,
     testkit::{ConnId, WALL_START, ledger},
@@ -55,8 +55,8 @@ use self::network::{Connection, End};
 pub use self::{
     client::{PatientMemory, Role, SimClient, WearableMemory},
     conversation::Conversation,
+    faults::{Operation, Ward},
     node::Node,
-    trouble::{Operation, Ward},
 };
 
 /// The longest simulated time that the ward may take to become idle.
@@ -194,7 +194,9 @@ impl Sim {
     /// Whether a client may log in.
     pub fn is_enrolled(&mut self, client: Index) -> bool {
         let id = self.clients[client].id.clone();
-        self.node.look(move |view| view.client(&id)).is_some_and(|client| client.standing == Standing::Active)
+        self.node
+            .look(move |view| view.client(&id))
+            .is_some_and(|client| client.standing == BindingState::Active)
     }
 
     /// Breaks a client's connection; both ends notice immediately.
@@ -207,7 +209,7 @@ impl Sim {
     /// Takes a client offline without a disconnect message until `come_back` is called. The client retains its state.
     pub fn switch_off(&mut self, client: Index) {
         self.drop_connection_of(client);
-        self.clients[client].stay_out();
+        self.clients[client].stay_offline();
     }
 
     /// Silently drops all further data on a client's connection, so both ends must time out.
@@ -237,7 +239,7 @@ impl Sim {
 
     /// Revokes a client. Its endpoint never receives the revocation and remains as an eavesdropper.
     pub fn revoke(&mut self, client: Index) {
-        self.outsiders.extend(self.clients[client].defect());
+        self.outsiders.extend(self.clients[client].detach_endpoint());
         let (kind, name) = (self.clients[client].id.kind(), self.clients[client].id.to_string());
         match self
             .node
@@ -247,13 +249,13 @@ impl Sim {
             Err(error) => panic!("{error}"),
         }
         self.collect();
-        self.clients[client].stay_out();
+        self.clients[client].stay_offline();
     }
 
     /// Ends a session at the patient's request.
     pub fn leave(&mut self, client: Index) {
         let time = self.time();
-        self.clients[client].disconnect(Farewell::EndedByPatient, time);
+        self.clients[client].disconnect(DisconnectReason::EndedByPatient, time);
         self.collect();
     }
 
@@ -404,7 +406,7 @@ impl Sim {
                 moved = true;
                 match bytes {
                     Some(bytes) => {
-                        self.overhear(id, &bytes);
+                        self.capture_broadcasts(id, &bytes);
                         self.transmit(id, End::Client, &bytes);
                     }
                     None => self.close(id, End::Gateway),
@@ -419,7 +421,7 @@ impl Sim {
                     }
                 }
                 for (connection, event) in self.clients[index].take_events() {
-                    self.judge(index, connection, &event);
+                    self.check_event(index, connection, &event);
                 }
                 if self.clients[index].take_hangup()
                     && let Some(id) = id
@@ -474,7 +476,7 @@ impl Sim {
     }
 
     /// Captures broadcasts in the gateway's output and checks that no revoked client can decrypt them.
-    fn overhear(&mut self, id: ConnId, bytes: &[u8]) {
+    fn capture_broadcasts(&mut self, id: ConnId, bytes: &[u8]) {
         let Some((_, reader)) = self.connections.get_mut(&id) else { return };
         reader.push(bytes);
         while let Some(said) = reader.next_frame().unwrap() {
@@ -504,7 +506,7 @@ impl Sim {
     }
 
     /// Replays recent broadcasts to a client that joined after them, to check that it cannot decrypt them.
-    fn try_the_past(&mut self, index: Index, connection: ConnId) {
+    fn replay_past_broadcasts(&mut self, index: Index, connection: ConnId) {
         let time = self.time();
         // Skip broadcasts from this millisecond: the gateway may still be sending them to this client.
         let is_past = |sent: &&Broadcast| sent.seen < time && !sent.members.contains(&connection);
@@ -515,9 +517,9 @@ impl Sim {
         }
     }
 
-    fn judge(&mut self, index: Index, connection: ConnId, event: &Event) {
+    fn check_event(&mut self, index: Index, connection: ConnId, event: &Event) {
         match event {
-            Event::GroupKey(_) => self.try_the_past(index, connection),
+            Event::GroupKey(_) => self.replay_past_broadcasts(index, connection),
             Event::Alert { alert, epoch: Some(epoch) } => {
                 let is_theirs = |sent: &Broadcast| sent.epoch == *epoch && sent.members.contains(&connection);
                 if !self.broadcasts.iter().any(is_theirs) {
@@ -529,7 +531,7 @@ impl Sim {
                 }
             }
             Event::VitalsAcked(_) => {
-                self.look_for_samples();
+                self.count_new_samples();
                 let SimClient { role: Role::Wearable(memory), id: ClientId::Wearable(device), .. } =
                     &mut self.clients[index]
                 else {
@@ -546,7 +548,7 @@ impl Sim {
     }
 
     /// Counts the samples stored since the last call.
-    fn look_for_samples(&mut self) {
+    fn count_new_samples(&mut self) {
         loop {
             let cursor = self.cursor;
             let new = self.node.look(move |view| view.outbox_after(cursor, PAGE));
@@ -560,7 +562,7 @@ impl Sim {
 
     /// Returns the number of stored copies of each sample.
     pub fn samples(&mut self) -> &BTreeMap<(DeviceId, Seq), u32> {
-        self.look_for_samples();
+        self.count_new_samples();
         &self.rows
     }
 

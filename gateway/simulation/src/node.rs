@@ -21,7 +21,7 @@ use gateway::{
         limits::Limits,
         tls::new_identity,
     },
-    store::{Ledger, Stillness, Store, StoreError, View, identity::StoredIdentity},
+    store::{Ledger, Store, StoreError, TimePause, View, identity::StoredIdentity},
     ward::Ward,
 };
 use host::{Clock, clock::TimeSource};
@@ -105,18 +105,18 @@ struct Running {
 struct Program {
     context: Arc<Context>,
     store: Store,
-    lines: BTreeMap<ConnId, Line>,
-    said: Arc<Said>,
+    lines: BTreeMap<ConnId, ClientPipe>,
+    said: Arc<OutputQueue>,
 }
 
 /// A client's end of a connection.
-struct Line {
+struct ClientPipe {
     writer: WriteHalf<DuplexStream>,
     /// The task that reads the gateway's output.
     ear: AbortHandle,
 }
 
-impl Drop for Line {
+impl Drop for ClientPipe {
     fn drop(&mut self) {
         self.ear.abort();
     }
@@ -124,12 +124,12 @@ impl Drop for Line {
 
 /// The gateway's output in order. `None` means that it closed the connection.
 #[derive(Debug, Default)]
-struct Said {
+struct OutputQueue {
     words: Mutex<Vec<(ConnId, Option<Vec<u8>>)>>,
     news: Notify,
 }
 
-impl Said {
+impl OutputQueue {
     fn put(&self, id: ConnId, bytes: Option<Vec<u8>>) {
         self.words.lock().unwrap_or_else(PoisonError::into_inner).push((id, bytes));
         self.news.notify_one();
@@ -219,7 +219,7 @@ impl Node {
         let began = (Instant::now(), self.time);
         self.set_wall(began.1);
         let store = Store::open(&self.database(), &Secret::new([1; 32]), &doctor()).unwrap();
-        let store = store.in_no_time(stand_still);
+        let store = store.in_no_time(freeze_time);
         let identity = runtime.block_on(store.write(|ledger| {
             if ledger.identity()?.is_none() {
                 ledger.save_identity(&IDENTITY)?;
@@ -370,11 +370,11 @@ impl Node {
                 place,
                 kind,
                 channel,
-                gateway::net::tls::Agreed::default(),
+                gateway::net::tls::HandshakeInfo::default(),
                 context,
             ));
             let ear = tokio::spawn(listen(id, reader, Arc::clone(&program.said))).abort_handle();
-            program.lines.insert(id, Line { writer, ear });
+            program.lines.insert(id, ClientPipe { writer, ear });
         });
     }
 
@@ -403,7 +403,7 @@ impl Node {
     }
 }
 
-async fn listen(id: ConnId, mut reader: ReadHalf<DuplexStream>, said: Arc<Said>) {
+async fn listen(id: ConnId, mut reader: ReadHalf<DuplexStream>, said: Arc<OutputQueue>) {
     let mut buffer = vec![0; 16 * 1024];
     while let Ok(count @ 1..) = reader.read(&mut buffer).await {
         said.put(id, Some(buffer[..count].to_vec()));
@@ -412,7 +412,7 @@ async fn listen(id: ConnId, mut reader: ReadHalf<DuplexStream>, said: Arc<Said>)
 }
 
 /// Freezes simulated time until the guard is dropped: Tokio does not advance a paused clock while a blocking task runs.
-fn stand_still() -> Stillness {
+fn freeze_time() -> TimePause {
     let (end, ended) = mpsc::channel::<()>();
     tokio::task::spawn_blocking(move || ended.recv());
     Box::new(end)

@@ -108,7 +108,7 @@ struct Sent {
 
 /// Runs one seed of random faults. Returns how many messages were missing from a restored backup but held by a patient
 /// client.
-fn bad_days(seed: u64) -> usize {
+fn run_with_faults(seed: u64) -> usize {
     let mut rng = ChaCha20Rng::seed_from_u64(seed);
     let mut below = |bound: usize| rng.next_u32() as usize % bound;
     let mut sim = ward(seed, PATIENTS, 0);
@@ -161,7 +161,7 @@ fn bad_days(seed: u64) -> usize {
             18 => {
                 sim.crash_gateway();
                 sim.node.restore(&backups[below(backups.len())]);
-                recovered += forget_what_was_nowhere_else(&mut sim, &mut sent);
+                recovered += forget_unrecoverable(&mut sim, &mut sent);
             }
             _ => sim.run_for(Duration::from_secs(3)),
         }
@@ -178,7 +178,7 @@ fn bad_days(seed: u64) -> usize {
 
 /// Removes from `sent` the only data that a restore may lose: staff messages and files that are in neither the backup
 /// nor the patient client. Returns the number of messages that only a client holds.
-fn forget_what_was_nowhere_else(sim: &mut Sim, sent: &mut BTreeMap<MessageId, Sent>) -> usize {
+fn forget_unrecoverable(sim: &mut Sim, sent: &mut BTreeMap<MessageId, Sent>) -> usize {
     let mut recovered = 0;
     for client in 0..PATIENTS {
         let restored = staff_read(sim, client);
@@ -249,7 +249,7 @@ fn random_faults_never_lose_duplicate_or_misroute_messages() {
     let number = |variable| std::env::var(variable).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds = number("VITALWARD_SEED")
         .map_or_else(|| 0..number("VITALWARD_SIM_RUNS").unwrap_or(8), |seed| seed..seed + 1);
-    let recovered: usize = seeds.map(bad_days).sum();
+    let recovered: usize = seeds.map(run_with_faults).sum();
     println!("{recovered} messages were recovered from patient clients");
     assert!(recovered > 0);
 }

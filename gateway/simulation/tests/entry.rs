@@ -20,9 +20,9 @@ use protocol::{
         pairing::{Outcome, PairingEndpoint},
     },
     error::{Fault, Refusal},
-    handshake::{Channel, Terms, resume::Ticket},
+    handshake::{Channel, ClientOptions, resume::Ticket},
     id::{ClientId, DeviceId},
-    message::Farewell,
+    message::DisconnectReason,
     pairing::{
         code::PairingCode,
         initiator::{Candidate, Granted},
@@ -42,13 +42,13 @@ struct Clinic {
 }
 
 /// A client's end of a connection.
-struct Talk {
+struct ClientSession {
     endpoint: ClientEndpoint,
     conn: ConnId,
     events: Vec<Event>,
 }
 
-impl Talk {
+impl ClientSession {
     fn refusal(&self) -> Option<&Refusal> {
         self.events.iter().find_map(|event| match event {
             Event::Closed(Fault::Refused(refusal)) => Some(refusal),
@@ -136,17 +136,22 @@ impl Clinic {
         }
     }
 
-    fn connect(&mut self, identity: &Arc<ClientIdentity>, ticket: Option<Ticket>, conn: ConnId) -> Talk {
+    fn connect(
+        &mut self,
+        identity: &Arc<ClientIdentity>,
+        ticket: Option<Ticket>,
+        conn: ConnId,
+    ) -> ClientSession {
         let kind = identity.id.kind();
         let (pinned, now) = (self.node.identity().pinned(kind), self.node.now());
-        let terms = Terms::of(kind, channel(kind), ClockFlag::Synced);
+        let terms = ClientOptions::of(kind, channel(kind), ClockFlag::Synced);
         let identity = Arc::clone(identity);
         let endpoint = ClientEndpoint::connect(identity, pinned, ticket, terms, now, &mut self.rng);
-        Talk { endpoint: endpoint.unwrap(), conn, events: Vec::new() }
+        ClientSession { endpoint: endpoint.unwrap(), conn, events: Vec::new() }
     }
 
     /// Relays bytes between client and gateway until both are idle.
-    fn run(&mut self, talk: &mut Talk) {
+    fn run(&mut self, talk: &mut ClientSession) {
         loop {
             talk.events.extend(std::iter::from_fn(|| talk.endpoint.poll_event()));
             let said: Vec<u8> = std::iter::from_fn(|| talk.endpoint.poll_transmit()).flatten().collect();
@@ -158,7 +163,7 @@ impl Clinic {
         }
     }
 
-    fn session(&mut self, identity: &Arc<ClientIdentity>, ticket: Option<Ticket>) -> Talk {
+    fn session(&mut self, identity: &Arc<ClientIdentity>, ticket: Option<Ticket>) -> ClientSession {
         let conn = self.open(identity.id.kind());
         let mut talk = self.connect(identity, ticket, conn);
         self.run(&mut talk);
@@ -166,7 +171,7 @@ impl Clinic {
     }
 
     /// Pairs and logs in on the same connection.
-    fn paired(&mut self, id: &ClientId, code: PairingCode) -> (Arc<ClientIdentity>, Talk) {
+    fn paired(&mut self, id: &ClientId, code: PairingCode) -> (Arc<ClientIdentity>, ClientSession) {
         let (outcome, conn) = self.pair(id, code, false);
         let Granted { identity, .. } = outcome.unwrap().unwrap();
         let identity = Arc::new(identity);
@@ -183,7 +188,7 @@ impl Clinic {
 }
 
 /// Returns a clinic and the ID of the client to pair. For a wearable, its patient P001 is paired first.
-fn somebody(kind: ClientKind) -> (Clinic, ClientId) {
+fn clinic_for_pairing(kind: ClientKind) -> (Clinic, ClientId) {
     let mut clinic = Clinic::new();
     if kind == ClientKind::Patient {
         return (clinic, patient("P001"));
@@ -205,7 +210,7 @@ fn refused(outcome: Option<Outcome>) -> Refusal {
 #[test]
 fn code_allows_three_attempts_including_dropped_connections() {
     for kind in KINDS {
-        let (mut clinic, id) = somebody(kind);
+        let (mut clinic, id) = clinic_for_pairing(kind);
         let code = clinic.invite(kind, false);
         let password = if code.to_string().ends_with("222-222") { "333333" } else { "222222" };
         let wrong: PairingCode = format!("{}{password}", code.selector).parse().unwrap();
@@ -224,7 +229,7 @@ fn code_allows_three_attempts_including_dropped_connections() {
 #[test]
 fn used_and_expired_codes_are_refused() {
     for kind in KINDS {
-        let (mut clinic, id) = somebody(kind);
+        let (mut clinic, id) = clinic_for_pairing(kind);
         let code = clinic.invite(kind, true);
         clinic.paired(&id, code);
         assert_eq!(refused(clinic.pair(&id, code, false).0), Refusal::CodeUnknown, "used");
@@ -264,7 +269,7 @@ fn new_pairing_revokes_the_old_one_only_after_a_full_login() {
     clinic.run(&mut talk);
     assert!(talk.endpoint.is_established());
     clinic.run(&mut olds);
-    assert!(olds.events.iter().any(|event| matches!(event, Event::Disconnected(Farewell::Revoked))));
+    assert!(olds.events.iter().any(|event| matches!(event, Event::Disconnected(DisconnectReason::Revoked))));
     assert_eq!(clinic.session(&old, None).refusal(), Some(&Refusal::NotPaired));
     let resumed = clinic.session(&old, Some(ticket));
     assert_eq!(

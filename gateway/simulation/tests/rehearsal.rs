@@ -7,7 +7,7 @@ use gateway::{
     api::By,
     ward::{
         alarms::{Condition, Priority, Range, Sign, State},
-        view::{AlarmView, RehearsalView},
+        view::{AlarmView, BacktestView},
     },
 };
 use protocol::{time::UnixMillis, vitals::KnownQuantity};
@@ -47,7 +47,7 @@ fn ward() -> Sim {
     sim
 }
 
-fn rehearsed(sim: &mut Sim, own: &[(Sign, &str)]) -> RehearsalView {
+fn preview_limits(sim: &mut Sim, own: &[(Sign, &str)]) -> BacktestView {
     let own = own.iter().map(|(sign, range)| (*sign, Some(range.parse::<Range>().unwrap()))).collect();
     let last = sim.node.look(|view| view.last_vitals(&"P001".parse().unwrap(), 1));
     let since = UnixMillis(last[0].received.0.saturating_sub(3_600_000));
@@ -58,7 +58,7 @@ fn rehearsed(sim: &mut Sim, own: &[(Sign, &str)]) -> RehearsalView {
 #[test]
 fn limit_preview_reproduces_the_real_alarms() {
     let mut sim = ward();
-    let all = rehearsed(&mut sim, &[(Sign::HeartRate, "off"), (Sign::SpO2, "off")]);
+    let all = preview_limits(&mut sim, &[(Sign::HeartRate, "off"), (Sign::SpO2, "off")]);
     let is_by_limits = |condition| matches!(condition, Condition::TooLow(_) | Condition::TooHigh(_));
     let journal = sim.node.ask(async |ward| ward.monitoring().past_alarms(None, 100).await.unwrap());
     let mut there: Vec<_> = journal.iter().filter(|alarm| is_by_limits(alarm.condition)).collect();
@@ -82,10 +82,10 @@ fn limit_preview_reproduces_the_real_alarms() {
 #[test]
 fn limit_preview_reports_alarms_that_wider_limits_miss() {
     let mut sim = ward();
-    let same = rehearsed(&mut sim, &[]);
+    let same = preview_limits(&mut sim, &[]);
     assert!(same.alarms.iter().all(|count| count.before == count.after && count.missed == 0), "{same:?}");
     assert!(same.missed.is_empty() && same.later.is_empty());
-    let wider = rehearsed(&mut sim, &[(Sign::HeartRate, "50..140"), (Sign::SpO2, "88..100")]);
+    let wider = preview_limits(&mut sim, &[(Sign::HeartRate, "50..140"), (Sign::SpO2, "88..100")]);
     let missed: Vec<_> = wider.missed.iter().map(|spell| (spell.condition, spell.priority)).collect();
     let fast = Condition::TooHigh(Sign::HeartRate);
     let low = Condition::TooLow(Sign::SpO2);

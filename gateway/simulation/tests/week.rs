@@ -20,20 +20,20 @@ const HOUR: u64 = 3_600;
 /// simulate. Wearables are offline between samples.
 const ROUND: u64 = Interval::LONGEST.millis() as u64 / 1_000;
 /// Seconds for which a wearable stays online to upload.
-const CALL: u64 = 10;
+const UPLOAD_WINDOW: u64 = 10;
 
 #[test]
 fn two_days_with_4_patients_lose_no_sample_or_alert() {
-    live::<4>(2);
+    simulate_days::<4>(2);
 }
 
 #[test]
 #[ignore = "slow; .ci/release runs it with -- --ignored"]
 fn a_week_with_20_patients_loses_no_sample_or_alert() {
-    live::<20>(7);
+    simulate_days::<20>(7);
 }
 
-fn live<const PATIENTS: usize>(days: u64) {
+fn simulate_days<const PATIENTS: usize>(days: u64) {
     let mut ward = Ward::new(7, PATIENTS, PATIENTS);
     let mut rng = ChaCha20Rng::seed_from_u64(7);
     let mut below = |bound: u64| rng.next_u64() % bound;
@@ -72,7 +72,7 @@ fn live<const PATIENTS: usize>(days: u64) {
             ward.sim.node.set_clock(if steps % 2 == 0 { ahead_ms * 1_000 } else { 0 });
             steps += 1;
         }
-        ward.sim.run_for(Duration::from_millis(below(CALL * 1_000)));
+        ward.sim.run_for(Duration::from_millis(below(UPLOAD_WINDOW * 1_000)));
         match below(once_a_day) {
             0..12 => ward.sim.cut(usize::try_from(below(2 * PATIENTS as u64)).unwrap()),
             12..24 => ward.sim.swallow(usize::try_from(below(2 * PATIENTS as u64)).unwrap()),
@@ -84,7 +84,7 @@ fn live<const PATIENTS: usize>(days: u64) {
             }
             _ => {}
         }
-        ward.sim.run_for(Duration::from_secs(CALL));
+        ward.sim.run_for(Duration::from_secs(UPLOAD_WINDOW));
         (PATIENTS..2 * PATIENTS).for_each(|wearable| ward.sim.switch_off(wearable));
         let next = ward.sim.time().next_multiple_of(ROUND * 1_000);
         ward.sim.run_for(Duration::from_millis(next - ward.sim.time()));

@@ -9,7 +9,7 @@ use gateway_integrations::central::CentralServer;
 use gateway_integrations::channels::Channels;
 use gateway_integrations::mqtt::{Bridge, Subscriber, settings::Brokers};
 use gateway_ward::Ward;
-use host::exit::Stop;
+use host::exit::ExitError;
 
 use super::Gateway;
 use crate::config::Config;
@@ -27,7 +27,7 @@ pub(crate) struct Integrations {
 
 impl Integrations {
     /// Validates the integrations' configuration, without touching the data directory.
-    pub(crate) fn validate(config: &Config) -> Result<Self, Stop> {
+    pub(crate) fn validate(config: &Config) -> Result<Self, ExitError> {
         let brokers = Brokers::of(&config.mqtt)?;
         #[cfg(not(feature = "central"))]
         if config.central.is_some() {
@@ -68,25 +68,24 @@ impl Integrations {
     pub(super) fn spawn(self, gateway: &mut Gateway, api: &Arc<Api>, config: &Config) {
         for bridge in self.bridges {
             gateway.bridges.push(Arc::clone(&bridge));
-            gateway.keep("an MQTT bridge", bridge.run());
+            gateway.spawn_essential("an MQTT bridge", bridge.run());
         }
         if !self.subscribers.is_empty() {
             let ward = Arc::clone(&api.ward);
-            gateway.keep(
-                "the maintenance task for MQTT monitors",
-                async move { ward.mqtt().run_upkeep().await },
-            );
+            gateway.spawn_essential("the maintenance task for MQTT monitors", async move {
+                ward.mqtt().run_upkeep().await
+            });
         }
         for subscriber in self.subscribers {
-            gateway.keep("an MQTT subscriber", subscriber.run());
+            gateway.spawn_essential("an MQTT subscriber", subscriber.run());
         }
         #[cfg(feature = "central")]
         if let Some(central) = self.central {
-            gateway.keep("the bridge to the central server", central.bridge(&api.ward));
+            gateway.spawn_essential("the bridge to the central server", central.bridge(&api.ward));
         }
         if !config.channels.is_empty() {
             #[cfg(feature = "chat")]
-            gateway.keep("the notification task", self.channels.run(Arc::clone(api)));
+            gateway.spawn_essential("the notification task", self.channels.run(Arc::clone(api)));
         }
     }
 }

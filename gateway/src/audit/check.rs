@@ -22,20 +22,23 @@ use gateway_reports::{
     audit::{
         PAGE,
         file::{self, Export},
-        verify::{Verdict, Verifier, Was},
+        verify::{RowHashes, Verdict, Verifier},
     },
     proof::Fingerprint,
 };
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 use protocol::time::UnixMillis;
 
 use super::source::Source;
 
+#[doc(hidden)] // Released names.
+pub use self::key_mismatch_note as other_key;
+
 /// Opens an audit export.
 ///
 /// # Errors
-/// A [`Stop`] that names the file, if it is unreadable or invalid.
-pub fn open(path: &Path) -> Result<Export<BufReader<File>>, Stop> {
+/// A [`ExitError`] that names the file, if it is unreadable or invalid.
+pub fn open(path: &Path) -> Result<Export<BufReader<File>>, ExitError> {
     // Require a regular file: the reader seeks to its end, and opening a pipe could block for ever.
     if !fs::metadata(path).map_err(|error| failed(path, error))?.is_file() {
         return Err(failed(path, "not a regular file"));
@@ -47,16 +50,16 @@ pub fn open(path: &Path) -> Result<Export<BufReader<File>>, Stop> {
 /// Verifies an audit export on its own.
 ///
 /// # Errors
-/// A [`Stop`] that names the file, if it cannot be read.
-pub fn verify_file(path: &Path) -> Result<Verdict, Stop> {
+/// A [`ExitError`] that names the file, if it cannot be read.
+pub fn verify_file(path: &Path) -> Result<Verdict, ExitError> {
     open(path)?.verify().map_err(|error| failed(path, error))
 }
 
 /// Verifies an audit export, and that it continues each earlier export in `against`.
 ///
 /// # Errors
-/// A [`Stop`] that names any file that cannot be read or compared.
-pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, Stop> {
+/// A [`ExitError`] that names any file that cannot be read or compared.
+pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, ExitError> {
     let mut export = open(path)?;
     let (after, size) = (export.after(), export.head.size);
     let (mut heads, mut files) = (Vec::new(), Vec::new());
@@ -81,26 +84,26 @@ pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, 
             );
             return Err(failed(path, said));
         }
-        let key = other_key(&kept, &export);
-        let mut along = Along::new(earlier, kept)?;
+        let key = key_mismatch_note(&kept, &export);
+        let mut along = ReferenceExport::new(earlier, kept)?;
         while along.next.is_some_and(|(n, _)| n <= after) {
             along.advance()?;
         }
         heads.push((along.export.head.clone(), along.witness() + &key));
         files.push(along);
     }
-    let mut judge = export.judge(heads);
-    while let Some(place) = export.next_place().map_err(|error| failed(path, error))? {
-        judge_up_to(&mut judge, &mut files, Some(&place), 0)?;
+    let mut judge = export.verifier(heads);
+    while let Some(place) = export.next_slot().map_err(|error| failed(path, error))? {
+        verify_up_to(&mut judge, &mut files, Some(&place), 0)?;
     }
-    judge_up_to(&mut judge, &mut files, None, 0)?;
+    verify_up_to(&mut judge, &mut files, None, 0)?;
     Ok(judge.finish())
 }
 
 /// Returns a warning if the two exports have different signing keys. That is expected after a key rotation; otherwise
 /// either file may be forged.
 #[must_use]
-pub fn other_key(earlier: &Export<BufReader<File>>, later: &Export<BufReader<File>>) -> String {
+pub fn key_mismatch_note(earlier: &Export<BufReader<File>>, later: &Export<BufReader<File>>) -> String {
     let other = (earlier.key != later.key).then(|| Fingerprint::of(&earlier.key));
     other.map_or_else(String::new, |key| format!(", signed by ANOTHER KEY, {key}"))
 }
@@ -108,10 +111,10 @@ pub fn other_key(earlier: &Export<BufReader<File>>, later: &Export<BufReader<Fil
 /// Returns the `last` matching rows of an audit export, newest first.
 ///
 /// # Errors
-/// A [`Stop`] that names the file, if it cannot be read.
-pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<AuditMatches, Stop> {
+/// A [`ExitError`] that names the file, if it cannot be read.
+pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<AuditMatches, ExitError> {
     let (mut export, mut rows, mut is_cut) = (open(path)?, VecDeque::new(), false);
-    while let Some((n, row)) = export.find(|row| filter.fits(row)).map_err(|error| failed(path, error))? {
+    while let Some((n, row)) = export.find(|row| filter.matches(row)).map_err(|error| failed(path, error))? {
         // A row that cannot be parsed (corrupt, or from a later release) is shown as raw text.
         let happening = serde_json::from_str(&row.text).unwrap_or_else(|_| JournalEvent::Audited {
             what: "UNREADABLE ROW".to_owned(),
@@ -127,25 +130,25 @@ pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<AuditMatch
     Ok(AuditMatches { rows: rows.into(), before })
 }
 
-fn failed(path: &Path, error: impl Display) -> Stop {
+fn failed(path: &Path, error: impl Display) -> ExitError {
     exit::in_file(Exit::Failed, path, error)
 }
 
 /// An earlier export that is compared with the journal row by row.
-struct Along<'a> {
+struct ReferenceExport<'a> {
     path: &'a Path,
     export: Export<BufReader<File>>,
-    next: Option<(u64, Was)>,
+    next: Option<(u64, RowHashes)>,
 }
 
 fn signed(head: &Head) -> String {
     format!("signed {}", rfc3339(head.time))
 }
 
-impl<'a> Along<'a> {
+impl<'a> ReferenceExport<'a> {
     /// Positions the reader at the export's first row. The export is verified first, because a damaged file is not
     /// valid evidence.
-    fn new(path: &'a Path, export: Export<BufReader<File>>) -> Result<Self, Stop> {
+    fn new(path: &'a Path, export: Export<BufReader<File>>) -> Result<Self, ExitError> {
         if !verify_file(path)?.findings.is_empty() {
             let why = "this file was modified or damaged; `gateway audit verify FILE` shows where";
             return Err(failed(path, why));
@@ -159,19 +162,19 @@ impl<'a> Along<'a> {
         format!("{}, {}", self.path.display(), signed(&self.export.head))
     }
 
-    fn advance(&mut self) -> Result<(), Stop> {
+    fn advance(&mut self) -> Result<(), ExitError> {
         self.next = self.export.next_row().map_err(|error| failed(self.path, error))?;
         Ok(())
     }
 }
 
 /// Feeds one journal slot to the verifier, preceded by any earlier rows that exist only in the reference exports.
-fn judge_up_to(
+fn verify_up_to(
     judge: &mut Verifier,
-    files: &mut [Along<'_>],
+    files: &mut [ReferenceExport<'_>],
     place: Option<&AuditSlot>,
     archived: u64,
-) -> Result<(), Stop> {
+) -> Result<(), ExitError> {
     loop {
         let numbers = files.iter().filter_map(|file| Some(file.next?.0));
         let Some(n) = numbers.chain(place.map(|place| place.n)).min() else { return Ok(()) };
@@ -195,8 +198,8 @@ impl Source {
     /// in `against`. Also returns its current head.
     ///
     /// # Errors
-    /// A [`Stop`] if the gateway does not respond, or did not sign one of the files.
-    pub async fn verify(&mut self, against: &[PathBuf]) -> Result<(Verdict, Head), Stop> {
+    /// A [`ExitError`] if the gateway does not respond, or did not sign one of the files.
+    pub async fn verify(&mut self, against: &[PathBuf]) -> Result<(Verdict, Head), ExitError> {
         let own: HeadView = self.ask(Request::AuditHead { size: None }).await?;
         let shown = own.disputes.into_iter().map(|dispute| {
             let witness = format!("{}'s computer, {}", dispute.patient, signed(&dispute.head));
@@ -213,7 +216,7 @@ impl Source {
                             WAS ROLLED BACK to a copy from before a key rotation, and has lost everything since";
                 return Err(failed(path, said));
             }
-            let along = Along::new(path, export)?;
+            let along = ReferenceExport::new(path, export)?;
             heads.push((along.export.head.clone(), along.witness()));
             files.push(along);
         }
@@ -224,11 +227,11 @@ impl Source {
         loop {
             let AuditPage { places, archived } = self.ask(Request::AuditRows { after }).await?;
             for place in &places {
-                judge_up_to(&mut judge, &mut files, Some(place), archived)?;
+                verify_up_to(&mut judge, &mut files, Some(place), archived)?;
                 after = place.n;
             }
             if places.len() < PAGE as usize {
-                judge_up_to(&mut judge, &mut files, None, archived)?;
+                verify_up_to(&mut judge, &mut files, None, archived)?;
                 return Ok((judge.finish(), own.head));
             }
         }
@@ -238,13 +241,13 @@ impl Source {
     /// the signed head.
     ///
     /// # Errors
-    /// A [`Stop`] if the export fails. No partial file is left.
+    /// A [`ExitError`] if the export fails. No partial file is left.
     pub async fn export(
         &mut self,
         path: &Path,
         until: Option<UnixMillis>,
         is_bare: bool,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExitError> {
         // Never overwrite a file: an earlier export may be the only copy of its rows.
         let made = File::options().create_new(true).write(true).mode(0o600).open(path);
         let made = made.map_err(|error| match error.kind() {
@@ -264,7 +267,7 @@ impl Source {
         path: &Path,
         until: Option<UnixMillis>,
         is_bare: bool,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ExitError> {
         let disk = |error: io::Error| failed(path, error);
         let HeadView { head, archived, .. } = self.ask(Request::AuditHead { size: None }).await?;
         let mut last = if is_bare { head.size } else { archived };

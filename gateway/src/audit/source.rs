@@ -8,7 +8,7 @@ use gateway_store::{Store, StoreError, keyfile};
 use host::{
     Clock,
     datadir::{self, DataDir},
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
 };
 use protocol::id::{DoctorId, GatewayId};
 use serde::de::DeserializeOwned;
@@ -26,11 +26,11 @@ impl Source {
     /// Opens the database of a stopped gateway. Returns `None` if the data directory is missing or in use.
     ///
     /// # Errors
-    /// A [`Stop`] if its database cannot be opened.
+    /// A [`ExitError`] if its database cannot be opened.
     pub async fn stopped(
         target: &Target,
-        secret_of: impl FnOnce(&Path) -> Result<Option<keyfile::Password>, Stop>,
-    ) -> Result<Option<Self>, Stop> {
+        secret_of: impl FnOnce(&Path) -> Result<Option<keyfile::Password>, ExitError>,
+    ) -> Result<Option<Self>, ExitError> {
         let Some(folder) = folder_of(target).filter(|folder| folder.join(DATABASE).exists()) else {
             return Ok(None);
         };
@@ -55,11 +55,11 @@ impl Source {
     ///
     /// # Errors
     /// If the gateway or the database reports an error.
-    pub async fn ask<T: DeserializeOwned>(&mut self, request: Request) -> Result<T, Stop> {
+    pub async fn ask<T: DeserializeOwned>(&mut self, request: Request) -> Result<T, ExitError> {
         match self {
             Self::Running(client) => client.ask(&request).await,
             Self::Stopped(store, gateway, _) => {
-                let answer = super::answer(request, store, *gateway, Clock::start().now().wall).await;
+                let answer = super::handle_request(request, store, *gateway, Clock::start().now().wall).await;
                 serde_json::from_value(answer.map_err(exit::failed)?).map_err(exit::failed)
             }
         }
@@ -67,7 +67,7 @@ impl Source {
 }
 
 /// A placeholder doctor id. Opening a database with the wrong id returns an error that contains the right one.
-fn any_doctor() -> Result<DoctorId, Stop> {
+fn any_doctor() -> Result<DoctorId, ExitError> {
     "D001".parse().map_err(|_| exit::usage("select the gateway with --id"))
 }
 

@@ -8,24 +8,24 @@ use gateway_model::{
     time,
     view::{AccessView, GrantView, MemberView, PersonView},
 };
-use host::{exit::Stop, plain};
+use host::{exit::ExitError, plain};
 
-use super::{Common, json, line, notice, now, print::or_dash};
+use super::{CommonArgs, json, line, notice, now, print::or_dash};
 
 /// Subcommands of `gateway access`.
 #[derive(Debug, Subcommand)]
-pub enum AccessVerb {
+pub enum AccessCommand {
     /// List who has access to each patient.
     List {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Grant access to a patient. After the first grant, other ward staff no longer see the patient.
     Grant {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// A staff member's name, or a token such as "token 3".
         name: String,
         /// The patient id, such as P001.
@@ -35,7 +35,7 @@ pub enum AccessVerb {
     Revoke {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// A staff member's name, or a token such as "token 3".
         name: String,
         /// The patient id, such as P001.
@@ -45,7 +45,7 @@ pub enum AccessVerb {
     Open {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The patient id, such as P001.
         patient: String,
     },
@@ -54,7 +54,7 @@ pub enum AccessVerb {
     Emergency {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The patient id, such as P001.
         patient: String,
         /// The reason for emergency access, in one line; shown to the patient.
@@ -63,8 +63,8 @@ pub enum AccessVerb {
     },
 }
 
-impl AccessVerb {
-    pub(super) async fn carry_out(self) -> Result<(), Stop> {
+impl AccessCommand {
+    pub(super) async fn execute(self) -> Result<(), ExitError> {
         let (common, request) = match self {
             Self::List { common } => return common.print(op::Access {}, |all| list(all)).await,
             Self::Grant { common, name, patient } => (common, Request::GrantAccess { name, patient }),
@@ -84,7 +84,7 @@ impl AccessVerb {
 }
 
 /// Changes access to a patient and prints the consequences. With `--json`, warnings go to standard error.
-async fn change(common: &Common, request: &Request) -> Result<(), Stop> {
+async fn change(common: &CommonArgs, request: &Request) -> Result<(), ExitError> {
     let mut gateway = common.connect().await?;
     // Fetch these lists first: an error after the change would leave it unclear whether the change was made.
     let before: Vec<AccessView> = gateway.ask(&Request::Access {}).await?;
@@ -93,7 +93,7 @@ async fn change(common: &Common, request: &Request) -> Result<(), Stop> {
     let was_of_all = before.iter().all(|one| one.patient != after.patient || one.whole_ward);
     let warnings = warnings(&after, was_of_all, &staff);
     if common.json {
-        warnings.iter().for_each(|warning| notice(plain::shown(warning)));
+        warnings.iter().for_each(|warning| notice(plain::printable(warning)));
         return json(&after);
     }
     let stands = match (request, after.whole_ward) {
@@ -150,9 +150,9 @@ fn list(all: &[AccessView]) -> String {
     table(["PATIENT", "NAME", "WHO HAS ACCESS"], all.iter().map(row))
 }
 
-impl Common {
+impl CommonArgs {
     /// The ids of the patients who are hidden from the caller.
-    pub(super) async fn others_patients(&self) -> Result<Vec<String>, Stop> {
+    pub(super) async fn hidden_patients(&self) -> Result<Vec<String>, ExitError> {
         if self.login()?.is_none() {
             return Ok(Vec::new());
         }
@@ -168,22 +168,22 @@ impl Common {
 
     /// Prints a list and the number of hidden patients, so that "no alarm" is not mistaken for the state of the whole
     /// ward.
-    pub(super) async fn print_seen<T>(
+    pub(super) async fn print_visible<T>(
         &self,
         operation: impl Operation<Response = Vec<T>>,
         people: impl FnOnce(&[T]) -> String,
-    ) -> Result<(), Stop> {
-        let others = if self.json { 0 } else { self.others_patients().await?.len() };
+    ) -> Result<(), ExitError> {
+        let others = if self.json { 0 } else { self.hidden_patients().await?.len() };
         let said = |list: &Vec<T>| match others {
             0 => people(list),
-            _ if list.is_empty() => format!("nothing to show for your patients\n{}", left_out(others)),
-            _ => format!("{}\n{}", people(list).trim_end(), left_out(others)),
+            _ if list.is_empty() => format!("nothing to show for your patients\n{}", hidden_note(others)),
+            _ => format!("{}\n{}", people(list).trim_end(), hidden_note(others)),
         };
         self.print(operation, said).await
     }
 }
 
-fn left_out(count: usize) -> String {
+fn hidden_note(count: usize) -> String {
     format!("Not shown: {} of other care teams; see gateway access list.", patients(count))
 }
 

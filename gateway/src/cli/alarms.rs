@@ -3,40 +3,40 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use alarms::{
-    BACK, Condition, LONGEST_SILENCE, Level, LimitRisk, Priority, Profile, Range, Reminders, Sign, State,
-    Times,
+    Condition, EscalationTimes, LONGEST_SILENCE, Level, LimitRisk, Priority, Profile, RECOVERY_DELAY, Range,
+    Reminders, Sign, State,
 };
 use clap::{Args, Subcommand};
-use gateway_api::MOST_ROWS;
+use gateway_api::MAX_LISTED_ROWS;
 use gateway_console::table::table;
 use gateway_model::{
     exit,
     request::{Request, operations as op},
-    text::{alarm_step, duration, several},
+    text::{alarm_step, duration, pluralise},
     time,
     time::millis,
     view::{AlarmView, EcgView, EpisodeView, LimitsView, RuleView},
 };
-use host::{command_line::parse_duration, exit::Stop};
+use host::{command_line::parse_duration, exit::ExitError};
 use protocol::time::Readable;
 use serde::Serialize;
 
 use super::{
-    Common,
-    added::{self, Added},
-    ask::{agreed, can_ask, confirm, warn},
+    CommonArgs,
+    added_flags::{self, AddedFlags},
+    ask::{can_ask, confirm, require_confirmation, warn},
     json, line,
-    print::{behind, name_and_id, or_dash, or_empty},
+    print::{name_and_id, or_dash, or_empty, with_label},
 };
 
 /// Subcommands of `gateway alarm`.
 #[derive(Debug, Subcommand)]
-pub enum AlarmVerb {
+pub enum AlarmCommand {
     /// Accept an alarm, taking responsibility for it.
     Accept {
         /// Selects the gateway, and the staff member who accepts the alarm.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The alarm's number, as listed by `gateway alarms`.
         alarm: u64,
     },
@@ -44,7 +44,7 @@ pub enum AlarmVerb {
     Reject {
         /// Selects the gateway, and the staff member who escalates the alarm.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The alarm's number, as listed by `gateway alarms`.
         alarm: u64,
     },
@@ -52,7 +52,7 @@ pub enum AlarmVerb {
     Show {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The alarm's number, as listed by `gateway alarms`.
         alarm: u64,
         /// Print the ECG at the alarm's onset as CSV, one sample per line.
@@ -60,12 +60,12 @@ pub enum AlarmVerb {
         csv: bool,
     },
     /// Show or change the escalation times.
-    #[command(arg = added::duration(added::REMIND_HIGH, "Remind the owner of an accepted high-priority alarm after this time; at most 1h"))]
-    #[command(arg = added::duration(added::REMIND_MEDIUM, "Remind the owner of an accepted medium-priority alarm after this time; at most 4h"))]
+    #[command(arg = added_flags::duration(added_flags::REMIND_HIGH, "Remind the owner of an accepted high-priority alarm after this time; at most 1h"))]
+    #[command(arg = added_flags::duration(added_flags::REMIND_MEDIUM, "Remind the owner of an accepted medium-priority alarm after this time; at most 4h"))]
     Times {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// Escalate an unanswered alarm to the next person after this time.
         #[arg(long, value_parser = parse_duration)]
         next: Option<Duration>,
@@ -89,31 +89,31 @@ pub enum AlarmVerb {
 
 /// Flags that set alarm limits.
 #[derive(Debug, Args)]
-pub struct TypedLimits {
+pub struct LimitArgs {
     /// Heart rate limits per minute, such as 50..120.
     #[arg(long, value_name = "LIMITS")]
-    hr: Option<Typed>,
+    hr: Option<LimitValue>,
     /// Oxygen saturation limits in percent, such as 90..100.
     #[arg(long, value_name = "LIMITS")]
-    spo2: Option<Typed>,
+    spo2: Option<LimitValue>,
     /// Respiratory rate limits per minute, such as 8..25.
     #[arg(long, value_name = "LIMITS", alias = "rr")]
-    resp: Option<Typed>,
+    resp: Option<LimitValue>,
     /// Body temperature limits in °C, such as ..38.5 for an upper limit only.
     #[arg(long, value_name = "LIMITS")]
-    temp: Option<Typed>,
+    temp: Option<LimitValue>,
     /// Systolic blood pressure limits in mmHg.
     #[arg(long, value_name = "LIMITS")]
-    sys: Option<Typed>,
+    sys: Option<LimitValue>,
     /// Diastolic blood pressure limits in mmHg.
     #[arg(long, value_name = "LIMITS")]
-    dia: Option<Typed>,
+    dia: Option<LimitValue>,
     /// Mean arterial pressure limits in mmHg.
     #[arg(long, value_name = "LIMITS")]
-    map: Option<Typed>,
+    map: Option<LimitValue>,
     /// End-tidal carbon dioxide limits in mmHg.
     #[arg(long, value_name = "LIMITS")]
-    etco2: Option<Typed>,
+    etco2: Option<LimitValue>,
     /// Reset the limits to this profile: standard, or minute (a limit must be exceeded for a minute).
     #[arg(long)]
     pub(super) profile: Option<Profile>,
@@ -121,9 +121,9 @@ pub struct TypedLimits {
 
 /// The value of a limit flag: a range, or `None` for `usual`, the profile's default.
 #[derive(Debug, Clone, Copy)]
-struct Typed(Option<Range>);
+struct LimitValue(Option<Range>);
 
-impl std::str::FromStr for Typed {
+impl std::str::FromStr for LimitValue {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
         if text == "usual" {
@@ -133,7 +133,7 @@ impl std::str::FromStr for Typed {
     }
 }
 
-impl TypedLimits {
+impl LimitArgs {
     /// The limits given on the command line, by vital sign.
     pub(super) fn own(&self) -> BTreeMap<Sign, Option<Range>> {
         let typed = [
@@ -150,9 +150,13 @@ impl TypedLimits {
     }
 }
 
-pub(super) async fn list(common: &Common, past: Option<u32>, patient: Option<String>) -> Result<(), Stop> {
+pub(super) async fn list(
+    common: &CommonArgs,
+    past: Option<u32>,
+    patient: Option<String>,
+) -> Result<(), ExitError> {
     let is_past = past.is_some() || patient.is_some();
-    let limit = past.unwrap_or(MOST_ROWS).min(MOST_ROWS - 1) as usize;
+    let limit = past.unwrap_or(MAX_LISTED_ROWS).min(MAX_LISTED_ROWS - 1) as usize;
     let said = |list: &[AlarmView]| match list.split_at_checked(limit) {
         Some((shown, [_, ..])) if is_past => {
             let table = alarms(shown, true);
@@ -163,7 +167,7 @@ pub(super) async fn list(common: &Common, past: Option<u32>, patient: Option<Str
     // Request one extra alarm to detect whether the list is truncated.
     let past = past.map(|past| past.saturating_add((!common.json).into()));
     match patient {
-        None => common.print_seen(op::Alarms { past, patient }, said).await,
+        None => common.print_visible(op::Alarms { past, patient }, said).await,
         Some(_) => common.print(op::Alarms { past, patient }, |list| said(list)).await,
     }
 }
@@ -204,27 +208,27 @@ pub(super) const fn priority(priority: Priority) -> &'static str {
     }
 }
 
-pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
+pub(super) async fn alarm(verb: AlarmCommand) -> Result<(), ExitError> {
     match verb {
-        AlarmVerb::Accept { common, alarm } => {
-            let taken = answered(&common, |name| Request::TakeAlarm { alarm, name }).await?;
+        AlarmCommand::Accept { common, alarm } => {
+            let taken = respond_to_alarm(&common, |name| Request::TakeAlarm { alarm, name }).await?;
             let owner = taken.owner.clone().unwrap_or_default();
-            common.output(&taken, &format!("accepted by {owner}: {}", of(&taken)))
+            common.output(&taken, &format!("accepted by {owner}: {}", alarm_summary(&taken)))
         }
-        AlarmVerb::Reject { common, alarm } => {
-            let passed = answered(&common, |name| Request::PassAlarm { alarm, name }).await?;
+        AlarmCommand::Reject { common, alarm } => {
+            let passed = respond_to_alarm(&common, |name| Request::PassAlarm { alarm, name }).await?;
             let with = passed.with().unwrap_or_else(|| "escalated".into());
-            common.output(&passed, &format!("{with}: {}", of(&passed)))
+            common.output(&passed, &format!("{with}: {}", alarm_summary(&passed)))
         }
-        AlarmVerb::Show { common, alarm, csv } => {
+        AlarmCommand::Show { common, alarm, csv } => {
             let episode = common.call(op::Alarm { alarm }).await?;
             if common.json {
                 return json(&episode);
             }
-            line(if csv { ecg_table(episode.ecg.as_ref())? } else { shown(&episode) }.trim_end())
+            line(if csv { ecg_table(episode.ecg.as_ref())? } else { format_episode(&episode) }.trim_end())
         }
-        AlarmVerb::Times { common, next, all, nobody, no_data, question } => {
-            let Added { remind_high, remind_medium, .. } = common.added;
+        AlarmCommand::Times { common, next, all, nobody, no_data, question } => {
+            let AddedFlags { remind_high, remind_medium, .. } = common.added;
             let mut times = common.call(op::AlarmTimes { times: None }).await?;
 
             let mut is_new = false;
@@ -252,9 +256,9 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
                 times = common.call(op::AlarmTimes { times: Some(times) }).await?;
             }
             let times = AllTimes { times, reminders: reminders.ok() };
-            common.output(&times, &said_times(&times))
+            common.output(&times, &format_times(&times))
         }
-        AlarmVerb::Other(words) => {
+        AlarmCommand::Other(words) => {
             let text = words.first().map(String::as_str).unwrap_or_default();
             Err(exit::usage(match text.parse::<u64>() {
                 Ok(alarm) => {
@@ -271,7 +275,10 @@ pub(super) async fn alarm(verb: AlarmVerb) -> Result<(), Stop> {
 
 /// Accepts or escalates an alarm. A staff member whom the alarm is calling needs only their name; others are prompted
 /// for their PIN.
-async fn answered(common: &Common, request: impl Fn(Option<String>) -> Request) -> Result<AlarmView, Stop> {
+async fn respond_to_alarm(
+    common: &CommonArgs,
+    request: impl Fn(Option<String>) -> Request,
+) -> Result<AlarmView, ExitError> {
     let Some(name) = common.who.clone() else { return common.ask(&request(None)).await };
     match common.target().connect().await?.ask(&request(Some(name))).await {
         Err(stop) if stop.code() == Some("pin_needed") => common.ask(&request(None)).await,
@@ -280,14 +287,14 @@ async fn answered(common: &Common, request: impl Fn(Option<String>) -> Request) 
 }
 
 /// Summarises an alarm in one line, such as `Patient D (P004), room 9: Asystole for 7 min`.
-fn of(alarm: &AlarmView) -> String {
+fn alarm_summary(alarm: &AlarmView) -> String {
     let id = alarm.patient.as_deref().unwrap_or("the gateway");
     let who = name_and_id(&alarm.name, id);
     let room = or_empty(alarm.room.as_ref(), |room| format!(", room {room}"));
     format!("{who}{room}{}: {}", alarm.telephone(), alarm.sentence(Duration::ZERO))
 }
 
-fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
+fn format_episode(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
     let ended = alarm
         .ended
         .as_deref()
@@ -296,7 +303,7 @@ fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
         "alarm {}, {}: {}\nbegan {}, {ended}, {}",
         alarm.alarm,
         priority(alarm.priority),
-        of(alarm),
+        alarm_summary(alarm),
         time::exactly(&alarm.since),
         duration(alarm.for_ms)
     );
@@ -304,7 +311,7 @@ fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
         said += &format!(", worst value {worst}");
     }
     for step in history {
-        said += &behind(&format!("\n  {}  ", time::exactly(&step.time)), &alarm_step(&step.step));
+        said += &with_label(&format!("\n  {}  ", time::exactly(&step.time)), &alarm_step(&step.step));
     }
     if let Some(EcgView { samples, rate_hz, simulated, onset_s, later, .. }) = ecg {
         let seconds = f64::from(u32::try_from(samples.len()).unwrap_or(u32::MAX)) / rate_hz;
@@ -321,7 +328,7 @@ fn shown(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
     said
 }
 
-fn ecg_table(ecg: Option<&EcgView>) -> Result<String, Stop> {
+fn ecg_table(ecg: Option<&EcgView>) -> Result<String, ExitError> {
     let ecg = ecg.ok_or_else(|| exit::failed("no ECG was recorded for this alarm"))?;
     let simulated = if ecg.simulated { ",SIMULATED" } else { "" };
     let mut table = format!("seconds,{}{simulated}\n", ecg.unit);
@@ -335,14 +342,14 @@ fn ecg_table(ecg: Option<&EcgView>) -> Result<String, Stop> {
 #[derive(Serialize)]
 struct AllTimes {
     #[serde(flatten)]
-    times: Times,
+    times: EscalationTimes,
     /// Reminder times, or `None` from an older gateway that lacks them.
     #[serde(flatten)]
     reminders: Option<Reminders>,
 }
 
-fn said_times(AllTimes { times, reminders }: &AllTimes) -> String {
-    let Times { next_ms, all_ms, nobody_ms, unwatched_ms, question_ms } = *times;
+fn format_times(AllTimes { times, reminders }: &AllTimes) -> String {
+    let EscalationTimes { next_ms, all_ms, nobody_ms, unwatched_ms, question_ms } = *times;
     let computer_lost = Readable(Condition::ComputerLost.held()).to_string();
     let rows = [
         (duration(next_ms), "an unanswered alarm escalates to the next person"),
@@ -357,7 +364,7 @@ fn said_times(AllTimes { times, reminders }: &AllTimes) -> String {
         (duration(question_ms), "a patient's message has no answer: an alarm of low priority"),
         ("10 s".into(), "at most, to detect a lost connection to a device or the gateway"),
         (computer_lost, "a patient's computer stays off: an alarm of low priority"),
-        (Readable(BACK).to_string(), "a value is well back within its limits: it has recovered"),
+        (Readable(RECOVERY_DELAY).to_string(), "a value is well back within its limits: it has recovered"),
         (Readable(LONGEST_SILENCE).to_string(), "at most, silenced alarms sound again"),
     ];
     let rows = rows.map(|(time, what)| [time, what.to_owned()]);
@@ -370,7 +377,7 @@ fn said_times(AllTimes { times, reminders }: &AllTimes) -> String {
         + "for the delay before a limit alarm, see: gateway limits PATIENT"
 }
 
-pub(super) async fn silence(common: &Common, time: Duration) -> Result<(), Stop> {
+pub(super) async fn silence(common: &CommonArgs, time: Duration) -> Result<(), ExitError> {
     let said = |ms: &u64| match ms {
         0 => "alarms sound again".into(),
         ms => format!("alarms are silenced for {}, unless a new urgent alarm begins", duration(*ms)),
@@ -378,7 +385,7 @@ pub(super) async fn silence(common: &Common, time: Duration) -> Result<(), Stop>
     common.print(op::Silence { time_ms: millis(time) }, said).await
 }
 
-pub(super) async fn limits(common: &Common, patient: String, typed: &TypedLimits) -> Result<(), Stop> {
+pub(super) async fn limits(common: &CommonArgs, patient: String, typed: &LimitArgs) -> Result<(), ExitError> {
     let (profile, own) = (typed.profile, typed.own());
     if profile.is_some() || !own.is_empty() {
         let preview = Request::PreviewLimits { patient: patient.clone(), profile, own: own.clone() };
@@ -390,7 +397,7 @@ pub(super) async fn limits(common: &Common, patient: String, typed: &TypedLimits
         }
     }
     let own = Some(own).filter(|own| !own.is_empty());
-    common.print(op::Limits { patient, profile, own }, said_limits).await
+    common.print(op::Limits { patient, profile, own }, format_limits).await
 }
 
 fn risk((sign, rule): (&Sign, &RuleView)) -> Option<String> {
@@ -403,7 +410,7 @@ fn risk((sign, rule): (&Sign, &RuleView)) -> Option<String> {
 }
 
 /// Offers the SpO2 limits that match scale 2 of NEWS2, unless the patient has their own.
-pub(super) async fn offer_scale_2_limits(common: &Common, patient: String) -> Result<(), Stop> {
+pub(super) async fn offer_scale_2_limits(common: &CommonArgs, patient: String) -> Result<(), ExitError> {
     let request = |own| op::Limits { patient: patient.clone(), profile: None, own };
     let current = common.call(request(None)).await;
     if current.is_ok_and(|view| view.limits.get(&Sign::SpO2).is_some_and(|rule| rule.own)) {
@@ -412,8 +419,8 @@ pub(super) async fn offer_scale_2_limits(common: &Common, patient: String) -> Re
     let range = Range { low: Some(Level::of(88.0)), high: Some(Level::of(92.0)) };
     let question =
         format!("Set the SpO2 alarm limits to {range} too? Higher values then alarm, also on air.");
-    if can_ask() && !common.json && agreed(false, &question).is_ok() {
-        return common.print(request(Some([(Sign::SpO2, Some(range))].into())), said_limits).await;
+    if can_ask() && !common.json && require_confirmation(false, &question).is_ok() {
+        return common.print(request(Some([(Sign::SpO2, Some(range))].into())), format_limits).await;
     }
     warn(&format!(
         "the SpO2 alarm limits are unchanged. To match scale 2: gateway limits {patient} --spo2 {range}"
@@ -421,7 +428,7 @@ pub(super) async fn offer_scale_2_limits(common: &Common, patient: String) -> Re
     Ok(())
 }
 
-fn said_limits(view: &LimitsView) -> String {
+fn format_limits(view: &LimitsView) -> String {
     let rows = view.limits.iter().map(|(sign, rule)| {
         let RuleView { range, own, held_ms, held_barely_ms, far, held_far_ms, .. } = rule;
         let far = far.map_or_else(|| "-".into(), |far| format!("{far} for {}", duration(*held_far_ms)));
@@ -435,8 +442,11 @@ fn said_limits(view: &LimitsView) -> String {
         [sign.label().into(), range.to_string(), held, far, own]
     });
     let count = view.limits.values().filter(|rule| rule.own).count();
-    let own =
-        if count > 0 { format!(", {} of the patient's own", several(count, "limit")) } else { String::new() };
+    let own = if count > 0 {
+        format!(", {} of the patient's own", pluralise(count, "limit"))
+    } else {
+        String::new()
+    };
     table(["", "NO ALARM", "BEYOND FOR", "URGENT BEYOND", ""], rows)
         + &format!("rules: {}{own}", view.profile)
 }
@@ -450,7 +460,7 @@ mod tests {
     #[test]
     fn limits_are_shown_with_their_delays() {
         let limits = Limits { own: [(Sign::HeartRate, "45..".parse().unwrap())].into(), ..Limits::default() };
-        let said = said_limits(&LimitsView::new(&limits));
+        let said = format_limits(&LimitsView::new(&limits));
         let heart = said.lines().find(|line| line.starts_with("HR")).unwrap();
         assert_eq!(
             heart.split_whitespace().collect::<Vec<_>>().join(" "),

@@ -5,23 +5,23 @@ use std::time::Duration;
 use gateway_model::{
     exit,
     request::operations as op,
-    text::{called_off, is_longer_than_a_screen, patients, quoted},
+    text::{cancellation_text, is_longer_than_a_screen, patients, quoted},
     time::millis,
     view::{AlertReport, PersonView},
 };
-use gateway_ward::alerts::LONGEST_LIFE;
-use host::exit::{Exit, Stop};
+use gateway_ward::alerts::MAX_ALERT_LIFETIME;
+use host::exit::{Exit, ExitError};
 use protocol::time::Readable;
 
 use super::{
-    Common,
-    ask::{Called, agreed, can_ask, last_alerts, people},
+    CommonArgs,
+    ask::{PatientNames, can_ask, last_alerts, people, require_confirmation},
     line, notice,
     print::receipts,
 };
 
 /// The arguments for sending or cancelling an alert.
-pub(super) struct Asked {
+pub(super) struct AlertOptions {
     pub(super) text: Option<String>,
     pub(super) is_message: bool,
     pub(super) to: String,
@@ -31,14 +31,16 @@ pub(super) struct Asked {
     pub(super) yes: bool,
 }
 
-pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
-    let Asked { text, is_message, to, cancel, wait, expires, yes } = asked;
+pub(super) async fn alert(common: &CommonArgs, asked: AlertOptions) -> Result<Exit, ExitError> {
+    let AlertOptions { text, is_message, to, cancel, wait, expires, yes } = asked;
     // Check the connection first, so that the user is not asked to confirm an alert that cannot be sent.
     common.connect().await.map_err(|stop| exit::reworded(&stop, format!("NOT SENT: {stop}")))?;
     let to: Option<Vec<String>> =
         (to != "all").then(|| to.split(',').map(|id| id.trim().to_owned()).collect());
     let (cancel, earlier) = match cancel {
-        Some(typed) => called_by(&typed, last_alerts(common).await).map(|(id, text)| (Some(id), text))?,
+        Some(typed) => {
+            resolve_alert_id(&typed, last_alerts(common).await).map(|(id, text)| (Some(id), text))?
+        }
         None => (None, None),
     };
     if !yes && can_ask() {
@@ -47,13 +49,13 @@ pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
             (None, Some(text)) if cancel.is_none() => question(text, to.as_deref(), people(common).await),
             _ => "Cancel this alert?".into(),
         };
-        agreed(false, &question)?;
+        require_confirmation(false, &question)?;
     }
     let call_off =
-        || earlier.map_or_else(|| "The earlier alert is called off.".into(), |text| called_off(&text));
+        || earlier.map_or_else(|| "The earlier alert is called off.".into(), |text| cancellation_text(&text));
     let text = text.unwrap_or_else(call_off);
-    if expires > LONGEST_LIFE {
-        let longest = Readable(LONGEST_LIFE);
+    if expires > MAX_ALERT_LIFETIME {
+        let longest = Readable(MAX_ALERT_LIFETIME);
         // An expiry time that is too long only causes a warning; the alert is still sent.
         notice(format!(
             "offline patients can receive this alert for at most {longest}, not {}",
@@ -68,7 +70,7 @@ pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
     if common.json {
         super::json(&report)?;
     } else {
-        line(receipts(&report, &Called::ask(common).await).trim_end())?;
+        line(receipts(&report, &PatientNames::fetch(common).await).trim_end())?;
     }
     // A patient without a paired computer counts as a failure only if named in `--to`, since some patients never have
     // one.
@@ -77,16 +79,16 @@ pub(super) async fn alert(common: &Common, asked: Asked) -> Result<Exit, Stop> {
 }
 
 /// Resolves an alert id or id prefix. Also returns the alert's text if it is in `alerts`.
-fn called_by(typed: &str, alerts: Vec<AlertReport>) -> Result<(String, Option<String>), Stop> {
+fn resolve_alert_id(typed: &str, alerts: Vec<AlertReport>) -> Result<(String, Option<String>), ExitError> {
     /// Length of a full alert id.
-    const WHOLE: usize = 36;
+    const FULL_ID_LEN: usize = 36;
     let begins =
         |alert: &AlertReport| alert.alert.to_ascii_lowercase().starts_with(&typed.to_ascii_lowercase());
     let mut found: Vec<AlertReport> = alerts.into_iter().filter(begins).collect();
     match found.len() {
         1 => Ok(found.remove(0)).map(|alert| (alert.alert, Some(alert.text))),
         // Pass full or malformed ids to the gateway, which validates them and also knows older alerts.
-        _ if typed.len() >= WHOLE || !typed.chars().all(|c| c.is_ascii_hexdigit() || c == '-') => {
+        _ if typed.len() >= FULL_ID_LEN || !typed.chars().all(|c| c.is_ascii_hexdigit() || c == '-') => {
             Ok((typed.to_owned(), None))
         }
         0 => {
@@ -113,7 +115,7 @@ fn question(text: &str, to: Option<&[String]>, people: Option<Vec<PersonView>>) 
         let whom = to.map_or_else(|| "all".into(), |to| to.join(", "));
         return format!("{question}The list of recipients is unavailable. Send to {whom}?");
     };
-    let called = Called::of_people(&people);
+    let called = PatientNames::of_people(&people);
     let is_meant = |person: &&PersonView| {
         to.is_none_or(|to| to.iter().any(|typed| typed.eq_ignore_ascii_case(&person.id)))
     };
@@ -130,8 +132,8 @@ fn question(text: &str, to: Option<&[String]>, people: Option<Vec<PersonView>>) 
 }
 
 /// Adds to a connection error that the alert may have been sent, because the gateway sends it before responding.
-fn may_be_sent(stop: Stop) -> Stop {
-    if Stop::exit_of(&stop) != Exit::Unavailable {
+fn may_be_sent(stop: ExitError) -> ExitError {
+    if ExitError::exit_of(&stop) != Exit::Unavailable {
         return stop;
     }
     exit::unavailable(format!("{stop}. The alert may have been sent anyway; check with: gateway alerts"))

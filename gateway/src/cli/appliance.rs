@@ -7,29 +7,29 @@ use clap::ValueEnum;
 use gateway_model::{exit, request::operations as op, view::Status};
 use host::{
     Clock,
-    control::{Caller, ControlSocket, Desk},
+    control::{ControlClient, ControlHandler, ControlSocket},
     entropy::system_rng,
     events::EventLines,
-    exit::Stop,
+    exit::ExitError,
 };
 use provision::{
-    hotspot::{Folder, Hotspot, View},
+    hotspot::{Hotspot, HotspotDir, View},
     label::Label,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::{net::unix::UCred, sync::broadcast, task::JoinHandle};
 
-use super::{Common, ask::agreed};
+use super::{CommonArgs, ask::require_confirmation};
 use crate::config::Config;
 
 /// Timeout of a hotspot request. It exceeds the time allowed to the program that controls the radio.
-const PATIENCE: Duration = Duration::from_secs(70);
+const HOTSPOT_TIMEOUT: Duration = Duration::from_secs(70);
 
 /// Actions of `gateway hotspot`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(tag = "verb", rename_all = "snake_case")]
-pub enum HotspotVerb {
+pub enum HotspotCommand {
     /// Show the Wi-Fi and hotspot status.
     Status,
     /// Open the setup hotspot for ten minutes.
@@ -59,7 +59,7 @@ impl Appliance {
             }
             lines.emit(view);
         };
-        let socket = socket(&Folder::within(&config.data_dir));
+        let socket = socket(&HotspotDir::within(&config.data_dir));
         let socket =
             socket.inspect_err(|error| tracing::error!(%error, "the appliance's button does not work"));
         let hotspot = Hotspot::start(&config.data_dir, config.radio.clone(), None, Clock::start(), tell);
@@ -77,7 +77,7 @@ impl Appliance {
     }
 }
 
-fn socket(folder: &Folder) -> Result<ControlSocket, Stop> {
+fn socket(folder: &HotspotDir) -> Result<ControlSocket, ExitError> {
     if !folder.has_label() {
         folder.make_label(&mut system_rng())?;
     }
@@ -86,28 +86,28 @@ fn socket(folder: &Folder) -> Result<ControlSocket, Stop> {
 
 struct Button(Hotspot);
 
-impl Desk for Button {
-    type Request = HotspotVerb;
+impl ControlHandler for Button {
+    type Request = HotspotCommand;
     type Event = ();
     const PROGRAM: &'static str = "gateway";
 
-    fn watches(_: &HotspotVerb) -> bool {
+    fn watches(_: &HotspotCommand) -> bool {
         false
     }
 
-    fn subscribe(&self, _: &HotspotVerb) -> broadcast::Receiver<()> {
+    fn subscribe(&self, _: &HotspotCommand) -> broadcast::Receiver<()> {
         broadcast::channel(1).1
     }
 
-    async fn carry_out(&self, verb: HotspotVerb, _: &UCred) -> Result<Value, Stop> {
+    async fn carry_out(&self, verb: HotspotCommand, _: &UCred) -> Result<Value, ExitError> {
         match verb {
-            HotspotVerb::Status => {}
-            HotspotVerb::Open => {
+            HotspotCommand::Status => {}
+            HotspotCommand::Open => {
                 if let Ok(why) = self.0.press().await {
                     return Err(exit::failed(why));
                 }
             }
-            HotspotVerb::Close => {
+            HotspotCommand::Close => {
                 self.0.close();
                 self.0.closed().await;
             }
@@ -117,40 +117,40 @@ impl Desk for Button {
 }
 
 /// Returns the selected gateway's status and its hotspot directory.
-async fn meant(common: &Common) -> Result<(Status, Folder), Stop> {
+async fn selected_appliance(common: &CommonArgs) -> Result<(Status, HotspotDir), ExitError> {
     if common.login()?.is_some() {
         return Err(exit::usage(
             "only the machine's owner may do this; run the command without --as and without a token",
         ));
     }
     let status = common.call(op::Status {}).await?;
-    let folder = Folder::within(Path::new(&status.data_dir));
+    let folder = HotspotDir::within(Path::new(&status.data_dir));
     Ok((status, folder))
 }
 
-async fn ask(folder: &Folder, verb: HotspotVerb) -> Result<View, Stop> {
+async fn ask(folder: &HotspotDir, verb: HotspotCommand) -> Result<View, ExitError> {
     let none = "this gateway has no hotspot; start it with --appliance, or check its log if you already did";
-    let radio = Caller::connect("gateway", folder.path()).await;
-    radio.map_err(|_| exit::failed(none))?.request_within(PATIENCE, &verb).await
+    let radio = ControlClient::connect("gateway", folder.path()).await;
+    radio.map_err(|_| exit::failed(none))?.request_within(HOTSPOT_TIMEOUT, &verb).await
 }
 
-pub(super) async fn hotspot(common: &Common, verb: HotspotVerb, yes: bool) -> Result<(), Stop> {
-    let (status, folder) = meant(common).await?;
-    let before = ask(&folder, HotspotVerb::Status).await?;
+pub(super) async fn hotspot(common: &CommonArgs, verb: HotspotCommand, yes: bool) -> Result<(), ExitError> {
+    let (status, folder) = selected_appliance(common).await?;
+    let before = ask(&folder, HotspotCommand::Status).await?;
     let has_network = before.network.is_some() && before.url.is_none();
     // Require confirmation while clients are connected, so that an accidental button press cannot take the ward
     // offline.
     let has_clients = status.patients_connected + status.wearables_connected > 0;
-    let cuts_off = verb == HotspotVerb::Open && has_network && has_clients;
+    let cuts_off = verb == HotspotCommand::Open && has_network && has_clients;
     let question = "Patients are connected, and the hotspot takes the appliance off their network for up to ten minutes. Open it?";
-    agreed(yes || !cuts_off, question)?;
+    require_confirmation(yes || !cuts_off, question)?;
     let view = ask(&folder, verb).await?;
     common.output(&view, &view.to_string())
 }
 
-pub(super) async fn label(common: &Common, file: &Path) -> Result<(), Stop> {
-    let (status, folder) = meant(common).await?;
-    let simulated = ask(&folder, HotspotVerb::Status).await?.simulated;
+pub(super) async fn label(common: &CommonArgs, file: &Path) -> Result<(), ExitError> {
+    let (status, folder) = selected_appliance(common).await?;
+    let simulated = ask(&folder, HotspotCommand::Status).await?.simulated;
     // Read the label from disk, because no socket response includes the passphrase.
     let hotspot = &folder.label()?;
     let (serial, id) = (&status.doctor, &status.gateway);

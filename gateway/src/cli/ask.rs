@@ -12,13 +12,13 @@ use gateway_model::{
     request::{Operation, operations as op},
     view::{AlarmView, AlertReport, PatientView, PersonView},
 };
-use host::exit::Stop;
+use host::exit::ExitError;
 use tokio::time::timeout;
 
-use super::{Common, notice, wearables::named};
+use super::{CommonArgs, notice, wearables::find_wearable};
 
 /// Asks for confirmation. Without a terminal, as in a command run over `ssh`, it fails unless `--yes` was given.
-pub(super) fn agreed(yes: bool, question: &str) -> Result<(), Stop> {
+pub(super) fn require_confirmation(yes: bool, question: &str) -> Result<(), ExitError> {
     if yes {
         return Ok(());
     }
@@ -31,46 +31,47 @@ pub(super) fn agreed(yes: bool, question: &str) -> Result<(), Stop> {
     }
 }
 
-/// Like [`agreed`], but proceeds without a terminal. For actions that a missing `--yes` must not block, such as
+/// Like [`require_confirmation`], but proceeds without a terminal. For actions that a missing `--yes` must not block, such as
 /// revoking a stolen device.
-pub(super) fn not_declined(yes: bool, question: &str) -> Result<(), Stop> {
-    agreed(yes || !can_ask(), question)
+pub(super) fn confirm_if_interactive(yes: bool, question: &str) -> Result<(), ExitError> {
+    require_confirmation(yes || !can_ask(), question)
 }
 
 /// Prints a warning on standard error.
 pub(super) fn warn(text: &str) {
-    notice(format!("warning: {}", host::plain::shown(text)));
+    notice(format!("warning: {}", host::plain::printable(text)));
 }
 
 /// Prints the warnings. If there are any, a terminal asks the question; a script continues.
-pub(super) fn confirm(yes: bool, warnings: &[String], question: &str) -> Result<(), Stop> {
+pub(super) fn confirm(yes: bool, warnings: &[String], question: &str) -> Result<(), ExitError> {
     warnings.iter().for_each(|warning| warn(warning));
-    not_declined(yes || warnings.is_empty(), &host::plain::shown(question))
+    confirm_if_interactive(yes || warnings.is_empty(), &host::plain::printable(question))
 }
 
 /// A patient's open alarms. A caller who may not see alarms gets none.
-pub(super) async fn alarms_of(common: &Common, patient: &str) -> Vec<AlarmView> {
+pub(super) async fn alarms_of(common: &CommonArgs, patient: &str) -> Vec<AlarmView> {
     let mut alarms = common.call(op::Alarms { past: None, patient: None }).await.unwrap_or_default();
     alarms.retain(|alarm| alarm.patient.as_deref() == Some(patient));
     alarms
 }
 
 /// Warnings about a patient's open alarms.
-pub(super) async fn open_alarms(common: &Common, patient: &str) -> Vec<String> {
+pub(super) async fn open_alarms(common: &CommonArgs, patient: &str) -> Vec<String> {
     alarm_warnings(&alarms_of(common, patient).await, Duration::ZERO)
 }
 
 /// Names the open alarms of the patients who wear these devices.
-pub(super) async fn warn_of_wearers(common: &Common, devices: &[String]) {
+pub(super) async fn warn_of_wearers(common: &CommonArgs, devices: &[String]) {
     let worn = common.call(op::Wearables {}).await.unwrap_or_default();
-    let wearers: BTreeSet<_> = devices.iter().filter_map(|name| Some(&named(&worn, name)?.patient)).collect();
+    let wearers: BTreeSet<_> =
+        devices.iter().filter_map(|name| Some(&find_wearable(&worn, name)?.patient)).collect();
     for patient in wearers {
         open_alarms(common, patient).await.iter().for_each(|warning| warn(&format!("{patient}: {warning}")));
     }
 }
 
 /// Asks on a terminal and returns the trimmed answer. The end of input cancels the command.
-pub(super) fn prompt(question: &str) -> Result<String, Stop> {
+pub(super) fn prompt(question: &str) -> Result<String, ExitError> {
     let mut out = io::stdout();
     let mut answer = String::new();
     let asked = write!(out, "{question}").and_then(|()| out.flush());
@@ -85,29 +86,37 @@ pub(super) fn can_ask() -> bool {
 }
 
 /// Timeout for optional lookups, such as patient names and an emergency's recipients.
-const PATIENCE: Duration = Duration::from_secs(1);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The admitted patients, or `None` if the gateway does not respond promptly.
-pub(super) async fn people(common: &Common) -> Option<Vec<PersonView>> {
-    at_once(common, op::People { all: false }).await
+pub(super) async fn people(common: &CommonArgs) -> Option<Vec<PersonView>> {
+    quick_lookup(common, op::People { all: false }).await
 }
 
 /// Returns an extra output line with the ids of matching patients, or an empty string. Used for patients without a
 /// device, who raise no alarm.
-pub(super) async fn those(common: &Common, label: &str, is: fn(&PersonView) -> bool) -> String {
+pub(super) async fn matching_patients_line(
+    common: &CommonArgs,
+    label: &str,
+    is: fn(&PersonView) -> bool,
+) -> String {
     // Ignore errors: a gateway of the first release has neither this request nor unpaired patients.
     let people = common.call(op::People { all: false }).await.unwrap_or_default();
     let mut ids: Vec<&str> = people.iter().filter(|one| is(one)).map(|one| one.id.as_str()).collect();
-    ids.sort_by_cached_key(|id| gateway_model::bed::pieces(id));
-    if ids.is_empty() { String::new() } else { format!("\n{}", super::print::behind(label, &ids.join(", "))) }
+    ids.sort_by_cached_key(|id| gateway_model::bed::natural_sort_key(id));
+    if ids.is_empty() {
+        String::new()
+    } else {
+        format!("\n{}", super::print::with_label(label, &ids.join(", ")))
+    }
 }
 
 /// Recent alerts, plus older ones that are still valid. Empty if the gateway does not respond promptly.
-pub(super) async fn last_alerts(common: &Common) -> Vec<AlertReport> {
+pub(super) async fn last_alerts(common: &CommonArgs) -> Vec<AlertReport> {
     const LAST: u32 = 200;
-    let mut last = at_once(common, op::Alerts { limit: LAST }).await.unwrap_or_default();
+    let mut last = quick_lookup(common, op::Alerts { limit: LAST }).await.unwrap_or_default();
     if last.len() >= LAST as usize {
-        let mut older = at_once(common, op::ValidAlerts {}).await.unwrap_or_default();
+        let mut older = quick_lookup(common, op::ValidAlerts {}).await.unwrap_or_default();
         older.retain(|one| last.iter().all(|known| known.alert != one.alert));
         last.extend(older);
     }
@@ -115,24 +124,25 @@ pub(super) async fn last_alerts(common: &Common) -> Vec<AlertReport> {
 }
 
 /// Returns a function that maps a device's UUID to its name.
-pub(super) async fn device_names(common: &Common) -> impl Fn(&str) -> String + use<> {
-    let all = if common.json { None } else { at_once(common, op::DeviceNames {}).await }.unwrap_or_default();
+pub(super) async fn device_names(common: &CommonArgs) -> impl Fn(&str) -> String + use<> {
+    let all =
+        if common.json { None } else { quick_lookup(common, op::DeviceNames {}).await }.unwrap_or_default();
     move |id| all.get(id).map_or(id, String::as_str).to_owned()
 }
 
 /// Runs an optional lookup with a short timeout. It uses its own connection, so that a late response is not mistaken
 /// for that of another request.
-async fn at_once<O: Operation>(common: &Common, operation: O) -> Option<O::Response> {
-    timeout(PATIENCE, common.call(operation)).await.ok()?.ok()
+async fn quick_lookup<O: Operation>(common: &CommonArgs, operation: O) -> Option<O::Response> {
+    timeout(LOOKUP_TIMEOUT, common.call(operation)).await.ok()?.ok()
 }
 
 /// Patient names by id.
 #[derive(Debug, Default)]
-pub(super) struct Called(BTreeMap<String, String>);
+pub(super) struct PatientNames(BTreeMap<String, String>);
 
-impl Called {
+impl PatientNames {
     /// Fetches the patient names. The result is empty for an older gateway that stores none.
-    pub(super) async fn ask(common: &Common) -> Self {
+    pub(super) async fn fetch(common: &CommonArgs) -> Self {
         Self::of_people(&people(common).await.unwrap_or_default())
     }
 
@@ -152,7 +162,7 @@ impl Called {
     }
 
     /// Replaces each possessive id in a sentence, such as `P003's`, with `Patient C (P003)'s`.
-    pub(super) fn within(&self, sentence: &str) -> String {
+    pub(super) fn expand_ids(&self, sentence: &str) -> String {
         let named = |word: &str| {
             word.split_once('\'')
                 .map_or_else(|| word.to_owned(), |(id, rest)| format!("{}'{rest}", self.of(id)))

@@ -13,40 +13,39 @@ use gateway_model::{
     exit,
     journal::JournalEvent,
     request::Request,
-    text::several,
+    text::pluralise,
     time,
     view::{AuditMatches, EntryView, HeadView},
 };
 use gateway_reports::{
-    audit::verify::{Finding, Verdict, What},
+    audit::verify::{Finding, FindingKind, Verdict},
     proof::Fingerprint,
 };
 use host::{
-    exit::{Exit, Stop},
-    text::harmless,
+    exit::{Exit, ExitError},
+    text::sanitise_line,
 };
 use protocol::{id::PatientId, time::UnixMillis};
 use serde::Serialize;
 
 use super::{
-    Common, json, line,
-    moment::{Moment, parse_moment, time_range},
-    now,
-    print::{behind, or_empty},
+    CommonArgs, json, line, now,
+    print::{or_empty, with_label},
+    time_args::{Moment, parse_moment, time_range},
 };
 use crate::audit::{check, source::Source};
 
 /// Maximum number of findings printed individually.
-const LISTED: usize = 50;
+const MAX_FINDINGS: usize = 50;
 
 /// Subcommands of `gateway audit`. Only `--remove` requires a running gateway.
 #[derive(Debug, Subcommand)]
-pub enum AuditVerb {
+pub enum AuditCommand {
     /// List actions and data reads, newest first. Patients are shown by id.
     List {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        gateway: Which,
+        gateway: AuditTarget,
         /// Read this audit export instead of a gateway's journal.
         file: Option<PathBuf>,
         /// Show only rows about this patient.
@@ -72,7 +71,7 @@ pub enum AuditVerb {
     Export {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        gateway: Which,
+        gateway: AuditTarget,
         /// The file to create; it must not exist yet.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
@@ -94,7 +93,7 @@ pub enum AuditVerb {
     Verify {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        gateway: Which,
+        gateway: AuditTarget,
         /// Verify this audit export instead of a gateway's journal.
         file: Option<PathBuf>,
         /// The expected fingerprint of the export's signing key, as shown by `gateway keys list alert`.
@@ -108,9 +107,9 @@ pub enum AuditVerb {
 
 /// Selects a running or stopped gateway.
 #[derive(Debug, clap::Args)]
-pub struct Which {
+pub struct AuditTarget {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// A file with the database passphrase, PIN or credential of a stopped gateway [default: prompt].
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
@@ -118,23 +117,23 @@ pub struct Which {
 
 /// What `verify` and `export` print with `--json`.
 #[derive(Serialize)]
-struct Told<'a> {
+struct AuditReport<'a> {
     #[serde(flatten)]
     verdict: &'a Verdict,
     head: &'a Head,
     #[serde(flatten)]
-    file: Option<OfFile>,
+    file: Option<FileSummary>,
 }
 
 #[derive(Serialize)]
-struct OfFile {
+struct FileSummary {
     first: u64,
     gateway_key: String,
     removed: bool,
 }
 
-impl AuditVerb {
-    pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
+impl AuditCommand {
+    pub(super) async fn execute(self) -> Result<Exit, ExitError> {
         match self {
             Self::List { gateway, file, patient, person, readings, since, until, last } => {
                 let (since_ms, until_ms) = time_range(since, until)?;
@@ -153,31 +152,35 @@ impl AuditVerb {
                     source(&gateway).await?
                 };
                 source.export(&out, until.map(|until| until.end), head_only).await?;
-                exported(&gateway.common, &mut source, &out, remove.then_some(even_unread)).await
+                finish_export(&gateway.common, &mut source, &out, remove.then_some(even_unread)).await
             }
             Self::Verify { gateway, file: Some(file), gateway_key, against } => {
                 verify_file(&gateway.common, &file, gateway_key, &against)
             }
             Self::Verify { gateway, against, .. } => {
                 let (verdict, head) = source(&gateway).await?.verify(&against).await?;
-                let summary = of_gateway(&verdict, &head, &against);
-                tell(&gateway.common, &Told { verdict: &verdict, head: &head, file: None }, &summary)
+                let summary = journal_summary(&verdict, &head, &against);
+                print_report(
+                    &gateway.common,
+                    &AuditReport { verdict: &verdict, head: &head, file: None },
+                    &summary,
+                )
             }
         }
     }
 }
 
-async fn source(Which { common, secret_file }: &Which) -> Result<Source, Stop> {
+async fn source(AuditTarget { common, secret_file }: &AuditTarget) -> Result<Source, ExitError> {
     match common.connect().await {
-        Err(stop) if Stop::exit_of(&stop) == Exit::Unavailable => {
-            let secret = |folder: &Path| super::unlock::given(folder, secret_file.as_deref());
+        Err(stop) if ExitError::exit_of(&stop) == Exit::Unavailable => {
+            let secret = |folder: &Path| super::unlock::obtain_secret(folder, secret_file.as_deref());
             Source::stopped(&common.target(), secret).await?.ok_or(stop)
         }
         connected => connected.map(Source::Running),
     }
 }
 
-async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
+async fn list(gateway: &AuditTarget, filter: Filter, last: u32) -> Result<(), ExitError> {
     let (mut source, mut rows, mut before) = (source(gateway).await?, Vec::<EntryView>::new(), None);
     while let Some(last) = u32::try_from(rows.len()).ok().map(|had| last - had).filter(|left| *left > 0) {
         let found: AuditMatches =
@@ -197,12 +200,12 @@ async fn list(gateway: &Which, filter: Filter, last: u32) -> Result<(), Stop> {
         .then(|| format!("NOT SEARCHED: {} archived to a file", self::rows(1, archived)));
 
     let devices = source.ask(Request::DeviceNames {}).await.unwrap_or_default();
-    print_rows(&AuditMatches { rows, before }, &filter, devices, restored(&restores).chain(archived))
+    print_rows(&AuditMatches { rows, before }, &filter, devices, restore_warnings(&restores).chain(archived))
 }
 
 /// Lists the rows of an audit export. A modified file is still listed, but the command then fails so that its rows are
 /// not trusted.
-fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result<(), Stop> {
+fn list_file(common: &CommonArgs, path: &Path, filter: &Filter, last: u32) -> Result<(), ExitError> {
     let (export, verdict) = (check::open(path)?, check::verify_file(path)?);
     let found = check::search_file(path, filter, last)?;
     if common.json {
@@ -214,7 +217,7 @@ fn list_file(common: &Common, path: &Path, filter: &Filter, last: u32) -> Result
             "the file has {has}; to verify its origin: gateway audit verify FILE --gateway-key FINGERPRINT"
         );
 
-        print_rows(&found, filter, BTreeMap::new(), restored(&verdict.restores).chain([searched]))?;
+        print_rows(&found, filter, BTreeMap::new(), restore_warnings(&verdict.restores).chain([searched]))?;
     }
     if verdict.findings.is_empty() {
         return Ok(());
@@ -231,13 +234,16 @@ fn print_rows(
     filter: &Filter,
     devices: BTreeMap<String, String>,
     searched: impl Iterator<Item = String>,
-) -> Result<(), Stop> {
-    let none = rows.is_empty().then(|| none_fits(filter));
+) -> Result<(), ExitError> {
+    let none = rows.is_empty().then(|| no_match_message(filter));
     let now = now();
     let name = super::journal::names(devices);
     let said = |EntryView { n, time, happening }: &EntryView| {
         let said = happening.sentence(&name).1;
-        behind(&format!("{n:>7}  {}  ", time::exactly(time)), &harmless(&time::localised(&said, now)))
+        with_label(
+            &format!("{n:>7}  {}  ", time::exactly(time)),
+            &sanitise_line(&time::localised(&said, now)),
+        )
     };
     let more = before
         .filter(|before| *before > 1)
@@ -256,7 +262,7 @@ fn print_rows(
 }
 
 /// The message for an empty result. It repeats the time range and hints at names, since either filter may be the cause.
-fn none_fits(filter: &Filter) -> String {
+fn no_match_message(filter: &Filter) -> String {
     let bound = |word: &str, ms: Option<u64>| {
         or_empty(ms, |ms| format!(" {word} {}", time::exactly(&rfc3339(UnixMillis(ms)))))
     };
@@ -268,12 +274,12 @@ fn none_fits(filter: &Filter) -> String {
 
 /// Verifies a new export and prints the result. If `remove` is `Some(even_unread)`, also deletes the exported rows from
 /// the gateway.
-async fn exported(
-    common: &Common,
+async fn finish_export(
+    common: &CommonArgs,
     source: &mut Source,
     path: &Path,
     remove: Option<bool>,
-) -> Result<Exit, Stop> {
+) -> Result<Exit, ExitError> {
     let (export, mut verdict) = (check::open(path)?, check::verify_file(path)?);
     let (first, head) = (export.after() + 1, &export.head);
     let mut removed = false;
@@ -293,7 +299,7 @@ async fn exported(
     }
     let what = if first > head.size { "no rows".to_owned() } else { rows(first, head.size) };
     let mut said =
-        format!("{} has {what} and the signed head of {}\n", path.display(), several(head.size, "row"));
+        format!("{} has {what} and the signed head of {}\n", path.display(), pluralise(head.size, "row"));
     said += match remove {
         _ if removed => {
             "the rows were deleted from the gateway and will be deleted from its backup: keep the file, and a copy of it"
@@ -301,16 +307,16 @@ async fn exported(
         Some(_) => "nothing was removed",
         None => "store the file elsewhere; to check the journal later: gateway audit verify --against FILE",
     };
-    let file = OfFile { first, gateway_key: Fingerprint::of(&export.key).to_string(), removed };
-    tell(common, &Told { verdict: &verdict, head, file: Some(file) }, &said)
+    let file = FileSummary { first, gateway_key: Fingerprint::of(&export.key).to_string(), removed };
+    print_report(common, &AuditReport { verdict: &verdict, head, file: Some(file) }, &said)
 }
 
 fn verify_file(
-    common: &Common,
+    common: &CommonArgs,
     path: &Path,
     wanted: Option<Fingerprint>,
     against: &[PathBuf],
-) -> Result<Exit, Stop> {
+) -> Result<Exit, ExitError> {
     let export = check::open(path)?;
     let (first, head, key) = (export.after() + 1, &export.head, Fingerprint::of(&export.key));
     if let Some(wanted) = wanted.filter(|wanted| *wanted != key) {
@@ -321,7 +327,7 @@ fn verify_file(
     }
     let verdict = check::verify_file_against(path, against)?;
     let what = if first > head.size {
-        format!("the head of {}", several(head.size, "row"))
+        format!("the head of {}", pluralise(head.size, "row"))
     } else {
         rows(first, head.size)
     };
@@ -330,28 +336,28 @@ fn verify_file(
         let proved = if wanted.is_some() { "PROVED" } else { "PROVED if the key below is your gateway's" };
         said += &format!("{what}: {proved}, as signed {}\n", time::exactly(&rfc3339(head.time)));
         for earlier in against {
-            let other = check::other_key(&check::open(earlier)?, &export);
+            let other = check::key_mismatch_note(&check::open(earlier)?, &export);
             said += &format!("it continues {}{other}\n", earlier.display());
         }
     }
-    said.extend(restored(&verdict.restores).map(|line| line + "\n"));
+    said.extend(restore_warnings(&verdict.restores).map(|line| line + "\n"));
     said += &format!("gateway's key {key}");
-    let file = OfFile { first, gateway_key: key.to_string(), removed: false };
-    tell(common, &Told { verdict: &verdict, head, file: Some(file) }, &said)
+    let file = FileSummary { first, gateway_key: key.to_string(), removed: false };
+    print_report(common, &AuditReport { verdict: &verdict, head, file: Some(file) }, &said)
 }
 
 /// Returns a warning for each restore, because a restored journal verifies correctly without showing how much was lost.
-pub(super) fn restored(restores: &[(u64, UnixMillis)]) -> impl Iterator<Item = String> {
+pub(super) fn restore_warnings(restores: &[(u64, UnixMillis)]) -> impl Iterator<Item = String> {
     restores.iter().map(|(n, time)| {
         let time = time::exactly(&rfc3339(*time));
         format!("RESTORED from a copy on {time}; row {n} gives the copy's age. Rows newer than the copy are lost, including records of reads. Earlier exports may have some, and `patient audit` shows those that a patient app had already fetched, at login or with that command")
     })
 }
 
-fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
+fn journal_summary(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
     let Verdict { rows: read, archived, findings, .. } = verdict;
-    let is_changed = findings.iter().any(|finding| finding.what != What::Lost);
-    let read_rows = several(*read, "row");
+    let is_changed = findings.iter().any(|finding| finding.what != FindingKind::Lost);
+    let read_rows = pluralise(*read, "row");
     let mut said = vec![if is_changed {
         format!("{read_rows} on the disk were read")
     } else {
@@ -360,14 +366,14 @@ fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
     if *archived > 0 {
         said.push(format!("{} archived to a file", rows(1, *archived)));
     }
-    said.extend(restored(&verdict.restores));
+    said.extend(restore_warnings(&verdict.restores));
     // Ignore a small difference: rows may have been added since the head was signed.
     if let Some(behind) = (read + archived).checked_sub(head.size).filter(|behind| *behind > 1_000) {
         said.push(format!(
             "{behind} rows are not in the Merkle tree yet; the gateway adds them while it runs"
         ));
     }
-    said.push(format!("head: {}, root {}", several(head.size, "row"), hex::encode(head.root)));
+    said.push(format!("head: {}, root {}", pluralise(head.size, "row"), hex::encode(head.root)));
     if is_changed {
         said.push(
             "rolling the data directory back to an older copy gives the same result. Next: disconnect the backup drive, save a \
@@ -379,23 +385,29 @@ fn of_gateway(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> String {
             "anyone with the database key could have rewritten the whole journal; to rule that out, add --against FILE, an earlier `gateway audit export`".into(),
         );
     } else if findings.is_empty() {
-        said.push(format!("the journal contains everything recorded in {}", several(against.len(), "file")));
+        said.push(format!(
+            "the journal contains everything recorded in {}",
+            pluralise(against.len(), "file")
+        ));
     }
     said.join("\n")
 }
 
 /// Prints the findings and a summary, and returns the exit status.
-fn tell(common: &Common, told: &Told<'_>, rest: &str) -> Result<Exit, Stop> {
+fn print_report(common: &CommonArgs, told: &AuditReport<'_>, rest: &str) -> Result<Exit, ExitError> {
     let findings = &told.verdict.findings;
     let (exit, heading) = match findings.iter().map(|finding| finding.what).min() {
         None => (Exit::Done, None),
-        Some(What::Lost) => (Exit::InPart, Some("A RESTORE HAS LOST ROWS")),
+        Some(FindingKind::Lost) => (Exit::InPart, Some("A RESTORE HAS LOST ROWS")),
         Some(_) => (Exit::Failed, Some("THE JOURNAL WAS CHANGED")),
     };
     let now = now();
-    let listed =
-        findings.iter().take(LISTED).map(|finding| behind("  ", &time::localised(&said(finding), now)));
-    let more = findings.len().checked_sub(LISTED + 1).map(|more| format!("  and {} more: --json", more + 1));
+    let listed = findings
+        .iter()
+        .take(MAX_FINDINGS)
+        .map(|finding| with_label("  ", &time::localised(&format_finding(finding), now)));
+    let more =
+        findings.len().checked_sub(MAX_FINDINGS + 1).map(|more| format!("  and {} more: --json", more + 1));
     let all: Vec<_> =
         heading.map(str::to_owned).into_iter().chain(listed).chain(more).chain([rest.to_owned()]).collect();
     common.output(told, &all.join("\n")).map(|()| exit)
@@ -405,17 +417,17 @@ fn rows(first: u64, last: u64) -> String {
     if first == last { format!("row {first}") } else { format!("rows {first} to {last}") }
 }
 
-fn said(Finding { what, first, last, to, witness }: &Finding) -> String {
+fn format_finding(Finding { what, first, last, to, witness }: &Finding) -> String {
     let what = match what {
-        What::Changed => "CHANGED".to_owned(),
-        What::Removed => "REMOVED".to_owned(),
-        What::Moved => {
+        FindingKind::Changed => "CHANGED".to_owned(),
+        FindingKind::Removed => "REMOVED".to_owned(),
+        FindingKind::Moved => {
             format!("MOVED, now {}", to.map(|to| rows(to, to + (last - first))).unwrap_or_default())
         }
-        What::CutOff => "CUT OFF the end".to_owned(),
-        What::Rebuilt => "REBUILT: at least one of these rows does not match a signed head".to_owned(),
-        What::Tree => "the Merkle TREE is inconsistent from this row on".to_owned(),
-        What::Lost => "LOST: the gateway was restored from a backup without them".to_owned(),
+        FindingKind::CutOff => "CUT OFF the end".to_owned(),
+        FindingKind::Rebuilt => "REBUILT: at least one of these rows does not match a signed head".to_owned(),
+        FindingKind::Tree => "the Merkle TREE is inconsistent from this row on".to_owned(),
+        FindingKind::Lost => "LOST: the gateway was restored from a backup without them".to_owned(),
     };
     let witness = or_empty(witness.as_ref(), |witness| format!(" ({witness})"));
     format!("{}: {what}{witness}", rows(*first, *last))

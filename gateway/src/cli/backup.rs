@@ -15,16 +15,16 @@ use gateway_model::{
     time::millis,
     view::{BackupView, RecoveryKeyView, Status},
 };
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 use provision::qr;
 
-use super::{Common, print::or_empty, progress, run::Settings};
+use super::{CommonArgs, print::or_empty, progress, run::Settings};
 
 /// Interval between progress updates during a backup.
-const SOON: Duration = Duration::from_secs(1);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sets up the backup in `folder`, starts a copy if `now` is set, and prints the backup's status.
-pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) -> Result<Exit, Stop> {
+pub(super) async fn backup(common: &CommonArgs, folder: Option<&Path>, now: bool) -> Result<Exit, ExitError> {
     let mut client = common.connect().await?;
     let before: BackupView = client.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await?;
     let mut copy = 0;
@@ -50,24 +50,24 @@ pub(super) async fn backup(common: &Common, folder: Option<&Path>, now: bool) ->
         };
         return Err(exit::failed(format!("{trouble}. {stands}")));
     }
-    common.output(&view, &how_it_stands(&view))?;
+    common.output(&view, &format_status(&view))?;
     Ok(if copy > 0 && view.trouble.is_some() { Exit::Failed } else { Exit::Done })
 }
 
 /// Waits until copy number `copy` has succeeded or failed, and returns the backup's status.
-async fn wait_for(client: &mut Client, copy: u64) -> Result<BackupView, Stop> {
-    let wait_ms = if copy == 0 { 0 } else { millis(SOON) };
+async fn wait_for(client: &mut Client, copy: u64) -> Result<BackupView, ExitError> {
+    let wait_ms = if copy == 0 { 0 } else { millis(PROGRESS_INTERVAL) };
     loop {
         let view: BackupView = client.ask(&Request::Backup { copy, wait_ms }).await?;
         if view.copies >= copy {
             progress("");
             return Ok(view);
         }
-        progress(&how_far(&view));
+        progress(&format_progress(&view));
     }
 }
 
-fn how_far(view: &BackupView) -> String {
+fn format_progress(view: &BackupView) -> String {
     match (&view.copying, &view.trouble) {
         (_, Some(trouble)) => trouble.clone(),
         (Some(copying), None) if copying.all > 0 => {
@@ -77,7 +77,7 @@ fn how_far(view: &BackupView) -> String {
     }
 }
 
-fn how_it_stands(view: &BackupView) -> String {
+fn format_status(view: &BackupView) -> String {
     let Some(folder) = &view.folder else {
         return format!("WARNING     {}", view.worries().join("\nWARNING     "));
     };
@@ -98,13 +98,13 @@ fn how_it_stands(view: &BackupView) -> String {
 }
 
 /// Prints the recovery key. The gateway discards its copy only after printing has succeeded.
-pub(super) async fn recovery_key(common: &Common, new: bool) -> Result<(), Stop> {
+pub(super) async fn recovery_key(common: &CommonArgs, new: bool) -> Result<(), ExitError> {
     let mut client = common.connect().await?;
     let key: RecoveryKeyView = client.ask(&Request::RecoveryKey { new }).await?;
     let text = if common.json {
         serde_json::to_string(&key).unwrap_or_default()
     } else {
-        format!("{}\n\n{}", on_paper(&key), start_to_note(&mut client).await)
+        format!("{}\n\n{}", recovery_sheet(&key), start_command_note(&mut client).await)
     };
     let mut output = io::stdout().lock();
     let printed = writeln!(output, "{text}").and_then(|()| output.flush());
@@ -125,7 +125,7 @@ pub(super) async fn recovery_key(common: &Common, new: bool) -> Result<(), Stop>
 }
 
 /// Asks the user to write down the gateway's start command, because its saved flags are not in the backup.
-async fn start_to_note(client: &mut Client) -> String {
+async fn start_command_note(client: &mut Client) -> String {
     let status = client.ask::<Status>(&Request::Status {}).await.ok();
     let remembered = status.and_then(|status| {
         let mut settings = Settings::last(Path::new(&status.data_dir)).ok()??;
@@ -143,7 +143,7 @@ async fn start_to_note(client: &mut Client) -> String {
     )
 }
 
-fn on_paper(key: &RecoveryKeyView) -> String {
+fn recovery_sheet(key: &RecoveryKeyView) -> String {
     let words: Vec<String> =
         key.words.split(' ').enumerate().map(|(n, word)| format!("{:>4}. {word:<10}", n + 1)).collect();
     let rows: Vec<String> = words.chunks(4).map(|row| row.concat().trim_end().to_owned()).collect();
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn recovery_sheet_has_the_key_as_words_and_qr_code() {
         let words = "legal winner thank year wave sausage worth useful legal winner thank yellow";
-        let page = on_paper(&RecoveryKeyView { words: words.into(), qr: words.to_uppercase() });
+        let page = recovery_sheet(&RecoveryKeyView { words: words.into(), qr: words.to_uppercase() });
         assert!(page.contains("   6. sausage") && page.contains("12. yellow"), "{page}");
         let blocks: Vec<Vec<char>> = page
             .lines()

@@ -8,11 +8,11 @@ use gateway_model::{
     arguments::Assignment,
     exit,
     request::Request,
-    text::several,
+    text::pluralise,
     view::{DeviceView, JobView, PersonView, WearableView},
 };
 use host::{
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
     table::{StringRecord, Table},
 };
@@ -22,16 +22,16 @@ use provision::{qr::Qr, state::State, token::Scan};
 use serde::Serialize;
 
 use super::{
-    Common,
-    ask::{agreed, people},
+    CommonArgs,
+    ask::{people, require_confirmation},
     json, line,
-    provision::{Network, SPARE, warn_if_second},
+    provision::{Network, SPARE, warn_if_additional_wearable},
 };
 
 /// Maximum size of the CSV file, in bytes.
-const LONGEST: usize = 4 << 20;
+const MAX_CSV_BYTES: usize = 4 << 20;
 /// How long to wait for a device's first sample, which shows whether its label must say SIMULATED.
-const FIRST_SAMPLE: Duration = Duration::from_secs(5);
+const FIRST_SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The error for a row with an empty patient cell.
 const NOBODYS: &str = "the patient is missing";
 /// The label sheet's title. Only a file that contains it may be overwritten.
@@ -56,39 +56,40 @@ struct Row {
 
 impl Row {
     /// Provisioned devices that match this row's serial number or code, for any patient.
-    fn alike<'a>(&self, devices: &'a [DeviceView]) -> impl Iterator<Item = &'a DeviceView> {
+    fn matching_devices<'a>(&self, devices: &'a [DeviceView]) -> impl Iterator<Item = &'a DeviceView> {
         devices.iter().filter(|device| device.state == State::Provisioned).filter(|device| {
             match &self.serial {
-                Some(serial) => is(device.serial.as_deref(), serial),
-                None => is(device.code_group.as_deref(), &self.code.selector.to_string()),
+                Some(serial) => equals_ignoring_case(device.serial.as_deref(), serial),
+                None => equals_ignoring_case(device.code_group.as_deref(), &self.code.selector.to_string()),
             }
         })
     }
 
     /// The device of this row, if it is provisioned.
     fn done<'a>(&self, devices: &'a [DeviceView]) -> Option<&'a DeviceView> {
-        self.alike(devices).find(|device| is(device.patient.as_deref(), self.patient.as_str()))
+        self.matching_devices(devices)
+            .find(|device| equals_ignoring_case(device.patient.as_deref(), self.patient.as_str()))
     }
 
     /// A hint for a failed row whose device seems to be assigned to another patient.
-    fn elsewhere(&self, devices: &[DeviceView]) -> String {
+    fn reassignment_hint(&self, devices: &[DeviceView]) -> String {
         let said = |DeviceView { name, patient, .. }: &DeviceView| {
             let (has, wanted) = (patient.as_deref().unwrap_or_default(), &self.patient);
             format!(
                 " (If this is {name}, it is assigned to {has}. To move it: gateway provision reprovision {name} --patient {wanted})"
             )
         };
-        self.alike(devices).next().map(said).unwrap_or_default()
+        self.matching_devices(devices).next().map(said).unwrap_or_default()
     }
 }
 
-fn is(known: Option<&str>, wanted: &str) -> bool {
+fn equals_ignoring_case(known: Option<&str>, wanted: &str) -> bool {
     known.is_some_and(|known| known.eq_ignore_ascii_case(wanted))
 }
 
 /// Returns a confirmation prompt if a patient appears in several rows, because a typo would record one person's vitals
 /// under another.
-fn doubled(rows: &[Row], devices: &[DeviceView]) -> Option<String> {
+fn duplicate_prompt(rows: &[Row], devices: &[DeviceView]) -> Option<String> {
     let mut of = BTreeMap::<String, Vec<&Row>>::new();
     rows.iter().for_each(|row| of.entry(row.patient.as_str().to_uppercase()).or_default().push(row));
     of.retain(|_, rows| rows.len() > 1 && rows.iter().any(|row| row.done(devices).is_none()));
@@ -112,24 +113,25 @@ struct Outcome {
 }
 
 pub(super) async fn batch(
-    common: &Common,
+    common: &CommonArgs,
     table: &Path,
     labels: Option<&Path>,
     network: Network,
     yes: bool,
-) -> Result<(), Stop> {
-    let saved = file::read(table, LONGEST).map_err(|error| refused(table, &error.to_string()))?;
+) -> Result<(), ExitError> {
+    let saved = file::read(table, MAX_CSV_BYTES).map_err(|error| refused(table, &error.to_string()))?;
     let rows = text(&saved).and_then(|text| rows(&text)).map_err(|why| refused(table, &why))?;
     labels.map(refuse_other_file).transpose()?;
     let network = network.read(common)?;
     let mut client = common.connect().await?;
     let before: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;
-    if let Some(question) = doubled(&rows, &before) {
-        agreed(yes, &question)?;
+    if let Some(question) = duplicate_prompt(&rows, &before) {
+        require_confirmation(yes, &question)?;
     }
     // These errors would affect every later row too, so they stop the batch.
-    let is_fatal =
-        |stop: &Stop| matches!(stop.code(), None | Some("not_allowed" | "locked" | "old_copy" | "storage"));
+    let is_fatal = |stop: &ExitError| {
+        matches!(stop.code(), None | Some("not_allowed" | "locked" | "old_copy" | "storage"))
+    };
     let mut failed = 0;
     for (number, row) in rows.iter().enumerate() {
         let patient = row.patient.to_string();
@@ -143,7 +145,7 @@ pub(super) async fn batch(
             Some(device) => ("already", device.serial.clone(), None),
             None => match client.ask::<JobView>(&request).await {
                 Ok(view) => {
-                    warn_if_second(&view, &people(common).await.unwrap_or_default());
+                    warn_if_additional_wearable(&view, &people(common).await.unwrap_or_default());
                     ("provisioned", view.device, None)
                 }
                 Err(stop) if is_fatal(&stop) => {
@@ -153,7 +155,7 @@ pub(super) async fn batch(
                     return Err(exit::reworded(&stop, message));
                 }
                 Err(stop) => {
-                    ("failed", row.serial.clone(), Some(format!("{stop}{}", row.elsewhere(&before))))
+                    ("failed", row.serial.clone(), Some(format!("{stop}{}", row.reassignment_hint(&before))))
                 }
             },
         };
@@ -184,7 +186,7 @@ pub(super) async fn batch(
     if failed > 0 {
         let exit = if failed == rows.len() { Exit::Failed } else { Exit::InPart };
         let message = format!("{summary}. Fix the failed lines and run the same command again");
-        return Err(Stop::new(exit, message));
+        return Err(ExitError::new(exit, message));
     }
     if !common.json {
         line(&summary)?;
@@ -193,7 +195,7 @@ pub(super) async fn batch(
 }
 
 /// Writes a label sheet for the named devices, whether paired or provisioned.
-pub(super) async fn label(common: &Common, names: &[String], out: &Path) -> Result<(), Stop> {
+pub(super) async fn label(common: &CommonArgs, names: &[String], out: &Path) -> Result<(), ExitError> {
     refuse_other_file(out)?;
     let mut client = common.connect().await?;
     let all: Vec<DeviceView> = client.ask(&Request::Devices {}).await?;
@@ -213,26 +215,30 @@ pub(super) async fn label(common: &Common, names: &[String], out: &Path) -> Resu
     common.output(&serde_json::json!({ "file": file }), &text)
 }
 
-fn refused(path: &Path, why: &str) -> Stop {
+fn refused(path: &Path, why: &str) -> ExitError {
     exit::usage(format!("{}: {why}. Nothing was done", path.display()))
 }
 
-fn refuse_other_file(path: &Path) -> Result<(), Stop> {
-    if path.exists() && !file::read_text(path, 64 * LONGEST).is_ok_and(|text| text.contains(TITLE)) {
+fn refuse_other_file(path: &Path) -> Result<(), ExitError> {
+    if path.exists() && !file::read_text(path, 64 * MAX_CSV_BYTES).is_ok_and(|text| text.contains(TITLE)) {
         return Err(refused(path, "already exists and is not a label sheet; choose another name"));
     }
     Ok(())
 }
 
-async fn sheet_of(common: &Common, client: &mut Client, devices: &[&DeviceView]) -> Result<String, Stop> {
+async fn sheet_of(
+    common: &CommonArgs,
+    client: &mut Client,
+    devices: &[&DeviceView],
+) -> Result<String, ExitError> {
     let simulated = simulated(client, devices).await?;
     Ok(sheet(devices, &simulated, &people(common).await.unwrap_or_default()))
 }
 
 /// Returns the ids of the simulated wearables. Only a sample reveals that, so this waits for each device's first one.
 /// It polls, because an event subscription is journalled as a read of the ward and omits other care teams' patients.
-async fn simulated(client: &mut Client, devices: &[&DeviceView]) -> Result<Vec<String>, Stop> {
-    let end = tokio::time::Instant::now() + FIRST_SAMPLE;
+async fn simulated(client: &mut Client, devices: &[&DeviceView]) -> Result<Vec<String>, ExitError> {
+    let end = tokio::time::Instant::now() + FIRST_SAMPLE_TIMEOUT;
     loop {
         let mut all: Vec<WearableView> = client.ask(&Request::Wearables {}).await?;
         all.retain(|wearable| devices.iter().any(|device| device.id == wearable.id));
@@ -240,7 +246,7 @@ async fn simulated(client: &mut Client, devices: &[&DeviceView]) -> Result<Vec<S
         if !all.iter().any(is_awaited) || tokio::time::Instant::now() >= end {
             return Ok(all.into_iter().filter(|one| one.simulated).map(|one| one.id).collect());
         }
-        tokio::time::sleep(FIRST_SAMPLE / 20).await;
+        tokio::time::sleep(FIRST_SAMPLE_TIMEOUT / 20).await;
     }
 }
 
@@ -278,7 +284,7 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
     if let Some((first, more)) = spares.split_first() {
         let more = match more.len() {
             0 => String::new(),
-            count => format!(", as in {}", several(count, "later line")),
+            count => format!(", as in {}", pluralise(count, "later line")),
         };
         wrong.push(format!("line {first}: {NOBODYS}{more}. {SPARE}: remove the lines of spare devices"));
     }
@@ -351,7 +357,10 @@ mod tests {
     #[test]
     fn duplicate_patient_requires_confirmation() {
         let asked = |last: &str| {
-            doubled(&rows(&format!("patient,code\nP011,ABC-DEF-GH2\n{last},JKM-NPQ-RS3\n")).unwrap(), &[])
+            duplicate_prompt(
+                &rows(&format!("patient,code\nP011,ABC-DEF-GH2\n{last},JKM-NPQ-RS3\n")).unwrap(),
+                &[],
+            )
         };
         assert_eq!(asked("P012"), None);
         assert!(asked("p011").unwrap().starts_with("P011 appears in lines 2, 3."));

@@ -7,23 +7,25 @@ use std::{
 
 use clap::{Args, Subcommand, value_parser};
 use gateway_console::table::table;
-use gateway_integrations::broker::{CLIENT, CONFIGURATION, Held, Outcome, PID, SERVER, SETTINGS, Setup};
+use gateway_integrations::broker::{
+    CLIENT, CONFIGURATION, CertificateInfo, Outcome, PID, SERVER, SETTINGS, Setup,
+};
 use gateway_model::{exit, text::shell_word};
 use hospital::Bed;
-use host::exit::Stop;
+use host::exit::ExitError;
 use rustls::pki_types::ServerName;
 
 use super::{json, line, now};
 
 /// Subcommands of `gateway broker`. They do not require a running gateway.
 #[derive(Debug, Clone, Subcommand)]
-pub enum BrokerVerb {
+pub enum BrokerCommand {
     /// Write the certificates, configuration and access list for Mosquitto. A second run keeps them, and renews
     /// certificates that expire soon.
     Setup {
         /// The broker's directory and the output format.
         #[command(flatten)]
-        place: Place,
+        place: BrokerArgs,
         /// The broker's port on this machine [default: unchanged; initially 8883].
         #[arg(long, value_parser = value_parser!(u16).range(1..))]
         port: Option<u16>,
@@ -38,7 +40,7 @@ pub enum BrokerVerb {
     Allow {
         /// The broker's directory and the output format.
         #[command(flatten)]
-        place: Place,
+        place: BrokerArgs,
         /// The devices' topics, such as hospital/hospital_1/ward/ward_1/patient/patient_1.
         #[arg(required = true, value_name = "TOPIC", value_parser = parse_topic)]
         beds: Vec<Bed>,
@@ -47,7 +49,7 @@ pub enum BrokerVerb {
     Renew {
         /// The broker's directory and the output format.
         #[command(flatten)]
-        place: Place,
+        place: BrokerArgs,
         /// The certificates to renew: server, client, or a device such as hospital_1_patient_1.
         #[arg(value_name = "NAME", default_values = [SERVER, CLIENT])]
         holders: Vec<String>,
@@ -56,7 +58,7 @@ pub enum BrokerVerb {
     Revoke {
         /// The broker's directory and the output format.
         #[command(flatten)]
-        place: Place,
+        place: BrokerArgs,
         /// The device to revoke, such as hospital_1_patient_1; or client, which is then issued a new key.
         #[arg(required = true, value_name = "NAME")]
         holders: Vec<String>,
@@ -65,7 +67,7 @@ pub enum BrokerVerb {
 
 /// The broker's directory and the output format.
 #[derive(Debug, Clone, Args)]
-pub struct Place {
+pub struct BrokerArgs {
     /// The broker's configuration directory, such as config/mosquitto.
     dir: PathBuf,
     /// Print the result as JSON.
@@ -99,8 +101,8 @@ fn parse_topic(text: &str) -> Result<Bed, &'static str> {
         .ok_or("enter the device's full topic, such as hospital/hospital_1/ward/ward_1/patient/patient_1")
 }
 
-impl BrokerVerb {
-    pub(super) fn carry_out(&self) -> Result<(), Stop> {
+impl BrokerCommand {
+    pub(super) fn execute(&self) -> Result<(), ExitError> {
         let (Self::Setup { place, .. }
         | Self::Allow { place, .. }
         | Self::Renew { place, .. }
@@ -108,7 +110,7 @@ impl BrokerVerb {
         let outcome = self
             .change(&place.dir)
             .map_err(|why| exit::configuration(format!("{}: {why:#}", place.dir.display())))?;
-        if place.json { json(&outcome) } else { line(&self.said(&place.dir, &outcome)) }
+        if place.json { json(&outcome) } else { line(&self.format_outcome(&place.dir, &outcome)) }
     }
 
     fn change(&self, dir: &Path) -> anyhow::Result<Outcome> {
@@ -134,9 +136,9 @@ impl BrokerVerb {
         setup.write(now())
     }
 
-    fn said(&self, dir: &Path, outcome: &Outcome) -> String {
+    fn format_outcome(&self, dir: &Path, outcome: &Outcome) -> String {
         let is_setup = matches!(self, Self::Setup { .. });
-        let row = |held: &Held| {
+        let row = |held: &CertificateInfo| {
             let until = format!("{:.10}{}", held.expires, if held.is_new { " (new)" } else { "" });
             [held.name.clone(), until, held.file.clone()]
         };

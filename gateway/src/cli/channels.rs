@@ -9,16 +9,16 @@ use gateway_model::{
     view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
 };
 use gateway_store::staff::key;
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 use provision::qr;
 
 use super::{
-    Common, line,
-    print::{behind, or_dash},
+    CommonArgs, line,
+    print::{or_dash, with_label},
 };
 
 /// An ntfy topic shorter than this is easy to guess, and causes a warning.
-const GUESSED: usize = 16;
+const MIN_SAFE_TOPIC_LEN: usize = 16;
 
 /// Arguments of `gateway channel`.
 #[derive(Debug, Args)]
@@ -26,23 +26,23 @@ const GUESSED: usize = 16;
 pub struct ChannelArgs {
     /// The subcommand; `list` by default.
     #[command(subcommand)]
-    verb: Option<ChannelVerb>,
+    verb: Option<ChannelCommand>,
     /// Gateway selection, login and output options.
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
 }
 
 #[derive(Debug, Subcommand)]
-enum ChannelVerb {
+enum ChannelCommand {
     /// List the notification channels and their status.
     List {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Add a channel that notifies a staff member of their alarms. For Telegram, prints a sign-in code.
     Add {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The staff member's name.
         name: String,
         /// The type of notification channel.
@@ -56,7 +56,7 @@ enum ChannelVerb {
     /// Remove a staff member's channel, for example after losing a phone.
     Remove {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The staff member's name.
         name: String,
         /// The type of notification channel.
@@ -65,7 +65,7 @@ enum ChannelVerb {
     /// Send a test notification and show the response.
     Test {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The channel to test: a staff member's name, a webhook's name, or a server (telegram, ntfy, mail).
         name: String,
     },
@@ -76,7 +76,7 @@ enum ChannelVerb {
 pub struct HoursArgs {
     /// Gateway selection, login and output options.
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// The staff member's name; omit it to list all staff.
     name: Option<String>,
     /// The hours in the gateway's local time, such as 22:00-06:00 or "Mon-Fri 06:00-14:00, Sat 08:00-12:00"; off clears
@@ -84,18 +84,18 @@ pub struct HoursArgs {
     hours: Option<String>,
 }
 
-pub(super) async fn channel(ChannelArgs { verb, common }: ChannelArgs) -> Result<Exit, Stop> {
-    match verb.unwrap_or(ChannelVerb::List { common }) {
-        ChannelVerb::List { common } => common.print(op::Channels {}, |all| list(all)).await?,
-        ChannelVerb::Add { common, name, kind, address, names } => {
-            common.print(op::AddChannel { name, kind, address, names }, added).await?;
+pub(super) async fn channel(ChannelArgs { verb, common }: ChannelArgs) -> Result<Exit, ExitError> {
+    match verb.unwrap_or(ChannelCommand::List { common }) {
+        ChannelCommand::List { common } => common.print(op::Channels {}, |all| list(all)).await?,
+        ChannelCommand::Add { common, name, kind, address, names } => {
+            common.print(op::AddChannel { name, kind, address, names }, format_added).await?;
         }
-        ChannelVerb::Remove { common, name, kind } => {
+        ChannelCommand::Remove { common, name, kind } => {
             let said = |channel: &String| format!("{channel} no longer receives notifications");
             common.print(op::RemoveChannel { name, kind }, said).await?;
         }
-        ChannelVerb::Test { common, name } => {
-            let said = |tests: &Vec<ChannelTest>| tests.iter().map(tested).collect();
+        ChannelCommand::Test { common, name } => {
+            let said = |tests: &Vec<ChannelTest>| tests.iter().map(format_test).collect();
             let tests = common.print_response(&Request::TestChannel { name }, said).await?;
             if !tests.iter().all(|test| test.confirmed) {
                 return Ok(Exit::Failed);
@@ -105,22 +105,25 @@ pub(super) async fn channel(ChannelArgs { verb, common }: ChannelArgs) -> Result
     Ok(Exit::Done)
 }
 
-pub(super) async fn hours(HoursArgs { common, name, hours }: HoursArgs, kind: HoursKind) -> Result<(), Stop> {
+pub(super) async fn hours(
+    HoursArgs { common, name, hours }: HoursArgs,
+    kind: HoursKind,
+) -> Result<(), ExitError> {
     list_or_set(&common, name, hours, kind).await?;
     if !common.json
         && let Ok(status) = common.call(op::Status {}).await
     {
-        status.coverage.warnings().try_for_each(|warning| line(&behind("WARNING  ", &warning)))?;
+        status.coverage.warnings().try_for_each(|warning| line(&with_label("WARNING  ", &warning)))?;
     }
     Ok(())
 }
 
 async fn list_or_set(
-    common: &Common,
+    common: &CommonArgs,
     name: Option<String>,
     hours: Option<String>,
     kind: HoursKind,
-) -> Result<(), Stop> {
+) -> Result<(), ExitError> {
     let Some((name, hours)) = name.clone().zip(hours) else {
         let mut all = common.call(op::Hours { kind }).await?;
         all.retain(|one| name.as_ref().is_none_or(|name| key(name.trim()) == key(&one.who)));
@@ -159,11 +162,11 @@ fn list(all: &[ChannelView]) -> String {
         [one.channel.clone(), one.said(), confirmed, gets.into(), or_dash(&one.address)]
     });
     let worries: String =
-        ChannelView::worries(all).map(|worry| format!("\n{}", behind("WARNING  ", &worry))).collect();
+        ChannelView::worries(all).map(|worry| format!("\n{}", with_label("WARNING  ", &worry))).collect();
     table(["CHANNEL", "STATE", "LAST CONFIRMED", "GETS", "ADDRESS"], rows).trim_end().to_owned() + &worries
 }
 
-fn added(AddedChannel { who, address, code, link, .. }: &AddedChannel) -> String {
+fn format_added(AddedChannel { who, address, code, link, .. }: &AddedChannel) -> String {
     let address = address.as_deref().unwrap_or_default();
     let said = match (code, link) {
         (Some(code), Some(link)) => format!(
@@ -171,7 +174,7 @@ fn added(AddedChannel { who, address, code, link, .. }: &AddedChannel) -> String
             qr::printed(link).unwrap_or_default().trim_end()
         ),
         (Some(code), None) => format!("{who} sends the bot: /start {code}"),
-        (None, Some(link)) if address.len() < GUESSED => format!(
+        (None, Some(link)) if address.len() < MIN_SAFE_TOPIC_LEN => format!(
             "{who} subscribes in the ntfy app to {link}\nWARNING: such a short topic can be guessed; omit it to generate a random one"
         ),
         (None, Some(link)) => format!("{who} subscribes in the ntfy app to {link}"),
@@ -183,7 +186,7 @@ fn added(AddedChannel { who, address, code, link, .. }: &AddedChannel) -> String
     format!("{said}{}\nthen try it: gateway channel test {who:?}", once.unwrap_or_default())
 }
 
-fn tested(ChannelTest { channel, confirmed, answer, after_ms }: &ChannelTest) -> String {
+fn format_test(ChannelTest { channel, confirmed, answer, after_ms }: &ChannelTest) -> String {
     let how = if *confirmed { "confirmed" } else { "NOT CONFIRMED" };
     format!("{channel}: {how} after {}: {answer}\n", short(*after_ms))
 }

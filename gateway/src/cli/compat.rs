@@ -1,8 +1,8 @@
 //! Deprecated forwarders for programs written against earlier releases.
 
-use host::exit::Stop;
+use host::exit::ExitError;
 
-use super::{Cli, RunArgs, Verb};
+use super::{Cli, CliCommand, RunArgs};
 use crate::config::Config;
 
 impl Cli {
@@ -11,7 +11,7 @@ impl Cli {
     #[must_use]
     pub const fn wants_screen(&self) -> bool {
         match &self.verb {
-            Some(verb) => matches!(verb, Verb::Console { .. }),
+            Some(verb) => matches!(verb, CliCommand::Console { .. }),
             None => !self.run.headless,
         }
     }
@@ -21,9 +21,9 @@ impl RunArgs {
     /// The configuration that these arguments describe.
     ///
     /// # Errors
-    /// [`Stop`] if the data folder or a setting is invalid.
+    /// [`ExitError`] if the data folder or a setting is invalid.
     #[deprecated(note = "use `start()?.config()`")]
-    pub fn config(&self) -> Result<Config, Stop> {
+    pub fn config(&self) -> Result<Config, ExitError> {
         self.start()?.config()
     }
 }

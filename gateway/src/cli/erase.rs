@@ -6,23 +6,23 @@ use std::io::{self, IsTerminal, Write};
 use clap::Args;
 use gateway_model::{
     request::Request,
-    text::several,
+    text::pluralise,
     time,
-    view::{BackupView, ErasureView, SecondState, SecondView},
+    view::{BackupView, ErasureView, ReplicaState, ReplicaView},
 };
 use host::{
-    exit::{Exit, Stop},
-    text::harmless,
+    exit::{Exit, ExitError},
+    text::sanitise_line,
 };
 use protocol::id::PatientId;
 
-use super::{Common, json, line, notice, print::behind};
+use super::{CommonArgs, json, line, notice, print::with_label};
 
 /// Arguments of `gateway erase`.
 #[derive(Debug, Args)]
 pub struct EraseArgs {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// The id of the patient whose record to erase.
     patient: PatientId,
     /// Erase without prompting for the patient id as confirmation.
@@ -31,7 +31,7 @@ pub struct EraseArgs {
 }
 
 impl EraseArgs {
-    pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
+    pub(super) async fn execute(self) -> Result<Exit, ExitError> {
         let mut gateway = self.common.connect().await?;
         let request = |confirmed| Request::Erase { patient: self.patient.to_string(), confirmed };
         let before: ErasureView = gateway.ask(&request(false)).await?;
@@ -43,8 +43,8 @@ impl EraseArgs {
         }
         let after: ErasureView = gateway.ask(&request(true)).await?;
         // Ignore errors: an older gateway does not support replicas.
-        let second: Option<SecondView> = gateway.ask(&Request::Second {}).await.unwrap_or_default();
-        let lagging = second.filter(|second| second.state != SecondState::InStep);
+        let second: Option<ReplicaView> = gateway.ask(&Request::Second {}).await.unwrap_or_default();
+        let lagging = second.filter(|second| second.state != ReplicaState::InStep);
         if self.common.json {
             let mut said = serde_json::json!(after);
             if let Some(said) = said.as_object_mut().filter(|_| lagging.is_some()) {
@@ -53,7 +53,7 @@ impl EraseArgs {
             json(&said)?;
         } else {
             let backup = gateway.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await.unwrap_or_default();
-            line(&said(&after, &backup))?;
+            line(&format_erasure(&after, &backup))?;
             if lagging.is_some() {
                 line(
                     "second      STILL HAS the record, unless it has synced since; it erases it when it catches up",
@@ -65,22 +65,23 @@ impl EraseArgs {
 }
 
 /// Confirms the erasure by asking for the patient id, which a script may also supply on standard input.
-fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(), Stop> {
+fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(), ExitError> {
     let goes = [
-        several(amounts.samples, "sample"),
-        several(amounts.observations, "observation"),
-        several(amounts.alarms, "alarm"),
-        several(amounts.messages, "message"),
-        several(amounts.files, "file"),
+        pluralise(amounts.samples, "sample"),
+        pluralise(amounts.observations, "observation"),
+        pluralise(amounts.alarms, "alarm"),
+        pluralise(amounts.messages, "message"),
+        pluralise(amounts.files, "file"),
     ];
-    let goes = behind("erases  ", &format!("name and details, limits, {}", goes.join(", ")));
-    let stays = behind(
+    let goes = with_label("erases  ", &format!("name and details, limits, {}", goes.join(", ")));
+    let stays = with_label(
         "keeps   ",
         &format!(
             "the journal's rows about {patient}: no name, but observed values and the texts of emergencies and announcements"
         ),
     );
-    let who = name.as_ref().map_or_else(|| patient.clone(), |name| format!("{} ({patient})", harmless(name)));
+    let who =
+        name.as_ref().map_or_else(|| patient.clone(), |name| format!("{} ({patient})", sanitise_line(name)));
     let question = format!(
         "This erases {who} PERMANENTLY, in the backup too. It cannot be undone.\n\
          {goes}\n{stays}\n\
@@ -97,10 +98,13 @@ fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(
     }
     let exit = if answer.is_empty() && !io::stdin().is_terminal() { Exit::Usage } else { Exit::Failed };
     let said = format!("nothing was erased: {patient} was not typed. In a script, use --yes");
-    Err(Stop::new(exit, said).coded("unconfirmed"))
+    Err(ExitError::new(exit, said).coded("unconfirmed"))
 }
 
-fn said(ErasureView { patient, erased, wiped, in_backup, .. }: &ErasureView, backup: &BackupView) -> String {
+fn format_erasure(
+    ErasureView { patient, erased, wiped, in_backup, .. }: &ErasureView,
+    backup: &BackupView,
+) -> String {
     let time = erased.as_deref().map(time::exactly).unwrap_or_default();
     let here = if *wiped {
         "only journal rows remain, and the id on past pairings and receipts"

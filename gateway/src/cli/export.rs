@@ -13,34 +13,33 @@ use gateway_console::client::Client;
 use gateway_model::{
     exit,
     request::Request,
-    text::{bytes, several},
+    text::{bytes, pluralise},
     view::PersonView,
 };
 use gateway_reports::{
     fhir::Resources,
-    record::{Decimals, Entry, Lines, Paper, Part, Table, Writer},
+    record::{Decimals, Entry, HtmlWriter, Lines, Part, Table, Writer},
 };
 use host::{
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     signals::Signals,
 };
 use protocol::id::PatientId;
 use serde::Serialize;
 
 use super::{
-    Common,
-    moment::{Moment, parse_moment},
-    progress,
+    CommonArgs, progress,
+    time_args::{Moment, parse_moment},
 };
 
 /// The row limit of Excel and Calc.
-const SHEET: u64 = 1 << 20;
+const SPREADSHEET_ROWS: u64 = 1 << 20;
 
 /// Arguments of `gateway export`.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// The ids of the patients to export.
     #[arg(value_name = "PATIENT", required_unless_present = "all")]
     patients: Vec<PatientId>,
@@ -82,7 +81,7 @@ enum Format {
 }
 
 impl Format {
-    const fn ending(self) -> &'static str {
+    const fn extension(self) -> &'static str {
         match self {
             Self::Csv => "csv",
             Self::Jsonl => "jsonl",
@@ -100,7 +99,7 @@ impl Format {
 
 /// Summary of one exported file.
 #[derive(Debug, Default, Serialize)]
-struct Exported {
+struct ExportSummary {
     patient: String,
     file: String,
     format: Option<Format>,
@@ -112,7 +111,7 @@ struct Exported {
     damaged: bool,
 }
 
-impl Exported {
+impl ExportSummary {
     fn count(&mut self, entry: &Entry) {
         self.entries += 1;
         match entry {
@@ -134,13 +133,13 @@ impl Exported {
         }
     }
 
-    fn said(&self) -> String {
+    fn describe(&self) -> String {
         let Self { patient, file, .. } = self;
-        let (samples, size) = (several(self.samples, "sample"), bytes(self.bytes));
+        let (samples, size) = (pluralise(self.samples, "sample"), bytes(self.bytes));
         let mut said =
             format!("the record of {patient} is in {file} ({samples}, {size}). It is NOT ENCRYPTED");
         said.extend(self.left_out.iter().map(|what| format!("\nleft out: {what}")));
-        if self.format == Some(Format::Csv) && self.entries >= SHEET {
+        if self.format == Some(Format::Csv) && self.entries >= SPREADSHEET_ROWS {
             said += "\nNOTE: a spreadsheet shows only the first million rows; narrow the export with --since and --until";
         }
         said
@@ -148,7 +147,7 @@ impl Exported {
 }
 
 impl ExportArgs {
-    pub(super) async fn carry_out(self) -> Result<Exit, Stop> {
+    pub(super) async fn execute(self) -> Result<Exit, ExitError> {
         let is_folder = self.all || self.patients.len() > 1 || self.out.to_string_lossy().ends_with('/');
         let Some(format) = self.format.or_else(|| Format::of(&self.out).filter(|_| !is_folder)) else {
             return Err(exit::usage(if is_folder {
@@ -162,7 +161,7 @@ impl ExportArgs {
             return Err(exit::usage(said));
         }
         if !is_folder {
-            self.is_free(&self.out)?;
+            self.check_output_path(&self.out)?;
         }
         let mut gateway = self.common.connect().await?;
         let mut patients = BTreeSet::from_iter(self.patients.iter().cloned());
@@ -171,10 +170,14 @@ impl ExportArgs {
             patients.extend(people.iter().filter_map(|person| person.id.parse::<PatientId>().ok()));
         }
         let file = |patient: &PatientId| {
-            if is_folder { self.out.join(format!("{patient}.{}", format.ending())) } else { self.out.clone() }
+            if is_folder {
+                self.out.join(format!("{patient}.{}", format.extension()))
+            } else {
+                self.out.clone()
+            }
         };
         if is_folder {
-            patients.iter().try_for_each(|patient| self.is_free(&file(patient)))?;
+            patients.iter().try_for_each(|patient| self.check_output_path(&file(patient)))?;
             let made = DirBuilder::new().recursive(true).mode(0o700).create(&self.out);
             made.map_err(|error| not_written(&self.out, &error))?;
         }
@@ -189,7 +192,7 @@ impl ExportArgs {
             };
             progress("");
             let exported = exported?;
-            self.common.output(&exported, &exported.said())?;
+            self.common.output(&exported, &exported.describe())?;
             if exported.damaged {
                 exit = Exit::InPart;
             }
@@ -197,7 +200,7 @@ impl ExportArgs {
         Ok(exit)
     }
 
-    fn is_free(&self, file: &Path) -> Result<(), Stop> {
+    fn check_output_path(&self, file: &Path) -> Result<(), ExitError> {
         // Reject devices and pipes, because the final rename would replace them.
         if file.metadata().is_ok_and(|there| !there.is_file()) {
             return Err(exit::usage("--out must name a file, such as record.html"));
@@ -214,7 +217,7 @@ impl ExportArgs {
         patient: &PatientId,
         out: &Path,
         format: Format,
-    ) -> Result<Exported, Stop> {
+    ) -> Result<ExportSummary, ExitError> {
         let failed = |error: io::Error| not_written(out, &error);
         let path = std::path::absolute(out).map_err(failed)?;
         let folder = path.parent().unwrap_or(&path);
@@ -225,10 +228,15 @@ impl ExportArgs {
             Format::Csv => Box::new(Table::new(&mut to, self.decimals).map_err(failed)?),
             Format::Fhir => Box::new(Resources::new(&mut to)),
             Format::Jsonl => Box::new(Lines(&mut to)),
-            Format::Html => Box::new(Paper::new(&mut to, tempfile::tempfile_in(folder).map_err(failed)?)),
+            Format::Html => {
+                Box::new(HtmlWriter::new(&mut to, tempfile::tempfile_in(folder).map_err(failed)?))
+            }
         };
-        let mut exported =
-            Exported { file: path.display().to_string(), format: Some(format), ..Exported::default() };
+        let mut exported = ExportSummary {
+            file: path.display().to_string(),
+            format: Some(format),
+            ..ExportSummary::default()
+        };
         let first = Request::Export {
             patient: patient.to_string(),
             since_ms: self.since.map(|since| since.at.0),
@@ -250,7 +258,7 @@ impl ExportArgs {
             let (asked, written) = tokio::join!(biased; asked, async { part.unpack(patient, each) });
             written.map_err(failed)?;
             next = asked?;
-            progress(&format!("exporting {patient}: {}", several(exported.samples, "sample")));
+            progress(&format!("exporting {patient}: {}", pluralise(exported.samples, "sample")));
         }
         drop(writer);
         let file = to.into_inner().map_err(|error| failed(error.into_error()))?;
@@ -264,7 +272,7 @@ impl ExportArgs {
     }
 }
 
-fn not_written(file: &Path, error: &io::Error) -> Stop {
+fn not_written(file: &Path, error: &io::Error) -> ExitError {
     let (why, code) = match error.kind() {
         ErrorKind::AlreadyExists => ("it already exists; choose another name, or add --overwrite", "exists"),
         ErrorKind::NotFound => ("its directory does not exist; create it, or choose another", "file"),

@@ -6,7 +6,7 @@ use clap::{Arg, Command, CommandFactory};
 use host::{plain, text::wrap};
 use protocol::{id::PatientId, time::UnixMillis};
 
-use super::{Cli, moment::Moment};
+use super::{Cli, time_args::Moment};
 
 /// The body of `gateway -h`, which must fit a screen of 80 by 24.
 const QUICK_START: &str = "\
@@ -89,7 +89,7 @@ const INDENT: usize = 26;
 /// Builds the gateway's command line, including its help.
 #[must_use]
 pub fn command() -> Command {
-    let command = alike(Cli::command());
+    let command = with_uniform_arguments(Cli::command());
     // Wider lines are harder to read.
     let groups = grouped(&command, plain::width().unwrap_or(80).min(100));
     let options = command.clone().help_template("{options}").render_help();
@@ -108,7 +108,7 @@ pub fn command() -> Command {
 }
 
 /// Gives each type of argument the same placeholder and the same error in all commands.
-fn alike(command: Command) -> Command {
+fn with_uniform_arguments(command: Command) -> Command {
     let named = |flag: Arg| {
         let kind = flag.get_value_parser().type_id();
         let name = match flag.get_id().as_str() {
@@ -122,7 +122,7 @@ fn alike(command: Command) -> Command {
         };
         flag.value_name(name)
     };
-    command.mut_args(named).mut_subcommands(alike)
+    command.mut_args(named).mut_subcommands(with_uniform_arguments)
 }
 
 /// Parses a patient id. Staff often type a name instead, so the error says where to find the id.
@@ -152,7 +152,7 @@ fn grouped(command: &Command, width: usize) -> String {
 /// Normalises arguments for clap: moves common flags after the command, expands `admit` and `discharge`, and drops a
 /// redundant `list`.
 #[must_use]
-pub fn arranged(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+pub fn normalise_arguments(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.into_iter().collect();
     let mut at = 1;
     while let Some(word) = words.get(at).and_then(|word| word.to_str()) {
@@ -182,9 +182,9 @@ pub fn arranged(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     words
 }
 
-/// Returns a hint if the [`arranged`] arguments start with a likely guess that is not a command.
+/// Returns a hint if the [`normalise_arguments`] arguments start with a likely guess that is not a command.
 #[must_use]
-pub fn instead(words: &[OsString]) -> Option<String> {
+pub fn hint_for_unknown_command(words: &[OsString]) -> Option<String> {
     let typed = words.get(1)?;
     let (word, tip) = HINTS.iter().find(|(word, _)| typed == *word)?;
     Some(format!("there is no command {word}; {tip}"))
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn replace_does_not_suggest_erase() {
-        let said = instead(&["gateway", "replace", "W001"].map(OsString::from)).unwrap();
+        let said = hint_for_unknown_command(&["gateway", "replace", "W001"].map(OsString::from)).unwrap();
         assert!(said.contains("gateway revoke") && !said.contains("erase"), "{said}");
         assert!(HINTS.iter().all(|(word, _)| Cli::command().find_subcommand(word).is_none()));
     }
@@ -219,7 +219,7 @@ mod tests {
             ("replica", "second"),
             ("failover", "take-over"),
         ] {
-            let words = arranged(format!("gateway {line}").split(' ').map(OsString::from));
+            let words = normalise_arguments(format!("gateway {line}").split(' ').map(OsString::from));
             assert_eq!(command().try_get_matches_from(words).unwrap().subcommand_name(), Some(name));
         }
     }
@@ -259,7 +259,7 @@ mod tests {
     #[test]
     fn alternative_spellings_are_normalised() {
         let arranged = |line: &str| {
-            let words = arranged(line.split(' ').map(OsString::from));
+            let words = normalise_arguments(line.split(' ').map(OsString::from));
             words.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
         };
         for (typed, means) in [

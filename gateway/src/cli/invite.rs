@@ -17,15 +17,15 @@ use gateway_model::{
     view::{OfferView, Status},
 };
 use gateway_reports::{handover::Style, invitation};
-use host::exit::Stop;
+use host::exit::ExitError;
 use protocol::id::PatientId;
 use serde::Serialize;
 
-use super::{Common, ask::Called, json, line, print::or_empty};
+use super::{CommonArgs, ask::PatientNames, json, line, print::or_empty};
 
 /// The `--json` output of `gateway invite`.
 #[derive(Debug, Serialize)]
-struct Invited {
+struct InviteOutput {
     patient: String,
     code: String,
     address: String,
@@ -35,12 +35,12 @@ struct Invited {
 }
 
 pub(super) async fn invite(
-    common: &Common,
+    common: &CommonArgs,
     patient: PatientId,
     replace: bool,
     valid: Duration,
     sheet: Option<&Path>,
-) -> Result<(), Stop> {
+) -> Result<(), ExitError> {
     let mut client = common.connect().await?;
     let status: Status = client.ask(&Request::Status {}).await?;
     let address = invitation::address(&status, patient.as_str())?.to_owned();
@@ -67,7 +67,7 @@ pub(super) async fn invite(
     }
     let offer = offered?;
     let invitation = invitation::line(&status, &offer)?;
-    let name = Called::ask(common).await.of(&offer.patient);
+    let name = PatientNames::fetch(common).await.of(&offer.patient);
     let until = time::exactly(&offer.expires);
     if let Some(mut file) = file {
         let page = invitation::sheet(&name, &status, &offer, &invitation, Style::Within);
@@ -77,7 +77,7 @@ pub(super) async fn invite(
     }
     if common.json {
         let OfferView { patient, code, expires, .. } = offer;
-        return json(&Invited { patient, code, address, invitation, expires });
+        return json(&InviteOutput { patient, code, address, invitation, expires });
     }
     let where_ = or_empty(sheet, |sheet| format!("\n\nTo print it: {}", sheet.display()));
     let no_phone = "\n\nGIVE THE PATIENT THE CLINIC'S TELEPHONE NUMBER, and write it on the sheet: the patient app has none. To set it: gateway clinic --phone NUMBER";

@@ -13,16 +13,16 @@ use gateway_model::{
     time::millis,
     view::{EntryView, JournalProof, Row},
 };
-use host::exit::{Exit, Stop, written};
+use host::exit::{Exit, ExitError, written};
 use protocol::id::DeviceId;
 use rustix::fs::FileType;
 
-use super::{Common, ask::Called, json, notice, now, print::behind};
+use super::{CommonArgs, ask::PatientNames, json, notice, now, print::with_label};
 
 /// Number of rows per request.
 const PAGE: u32 = 500;
 /// Interval between attempts to reconnect to the gateway.
-const AGAIN: Duration = Duration::from_secs(1);
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long each long-poll request waits for new rows.
 const WAIT: Duration = Duration::from_secs(30);
 
@@ -35,26 +35,26 @@ pub(super) fn names(names: BTreeMap<String, String>) -> impl Fn(&DeviceId) -> St
 }
 
 /// Lists the newest journal rows.
-pub(super) async fn journal(common: &Common, last: u32) -> Result<(), Stop> {
+pub(super) async fn journal(common: &CommonArgs, last: u32) -> Result<(), ExitError> {
     if common.json {
         return json(&common.call(op::Journal { last }).await?);
     }
     let name = names(common.call(op::DeviceNames {}).await.unwrap_or_default());
-    let called = Called::of_people(&common.call(op::People { all: true }).await?);
+    let called = PatientNames::of_people(&common.call(op::People { all: true }).await?);
     let now = now();
     let said = |entry: &EntryView| {
         let said = time::localised(&entry.happening.sentence(&name).1, now);
         let said = text::named(&said, |id| called.find(id));
-        behind(&format!("{:>7}  {}  ", entry.n, time::exactly(&entry.time)), &said) + "\n"
+        with_label(&format!("{:>7}  {}  ", entry.n, time::exactly(&entry.time)), &said) + "\n"
     };
     common.print(op::Journal { last }, |entries| entries.iter().map(said).collect()).await
 }
 
 /// Verifies the journal's hash chain.
-pub(super) async fn verify(common: &Common) -> Result<Exit, Stop> {
+pub(super) async fn verify(common: &CommonArgs) -> Result<Exit, ExitError> {
     // Ignore errors: older gateways have no signed audit head.
     let head = common.call(op::AuditHead { size: None }).await.ok();
-    let restored = head.iter().flat_map(|head| super::audit::restored(&head.restores));
+    let restored = head.iter().flat_map(|head| super::audit::restore_warnings(&head.restores));
     let restored: String = restored.map(|line| line + "\n").collect();
     let said = |proof: &JournalProof| match proof.broken_at {
         None => format!(
@@ -73,27 +73,27 @@ pub(super) async fn verify(common: &Common) -> Result<Exit, Stop> {
 /// Prints a stream as JSON lines. Each request acknowledges the rows printed before it. Reconnects if the gateway
 /// stops.
 pub(super) async fn follow(
-    common: &Common,
+    common: &CommonArgs,
     reader: String,
     stream: Stream,
     after: Option<u64>,
     once: bool,
-) -> Result<(), Stop> {
+) -> Result<(), ExitError> {
     let mut client = common.connect().await?;
     let mut done = after;
     loop {
         let wait_ms = if once { 0 } else { millis(WAIT) };
         let request = Request::Follow { reader: reader.clone(), stream, done, limit: PAGE, wait_ms };
         let rows: Vec<Row> = match client.ask(&request).await {
-            Err(stop) if !once && Stop::exit_of(&stop) == Exit::Unavailable => {
+            Err(stop) if !once && ExitError::exit_of(&stop) == Exit::Unavailable => {
                 // Report the outage on standard error, so that standard output has only rows.
                 notice(format!("gateway: {stop}; waiting to reconnect"));
-                client = common.target().connect_again(AGAIN).await.logged_in(common.login()?);
+                client = common.target().connect_again(RECONNECT_INTERVAL).await.logged_in(common.login()?);
                 continue;
             }
             answer => answer?,
         };
-        if let Err(error) = print_whole(&rows) {
+        if let Err(error) = print_atomically(&rows) {
             return written(Err(error));
         }
         match rows.last() {
@@ -106,7 +106,7 @@ pub(super) async fn follow(
 
 /// Prints the rows. If a write to a file fails, as on a full disk, it is undone, because a partial line would corrupt
 /// the next one.
-fn print_whole(rows: &[Row]) -> io::Result<()> {
+fn print_atomically(rows: &[Row]) -> io::Result<()> {
     let mut lines = Vec::new();
     for row in rows {
         serde_json::to_writer(&mut lines, row)?;

@@ -12,16 +12,16 @@ use gateway_console::table::table;
 use gateway_model::{
     exit,
     request::{Operation, Request, operations as op},
-    text::several,
+    text::pluralise,
     time,
     time::millis,
     view::{KeyImportView, KeyView},
 };
-use gateway_ward::hospital::GRACE;
+use gateway_ward::mqtt_monitors::GRACE;
 use hospital::keyfile::{self, Keys};
 use host::{
     command_line::parse_duration,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
 };
 use protocol::{id::WearableName, time::Readable};
@@ -29,21 +29,21 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::{
-    Common, answered,
-    ask::{Called, not_declined, warn_of_wearers},
+    CommonArgs,
+    ask::{PatientNames, confirm_if_interactive, warn_of_wearers},
     json,
-    legacy::LegacyVerb,
-    own_keys,
+    legacy::LegacyCommand,
+    own_keys, print_result,
 };
 
 /// Subcommands of `gateway keys`. A device is named HOSPITAL_PATIENT, from its MQTT topic.
 #[derive(Debug, Clone, Subcommand)]
-pub enum KeysVerb {
+pub enum KeysCommand {
     /// List the gateway's keys, clients that still use old ones, and device keys. Shows no secrets.
     List {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// Show only this gateway key or device.
         #[arg(value_name = "NAME")]
         device: Option<String>,
@@ -83,7 +83,7 @@ pub enum KeysVerb {
     Revoke {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The devices to revoke, such as hospital_1_patient_1.
         #[arg(required = true, value_name = "DEVICE")]
         devices: Vec<String>,
@@ -95,7 +95,7 @@ pub enum KeysVerb {
     Import {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The key file: device_keys.json, backend_keys.json, or DEVICES_KEYS.txt for legacy Pico devices.
         file: PathBuf,
     },
@@ -113,7 +113,7 @@ pub enum KeysVerb {
     Assign {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The device's name, such as hospital_1_patient_1.
         device: String,
         /// The id of the patient who wears the device, such as P001.
@@ -125,20 +125,22 @@ pub enum KeysVerb {
 #[derive(Debug, Clone, Args)]
 pub struct Output {
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// Merge the keys into this file, such as device_keys.json, instead of printing them.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
 
-impl KeysVerb {
-    pub(super) async fn carry_out(self) -> Result<(), Stop> {
+impl KeysCommand {
+    pub(super) async fn execute(self) -> Result<(), ExitError> {
         match self {
             Self::List { common, device: Some(device) } if !own_keys::is_own(&device) => {
                 list(&common, op::Keys { device: Some(device) }).await
             }
             Self::List { common, device: name } => list_all(&common, name.as_deref()).await,
-            Self::Provision { output, devices } => output.give(&Request::KeysProvision { devices }, "").await,
+            Self::Provision { output, devices } => {
+                output.write_keys(&Request::KeysProvision { devices }, "").await
+            }
             Self::Rotate { output, devices, grace, secret_file, without_backup, yes }
                 if devices.iter().any(|name| own_keys::is_own(name)) =>
             {
@@ -153,22 +155,22 @@ impl KeysVerb {
                     Duration::ZERO => "; the old key is rejected from now on".into(),
                     grace => format!("; the old key is accepted for {}", Readable(grace)),
                 };
-                output.give(&Request::KeysRotate { devices, grace_ms: grace.map(millis) }, &more).await
+                output.write_keys(&Request::KeysRotate { devices, grace_ms: grace.map(millis) }, &more).await
             }
             Self::Revoke { common, devices, yes } => {
                 warn_of_wearers(&common, &devices).await;
-                not_declined(yes, &format!("Stop accepting vitals from {}?", devices.join(", ")))?;
+                confirm_if_interactive(yes, &format!("Stop accepting vitals from {}?", devices.join(", ")))?;
                 list(&common, op::KeysRevoke { devices }).await
             }
             Self::Import { common, file } => {
                 let keys = file::read_text(&file, keyfile::MAX_FILE)
                     .map_err(|error| exit::in_file(Exit::Usage, &file, error))?;
                 if pico::key::parse_file(&keys).is_ok_and(|boxes| !boxes.is_empty()) {
-                    return LegacyVerb::Import { common, file }.carry_out().await;
+                    return LegacyCommand::Import { common, file }.execute().await;
                 }
-                common.print(op::KeysImport { keys }, imported).await
+                common.print(op::KeysImport { keys }, format_import).await
             }
-            Self::Export { output, devices } => output.give(&Request::KeysExport { devices }, "").await,
+            Self::Export { output, devices } => output.write_keys(&Request::KeysExport { devices }, "").await,
             Self::Assign { common, device, patient } => {
                 list(&common, op::KeysAssign { device, patient }).await
             }
@@ -177,20 +179,24 @@ impl KeysVerb {
 }
 
 impl Output {
-    async fn give(&self, request: &Request, more: &str) -> Result<(), Stop> {
+    async fn write_keys(&self, request: &Request, more: &str) -> Result<(), ExitError> {
         // Check the output file first, so that no key is rotated if it cannot be saved.
         let file = self.out.as_deref().map(|path| keys_in(path).map(|keys| (path, keys))).transpose()?;
         let answer: Value = self.common.ask(request).await?;
         let new = keyfile::parse(&Zeroizing::new(answer.to_string())).map_err(exit::partial)?;
         let Some((path, mut all)) = file else {
-            return if self.common.json { json(&answer) } else { answered(keyfile::write(&new).trim_end()) };
+            return if self.common.json {
+                json(&answer)
+            } else {
+                print_result(keyfile::write(&new).trim_end())
+            };
         };
         all.extend(new.clone());
         file::write_private(path, keyfile::write(&all).as_bytes()).map_err(|error| {
             let why = format!("{error}. The gateway has the keys: gateway keys export");
             exit::in_file(Exit::InPart, path, why)
         })?;
-        let keys = several(new.len(), "key");
+        let keys = pluralise(new.len(), "key");
         let text = format!("{keys} written to {}, which only you can read{more}", path.display());
         let devices: Vec<_> = new.keys().collect();
         self.common.output(&json!({ "file": path.to_string_lossy(), "devices": devices }), &text)
@@ -198,7 +204,7 @@ impl Output {
 }
 
 /// Reads the keys already in the output file, and checks that its directory is writable.
-fn keys_in(path: &Path) -> Result<Keys, Stop> {
+fn keys_in(path: &Path) -> Result<Keys, ExitError> {
     let refuse = |why: &dyn Display| exit::in_file(Exit::Usage, path, why);
     let folder = std::path::absolute(path).map(|path| path.with_file_name(""));
     folder
@@ -214,26 +220,29 @@ fn keys_in(path: &Path) -> Result<Keys, Stop> {
 }
 
 /// Lists the gateway keys with this name. Without a name, lists all gateway and device keys.
-async fn list_all(common: &Common, name: Option<&str>) -> Result<(), Stop> {
-    let own = own_keys::ask(common, name).await?;
+async fn list_all(common: &CommonArgs, name: Option<&str>) -> Result<(), ExitError> {
+    let own = own_keys::fetch(common, name).await?;
     let devices = if name.is_none() { common.call(op::Keys { device: None }).await? } else { Vec::new() };
     if common.json {
         let devices = devices.iter().map(|key| json!(key));
         return json(&devices.chain(own.iter().map(|key| json!(key))).collect::<Vec<_>>());
     }
-    let mut said = own_keys::said(&own);
+    let mut said = own_keys::format_keys(&own);
     if !devices.is_empty() {
-        said = format!("{said}\n{}", of_devices(&devices, &Called::ask(common).await));
+        said = format!("{said}\n{}", device_table(&devices, &PatientNames::fetch(common).await));
     }
-    answered(said.trim_end())
+    print_result(said.trim_end())
 }
 
-async fn list(common: &Common, operation: impl Operation<Response = Vec<KeyView>>) -> Result<(), Stop> {
-    let called = Called::ask(common).await;
-    common.print(operation, |all| of_devices(all, &called)).await
+async fn list(
+    common: &CommonArgs,
+    operation: impl Operation<Response = Vec<KeyView>>,
+) -> Result<(), ExitError> {
+    let called = PatientNames::fetch(common).await;
+    common.print(operation, |all| device_table(all, &called)).await
 }
 
-fn of_devices(all: &[KeyView], called: &Called) -> String {
+fn device_table(all: &[KeyView], called: &PatientNames) -> String {
     let row = |key: &KeyView| {
         let notes = [
             key.sample_key.then(|| "SAMPLE key".to_owned()),
@@ -256,10 +265,10 @@ fn of_devices(all: &[KeyView], called: &Called) -> String {
     }
 }
 
-fn imported(
+fn format_import(
     KeyImportView { added, rotated, revoked, outdated, unchanged, sample_keys }: &KeyImportView,
 ) -> String {
-    let (added, revoked) = (several(added.len(), "key"), revoked.len());
+    let (added, revoked) = (pluralise(added.len(), "key"), revoked.len());
     let counts =
         format!("{added} added, {} rotated, {revoked} revoked, {unchanged} known already", rotated.len());
     let naming = |what: &str, names: &[WearableName]| {

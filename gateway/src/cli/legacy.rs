@@ -7,30 +7,30 @@ use gateway_console::table::table;
 use gateway_model::{
     exit,
     request::operations as op,
-    text::several,
+    text::pluralise,
     time,
     view::{ImportView, LegacyDeviceView, LegacyList},
 };
 use host::{
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
 };
 
 use super::{
-    Common,
-    ask::{Called, agreed},
+    CommonArgs,
+    ask::{PatientNames, require_confirmation},
 };
 
 /// Subcommands of `gateway legacy`.
 #[derive(Debug, Clone, Subcommand)]
-pub enum LegacyVerb {
+pub enum LegacyCommand {
     /// List legacy devices with their patients, record counts and refused connections.
-    List(Common),
+    List(CommonArgs),
     /// Import new and changed keys from a file; other devices are unaffected.
     Import {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The key file, in the format of DEVICES_KEYS.txt.
         file: PathBuf,
     },
@@ -38,7 +38,7 @@ pub enum LegacyVerb {
     Assign {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The device's id in the key file, such as iot_med_dev_01.
         name: String,
         /// The id of the patient who wears the device, such as P001.
@@ -48,7 +48,7 @@ pub enum LegacyVerb {
     Remove {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The device's id in the key file.
         name: String,
         /// Skip the confirmation prompt.
@@ -57,20 +57,20 @@ pub enum LegacyVerb {
     },
 }
 
-impl LegacyVerb {
-    pub(super) async fn carry_out(self) -> Result<(), Stop> {
+impl LegacyCommand {
+    pub(super) async fn execute(self) -> Result<(), ExitError> {
         match self {
             Self::List(common) => {
-                let called = Called::ask(&common).await;
+                let called = PatientNames::fetch(&common).await;
                 common.print(op::Legacy {}, |all| list(all, &called)).await
             }
             Self::Import { common, file } => {
                 let keys = file::read_text(&file, pico::key::MAX_FILE);
                 let keys = keys.map_err(|error| exit::in_file(Exit::Usage, &file, error))?;
-                common.print(op::LegacyImport { keys }, imported).await
+                common.print(op::LegacyImport { keys }, format_import).await
             }
             Self::Assign { common, name, patient } => {
-                let called = Called::ask(&common).await;
+                let called = PatientNames::fetch(&common).await;
                 let said = |LegacyDeviceView { name, patient, source, .. }: &LegacyDeviceView| {
                     let sends = if source.is_some() {
                         "it sends over an insecure link"
@@ -83,7 +83,7 @@ impl LegacyVerb {
                 common.print(op::LegacyAssign { name, patient }, said).await
             }
             Self::Remove { common, name, yes } => {
-                agreed(yes, &format!("Delete the key of {name}?"))?;
+                require_confirmation(yes, &format!("Delete the key of {name}?"))?;
                 let said = |name: &String| {
                     format!("the key of {name} is deleted; the device is refused from now on")
                 };
@@ -93,7 +93,7 @@ impl LegacyVerb {
     }
 }
 
-fn list(LegacyList { status, devices }: &LegacyList, called: &Called) -> String {
+fn list(LegacyList { status, devices }: &LegacyList, called: &PatientNames) -> String {
     let port = status.listen.as_ref().map_or_else(
         || "the port for legacy devices is off; to open it, set [legacy] listen in the configuration file (--config)".into(),
         |listen| format!("legacy devices send to {listen}, over an insecure link"),
@@ -128,8 +128,8 @@ fn list(LegacyList { status, devices }: &LegacyList, called: &Called) -> String 
     lines.join("\n")
 }
 
-fn imported(ImportView { added, changed, unchanged, sample_keys }: &ImportView) -> String {
-    let keys = several(added.len(), "key");
+fn format_import(ImportView { added, changed, unchanged, sample_keys }: &ImportView) -> String {
+    let keys = pluralise(added.len(), "key");
     let mut said = format!("{keys} added, {} changed, {unchanged} known already", changed.len());
     if !sample_keys.is_empty() {
         said += &format!(

@@ -7,17 +7,17 @@ use crossterm::{
     terminal::{disable_raw_mode, enable_raw_mode},
 };
 use gateway_model::{control::Login, exit};
-use host::{exit::Stop, file};
+use host::{exit::ExitError, file};
 use zeroize::Zeroizing;
 
-use super::Common;
+use super::CommonArgs;
 
 /// The environment variable that holds an access token.
-const TOKEN: &str = "VITALWARD_TOKEN";
+const TOKEN_VARIABLE: &str = "VITALWARD_TOKEN";
 
-impl Common {
+impl CommonArgs {
     /// The caller's PIN or token, or `None` to act as the owner of the data directory.
-    pub(super) fn login(&self) -> Result<Option<Login>, Stop> {
+    pub(super) fn login(&self) -> Result<Option<Login>, ExitError> {
         if let Some(login) = self.login.get() {
             return Ok(login.clone());
         }
@@ -27,7 +27,7 @@ impl Common {
                 Some(Login::Pin { name: name.clone(), pin: pin.to_string() })
             }
             None => {
-                let token = std::env::var(TOKEN).ok().filter(|token| !token.trim().is_empty());
+                let token = std::env::var(TOKEN_VARIABLE).ok().filter(|token| !token.trim().is_empty());
                 token.map(|token| Login::Token { token })
             }
         };
@@ -36,10 +36,10 @@ impl Common {
 }
 
 /// Reads a secret: from a hidden prompt on a terminal, or else from the next line of standard input.
-pub(super) fn secret(what: &str) -> Result<Zeroizing<String>, Stop> {
+pub(super) fn secret(what: &str) -> Result<Zeroizing<String>, ExitError> {
     let input = io::stdin();
     if input.is_terminal() {
-        return unseen(&format!("{what}: "));
+        return prompt_hidden(&format!("{what}: "));
     }
     let why = match file::read_line(&mut input.lock()) {
         Ok(line) if !line.trim().is_empty() => return Ok(line.into()),
@@ -50,23 +50,23 @@ pub(super) fn secret(what: &str) -> Result<Zeroizing<String>, Stop> {
 }
 
 /// Prompts on the terminal without echoing the input.
-pub(super) fn unseen(question: &str) -> Result<Zeroizing<String>, Stop> {
+pub(super) fn prompt_hidden(question: &str) -> Result<Zeroizing<String>, ExitError> {
     let failed =
         |error: io::Error| exit::failed(format!("cannot read hidden input from this terminal: {error}"));
     let mut out = io::stderr();
     // Disable echo before printing the prompt, so that even the first keystrokes are hidden.
     enable_raw_mode().map_err(failed)?;
     write!(out, "{question}").and_then(|()| out.flush()).ok();
-    let typed = typed();
+    let typed = read_raw_line();
     disable_raw_mode().map_err(failed)?;
     writeln!(out).ok();
     typed.map_err(failed)?.ok_or_else(|| exit::failed("nothing was done"))
 }
 
 /// Reads one line in raw mode. Returns `None` if the user cancels.
-fn typed() -> io::Result<Option<Zeroizing<String>>> {
-    const MOST: usize = 1_024;
-    let mut line = Zeroizing::new(String::with_capacity(MOST));
+fn read_raw_line() -> io::Result<Option<Zeroizing<String>>> {
+    const MAX_BYTES: usize = 1_024;
+    let mut line = Zeroizing::new(String::with_capacity(MAX_BYTES));
     loop {
         let Event::Key(KeyEvent { code, modifiers, kind, .. }) = event::read()? else { continue };
         let with_control = modifiers.contains(KeyModifiers::CONTROL);
@@ -77,7 +77,7 @@ fn typed() -> io::Result<Option<Zeroizing<String>>> {
             KeyCode::Char('c' | 'd') if with_control => return Ok(None),
             KeyCode::Esc => return Ok(None),
             KeyCode::Backspace => drop(line.pop()),
-            KeyCode::Char(typed) if !with_control && line.len() + typed.len_utf8() <= MOST => {
+            KeyCode::Char(typed) if !with_control && line.len() + typed.len_utf8() <= MAX_BYTES => {
                 line.push(typed);
             }
             _ => {}

@@ -5,10 +5,10 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use gateway_console::{
     files::{Outgoing, message_id},
-    said,
+    message_format,
 };
 use gateway_model::{
-    arguments::MESSAGE_LIFE,
+    arguments::DEFAULT_ANNOUNCEMENT_LIFETIME,
     exit,
     request::Request,
     time::millis,
@@ -17,14 +17,14 @@ use gateway_model::{
 use gateway_ward::alerts::MESSAGE_LIFE_TYPED;
 use host::{
     command_line::parse_duration,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
 };
 use protocol::id::PatientId;
 
 use super::{
-    Common,
-    alert::{Asked, alert},
-    ask::{Called, agreed, can_ask},
+    CommonArgs,
+    alert::{AlertOptions, alert},
+    ask::{PatientNames, can_ask, require_confirmation},
     json, line,
     print::name_and_id,
     progress,
@@ -35,7 +35,7 @@ use super::{
 pub struct MessageArgs {
     /// Gateway selection, login and output options.
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// The message text, in quotes; optional with an attachment.
     #[arg(required_unless_present = "attach")]
     text: Option<String>,
@@ -61,19 +61,19 @@ pub struct MessageArgs {
 }
 
 impl MessageArgs {
-    pub(super) async fn carry_out(mut self) -> Result<Exit, Stop> {
-        self.arrange()?;
-        if let Some(patient) = self.only_reader()? {
-            return self.converse(&patient).await.map(|()| Exit::Done);
+    pub(super) async fn execute(mut self) -> Result<Exit, ExitError> {
+        self.resolve_positionals()?;
+        if let Some(patient) = self.single_recipient()? {
+            return self.send_to_patient(&patient).await.map(|()| Exit::Done);
         }
         let Self { common, text, to, wait, expires, yes, .. } = self;
-        let expires = expires.unwrap_or(MESSAGE_LIFE);
-        alert(&common, Asked { text, is_message: true, to, cancel: None, wait, expires, yes }).await
+        let expires = expires.unwrap_or(DEFAULT_ANNOUNCEMENT_LIFETIME);
+        alert(&common, AlertOptions { text, is_message: true, to, cancel: None, wait, expires, yes }).await
     }
 
     /// Treats `P001 "text"` as `"text" --to P001`. Only a single patient id is accepted, so that an unquoted `all good`
     /// is not sent to every patient.
-    fn arrange(&mut self) -> Result<(), Stop> {
+    fn resolve_positionals(&mut self) -> Result<(), ExitError> {
         let said = "NOT SENT: to one patient: gateway message P001 \"TEXT\"; to several: gateway message \"TEXT\" --to P001,P002";
         let Some(text) = self.second.take() else {
             // A lone patient id means that the text was forgotten, so do not broadcast the id.
@@ -91,7 +91,7 @@ impl MessageArgs {
 
     /// Returns the recipient if there is exactly one. Stray commas and duplicates are ignored, so that they cannot turn
     /// a confidential message into an announcement.
-    fn only_reader(&self) -> Result<Option<String>, Stop> {
+    fn single_recipient(&self) -> Result<Option<String>, ExitError> {
         let mut named = self.to.split(',').map(str::trim).filter(|id| self.to != "all" && !id.is_empty());
         let one = named.next().filter(|first| named.all(|other| other.eq_ignore_ascii_case(first)));
         let refused = match one {
@@ -106,18 +106,22 @@ impl MessageArgs {
         Err(exit::usage(format!("NOT SENT: {refused}")))
     }
 
-    async fn converse(&self, patient: &str) -> Result<(), Stop> {
+    async fn send_to_patient(&self, patient: &str) -> Result<(), ExitError> {
         let common = &self.common;
         let file = self.attach.as_deref().map(Outgoing::read).transpose().map_err(|stop| not_sent(&stop))?;
         let mut gateway = common.connect().await.map_err(|stop| not_sent(&stop))?;
         if !self.yes && can_ask() {
-            let whom = Called::ask(common).await.of(patient);
-            agreed(false, &format!("Send to {whom}?"))?;
+            let whom = PatientNames::fetch(common).await.of(patient);
+            require_confirmation(false, &format!("Send to {whom}?"))?;
         }
         let (id, mut attachment) = (message_id(), None);
         if let Some(file) = file {
             let attached = file.attach(&mut gateway, patient, &id, |done, all| {
-                progress(&format!("{} % of {}", said::percent(done, all), said::size(all)));
+                progress(&format!(
+                    "{} % of {}",
+                    message_format::percent(done, all),
+                    message_format::size(all)
+                ));
             });
             let attached = attached.await;
             progress("");
@@ -125,7 +129,7 @@ impl MessageArgs {
         }
         let (text, wait_ms) = (self.text.clone().unwrap_or_default(), millis(self.wait));
         let request = Request::Message { patient: patient.to_owned(), text, id, attachment, wait_ms };
-        let sent: MessageView = gateway.ask(&request).await.map_err(|stop| match Stop::exit_of(&stop) {
+        let sent: MessageView = gateway.ask(&request).await.map_err(|stop| match ExitError::exit_of(&stop) {
             Exit::Unavailable => {
                 let said = format!(
                     "{stop}. The message may have been sent anyway; check with: gateway messages {patient}"
@@ -150,7 +154,7 @@ impl MessageArgs {
     }
 }
 
-fn not_sent(stop: &Stop) -> Stop {
+fn not_sent(stop: &ExitError) -> ExitError {
     let said = stop.to_string();
     exit::reworded(stop, format!("NOT SENT: {}", said.trim_start_matches("not done: ")))
 }
@@ -182,12 +186,14 @@ mod tests {
     use gateway_model::fixtures::written;
 
     use super::*;
-    use crate::cli::{Cli, Verb};
+    use crate::cli::{Cli, CliCommand};
 
     fn reader(flags: &str) -> Result<Option<String>, String> {
         let line = format!("gateway message hello {flags}");
-        let Some(Verb::Message(typed)) = Cli::parse_from(line.split_whitespace()).verb else { panic!() };
-        typed.only_reader().map_err(|stop| stop.to_string())
+        let Some(CliCommand::Message(typed)) = Cli::parse_from(line.split_whitespace()).verb else {
+            panic!()
+        };
+        typed.single_recipient().map_err(|stop| stop.to_string())
     }
 
     #[test]
@@ -204,10 +210,10 @@ mod tests {
     fn only_a_single_patient_id_may_precede_the_text() {
         let read = |words: &str| {
             let line = format!("gateway message {words}");
-            let Some(Verb::Message(mut typed)) = Cli::try_parse_from(line.split(' ')).ok()?.verb else {
+            let Some(CliCommand::Message(mut typed)) = Cli::try_parse_from(line.split(' ')).ok()?.verb else {
                 panic!()
             };
-            typed.arrange().ok()?;
+            typed.resolve_positionals().ok()?;
             Some(format!("{}: {}", typed.to, typed.text?))
         };
         assert_eq!(read("P001 hello").unwrap(), "P001: hello");

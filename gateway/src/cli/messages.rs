@@ -3,16 +3,16 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
-use gateway_console::{files, said};
+use gateway_console::{files, message_format};
 use gateway_model::{
     exit,
     request::operations as op,
     view::{ConversationView, MessageView},
 };
-use host::exit::Stop;
+use host::exit::ExitError;
 use serde_json::json;
 
-use super::{Common, now, print};
+use super::{CommonArgs, now, print};
 
 /// Arguments of `gateway messages`.
 #[derive(Debug, Args)]
@@ -20,7 +20,7 @@ use super::{Common, now, print};
 pub struct MessagesArgs {
     /// Gateway selection, login and output options.
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// The patient whose conversation to show, such as P001; omit it to list all conversations.
     patient: Option<String>,
     /// Number of recent messages to show, up to 200.
@@ -44,11 +44,11 @@ pub struct MessagesArgs {
 }
 
 impl MessagesArgs {
-    pub(super) async fn carry_out(self) -> Result<(), Stop> {
+    pub(super) async fn execute(self) -> Result<(), ExitError> {
         let Self { common, patient, last, before, save, out, withdraw, done } = self;
         let now = now();
         let Some(patient) = patient else {
-            return common.print_seen(op::Conversations {}, |all| print::conversations(all, now)).await;
+            return common.print_visible(op::Conversations {}, |all| print::conversations(all, now)).await;
         };
         if let Some(message) = save {
             let saved = files::save(&mut common.connect().await?, &patient, message, out.as_deref()).await;
@@ -56,7 +56,7 @@ impl MessagesArgs {
                 Some("exists") => exit::failed(format!("{stop} with --out FILE")),
                 _ => stop,
             })?;
-            let text = format!("saved as {}, {}", path.display(), said::size(size));
+            let text = format!("saved as {}, {}", path.display(), message_format::size(size));
             common.output(&json!({ "file": path.to_string_lossy(), "size": size }), &text)
         } else if let Some(message) = withdraw {
             let said = |_: &MessageView| {
@@ -67,7 +67,7 @@ impl MessagesArgs {
             common.print(op::Withdraw { patient, message }, said).await
         } else if done {
             let operation = op::NeedsNoAnswer { patient: patient.clone() };
-            common.print(operation, |count| said::settled(*count, &patient)).await
+            common.print(operation, |count| message_format::settled(*count, &patient)).await
         } else {
             let said = |one: &ConversationView| print::conversation(one, before, now);
             common.print(op::Messages { patient, last, before }, said).await

@@ -9,7 +9,7 @@ use std::{
 
 use alarms::Priority;
 use gateway_console::{
-    observed::{Given, Typed, decimal},
+    observed::{ObservationArgs, OnOxygen, decimal},
     table::table,
 };
 use gateway_model::{
@@ -20,44 +20,44 @@ use gateway_model::{
     view::{News2View, PartView},
 };
 use host::{
-    exit::{Stop, written},
+    exit::{ExitError, written},
     file, plain,
-    table::{BadTable, Table, row},
+    table::{Table, TableError, row},
 };
 use serde::Serialize;
 
 use super::{
-    Common,
+    CommonArgs,
     alarms::priority,
     ask::alarms_of,
     json, line, notice,
-    print::{behind, name_and_id, or_dash, or_empty},
+    print::{name_and_id, or_dash, or_empty, with_label},
 };
 
 /// Maximum size of a CSV file, in bytes.
 const MAX_FILE: usize = 64 << 20;
 /// The input columns, in the order of [`Part::ALL`].
-const READ: [&str; 7] = ["rr", "spo2", "on_o2", "sbp", "pulse", "acvpu", "temp_c"];
+const INPUT_COLUMNS: [&str; 7] = ["rr", "spo2", "on_o2", "sbp", "pulse", "acvpu", "temp_c"];
 const SCALE: &str = "scale";
 /// The output columns: the points for each parameter, then the total and the risk.
-const WRITTEN: [&str; 9] =
+const OUTPUT_COLUMNS: [&str; 9] =
     ["s_rr", "s_spo2", "s_o2", "s_sbp", "s_pulse", "s_acvpu", "s_temp", "total", "risk"];
 /// Cell contents that mean a missing value.
-const NOTHING: [&str; 7] = ["", "-", "--", "?", "na", "n/a", "null"];
+const MISSING_MARKERS: [&str; 7] = ["", "-", "--", "?", "na", "n/a", "null"];
 /// Maximum number of row errors in one message.
-const FAULTS: usize = 5;
+const MAX_ERRORS: usize = 5;
 
 pub(super) async fn observe(
-    common: &Common,
+    common: &CommonArgs,
     patient: String,
-    typed: &Typed,
+    typed: &ObservationArgs,
     withdraw: Option<u64>,
-) -> Result<(), Stop> {
+) -> Result<(), ExitError> {
     let request = match withdraw {
         Some(number) => Request::WithdrawObservation { patient, number },
         None => Request::Observe { patient, observation: typed.observation() },
     };
-    let score = common.print_response(&request, whole).await?;
+    let score = common.print_response(&request, format_score).await?;
     if !common.json {
         // A single value can be an emergency, whatever the score's risk.
         let mut alarms = alarms_of(common, &score.patient).await;
@@ -72,11 +72,15 @@ pub(super) async fn observe(
     Ok(())
 }
 
-pub(super) async fn news2(common: &Common, what: Option<String>, scale: Option<u8>) -> Result<(), Stop> {
+pub(super) async fn news2(
+    common: &CommonArgs,
+    what: Option<String>,
+    scale: Option<u8>,
+) -> Result<(), ExitError> {
     match (what, scale) {
-        (Some(path), None) if is_table(&path) => of_table(&path, common.json),
+        (Some(path), None) if is_table(&path) => score_file(&path, common.json),
         (Some(patient), Some(scale)) => {
-            let score = common.print_response(&Request::OxygenScale { patient, scale }, whole).await?;
+            let score = common.print_response(&Request::OxygenScale { patient, scale }, format_score).await?;
             if scale == 2 { super::alarms::offer_scale_2_limits(common, score.patient).await } else { Ok(()) }
         }
         (None, Some(_)) => {
@@ -85,9 +89,9 @@ pub(super) async fn news2(common: &Common, what: Option<String>, scale: Option<u
         (patient @ Some(_), None) => {
             let scores = common.call(op::News2 { patient }).await?;
             let Some(score) = scores.first() else { return Ok(()) };
-            common.output(score, whole(score).trim_end())
+            common.output(score, format_score(score).trim_end())
         }
-        (None, None) => common.print_seen(op::News2 { patient: None }, all).await,
+        (None, None) => common.print_visible(op::News2 { patient: None }, format_scores).await,
     }
 }
 
@@ -119,10 +123,10 @@ const fn flag(part: Part) -> &'static str {
 }
 
 /// Number of recent observations printed as text. `--json` is not limited to these.
-const OBSERVED: usize = 5;
+const MAX_OBSERVATIONS: usize = 5;
 
 /// Formats a patient's NEWS2 score with its parameters and recent observations.
-fn whole(score: &News2View) -> String {
+fn format_score(score: &News2View) -> String {
     let id = &score.patient;
     let who = name_and_id(&score.name, id);
     if score.child {
@@ -138,7 +142,7 @@ fn whole(score: &News2View) -> String {
         Risk::Incomplete => "todo: ".into(),
         risk => format!("{} risk: ", risk.to_string().replace('_', " to ")),
     };
-    let mut said = format!("NEWS2 of {who}: {stands}\n{}\n\n", behind(&risk, &score.response));
+    let mut said = format!("NEWS2 of {who}: {stands}\n{}\n\n", with_label(&risk, &score.response));
     let rows = score.parts.iter().map(|PartView { part, value, points, by, time }| {
         let from = match (value, by, time) {
             (None, ..) => "MISSING".into(),
@@ -163,7 +167,7 @@ fn whole(score: &News2View) -> String {
 
 /// Formats recent observations as a table. The score column is omitted for a child.
 fn observations(score: &News2View) -> String {
-    let before = score.observed.iter().take(OBSERVED).map(|observed| {
+    let before = score.observed.iter().take(MAX_OBSERVATIONS).map(|observed| {
         let (total, what) = match (&observed.withdrawn_by, &observed.observation) {
             (Some(name), what) => ("--".into(), format!("WITHDRAWN by {name}: {what}")),
             (None, what) => {
@@ -185,7 +189,7 @@ fn without_score<T>([number, time, _, what, by]: [T; 5]) -> [T; 4] {
     [number, time, what, by]
 }
 
-fn all(scores: &[News2View]) -> String {
+fn format_scores(scores: &[News2View]) -> String {
     if scores.is_empty() {
         return "no observations yet; to record some: gateway observe P001 --bp 120/80 --acvpu A --oxygen no --temp 36.8"
             .into();
@@ -235,20 +239,20 @@ impl Scored {
     }
 }
 
-fn is_nothing(text: &str) -> bool {
-    NOTHING.iter().any(|nothing| text.eq_ignore_ascii_case(nothing))
+fn is_missing(text: &str) -> bool {
+    MISSING_MARKERS.iter().any(|nothing| text.eq_ignore_ascii_case(nothing))
 }
 
 /// Parses one CSV cell into `signs`.
 fn cell(part: Part, text: &str, signs: &mut Signs) -> Result<(), String> {
-    if is_nothing(text) {
+    if is_missing(text) {
         return Ok(());
     }
     let value = match part {
         Part::Consciousness => {
             text.parse::<Consciousness>().map(|awake| awake.number()).map_err(|e| e.to_string())?
         }
-        Part::Oxygen => text.parse::<Given>().map(|Given(given)| given.into())?,
+        Part::Oxygen => text.parse::<OnOxygen>().map(|OnOxygen(given)| given.into())?,
         _ => {
             let number = decimal(text).ok_or_else(|| format!("{text:?} is not a number"))?;
             return signs.set(part, number).map_err(|error| error.to_string());
@@ -259,7 +263,7 @@ fn cell(part: Part, text: &str, signs: &mut Signs) -> Result<(), String> {
 }
 
 /// Prints a CSV file with NEWS2 columns added. Prints nothing if any row is invalid.
-fn of_table(path: &str, as_json: bool) -> Result<(), Stop> {
+fn score_file(path: &str, as_json: bool) -> Result<(), ExitError> {
     let failed = |why: String| exit::failed(format!("{path}: {why}"));
     let bytes = if path == "-" {
         file::read_from(io::stdin(), MAX_FILE)
@@ -275,7 +279,7 @@ fn of_table(path: &str, as_json: bool) -> Result<(), Stop> {
     let mut out = io::BufWriter::new(io::stdout().lock());
     let put = table.iter().try_for_each(|line| {
         // Neutralise control characters for a terminal; redirected output stays unchanged.
-        let line = if is_shown { plain::shown(line).into() } else { Cow::from(line) };
+        let line = if is_shown { plain::printable(line).into() } else { Cow::from(line) };
         out.write_all(line.as_bytes())
     });
     written(put.and_then(|()| out.flush()))?;
@@ -287,17 +291,17 @@ fn of_table(path: &str, as_json: bool) -> Result<(), Stop> {
     Ok(())
 }
 
-fn scored(text: &str) -> Result<(Vec<String>, Vec<Scored>), BadTable> {
+fn scored(text: &str) -> Result<(Vec<String>, Vec<Scored>), TableError> {
     let parsed = Table::parse(text)?;
-    let (head, places) = parsed.head(&READ)?;
-    let (_, names) = parsed.rows().get(head).ok_or(BadTable::NoColumn(READ[0]))?;
+    let (head, places) = parsed.head(&INPUT_COLUMNS)?;
+    let (_, names) = parsed.rows().get(head).ok_or(TableError::NoColumn(INPUT_COLUMNS[0]))?;
     let scale = names.iter().position(|name| name.eq_ignore_ascii_case(SCALE));
     // Replace the score columns of an already scored file, but keep any unrelated `risk` column.
     let last = |wanted: &&str| {
         let is_it = |at: &usize| names.get(*at).is_some_and(|name| name.eq_ignore_ascii_case(wanted));
         (0..names.len()).rfind(is_it)
     };
-    let old: Option<Vec<usize>> = WRITTEN.iter().map(last).collect();
+    let old: Option<Vec<usize>> = OUTPUT_COLUMNS.iter().map(last).collect();
     let old = old.unwrap_or_default();
     // Some programs end each line with a separator.
     let is_named = |at: &usize| names.get(*at).is_some_and(|name| !name.is_empty());
@@ -306,7 +310,7 @@ fn scored(text: &str) -> Result<(Vec<String>, Vec<Scored>), BadTable> {
         let cells = (0..count).filter(|at| !old.contains(at)).map(|at| cells.get(at).unwrap_or_default());
         cells.map(str::to_owned).collect()
     };
-    let mut lines = vec![row(kept(names).into_iter().chain(WRITTEN.map(str::to_owned)))];
+    let mut lines = vec![row(kept(names).into_iter().chain(OUTPUT_COLUMNS.map(str::to_owned)))];
     let (mut scored, mut faults) = (Vec::new(), Vec::new());
     for (line, cells) in parsed.rows().iter().skip(head + 1) {
         let text = |place: usize| cells.get(place).unwrap_or_default();
@@ -320,7 +324,7 @@ fn scored(text: &str) -> Result<(Vec<String>, Vec<Scored>), BadTable> {
         let scale = match scale.map(text).and_then(decimal) {
             Some(2.0) => Scale::Two,
             Some(1.0) => Scale::One,
-            None if scale.is_none_or(|place| is_nothing(text(place))) => Scale::One,
+            None if scale.is_none_or(|place| is_missing(text(place))) => Scale::One,
             _ => {
                 wrong.push("the scale must be 1, or 2 if a clinician ordered it".into());
                 Scale::One
@@ -332,11 +336,12 @@ fn scored(text: &str) -> Result<(Vec<String>, Vec<Scored>), BadTable> {
         scored.push(score);
     }
     let Some((line, first)) = faults.first().cloned() else { return Ok((lines, scored)) };
-    let more = faults.iter().skip(1).take(FAULTS - 1).map(|(line, what)| format!("; line {line}: {what}"));
+    let more =
+        faults.iter().skip(1).take(MAX_ERRORS - 1).map(|(line, what)| format!("; line {line}: {what}"));
     let more = more.collect::<String>();
-    let rest = faults.len().saturating_sub(FAULTS);
+    let rest = faults.len().saturating_sub(MAX_ERRORS);
     let rest = if rest > 0 { format!("; and {rest} more") } else { String::new() };
-    Err(BadTable::Line { line, what: first + &more + &rest })
+    Err(TableError::Line { line, what: first + &more + &rest })
 }
 
 #[cfg(test)]
@@ -351,8 +356,10 @@ mod tests {
 
     #[test]
     fn all_csv_dialects_are_scored() {
-        let wanted =
-            [format!("{HEAD},{}", WRITTEN.join(",")), "16,91.5,1,0,120,75,A,37.5,0,2,0,0,0,0,0,2,low".into()];
+        let wanted = [
+            format!("{HEAD},{}", OUTPUT_COLUMNS.join(",")),
+            "16,91.5,1,0,120,75,A,37.5,0,2,0,0,0,0,0,2,low".into(),
+        ];
         assert_eq!(table(&format!("{HEAD}\n16,91.5,1,0,120,75,A,37.5\n")), wanted);
         assert_eq!(
             table(&format!("{};\n16;91,5;1;0;120;75;A;37,5;\n;;;;;;;;\n", HEAD.replace(',', ";")))[1],

@@ -11,28 +11,28 @@ use gateway_console::{
     Closed,
     client::{Client, NOT_YOURS, Target},
 };
-use gateway_model::{exit, request::Request, settings::follows, view::Status};
+use gateway_model::{exit, request::Request, settings::is_replica_dir, view::Status};
 use gateway_store::keyfile::Password;
 use host::{
     datadir,
-    exit::{Exit, Stop},
-    plain::Form,
+    exit::{Exit, ExitError},
+    plain::OutputMode,
     service::Service,
 };
 use tokio::time::{sleep, timeout};
 
 use super::{
-    ask::{not_declined, prompt},
-    run::{RunArgs, Settings, Start},
+    ask::{confirm_if_interactive, prompt},
+    run::{RunArgs, Settings, StartPlan},
     service::service_of,
     unlock,
 };
 use crate::background;
 
 /// Timeout for a gateway to start or stop, which includes checking its database or closing all sessions.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const START_STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Polling interval while waiting for a gateway to start or stop.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The hint for a new gateway. It mentions restoring, because a user who lost a disk might assume from the empty ward
 /// that all data is gone.
@@ -41,22 +41,22 @@ const NEW: &str = "Write its recovery key down: gateway recovery-key. To restore
 /// Opens the console, first starting the gateway if it is not running.
 ///
 /// # Errors
-/// A [`Stop`] if the gateway cannot start or the terminal is unusable.
-pub async fn open(form: Form, args: &RunArgs) -> Result<Exit, Stop> {
-    let args = match which(args).await? {
-        Which::Running(target) => return show(form, &target, None).await,
-        Which::Kept(args) => args,
+/// A [`ExitError`] if the gateway cannot start or the terminal is unusable.
+pub async fn open(form: OutputMode, args: &RunArgs) -> Result<Exit, ExitError> {
+    let args = match select_gateway(args).await? {
+        SelectedGateway::Running(target) => return show(form, &target, None).await,
+        SelectedGateway::Kept(args) => args,
     };
     let start = args.start()?;
     let target = start.target();
     let is_new = !start.data_dir.exists();
-    match reach(&target, &start).await {
+    match check_running(&target, &start).await {
         Ok(()) if start.is_changed => restart(&target, &start).await?,
         Ok(()) => return show(form, &target, None).await,
         Err(stop) if stop.code() == Some(NOT_YOURS) => return Err(stop),
-        Err(_) => begin(&start, None, false).await?,
+        Err(_) => start_gateway(&start, None, false).await?,
     }
-    if follows(&start.data_dir) {
+    if is_replica_dir(&start.data_dir) {
         return show(form, &target, None).await;
     }
     let status: Status = target.connect().await?.ask(&Request::Status {}).await?;
@@ -70,12 +70,12 @@ pub async fn open(form: Form, args: &RunArgs) -> Result<Exit, Stop> {
 }
 
 /// Checks that the gateway is running. Waits if it is still starting or stopping.
-async fn reach(target: &Target, start: &Start) -> Result<(), Stop> {
+async fn check_running(target: &Target, start: &StartPlan) -> Result<(), ExitError> {
     let settled = async {
         loop {
             match target.connect().await {
                 Err(stop) if stop.code() != Some(NOT_YOURS) && datadir::is_in_use(&start.data_dir) => {
-                    sleep(LOOK).await;
+                    sleep(POLL_INTERVAL).await;
                 }
                 reached => return reached.map(drop),
             }
@@ -86,19 +86,19 @@ async fn reach(target: &Target, start: &Start) -> Result<(), Stop> {
         let said = format!("{folder} is in use, but no gateway answers there; see gateway.log in it");
         exit::unavailable(said).coded(NOT_YOURS)
     };
-    timeout(PATIENCE, settled).await.map_err(late)?
+    timeout(START_STOP_TIMEOUT, settled).await.map_err(late)?
 }
 
 /// Runs the console of a running gateway until the user closes it.
 ///
 /// # Errors
-/// A [`Stop`] if the gateway does not respond or the terminal is unusable.
-pub async fn show(form: Form, target: &Target, welcome: Option<String>) -> Result<Exit, Stop> {
+/// A [`ExitError`] if the gateway does not respond or the terminal is unusable.
+pub async fn show(form: OutputMode, target: &Target, welcome: Option<String>) -> Result<Exit, ExitError> {
     // A replica has no ward to display, so print its replication status instead.
     if let Ok(mut client) = target.connect().await
-        && let Some(view) = super::second::here(&mut client).await
+        && let Some(view) = super::replica::local_replica(&mut client).await
     {
-        return super::second::show(false, &view);
+        return super::replica::show(false, &view);
     }
     let closed = gateway_console::run(form, target, welcome).await?;
     let said = match closed {
@@ -113,14 +113,14 @@ pub async fn show(form: Form, target: &Target, welcome: Option<String>) -> Resul
 }
 
 /// The gateway that the user means, inferred when the flags do not name one.
-enum Which {
+enum SelectedGateway {
     /// A running gateway whose data directory is not in the default location.
     Running(Target),
     /// A gateway with a known data directory, or a new one.
     Kept(RunArgs),
 }
 
-async fn which(args: &RunArgs) -> Result<Which, Stop> {
+async fn select_gateway(args: &RunArgs) -> Result<SelectedGateway, ExitError> {
     let kept = datadir::home().map(|home| datadir::existing(&home, "gateway")).unwrap_or_default();
     let is_here = match &args.id {
         _ if args.data_dir.is_some() || args.create => true,
@@ -128,7 +128,7 @@ async fn which(args: &RunArgs) -> Result<Which, Stop> {
         None => !kept.is_empty(),
     };
     if is_here {
-        return Ok(Which::Kept(args.clone()));
+        return Ok(SelectedGateway::Kept(args.clone()));
     }
     // Look for a system service first, to avoid creating a second, empty gateway beside it.
     let target = Target { id: args.id.clone(), data_dir: None };
@@ -138,15 +138,15 @@ async fn which(args: &RunArgs) -> Result<Which, Stop> {
                         To apply these flags to it, add --data-dir DIR (for a service, pass them to `gateway install`). For a new gateway, add --create --id ID";
             Err(exit::usage(said))
         }
-        Ok(_) => Ok(Which::Running(target)),
-        Err(stop) if stop.code() == Some(NOT_YOURS) || Stop::exit_of(&stop) == Exit::Usage => Err(stop),
-        Err(_) if !service_of_machine(args).is_empty() => {
-            let services = service_of_machine(args).join(" ");
+        Ok(_) => Ok(SelectedGateway::Running(target)),
+        Err(stop) if stop.code() == Some(NOT_YOURS) || ExitError::exit_of(&stop) == Exit::Usage => Err(stop),
+        Err(_) if !system_services(args).is_empty() => {
+            let services = system_services(args).join(" ");
             Err(exit::unavailable(format!(
                 "this machine's gateway is a service that is not running: sudo systemctl start {services}. To create another gateway: --create"
             )))
         }
-        Err(_) if args.id.is_some() => Ok(Which::Kept(args.clone())),
+        Err(_) if args.id.is_some() => Ok(SelectedGateway::Kept(args.clone())),
         Err(_) => {
             let mut question = "No gateway was found. To restore a lost one, press Ctrl-C and type: gateway restore DIR\n\
                                 To create one, enter a short name for it";
@@ -158,7 +158,7 @@ async fn which(args: &RunArgs) -> Result<Which, Stop> {
                 }
                 question = "Use letters and digits only; you can set the clinic's full name later";
             };
-            Ok(Which::Kept(RunArgs { id: Some(id), ..args.clone() }))
+            Ok(SelectedGateway::Kept(RunArgs { id: Some(id), ..args.clone() }))
         }
     }
 }
@@ -170,7 +170,7 @@ fn has_settings(args: &RunArgs) -> bool {
 }
 
 /// The system-wide gateway services that match the arguments.
-fn service_of_machine(args: &RunArgs) -> Vec<String> {
+fn system_services(args: &RunArgs) -> Vec<String> {
     if datadir::is_home_chosen() {
         return Vec::new();
     }
@@ -185,7 +185,11 @@ fn is_unit_of(unit: &str, id: &str) -> bool {
 }
 
 /// Starts the gateway through its service if one is installed, and otherwise as a background process.
-pub(super) async fn begin(start: &Start, secret: Option<Password>, is_quiet: bool) -> Result<(), Stop> {
+pub(super) async fn start_gateway(
+    start: &StartPlan,
+    secret: Option<Password>,
+    is_quiet: bool,
+) -> Result<(), ExitError> {
     // Validate the configuration first, so that errors appear on the terminal instead of in a log.
     let config = start.config()?;
     if !is_quiet {
@@ -194,9 +198,10 @@ pub(super) async fn begin(start: &Start, secret: Option<Password>, is_quiet: boo
     match service_of(start) {
         None if secret.is_some() => background::start(start, secret).await,
         None => {
-            background::start(start, unlock::given(&config.data_dir, config.secret_file.as_deref())?).await
+            background::start(start, unlock::obtain_secret(&config.data_dir, config.secret_file.as_deref())?)
+                .await
         }
-        Some(service) if start.is_changed => Err(settings_of(&service)),
+        Some(service) if start.is_changed => Err(service_settings_error(&service)),
         Some(service) => {
             service.start()?;
             wait_for(start, &service).await
@@ -204,7 +209,7 @@ pub(super) async fn begin(start: &Start, secret: Option<Password>, is_quiet: boo
     }
 }
 
-fn settings_of(service: &Service) -> Stop {
+fn service_settings_error(service: &Service) -> ExitError {
     let said = format!(
         "this gateway is the service {}; to change its settings, pass these flags to: gateway install",
         service.name
@@ -212,49 +217,49 @@ fn settings_of(service: &Service) -> Stop {
     exit::usage(said)
 }
 
-async fn restart(target: &Target, start: &Start) -> Result<(), Stop> {
+async fn restart(target: &Target, start: &StartPlan) -> Result<(), ExitError> {
     if let Some(service) = service_of(start) {
-        return Err(settings_of(&service));
+        return Err(service_settings_error(&service));
     }
     let config = start.config()?;
     let question = format!(
         "The gateway of {} runs with other settings. Restart it with these? Monitoring pauses for a few seconds; no data is lost.",
         start.id
     );
-    not_declined(false, &question)?;
+    confirm_if_interactive(false, &question)?;
     let last = Settings::last(&start.data_dir)?.unwrap_or_default();
-    let secret = unlock::proven(&config)?;
-    end(target.connect().await?).await?;
-    let Err(stop) = begin(start, secret.clone(), false).await else { return Ok(()) };
+    let secret = unlock::verified_secret(&config)?;
+    stop_gateway(target.connect().await?).await?;
+    let Err(stop) = start_gateway(start, secret.clone(), false).await else { return Ok(()) };
     // The new settings failed, so restart with the previous ones rather than leave the gateway down.
-    begin(&Start { settings: last, ..start.clone() }, secret, false).await?;
+    start_gateway(&StartPlan { settings: last, ..start.clone() }, secret, false).await?;
     Err(exit::reworded(&stop, format!("{stop}. The gateway runs as before")))
 }
 
 /// Stops a gateway and waits until it releases its data directory.
-pub(super) async fn end(mut client: Client) -> Result<(), Stop> {
-    let data_dir = match super::second::here(&mut client).await {
+pub(super) async fn stop_gateway(mut client: Client) -> Result<(), ExitError> {
+    let data_dir = match super::replica::local_replica(&mut client).await {
         Some(second) => second.data_dir.unwrap_or_default(),
         None => client.ask::<Status>(&Request::Status {}).await?.data_dir,
     };
     // The gateway may exit before it responds.
     match client.ask::<()>(&Request::Stop {}).await {
-        Err(stop) if Stop::exit_of(&stop) != Exit::Unavailable => return Err(stop),
+        Err(stop) if ExitError::exit_of(&stop) != Exit::Unavailable => return Err(stop),
         _ => {}
     }
     let ended = async {
         while datadir::is_in_use(Path::new(&data_dir)) {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
-    timeout(PATIENCE, ended)
+    timeout(START_STOP_TIMEOUT, ended)
         .await
         .map_err(|_| exit::unavailable("the gateway was asked to stop and still runs; see gateway status"))
 }
 
 /// Waits until a gateway started as a service responds.
-pub(super) async fn wait_for(start: &Start, service: &Service) -> Result<(), Stop> {
-    timeout(PATIENCE, start.target().connect_again(LOOK)).await.map(drop).map_err(|_| {
+pub(super) async fn wait_for(start: &StartPlan, service: &Service) -> Result<(), ExitError> {
+    timeout(START_STOP_TIMEOUT, start.target().connect_again(POLL_INTERVAL)).await.map(drop).map_err(|_| {
         let said = format!(
             "the service was started, but the gateway does not respond; see its log: {}",
             service.log()

@@ -10,16 +10,16 @@ use gateway_model::{
     time,
     view::{Holder, KeyState, OwnKeyView},
 };
-use host::exit::Stop;
+use host::exit::ExitError;
 
-use super::{Common, ask::agreed, backup, now, print::or_dash, rotate};
+use super::{CommonArgs, ask::require_confirmation, backup, now, print::or_dash, rotate};
 
 const DATABASE: &str = "database";
 const RECOVERY: &str = "recovery";
 /// How long to wait for connected clients to reconnect with the new keys before printing the list.
-const COMING_BACK: Duration = Duration::from_secs(5);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of clients listed as text; `--json` lists all.
-const MOST_NAMED: usize = 50;
+const MAX_LISTED_CLIENTS: usize = 50;
 
 /// Whether the name refers to one of the gateway's keys rather than to a device.
 pub(super) fn is_own(name: &str) -> bool {
@@ -27,26 +27,30 @@ pub(super) fn is_own(name: &str) -> bool {
 }
 
 /// Fetches the gateway's keys, optionally filtered by name.
-pub(super) async fn ask(common: &Common, name: Option<&str>) -> Result<Vec<OwnKeyView>, Stop> {
+pub(super) async fn fetch(common: &CommonArgs, name: Option<&str>) -> Result<Vec<OwnKeyView>, ExitError> {
     let mut all = common.call(op::OwnKeys {}).await?;
     all.retain(|key| name.is_none_or(|name| key.name.eq_ignore_ascii_case(name)));
     Ok(all)
 }
 
 pub(super) async fn rotate(
-    common: &Common,
+    common: &CommonArgs,
     typed: &[String],
     secret_file: Option<PathBuf>,
     yes: bool,
     without_backup: bool,
-) -> Result<(), Stop> {
+) -> Result<(), ExitError> {
     match typed {
         [name] if name == DATABASE => {
-            return rotate::rotate_database_key(rotate::Stopped::meant_by(common, secret_file)?).await;
+            return rotate::rotate_database_key(rotate::StoppedGatewayArgs::from_common(
+                common,
+                secret_file,
+            )?)
+            .await;
         }
         [name] if name == RECOVERY => {
             let question = "The current recovery key will no longer unlock the backup. Can you write down a new one now?";
-            agreed(yes, question)?;
+            require_confirmation(yes, question)?;
             return backup::recovery_key(common, true).await;
         }
         _ => {}
@@ -59,11 +63,11 @@ pub(super) async fn rotate(
         )),
     };
     let keys: Vec<KeyName> = typed.iter().map(key).collect::<Result<_, _>>().map_err(exit::usage)?;
-    let noticed: Vec<&str> = keys.iter().filter_map(|key| noticed(*key)).collect();
-    agreed(yes || noticed.is_empty(), &format!("{} Continue?", noticed.join(" ")))?;
+    let noticed: Vec<&str> = keys.iter().filter_map(|key| rotation_warning(*key)).collect();
+    require_confirmation(yes || noticed.is_empty(), &format!("{} Continue?", noticed.join(" ")))?;
     let done = common.call(op::RotateOwnKeys { keys: keys.clone(), without_backup }).await?;
-    let changed = when_back(common, &keys).await?;
-    common.output(&changed, format!("{}\n{}", said(&changed), noticed.join("\n")).trim_end())?;
+    let changed = await_key_uptake(common, &keys).await?;
+    common.output(&changed, format!("{}\n{}", format_keys(&changed), noticed.join("\n")).trim_end())?;
     done.not_backed_up.map_or(Ok(()), |why| {
         Err(exit::partial(format!(
             "the keys were rotated, but the backup may lack them ({why}): after a restore, every client would have to pair again. \
@@ -73,7 +77,7 @@ pub(super) async fn rotate(
 }
 
 /// The user-visible effect of rotating this key, if any.
-const fn noticed(key: KeyName) -> Option<&'static str> {
+const fn rotation_warning(key: KeyName) -> Option<&'static str> {
     match key {
         KeyName::Alert => {
             Some("With a new alert key every browser has to sign in again, including wall displays.")
@@ -91,23 +95,23 @@ const fn noticed(key: KeyName) -> Option<&'static str> {
 }
 
 /// Returns the rotated keys, after waiting a few seconds for clients that update their keys automatically.
-async fn when_back(common: &Common, keys: &[KeyName]) -> Result<Vec<OwnKeyView>, Stop> {
+async fn await_key_uptake(common: &CommonArgs, keys: &[KeyName]) -> Result<Vec<OwnKeyView>, ExitError> {
     let is_new =
         |name: KeyName| keys.contains(&name) || name == KeyName::Login && keys.contains(&KeyName::Alert);
-    let (began, mut again) = (tokio::time::Instant::now(), tokio::time::interval(COMING_BACK / 10));
+    let (began, mut again) = (tokio::time::Instant::now(), tokio::time::interval(RECONNECT_TIMEOUT / 10));
     loop {
         again.tick().await;
-        let mut all = ask(common, None).await?;
+        let mut all = fetch(common, None).await?;
         all.retain(|key| key.name.parse().is_ok_and(is_new));
         let is_awaited = all.iter().flat_map(|key| &key.held_by).any(|holder| holder.takes_keys);
-        if !is_awaited || began.elapsed() >= COMING_BACK {
+        if !is_awaited || began.elapsed() >= RECONNECT_TIMEOUT {
             return Ok(all);
         }
     }
 }
 
 /// Formats the gateway's keys, and the clients that still use old ones.
-pub(super) fn said(keys: &[OwnKeyView]) -> String {
+pub(super) fn format_keys(keys: &[OwnKeyView]) -> String {
     let now = now();
     let row = |key: &OwnKeyView| {
         let state = match key.status {
@@ -142,9 +146,9 @@ pub(super) fn said(keys: &[OwnKeyView]) -> String {
         [who, keys.join(", "), next.into()]
     };
     said += "\n";
-    said += &table(["STILL ON OLD KEYS", "WHICH", "NEXT"], behind.iter().take(MOST_NAMED).map(row));
-    if behind.len() > MOST_NAMED {
-        said += &format!("and {} more: --json names all\n", behind.len() - MOST_NAMED);
+    said += &table(["STILL ON OLD KEYS", "WHICH", "NEXT"], behind.iter().take(MAX_LISTED_CLIENTS).map(row));
+    if behind.len() > MAX_LISTED_CLIENTS {
+        said += &format!("and {} more: --json names all\n", behind.len() - MAX_LISTED_CLIENTS);
     }
     if behind.keys().any(|holder| !holder.takes_keys) {
         said += "\nA client that cannot be updated must pair again to get new login and alert keys.\n";

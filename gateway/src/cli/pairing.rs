@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 
 use gateway_console::{
     client::Client,
-    pairing::{only_here, pairing_line},
+    pairing::{local_only_warning, pairing_line},
 };
 use gateway_model::{
     exit,
@@ -13,7 +13,7 @@ use gateway_model::{
     text::SAME_BODY,
     view::{OfferView, PersonView, Status},
 };
-use host::{exit::Stop, file};
+use host::{exit::ExitError, file};
 use protocol::{
     id::PatientId,
     pairing::{code::PairingCode, network::NetworkCredentials},
@@ -21,27 +21,27 @@ use protocol::{
 use zeroize::Zeroizing;
 
 use super::{
-    Common,
-    ask::{Called, people},
+    CommonArgs,
+    ask::{PatientNames, people},
     line, notice,
 };
 
 pub(super) async fn pair(
-    common: &Common,
+    common: &CommonArgs,
     wearable: bool,
     patient: PatientId,
     replace: bool,
     code: Option<PairingCode>,
     network: Option<NetworkCredentials>,
     count: u16,
-) -> Result<(), Stop> {
+) -> Result<(), ExitError> {
     let mut client: Client = common.connect().await?;
     let status: Status = client.ask(&Request::Status {}).await?;
     let kind = if wearable { "wearable" } else { "patient" };
     let reached = if wearable { &status.wearables_address } else { &status.patients_address };
     if reached.is_none() && !common.json {
         // Warn on standard error, so that scripts can still read the code from standard output.
-        notice(only_here(&status.doctor));
+        notice(local_only_warning(&status.doctor));
     }
     let shown_here = code.is_none();
     let request = Request::Pair {
@@ -53,7 +53,7 @@ pub(super) async fn pair(
         valid_ms: None,
     };
     let people = people(common).await.unwrap_or_default();
-    let called = Called::of_people(&people);
+    let called = PatientNames::of_people(&people);
     if wearable && !common.json {
         warn_of_other_wearables(&people, patient.as_str(), None);
     }
@@ -78,14 +78,14 @@ pub(super) fn warn_of_other_wearables(people: &[PersonView], patient: &str, own:
     let others: Vec<&str> =
         person.wearables.iter().map(String::as_str).filter(|name| Some(*name) != own).collect();
     if !others.is_empty() {
-        let wearer = Called::of_people(people).of(&person.id);
+        let wearer = PatientNames::of_people(people).of(&person.id);
         notice(format!("{wearer} wears {} already. {SAME_BODY}", others.join(" and ")));
     }
 }
 
 /// Reads a Wi-Fi passphrase from standard input, because other users can see command lines. An open network must be
 /// requested explicitly, so that an empty input cannot select unencrypted Wi-Fi by accident.
-pub(super) fn network(ssid: String, is_open: bool) -> Result<NetworkCredentials, Stop> {
+pub(super) fn network(ssid: String, is_open: bool) -> Result<NetworkCredentials, ExitError> {
     if is_open {
         return NetworkCredentials::new(ssid, Zeroizing::default()).map_err(exit::usage);
     }

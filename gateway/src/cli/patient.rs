@@ -13,27 +13,26 @@ use gateway_model::{
     view::{ClinicView, PersonView},
 };
 use gateway_ward::is_child;
-use host::exit::Stop;
+use host::exit::ExitError;
 use protocol::time::UnixMillis;
 
 use super::{
-    Common,
-    ask::{agreed, last_alerts, open_alarms, people, warn},
-    line,
-    moment::parse_end,
-    now,
+    CommonArgs,
+    ask::{last_alerts, open_alarms, people, require_confirmation, warn},
+    line, now,
     print::{name_and_id, or_dash, or_empty},
     standby,
+    time_args::parse_end,
 };
 
 /// Subcommands of `gateway patient`.
 #[derive(Debug, Subcommand)]
-pub enum PatientVerb {
+pub enum PatientCommand {
     /// Admit a patient. They need no computer: a wearable is enough.
     Add {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The patient's name.
         #[arg(value_name = "NAME")]
         called: String,
@@ -42,13 +41,13 @@ pub enum PatientVerb {
         patient: Option<String>,
         /// The patient's other details.
         #[command(flatten)]
-        known: Known,
+        known: DetailArgs,
     },
     /// Change a patient's details; an empty value ("") clears a field.
     Edit {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The patient id, such as P001.
         patient: String,
         /// The patient's name.
@@ -56,13 +55,13 @@ pub enum PatientVerb {
         name: Option<String>,
         /// The patient's other details.
         #[command(flatten)]
-        known: Known,
+        known: DetailArgs,
     },
     /// Move a patient to another room or bed.
     Move {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The patient id, such as P001.
         patient: String,
         /// The new room or bed.
@@ -73,11 +72,11 @@ pub enum PatientVerb {
         to: Option<String>,
     },
     /// Pause a patient's monitoring alarms until a given time, for example during an examination.
-    #[command(arg = super::added::yes("Do not ask about open alarms or a distant time of day"))]
+    #[command(arg = super::added_flags::yes("Do not ask about open alarms or a distant time of day"))]
     Standby {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The patient id, such as P001.
         patient: String,
         /// When standby ends: 2h (from now), 16:00, "2026-12-22 08:00"; at most 7 days.
@@ -91,7 +90,7 @@ pub enum PatientVerb {
     Discharge {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The patient id, such as P001.
         patient: String,
         /// Skip the confirmation prompt.
@@ -102,7 +101,7 @@ pub enum PatientVerb {
     Show {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The patient id, such as P001.
         patient: String,
     },
@@ -110,13 +109,13 @@ pub enum PatientVerb {
     List {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Mark a vital sign as no longer monitored: its absence raises no alarm until a device measures it again.
     Unmonitor {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The patient id, such as P001.
         patient: String,
         /// The vital sign: hr, spo2, resp, temp, sys, dia, map or etco2.
@@ -133,7 +132,7 @@ fn parse_sign(text: &str) -> Result<Sign, &'static str> {
 
 /// Flags for a patient's details other than the name.
 #[derive(Debug, Args)]
-pub struct Known {
+pub struct DetailArgs {
     /// The patient's room or bed.
     #[arg(long)]
     room: Option<String>,
@@ -148,34 +147,34 @@ pub struct Known {
     notes: Option<String>,
 }
 
-impl Known {
-    fn of(self, name: Option<String>) -> Details {
+impl DetailArgs {
+    fn into_details(self, name: Option<String>) -> Details {
         let Self { room, phone, born, notes } = self;
         Details { name, room, phone, born, notes }
     }
 }
 
-pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
+pub(super) async fn patient(verb: PatientCommand) -> Result<(), ExitError> {
     let (common, request) = match verb {
-        PatientVerb::Add { common, called, patient, known } => {
-            (common, Request::Admit { patient, person: known.of(Some(called)) })
+        PatientCommand::Add { common, called, patient, known } => {
+            (common, Request::Admit { patient, person: known.into_details(Some(called)) })
         }
-        PatientVerb::Edit { common, patient, name, known } => {
-            let person = known.of(name);
+        PatientCommand::Edit { common, patient, name, known } => {
+            let person = known.into_details(name);
             if person == Details::default() {
                 return Err(exit::usage("specify what to change, for example --room 12"));
             }
             (common, Request::EditPatient { patient, person })
         }
-        PatientVerb::Move { common, patient, room, to } => {
+        PatientCommand::Move { common, patient, room, to } => {
             let person = Details { room: room.or(to), ..Details::default() };
             (common, Request::EditPatient { patient, person })
         }
-        PatientVerb::Standby { common, patient, until, .. } => {
+        PatientCommand::Standby { common, patient, until, .. } => {
             let request = standby::request(&common, patient, until).await?;
             (common, request)
         }
-        PatientVerb::Unmonitor { common, patient, sign } => {
+        PatientCommand::Unmonitor { common, patient, sign } => {
             if let Ok(person) = common.call(op::Person { patient: patient.clone() }).await {
                 open_alarms(&common, &person.id).await.iter().for_each(|warning| warn(warning));
             }
@@ -185,21 +184,21 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
             };
             return common.print(op::Unmonitor { patient, sign }, text).await;
         }
-        PatientVerb::Discharge { common, patient, yes } => {
+        PatientCommand::Discharge { common, patient, yes } => {
             let person = common.call(op::Person { patient: patient.clone() }).await;
             if let Ok(person) = &person {
                 open_alarms(&common, &person.id).await.iter().for_each(|warning| warn(warning));
             }
             if !yes {
-                agreed(false, &consequences(&common, &person?).await?)?;
+                require_confirmation(false, &consequences(&common, &person?).await?)?;
             }
             (common, Request::Discharge { patient })
         }
-        PatientVerb::Show { common, patient } => return show(&common, &patient).await,
-        PatientVerb::List { common } => return common.print_seen(op::People { all: true }, list).await,
+        PatientCommand::Show { common, patient } => return show(&common, &patient).await,
+        PatientCommand::List { common } => return common.print_visible(op::People { all: true }, list).await,
     };
     let is_new = matches!(request, Request::Admit { .. });
-    let person = common.print_response(&request, about).await?;
+    let person = common.print_response(&request, format_status).await?;
     let sets_age = is_new || matches!(&request, Request::EditPatient { person, .. } if person.born.is_some());
     if sets_age && is_child(person.born.as_deref(), now()) {
         warn(&format!(
@@ -211,7 +210,7 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
         // Warn about a duplicate name, because a patient admitted twice would appear as two beds.
         for other in people(&common).await.unwrap_or_default() {
             if other.id != person.id && other.name == person.name {
-                line(&format!("NOTE: there is another {}{}", who(&other), in_room(&other)))?;
+                line(&format!("NOTE: there is another {}{}", patient_label(&other), in_room(&other)))?;
             }
         }
     }
@@ -219,18 +218,18 @@ pub(super) async fn patient(verb: PatientVerb) -> Result<(), Stop> {
 }
 
 /// Builds the confirmation prompt that lists the consequences of a discharge.
-async fn consequences(common: &Common, person: &PersonView) -> Result<String, Stop> {
+async fn consequences(common: &CommonArgs, person: &PersonView) -> Result<String, ExitError> {
     let wearables = common.call(op::Wearables {}).await?;
     let beds = common.call(op::Patients {}).await?;
     let (bed, now) = (beds.iter().find(|bed| bed.id == person.id), now());
     let all = discharge::consequences(&person.id, bed, &wearables, &last_alerts(common).await, now);
     let mut lines: Vec<_> = all.iter().map(|message| message.in_english(now)).collect();
     let effects = lines.split_off(all.iter().take_while(|message| message.code != "discharge.hint").count());
-    lines.push(format!("Discharge {}? {}", who(person), effects.join(" ")));
+    lines.push(format!("Discharge {}? {}", patient_label(person), effects.join(" ")));
     Ok(lines.join("\n"))
 }
 
-async fn show(common: &Common, patient: &str) -> Result<(), Stop> {
+async fn show(common: &CommonArgs, patient: &str) -> Result<(), ExitError> {
     let person = common.call(op::Person { patient: patient.into() }).await?;
     let computer = if person.has_computer { "yes" } else { "none: messages do not reach them" };
     let devices =
@@ -247,11 +246,11 @@ async fn show(common: &Common, patient: &str) -> Result<(), Stop> {
         ("notes", person.notes.as_ref().map(|notes| notes.replace('\n', "\n              "))),
     ];
     let known = lines.into_iter().filter_map(|(what, text)| Some(format!("\n{what:<13} {}", text?)));
-    common.output(&person, &(who(&person) + &known.collect::<String>()))
+    common.output(&person, &(patient_label(&person) + &known.collect::<String>()))
 }
 
 /// Formats a patient as `Patient C (P003)`.
-pub(super) fn who(person: &PersonView) -> String {
+pub(super) fn patient_label(person: &PersonView) -> String {
     name_and_id(&person.name, &person.id)
 }
 
@@ -260,7 +259,7 @@ fn in_room(person: &PersonView) -> String {
 }
 
 /// Summarises a patient's current status, with pairing hints if nothing is paired.
-fn about(person: &PersonView) -> String {
+fn format_status(person: &PersonView) -> String {
     let state = match (&person.discharged, &person.standby_until) {
         (Some(when), _) => {
             format!(", discharged {}; any computer or wearable of theirs is revoked", time::exactly(when))
@@ -271,7 +270,7 @@ fn about(person: &PersonView) -> String {
         }
         (None, None) => String::new(),
     };
-    let mut text = format!("{}{}{state}", who(person), in_room(person));
+    let mut text = format!("{}{}{state}", patient_label(person), in_room(person));
     if person.discharged.is_none() && !person.has_computer && person.wearables.is_empty() {
         let id = &person.id;
         text += &format!(
@@ -310,7 +309,11 @@ fn list(people: &[PersonView]) -> String {
     text
 }
 
-pub(super) async fn clinic(common: &Common, name: Option<String>, phone: Option<String>) -> Result<(), Stop> {
+pub(super) async fn clinic(
+    common: &CommonArgs,
+    name: Option<String>,
+    phone: Option<String>,
+) -> Result<(), ExitError> {
     let said = |clinic: &ClinicView| {
         match clinic {
         ClinicView { name: None, phone: None } => {

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use gateway_console::table::table;
 use gateway_model::{
-    text::{bytes, duration, refusal, several},
+    text::{bytes, duration, pluralise, refusal},
     time,
-    view::{BackupView, ImageView, LastDrillView, NotPaired, RefusalView, SecondState, Status},
+    view::{BackupView, ImageView, LastDrillView, NotPaired, RefusalView, ReplicaState, Status},
 };
 use host::{
     plain,
@@ -52,7 +52,7 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
 
     let (connected, paired) = (status.wearables_connected, status.wearables_paired);
     let address = match &status.second {
-        Some(second) if second.state == SecondState::Replaced => "closed: this primary is superseded".into(),
+        Some(second) if second.state == ReplicaState::Replaced => "closed: this primary is superseded".into(),
         _ => port(&status.wearables_listen, &status.wearables_address),
     };
     said += &format!("\nwearables   {connected} of {paired} connected   port {address}");
@@ -62,10 +62,10 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
     said.extend(status.web.iter().map(|web| format!("\nbrowsers    {web}   to sign in: gateway web")));
     said.extend(status.metrics.iter().map(|at| format!("\nmetrics     http://{at}/metrics")));
 
-    let (samples, size) = (several(status.samples, "sample"), bytes(status.store_bytes));
+    let (samples, size) = (pluralise(status.samples, "sample"), bytes(status.store_bytes));
     said += &format!("\nstorage     {storage}, {samples} in {size}");
     let days_left = status.days_left.filter(|days| *days < 10_000);
-    said.extend(days_left.map(|days| format!(", room for {}", several(days, "more day"))));
+    said.extend(days_left.map(|days| format!(", room for {}", pluralise(days, "more day"))));
     said += &format!("; {samples_stored} since start   {data_dir}\nkey         {}", status.key_protection);
     if !status.alert_key.is_empty() {
         said += &format!("\nalert key   {}", status.alert_key);
@@ -87,7 +87,7 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
         format!("\nchecking    the database (now {table}) after an unclean shutdown; no action is needed")
     }));
     if status.to_take_over > 0 {
-        let samples = several(status.to_take_over, "sample");
+        let samples = pluralise(status.to_take_over, "sample");
         said += &format!(
             "\ntaking over data from the previous version: {samples} left; monitoring continues meanwhile"
         );
@@ -97,7 +97,7 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
     }
     // Every label is padded to the same width, so split there and wrap the rest.
     let line = |line: &str| match line.split_at_checked("storage     ".len()) {
-        Some((label, text)) => behind(label, text),
+        Some((label, text)) => with_label(label, text),
         None => line.to_owned(),
     };
     said.lines().map(line).collect::<Vec<_>>().join("\n")
@@ -149,7 +149,7 @@ pub(super) fn firmware(images: &[ImageView], called: impl Fn(&str) -> String) ->
             match image.behind {
                 Some(newer) => format!("behind image {newer}"),
                 None if image.only.is_empty() => "all".into(),
-                None => several(image.only.len(), "wearable"),
+                None => pluralise(image.only.len(), "wearable"),
             },
         ]
     });
@@ -172,7 +172,7 @@ pub(super) fn refusals(refusals: &[RefusalView], called: &dyn Fn(&str) -> String
 }
 
 /// Formats a label followed by text. On a terminal, the text wraps with a hanging indent.
-pub(super) fn behind(label: &str, text: &str) -> String {
+pub(super) fn with_label(label: &str, text: &str) -> String {
     let indent = columns(label);
     let room = plain::width().map_or(usize::MAX, |width| width.saturating_sub(indent).max(20));
     let rows = if columns(text) <= room { vec![text.to_owned()] } else { wrap(text, room) };
@@ -196,15 +196,18 @@ pub(super) fn or_empty<T>(value: Option<T>, render: impl FnOnce(T) -> String) ->
 
 #[cfg(test)]
 mod tests {
-    use gateway_model::fixtures::{hospital_bed, hospital_device, old_bed, old_device, old_sample};
+    use gateway_model::fixtures::{
+        hospital_bed, hospital_device, legacy_bed, legacy_device_view, legacy_sample,
+    };
     use gateway_reports::record::samples::csv;
 
     use super::*;
 
     #[test]
     fn lists_mark_values_from_an_insecure_link() {
-        let (beds, samples) = ([old_bed()], [old_sample(true)]);
-        let devices = |is_wide| wearables(&[old_device()], &beds, protocol::time::UnixMillis(0), is_wide);
+        let (beds, samples) = ([legacy_bed()], [legacy_sample(true)]);
+        let devices =
+            |is_wide| wearables(&[legacy_device_view()], &beds, protocol::time::UnixMillis(0), is_wide);
         for (said, part) in [
             (patients(&beds, false), "not ECG, SpO2 or respiration\n~ insecure link: P001"),
             (patients(&beds, true), "body temperature 36.6 °C (insecure link)"),
@@ -221,8 +224,8 @@ mod tests {
 
     #[test]
     fn lists_label_skin_temperature_like_the_console() {
-        let of_skin = serde_json::to_string(&old_bed()).unwrap().replace("body temp", "skin temp");
-        let beds = [serde_json::from_str(&of_skin.replace("P001", "P002")).unwrap(), old_bed()];
+        let of_skin = serde_json::to_string(&legacy_bed()).unwrap().replace("body temp", "skin temp");
+        let beds = [serde_json::from_str(&of_skin.replace("P001", "P002")).unwrap(), legacy_bed()];
         let samples = beds.each_ref().map(|bed| bed.last_vitals.clone().unwrap());
         for (said, part) in [
             (patients(&beds[..1], false), "RESP  SKIN"),

@@ -14,22 +14,22 @@ use gateway_model::{
     time::millis,
     view::{AlertKind, DrillView, Missing},
 };
-use gateway_reports::proof::{Fingerprint, MAX_FILE, Received, Verdict, Wrong, verify};
+use gateway_reports::proof::{Discrepancy, Fingerprint, MAX_FILE, Received, Verdict, verify};
 use host::{
-    exit::{Exit, Stop, written},
+    exit::{Exit, ExitError, written},
     file,
 };
 
-use super::{Common, ask::Called, line, now, print};
+use super::{CommonArgs, ask::PatientNames, line, now, print};
 
 /// Subcommands of `gateway alerts`.
 #[derive(Debug, Subcommand)]
-pub enum AlertsVerb {
+pub enum AlertsCommand {
     /// Export the signed proof of delivery of an emergency, announcement or test broadcast.
     Export {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The alert's id or a prefix of it, as shown by `gateway alerts` or `gateway drill`.
         alert: String,
         /// Write the proof to this new file instead of standard output.
@@ -49,22 +49,22 @@ pub enum AlertsVerb {
     },
 }
 
-pub(super) async fn alerts(verb: AlertsVerb) -> Result<Exit, Stop> {
+pub(super) async fn alerts(verb: AlertsCommand) -> Result<Exit, ExitError> {
     match verb {
-        AlertsVerb::Export { common, alert, out } => {
+        AlertsCommand::Export { common, alert, out } => {
             let proof = common.call(op::Proof { alert }).await?;
             match out {
-                Some(out) => keep(&common, &proof, &out)?,
+                Some(out) => save_proof(&common, &proof, &out)?,
                 None => written(io::stdout().write_all(proof.as_bytes()))?,
             }
             Ok(Exit::Done)
         }
-        AlertsVerb::Verify { file, gateway_key, json } => verified(&file, gateway_key, json),
+        AlertsCommand::Verify { file, gateway_key, json } => verify_proof_file(&file, gateway_key, json),
     }
 }
 
 /// Saves a proof of delivery. Never overwrites a file, which might be another proof.
-fn keep(common: &Common, proof: &str, out: &Path) -> Result<(), Stop> {
+fn save_proof(common: &CommonArgs, proof: &str, out: &Path) -> Result<(), ExitError> {
     let name = out.display().to_string();
     if out.exists() {
         return Err(exit::failed(format!("{name} already exists; choose another name")));
@@ -75,19 +75,19 @@ fn keep(common: &Common, proof: &str, out: &Path) -> Result<(), Stop> {
     common.output(&serde_json::json!({ "file": name }), &text)
 }
 
-fn verified(path: &Path, key: Option<Fingerprint>, json: bool) -> Result<Exit, Stop> {
+fn verify_proof_file(path: &Path, key: Option<Fingerprint>, json: bool) -> Result<Exit, ExitError> {
     let text = file::read_text(path, MAX_FILE);
     let text = text.map_err(|error| exit::in_file(Exit::Failed, path, error))?;
     let verdict = verify(&text, key).map_err(exit::failed)?;
     if json {
         super::json(&verdict)?;
     } else {
-        line(said(&verdict, key.is_some()).trim_end())?;
+        line(format_verdict(&verdict, key.is_some()).trim_end())?;
     }
     if verdict.wrong.is_empty() {
         return Ok(Exit::Done);
     }
-    let wrong = verdict.wrong.iter().map(|Wrong { patient, reason }| match patient {
+    let wrong = verdict.wrong.iter().map(|Discrepancy { patient, reason }| match patient {
         Some(patient) => format!("{patient}: {reason}"),
         None => reason.clone(),
     });
@@ -96,9 +96,9 @@ fn verified(path: &Path, key: Option<Fingerprint>, json: bool) -> Result<Exit, S
 }
 
 /// Maximum number of receipts printed individually.
-const LISTED: usize = 50;
+const MAX_RECEIPTS: usize = 50;
 
-fn said(verdict: &Verdict, key_is_known: bool) -> String {
+fn format_verdict(verdict: &Verdict, key_is_known: bool) -> String {
     let Verdict { alert, text, created, recipients, decrypted, acknowledged, gateway_key, .. } = verdict;
     let now = now();
     let mut said = String::new();
@@ -116,11 +116,11 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
     } else {
         format!("  {acknowledged} of {recipients} have read it; it has reached {decrypted}\n")
     };
-    for Received { patient, stage, time } in verdict.received.iter().take(LISTED) {
+    for Received { patient, stage, time } in verdict.received.iter().take(MAX_RECEIPTS) {
         let how = if verdict.drill || stage != "acknowledged" { "reached" } else { "read" };
         said += &format!("  {how}: {patient}  {}\n", time::exactly(time));
     }
-    if let Some(more) = verdict.received.len().checked_sub(LISTED + 1) {
+    if let Some(more) = verdict.received.len().checked_sub(MAX_RECEIPTS + 1) {
         said += &format!("  and {} more: --json\n", more + 1);
     }
     if !verdict.received.is_empty() {
@@ -142,18 +142,18 @@ fn said(verdict: &Verdict, key_is_known: bool) -> String {
     said
 }
 
-pub(super) async fn drill(common: &Common, wait: Duration) -> Result<Exit, Stop> {
+pub(super) async fn drill(common: &CommonArgs, wait: Duration) -> Result<Exit, ExitError> {
     let view = common.call(op::Drill { wait_ms: millis(wait) }).await?;
     if common.json {
         super::json(&view)?;
     } else {
-        line(drilled(&view, &Called::ask(common).await).trim_end())?;
+        line(format_drill(&view, &PatientNames::fetch(common).await).trim_end())?;
     }
     let all = view.recipients > 0 && view.missing.is_empty();
     Ok(if all { Exit::Done } else { Exit::InPart })
 }
 
-fn drilled(view: &DrillView, called: &Called) -> String {
+fn format_drill(view: &DrillView, called: &PatientNames) -> String {
     let DrillView { drill, time, recipients, reached, .. } = view;
     let mut said = format!("{}  drill  {drill}\n", time::exactly(time));
     let latency = print::latency(view.p50_ms, view.last_ms);

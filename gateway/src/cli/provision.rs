@@ -8,12 +8,12 @@ use gateway_model::{
     arguments::Assignment,
     exit,
     request::{Operation, Request, operations as op},
-    text::{bytes, several},
+    text::{bytes, pluralise},
     time,
     view::{CertificateView, DeviceView, JobView, ManifestView, PersonView, ResetView},
 };
 use host::{
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
 };
 use protocol::{
@@ -23,8 +23,8 @@ use protocol::{
 use provision::{certificate::Status, manifest, state::State, token, view::countdown};
 
 use super::{
-    Common,
-    ask::{Called, agreed, can_ask, people, warn_of_wearers},
+    CommonArgs,
+    ask::{PatientNames, can_ask, people, require_confirmation, warn_of_wearers},
     batch, line,
     pairing::{network, warn_of_other_wearables},
     print::{interval, or_empty},
@@ -46,7 +46,7 @@ pub struct Network {
 }
 
 impl Network {
-    pub(super) fn read(self, common: &Common) -> Result<Option<(String, String)>, Stop> {
+    pub(super) fn read(self, common: &CommonArgs) -> Result<Option<(String, String)>, ExitError> {
         // Read the PIN first: it precedes the Wi-Fi passphrase on standard input.
         common.login()?;
         let read = self.network.map(|ssid| network(ssid, self.open_network)).transpose()?;
@@ -56,7 +56,7 @@ impl Network {
 
 /// The patient and Wi-Fi network to assign to a device.
 #[derive(Debug, Args)]
-pub struct For {
+pub struct AssignmentArgs {
     /// The patient to assign the device to, such as P001.
     #[arg(long)]
     patient: Option<PatientId>,
@@ -64,9 +64,9 @@ pub struct For {
     network: Network,
 }
 
-impl For {
+impl AssignmentArgs {
     /// Reads the assignment, or returns `None` if neither a patient nor a network was given.
-    fn read(self, common: &Common) -> Result<Option<Assignment>, Stop> {
+    fn read(self, common: &CommonArgs) -> Result<Option<Assignment>, ExitError> {
         let (patient, network) = (self.patient.map(|id| id.to_string()), self.network.read(common)?);
         Ok((patient.is_some() || network.is_some()).then_some(Assignment { patient, network }))
     }
@@ -74,35 +74,35 @@ impl For {
 
 /// Arguments that select a paired device and confirm a change to it.
 #[derive(Debug, Args)]
-pub struct Named {
+pub struct DeviceArgs {
     /// A wearable's name or UUID prefix; for a patient app, the patient id.
     device: String,
     /// Skip the confirmation prompt.
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
 }
 
 /// Subcommands of `gateway provision`.
 #[derive(Debug, Subcommand)]
-pub enum ProvisionVerb {
+pub enum ProvisionCommand {
     /// Start provisioning, for the next code that you scan or enter. Without --patient, a new unnamed patient is
     /// admitted.
     Start {
         #[command(flatten)]
-        whose: For,
+        whose: AssignmentArgs,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Provision a device from its scanned QR code. With --patient, you can skip `start`.
     Scan {
         /// The text of the QR code; - reads it from standard input.
         text: String,
         #[command(flatten)]
-        whose: For,
+        whose: AssignmentArgs,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Provision a device by the code that it displays. With --patient, you can skip `start`.
     Enter {
@@ -113,29 +113,29 @@ pub enum ProvisionVerb {
         #[arg(long, value_name = "IP:PORT")]
         at: Option<SocketAddr>,
         #[command(flatten)]
-        whose: For,
+        whose: AssignmentArgs,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Cancel provisioning; the device keeps its previous configuration.
-    Cancel(Common),
+    Cancel(CommonArgs),
     /// Retry the last failed provisioning attempt.
-    Retry(Common),
+    Retry(CommonArgs),
     /// Provision a paired device again. It displays a new code and keeps its data; its old certificate is revoked.
     Reprovision {
         #[command(flatten)]
-        named: Named,
+        named: DeviceArgs,
         #[command(flatten)]
-        whose: For,
+        whose: AssignmentArgs,
     },
     /// Revoke a device, like `gateway revoke`. It returns to Not Provisioned and keeps its unsent data. Scripts are not
     /// asked to confirm.
-    Reset(Named),
+    Reset(DeviceArgs),
     /// Erase a connected device, after showing how much unsent data it has. Administrators only.
-    FactoryReset(Named),
+    FactoryReset(DeviceArgs),
     /// List patient apps and wearables with their state, connection and certificate. For batteries and last data, use
     /// gateway wearables.
-    List(Common),
+    List(CommonArgs),
     /// Provision the devices listed in a CSV file. Run it again to resume.
     Batch {
         /// A CSV file with the columns patient and code, and optionally serial and address.
@@ -150,7 +150,7 @@ pub enum ProvisionVerb {
         #[command(flatten)]
         network: Network,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Write a label sheet for paired devices, for example for a replacement.
     Label {
@@ -161,7 +161,7 @@ pub enum ProvisionVerb {
         #[arg(long, value_name = "FILE.html")]
         out: PathBuf,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Import a manufacturer's manifests, which map serial numbers to devices.
     ImportManifest {
@@ -172,72 +172,75 @@ pub enum ProvisionVerb {
         #[arg(long, value_name = "FILE")]
         key: Option<PathBuf>,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Run all provisioning steps with a SIMULATED device and a mock station. Requires a gateway started with --profile
     /// development.
-    Simulate(Common),
+    Simulate(CommonArgs),
 }
 
 /// Subcommands of `gateway cert`.
 #[derive(Debug, Subcommand)]
-pub enum CertVerb {
+pub enum CertCommand {
     /// List device certificates.
-    List(Common),
+    List(CommonArgs),
     /// Issue a new certificate to a connected device. The old one is revoked once the device has the new one.
     Rotate {
         /// A wearable's name or UUID prefix; for a patient app, the patient id.
         #[arg(value_name = "DEVICE")]
         name: String,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Revoke a device and its certificate immediately; the same as gateway provision reset.
-    Revoke(Named),
+    Revoke(DeviceArgs),
 }
 
-pub(super) async fn provision(verb: ProvisionVerb) -> Result<(), Stop> {
+pub(super) async fn provision(verb: ProvisionCommand) -> Result<(), ExitError> {
     let (request, common) = match verb {
-        ProvisionVerb::Start { whose, common } => {
+        ProvisionCommand::Start { whose, common } => {
             (Request::ProvisionStart { assignment: whose.read(&common)?.unwrap_or_default() }, common)
         }
-        ProvisionVerb::Scan { mut text, whose, common } => {
+        ProvisionCommand::Scan { mut text, whose, common } => {
             let start = whose.read(&common)?;
             if text == "-" {
                 text = scanned_line()?;
             }
             (Request::ProvisionScan { text, start }, common)
         }
-        ProvisionVerb::Enter { code, at, whose, common } => {
+        ProvisionCommand::Enter { code, at, whose, common } => {
             let (code, address, start) = (code.concat(), at.map(|at| at.to_string()), whose.read(&common)?);
             (Request::ProvisionEnter { code, address, serial: None, start }, common)
         }
-        ProvisionVerb::Cancel(common) => (Request::ProvisionCancel {}, common),
-        ProvisionVerb::Retry(common) => (Request::ProvisionRetry {}, common),
-        ProvisionVerb::Reprovision { named, whose } => {
+        ProvisionCommand::Cancel(common) => (Request::ProvisionCancel {}, common),
+        ProvisionCommand::Retry(common) => (Request::ProvisionRetry {}, common),
+        ProvisionCommand::Reprovision { named, whose } => {
             let assignment = whose.read(&named.common)?.unwrap_or_default();
-            let called = Called::ask(&named.common).await;
+            let called = PatientNames::fetch(&named.common).await;
             let request =
                 |device, confirmed| op::Reprovision { device, assignment: assignment.clone(), confirmed };
-            return confirmed(&named, request, |view| job(view, &called)).await;
+            return run_confirmed(&named, request, |view| format_job(view, &called)).await;
         }
-        ProvisionVerb::Reset(named) => return reset(named).await,
-        ProvisionVerb::FactoryReset(named) => {
+        ProvisionCommand::Reset(named) => return reset(named).await,
+        ProvisionCommand::FactoryReset(named) => {
             let said = |ResetView { name, erased_samples }: &ResetView| {
                 format!(
                     "{name} is erased and revoked; it had {}. Only the device's memory was erased: the patient's record stays",
-                    several(erased_samples.unwrap_or_default(), "unsent sample")
+                    pluralise(erased_samples.unwrap_or_default(), "unsent sample")
                 )
             };
-            return confirmed(&named, |device, confirmed| op::FactoryReset { device, confirmed }, said).await;
+            return run_confirmed(&named, |device, confirmed| op::FactoryReset { device, confirmed }, said)
+                .await;
         }
-        ProvisionVerb::List(common) => return common.print(op::Devices {}, |all| devices(all)).await,
-        ProvisionVerb::Batch { file, labels, yes, network, common } => {
+        ProvisionCommand::List(common) => return common.print(op::Devices {}, |all| devices(all)).await,
+        ProvisionCommand::Batch { file, labels, yes, network, common } => {
             return batch::batch(&common, &file, labels.as_deref(), network, yes).await;
         }
-        ProvisionVerb::Label { devices, out, common } => return batch::label(&common, &devices, &out).await,
-        ProvisionVerb::ImportManifest { files, key, common } => return import(&common, &files, key).await,
-        ProvisionVerb::Simulate(common) => {
+        ProvisionCommand::Label { devices, out, common } => {
+            return batch::label(&common, &devices, &out).await;
+        }
+        ProvisionCommand::ImportManifest { files, key, common } => return import(&common, &files, key).await,
+        ProvisionCommand::Simulate(common) => {
             let said = |view: &JobView| {
                 format!(
                     "SIMULATED: a mock station made a configuration and pushed it; a device applied it and tested its connection, in {} ms",
@@ -249,8 +252,8 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<(), Stop> {
     };
     let people = people(&common).await.unwrap_or_default();
     let said = |view: &JobView| {
-        warn_if_second(view, &people);
-        job(view, &Called::of_people(&people))
+        warn_if_additional_wearable(view, &people);
+        format_job(view, &PatientNames::of_people(&people))
     };
     let view = common.print_response(&request, said).await.map_err(|stop| match stop.code() {
         Some("not_started") => exit::failed(format!("{stop}: gateway provision start --patient ID")),
@@ -270,21 +273,21 @@ pub(super) async fn provision(verb: ProvisionVerb) -> Result<(), Stop> {
     Ok(())
 }
 
-pub(super) async fn cert(verb: CertVerb) -> Result<(), Stop> {
+pub(super) async fn cert(verb: CertCommand) -> Result<(), ExitError> {
     match verb {
-        CertVerb::List(common) => common.print(op::Certificates {}, |all| certificates(all)).await,
-        CertVerb::Rotate { name, common } => {
+        CertCommand::List(common) => common.print(op::Certificates {}, |all| certificates(all)).await,
+        CertCommand::Rotate { name, common } => {
             let said = |CertificateView { name, expires, .. }: &CertificateView| {
                 format!("{name} has a new certificate, until {}; the old one is revoked", day(expires))
             };
             common.print(op::RotateCertificate { device: name }, said).await
         }
-        CertVerb::Revoke(named) => reset(named).await,
+        CertCommand::Revoke(named) => reset(named).await,
     }
 }
 
 /// Warns if the patient of a newly provisioned wearable already has another one.
-pub(super) fn warn_if_second(view: &JobView, people: &[PersonView]) {
+pub(super) fn warn_if_additional_wearable(view: &JobView, people: &[PersonView]) {
     let device =
         view.configuration.as_ref().and_then(|pushed| pushed.get("deviceId")?.as_str()?.parse().ok());
     if let (Some(ClientId::Wearable(_)), Some(patient)) = (device, &view.patient) {
@@ -292,42 +295,42 @@ pub(super) fn warn_if_second(view: &JobView, people: &[PersonView]) {
     }
 }
 
-fn scanned_line() -> Result<String, Stop> {
+fn scanned_line() -> Result<String, ExitError> {
     use std::io::{BufRead, Read, stdin};
     let mut line = String::new();
-    let read = stdin().lock().take(token::LONGEST as u64).read_line(&mut line);
+    let read = stdin().lock().take(token::MAX_QR_BYTES as u64).read_line(&mut line);
     read.map(|_| line).map_err(|error| exit::usage(format!("standard input: {error}")))
 }
 
-async fn reset(named: Named) -> Result<(), Stop> {
+async fn reset(named: DeviceArgs) -> Result<(), ExitError> {
     // As with `gateway revoke`, scripts need no `--yes`, so that a missing flag cannot block revoking a stolen device.
-    let named = Named { yes: named.yes || !can_ask(), ..named };
+    let named = DeviceArgs { yes: named.yes || !can_ask(), ..named };
     let said = |reset: &ResetView| {
         format!("{} is revoked and Not Provisioned; its certificates are no longer accepted", reset.name)
     };
-    confirmed(&named, |device, confirmed| op::ProvisionReset { device, confirmed }, said).await
+    run_confirmed(&named, |device, confirmed| op::ProvisionReset { device, confirmed }, said).await
 }
 
 /// Runs a destructive operation in two steps: the gateway describes its effect, and executes it after the user
 /// confirms.
-async fn confirmed<O: Operation>(
-    named: &Named,
+async fn run_confirmed<O: Operation>(
+    named: &DeviceArgs,
     request: impl Fn(String, bool) -> O,
     said: impl FnOnce(&O::Response) -> String,
-) -> Result<(), Stop> {
-    let Named { device, yes, common } = named;
+) -> Result<(), ExitError> {
+    let DeviceArgs { device, yes, common } = named;
     warn_of_wearers(common, std::slice::from_ref(device)).await;
     if !yes && let Err(would) = common.call(request(device.clone(), false)).await {
         if would.code() != Some("unconfirmed") {
             return Err(would);
         }
-        let question = Called::ask(common).await.within(&would.to_string());
-        agreed(false, &format!("{question} Continue?"))?;
+        let question = PatientNames::fetch(common).await.expand_ids(&would.to_string());
+        require_confirmation(false, &format!("{question} Continue?"))?;
     }
     common.print(request(device.clone(), true), said).await
 }
 
-async fn import(common: &Common, files: &[PathBuf], key: Option<PathBuf>) -> Result<(), Stop> {
+async fn import(common: &CommonArgs, files: &[PathBuf], key: Option<PathBuf>) -> Result<(), ExitError> {
     let key = key.as_deref().map(read_public_key).transpose()?;
     let said = |ManifestView { serial, device, simulated, verified, is_new }: &ManifestView| {
         let (mark, known) =
@@ -340,15 +343,15 @@ async fn import(common: &Common, files: &[PathBuf], key: Option<PathBuf>) -> Res
         format!("{serial} is {mark}device {device}{known}; {signed}")
     };
     for path in files {
-        let manifest = file::read_text(path, manifest::LONGEST)
+        let manifest = file::read_text(path, manifest::MAX_MANIFEST_BYTES)
             .map_err(|error| exit::in_file(Exit::Usage, path, error))?;
         let imported = common.print(op::ImportManifest { manifest, key: key.clone() }, said).await;
-        imported.map_err(|stop| exit::in_file(Stop::exit_of(&stop), path, stop))?;
+        imported.map_err(|stop| exit::in_file(ExitError::exit_of(&stop), path, stop))?;
     }
     Ok(())
 }
 
-fn job(view: &JobView, called: &Called) -> String {
+fn format_job(view: &JobView, called: &PatientNames) -> String {
     let JobView { state, patient, device, remaining_s, took_ms, .. } = view;
     let whose = patient.as_ref().map_or_else(|| "a new bed".into(), |patient| called.of(patient));
     let (device, left) = (device.as_deref().unwrap_or_default(), countdown(*remaining_s));

@@ -9,27 +9,29 @@ use std::{
 
 use crypto::Secret;
 use gateway_model::{
-    bed::pieces,
+    bed::natural_sort_key,
     exit,
-    text::{bytes, several},
+    text::{bytes, pluralise},
     time,
 };
-use gateway_replication::backup::restore::{Found, LetIn, Restored, draft_of, refuse_taken};
-use gateway_store::recovery::{NoRecoveryKey, RecoveryKey, WORDS};
+use gateway_replication::backup::restore::{
+    BackupSource, Restored, RestoredClient, require_empty, staging_dir,
+};
+use gateway_store::recovery::{InvalidRecoveryKey, RecoveryKey, WORDS};
 use host::{
     datadir::{self, DataDir},
     entropy::system_rng,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     signals::Signals,
 };
 use tokio::task::JoinHandle;
 use zeroize::Zeroizing;
 
-use super::{line, now, print::behind, progress};
-use crate::app::Shown;
+use super::{line, now, print::with_label, progress};
+use crate::app::BackupViewer;
 
 /// Arguments of `gateway restore`.
-pub(super) struct Typed {
+pub(super) struct RestoreOptions {
     pub(super) folder: PathBuf,
     pub(super) data_dir: Option<PathBuf>,
     pub(super) from_stdin: bool,
@@ -37,21 +39,21 @@ pub(super) struct Typed {
     pub(super) json: bool,
 }
 
-pub(super) async fn restore(typed: &Typed) -> Result<Exit, Stop> {
-    let found = Found::at(&typed.folder)?;
+pub(super) async fn restore(typed: &RestoreOptions) -> Result<Exit, ExitError> {
+    let found = BackupSource::at(&typed.folder)?;
     let doctor = found.doctor.as_str();
     let default = || datadir::resolve("gateway", doctor, None, true);
     let data_dir = typed.data_dir.clone().map_or_else(default, Ok)?;
     if !typed.only_look {
         // Check the destination first, so that the user does not type the recovery key in vain.
-        refuse_taken(&data_dir)?;
+        require_empty(&data_dir)?;
     }
     let key = recovery_key(typed.from_stdin)?;
     if typed.only_look {
-        return look(&found, &key, typed.json).await;
+        return inspect_backup(&found, &key, typed.json).await;
     }
     let say = |done: u64, all: u64| progress(&format!("restoring: {} of {}", bytes(done), bytes(all)));
-    let clearing = clear_at_the_end(draft_of(&data_dir)?, io::stderr().is_terminal(), Exit::Failed)?;
+    let clearing = remove_on_signal(staging_dir(&data_dir)?, io::stderr().is_terminal(), Exit::Failed)?;
     let restored = found.restore(&key, &data_dir, now(), say).await;
     clearing.abort();
     progress("");
@@ -63,13 +65,13 @@ pub(super) async fn restore(typed: &Typed) -> Result<Exit, Stop> {
     line(&if typed.json {
         serde_json::to_string(&restored).unwrap_or_default()
     } else {
-        on_screen(&restored, &start)
+        format_instructions(&restored, &start)
     })?;
     Ok(if restored.lost_files == 0 { Exit::Done } else { Exit::InPart })
 }
 
 /// Reads the recovery key from standard input, or prompts for it.
-fn recovery_key(from_stdin: bool) -> Result<RecoveryKey, Stop> {
+fn recovery_key(from_stdin: bool) -> Result<RecoveryKey, ExitError> {
     let mut typed = Zeroizing::new(Vec::new());
     if from_stdin {
         io::stdin().take(1 << 20).read_to_end(&mut typed).map_err(exit::usage)?;
@@ -80,12 +82,15 @@ fn recovery_key(from_stdin: bool) -> Result<RecoveryKey, Stop> {
             "the recovery key is needed; give it on standard input with --recovery-key -",
         ));
     }
-    asked_for(io::stdin().lock(), io::stderr()).map_err(exit::usage)
+    prompt_recovery_key(io::stdin().lock(), io::stderr()).map_err(exit::usage)
 }
 
 /// Prompts for the recovery key. Mistakes are reported after each line, so a typo can be corrected without restarting
 /// the restore.
-fn asked_for(lines: impl BufRead, mut screen: impl Write) -> Result<RecoveryKey, NoRecoveryKey> {
+fn prompt_recovery_key(
+    lines: impl BufRead,
+    mut screen: impl Write,
+) -> Result<RecoveryKey, InvalidRecoveryKey> {
     let mut typed = Zeroizing::new(Vec::new());
     write!(screen, "Type the {WORDS} words of the recovery key, on one line or several:\n> ").ok();
     for line in lines.lines().map_while(Result::ok).map(Zeroizing::new) {
@@ -93,8 +98,8 @@ fn asked_for(lines: impl BufRead, mut screen: impl Write) -> Result<RecoveryKey,
         typed.extend([line.as_bytes(), b" "].concat());
         match RecoveryKey::read(&typed) {
             Ok(key) => return Ok(key),
-            Err(NoRecoveryKey::Count(count)) if count < WORDS => write!(screen, "word {}> ", count + 1),
-            Err(error @ NoRecoveryKey::Unknown { .. }) => {
+            Err(InvalidRecoveryKey::Count(count)) if count < WORDS => write!(screen, "word {}> ", count + 1),
+            Err(error @ InvalidRecoveryKey::Unknown { .. }) => {
                 typed.truncate(before);
                 write!(screen, "{error}\nType that line again:\n> ")
             }
@@ -109,12 +114,12 @@ fn asked_for(lines: impl BufRead, mut screen: impl Write) -> Result<RecoveryKey,
 }
 
 /// Serves the backup read-only to other commands until interrupted. Changes neither the backup nor a running gateway.
-async fn look(found: &Found, key: &RecoveryKey, json: bool) -> Result<Exit, Stop> {
+async fn inspect_backup(found: &BackupSource, key: &RecoveryKey, json: bool) -> Result<Exit, ExitError> {
     let folder = std::env::temp_dir().join(format!("vitalward-look-{}", std::process::id()));
     fs::remove_dir_all(&folder).ok();
     // The temporary directory is shared, so fail if another user has created this path.
     DirBuilder::new().mode(0o700).create(&folder).map_err(exit::failed)?;
-    clear_at_the_end(folder.clone(), true, Exit::Done)?;
+    remove_on_signal(folder.clone(), true, Exit::Done)?;
     let ended = async {
         let data_dir = DataDir::open(&folder)?;
         // This key exists only in memory, so files left after a power cut cannot be read or used to start a gateway.
@@ -122,8 +127,8 @@ async fn look(found: &Found, key: &RecoveryKey, json: bool) -> Result<Exit, Stop
         let store = found.open(key, &data_dir, own).await?;
         let samples = fs::canonicalize(found.folder.join("samples")).map_err(exit::failed)?;
         symlink(samples, folder.join("samples")).map_err(exit::failed)?;
-        let restored = found.tell(&store, &folder, 0).await?;
-        let _shown = Shown::start(data_dir, store).await.map_err(exit::failed)?;
+        let restored = found.summarise(&store, &folder, 0).await?;
+        let _shown = BackupViewer::start(data_dir, store).await.map_err(exit::failed)?;
         let said = format!(
             "The backup opens. {}\n\nLook at it from another terminal, for instance:\n\n    gateway vitals P001 --data-dir {}\n\nCtrl-C ends this; nothing is changed.",
             summary(&restored),
@@ -139,7 +144,7 @@ async fn look(found: &Found, key: &RecoveryKey, json: bool) -> Result<Exit, Stop
 
 /// On a termination signal, deletes `folder` and exits. Runs in its own task, so that an unresponsive backup disk
 /// cannot block it.
-fn clear_at_the_end(folder: PathBuf, with_screen: bool, exit: Exit) -> Result<JoinHandle<()>, Stop> {
+fn remove_on_signal(folder: PathBuf, with_screen: bool, exit: Exit) -> Result<JoinHandle<()>, ExitError> {
     let mut signals = Signals::listen(with_screen).map_err(exit::failed)?;
     Ok(tokio::spawn(async move {
         signals.next().await;
@@ -156,18 +161,18 @@ fn summary(restored: &Restored) -> String {
         "It is the gateway of {} as it was at {}: {}, {}, {}.",
         restored.doctor,
         reaches.as_deref().unwrap_or("an unknown time"),
-        several(of("patient"), "computer"),
-        several(of("wearable"), "wearable"),
-        several(restored.samples, "sample")
+        pluralise(of("patient"), "computer"),
+        pluralise(of("wearable"), "wearable"),
+        pluralise(restored.samples, "sample")
     )
 }
 
-fn on_screen(restored: &Restored, start: &str) -> String {
+fn format_instructions(restored: &Restored, start: &str) -> String {
     let mut said = format!("The gateway is restored in {}.\n{}\n", restored.data_dir, summary(restored));
     if restored.lost_files > 0 {
         said += &format!(
             "\nDamaged in the backup: {}. About one hour of vitals per file is MISSING. Keep the backup; more may be recoverable.\n",
-            several(restored.lost_files, "file")
+            pluralise(restored.lost_files, "file")
         );
     }
     if let Some(until) = &restored.lacks_samples_until {
@@ -196,14 +201,14 @@ fn on_screen(restored: &Restored, start: &str) -> String {
         "Clients revoked after the backup may log in again. To revoke one of those below: gateway revoke PATIENT (the computer), gateway revoke WEARABLE",
     );
     for (step, number) in steps.into_iter().chain(revoked).zip(1..) {
-        said += &(behind(&format!(" {number}. "), step) + "\n");
+        said += &(with_label(&format!(" {number}. "), step) + "\n");
     }
-    let mut clients: Vec<&LetIn> = restored.let_in.iter().collect();
-    clients.sort_by_cached_key(|&client| (pieces(&client.patient), &client.name));
-    said + &clients.into_iter().map(let_in).collect::<String>()
+    let mut clients: Vec<&RestoredClient> = restored.let_in.iter().collect();
+    clients.sort_by_cached_key(|&client| (natural_sort_key(&client.patient), &client.name));
+    said + &clients.into_iter().map(format_client).collect::<String>()
 }
 
-fn let_in(client: &LetIn) -> String {
+fn format_client(client: &RestoredClient) -> String {
     let what = match (client.kind.as_str(), &client.name) {
         ("patient", _) => "computer".to_owned(),
         (_, Some(name)) => format!("wearable {name}"),
@@ -229,11 +234,11 @@ mod tests {
             words.replace("yellow", "year")
         );
         let mut screen = Vec::new();
-        assert_eq!(asked_for(typed.as_bytes(), &mut screen), words.parse());
+        assert_eq!(prompt_recovery_key(typed.as_bytes(), &mut screen), words.parse());
         let screen = String::from_utf8(screen).unwrap();
         for said in ["type all 12 again", "word 5> ", "word 6, \"sausige\"", "word 9> "] {
             assert!(screen.contains(said), "{said} in {screen}");
         }
-        assert_eq!(asked_for(&b"legal\n"[..], io::sink()), Err(NoRecoveryKey::Count(1)));
+        assert_eq!(prompt_recovery_key(&b"legal\n"[..], io::sink()), Err(InvalidRecoveryKey::Count(1)));
     }
 }

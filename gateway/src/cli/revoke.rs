@@ -1,24 +1,24 @@
 //! `gateway revoke`: revokes a patient client or device, so that it can no longer connect.
 
 use clap::Args;
-use gateway_console::client::is_unknown;
+use gateway_console::client::is_unknown_field;
 use gateway_model::{exit, request::operations as op};
-use host::exit::Stop;
+use host::exit::ExitError;
 use protocol::{credential::ClientKind, id::PatientId};
 
 use super::{
-    Common,
-    ask::{Called, can_ask, device_names, not_declined, warn_of_wearers},
-    wearables::named,
-    whom,
+    CommonArgs,
+    ask::{PatientNames, can_ask, confirm_if_interactive, device_names, warn_of_wearers},
+    selectors,
+    wearables::find_wearable,
 };
 
 /// Arguments of `gateway revoke`.
 #[derive(Debug, Args)]
-pub struct Typed {
+pub struct RevokeArgs {
     /// Gateway selection, login and output options.
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
     /// The client to revoke: a patient id such as P001 for their patient app, or a device name such as W001.
     #[arg(value_name = "PATIENT|DEVICE", required_unless_present_any = ["patient", "wearable"])]
     whom: Option<String>,
@@ -26,7 +26,7 @@ pub struct Typed {
     #[arg(long, conflicts_with_all = ["whom", "wearable"])]
     patient: Option<PatientId>,
     /// Revoke this device, by name or UUID prefix.
-    #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "whom")]
+    #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "selectors")]
     wearable: Option<String>,
     /// The device is lost or stolen. If it is paired again, its unsent data is discarded, since another person may have
     /// worn it.
@@ -37,17 +37,18 @@ pub struct Typed {
     yes: bool,
 }
 
-impl Typed {
-    pub(super) async fn carry_out(self) -> Result<(), Stop> {
+impl RevokeArgs {
+    pub(super) async fn execute(self) -> Result<(), ExitError> {
         let Self { common, whom, patient, wearable, lost, yes } = self;
         let (kind, name) = match (whom, patient, wearable) {
-            (Some(whom), ..) => whom::client(&common, whom).await?,
+            (Some(whom), ..) => selectors::client(&common, whom).await?,
             (None, Some(patient), _) => (ClientKind::Patient, patient.to_string()),
             (None, None, wearable) => (ClientKind::Wearable, wearable.unwrap_or_default()),
         };
         // Look up the device's patient first, because revoking removes the assignment.
         let worn = common.call(op::Wearables {}).await.unwrap_or_default();
-        let people = if !yes && can_ask() { Called::ask(&common).await } else { Called::default() };
+        let people =
+            if !yes && can_ask() { PatientNames::fetch(&common).await } else { PatientNames::default() };
         if kind == ClientKind::Wearable {
             warn_of_wearers(&common, std::slice::from_ref(&name)).await;
         }
@@ -60,16 +61,16 @@ impl Typed {
             }
             ClientKind::Wearable => {
                 let lost = if lost { "" } else { " If it is lost, say no and add --lost." };
-                let of = named(&worn, &name).map(|one| format!(" of {}", people.of(&one.patient)));
+                let of = find_wearable(&worn, &name).map(|one| format!(" of {}", people.of(&one.patient)));
                 let of = of.unwrap_or_default();
                 format!(
                     "Revoke {name}{of}? It will no longer monitor its patient, and no alarm will report that.{lost}"
                 )
             }
         };
-        not_declined(yes, &question)?;
+        confirm_if_interactive(yes, &question)?;
         let called = device_names(&common).await;
-        let instead = whom::worn_by(&worn, &name).map(|wears| {
+        let instead = selectors::worn_by(&worn, &name).map(|wears| {
             let what = if kind == ClientKind::Patient { "computer of" } else { "device called" };
             format!("nothing was revoked: no {what} {name} is paired; {wears}")
         });
@@ -95,7 +96,7 @@ impl Typed {
         };
         let revoked = match revoke(lost).await {
             // An older gateway does not support `lost`. Retry without it, so that a stolen device is still revoked.
-            Err(stop) if is_unknown(&stop, "lost") => revoke(false).await,
+            Err(stop) if is_unknown_field(&stop, "lost") => revoke(false).await,
             revoked => revoked,
         };
         revoked.map_err(|stop| match instead {

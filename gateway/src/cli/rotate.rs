@@ -10,25 +10,25 @@ use gateway_model::{
     arguments::KeyName,
     exit,
     journal::JournalEvent,
-    settings::{DATABASE, follows},
+    settings::{DATABASE, is_replica_dir},
 };
 use gateway_store::{
     Store, WriteTx,
-    keyfile::{self, Guard, Password, Protection, Token},
+    keyfile::{self, Password, Protection, SealMethod, Token},
     keys::KeyMaterial,
 };
 use host::{
     datadir::{self, DataDir},
-    exit::Stop,
+    exit::ExitError,
 };
 use protocol::id::DoctorId;
 use serde_json::json;
 
-use super::{line, login::unseen, now, unlock};
+use super::{line, login::prompt_hidden, now, unlock};
 
 /// Arguments that select a stopped gateway.
 #[derive(Debug, Clone, Args)]
-pub struct Stopped {
+pub struct StoppedGatewayArgs {
     /// The gateway's id; optional if only one exists.
     #[arg(long)]
     pub id: Option<DoctorId>,
@@ -43,16 +43,19 @@ pub struct Stopped {
     pub json: bool,
 }
 
-impl Stopped {
+impl StoppedGatewayArgs {
     /// Selects the gateway from the common command options.
-    pub(super) fn meant_by(common: &super::Common, secret_file: Option<PathBuf>) -> Result<Self, Stop> {
+    pub(super) fn from_common(
+        common: &super::CommonArgs,
+        secret_file: Option<PathBuf>,
+    ) -> Result<Self, ExitError> {
         let meant =
             Self { id: common.id.clone(), data_dir: common.data_dir.clone(), secret_file, json: common.json };
-        Ok(Self { id: Some(meant.whose()?), ..meant })
+        Ok(Self { id: Some(meant.gateway_id()?), ..meant })
     }
 
     /// The id from `--id`, or else that of the user's only gateway.
-    fn whose(&self) -> Result<DoctorId, Stop> {
+    fn gateway_id(&self) -> Result<DoctorId, ExitError> {
         let only = || crate::audit::source::only_gateway().filter(|_| self.data_dir.is_none())?.parse().ok();
         let id = self.id.clone().or_else(only);
         id.ok_or_else(|| exit::usage("select a gateway, for example with --id D001"))
@@ -61,9 +64,9 @@ impl Stopped {
 
 /// Arguments that select a stopped gateway and supply its new database secret.
 #[derive(Debug, Clone, Args)]
-pub struct Resealed {
+pub struct NewSecretArgs {
     #[command(flatten)]
-    gateway: Stopped,
+    gateway: StoppedGatewayArgs,
     /// A file with the new passphrase, PIN or credential [default: prompt].
     #[arg(long, value_name = "FILE")]
     new_secret_file: Option<PathBuf>,
@@ -71,9 +74,9 @@ pub struct Resealed {
 
 /// Subcommands of `gateway database-key`, one for each way to protect the key.
 #[derive(Debug, Clone, Subcommand)]
-pub enum DatabaseKeyVerb {
+pub enum DatabaseKeyCommand {
     /// Protect the database key with a passphrase, required at every start.
-    Passphrase(Resealed),
+    Passphrase(NewSecretArgs),
     /// Protect the database key with a PKCS#11 token, whose PIN is required at every start.
     Pkcs11 {
         /// The token's PKCS#11 library, such as /usr/lib/softhsm/libsofthsm2.so.
@@ -87,31 +90,31 @@ pub enum DatabaseKeyVerb {
         key: Option<String>,
         /// Selects the gateway and supplies the token's PIN.
         #[command(flatten)]
-        resealed: Resealed,
+        resealed: NewSecretArgs,
     },
     /// Protect the database key with the systemd credential vitalward-database-key (64 hexadecimal digits).
-    Credential(Resealed),
+    Credential(NewSecretArgs),
     /// Store the database key unprotected, in a file beside the database.
-    File(Stopped),
+    File(StoppedGatewayArgs),
 }
 
-pub(super) async fn rotate_database_key(gateway: Stopped) -> Result<(), Stop> {
+pub(super) async fn rotate_database_key(gateway: StoppedGatewayArgs) -> Result<(), ExitError> {
     rotate(gateway, || Ok(None), "Done. Only earlier copies of the data directory still need the old key.")
         .await
 }
 
-pub(super) async fn protect_database_key(verb: DatabaseKeyVerb) -> Result<(), Stop> {
-    let (guard, Resealed { gateway, new_secret_file }) = match verb {
-        DatabaseKeyVerb::File(gateway) => {
+pub(super) async fn protect_database_key(verb: DatabaseKeyCommand) -> Result<(), ExitError> {
+    let (guard, NewSecretArgs { gateway, new_secret_file }) = match verb {
+        DatabaseKeyCommand::File(gateway) => {
             let done = "Done. Anyone with the data directory can read the database. If the service has the credential vitalward-database-key, remove it.";
             return rotate(gateway, || Ok(Some(Protection::File)), done).await;
         }
-        DatabaseKeyVerb::Passphrase(resealed) => (Guard::Passphrase, resealed),
-        DatabaseKeyVerb::Credential(resealed) => (Guard::Credential, resealed),
-        DatabaseKeyVerb::Pkcs11 { module, token, key, resealed } => {
-            let id = resealed.gateway.whose()?;
+        DatabaseKeyCommand::Passphrase(resealed) => (SealMethod::Passphrase, resealed),
+        DatabaseKeyCommand::Credential(resealed) => (SealMethod::Credential, resealed),
+        DatabaseKeyCommand::Pkcs11 { module, token, key, resealed } => {
+            let id = resealed.gateway.gateway_id()?;
             let key = key.unwrap_or_else(|| format!("vitalward-{id}"));
-            (Guard::Pkcs11(Token { module, token, key }), resealed)
+            (SealMethod::Pkcs11(Token { module, token, key }), resealed)
         }
     };
     guard.is_usable()?;
@@ -126,27 +129,32 @@ pub(super) async fn protect_database_key(verb: DatabaseKeyVerb) -> Result<(), St
     rotate(gateway, choose, &done).await
 }
 
-fn new_secret(guard: &Guard, file: Option<&Path>) -> Result<Password, Stop> {
+fn new_secret(guard: &SealMethod, file: Option<&Path>) -> Result<Password, ExitError> {
     let is_typed = file.is_none();
     let password = match (file, guard.question().filter(|_| io::stdin().is_terminal())) {
         (Some(file), _) => Password::of_file(file)?,
-        (None, Some(_)) if *guard == Guard::Passphrase => Password::typed(&unseen("New passphrase: ")?),
-        (None, Some(question)) => Password::typed(&unseen(&question)?),
+        (None, Some(_)) if *guard == SealMethod::Passphrase => {
+            Password::typed(&prompt_hidden("New passphrase: ")?)
+        }
+        (None, Some(question)) => Password::typed(&prompt_hidden(&question)?),
         (None, None) => return Err(exit::usage("name a file with the new secret: --new-secret-file FILE")),
     };
     guard.accepts(&password)?;
-    if is_typed && *guard == Guard::Passphrase && unseen("Once more: ")?.trim() != password.expose() {
+    if is_typed
+        && *guard == SealMethod::Passphrase
+        && prompt_hidden("Once more: ")?.trim() != password.expose()
+    {
         return Err(exit::failed("the passphrases differ; nothing was changed, try again"));
     }
     Ok(password)
 }
 
 async fn rotate(
-    gateway: Stopped,
-    choose: impl FnOnce() -> Result<Option<Protection>, Stop> + Send + 'static,
+    gateway: StoppedGatewayArgs,
+    choose: impl FnOnce() -> Result<Option<Protection>, ExitError> + Send + 'static,
     done: &str,
-) -> Result<(), Stop> {
-    let (id, Stopped { data_dir, secret_file, json, .. }) = (gateway.whose()?, gateway);
+) -> Result<(), ExitError> {
+    let (id, StoppedGatewayArgs { data_dir, secret_file, json, .. }) = (gateway.gateway_id()?, gateway);
     let folder = datadir::resolve("gateway", id.as_str(), data_dir.as_deref(), false)?;
     if !folder.join(DATABASE).exists() {
         return Err(exit::usage(format!("there is no gateway of {id} in {}", folder.display())));
@@ -157,10 +165,10 @@ async fn rotate(
     }
     let data_dir = DataDir::open(&folder)?;
 
-    let rotated = tokio::task::spawn_blocking(move || -> Result<_, Stop> {
-        let given = unlock::given(&folder, secret_file.as_deref())?;
+    let rotated = tokio::task::spawn_blocking(move || -> Result<_, ExitError> {
+        let given = unlock::obtain_secret(&folder, secret_file.as_deref())?;
         // An interrupted earlier run may have changed the protection without journalling it.
-        let mut is_chosen = keyfile::is_untold(&data_dir);
+        let mut is_chosen = keyfile::has_unjournalled_change(&data_dir);
         let key = keyfile::rotate(&data_dir, given.as_ref(), || {
             let chosen = choose()?;
             is_chosen |= chosen.is_some();
@@ -172,7 +180,7 @@ async fn rotate(
         })?;
         // Skip the journal entry on a replica: only the primary writes the journal.
         let open = || Store::open(&folder.join(DATABASE), &key.key, &id).map_err(exit::failed);
-        let store = (!follows(&folder)).then(open).transpose()?;
+        let store = (!is_replica_dir(&folder)).then(open).transpose()?;
         Ok((data_dir, store, key.protection, is_chosen))
     });
     let (data_dir, store, protection, is_chosen) = rotated.await.map_err(exit::failed)??;
@@ -191,6 +199,6 @@ async fn rotate(
         store.write(note).await.map_err(exit::failed)?;
         store.close().await;
     }
-    keyfile::is_told(&data_dir);
+    keyfile::mark_journalled(&data_dir);
     if json { super::json(&json!({ "key_protection": protection })) } else { line(done) }
 }

@@ -13,17 +13,17 @@ use clap::{Args, builder::BoolishValueParser};
 use gateway_console::client::Target;
 use gateway_model::{
     exit,
-    settings::{WebListen, follows, parse_listen},
+    settings::{WebListen, is_replica_dir, parse_listen},
 };
 use host::{
     command_line::parse_duration,
     datadir::{self, DataDir},
-    exit::Stop,
+    exit::ExitError,
 };
 use protocol::id::DoctorId;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Config, ConfigFile, PATIENTS_PORT, WEARABLES_PORT, parse_reached};
+use crate::config::{Config, ConfigFile, PATIENTS_PORT, WEARABLES_PORT, parse_public_address};
 
 /// The file in the data directory that stores the flags of the last start.
 const LAST_START: &str = "started.toml";
@@ -73,7 +73,7 @@ pub struct SettingArgs {
     #[arg(long, value_name = "ADDRESS|off")]
     pub web: Option<WebListen>,
     /// The host name or address that clients use to reach this machine [default: its network address].
-    #[arg(long, value_name = "HOST[:PORT]", value_parser = parse_reached)]
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = parse_public_address)]
     pub address: Option<String>,
     /// Advertise the gateway over mDNS, so that local clients find it after its address changes [default: yes].
     #[arg(long, value_name = "yes|no", hide_possible_values = true, value_parser = BoolishValueParser::new())]
@@ -112,7 +112,7 @@ pub struct SettingArgs {
 }
 
 impl SettingArgs {
-    fn typed(&self) -> Settings {
+    fn to_settings(&self) -> Settings {
         let on_lan =
             |port| self.lan.map(|lan| SocketAddr::from((if lan { [0; 4] } else { [127, 0, 0, 1] }, port)));
         let typed =
@@ -156,8 +156,8 @@ impl Settings {
     /// Loads the settings saved by the last start in this data directory, if any.
     ///
     /// # Errors
-    /// A [`Stop`] if they are unreadable, because falling back to defaults could make the gateway unreachable.
-    pub fn last(data_dir: &Path) -> Result<Option<Self>, Stop> {
+    /// A [`ExitError`] if they are unreadable, because falling back to defaults could make the gateway unreachable.
+    pub fn last(data_dir: &Path) -> Result<Option<Self>, ExitError> {
         let file = data_dir.join(LAST_START);
         let wrong = |why: String| {
             let said = format!(
@@ -174,7 +174,7 @@ impl Settings {
     }
 
     /// Fills in unset values from `last`.
-    fn over(self, last: Self) -> Self {
+    fn with_fallback(self, last: Self) -> Self {
         let (flags, last_flags) = (self.flags, last.flags);
         Self {
             config: self.config.or(last.config),
@@ -237,7 +237,7 @@ fn in_largest_unit(duration: &str) -> Option<String> {
 
 /// The resolved id, data directory and settings of a gateway to start.
 #[derive(Debug, Clone)]
-pub struct Start {
+pub struct StartPlan {
     /// The gateway's id, such as D001.
     pub id: DoctorId,
     /// The gateway's data directory.
@@ -255,25 +255,25 @@ impl RunArgs {
     /// pass; otherwise omitted flags keep their last values.
     ///
     /// # Errors
-    /// A [`Stop`] if the id is unknown, or is required but missing.
-    pub fn start(&self) -> Result<Start, Stop> {
-        let id = self.id.clone().map_or_else(|| self.only_one(), Ok)?;
+    /// A [`ExitError`] if the id is unknown, or is required but missing.
+    pub fn start(&self) -> Result<StartPlan, ExitError> {
+        let id = self.id.clone().map_or_else(|| self.infer_id(), Ok)?;
         let data_dir = datadir::resolve("gateway", id.as_str(), self.data_dir.as_deref(), self.create)?;
         // Use an absolute path, because it is reported to commands that run in other directories.
         let data_dir = std::path::absolute(&data_dir).unwrap_or(data_dir);
-        let typed = self.settings.typed();
+        let typed = self.settings.to_settings();
         if self.headless && self.id.is_some() {
             // A one-off scripted start must not overwrite the saved settings.
             let keeps = self.remember || !data_dir.join(LAST_START).exists();
-            return Ok(Start { id, data_dir, settings: typed, is_changed: false, keeps });
+            return Ok(StartPlan { id, data_dir, settings: typed, is_changed: false, keeps });
         }
         let last = Settings::last(&data_dir)?.unwrap_or_default();
-        let settings = typed.over(last.clone());
-        Ok(Start { id, data_dir, is_changed: settings != last, settings, keeps: true })
+        let settings = typed.with_fallback(last.clone());
+        Ok(StartPlan { id, data_dir, is_changed: settings != last, settings, keeps: true })
     }
 
     /// Infers the gateway's id from the data directory's name, or from the only existing gateway.
-    fn only_one(&self) -> Result<DoctorId, Stop> {
+    fn infer_id(&self) -> Result<DoctorId, ExitError> {
         let named = |name: &str| name.strip_prefix("gateway-").and_then(|id| id.parse().ok());
         let found = match &self.data_dir {
             Some(folder) => folder.file_name().and_then(|name| named(name.to_str()?)),
@@ -290,7 +290,7 @@ impl RunArgs {
     }
 }
 
-impl Start {
+impl StartPlan {
     /// Saves the settings for the next start. Port 0 is replaced with the actual port, because clients reconnect to it.
     pub fn keep(&self, data_dir: &DataDir, patients: SocketAddr, wearables: SocketAddr) {
         if !self.keeps {
@@ -313,14 +313,14 @@ impl Start {
 
     /// The word for this instance in messages: "gateway" or "replica".
     pub(super) fn role(&self) -> &'static str {
-        if follows(&self.data_dir) { "replica" } else { "gateway" }
+        if is_replica_dir(&self.data_dir) { "replica" } else { "gateway" }
     }
 
     /// Builds the full configuration from the defaults, the configuration file and the flags.
     ///
     /// # Errors
-    /// A [`Stop`] if the configuration file is missing or invalid.
-    pub fn config(&self) -> Result<Config, Stop> {
+    /// A [`ExitError`] if the configuration file is missing or invalid.
+    pub fn config(&self) -> Result<Config, ExitError> {
         let mut config = Config::new(self.id.clone(), self.data_dir.clone());
         crate::replication::inherit(&mut config)?;
         if let Some(path) = &self.settings.config {
@@ -363,7 +363,7 @@ mod tests {
     use super::*;
     use crate::cli::Cli;
 
-    fn start(line: &str, folder: &Path) -> Start {
+    fn start(line: &str, folder: &Path) -> StartPlan {
         let line = line.split_whitespace().map(OsString::from);
         let run = Cli::try_parse_from(line.chain(["--data-dir".into(), folder.into()])).unwrap().run;
         run.start().unwrap()
@@ -379,7 +379,7 @@ mod tests {
         let config = first.config().unwrap();
         let on_lan = ("0.0.0.0:7300".parse().unwrap(), "0.0.0.0:7301".parse().unwrap());
         assert_eq!((config.listen, config.wearable_listen), on_lan);
-        let keep = |start: &Start| {
+        let keep = |start: &StartPlan| {
             let data_dir = DataDir::open(&folder).unwrap();
             start.keep(&data_dir, config.listen, config.wearable_listen);
         };

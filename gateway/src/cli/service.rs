@@ -4,23 +4,23 @@ use std::ffi::OsString;
 
 use gateway_model::{exit, request::Request, view::Status};
 use host::{
-    exit::Stop,
+    exit::ExitError,
     service::{Service, Unit},
 };
 use serde::Serialize;
 use serde_json::json;
 
 use super::{
-    Common,
-    ask::agreed,
-    open::{end, wait_for},
-    run::{RunArgs, SettingArgs, Start},
+    CommonArgs,
+    ask::require_confirmation,
+    open::{stop_gateway, wait_for},
+    run::{RunArgs, SettingArgs, StartPlan},
     unlock,
 };
 
 /// Extra lines for the systemd unit. Standard output is discarded, so ward events stay in the gateway's journal and out
 /// of the system log.
-const MORE: &str = "StandardOutput=null\nLimitNOFILE=20000\n";
+const EXTRA_UNIT_LINES: &str = "StandardOutput=null\nLimitNOFILE=20000\n";
 
 #[derive(Debug, Serialize)]
 struct Installed {
@@ -30,15 +30,15 @@ struct Installed {
 }
 
 /// The gateway's systemd service, if one is installed.
-pub(super) fn service_of(start: &Start) -> Option<Service> {
+pub(super) fn service_of(start: &StartPlan) -> Option<Service> {
     Service::installed(&name(start)).filter(|service| service.is_of(&start.data_dir))
 }
 
-fn name(start: &Start) -> String {
+fn name(start: &StartPlan) -> String {
     format!("vitalward-gateway-{}", start.id)
 }
 
-pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) -> Result<(), Stop> {
+pub(super) async fn install(common: &CommonArgs, user: bool, settings: SettingArgs) -> Result<(), ExitError> {
     let start = RunArgs { settings, ..common.run_args() }.start()?;
     let config = start.config()?;
     // Skip the check for an existing service, which may already get its secret as a systemd credential.
@@ -50,10 +50,10 @@ pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) 
     let said = command.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
     let service = Service::new(name(&start), user, &said)?;
     let description = format!("Vitalward, the gateway of {}", start.id);
-    service.install(&Unit { description: &description, command: &command, more: MORE })?;
+    service.install(&Unit { description: &description, command: &command, more: EXTRA_UNIT_LINES })?;
     // Stop a manually started gateway only now, after all checks and prompts have passed.
     if let Ok(client) = start.target().connect().await {
-        end(client).await?;
+        stop_gateway(client).await?;
     }
     service.start()?;
     wait_for(&start, &service).await?;
@@ -65,24 +65,24 @@ pub(super) async fn install(common: &Common, user: bool, settings: SettingArgs) 
     common.output(&Installed { service: service.name, doctor, data_dir }, &text)
 }
 
-pub(super) fn uninstall(common: &Common, yes: bool) -> Result<(), Stop> {
+pub(super) fn uninstall(common: &CommonArgs, yes: bool) -> Result<(), ExitError> {
     let start = common.run_args().start()?;
     let service = service_of(&start)
         .ok_or_else(|| exit::failed(format!("the gateway of {} is not installed as a service", start.id)))?;
     let question =
         "The gateway stops now, and will no longer start with this machine. All data is kept. Continue?";
-    agreed(yes, question)?;
+    require_confirmation(yes, question)?;
     service.uninstall()?;
     let text = format!("The gateway of {} is no longer a service. To start it manually: gateway", start.id);
     common.output(&json!({ "service": service.name }), &text)
 }
 
 /// Stops a gateway. An installed service starts again at boot, or when `gateway` is run.
-pub(super) async fn stop(common: &Common, yes: bool) -> Result<(), Stop> {
+pub(super) async fn stop(common: &CommonArgs, yes: bool) -> Result<(), ExitError> {
     let mut client = common.connect().await?;
-    if let Some(second) = super::second::here(&mut client).await {
-        agreed(yes, "Stop the replica? The primary continues alone and shows a warning.")?;
-        end(client).await?;
+    if let Some(second) = super::replica::local_replica(&mut client).await {
+        require_confirmation(yes, "Stop the replica? The primary continues alone and shows a warning.")?;
+        stop_gateway(client).await?;
         let text = "The replica is stopped. To start it again: gateway";
         return common.output(&json!({ "stopped_second": second.address }), text);
     }
@@ -91,8 +91,8 @@ pub(super) async fn stop(common: &Common, yes: bool) -> Result<(), Stop> {
     let question = format!(
         "Stop the gateway of {doctor}? Its patients will not be monitored, and no emergency can be sent."
     );
-    agreed(yes, &question)?;
-    end(client).await?;
+    require_confirmation(yes, &question)?;
+    stop_gateway(client).await?;
     let text = format!("The gateway of {doctor} is stopped. To start it again: {}", status.start_command());
     common.output(&json!({ "stopped": doctor }), &text)
 }

@@ -13,24 +13,24 @@ use gateway_model::{
     time,
     view::{DutyView, MemberView, TokenView},
 };
-use host::{command_line::parse_duration, exit::Stop};
+use host::{command_line::parse_duration, exit::ExitError};
 
 use super::{
-    Common,
-    ask::{agreed, can_ask},
-    login::{secret, unseen},
+    CommonArgs,
+    ask::{can_ask, require_confirmation},
+    login::{prompt_hidden, secret},
     notice, now,
     print::{or_dash, or_empty},
 };
 
 /// Subcommands of `gateway staff`.
 #[derive(Debug, Subcommand)]
-pub enum StaffVerb {
+pub enum StaffCommand {
     /// Add a staff member.
     Add {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The staff member's name.
         name: String,
         /// The staff member's role: nurse, doctor, technician or administrator.
@@ -47,13 +47,13 @@ pub enum StaffVerb {
     List {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Set a new PIN for a staff member.
     Pin {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The staff member's name.
         name: String,
         /// Use - to read the new PIN from standard input [default: prompt, or generate one if there is no terminal].
@@ -64,7 +64,7 @@ pub enum StaffVerb {
     Remove {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The staff member's name.
         name: String,
         /// Skip the confirmation prompt.
@@ -84,12 +84,12 @@ pub enum Switch {
 
 /// Subcommands of `gateway token`.
 #[derive(Debug, Subcommand)]
-pub enum TokenVerb {
+pub enum TokenCommand {
     /// Create an access token. It is shown only once.
     Create {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The token's role: nurse, doctor, technician, administrator, or scorer (POST /predict only).
         #[arg(long, value_parser = Role::of_token)]
         role: Role,
@@ -104,21 +104,21 @@ pub enum TokenVerb {
     List {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Revoke an access token.
     Revoke {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The token's number, as shown by `gateway token list`.
         number: u64,
     },
 }
 
-pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
+pub(super) async fn staff(verb: StaffCommand) -> Result<(), ExitError> {
     match verb {
-        StaffVerb::Add { common, name, role, pin, again } => {
+        StaffCommand::Add { common, name, role, pin, again } => {
             // Read the caller's PIN first: it precedes the new PIN on standard input.
             common.login()?;
             let pin = new_pin(&name, pin.is_some())?;
@@ -130,7 +130,7 @@ pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
                 "\nfrom now on clinical staff accept the alarms; any alarm accepted by others is open again"
             };
             let said = |member: &MemberView| {
-                let mut text = format!("{} works here as {role}{}", member.name, made_up(member));
+                let mut text = format!("{} works here as {role}{}", member.name, generated_pin_note(member));
                 if role.is_clinical() {
                     text += &format!(
                         "{reopened}\nto put them on duty for the ward: gateway duty {:?} on",
@@ -141,15 +141,19 @@ pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
             };
             common.print(request, said).await
         }
-        StaffVerb::List { common } => common.print(op::Staff {}, |staff| list(staff)).await,
-        StaffVerb::Pin { common, name, pin } => {
+        StaffCommand::List { common } => common.print(op::Staff {}, |staff| list(staff)).await,
+        StaffCommand::Pin { common, name, pin } => {
             common.login()?;
             let pin = new_pin(&name, pin.is_some())?;
-            let said = |member: &MemberView| format!("{} has a new PIN{}", member.name, made_up(member));
+            let said =
+                |member: &MemberView| format!("{} has a new PIN{}", member.name, generated_pin_note(member));
             common.print(op::ChangePin { name, pin }, said).await
         }
-        StaffVerb::Remove { common, name, yes } => {
-            agreed(yes, &format!("Remove {name} from the staff? Their PIN will stop working."))?;
+        StaffCommand::Remove { common, name, yes } => {
+            require_confirmation(
+                yes,
+                &format!("Remove {name} from the staff? Their PIN will stop working."),
+            )?;
             let said = |name: &String| format!("{name} was removed from the staff; the name stays reserved");
             common.print(op::RemoveStaff { name }, said).await
         }
@@ -157,7 +161,7 @@ pub(super) async fn staff(verb: StaffVerb) -> Result<(), Stop> {
 }
 
 /// Reads a new PIN from standard input, or prompts for it twice. `None` lets the gateway generate one.
-fn new_pin(name: &str, from_stdin: bool) -> Result<Option<String>, Stop> {
+fn new_pin(name: &str, from_stdin: bool) -> Result<Option<String>, ExitError> {
     if from_stdin {
         return secret(&format!("the new PIN of {name}")).map(|pin| Some(pin.to_string()));
     }
@@ -166,13 +170,13 @@ fn new_pin(name: &str, from_stdin: bool) -> Result<Option<String>, Stop> {
     }
     let mut question = format!("New PIN of {name}, 4 to 12 digits (press Enter to generate one): ");
     loop {
-        let typed = unseen(&question)?;
+        let typed = prompt_hidden(&question)?;
         if typed.trim().is_empty() {
             return Ok(None);
         }
         let wrong = match typed.parse::<Pin>() {
             Err(unfit) => unfit.to_string(),
-            Ok(_) if *unseen("Once more: ")? == *typed => return Ok(Some(typed.to_string())),
+            Ok(_) if *prompt_hidden("Once more: ")? == *typed => return Ok(Some(typed.to_string())),
             Ok(_) => "the PINs do not match".into(),
         };
         notice(wrong);
@@ -180,7 +184,7 @@ fn new_pin(name: &str, from_stdin: bool) -> Result<Option<String>, Stop> {
     }
 }
 
-fn made_up(member: &MemberView) -> String {
+fn generated_pin_note(member: &MemberView) -> String {
     or_empty(member.pin.as_ref(), |pin| format!("\nPIN {pin}   shown only once: give it to them privately"))
 }
 
@@ -201,11 +205,11 @@ fn list(staff: &[MemberView]) -> String {
 }
 
 pub(super) async fn duty(
-    common: &Common,
+    common: &CommonArgs,
     name: String,
     switch: Switch,
     patient: Option<String>,
-) -> Result<(), Stop> {
+) -> Result<(), ExitError> {
     let said = |duty: &DutyView| {
         let whose = duty.patient.as_deref().unwrap_or("the ward");
         if duty.on_duty.is_empty() {
@@ -219,9 +223,9 @@ pub(super) async fn duty(
     common.print(op::Duty { name, on: switch == Switch::On, patient }, said).await
 }
 
-pub(super) async fn token(verb: TokenVerb) -> Result<(), Stop> {
+pub(super) async fn token(verb: TokenCommand) -> Result<(), ExitError> {
     match verb {
-        TokenVerb::Create { common, role, expires, label } => {
+        TokenCommand::Create { common, role, expires, label } => {
             let valid_ms = u64::try_from(expires.as_millis())
                 .map_err(|_| exit::usage("a token can be valid for at most 366d"))?;
             let place = match role {
@@ -239,15 +243,15 @@ pub(super) async fn token(verb: TokenVerb) -> Result<(), Stop> {
             let request = op::CreateToken { role: role.to_string(), valid_ms, label };
             common.print(request, said).await
         }
-        TokenVerb::List { common } => common.print(op::Tokens {}, |tokens| tokens_said(tokens)).await,
-        TokenVerb::Revoke { common, number } => {
+        TokenCommand::List { common } => common.print(op::Tokens {}, |tokens| format_tokens(tokens)).await,
+        TokenCommand::Revoke { common, number } => {
             let said = |number: &u64| format!("token {number} is revoked");
             common.print(op::RevokeToken { number }, said).await
         }
     }
 }
 
-fn tokens_said(tokens: &[TokenView]) -> String {
+fn format_tokens(tokens: &[TokenView]) -> String {
     if tokens.is_empty() {
         return "no access tokens exist; to create one: gateway token create --role nurse --expires 30d"
             .into();

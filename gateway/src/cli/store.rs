@@ -2,33 +2,37 @@
 
 use gateway_model::{
     request::Request,
-    text::{bytes, several},
+    text::{bytes, pluralise},
     time,
     view::{Compacted, HoldView},
 };
-use host::exit::Stop;
+use host::exit::ExitError;
 use protocol::id::PatientId;
 
-use super::{Common, progress};
+use super::{CommonArgs, progress};
 
 /// Requests compaction steps until the gateway reports that it is done.
-pub(super) async fn compact(common: &Common) -> Result<(), Stop> {
+pub(super) async fn compact(common: &CommonArgs) -> Result<(), ExitError> {
     let mut gateway = common.connect().await?;
     loop {
         let so_far: Compacted = gateway.ask(&Request::Compact {}).await?;
         if so_far.done {
             progress("");
-            let (samples, size) = (several(so_far.samples, "sample"), bytes(so_far.store_bytes));
+            let (samples, size) = (pluralise(so_far.samples, "sample"), bytes(so_far.store_bytes));
             return common.output(&so_far, &format!("{samples} on the disk, in {size}"));
         }
         progress(&format!(
             "compacting; {} left to migrate from the previous version",
-            several(so_far.to_take_over, "sample")
+            pluralise(so_far.to_take_over, "sample")
         ));
     }
 }
 
-pub(super) async fn hold(common: &Common, patient: Option<PatientId>, release: bool) -> Result<(), Stop> {
+pub(super) async fn hold(
+    common: &CommonArgs,
+    patient: Option<PatientId>,
+    release: bool,
+) -> Result<(), ExitError> {
     let released = super::print::or_empty(patient.as_ref().filter(|_| release), |patient| {
         format!("the normal retention period applies again to the vitals of {patient}\n")
     });

@@ -6,15 +6,14 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use gateway_model::{arguments::PAGE, event::SampleView, exit, request::Request, time, view::WearableView};
 use gateway_reports::record::samples::csv;
 use host::{
-    exit::{Stop, written},
+    exit::{ExitError, written},
     plain,
 };
 use protocol::id::PatientId;
 
 use super::{
-    Common,
-    moment::{Moment, time_range},
-    print, progress,
+    CommonArgs, print, progress,
+    time_args::{Moment, time_range},
     wearables::cadence_of,
 };
 
@@ -28,7 +27,7 @@ const LATE_ONES: &str =
 
 /// The output format of `gateway vitals`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum VitalsFormat {
     Short,
     All,
     Csv,
@@ -36,15 +35,15 @@ pub(super) enum Form {
 }
 
 /// The patient, range and format of the samples to print.
-pub(super) struct Asked {
+pub(super) struct VitalsQuery {
     pub(super) patient: PatientId,
     pub(super) last: Option<u32>,
     pub(super) since: Option<Moment>,
     pub(super) until: Option<Moment>,
-    pub(super) form: Form,
+    pub(super) form: VitalsFormat,
 }
 
-pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
+pub(super) async fn vitals(common: &CommonArgs, asked: &VitalsQuery) -> Result<(), ExitError> {
     let has_time = asked.since.is_some() || asked.until.is_some();
     let last = asked.last.unwrap_or(if has_time { u32::MAX } else { 10 });
     let (since_ms, mut until_ms) = time_range(asked.since, asked.until)?;
@@ -53,7 +52,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
     // Show progress only if the output is redirected; on a terminal the samples themselves show it.
     let is_unseen = !io::stdout().is_terminal();
     let (mut printed, mut before, mut number_width, mut says_skin) = (0, None, None, None);
-    let is_judged = !has_time && matches!(asked.form, Form::Short | Form::All);
+    let is_judged = !has_time && matches!(asked.form, VitalsFormat::Short | VitalsFormat::All);
     let worn: Vec<WearableView> =
         if is_judged { gateway.ask(&Request::Wearables {}).await? } else { Vec::new() };
     let upload_ms =
@@ -66,15 +65,16 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
         let samples: Vec<SampleView> = gateway.ask(&request).await?;
         let is_first = printed == 0;
         let put = match asked.form {
-            Form::Json => write_json(&mut out, &samples, is_first),
-            Form::Csv => out.write_all(csv(&samples, is_first).as_bytes()),
+            VitalsFormat::Json => write_json(&mut out, &samples, is_first),
+            VitalsFormat::Csv => out.write_all(csv(&samples, is_first).as_bytes()),
             _ if wanted > 0 && is_first && samples.is_empty() => {
                 writeln!(out, "{}", if has_time { "no vitals in that time range" } else { "no vitals yet" })
             }
-            Form::Short => out.write_all(plain::shown(&print::vitals(&samples, &mut says_skin)).as_bytes()),
-            Form::All => {
-                out.write_all(plain::shown(&print::every_quantity(&samples, &mut number_width)).as_bytes())
+            VitalsFormat::Short => {
+                out.write_all(plain::printable(&print::vitals(&samples, &mut says_skin)).as_bytes())
             }
+            VitalsFormat::All => out
+                .write_all(plain::printable(&print::every_quantity(&samples, &mut number_width)).as_bytes()),
         };
         printed += u32::try_from(samples.len()).unwrap_or(wanted);
         before = samples.last().and_then(|sample| sample.cursor);
@@ -86,7 +86,7 @@ pub(super) async fn vitals(common: &Common, asked: &Asked) -> Result<(), Stop> {
         }
         has_late |= is_judged && samples.iter().any(|sample| came_late(sample, upload_ms(&sample.device)));
         let ended = put.and_then(|()| match asked.form {
-            Form::Json if is_last => writeln!(out, "]"),
+            VitalsFormat::Json if is_last => writeln!(out, "]"),
             _ if is_last && has_late => {
                 writeln!(out, "{LATE_ONES} {} --since 1h", asked.patient)
             }
@@ -126,14 +126,14 @@ fn write_json(out: &mut impl Write, samples: &[SampleView], is_first: bool) -> i
 
 #[cfg(test)]
 mod tests {
-    use gateway_model::{event::rfc3339, fixtures::old_sample};
+    use gateway_model::{event::rfc3339, fixtures::legacy_sample};
     use protocol::time::UnixMillis;
 
     use super::*;
 
     #[test]
     fn sample_is_late_relative_to_its_upload_interval() {
-        let sample = old_sample(false);
+        let sample = legacy_sample(false);
         let received = rfc3339(UnixMillis(sample.taken_ms().unwrap() + 60_000));
         assert!(!came_late(&sample, 0));
         let sample = SampleView { received, ..sample };

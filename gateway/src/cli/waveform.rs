@@ -11,16 +11,16 @@ use gateway_model::{
     view::WaveformAsked,
 };
 use host::{
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     signals::Signals,
 };
 use protocol::waveform::{MAX_SECONDS, Signal};
 use serde_json::{Value, json};
 
-use super::{Common, line, notice, print::or_empty, wearables::named};
+use super::{CommonArgs, line, notice, print::or_empty, wearables::find_wearable};
 
 /// Extra time to wait for the last samples after the requested duration.
-const LATE: Duration = Duration::from_secs(5);
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Parses a signal name.
 pub(super) fn parse_signal(text: &str) -> Result<Signal, String> {
@@ -44,7 +44,7 @@ struct Received {
 
 impl Received {
     /// Records a batch. Returns `false` if it has no new samples.
-    fn take(&mut self, boot: &str, first: u64, count: u64, rate_hz: f64, seconds: u16) -> bool {
+    fn record_batch(&mut self, boot: &str, first: u64, count: u64, rate_hz: f64, seconds: u16) -> bool {
         if self.boot.as_deref().is_some_and(|known| known != boot) {
             self.missing.push("the device restarted".into());
             self.next = None;
@@ -82,23 +82,23 @@ impl Received {
 }
 
 /// The default signal: the ECG, or the pulse for a legacy device, which has no other.
-async fn usual_signal(common: &Common, typed: &str) -> Result<Signal, Stop> {
+async fn default_signal(common: &CommonArgs, typed: &str) -> Result<Signal, ExitError> {
     let all = common.call(op::Wearables {}).await?;
-    let found = named(&all, typed);
+    let found = find_wearable(&all, typed);
     Ok(if found.is_some_and(|found| found.origin.is_some()) { Signal::PULSE } else { Signal::ECG })
 }
 
 /// Streams a waveform. Interrupting the command also stops the stream on the device.
 pub(super) async fn waveform(
-    common: &Common,
+    common: &CommonArgs,
     wearable: String,
     signal: Option<Signal>,
     seconds: u16,
     csv: bool,
-) -> Result<Exit, Stop> {
+) -> Result<Exit, ExitError> {
     let signal = match signal {
         Some(signal) => signal,
-        None => usual_signal(common, &wearable).await?,
+        None => default_signal(common, &wearable).await?,
     };
     let mut signals = Signals::listen(false).map_err(exit::unavailable)?;
     let asks = |seconds| Request::Waveform { name: wearable.clone(), signal: signal.to_string(), seconds };
@@ -126,12 +126,12 @@ pub(super) async fn waveform(
 }
 
 async fn show(
-    common: &Common,
+    common: &CommonArgs,
     request: &Request,
     seconds: u16,
     csv: bool,
     received: &mut Received,
-) -> Result<(), Stop> {
+) -> Result<(), ExitError> {
     let went_away =
         |error: io::Error| exit::unavailable(format!("lost the connection to the gateway: {error}"));
     let mut client = common.connect().await?;
@@ -142,7 +142,7 @@ async fn show(
     }
     let mut watch = client.watch(false).await.map_err(went_away)?;
     let asked: WaveformAsked = common.ask(request).await?;
-    let end = tokio::time::Instant::now() + Duration::from_secs(seconds.into()) + LATE;
+    let end = tokio::time::Instant::now() + Duration::from_secs(seconds.into()) + GRACE_PERIOD;
     while let Ok(event) = tokio::time::timeout_at(end, watch.next()).await {
         let event = event.ok_or_else(|| exit::unavailable("lost the connection to the gateway"))?;
         match &event {
@@ -155,7 +155,7 @@ async fn show(
                     return Err(exit::failed(format!("the device has no {signal}{why}")));
                 }
                 let is_first = received.boot.is_none();
-                if !received.take(boot, *first, samples.len() as u64, *rate_hz, seconds) {
+                if !received.record_batch(boot, *first, samples.len() as u64, *rate_hz, seconds) {
                     continue;
                 }
                 if common.json {
@@ -227,7 +227,7 @@ mod tests {
     fn after(batches: &[(&str, u64, u64)]) -> Vec<String> {
         let mut received = Received::default();
         for (boot, first, count) in batches {
-            received.take(boot, *first, *count, 100.0, 3);
+            received.record_batch(boot, *first, *count, 100.0, 3);
         }
         received.missing()
     }

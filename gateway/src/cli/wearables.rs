@@ -8,15 +8,15 @@ use std::{
 
 use clap::{Subcommand, builder::NonEmptyStringValueParser};
 use gateway_model::{
-    bed::pieces,
+    bed::natural_sort_key,
     exit,
     request::{Request, operations as op},
-    text::several,
+    text::pluralise,
     time,
     view::{ClockSet, ImageView, SettingsView, StatusView, WearableView},
 };
 use host::{
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
 };
 use protocol::{
@@ -26,8 +26,8 @@ use protocol::{
 use serde::Serialize;
 
 use super::{
-    Common,
-    ask::{agreed, device_names, those},
+    CommonArgs,
+    ask::{device_names, matching_patients_line, require_confirmation},
     line, now,
     print::{firmware, interval, or_empty},
 };
@@ -35,20 +35,20 @@ use super::{
 /// Maximum size of a manufacturer's public key file, in bytes.
 const MAX_KEY_FILE: usize = 256;
 const MAX_IMAGE: usize = image::HEADER + image::MAX_BODY as usize;
-const RESTARTS: &str = "Each wearable that installs this image restarts, and measures nothing meanwhile: its bed may get a \"no data\" \
+const RESTART_WARNING: &str = "Each wearable that installs this image restarts, and measures nothing meanwhile: its bed may get a \"no data\" \
                         alarm, which ends when it measures again. Inform the ward staff";
 const NO_WAY_BACK: &str = "A device only installs a HIGHER version than the one it runs: to roll back, have the manufacturer sign the earlier \
                            firmware under a higher version, and publish that";
 
 /// Subcommands of `gateway firmware`.
 #[derive(Debug, Subcommand)]
-pub enum FirmwareVerb {
+pub enum FirmwareCommand {
     /// Offer a signed firmware image to compatible wearables. They restart to install it, which can raise a "no data"
     /// alarm.
     Publish {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The firmware image, as created by `maker firmware sign`.
         file: PathBuf,
         /// A file with the manufacturer's public key (64 hexadecimal digits); rejects images that it did not sign.
@@ -63,19 +63,19 @@ pub enum FirmwareVerb {
     List {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Stop offering a firmware image; wearables that installed it keep it.
     Withdraw {
         /// Gateway selection, login and output options.
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// The image's number in the IMAGE column of `gateway firmware list`, not its version.
         image: u32,
     },
 }
 
-pub(super) async fn list(common: &Common, is_wide: bool) -> Result<(), Stop> {
+pub(super) async fn list(common: &CommonArgs, is_wide: bool) -> Result<(), ExitError> {
     let mut all = common.call(op::Wearables {}).await?;
     if common.json {
         return super::json(&all);
@@ -86,18 +86,19 @@ pub(super) async fn list(common: &Common, is_wide: bool) -> Result<(), Stop> {
         told.update = None;
     }
     let said = super::print::wearables(&all, &beds, now(), is_wide);
-    let without = those(common, "without a device: ", |person| person.wearables.is_empty()).await;
+    let without =
+        matching_patients_line(common, "without a device: ", |person| person.wearables.is_empty()).await;
     line(&(said.trim_end().to_owned() + &without))
 }
 
 /// The intervals given by `--sample` and `--upload`.
 #[derive(Debug, Clone, Copy)]
-struct Wanted {
+struct RequestedIntervals {
     sample: Option<Interval>,
     upload: Option<Interval>,
 }
 
-impl Wanted {
+impl RequestedIntervals {
     fn new(sample: Option<Duration>, upload: Option<Duration>) -> Result<Self, IntervalError> {
         let interval = |typed: Option<Duration>| typed.map(Interval::try_from).transpose();
         let (sample, upload) = (interval(sample)?, interval(upload)?);
@@ -107,7 +108,7 @@ impl Wanted {
 
     /// Applies the requested intervals. An omitted one changes only if needed to keep the sample interval no longer
     /// than the upload interval.
-    fn over(self, before: Cadence) -> Cadence {
+    fn applied_to(self, before: Cadence) -> Cadence {
         let [sample, upload] = [self.sample, self.upload].map(|typed| typed.map(Interval::millis));
         let sample_ms = sample.unwrap_or_else(|| before.sample_ms.min(upload.unwrap_or(u32::MAX)));
         Cadence { sample_ms, upload_ms: upload.unwrap_or_else(|| before.upload_ms.max(sample_ms)) }
@@ -115,9 +116,10 @@ impl Wanted {
 
     /// Returns a confirmation prompt if the change delays any of these wearables' data.
     fn question(self, all: &[Cadence]) -> Option<String> {
-        let is_slowed = |before: &&Cadence| self.over(**before).age_by_design() > before.age_by_design();
+        let is_slowed =
+            |before: &&Cadence| self.applied_to(**before).age_by_design() > before.age_by_design();
         let slowed = all.iter().filter(is_slowed).count();
-        let all = several(all.len(), "wearable");
+        let all = pluralise(all.len(), "wearable");
         (slowed > 0).then(|| format!("This slows {slowed} of {all}: {SLOWER}. Continue?"))
     }
 }
@@ -134,7 +136,7 @@ pub(super) fn cadence_of(wearable: &WearableView) -> Cadence {
 }
 
 /// Finds a wearable by name or UUID prefix.
-pub(super) fn named<'a>(all: &'a [WearableView], typed: &str) -> Option<&'a WearableView> {
+pub(super) fn find_wearable<'a>(all: &'a [WearableView], typed: &str) -> Option<&'a WearableView> {
     let called = |is: fn(&str, &str) -> bool| {
         all.iter().find(|one| one.name.as_deref().is_some_and(|name| is(name, typed)))
     };
@@ -144,47 +146,50 @@ pub(super) fn named<'a>(all: &'a [WearableView], typed: &str) -> Option<&'a Wear
 
 /// Sets the intervals of one wearable or a comma-separated list. `None` selects all configurable wearables.
 pub(super) async fn settings(
-    common: &Common,
+    common: &CommonArgs,
     wearable: Option<String>,
     sample: Option<Duration>,
     upload: Option<Duration>,
     yes: bool,
-) -> Result<(), Stop> {
+) -> Result<(), ExitError> {
     if sample.or(upload).is_none() {
         let said = "specify what to change: --sample, --upload or both. To see the current intervals: gateway wearables --wide";
         return Err(exit::usage(said));
     }
-    let wanted = Wanted::new(sample, upload).map_err(exit::usage)?;
+    let wanted = RequestedIntervals::new(sample, upload).map_err(exit::usage)?;
     let request = |name, before| {
-        let Cadence { sample_ms, upload_ms } = wanted.over(before);
+        let Cadence { sample_ms, upload_ms } = wanted.applied_to(before);
         op::Settings { name, sample_ms, upload_ms }
     };
     let called = device_names(common).await;
-    let said = |set: &SettingsView| said_of_settings(set, &called(&set.wearable));
+    let said = |set: &SettingsView| format_settings(set, &called(&set.wearable));
     let mut gateway = common.connect().await?;
     let mut all: Vec<WearableView> = gateway.ask(&Request::Wearables {}).await?;
-    if let Some(list) = wearable.as_ref().filter(|typed| typed.contains(',') && named(&all, typed).is_none())
+    if let Some(list) =
+        wearable.as_ref().filter(|typed| typed.contains(',') && find_wearable(&all, typed).is_none())
     {
         let unknown = |name| {
             exit::failed(format!("no wearable called {name} is paired and configurable; nothing was changed"))
         };
         let names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
-        let find =
-            |name| named(&all, name).filter(|one| !one.only_sends()).cloned().ok_or_else(|| unknown(name));
+        let find = |name| {
+            find_wearable(&all, name).filter(|one| !one.only_sends()).cloned().ok_or_else(|| unknown(name))
+        };
         all = names.map(find).collect::<Result<_, _>>()?;
     } else if let Some(wearable) = wearable {
         // An unknown name is passed on, so that the gateway reports the error.
-        let before = named(&all, &wearable).map_or(Cadence::UNTOLD, cadence_of);
+        let before = find_wearable(&all, &wearable).map_or(Cadence::UNTOLD, cadence_of);
         let slower = or_empty(wanted.question(&[before]), |_| format!("\n{SLOWER}"));
-        let waits = upload.is_none() && wanted.over(before).upload_ms > wanted.over(before).sample_ms;
+        let waits =
+            upload.is_none() && wanted.applied_to(before).upload_ms > wanted.applied_to(before).sample_ms;
         let waits = if waits { "\nto receive its values sooner, also set --upload" } else { "" };
         let said = |set: &SettingsView| if set.kept_live { said(set) } else { said(set) + &slower + waits };
         return common.print(request(wearable, before), said).await;
     }
-    all.sort_by_cached_key(|wearable| (pieces(&wearable.patient), wearable.name.clone()));
+    all.sort_by_cached_key(|wearable| (natural_sort_key(&wearable.patient), wearable.name.clone()));
     all.retain(|wearable| !wearable.only_sends());
     if let Some(question) = wanted.question(&all.iter().map(cadence_of).collect::<Vec<_>>()) {
-        agreed(yes, &question)?;
+        require_confirmation(yes, &question)?;
     }
     let mut done: Vec<SettingsView> = Vec::new();
     for wearable in all {
@@ -201,7 +206,7 @@ pub(super) async fn settings(
     }
 }
 
-pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Result<(), Stop> {
+pub(super) async fn set_clock(common: &CommonArgs, wearable: Option<String>) -> Result<(), ExitError> {
     let called = device_names(common).await;
     let said = |set: &Vec<ClockSet>| {
         let said = |set: &ClockSet| {
@@ -213,7 +218,7 @@ pub(super) async fn set_clock(common: &Common, wearable: Option<String>) -> Resu
     common.print(op::SetClock { name: wearable }, said).await
 }
 
-fn said_of_settings(set: &SettingsView, name: &str) -> String {
+fn format_settings(set: &SettingsView, name: &str) -> String {
     let [sample, upload] = [set.sample_ms, set.upload_ms].map(interval);
     let when = if set.kept_live {
         "it stays live while its patient's alarms, limits or NEWS2 require it"
@@ -225,9 +230,9 @@ fn said_of_settings(set: &SettingsView, name: &str) -> String {
     format!("wearable {name} will measure every {sample} and send every {upload}; {when}")
 }
 
-pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
+pub(super) async fn firmware_command(verb: FirmwareCommand) -> Result<(), ExitError> {
     match verb {
-        FirmwareVerb::Publish { common, file: image, key, only } => {
+        FirmwareCommand::Publish { common, file: image, key, only } => {
             let image = read(&image, MAX_IMAGE)?;
             let key = key.as_deref().map(read_public_key).transpose()?;
             // Fetch these lists first: an error after publishing would leave it unclear whether the image was
@@ -236,16 +241,18 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             let tried = common.call(op::Firmware {}).await?;
             let is_for_all = only.is_empty();
             if !is_for_all {
-                let ids: Vec<String> =
-                    only.iter().filter_map(|name| Some(named(&wearables, name)?.id.clone())).collect();
+                let ids: Vec<String> = only
+                    .iter()
+                    .filter_map(|name| Some(find_wearable(&wearables, name)?.id.clone()))
+                    .collect();
                 wearables.retain(|wearable| ids.contains(&wearable.id));
             }
             // An invalid image or name is passed on, so that the gateway reports the error.
             let offered = image::split(&image)
-                .map(|(header, _)| Offered::of(header.hardware(), header.version(), &wearables))
+                .map(|(header, _)| Eligibility::of(header.hardware(), header.version(), &wearables))
                 .unwrap_or_default();
             let published = common.call(op::PublishFirmware { image: hex::encode(image), key, only }).await?;
-            let offered = if published.behind.is_some() { Offered::default() } else { offered };
+            let offered = if published.behind.is_some() { Eligibility::default() } else { offered };
             if common.json {
                 let told =
                     Published { image: &published, offered: offered.fits, not_connected: offered.absent };
@@ -265,7 +272,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             }
             line(&offered.sentence(hardware, if is_for_all { "here" } else { "that you named" }))?;
             if offered.higher > 0 {
-                let wearables = several(offered.higher, "wearable");
+                let wearables = pluralise(offered.higher, "wearable");
                 line(&format!("NOT INSTALLED by {wearables} with a higher version. {NO_WAY_BACK}"))?;
             }
             let mut same = tried.iter().filter(|one| (&one.hardware, one.version) == (hardware, *version));
@@ -273,7 +280,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
                 line(&format!("it replaces image {}, which was limited to selected wearables", tried.image))?;
             }
             if offered.fits + offered.unknown > 0 {
-                line(RESTARTS)?;
+                line(RESTART_WARNING)?;
             }
             if offered.fits > 0 {
                 line("to follow the update's progress: gateway wearables --wide")?;
@@ -285,11 +292,11 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
             }
             Ok(())
         }
-        FirmwareVerb::List { common } => {
+        FirmwareCommand::List { common } => {
             let called = device_names(&common).await;
             common.print(op::Firmware {}, |images| firmware(images, &called)).await
         }
-        FirmwareVerb::Withdraw { common, image } => {
+        FirmwareCommand::Withdraw { common, image } => {
             let all = common.call(op::Firmware {}).await?;
             let known = all.iter().find(|known| known.image == image);
             let meant = all.iter().filter(|other| known.is_none() && other.version == image);
@@ -308,7 +315,7 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
                 format!("\nimage {image} (version {version}) is offered instead: only devices below version {version} install it, and restart")
             });
             let wearables = common.call(op::Wearables {}).await?;
-            let kept = known.and_then(|known| kept_by(known, &wearables));
+            let kept = known.and_then(|known| still_running_line(known, &wearables));
             let kept = kept.map(|kept| format!("{kept}\n{NO_WAY_BACK}"));
             let [what, next, kept] = [what, next, kept].map(Option::unwrap_or_default);
             let said = |image: &u32| format!("image {image}{what} is withdrawn{next}{kept}");
@@ -318,19 +325,19 @@ pub(super) async fn firmware_verb(verb: FirmwareVerb) -> Result<(), Stop> {
 }
 
 /// An output line that names the wearables reported to run this image, if any.
-fn kept_by(image: &ImageView, wearables: &[WearableView]) -> Option<String> {
+fn still_running_line(image: &ImageView, wearables: &[WearableView]) -> Option<String> {
     let runs = |is: &StatusView| is.hardware == image.hardware && is.firmware_version == image.version;
     let running = wearables.iter().filter(|one| one.status.as_ref().is_some_and(runs));
     let names: Vec<&str> = running.map(WearableView::name_or_id).collect();
     (!names.is_empty()).then(|| format!("\nSTILL RUNNING IT: {}", names.join(", ")))
 }
 
-fn read(path: &Path, limit: usize) -> Result<Vec<u8>, Stop> {
+fn read(path: &Path, limit: usize) -> Result<Vec<u8>, ExitError> {
     file::read(path, limit).map_err(|error| exit::in_file(Exit::Usage, path, error))
 }
 
 /// Reads a manufacturer's public key file, rejecting a private key.
-pub(super) fn read_public_key(path: &Path) -> Result<String, Stop> {
+pub(super) fn read_public_key(path: &Path) -> Result<String, ExitError> {
     let (bytes, path) = (read(path, MAX_KEY_FILE)?, path.display());
     let text = file::text(&bytes)
         .map_err(|why| exit::usage(format!("{path} is not a manufacturer's key: {why}")))?;
@@ -353,7 +360,7 @@ struct Published<'a> {
 
 /// Counts of wearables by eligibility for a firmware image, based on their last status reports.
 #[derive(Debug, Default, PartialEq)]
-struct Offered {
+struct Eligibility {
     fits: usize,
     /// Eligible wearables that are offline.
     absent: usize,
@@ -367,7 +374,7 @@ struct Offered {
     others: BTreeSet<String>,
 }
 
-impl Offered {
+impl Eligibility {
     fn of(hardware: &str, version: u32, wearables: &[WearableView]) -> Self {
         let mut offered = Self::default();
         // Send-only devices (legacy devices and MQTT monitors) receive no firmware.
@@ -422,8 +429,8 @@ mod tests {
 
     use super::*;
 
-    fn wanted(sample: Option<u64>, upload: Option<u64>) -> Wanted {
-        Wanted::new(sample.map(Duration::from_secs), upload.map(Duration::from_secs)).unwrap()
+    fn wanted(sample: Option<u64>, upload: Option<u64>) -> RequestedIntervals {
+        RequestedIntervals::new(sample.map(Duration::from_secs), upload.map(Duration::from_secs)).unwrap()
     }
 
     const fn every(sample: u32, upload: u32) -> Cadence {
@@ -432,10 +439,10 @@ mod tests {
 
     #[test]
     fn omitted_interval_changes_only_to_stay_valid() {
-        assert_eq!(wanted(Some(1), None).over(every(30, 60)), every(1, 60));
-        assert_eq!(wanted(None, Some(300)).over(every(30, 60)), every(30, 300));
-        assert_eq!(wanted(Some(120), None).over(every(30, 60)), every(120, 120));
-        assert_eq!(wanted(None, Some(1)).over(every(30, 60)), every(1, 1));
+        assert_eq!(wanted(Some(1), None).applied_to(every(30, 60)), every(1, 60));
+        assert_eq!(wanted(None, Some(300)).applied_to(every(30, 60)), every(30, 300));
+        assert_eq!(wanted(Some(120), None).applied_to(every(30, 60)), every(120, 120));
+        assert_eq!(wanted(None, Some(1)).applied_to(every(30, 60)), every(1, 1));
     }
 
     #[test]
@@ -460,7 +467,7 @@ mod tests {
             });
             serde_json::from_value(view).unwrap()
         };
-        let said = |wearables: &[WearableView]| Offered::of("x", 7, wearables).sentence("x", "here");
+        let said = |wearables: &[WearableView]| Eligibility::of("x", 7, wearables).sentence("x", "here");
         let others =
             [wearable(Some("z"), 1, true), wearable(Some("y"), 1, false), wearable(Some("y"), 1, true)];
         assert_eq!(said(&others), "no wearable here has the hardware x; found: y, z");
@@ -472,7 +479,7 @@ mod tests {
             told.starts_with("offered to 2 wearables, 1 of them not connected now")
                 && told.contains("; 1 run this version or a higher one, and keep it; 1 not seen")
         );
-        assert_eq!(Offered::of("x", 7, &[newer.clone(), wearable(Some("x"), 8, true)]).higher, 1);
+        assert_eq!(Eligibility::of("x", 7, &[newer.clone(), wearable(Some("x"), 8, true)]).higher, 1);
         assert!(said(&[newer]).contains("run this version"));
     }
 }

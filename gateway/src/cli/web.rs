@@ -9,12 +9,12 @@ use std::{
     process::{Command, Stdio},
 };
 
-use gateway_model::{exit, request::operations as op, view::PagesView};
-use host::exit::Stop;
+use gateway_model::{exit, request::operations as op, view::WebInterfaceView};
+use host::exit::ExitError;
 
-use super::{Common, answered, json, line};
+use super::{CommonArgs, json, line, print_result};
 
-pub(super) async fn web(common: &Common, network: Option<bool>) -> Result<(), Stop> {
+pub(super) async fn web(common: &CommonArgs, network: Option<bool>) -> Result<(), ExitError> {
     let pages = common.call(op::Web { link: true, network }).await?;
     if common.json {
         return json(&pages);
@@ -31,7 +31,7 @@ pub(super) async fn web(common: &Common, network: Option<bool>) -> Result<(), St
     ))
 }
 
-fn on_network(pages: &PagesView) -> String {
+fn on_network(pages: &WebInterfaceView) -> String {
     let Some(address) = &pages.network else {
         return "This machine has no network address, so other machines cannot reach it.".into();
     };
@@ -46,10 +46,15 @@ fn on_network(pages: &PagesView) -> String {
 }
 
 /// Writes the shift handover report to a file or standard output.
-pub(super) async fn handover(common: &Common, since_ms: u64, file: &Path, german: bool) -> Result<(), Stop> {
+pub(super) async fn handover(
+    common: &CommonArgs,
+    since_ms: u64,
+    file: &Path,
+    german: bool,
+) -> Result<(), ExitError> {
     let page = common.call(op::Handover { since_ms, german }).await?;
     if file == Path::new("-") {
-        return answered(&page);
+        return print_result(&page);
     }
     let written = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(file);
     written

@@ -1,6 +1,6 @@
 //! Stores alarms and their escalation times.
 
-use alarms::{Alarm, Reminders, Times};
+use alarms::{Alarm, EscalationTimes, Reminders};
 use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::{Params, Row, params};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -96,7 +96,7 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
-    pub fn alarm_times(&self) -> Result<Times> {
+    pub fn alarm_times(&self) -> Result<EscalationTimes> {
         self.json_setting("SELECT alarm_times FROM identity WHERE doctor = ?1")
     }
 
@@ -165,7 +165,7 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the write fails.
-    pub fn keep_alarm_times(&self, times: &Times) -> Result<()> {
+    pub fn keep_alarm_times(&self, times: &EscalationTimes) -> Result<()> {
         let sql = "UPDATE identity SET alarm_times = ?2 WHERE doctor = ?1";
         self.run(sql, params![Text(self.doctor), to_json(times)?])
     }

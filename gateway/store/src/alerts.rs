@@ -49,7 +49,7 @@ pub struct RecipientProgress {
 }
 
 /// A recipient and their signed receipts.
-pub type Signed = (PatientId, Vec<Vec<u8>>);
+pub type RecipientReceipts = (PatientId, Vec<Vec<u8>>);
 
 impl ReadTx<'_> {
     /// Returns the alert with this id.
@@ -179,14 +179,14 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn receipts(&self, alert: AlertId) -> Result<Vec<Signed>> {
+    pub fn receipts(&self, alert: AlertId) -> Result<Vec<RecipientReceipts>> {
         let rows = self.all(
             "SELECT r.patient, signed FROM recipients AS r LEFT JOIN receipts USING (doctor, alert, patient)
              WHERE r.doctor = ?1 AND r.alert = ?2 ORDER BY r.patient, stage DESC",
             params![Text(self.doctor), Text(alert)],
             |row| Ok((text(row, "patient")?, row.get::<_, Option<Vec<u8>>>("signed")?)),
         )?;
-        let mut receipts: Vec<Signed> = Vec::new();
+        let mut receipts: Vec<RecipientReceipts> = Vec::new();
         for (patient, signed) in rows {
             match receipts.last_mut().filter(|(last, _)| *last == patient) {
                 Some((_, receipts)) => receipts.extend(signed),

@@ -16,9 +16,9 @@ use crate::{
 };
 
 /// How long an uploaded attachment is retained if its message is never sent.
-const DRAFT: Duration = Duration::from_secs(24 * 3_600);
+const DRAFT_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 /// Maximum number of incomplete attachments requested from a patient client at once.
-const LACKS: u32 = 32;
+const MAX_REQUESTED_FILES: u32 = 32;
 
 /// The progress of an attachment upload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,12 +31,12 @@ pub struct Upload {
 }
 
 impl Upload {
-    pub const fn is_whole(&self) -> bool {
+    pub const fn is_complete(&self) -> bool {
         self.held == self.size && !self.is_given_up
     }
 
     /// Whether `bytes` bytes at `offset` continue the upload. They must be whole chunks or the rest of the file.
-    pub const fn takes(&self, offset: u32, bytes: usize) -> bool {
+    pub const fn accepts(&self, offset: u32, bytes: usize) -> bool {
         let rest = self.size.saturating_sub(self.held) as usize;
         let fits = bytes == rest || bytes < rest && bytes.is_multiple_of(CHUNK as usize);
         offset == self.held && bytes > 0 && fits && !self.is_given_up
@@ -79,10 +79,10 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn lacking_files(&self, patient: &PatientId) -> Result<Vec<(MessageId, u32)>> {
+    pub fn incomplete_files(&self, patient: &PatientId) -> Result<Vec<(MessageId, u32)>> {
         let sql = "SELECT message, held FROM attachments INDEXED BY open_attachments
                    WHERE patient = ?1 AND NOT given_up AND (held < size OR draft IS NOT NULL) AND draft IS NULL ORDER BY n DESC LIMIT ?2";
-        self.all(sql, params![Text(patient), LACKS], |row| {
+        self.all(sql, params![Text(patient), MAX_REQUESTED_FILES], |row| {
             Ok((MessageId::from_bytes(row.get(0)?), row.get(1)?))
         })
     }
@@ -107,12 +107,12 @@ impl WriteTx<'_> {
         self.run(sql, params![Text(patient), message.as_bytes(), size, draft.map(Millis)])
     }
 
-    /// Appends bytes that the upload [accepts](Upload::takes), and returns the total received.
+    /// Appends bytes that the upload [accepts](Upload::accepts), and returns the total received.
     ///
     /// # Errors
     /// If the store fails.
     pub fn add_to_file(&self, upload: &Upload, bytes: &[u8]) -> Result<u32> {
-        if reserve::is_short_for_files(self.path()) {
+        if reserve::is_low_for_attachments(self.path()) {
             return Err(StoreError::Reserved);
         }
         let mut held = upload.held;
@@ -139,7 +139,7 @@ impl WriteTx<'_> {
     pub fn give_up_drafts(&self, now: UnixMillis) -> Result<()> {
         let sql = "SELECT n FROM attachments INDEXED BY open_attachments
                    WHERE NOT given_up AND (held < size OR draft IS NOT NULL) AND draft + ?1 < ?2";
-        let old = self.all(sql, [Millis(UnixMillis(0) + DRAFT), Millis(now)], |row| row.get(0))?;
+        let old = self.all(sql, [Millis(UnixMillis(0) + DRAFT_LIFETIME), Millis(now)], |row| row.get(0))?;
         old.into_iter().try_for_each(|n| self.give_up(n))
     }
 

@@ -15,13 +15,13 @@ use rusqlite::params;
 use crate::{
     ReadTx, Result, StoreError, WriteTx,
     column::{Millis, Text, integer, json, text, time, to_json, unsigned},
-    journal::{Chain, Kept, audited, entry},
+    journal::{Chain, RawJournalRow, audited, entry},
 };
 
 /// Maximum number of journal rows scanned by one search.
-const SEARCHED: u64 = 20_000;
+const SEARCH_WINDOW: u64 = 20_000;
 /// Number of archived journal rows deleted per transaction.
-const DELETED: u32 = 1_000;
+const DELETE_BATCH: u32 = 1_000;
 
 impl ReadTx<'_> {
     /// Returns the number and hash of the last archived journal row.
@@ -46,7 +46,7 @@ impl ReadTx<'_> {
             Ok((n, AuditSlot { n, hashes: row.get(1).unwrap_or_default(), mark, ..AuditSlot::default() }))
         })?;
         let mut places = BTreeMap::from_iter(planted);
-        for Kept { n, row, is_altered, is_unlinked, .. } in self.kept_after(after, limit)? {
+        for RawJournalRow { n, row, is_altered, is_unlinked, .. } in self.raw_rows_after(after, limit)? {
             let place = places.entry(n).or_insert_with(|| AuditSlot { n, ..AuditSlot::default() });
             (place.row, place.is_altered, place.is_unlinked) = (Some(row), is_altered, is_unlinked);
         }
@@ -62,7 +62,7 @@ impl ReadTx<'_> {
         let last = "SELECT max(coalesce((SELECT n FROM journal WHERE n < ?1 ORDER BY n DESC LIMIT 1), 0),
                                coalesce((SELECT n FROM audit WHERE n < ?1 ORDER BY n DESC LIMIT 1), 0)) AS n";
         let last = self.number(last, [integer(before)])?.unwrap_or_default();
-        let from = last.saturating_sub(SEARCHED);
+        let from = last.saturating_sub(SEARCH_WINDOW);
         let Filter { patient, person, since_ms, until_ms, readings } = filter;
         let (since, until) = (integer(since_ms.unwrap_or_default()), integer(until_ms.unwrap_or(u64::MAX)));
         let asked = params![integer(from), integer(last), since, until, patient, person, limit, readings];
@@ -128,7 +128,7 @@ impl ReadTx<'_> {
     /// If the store fails.
     pub fn has_archived_rows(&self) -> Result<bool> {
         let last = self.archived()?.n;
-        Ok(last > 0 && self.kept_after(0, 1)?.first().is_some_and(|first| first.n <= last))
+        Ok(last > 0 && self.raw_rows_after(0, 1)?.first().is_some_and(|first| first.n <= last))
     }
 }
 
@@ -150,10 +150,10 @@ impl WriteTx<'_> {
     /// # Errors
     /// If the write fails.
     pub fn drop_archived(&self) -> Result<bool> {
-        let asked = params![integer(self.archived()?.n), DELETED];
+        let asked = params![integer(self.archived()?.n), DELETE_BATCH];
         let earlier = "DELETE FROM audit WHERE n IN (SELECT n FROM audit WHERE n <= ?1 ORDER BY n LIMIT ?2)";
         let sql = "DELETE FROM journal WHERE n IN (SELECT n FROM journal WHERE n <= ?1 ORDER BY n LIMIT ?2)";
-        self.freed_pages();
+        self.mark_pages_freed();
         Ok(self.execute(earlier, asked)? > 0 || self.execute(sql, asked)? > 0)
     }
 
@@ -162,7 +162,7 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn keep_dispute(
+    pub fn save_dispute(
         &self,
         Dispute { patient, head, shown }: &Dispute,
         is_restored: bool,

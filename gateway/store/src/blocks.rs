@@ -30,14 +30,14 @@ use crate::{
 };
 
 /// Format version, stored as a block's first byte.
-const FORM: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 const NONCE: usize = 12;
 /// The zstd level. Samples are highly repetitive, so higher levels gain little.
 const LEVEL: i32 = 3;
 pub(crate) const HOUR: u64 = 3_600_000;
 /// Cost limit per sample file: the bytes buffered in memory, plus `ROW` for the time needed to write each row of
 /// `hours`. Only a malicious device reaches it with fewer than 100 000 samples.
-const HEAVIEST: usize = 64 << 20;
+const MAX_FILE_COST: usize = 64 << 20;
 const ROW: usize = 16 << 10;
 
 /// A sample block's location, patient and device. `run` identifies its file by the last sample cursor that the file
@@ -150,7 +150,7 @@ impl Packer {
     }
 
     pub(crate) const fn is_full(&self) -> bool {
-        self.weight >= HEAVIEST
+        self.weight >= MAX_FILE_COST
     }
 
     /// Writes the sample file, or returns `None` if nothing was added.
@@ -286,13 +286,13 @@ impl WriteTx<'_> {
     }
 
     /// Registers a written sample file in the database, so that its samples are read from the file from now on.
-    pub(crate) fn enter(&self, packed: &Packed) -> Result<()> {
+    pub(crate) fn register_file(&self, packed: &Packed) -> Result<()> {
         for (patient, key) in &packed.new_keys {
             let sql = "INSERT OR IGNORE INTO sample_keys (patient, key) VALUES (?1, ?2)";
             self.execute(sql, params![Text(patient), key.expose()])?;
         }
         let [file, run, first, bytes] = [packed.file, packed.run, packed.first, packed.bytes].map(integer);
-        self.forget_run(packed.run)?;
+        self.unregister_file(packed.run)?;
         let sql = "INSERT INTO files VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
         self.execute(sql, params![file, run, first, bytes, Millis(packed.received), packed.stage])?;
         for (patient, device, group) in &packed.blocks {
@@ -311,7 +311,7 @@ impl WriteTx<'_> {
     }
 
     /// Removes the database entries of the sample file identified by `run`.
-    pub(crate) fn forget_run(&self, run: u64) -> Result<()> {
+    pub(crate) fn unregister_file(&self, run: u64) -> Result<()> {
         let run = integer(run);
         self.execute("DELETE FROM blocks WHERE run = ?1", [run])?;
         self.execute("DELETE FROM hours WHERE run = ?1", [run])?;
@@ -336,7 +336,7 @@ impl Pieces {
     }
 
     /// Decodes the block's pieces, restoring the hash chain links that were omitted to save space.
-    pub(crate) fn whole(&self) -> Result<Vec<Piece<'static>>> {
+    pub(crate) fn decode_all(&self) -> Result<Vec<Piece<'static>>> {
         let mut last = None;
         let whole = |bytes| {
             let mut piece = Piece::decode(bytes)?;
@@ -358,11 +358,11 @@ fn seal(key: &Secret<purpose::SampleKey>, context: &[u8], plain: &[u8]) -> Resul
     system_rng().fill_bytes(&mut nonce);
     let compressed = zstd::bulk::compress(plain, LEVEL).map_err(damaged)?;
     let sealed = AeadKey::new(key).seal(&nonce, context, &compressed).map_err(damaged)?;
-    Ok([&[FORM], &nonce[..], &sealed].concat())
+    Ok([&[FORMAT_VERSION], &nonce[..], &sealed].concat())
 }
 
 fn open(key: &Secret<purpose::SampleKey>, context: &[u8], bytes: &[u8]) -> Option<Vec<u8>> {
-    let (nonce, sealed) = bytes.strip_prefix(&[FORM])?.split_first_chunk::<NONCE>()?;
+    let (nonce, sealed) = bytes.strip_prefix(&[FORMAT_VERSION])?.split_first_chunk::<NONCE>()?;
     let compressed = AeadKey::new(key).open(nonce, context, sealed).ok()?;
     zstd::stream::decode_all(&*compressed).ok()
 }
@@ -375,7 +375,7 @@ pub(crate) fn folder(database: &Path) -> PathBuf {
 /// Stores a sample file beside a database.
 pub(crate) fn write_file(database: &Path, file: u64, content: &[u8]) -> Result<()> {
     write_atomically(&folder(database), file, content)
-        .map_err(|error| cipher::told_full(unavailable(error), database))
+        .map_err(|error| cipher::detect_disk_full(unavailable(error), database))
 }
 
 /// Writes a sample file atomically and durably, using a temporary file and a rename.

@@ -40,7 +40,7 @@ pub struct Origin {
 
 /// The stored record of an issued device certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Issued {
+pub struct IssuedCertificate {
     /// The certificate's serial number.
     pub serial: [u8; 16],
     /// The client the certificate was issued to.
@@ -62,7 +62,7 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
-    pub fn certificates_of(&self, client: &ClientId) -> Result<Vec<Issued>> {
+    pub fn certificates_of(&self, client: &ClientId) -> Result<Vec<IssuedCertificate>> {
         self.all("SELECT * FROM certificates WHERE client = ?1 ORDER BY n DESC", [Text(client)], issued)
     }
 
@@ -70,7 +70,7 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
-    pub fn issued_certificates(&self) -> Result<Vec<Issued>> {
+    pub fn issued_certificates(&self) -> Result<Vec<IssuedCertificate>> {
         self.all("SELECT * FROM certificates WHERE state != 'issued' ORDER BY n", [], issued)
     }
 
@@ -79,7 +79,7 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
-    pub fn certificates_due(&self, by: UnixMillis, authority: u64) -> Result<Vec<Issued>> {
+    pub fn certificates_due(&self, by: UnixMillis, authority: u64) -> Result<Vec<IssuedCertificate>> {
         let sql =
             "SELECT * FROM certificates WHERE state = 'installed' AND (expires <= ?1 OR authority < ?2)";
         self.all(sql, params![Millis(by), integer(authority)], issued)
@@ -160,7 +160,11 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
-    pub fn install_certificate(&self, client: &ClientId, serial: Option<[u8; 16]>) -> Result<Option<Issued>> {
+    pub fn install_certificate(
+        &self,
+        client: &ClientId,
+        serial: Option<[u8; 16]>,
+    ) -> Result<Option<IssuedCertificate>> {
         let Some(binding) = self.client(client)? else { return Ok(None) };
         let installed = self.first(
             "UPDATE certificates SET state = 'installed' WHERE n = (
@@ -206,8 +210,8 @@ fn manifest(row: &Row<'_>) -> rusqlite::Result<(String, DeviceId)> {
     Ok((row.get("serial")?, text(row, "device")?))
 }
 
-fn issued(row: &Row<'_>) -> rusqlite::Result<Issued> {
-    Ok(Issued {
+fn issued(row: &Row<'_>) -> rusqlite::Result<IssuedCertificate> {
+    Ok(IssuedCertificate {
         serial: row.get("serial")?,
         client: text(row, "client")?,
         login: text(row, "key_id")?,

@@ -64,7 +64,7 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn told(&self, contact: &Contact) -> Result<String> {
+    pub fn delivery_state(&self, contact: &Contact) -> Result<String> {
         let sql = "SELECT told FROM channels WHERE member = ?1 AND kind = ?2";
         Ok(self.value(sql, params![contact.member, Text(&contact.kind)])?.unwrap_or_default())
     }
@@ -90,7 +90,7 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn keep_contact(&self, contact: &Contact) -> Result<()> {
+    pub fn save_contact(&self, contact: &Contact) -> Result<()> {
         let Contact { member, kind, address, names, added, added_by } = contact;
         let sql = "INSERT OR REPLACE INTO channels VALUES (?1, ?2, ?3, ?4, ?5, ?6, '')";
         self.run(sql, params![member, Text(kind), address, names, Millis(*added), added_by])
@@ -98,7 +98,7 @@ impl WriteTx<'_> {
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_told(&self, contact: &Contact, told: &str) -> Result<()> {
+    pub fn save_delivery_state(&self, contact: &Contact, told: &str) -> Result<()> {
         let sql = "UPDATE channels SET told = ?4 WHERE member = ?1 AND kind = ?2 AND added = ?3";
         self.run(sql, params![contact.member, Text(&contact.kind), Millis(contact.added), told])
     }
@@ -107,14 +107,14 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn end_contact(&self, member: &str, kind: ChannelKind) -> Result<bool> {
+    pub fn delete_contact(&self, member: &str, kind: ChannelKind) -> Result<bool> {
         let sql = "DELETE FROM channels WHERE member = ?1 AND kind = ?2";
         Ok(self.execute(sql, params![member, Text(&kind)])? > 0)
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_timetable(&self, timetable: &Timetable) -> Result<()> {
+    pub fn save_timetable(&self, timetable: &Timetable) -> Result<()> {
         let Timetable { member, kind, hours, changed, changed_by, shift } = timetable;
         let sql = "INSERT OR REPLACE INTO timetables VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
         self.run(sql, params![member, Text(kind), Text(hours), Millis(*changed), changed_by, shift])
@@ -122,14 +122,14 @@ impl WriteTx<'_> {
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_shift(&self, member: &str, shift: Option<&str>) -> Result<()> {
+    pub fn save_shift(&self, member: &str, shift: Option<&str>) -> Result<()> {
         let sql = "UPDATE timetables SET shift = ?3 WHERE member = ?1 AND kind = ?2";
         self.run(sql, params![member, Text(&HoursKind::Rota), shift])
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn end_timetable(&self, member: &str, kind: HoursKind) -> Result<()> {
+    pub fn delete_timetable(&self, member: &str, kind: HoursKind) -> Result<()> {
         let sql = "DELETE FROM timetables WHERE member = ?1 AND kind = ?2";
         self.run(sql, params![member, Text(&kind)])
     }
@@ -139,7 +139,7 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn end_channels_of(&self, member: &str) -> Result<()> {
+    pub fn delete_channels_of(&self, member: &str) -> Result<()> {
         self.execute("DELETE FROM channels WHERE member = ?1", [member])?;
         self.run("DELETE FROM timetables WHERE member = ?1", [member])
     }

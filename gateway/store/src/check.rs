@@ -43,7 +43,7 @@ impl Integrity {
 }
 
 /// Updates the integrity status, unless damage has already been found.
-pub(crate) fn note(integrity: &Sender<Integrity>, now: Integrity) {
+pub(crate) fn set_integrity(integrity: &Sender<Integrity>, now: Integrity) {
     integrity.send_if_modified(|was| {
         let is_news = !was.is_damaged() && *was != now;
         if is_news {
@@ -53,14 +53,14 @@ pub(crate) fn note(integrity: &Sender<Integrity>, now: Integrity) {
     });
 }
 
-fn mark_of(database: &Path) -> PathBuf {
+fn marker_path(database: &Path) -> PathBuf {
     database.with_extension("unchecked")
 }
 
 /// Schedules an integrity check for the next start, unless a check passes before then.
-pub(crate) fn demand(database: &Path) {
+pub(crate) fn schedule(database: &Path) {
     // Ignore a failure to create the marker file: at worst, the check is skipped.
-    OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(mark_of(database)).ok();
+    OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(marker_path(database)).ok();
 }
 
 /// A pending database integrity check.
@@ -76,7 +76,7 @@ impl Check {
     pub(crate) fn due(database: &Path) -> Option<Self> {
         let mut log = OsString::from(database);
         log.push("-wal");
-        let mark = mark_of(database);
+        let mark = marker_path(database);
         let is_due = fs::metadata(log).is_ok_and(|log| log.len() > 0) || mark.exists();
         is_due.then(|| Self { database: database.to_owned(), mark })
     }
@@ -90,13 +90,13 @@ impl Check {
         integrity: &Sender<Integrity>,
         closing: Arc<AtomicBool>,
     ) {
-        demand(&self.database);
-        let found = self.look(db, integrity, closing).and_then(|()| {
+        schedule(&self.database);
+        let found = self.check_tables(db, integrity, closing).and_then(|()| {
             // An inconsistent copy can pass SQLite's structural check and still lack sample rows.
-            let lost = ReadTx::new(db, doctor).in_snapshot(|view| view.lost_piece());
+            let lost = ReadTx::new(db, doctor).in_snapshot(|view| view.has_lost_piece());
             if lost? {
                 tracing::error!("samples are missing in the database");
-                note(integrity, Integrity::Damaged("recent".into()));
+                set_integrity(integrity, Integrity::Damaged("recent".into()));
             }
             Ok(())
         });
@@ -104,24 +104,29 @@ impl Check {
             Ok(()) if integrity.borrow().is_damaged() => {}
             Ok(()) => {
                 fs::remove_file(&self.mark).ok();
-                note(integrity, Integrity::Good);
+                set_integrity(integrity, Integrity::Good);
             }
             Err(error) => {
                 tracing::warn!(%error, "the database integrity check was interrupted; it will run again at the next start");
-                note(integrity, Integrity::Good);
+                set_integrity(integrity, Integrity::Good);
             }
         }
     }
 
-    fn look(&self, db: &Connection, integrity: &Sender<Integrity>, closing: Arc<AtomicBool>) -> Result<()> {
+    fn check_tables(
+        &self,
+        db: &Connection,
+        integrity: &Sender<Integrity>,
+        closing: Arc<AtomicBool>,
+    ) -> Result<()> {
         let database = self.database.clone();
-        let gives_up = move || closing.load(Ordering::Relaxed) || reserve::is_short(&database);
+        let gives_up = move || closing.load(Ordering::Relaxed) || reserve::is_low(&database);
         db.progress_handler(STEPS, Some(gives_up))?;
         let sql = "SELECT name FROM sqlite_schema WHERE type = 'table'
                    ORDER BY name = 'samples', name IN ('audit', 'batches'), name";
         let tables: Vec<String> = collect(db, sql, [], |row| row.get(0))?;
         for table in tables {
-            note(integrity, Integrity::Checking(table.clone()));
+            set_integrity(integrity, Integrity::Checking(table.clone()));
             let mut found = None;
             let checked = db.pragma(None, "integrity_check", &table, |row| {
                 found.get_or_insert(row.get::<_, String>(0)?);
@@ -135,7 +140,7 @@ impl Check {
             }
             if let Some(found) = found.filter(|found| found != "ok") {
                 tracing::error!(table, found, "the database is damaged");
-                note(integrity, Integrity::Damaged(table));
+                set_integrity(integrity, Integrity::Damaged(table));
             }
         }
         Ok(())

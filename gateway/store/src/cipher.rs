@@ -54,12 +54,12 @@ const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 
 /// Opens the database for writing, creating and migrating it as needed.
 pub(crate) fn writer(path: &Path, key: &Key) -> Result<Connection> {
-    open_writer(path, key).map_err(|error| told_full(error, path))
+    open_writer(path, key).map_err(|error| detect_disk_full(error, path))
 }
 
 /// Reclassifies an I/O error as a full disk where that is the cause. SQLite reports only "disk I/O error" for an
 /// exceeded quota or when its auxiliary files cannot grow.
-pub(crate) fn told_full(error: StoreError, database: &Path) -> StoreError {
+pub(crate) fn detect_disk_full(error: StoreError, database: &Path) -> StoreError {
     match error {
         StoreError::Unavailable(_) if is_full(database) => StoreError::Full,
         other => other,
@@ -112,7 +112,7 @@ pub(crate) fn copy(path: &Path, key: &Key) -> Result<Connection> {
 }
 
 /// Reopens a broken connection. SQLCipher leaves a connection permanently unusable after a page fails to decrypt.
-pub(crate) fn renew_if_lost(db: &mut Connection, open: impl Fn() -> Result<Connection>) {
+pub(crate) fn reopen_if_broken(db: &mut Connection, open: impl Fn() -> Result<Connection>) {
     let answers = |db: &Connection| {
         if !db.is_autocommit() {
             db.execute_batch("ROLLBACK")?;
@@ -130,7 +130,7 @@ pub(crate) fn renew_if_lost(db: &mut Connection, open: impl Fn() -> Result<Conne
 ///
 /// # Errors
 /// [`StoreError::Unavailable`], [`StoreError::Full`] or [`StoreError::Damaged`] if this cannot be determined.
-pub fn fits(path: &Path, key: &Key) -> Result<bool> {
+pub fn key_opens(path: &Path, key: &Key) -> Result<bool> {
     match open(path, key, OpenFlags::empty()) {
         Ok(_) => Ok(true),
         Err(StoreError::WrongKey) => Ok(false),

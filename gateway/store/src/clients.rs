@@ -24,11 +24,11 @@ use crate::{
 
 /// How long a newly paired patient client blocks competing pairings. It should log in at once, so after this time its
 /// grant is presumed lost.
-const FIRST_LOGIN: Duration = Duration::from_secs(20);
+const FIRST_LOGIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The state of a client's pairing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum BindingState {
     /// Paired, but not logged in yet with the new key.
     Pending,
     /// Paired and allowed to log in.
@@ -57,7 +57,7 @@ pub struct EnrolledClient {
     /// The cipher suite of the client's last session.
     pub suite: Option<Suite>,
     /// Whether the pairing is pending, active or revoked.
-    pub standing: Standing,
+    pub standing: BindingState,
     /// The gateway keys that the client has pinned.
     pub pins: Pins,
 }
@@ -172,12 +172,12 @@ impl ReadTx<'_> {
     pub fn device_names(&self) -> Result<BTreeMap<String, String>> {
         let mut clients = self.clients()?;
         clients.retain(|client| matches!(client.id, ClientId::Wearable(_)));
-        clients.sort_by_key(|client| (client.standing != Standing::Active, Reverse(client.paired_at)));
+        clients.sort_by_key(|client| (client.standing != BindingState::Active, Reverse(client.paired_at)));
         let (mut names, mut taken) = (BTreeMap::new(), BTreeSet::new());
         for client in clients {
             let (id, Some(name)) = (client.id.to_string(), client.name) else { continue };
             names.entry(id).or_insert_with_key(|id| {
-                let is_own = taken.insert(name.to_string()) || client.standing == Standing::Active;
+                let is_own = taken.insert(name.to_string()) || client.standing == BindingState::Active;
                 if is_own { name.to_string() } else { format!("{name} ({id:.8})") }
             });
         }
@@ -231,7 +231,7 @@ impl WriteTx<'_> {
         // A retrying wearable is recognised by its id. A patient's computers share one id, so a timeout is used for
         // them.
         let is_rival = |(id, since): &(ClientId, UnixMillis)| match id {
-            ClientId::Patient(_) => since.abs_diff(now) < FIRST_LOGIN,
+            ClientId::Patient(_) => since.abs_diff(now) < FIRST_LOGIN_TIMEOUT,
             ClientId::Wearable(_) => *id != client.id,
         };
         if rivals.iter().any(is_rival) {
@@ -354,9 +354,9 @@ fn enrolled_client(row: &Row<'_>) -> rusqlite::Result<EnrolledClient> {
             takes_keys: row.get("takes_keys")?,
         },
         standing: match row.get_ref("state")?.as_str()? {
-            "pending" => Standing::Pending,
-            "active" => Standing::Active,
-            _ => Standing::Revoked(time(row, "ended_at")?),
+            "pending" => BindingState::Pending,
+            "active" => BindingState::Active,
+            _ => BindingState::Revoked(time(row, "ended_at")?),
         },
     })
 }

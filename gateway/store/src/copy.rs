@@ -40,14 +40,14 @@ const ROWS: i64 = 1_000;
 const GROUPS: usize = 50;
 
 /// A batch of rows to compare with the backup, selected by an SQL condition.
-struct Part {
+struct RowBatch {
     table: &'static Table,
     condition: String,
     value: Value,
 }
 
 /// The backup's position in one table.
-struct Place {
+struct TablePosition {
     since: i64,
     /// The backup's row groups that may have changed.
     groups: BTreeSet<Group>,
@@ -80,7 +80,7 @@ pub struct BackupRecord {
 
 /// The result of a backup run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Brought {
+pub struct BackupOutcome {
     /// Number of rows written or deleted.
     pub rows: usize,
     /// If set, samples received up to this time are missing from the backup because they await migration.
@@ -143,7 +143,7 @@ impl WriteTx<'_> {
 
 /// Connections to a backup database and the gateway's own. All methods block on disk I/O.
 #[derive(Debug)]
-pub struct Copy {
+pub struct BackupDatabase {
     gateway: Connection,
     db: Connection,
     stop: Arc<AtomicBool>,
@@ -154,9 +154,9 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError::WrongKey`]; [`StoreError::Newer`] if a later version wrote it; an I/O error on either disk.
-    pub fn copy_at(&self, path: &Path, key: &Key, stop: &Arc<AtomicBool>) -> Result<Copy> {
+    pub fn copy_at(&self, path: &Path, key: &Key, stop: &Arc<AtomicBool>) -> Result<BackupDatabase> {
         let (gateway, db) = (cipher::reader(&self.place.0, &self.place.1)?, cipher::copy(path, key)?);
-        let copy = Copy { gateway, db, stop: Arc::clone(stop) };
+        let copy = BackupDatabase { gateway, db, stop: Arc::clone(stop) };
         for db in [&copy.gateway, &copy.db] {
             let stop = Arc::clone(stop);
             db.progress_handler(STEPS, Some(move || stop.load(Ordering::Relaxed)))?;
@@ -165,7 +165,7 @@ impl Store {
     }
 }
 
-impl Copy {
+impl BackupDatabase {
     /// Whether the backup's journal is a prefix of the gateway's. If not, the gateway was rolled back, or two gateways
     /// share the backup.
     ///
@@ -252,9 +252,9 @@ impl Copy {
     ///
     /// # Errors
     /// If either database fails.
-    pub fn bring(&self, whole: bool, now: UnixMillis) -> Result<Option<Brought>> {
+    pub fn bring(&self, whole: bool, now: UnixMillis) -> Result<Option<BackupOutcome>> {
         self.db.execute_batch("BEGIN IMMEDIATE")?;
-        let brought = self.bring_rows(whole, now);
+        let brought = self.update_rows(whole, now);
         let is_done = matches!(brought, Ok(Some(_)));
         let ended = self.db.execute_batch(if is_done { "COMMIT" } else { "ROLLBACK" });
         if is_done {
@@ -263,8 +263,8 @@ impl Copy {
         brought
     }
 
-    fn bring_rows(&self, whole: bool, now: UnixMillis) -> Result<Option<Brought>> {
-        erasure::in_copy(&self.gateway, &self.db)?;
+    fn update_rows(&self, whole: bool, now: UnixMillis) -> Result<Option<BackupOutcome>> {
+        erasure::apply_to_backup(&self.gateway, &self.db)?;
         let mut rows = 0;
         let begin = TABLES.iter().map(|table| since(&self.gateway, table)).collect::<Result<Vec<_>, _>>()?;
         // First pass: copy the bulk of the changes in small batches.
@@ -285,7 +285,7 @@ impl Copy {
         self.gateway.execute_batch("BEGIN")?;
         let read = self.read(files, &places);
         self.gateway.execute_batch("ROLLBACK")?;
-        let Some(Moment { parts, firsts, lacks_until }) = read? else { return Ok(None) };
+        let Some(ChangeSet { parts, firsts, lacks_until }) = read? else { return Ok(None) };
         for (part, found) in parts {
             rows += self.put(&part, found)?;
         }
@@ -300,13 +300,13 @@ impl Copy {
         let bytes = self.db.query_row(sum, [], |row| unsigned(row, "bytes"))?;
         let told = "UPDATE backup SET copied = ?1, lacks_until = ?2";
         self.db.execute(told, params![Millis(now), lacks_until.map(Millis)])?;
-        Ok(Some(Brought { rows, lacks_until, bytes }))
+        Ok(Some(BackupOutcome { rows, lacks_until, bytes }))
     }
 
     /// Reads the rows that the backup may lack, within one snapshot. Returns `None` if files were deleted or a patient
     /// was erased during this run.
-    fn read(&self, files: (i64, i64), places: &[Place]) -> Result<Option<Moment>> {
-        if self.has_lost_files(files)? || !erasure::not_in_copy(&self.gateway, &self.db)?.is_empty() {
+    fn read(&self, files: (i64, i64), places: &[TablePosition]) -> Result<Option<ChangeSet>> {
+        if self.has_lost_files(files)? || !erasure::pending_for_backup(&self.gateway, &self.db)?.is_empty() {
             return Ok(None);
         }
         let (mut parts, mut firsts) = (Vec::new(), Vec::new());
@@ -323,7 +323,7 @@ impl Copy {
         // Legacy samples are migrated newest first, so the newest one left bounds what the backup lacks.
         let newest = "SELECT received FROM samples ORDER BY cursor DESC LIMIT 1";
         let lacks_until = self.gateway.query_row(newest, [], |row| time(row, "received")).optional()?;
-        Ok(Some(Moment { parts, firsts, lacks_until }))
+        Ok(Some(ChangeSet { parts, firsts, lacks_until }))
     }
 
     /// Returns the backup's highest sample file number and its file count.
@@ -339,18 +339,18 @@ impl Copy {
     }
 
     /// Returns the backup's position in a table, capped at `at_most`.
-    fn place(&self, table: &Table, at_most: i64) -> Result<Place> {
+    fn place(&self, table: &Table, at_most: i64) -> Result<TablePosition> {
         let since = since(&self.db, table)?.min(at_most);
         let groups = match &table.changes {
             Changes::In { groups, .. } => groups_in(&self.db, groups, since)?,
             Changes::Anywhere | Changes::AtTheEnd(_) => BTreeSet::new(),
         };
-        Ok(Place { since, groups })
+        Ok(TablePosition { since, groups })
     }
 
     /// Returns the row batches of a table that may have changed. With `whole`, includes immutable rows.
-    fn parts(&self, table: &'static Table, place: &Place, whole: bool) -> Result<Vec<Part>> {
-        let part = |condition: &str, value| Part { table, condition: condition.into(), value };
+    fn parts(&self, table: &'static Table, place: &TablePosition, whole: bool) -> Result<Vec<RowBatch>> {
+        let part = |condition: &str, value| RowBatch { table, condition: condition.into(), value };
         match &table.changes {
             Changes::Anywhere => Ok(vec![part("?1 IS NULL", Value::Null)]),
             Changes::AtTheEnd(column) => {
@@ -382,7 +382,7 @@ impl Copy {
     }
 
     /// Reads one batch of rows from the gateway's database.
-    fn rows(&self, part: &Part) -> Result<Vec<Vec<Value>>> {
+    fn rows(&self, part: &RowBatch) -> Result<Vec<Vec<Value>>> {
         if self.stop.load(Ordering::Relaxed) {
             return Err(StoreError::Closed);
         }
@@ -394,8 +394,8 @@ impl Copy {
     }
 
     /// Makes one batch of the backup's rows match the gateway's, writing only the differences.
-    fn put(&self, part: &Part, rows: Vec<Vec<Value>>) -> Result<usize> {
-        let Part { table: Table { name, key, .. }, condition, value } = part;
+    fn put(&self, part: &RowBatch, rows: Vec<Vec<Value>>) -> Result<usize> {
+        let RowBatch { table: Table { name, key, .. }, condition, value } = part;
         self.db.execute_batch(&format!("CREATE TEMP TABLE here AS SELECT * FROM {name} WHERE 0"))?;
         let marks = vec!["?"; rows.first().map_or(0, Vec::len)].join(", ");
         for row in rows {
@@ -430,8 +430,8 @@ impl Copy {
 }
 
 /// The changes read from one snapshot of the gateway's database.
-struct Moment {
-    parts: Vec<(Part, Vec<Vec<Value>>)>,
+struct ChangeSet {
+    parts: Vec<(RowBatch, Vec<Vec<Value>>)>,
     /// For each table that is pruned from the front: its name, key column and lowest remaining key.
     firsts: Vec<(&'static str, &'static str, i64)>,
     lacks_until: Option<UnixMillis>,

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Maximum number of matches returned for an id prefix.
-const ALIKE: usize = 9;
+const MAX_PREFIX_MATCHES: usize = 9;
 /// The zstd level. Receipts files are mostly hexadecimal digits, which compress to half their size.
 const LEVEL: i32 = 3;
 
@@ -43,7 +43,7 @@ impl ReadTx<'_> {
         )?;
         let sql = "SELECT drill FROM drills WHERE drill >= ?1 AND drill < ?1 || 'g' LIMIT 9";
         let drills = self.all(sql, [start], |row| Ok((text(row, "drill")?, true)))?;
-        Ok(alerts.into_iter().chain(drills).take(ALIKE).collect())
+        Ok(alerts.into_iter().chain(drills).take(MAX_PREFIX_MATCHES).collect())
     }
 
     /// Returns the signed receipts file of a test broadcast.

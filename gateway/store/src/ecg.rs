@@ -12,9 +12,9 @@ use crate::{
 };
 
 /// No more ECG is added to an alarm with this many samples: about six strips and their continuations.
-const MOST_SAMPLES: usize = 30_000;
+const MAX_SAMPLES: usize = 30_000;
 /// Time tolerance for matching an ECG strip to an alarm.
-const NEAR: Duration = Duration::from_secs(10);
+const MATCH_TOLERANCE: Duration = Duration::from_secs(10);
 /// An ECG strip is matched against this many of the patient's latest alarms.
 const CANDIDATES: u32 = 200;
 /// When a device uploads its backlog, the ECG strips arrive within this time of the resulting alarms.
@@ -34,7 +34,7 @@ impl WriteTx<'_> {
     /// If the store fails.
     pub fn add_ecg(&self, source: Source, batches: &[Waveform], now: UnixMillis) -> Result<()> {
         match source {
-            Source::Live(alarm) => self.extend_ecg(alarm, batches, MOST_SAMPLES),
+            Source::Live(alarm) => self.extend_ecg(alarm, batches, MAX_SAMPLES),
             Source::Strip(device) => self.add_strip(device, batches, now),
         }
     }
@@ -53,9 +53,12 @@ impl WriteTx<'_> {
         let own: Vec<_> =
             strip.iter().filter(|batch| wearer(batch.taken.wall) == Some(patient)).cloned().collect();
         let Some(first) = own.first() else { return Ok(()) };
-        let overlaps = |from: UnixMillis, until: UnixMillis| {
-            first.taken.wall.zip(end).is_some_and(|(start, end)| from <= end + NEAR && start <= until + NEAR)
-        };
+        let overlaps =
+            |from: UnixMillis, until: UnixMillis| {
+                first.taken.wall.zip(end).is_some_and(|(start, end)| {
+                    from <= end + MATCH_TOLERANCE && start <= until + MATCH_TOLERANCE
+                })
+            };
         // A damaged old alarm must not block the journal, which is written in the same transaction.
         let episodes = self.past_alarms(Some(patient), CANDIDATES).unwrap_or_default();
         for episode in episodes.iter().filter(|episode| episode.alarm.condition.is_of_body()) {
@@ -68,12 +71,12 @@ impl WriteTx<'_> {
             if [began, alarm.raised()].into_iter().any(|time| overlaps(time, time)) {
                 // Double the limit for an alarm's onset or escalation, because other episodes may have used up the
                 // normal one.
-                self.extend_ecg(alarm.number, &own, 2 * MOST_SAMPLES)?;
+                self.extend_ecg(alarm.number, &own, 2 * MAX_SAMPLES)?;
             } else if alarm.condition.is_cardiac()
                 && alarm.is_called()
                 && (is_undated || overlaps(began, until))
             {
-                self.extend_ecg(alarm.number, &own, MOST_SAMPLES)?;
+                self.extend_ecg(alarm.number, &own, MAX_SAMPLES)?;
             }
         }
         Ok(())

@@ -117,7 +117,7 @@ impl ReadTx<'_> {
         let mut found = Vec::new();
         self.each("SELECT piece FROM recent", [], |row| {
             let bytes = row.get_ref("piece")?.as_blob().map_err(rusqlite::Error::from)?;
-            if Piece::whose(bytes)? == *patient {
+            if Piece::patient_of(bytes)? == *patient {
                 let piece = Piece::decode(bytes)?;
                 found.push(Recent { samples: piece.new_count(), emptied: piece.emptied() });
             }
@@ -191,15 +191,15 @@ impl WriteTx<'_> {
 }
 
 /// Returns the erasures not yet applied to a backup.
-pub(crate) fn not_in_copy(gateway: &Connection, copy: &Connection) -> Result<Vec<Erasure>> {
+pub(crate) fn pending_for_backup(gateway: &Connection, copy: &Connection) -> Result<Vec<Erasure>> {
     let last: i64 = copy.query_row("SELECT coalesce(max(n), 0) FROM erased", [], |row| row.get(0))?;
     collect(gateway, "SELECT * FROM erased WHERE n > ?1 ORDER BY n", [last], erasure)
 }
 
 /// Applies pending erasures within the backup's open transaction. This must precede row comparison, because the gateway
 /// may have reused the deleted rows' ids.
-pub(crate) fn in_copy(gateway: &Connection, copy: &Connection) -> Result<()> {
-    let erasures = not_in_copy(gateway, copy)?;
+pub(crate) fn apply_to_backup(gateway: &Connection, copy: &Connection) -> Result<()> {
+    let erasures = pending_for_backup(gateway, copy)?;
     if erasures.is_empty() {
         return Ok(());
     }

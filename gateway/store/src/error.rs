@@ -2,9 +2,9 @@
 
 use gateway_model::{event::rfc3339, storage::StoreHealth};
 use protocol::{
+    client_error::ClientProtocolError,
     error::Fault,
     id::{DoctorId, PatientId},
-    mistake::Mistake,
     time::UnixMillis,
 };
 use rusqlite::ErrorCode;
@@ -125,7 +125,7 @@ pub enum StoreError {
 
 impl StoreError {
     /// The storage health that this error implies, if any.
-    pub(crate) const fn reveals(&self) -> Option<StoreHealth> {
+    pub(crate) const fn implied_health(&self) -> Option<StoreHealth> {
         match self {
             // Other jobs in the same transaction can still be committed.
             Self::Reserved => None,
@@ -171,7 +171,7 @@ impl From<rusqlite_migration::Error> for StoreError {
     }
 }
 
-impl From<StoreError> for host::exit::Stop {
+impl From<StoreError> for host::exit::ExitError {
     fn from(error: StoreError) -> Self {
         gateway_model::errors::ErrorCode::Storage.error(format!("not done: {error}"))
     }
@@ -191,7 +191,7 @@ impl From<StoreError> for Fault {
                 Self::DeniedPairedElsewhere { since, last_seen }
             }
             // The pairing offer was open when this client started, so its code has been used since.
-            StoreError::NoOpenOffer => Self::Mistake(Mistake::CodeUsed),
+            StoreError::NoOpenOffer => Self::Mistake(ClientProtocolError::CodeUsed),
             StoreError::NotPending | StoreError::UnknownClient => Self::DeniedUnknown,
             StoreError::TokenSpent => Self::DeniedToken,
             StoreError::OtherContent => Self::DeniedProof("content hash of DEC_MSG"),

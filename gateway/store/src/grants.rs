@@ -10,7 +10,7 @@ use crate::{
 
 /// Placeholder grant holder that marks a patient as restricted to a care team. It outlasts the last real grant, so that
 /// revoking one never opens access to the whole ward.
-pub const NOBODY: &str = "";
+pub const RESTRICTED_MARKER: &str = "";
 
 /// A staff member's or API token's access to one patient.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn keep_grant(&self, Grant { patient, holder, since, by, until }: &Grant) -> Result<bool> {
+    pub fn save_grant(&self, Grant { patient, holder, since, by, until }: &Grant) -> Result<bool> {
         let sql = "INSERT INTO grants VALUES (?1, ?2, ?3, ?4, ?5)
                    ON CONFLICT DO UPDATE SET since = ?3, who = ?4, until = ?5 WHERE until IS NOT NULL";
         Ok(self.execute(sql, params![Text(patient), holder, Millis(*since), by, until.map(Millis)])? > 0)
@@ -56,14 +56,14 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn end_grant(&self, patient: &PatientId, holder: Option<&str>) -> Result<bool> {
+    pub fn delete_grant(&self, patient: &PatientId, holder: Option<&str>) -> Result<bool> {
         let sql = "DELETE FROM grants WHERE patient = ?1 AND holder = coalesce(?2, holder)";
         Ok(self.execute(sql, params![Text(patient), holder])? > 0)
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn end_grants_of(&self, holder: &str) -> Result<()> {
+    pub fn delete_grants_of(&self, holder: &str) -> Result<()> {
         self.run("DELETE FROM grants WHERE holder = ?1", [holder])
     }
 }

@@ -14,17 +14,17 @@ use crate::{
     ReadTx, Result,
     blocks::{Block, HOUR, Pieces, Sealed, block},
     column::{Text, integer, text, unsigned},
-    piece::{Bare, Head, Piece},
+    piece::{BarePiece, Head, Piece},
     vitals::StoredSample,
 };
 
 /// Maximum number of sample files examined to find the first one covering a time.
-const FIRST: u32 = 1_000;
+const MAX_FILES_SEARCHED: u32 = 1_000;
 
 /// A patient's consecutively received samples, not yet decrypted. Decoding them is slow but needs no database
 /// connection.
 #[derive(Debug)]
-pub struct Stretch {
+pub struct SampleSegment {
     /// The last cursor covered, or `None` if no more samples follow.
     pub until: Option<u64>,
     blocks: Vec<Sealed>,
@@ -33,7 +33,7 @@ pub struct Stretch {
 
 /// A sample with its source and arrival time.
 #[derive(Debug, Clone, Copy)]
-pub struct Came<'a> {
+pub struct ArrivedSample<'a> {
     /// The device that measured the sample.
     pub device: DeviceId,
     /// When the gateway received the sample.
@@ -44,7 +44,7 @@ pub struct Came<'a> {
     pub sample: &'a Sample,
 }
 
-impl Stretch {
+impl SampleSegment {
     /// Passes the samples measured from `since` onwards to `each`, in arrival order and with only the wanted
     /// quantities.
     ///
@@ -54,17 +54,17 @@ impl Stretch {
         &self,
         since: UnixMillis,
         is_wanted: impl Fn(&Code) -> bool,
-        mut each: impl FnMut(&Came<'_>),
+        mut each: impl FnMut(&ArrivedSample<'_>),
     ) -> Result<()> {
         let blocks = self.blocks.iter().map(Sealed::open).collect::<Result<Vec<_>, _>>()?;
         for (_, piece) in self.pieces(&blocks, &(since..UnixMillis(u64::MAX)))? {
-            let piece = Bare::decode(piece)?;
-            let Bare { device, received, switched_on, .. } = piece;
+            let piece = BarePiece::decode(piece)?;
+            let BarePiece { device, received, switched_on, .. } = piece;
             for sample in piece.new_samples(&is_wanted) {
                 let dated = switched_on.and_then(|switched_on| switched_on.date(&sample));
                 let taken = sample.taken.wall.or(dated);
                 if taken.unwrap_or(received) >= since {
-                    each(&Came { device, received, taken, sample: &sample });
+                    each(&ArrivedSample { device, received, taken, sample: &sample });
                 }
             }
         }
@@ -94,7 +94,7 @@ impl Stretch {
         let encoded = blocks.iter().flat_map(Pieces::encoded).chain(self.recent.iter().map(Vec::as_slice));
         let pieces = encoded.map(|piece| Ok((Head::of(piece)?, piece)));
         let mut pieces = pieces.collect::<Result<Vec<_>>>()?;
-        pieces.retain(|(head, _)| head.is_of(span.start, span.end));
+        pieces.retain(|(head, _)| head.overlaps(span.start, span.end));
         pieces.sort_by_key(|(head, _)| head.cursor);
         Ok(pieces)
     }
@@ -129,7 +129,7 @@ impl ReadTx<'_> {
             let Some(run) = self.next_run(after)? else { break };
             let sql = "SELECT * FROM places WHERE run = ?1 AND device = ?2";
             for block in self.all(sql, params![integer(run), Text(device)], block)? {
-                let pieces = self.open_block(&block)?.whole()?;
+                let pieces = self.open_block(&block)?.decode_all()?;
                 found.extend(
                     pieces.iter().filter(|piece| piece.head.cursor > cursor).filter_map(Piece::batch),
                 );
@@ -216,7 +216,7 @@ impl ReadTx<'_> {
     }
 
     /// Whether the `recent` table has lost a row: one that another row links to, or a device's latest.
-    pub(crate) fn lost_piece(&self) -> Result<bool> {
+    pub(crate) fn has_lost_piece(&self) -> Result<bool> {
         let packed = self.packed()?;
         let (mut last, mut is_lost) = (BTreeMap::new(), false);
         self.recent_after(packed, |piece| {
@@ -273,14 +273,14 @@ impl ReadTx<'_> {
             let Some(next) = self.number(sql, params![Text(patient), integer(below)])? else {
                 break;
             };
-            let mut of_run = self.of_run(patient, next)?;
+            let mut of_run = self.samples_in_file(patient, next)?;
             of_run.retain(|stored| stored.cursor < cursor);
             newest_first(&mut of_run, n - found.len());
             found.append(&mut of_run);
             run = Some(next - 1);
         }
         if found.len() < n {
-            found.extend(self.former_before(patient, cursor, n - found.len())?);
+            found.extend(self.unmigrated_before(patient, cursor, n - found.len())?);
         }
         Ok(found)
     }
@@ -292,7 +292,7 @@ impl ReadTx<'_> {
     }
 
     /// Decodes a patient's samples from the file identified by `run`.
-    fn of_run(&self, patient: &PatientId, run: u64) -> Result<Vec<StoredSample>> {
+    fn samples_in_file(&self, patient: &PatientId, run: u64) -> Result<Vec<StoredSample>> {
         let mut found = Vec::new();
         for block in self.blocks_of(patient, run)? {
             for piece in self.open_block(&block)?.encoded() {
@@ -345,7 +345,8 @@ impl ReadTx<'_> {
         // A sample measured later may have arrived earlier, from another device.
         let sql = "SELECT min(run) AS run FROM
                    (SELECT run FROM hours WHERE patient = ?1 AND hour >= ?2 ORDER BY hour LIMIT ?3)";
-        let first = self.value::<Option<i64>>(sql, params![Text(patient), integer(since.0 / HOUR), FIRST])?;
+        let first = self
+            .value::<Option<i64>>(sql, params![Text(patient), integer(since.0 / HOUR), MAX_FILES_SEARCHED])?;
         Ok(match first.flatten() {
             Some(run) => u64::try_from(run).unwrap_or_default().saturating_sub(1),
             None => self.packed()?,
@@ -356,18 +357,18 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
-    pub fn stretch(&self, patient: &PatientId, after: u64) -> Result<Stretch> {
+    pub fn stretch(&self, patient: &PatientId, after: u64) -> Result<SampleSegment> {
         if let Some(run) = self.next_run_of(patient, after)? {
             let blocks = self.blocks_of(patient, run)?;
             let blocks = blocks.iter().map(|block| self.sealed(block)).collect::<Result<_, _>>()?;
-            return Ok(Stretch { until: Some(run), blocks, recent: Vec::new() });
+            return Ok(SampleSegment { until: Some(run), blocks, recent: Vec::new() });
         }
         let mut recent = Vec::new();
         self.recent_of_wearables(patient, |piece| {
             recent.extend((Piece::decode(piece)?.patient == *patient).then(|| piece.to_vec()));
             Ok(())
         })?;
-        Ok(Stretch { until: None, blocks: Vec::new(), recent })
+        Ok(SampleSegment { until: None, blocks: Vec::new(), recent })
     }
 
     /// Up to `limit` samples of all patients that were stored after `cursor` (0: from the first), in order.
@@ -375,7 +376,7 @@ impl ReadTx<'_> {
     /// # Errors
     /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] for a corrupt sample file.
     pub fn outbox_after(&self, cursor: u64, limit: u32) -> Result<Vec<StoredSample>> {
-        let mut found = self.former_after(cursor, limit)?;
+        let mut found = self.unmigrated_after(cursor, limit)?;
         let (limit, mut after) = (limit as usize, found.last().map_or(cursor, |last| last.cursor));
         while found.len() < limit {
             let Some(run) = self.next_run(after)? else { break };
@@ -419,7 +420,7 @@ impl Page<'_> {
     /// Adds the samples of a stored batch that were measured `within` this range of Unix milliseconds.
     fn take(&mut self, piece: &[u8], within: Range<u64>) -> Result<()> {
         let within = within.start.max(self.since.0)..within.end.min(self.until.0.0.saturating_add(1));
-        if Head::of(piece)?.is_of(UnixMillis(within.start), UnixMillis(within.end)) {
+        if Head::of(piece)?.overlaps(UnixMillis(within.start), UnixMillis(within.end)) {
             self.found.extend(Piece::decode(piece)?.into_stored().filter(|stored| {
                 stored.patient == *self.patient
                     && within.contains(&stored.taken().0)

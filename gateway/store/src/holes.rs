@@ -11,9 +11,9 @@ use crate::{Result, cipher::BUSY_LIMIT, error::unavailable};
 
 const PAGE: u64 = 4_096;
 /// Minimum number of newly freed pages worth reclaiming (16 MB).
-const ENOUGH: u64 = 4_096;
+const MIN_FREED_PAGES: u64 = 4_096;
 /// Offset in the database header of the first freelist page's number.
-const LIST: usize = 32;
+const FREELIST_OFFSET: usize = 32;
 
 /// Tracks the free database pages that have been returned to the file system.
 #[derive(Debug, Default)]
@@ -26,10 +26,10 @@ pub(crate) struct Holes {
 
 impl Holes {
     /// Punches holes at newly freed pages, if there are enough. Only the writer may call this, between transactions.
-    pub(crate) fn make(&mut self, db: &Connection) -> Result<()> {
+    pub(crate) fn punch(&mut self, db: &Connection) -> Result<()> {
         let free = db.query_row("PRAGMA freelist_count", [], |row| row.get::<_, i64>(0))?.unsigned_abs();
         self.made = self.made.min(free);
-        if free < self.made + ENOUGH {
+        if free < self.made + MIN_FREED_PAGES {
             return Ok(());
         }
         // Checkpoint first, so that the WAL cannot rewrite the pages. If a reader may still need them, try again next
@@ -69,7 +69,7 @@ pub(crate) fn newest_free(db: &Connection, count: u64) -> Result<Vec<u64>> {
     let number = |page: &[u8], at: usize| {
         page.get(at..).and_then(<[u8]>::first_chunk).map_or(0, |bytes| u32::from_be_bytes(*bytes))
     };
-    let (mut pages, mut next) = (Vec::new(), number(&read(1)?, LIST));
+    let (mut pages, mut next) = (Vec::new(), number(&read(1)?, FREELIST_OFFSET));
     while next != 0 && (pages.len() as u64) < count {
         let list = read(next)?;
         let entries = number(&list, 4) as usize;

@@ -59,7 +59,7 @@ impl HospitalDevice {
 
 /// The changes that one message makes to its key's replay window.
 #[derive(Debug, Clone)]
-pub struct Marks {
+pub struct ReplayWindowUpdate {
     pub key: KeyNumber,
     pub new: Option<Mark>,
     pub forgotten: Vec<Mark>,
@@ -120,7 +120,7 @@ impl WriteTx<'_> {
     pub fn add_hospital_key(&self, device: DeviceId, key: Key) -> Result<(KeyNumber, Key)> {
         let number = self
             .insert("INSERT INTO hospital_keys VALUES (NULL, ?1, ?2)", params![key.expose(), Text(device)])?;
-        self.keep_marks(&Marks {
+        self.update_replay_window(&ReplayWindowUpdate {
             key: KeyNumber(number),
             new: Some(Window::BEGINNING),
             forgotten: Vec::new(),
@@ -130,7 +130,7 @@ impl WriteTx<'_> {
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_hospital_device(&self, device: &HospitalDevice) -> Result<()> {
+    pub fn save_hospital_device(&self, device: &HospitalDevice) -> Result<()> {
         self.run(
             "INSERT OR REPLACE INTO hospital_devices VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)",
             params![
@@ -150,7 +150,10 @@ impl WriteTx<'_> {
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_marks(&self, Marks { key, new, forgotten }: &Marks) -> Result<()> {
+    pub fn update_replay_window(
+        &self,
+        ReplayWindowUpdate { key, new, forgotten }: &ReplayWindowUpdate,
+    ) -> Result<()> {
         if let Some((time, nonce)) = new {
             let sql = "INSERT OR IGNORE INTO hospital_marks VALUES (?1, ?2, ?3)";
             self.execute(sql, params![Millis(*time), key.0, nonce])?;

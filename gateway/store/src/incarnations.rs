@@ -88,7 +88,7 @@ impl WriteTx<'_> {
             let sql = "UPDATE senders SET samples = max(senders.samples - gone, 0)
                        FROM (SELECT device AS whose, sum(samples) AS gone FROM blocks WHERE run = ?1 GROUP BY device) WHERE device = whose";
             self.execute(sql, [integer(run)])?;
-            self.forget_run(run)?;
+            self.unregister_file(run)?;
         }
         self.run("DELETE FROM copied_files", [])
     }

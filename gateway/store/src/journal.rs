@@ -70,7 +70,7 @@ impl ReadTx<'_> {
     pub fn verify_more(&self, chain: Chain) -> Result<Option<Chain>> {
         let archived = self.archived()?;
         let mut last = if archived.n > chain.n { archived } else { chain };
-        for kept in self.kept_after(last.n, VERIFIED_AT_ONCE)? {
+        for kept in self.raw_rows_after(last.n, VERIFIED_AT_ONCE)? {
             if kept.n != last.n + 1 || kept.is_altered || kept.is_unlinked {
                 return Err(StoreError::JournalBroken(last.n + 1));
             }
@@ -83,7 +83,7 @@ impl ReadTx<'_> {
     }
 
     /// Returns up to `limit` raw journal rows after number `after`, including malformed or altered ones.
-    pub(crate) fn kept_after(&self, after: u64, limit: u32) -> Result<Vec<Kept>> {
+    pub(crate) fn raw_rows_after(&self, after: u64, limit: u32) -> Result<Vec<RawJournalRow>> {
         let last = "SELECT coalesce((SELECT n FROM audit WHERE n > ?1 ORDER BY n LIMIT 1),
                                     (SELECT n FROM journal WHERE n > ?1 ORDER BY n LIMIT 1)) - 1";
         let last = self.value::<Option<i64>>(last, [integer(after)])?.flatten();
@@ -96,9 +96,9 @@ impl ReadTx<'_> {
             let (prev, hash): ([u8; 32], _) = (bytes(row, "prev_hash"), bytes(row, "hash"));
             let text = audited(row).ok().and_then(|entry| serde_json::to_string(&entry.happening).ok());
             let salt = prev.first_chunk().copied().unwrap_or_default();
-            Ok(Kept {
+            Ok(RawJournalRow {
                 n: unsigned(row, "n")?,
-                row: as_it_lies(row, salt, text.unwrap_or_default()),
+                row: raw_row(row, salt, text.unwrap_or_default()),
                 hash,
                 is_altered: audit_hash(row).ok() != Some(hash),
                 is_unlinked: std::mem::replace(&mut before, hash) != prev,
@@ -108,18 +108,18 @@ impl ReadTx<'_> {
         let after = all.last().map_or(after, |kept| kept.n);
         let sql = "SELECT * FROM journal WHERE n > ?1 ORDER BY n LIMIT ?2";
         all.extend(self.all(sql, params![integer(after), left], |found| {
-            let row = as_it_lies(found, bytes(found, "salt"), found.get("happening").unwrap_or_default());
+            let row = raw_row(found, bytes(found, "salt"), found.get("happening").unwrap_or_default());
             let (n, leaf, hash) = (unsigned(found, "n")?, bytes(found, "leaf"), bytes(found, "hash"));
             let is_altered = found.get("version") != Ok(VERSION) || row.salted() != leaf;
             let linked = row_hash(&std::mem::replace(&mut before, hash), n, &row.doctor, row.time, &leaf);
-            Ok(Kept { n, row, hash, is_altered, is_unlinked: linked != hash })
+            Ok(RawJournalRow { n, row, hash, is_altered, is_unlinked: linked != hash })
         })?);
         Ok(all)
     }
 
     /// Returns raw journal row `n`, if it exists.
-    pub(crate) fn stored_row(&self, n: u64) -> Result<Option<Kept>> {
-        Ok(self.kept_after(n.saturating_sub(1), 1)?.pop().filter(|kept| kept.n == n))
+    pub(crate) fn stored_row(&self, n: u64) -> Result<Option<RawJournalRow>> {
+        Ok(self.raw_rows_after(n.saturating_sub(1), 1)?.pop().filter(|kept| kept.n == n))
     }
 
     /// Returns the cursor that a consumer last acknowledged in a stream.
@@ -189,14 +189,14 @@ impl WriteTx<'_> {
             self.execute("INSERT INTO restores VALUES (?1, ?2)", params![integer(n), Millis(now)])?;
         }
         // If the Merkle tree is still backfilling older rows, it adds this row later.
-        if planted + 1 == n { self.plant(n, Some(&row), happening.shown_to()) } else { Ok(()) }
+        if planted + 1 == n { self.append_leaf(n, Some(&row), happening.shown_to()) } else { Ok(()) }
     }
 
     /// Appends several events to the journal, in order.
     ///
     /// # Errors
     /// As [`Self::note`].
-    pub fn note_all(&self, events: &[JournalEvent], now: UnixMillis) -> Result<()> {
+    pub fn append_events(&self, events: &[JournalEvent], now: UnixMillis) -> Result<()> {
         events.iter().try_for_each(|event| self.note(event, now))
     }
 
@@ -231,7 +231,7 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn join(&self, reader: &str, stream: Stream) -> Result<u64> {
+    pub fn register_reader(&self, reader: &str, stream: Stream) -> Result<u64> {
         let end = self.end_of(stream)?;
         let cursor = self.known_reader(reader, stream)?.map_or(end, |known| known.min(end));
         self.advance(reader, stream, cursor)?;
@@ -264,7 +264,7 @@ pub struct Chain {
 }
 
 /// A raw journal row, with the results of its integrity checks.
-pub(crate) struct Kept {
+pub(crate) struct RawJournalRow {
     pub(crate) n: u64,
     /// The row's content. For the legacy `audit` table, the text is the JSON of [`JournalEvent::Audited`].
     pub(crate) row: audit::Row,
@@ -275,7 +275,7 @@ pub(crate) struct Kept {
     pub(crate) is_unlinked: bool,
 }
 
-fn as_it_lies(row: &Row<'_>, salt: [u8; 16], text: String) -> audit::Row {
+fn raw_row(row: &Row<'_>, salt: [u8; 16], text: String) -> audit::Row {
     let time = UnixMillis(row.get::<_, i64>("time").unwrap_or_default().cast_unsigned());
     audit::Row { doctor: row.get("doctor").unwrap_or_default(), time, salt, text }
 }

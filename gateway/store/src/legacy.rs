@@ -79,7 +79,7 @@ impl ReadTx<'_> {
 impl WriteTx<'_> {
     /// # Errors
     /// If the store fails.
-    pub fn keep_legacy_device(&self, device: &LegacyDevice) -> Result<()> {
+    pub fn save_legacy_device(&self, device: &LegacyDevice) -> Result<()> {
         let (key, iv) = device.key.as_ref().map(Key::expose).unzip();
         let sql = "INSERT INTO legacy_devices VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET key = excluded.key, iv = excluded.iv";
         self.run(sql, params![Text(device.id), Text(&device.name), key, iv])
@@ -87,7 +87,7 @@ impl WriteTx<'_> {
 
     /// # Errors
     /// If the store fails.
-    pub fn keep_legacy_connection(&self, connection: &LegacyConnection) -> Result<()> {
+    pub fn save_legacy_connection(&self, connection: &LegacyConnection) -> Result<()> {
         let LegacyConnection { device, boot, first, source, server } = connection;
         self.run(
             "INSERT OR IGNORE INTO legacy_connections VALUES (NULL, ?1, ?2, ?3, ?4, ?5)",

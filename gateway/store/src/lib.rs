@@ -7,7 +7,7 @@
 //!
 //! | topic | module |
 //! |---|---|
-//! | threads, group commit, health | `worker`, `pace` |
+//! | threads, group commit, health | `worker`, `commit_stats` |
 //! | reserved disk space | `reserve` |
 //! | integrity check after an unclean shutdown | `check` |
 //! | encryption, durability, migrations | `cipher`, `migrations/` |
@@ -21,9 +21,9 @@
 //! | staff, duties and API tokens | [`staff`] |
 //! | samples: ingestion and attribution to patients | [`vitals`], `wearers` |
 //! | samples: queries | [`history`] |
-//! | samples: hourly trends | [`drawn`] |
+//! | samples: hourly trends | [`hourly_trends`] |
 //! | samples: retention | [`retention`] |
-//! | samples: packing into files, and migration | [`upkeep`], `piece`, `blocks`, `former` |
+//! | samples: packing into files, and migration | [`maintenance`], `piece`, `blocks`, `sample_migration` |
 //! | wearable settings and firmware | `wearables` |
 //! | alerts, receipts and test broadcasts | [`alerts`], [`drills`] |
 //! | alarms | [`alarms`] |
@@ -43,36 +43,36 @@ pub mod alerts;
 pub mod attachments;
 pub mod audit;
 mod blocks;
+mod central_sync;
 pub mod certificates;
 pub mod channels;
 mod check;
 mod cipher;
 pub mod clients;
 mod column;
+mod commit_stats;
 pub mod compat;
 pub mod copy;
-pub mod drawn;
 pub mod drills;
 pub mod ecg;
 pub mod erasure;
 mod error;
-mod former;
 pub mod grants;
 pub mod history;
 mod holes;
 pub mod hospital;
+pub mod hourly_trends;
 pub mod identity;
 pub mod incarnations;
 pub mod journal;
 pub mod keyfile;
 pub mod keys;
 pub mod legacy;
+pub mod maintenance;
 pub mod messages;
 pub mod mirror;
 pub mod observations;
 pub mod offers;
-mod outward;
-mod pace;
 pub mod partners;
 mod patients;
 mod piece;
@@ -80,13 +80,13 @@ pub mod record;
 pub mod recovery;
 mod reserve;
 pub mod retention;
+mod sample_migration;
 mod search;
 pub mod staff;
 pub mod tokens;
 mod transaction;
 mod tree;
 pub mod unrecorded;
-pub mod upkeep;
 pub mod vitals;
 mod wearables;
 pub mod wearers;
@@ -107,16 +107,16 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use self::{
     check::Check,
     cipher::Key,
+    commit_stats::CommitStats,
     error::Result,
     holes::Holes,
-    mirror::{Mirror, Step},
-    pace::Pace,
-    retention::Keep,
-    worker::{Done, Read, Running, Vitality, Write},
+    mirror::{Mirror, SyncState},
+    retention::RetentionPolicy,
+    worker::{Done, HealthTracker, Read, StoreThreads, Write},
 };
 pub use self::{
     check::Integrity,
-    cipher::{fits, rekey},
+    cipher::{key_opens, rekey},
     error::StoreError,
     transaction::{ReadTx, WriteTx},
 };
@@ -128,7 +128,7 @@ const SAMPLES: usize = QUEUE / 2;
 
 /// How a write is scheduled and confirmed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Sort {
+enum WriteMode {
     Usual,
     Samples,
     IfAwaited,
@@ -136,7 +136,7 @@ enum Sort {
 }
 
 /// Guard that pauses simulated time until it is dropped.
-pub type Stillness = Box<dyn Send>;
+pub type TimePause = Box<dyn Send>;
 
 /// A shared handle to the open database. Dropping the last clone closes it like [`Store::close`], and blocks until
 /// done.
@@ -149,17 +149,17 @@ pub struct Store {
     health: watch::Receiver<StoreHealth>,
     integrity: watch::Receiver<Integrity>,
     commits: watch::Receiver<()>,
-    pace: Arc<Pace>,
+    pace: Arc<CommitStats>,
     mirror: Arc<Mirror>,
-    still: Option<fn() -> Stillness>,
+    still: Option<fn() -> TimePause>,
     /// Limits the number of deferrable jobs in the write queue.
     places: Arc<Semaphore>,
-    keep: Keep,
+    keep: RetentionPolicy,
     /// Lock that serialises packing, pruning and erasure of samples.
     alone: Arc<tokio::sync::Mutex<()>>,
     place: Arc<(PathBuf, Key)>,
     // Declared after the queues, because the threads exit only once those are dropped.
-    running: Arc<Running>,
+    running: Arc<StoreThreads>,
 }
 
 impl Store {
@@ -177,7 +177,7 @@ impl Store {
         let (reads_at, writes_at) = (Arc::clone(&place), Arc::clone(&place));
         let reader = move || cipher::reader(&reads_at.0, &reads_at.1);
         let renew = move || {
-            check::demand(&writes_at.0);
+            check::schedule(&writes_at.0);
             cipher::writer(&writes_at.0, &writes_at.1)
         };
         let (writes, write_queue) = mpsc::channel(QUEUE);
@@ -188,7 +188,7 @@ impl Store {
         let begin = if check.is_some() { Integrity::Checking("all".into()) } else { Integrity::Good };
         let (integrity_sender, integrity) = watch::channel(begin);
         let (committed, commits) = watch::channel(());
-        let pace = Arc::new(Pace::new());
+        let pace = Arc::new(CommitStats::new());
         let mirror = Arc::new(Mirror::default());
         let closing = Arc::new(AtomicBool::new(false));
         let mut beside = vec![
@@ -202,7 +202,7 @@ impl Store {
             beside
                 .push(worker::spawn("store-checker", move || check.run(&db, &doctor, &integrity, closing))?);
         }
-        let vitality = Vitality::new(health_sender, integrity_sender);
+        let vitality = HealthTracker::new(health_sender, integrity_sender);
         let writer = worker::Writer {
             db: writer,
             doctor: doctor.clone(),
@@ -226,7 +226,7 @@ impl Store {
             mirror,
             still: None,
             places: Arc::new(Semaphore::new(SAMPLES)),
-            keep: Keep::default(),
+            keep: RetentionPolicy::default(),
             alone: Arc::default(),
             place,
             running: Arc::new(running),
@@ -235,13 +235,13 @@ impl Store {
 
     /// Returns a handle whose jobs take no simulated time, regardless of machine load.
     #[must_use]
-    pub fn in_no_time(self, still: fn() -> Stillness) -> Self {
+    pub fn in_no_time(self, still: fn() -> TimePause) -> Self {
         Self { still: Some(still), ..self }
     }
 
     /// Returns a handle with the given sample retention periods.
     #[must_use]
-    pub fn keeping(self, keep: Keep) -> Self {
+    pub fn keeping(self, keep: RetentionPolicy) -> Self {
         Self { keep, ..self }
     }
 
@@ -257,7 +257,7 @@ impl Store {
         F: FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
-        self.submit(job, Sort::Usual, Duration::ZERO).await
+        self.submit(job, WriteMode::Usual, Duration::ZERO).await
     }
 
     /// Like [`Self::write`], but does not wait for the replica's confirmation. Used for emergency broadcasts; the write
@@ -265,12 +265,12 @@ impl Store {
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn write_here<T, F>(&self, job: F) -> Result<T>
+    pub async fn write_local<T, F>(&self, job: F) -> Result<T>
     where
         F: FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
-        self.submit(job, Sort::Here, Duration::ZERO).await
+        self.submit(job, WriteMode::Here, Duration::ZERO).await
     }
 
     /// Like [`Self::write`], but the job may be delayed by up to `patience` to share the commit overhead with others.
@@ -284,7 +284,7 @@ impl Store {
         T: Send + 'static,
     {
         let _place = self.places.acquire().await;
-        self.submit(job, Sort::Samples, patience).await
+        self.submit(job, WriteMode::Samples, patience).await
     }
 
     /// Like [`Self::write`], but skips the job if the caller stops waiting before it starts. A login abandoned because
@@ -297,27 +297,27 @@ impl Store {
         F: FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
-        self.submit(job, Sort::IfAwaited, Duration::ZERO).await
+        self.submit(job, WriteMode::IfAwaited, Duration::ZERO).await
     }
 
-    async fn submit<T, F>(&self, job: F, sort: Sort, patience: Duration) -> Result<T>
+    async fn submit<T, F>(&self, job: F, sort: WriteMode, patience: Duration) -> Result<T>
     where
         F: FnOnce(&WriteTx<'_>) -> Result<T> + Send + 'static,
         T: Send + 'static,
     {
         let _still = self.still.map(|still| still());
         // A gateway that knows it is superseded may still write its own journal.
-        let may_be_refused = sort == Sort::Samples || self.mirror.step() != Step::Refused;
+        let may_be_refused = sort == WriteMode::Samples || self.mirror.sync_state() != SyncState::Refused;
         let (sender, answer) = oneshot::channel();
         let job = Box::new(move |ledger: Result<&WriteTx<'_>>| {
-            if sort == Sort::IfAwaited && sender.is_closed() {
+            if sort == WriteMode::IfAwaited && sender.is_closed() {
                 return Done { kind: None, fault: None, answer: Box::new(|_| ()) };
             }
             let beside = ledger.as_ref().ok().copied();
             let result = ledger.and_then(|ledger| ledger.in_savepoint(job));
             // Each closure has a unique type, so its `TypeId` identifies the call site.
             let kind = beside.map(|ledger| (TypeId::of::<F>(), ledger.device()));
-            let fault = result.as_ref().err().filter(|error| error.reveals().is_some()).cloned();
+            let fault = result.as_ref().err().filter(|error| error.implied_health().is_some()).cloned();
             // Ignore a send failure: the caller has stopped waiting.
             Done { kind, fault, answer: Box::new(|committed| drop(sender.send(committed.and(result)))) }
         });
@@ -326,8 +326,8 @@ impl Store {
         let due = if is_urgent { Duration::ZERO } else { self.pace.now() + patience };
         self.enqueue(Some(Write { due, job })).await?;
         let done = answer.await.map_err(|_| StoreError::Closed)??;
-        if sort != Sort::Here
-            && let Some(both) = self.mirror.both()
+        if sort != WriteMode::Here
+            && let Some(both) = self.mirror.replica_confirmation()
             && !both.await
             && may_be_refused
         {
@@ -343,7 +343,7 @@ impl Store {
     async fn enqueue(&self, write: Option<Write>) -> Result<()> {
         let is_urgent = write.as_ref().is_none_or(|write| write.due.is_zero());
         self.writes.send(write).await.map_err(|_| StoreError::Closed)?;
-        if self.pace.wait() >= worker::GROUP - 1 || is_urgent {
+        if self.pace.job_queued() >= worker::MAX_GROUP - 1 || is_urgent {
             self.running.wake();
         }
         Ok(())

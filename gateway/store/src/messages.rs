@@ -33,7 +33,7 @@ pub struct Message {
 
 /// How far a patient client has received and read a conversation, for [`WriteTx::mark`].
 #[derive(Debug, Clone, Copy)]
-pub struct Marks<'a> {
+pub struct ReadPositions<'a> {
     pub computer: &'a [u8],
     /// The first message number that the update applies to.
     pub first: u64,
@@ -141,7 +141,7 @@ impl ReadTx<'_> {
     /// If the store fails.
     pub fn last_unread(&self, patient: &PatientId) -> Result<Option<UnixMillis>> {
         /// Number of entries searched at the end of the conversation.
-        const LOOKED_AT: u32 = 20;
+        const SEARCH_DEPTH: u32 = 20;
         let sql = "SELECT number FROM messages INDEXED BY unread_messages
                    WHERE patient = ?1 AND from_patient = 0 AND read IS NULL AND withdrawn IS NULL LIMIT 1";
         if self.number(sql, [Text(patient)])?.is_none() {
@@ -151,7 +151,7 @@ impl ReadTx<'_> {
             let content = one.entry.content();
             !content.is_patients() && matches!(content.body, Body::Text { .. }) && one.withdrawn.is_none()
         };
-        let last = self.messages_before(patient, u64::MAX, LOOKED_AT)?.into_iter().find(is_clinics);
+        let last = self.messages_before(patient, u64::MAX, SEARCH_DEPTH)?.into_iter().find(is_clinics);
         Ok(last.filter(|last| last.read.is_none()).map(|last| last.entry.content().time))
     }
 
@@ -172,7 +172,7 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn lacks_marks(&self, patient: &PatientId, marks: Marks<'_>) -> Result<bool> {
+    pub fn lacks_marks(&self, patient: &PatientId, marks: ReadPositions<'_>) -> Result<bool> {
         let has = "SELECT 1 FROM messages INDEXED BY undelivered_messages
                    WHERE patient = ?1 AND number <= ?2 AND delivered IS NULL AND withdrawn IS NULL";
         let saw = "SELECT 1 FROM messages INDEXED BY unread_messages
@@ -232,7 +232,7 @@ impl WriteTx<'_> {
         let sql = "UPDATE messages INDEXED BY answered_questions SET answer = NULL, version = (SELECT max(version) + 1 FROM messages)
                    WHERE patient = ?1 AND answer = ?2 AND answer > 0";
         self.execute(sql, params![Text(patient), number])?;
-        let unfinished = self.upload(patient, id)?.filter(|upload| !upload.is_whole());
+        let unfinished = self.upload(patient, id)?.filter(|upload| !upload.is_complete());
         unfinished.map_or(Ok(()), |upload| self.give_up_file(&upload))
     }
 
@@ -241,7 +241,7 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn answer(&self, patient: &PatientId, number: u64, seen: u64) -> Result<usize> {
+    pub fn mark_answered(&self, patient: &PatientId, number: u64, seen: u64) -> Result<usize> {
         let sql = "UPDATE messages INDEXED BY open_questions SET answer = ?2, version = (SELECT max(version) + 1 FROM messages)
                    WHERE patient = ?1 AND answer IS NULL AND withdrawn IS NULL AND read IS NOT NULL AND number <= ?3";
         self.execute(sql, params![Text(patient), integer(number), integer(seen)])
@@ -251,8 +251,8 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn mark(&self, patient: &PatientId, marks: Marks<'_>, now: UnixMillis) -> Result<[bool; 2]> {
-        let Marks { computer, first, delivered, read } = marks;
+    pub fn mark(&self, patient: &PatientId, marks: ReadPositions<'_>, now: UnixMillis) -> Result<[bool; 2]> {
+        let ReadPositions { computer, first, delivered, read } = marks;
         let has_changed = |sql, last| {
             Ok::<_, StoreError>(
                 self.execute(

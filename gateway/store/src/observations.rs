@@ -12,11 +12,11 @@ use crate::{
 };
 
 /// Number of recent observations loaded per patient, which should cover every manually observed sign.
-pub const LAST: u32 = 100;
+pub const RECENT_LIMIT: u32 = 100;
 
 /// A set of manual observations of a patient at one time.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Observed {
+pub struct ObservationRecord {
     /// The observed patient.
     pub patient: PatientId,
     /// When the observations were recorded.
@@ -37,11 +37,16 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
-    pub fn observed_since(&self, patient: &PatientId, since: UnixMillis) -> Result<Vec<(u64, Observed)>> {
+    pub fn observed_since(
+        &self,
+        patient: &PatientId,
+        since: UnixMillis,
+    ) -> Result<Vec<(u64, ObservationRecord)>> {
         let sql =
             "SELECT * FROM observed WHERE patient = ?1 AND time >= ?2 ORDER BY time DESC, n DESC LIMIT ?3";
-        let rows = self
-            .all(sql, params![Text(patient), Millis(since), LAST], |row| Ok(observed(patient, row).ok()))?;
+        let rows = self.all(sql, params![Text(patient), Millis(since), RECENT_LIMIT], |row| {
+            Ok(observed(patient, row).ok())
+        })?;
         Ok(rows.into_iter().rev().flatten().collect())
     }
 
@@ -71,8 +76,8 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the write fails.
-    pub fn keep_observed(&self, observed: &Observed) -> Result<()> {
-        let Observed { patient, at, by, observation, score, .. } = observed;
+    pub fn keep_observed(&self, observed: &ObservationRecord) -> Result<()> {
+        let ObservationRecord { patient, at, by, observation, score, .. } = observed;
         self.insert(
             "INSERT INTO observations (patient, time, who, observed, score) VALUES (?1, ?2, ?3, ?4, ?5)",
             params![

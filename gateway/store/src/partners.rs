@@ -42,14 +42,14 @@ impl ReadTx<'_> {
 impl WriteTx<'_> {
     /// # Errors
     /// If the store fails.
-    pub fn keep_partner(&self, role: Role, partner: &Partner) -> Result<()> {
+    pub fn save_partner(&self, role: Role, partner: &Partner) -> Result<()> {
         let sql = "INSERT OR REPLACE INTO partners VALUES (?1, ?2, ?3)";
         self.run(sql, params![role.name(), partner.address, partner.secret.expose()])
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn forget_partner(&self, role: Role) -> Result<()> {
+    pub fn delete_partner(&self, role: Role) -> Result<()> {
         self.run("DELETE FROM partners WHERE role = ?1", [role.name()])
     }
 }

@@ -179,7 +179,7 @@ impl WriteTx<'_> {
             None => Person::new(patient.clone(), now),
         };
         self.keep_person(&person)?;
-        for alert in self.valid_for_all(now)? {
+        for alert in self.valid_ward_alerts(now)? {
             let sql = "INSERT OR IGNORE INTO recipients VALUES (?1, ?2, ?3)";
             self.execute(sql, params![Text(self.doctor), Text(alert), Text(patient)])?;
         }
@@ -187,7 +187,7 @@ impl WriteTx<'_> {
     }
 
     /// Returns the ward-wide alerts that are not expired, not cancelled and not cancellations themselves.
-    fn valid_for_all(&self, now: UnixMillis) -> Result<Vec<AlertId>> {
+    fn valid_ward_alerts(&self, now: UnixMillis) -> Result<Vec<AlertId>> {
         let sql = "SELECT signed FROM alerts INDEXED BY alerts_by_expiry WHERE doctor = ?1 AND expires > ?2 AND cancels IS NULL
                      AND NOT EXISTS (SELECT 1 FROM alerts AS later
                                      WHERE later.doctor = ?1 AND later.cancels = alerts.alert)";

@@ -46,7 +46,7 @@ impl Head {
     }
 
     /// Whether the samples' time range overlaps `since..until`.
-    pub(crate) const fn is_of(&self, since: UnixMillis, until: UnixMillis) -> bool {
+    pub(crate) const fn overlaps(&self, since: UnixMillis, until: UnixMillis) -> bool {
         self.first < until.0 && self.first + self.span >= since.0
     }
 }
@@ -87,7 +87,7 @@ impl Piece<'_> {
     }
 
     /// Reads the patient id from an encoded piece without decoding its samples.
-    pub(crate) fn whose(bytes: &[u8]) -> Result<PatientId> {
+    pub(crate) fn patient_of(bytes: &[u8]) -> Result<PatientId> {
         let ((_, _, patient), _) =
             postcard::take_from_bytes::<(Head, DeviceId, _)>(bytes).map_err(damaged)?;
         Ok(patient)
@@ -127,7 +127,7 @@ impl Piece<'_> {
 
 /// A faster view of a `Piece` that skips its strings instead of decoding them.
 #[derive(Deserialize)]
-pub(crate) struct Bare<'a> {
+pub(crate) struct BarePiece<'a> {
     _head: Head,
     pub(crate) device: DeviceId,
     _patient: &'a [u8],
@@ -167,7 +167,7 @@ enum BareCode<'a> {
     Loinc(&'a [u8]),
 }
 
-impl<'a> Bare<'a> {
+impl<'a> BarePiece<'a> {
     /// # Errors
     /// [`crate::StoreError::Damaged`].
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self> {
@@ -231,7 +231,7 @@ mod tests {
             samples: vec![sample(1), sample(2)].into(),
         };
         let bytes = piece.encode().unwrap();
-        let bare = Bare::decode(&bytes).unwrap();
+        let bare = BarePiece::decode(&bytes).unwrap();
         assert_eq!(
             (bare.device, bare.received, bare.switched_on),
             (piece.device, piece.received, piece.switched_on)

@@ -15,9 +15,9 @@ use crate::{
     alarms::{Episode, episode},
     blocks::HOUR,
     column::{Millis, Text, client_id, integer, json, lenient_json, optional_time, text, time, unsigned},
-    history::Stretch,
+    history::SampleSegment,
     journal::entry,
-    observations::Observed,
+    observations::ObservationRecord,
     vitals::StoredSample,
 };
 
@@ -33,7 +33,7 @@ pub type Span = Range<UnixMillis>;
 
 /// A computer or wearable, and the period for which it was assigned to a patient.
 #[derive(Debug, Clone)]
-pub struct Had {
+pub struct DeviceAssignment {
     pub client: ClientId,
     pub name: Option<String>,
     pub since: UnixMillis,
@@ -41,12 +41,12 @@ pub struct Had {
 }
 
 /// An alert sent to a patient, with the times of its delivery and read receipts.
-pub type Sent = (Alert, Option<UnixMillis>, Option<UnixMillis>);
+pub type SentAlert = (Alert, Option<UnixMillis>, Option<UnixMillis>);
 
 /// Iterates in arrival order over a patient's samples in a time range, as of the start of the scan. It stays valid
 /// while samples are moved into files.
 #[derive(Debug, Clone)]
-pub struct Walk {
+pub struct SampleScan {
     patient: PatientId,
     span: Span,
     /// The scan's current cursor. `last` is its end, and `needless` covers files that have no samples in the time
@@ -56,7 +56,7 @@ pub struct Walk {
     needless: Range<u64>,
 }
 
-impl Walk {
+impl SampleScan {
     #[must_use]
     pub const fn is_over(&self) -> bool {
         self.after >= self.last
@@ -66,7 +66,7 @@ impl Walk {
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
-    pub fn stretch(&self, view: &ReadTx<'_>) -> Result<Stretch> {
+    pub fn stretch(&self, view: &ReadTx<'_>) -> Result<SampleSegment> {
         view.stretch(&self.patient, self.after)
     }
 
@@ -76,7 +76,7 @@ impl Walk {
     /// [`crate::StoreError::Corrupt`], [`crate::StoreError::Damaged`].
     pub fn read(
         &mut self,
-        stretch: &Stretch,
+        stretch: &SampleSegment,
         mut most: usize,
         mut each: impl FnMut(&StoredSample),
     ) -> Result<()> {
@@ -98,7 +98,7 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// [`crate::StoreError::BeingMoved`] if samples in the range await migration; [`crate::StoreError::Damaged`].
-    pub fn walk(&self, patient: &PatientId, span: Span) -> Result<Walk> {
+    pub fn walk(&self, patient: &PatientId, span: Span) -> Result<SampleScan> {
         self.require_migrated(span.start)?;
         let sql = "SELECT first, run FROM hours JOIN files USING (run) WHERE patient = ?1 AND hour BETWEEN ?2 AND ?3 LIMIT ?4";
         let asked = params![Text(patient), integer(span.start.0 / HOUR), integer(span.end.0 / HOUR), HOURS];
@@ -110,18 +110,24 @@ impl ReadTx<'_> {
             Some((first, run)) => (first.saturating_sub(1), run),
             None => (packed, packed),
         };
-        Ok(Walk { patient: patient.clone(), span, after, last: self.last_cursor()?, needless: run..packed })
+        Ok(SampleScan {
+            patient: patient.clone(),
+            span,
+            after,
+            last: self.last_cursor()?,
+            needless: run..packed,
+        })
     }
 
     /// # Errors
     /// If the store fails.
-    pub fn had(&self, patient: &PatientId) -> Result<Vec<Had>> {
+    pub fn device_assignments(&self, patient: &PatientId) -> Result<Vec<DeviceAssignment>> {
         let sql = "SELECT * FROM bindings INDEXED BY wearables_of_patient WHERE patient = ?2 AND kind = 'wearable' AND state != 'pending'
                    UNION ALL SELECT * FROM bindings INDEXED BY bindings_of_client
                    WHERE doctor = ?1 AND kind = 'patient' AND client = ?2 AND state != 'pending' ORDER BY binding";
         self.all(sql, params![Text(self.doctor), Text(patient)], |row| {
             let (since, until) = (time(row, "paired_at")?, optional_time(row, "ended_at")?);
-            Ok(Had { client: client_id(row)?, name: row.get("name")?, since, until })
+            Ok(DeviceAssignment { client: client_id(row)?, name: row.get("name")?, since, until })
         })
     }
 
@@ -144,7 +150,7 @@ impl ReadTx<'_> {
         patient: &PatientId,
         after: (UnixMillis, u64),
         until: UnixMillis,
-    ) -> Result<Vec<(u64, Observed)>> {
+    ) -> Result<Vec<(u64, ObservationRecord)>> {
         let sql = "SELECT * FROM observed WHERE patient = ?1 AND (time, n) > (?2, ?3) AND time < ?4 ORDER BY time, n LIMIT ?5";
         self.all(sql, params![Text(patient), Millis(after.0), integer(after.1), Millis(until), PAGE], |row| {
             observed(patient, row)
@@ -178,7 +184,7 @@ impl ReadTx<'_> {
         patient: &PatientId,
         after: AlertId,
         until: UnixMillis,
-    ) -> Result<(Vec<Sent>, Option<AlertId>)> {
+    ) -> Result<(Vec<SentAlert>, Option<AlertId>)> {
         let sql = "SELECT alert FROM alerts WHERE doctor = ?1 AND alert > ?2 ORDER BY alert LIMIT ?3";
         let mut ids: Vec<AlertId> =
             self.all(sql, params![Text(self.doctor), Text(after), PAGE], |row| text(row, "alert"))?;
@@ -190,7 +196,7 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn sent_to(&self, patient: &PatientId, ids: &[AlertId]) -> Result<Vec<Sent>> {
+    pub fn sent_to(&self, patient: &PatientId, ids: &[AlertId]) -> Result<Vec<SentAlert>> {
         let mut sent = Vec::new();
         for id in ids {
             let sql =
@@ -209,8 +215,8 @@ impl ReadTx<'_> {
 }
 
 /// Decodes an observation row and its number.
-pub(crate) fn observed(patient: &PatientId, row: &Row<'_>) -> rusqlite::Result<(u64, Observed)> {
-    let observed = Observed {
+pub(crate) fn observed(patient: &PatientId, row: &Row<'_>) -> rusqlite::Result<(u64, ObservationRecord)> {
+    let observed = ObservationRecord {
         patient: patient.clone(),
         at: time(row, "time")?,
         by: row.get("who")?,

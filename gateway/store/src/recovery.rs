@@ -12,9 +12,9 @@ use zeroize::Zeroizing;
 /// Number of words in a recovery key, encoding 128 bits and a 4-bit checksum.
 pub const WORDS: usize = 12;
 /// Maximum number of words searched for the recovery key in a saved page.
-const MOST: usize = 1_000;
+const MAX_SEARCHED_WORDS: usize = 1_000;
 /// Prefix length that uniquely identifies every word in the BIP 39 list.
-const TELLING: usize = 4;
+const UNIQUE_PREFIX: usize = 4;
 
 /// The secret that the administrator writes down to be able to restore a backup.
 #[derive(Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub struct RecoveryKey(Secret<purpose::RecoveryKey, 16>);
 
 /// The reason an input is not a valid recovery key.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum NoRecoveryKey {
+pub enum InvalidRecoveryKey {
     /// There are too many words, or too few.
     #[error("a recovery key has {WORDS} words, but the input has {0}")]
     Count(usize),
@@ -85,41 +85,42 @@ impl RecoveryKey {
     ///
     /// # Errors
     /// As [`Self::from_str`].
-    pub fn read(file: &[u8]) -> Result<Self, NoRecoveryKey> {
+    pub fn read(file: &[u8]) -> Result<Self, InvalidRecoveryKey> {
         let bytes = Zeroizing::new(file.iter().copied().filter(|byte| *byte != 0).collect::<Vec<u8>>());
         Zeroizing::new(String::from_utf8_lossy(&bytes).into_owned()).parse()
     }
 
-    fn of(typed: &[&str]) -> Result<Self, NoRecoveryKey> {
+    fn of(typed: &[&str]) -> Result<Self, InvalidRecoveryKey> {
         let mut whole = Zeroizing::new(String::with_capacity(WORDS * 9));
         for (word, number) in typed.iter().zip(1..) {
             let lower = Zeroizing::new(word.to_lowercase());
-            let known = find(&lower).ok_or_else(|| NoRecoveryKey::Unknown {
+            let known = find(&lower).ok_or_else(|| InvalidRecoveryKey::Unknown {
                 number,
                 word: (*word).into(),
-                meant: lower.get(..TELLING).and_then(find),
+                meant: lower.get(..UNIQUE_PREFIX).and_then(find),
             })?;
             whole.extend([known, " "]);
         }
         if typed.len() != WORDS {
-            return Err(NoRecoveryKey::Count(typed.len()));
+            return Err(InvalidRecoveryKey::Count(typed.len()));
         }
         let words = Mnemonic::parse_in_normalized(Language::English, &whole);
-        let (bytes, _) = words.map_err(|_| NoRecoveryKey::Checksum)?.to_entropy_array();
+        let (bytes, _) = words.map_err(|_| InvalidRecoveryKey::Checksum)?.to_entropy_array();
         let bytes = Zeroizing::new(bytes);
-        bytes.first_chunk().map(|secret| Self(Secret::new(*secret))).ok_or(NoRecoveryKey::Checksum)
+        bytes.first_chunk().map(|secret| Self(Secret::new(*secret))).ok_or(InvalidRecoveryKey::Checksum)
     }
 }
 
 impl FromStr for RecoveryKey {
-    type Err = NoRecoveryKey;
+    type Err = InvalidRecoveryKey;
 
     /// Parses a recovery key, ignoring case, numbering and punctuation. Words may be shortened to four letters. The
     /// full output of `gateway recovery-key` is also accepted.
-    fn from_str(text: &str) -> Result<Self, NoRecoveryKey> {
+    fn from_str(text: &str) -> Result<Self, InvalidRecoveryKey> {
         let typed = text.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty());
         let typed: Vec<&str> = typed.collect();
-        let on_a_page = || typed.windows(WORDS).take(MOST).find_map(|words| Self::of(words).ok());
+        let on_a_page =
+            || typed.windows(WORDS).take(MAX_SEARCHED_WORDS).find_map(|words| Self::of(words).ok());
         Self::of(&typed).or_else(|error| on_a_page().ok_or(error))
     }
 }
@@ -128,7 +129,7 @@ impl FromStr for RecoveryKey {
 fn find(typed: &str) -> Option<&'static str> {
     let list = Language::English.word_list();
     let mut alike = Language::English.words_by_prefix_iter(typed);
-    let alone = alike.next().filter(|_| typed.len() >= TELLING && alike.next().is_none());
+    let alone = alike.next().filter(|_| typed.len() >= UNIQUE_PREFIX && alike.next().is_none());
     list.iter().copied().find(|word| *word == typed).or(alone)
 }
 

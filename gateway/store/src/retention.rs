@@ -25,14 +25,14 @@ const ON_HOLD: u8 = 2;
 
 /// Sample retention periods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Keep {
+pub struct RetentionPolicy {
     /// How long samples are retained at full resolution.
     pub all: Duration,
     /// How long downsampled data is retained before deletion.
     pub some: Duration,
 }
 
-impl Default for Keep {
+impl Default for RetentionPolicy {
     fn default() -> Self {
         Self { all: YEAR, some: 8 * YEAR }
     }
@@ -40,7 +40,7 @@ impl Default for Keep {
 
 /// A sample file's age is taken from the latest timestamp among this many files from it onwards (about three weeks).
 /// This protects files dated 1970 before the clock was set.
-const WITNESSES: u32 = 500;
+const AGE_WINDOW_FILES: u32 = 500;
 
 /// The prepared replacement for a sample file that is due for pruning.
 pub(crate) struct Pruned {
@@ -48,11 +48,11 @@ pub(crate) struct Pruned {
     stage: u8,
     /// The retention holds in force when the replacement was prepared.
     holds: BTreeMap<PatientId, UnixMillis>,
-    left: Result<Left>,
+    left: Result<Remainder>,
 }
 
 /// The file that remains after pruning, and the number of samples removed per device.
-struct Left {
+struct Remainder {
     packed: Option<Packed>,
     gone: BTreeMap<DeviceId, u64>,
 }
@@ -68,7 +68,7 @@ impl ReadTx<'_> {
     }
 
     /// Writes the replacement for the next sample file that is due for downsampling or deletion.
-    pub(crate) fn prune(&self, now: UnixMillis, keep: Keep) -> Result<Option<Pruned>> {
+    pub(crate) fn prune(&self, now: UnixMillis, keep: RetentionPolicy) -> Result<Option<Pruned>> {
         let is_past = |received: UnixMillis, time: Duration| {
             u128::from(now.0.saturating_sub(received.0)) >= time.as_millis()
         };
@@ -77,7 +77,7 @@ impl ReadTx<'_> {
             let Some(run) = self.number(sql, [stage])? else { return Ok(None) };
             let sql = "SELECT max(received) AS received
                        FROM (SELECT received FROM files WHERE run >= ?1 ORDER BY run LIMIT ?2)";
-            self.first(sql, params![integer(run), WITNESSES], |row| Ok((run, time(row, "received")?)))
+            self.first(sql, params![integer(run), AGE_WINDOW_FILES], |row| Ok((run, time(row, "received")?)))
         };
         let (whole, thinned) = (oldest(0)?, oldest(THINNED)?);
         let due = |file: Option<(u64, UnixMillis)>, age| file.filter(|(_, received)| is_past(*received, age));
@@ -85,7 +85,7 @@ impl ReadTx<'_> {
         let Some((run, _)) = to_delete.or_else(|| due(whole, keep.all)) else { return Ok(None) };
         let stage = if to_delete.is_some() { ON_HOLD } else { THINNED };
         let holds = self.holds()?;
-        let left = self.left_of(run, stage, &holds);
+        let left = self.remainder_of(run, stage, &holds);
         match left {
             // Leave a corrupt file unchanged, without letting it block the pruning of other files.
             Ok(_) | Err(StoreError::Corrupt(_)) => Ok(Some(Pruned { run, stage, holds, left })),
@@ -93,12 +93,17 @@ impl ReadTx<'_> {
         }
     }
 
-    fn left_of(&self, run: u64, stage: u8, holds: &BTreeMap<PatientId, UnixMillis>) -> Result<Left> {
+    fn remainder_of(
+        &self,
+        run: u64,
+        stage: u8,
+        holds: &BTreeMap<PatientId, UnixMillis>,
+    ) -> Result<Remainder> {
         let (mut packer, mut gone) = (Packer::default(), BTreeMap::new());
         let mut pieces = Vec::new();
         for block in self.blocks_in(run)? {
             let mut last_minute = None;
-            for piece in self.open_block(&block)?.whole()? {
+            for piece in self.open_block(&block)?.decode_all()? {
                 let count = piece.new_count();
                 let left = if holds.contains_key(&piece.patient) {
                     vec![piece]
@@ -114,7 +119,7 @@ impl ReadTx<'_> {
         }
         pieces.sort_by_key(|piece| piece.head.cursor);
         pieces.into_iter().try_for_each(|piece| packer.add(piece))?;
-        Ok(Left { packed: packer.write_as(self, stage, run)?, gone })
+        Ok(Remainder { packed: packer.write_as(self, stage, run)?, gone })
     }
 }
 
@@ -140,7 +145,7 @@ impl WriteTx<'_> {
         if self.holds()? != pruned.holds {
             return Ok(0);
         }
-        let Left { packed, gone } = match &pruned.left {
+        let Remainder { packed, gone } = match &pruned.left {
             Ok(left) => left,
             Err(error) => {
                 tracing::error!(%error, "samples due for pruning cannot be read and were left in place");
@@ -150,8 +155,8 @@ impl WriteTx<'_> {
             }
         };
         match packed {
-            Some(packed) => self.enter(packed)?,
-            None => self.forget_run(pruned.run)?,
+            Some(packed) => self.register_file(packed)?,
+            None => self.unregister_file(pruned.run)?,
         }
         for (device, gone) in gone {
             let sql = "UPDATE senders SET samples = max(samples - ?2, 0) WHERE device = ?1";

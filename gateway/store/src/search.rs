@@ -9,7 +9,7 @@ use rusqlite::params;
 use crate::{
     ReadTx, Result,
     column::{Millis, Text, integer, text, unsigned},
-    observations::Observed,
+    observations::ObservationRecord,
     record::observed,
 };
 
@@ -27,7 +27,7 @@ impl ReadTx<'_> {
         since: UnixMillis,
         (time, n): UpTo,
         limit: u32,
-    ) -> Result<Vec<(u64, Observed)>> {
+    ) -> Result<Vec<(u64, ObservationRecord)>> {
         let sql = "SELECT * FROM observed WHERE patient = ?1 AND time >= ?2 AND (time, n) <= (?3, ?4)
                    ORDER BY time DESC, n DESC LIMIT ?5";
         self.all(sql, params![Text(patient), Millis(since), Millis(time), integer(n), limit], |row| {

@@ -43,7 +43,7 @@ pub struct Duty {
 
 /// An API token for an external program.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Access {
+pub struct ApiToken {
     /// The token's number, or 0 before it is stored.
     pub number: u64,
     /// The hash of the token.
@@ -96,9 +96,9 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
-    pub fn access(&self) -> Result<Vec<Access>> {
+    pub fn access(&self) -> Result<Vec<ApiToken>> {
         self.all("SELECT * FROM access WHERE expires > 0 ORDER BY access", [], |row| {
-            Ok(Access {
+            Ok(ApiToken {
                 number: unsigned(row, "access")?,
                 hash: row.get("hash")?,
                 role: role(row)?,
@@ -164,13 +164,13 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the write fails.
-    pub fn keep_access(&self, access: Access) -> Result<Access> {
-        let Access { number: _, hash, role, label, made, made_by, expires } = &access;
+    pub fn keep_access(&self, access: ApiToken) -> Result<ApiToken> {
+        let ApiToken { number: _, hash, role, label, made, made_by, expires } = &access;
         let number = self.insert(
             "INSERT INTO access (hash, role, label, made, made_by, expires) VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
             params![hash, Text(role), label, Millis(*made), made_by, Millis(*expires)],
         )?;
-        Ok(Access { number: number.unsigned_abs(), ..access })
+        Ok(ApiToken { number: number.unsigned_abs(), ..access })
     }
 
     /// Revokes an API token.
@@ -202,7 +202,7 @@ fn role(row: &Row<'_>) -> rusqlite::Result<Role> {
 }
 
 /// The name that identifies the caller using an API token.
-pub fn token_name(access: &Access) -> String {
+pub fn token_name(access: &ApiToken) -> String {
     let label = access.label.as_ref().map_or_else(String::new, |label| format!(" ({label})"));
     format!("token {}{label}", access.number)
 }

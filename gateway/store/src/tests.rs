@@ -17,7 +17,7 @@ use super::{
     Store, StoreError, WriteTx,
     blocks::Packer,
     piece::{Head, Piece},
-    retention::Keep,
+    retention::RetentionPolicy,
     worker::Write,
 };
 
@@ -114,11 +114,12 @@ async fn hold_placed_during_pruning_preserves_all_samples() {
     let write = move |ledger: &WriteTx<'_>| {
         let mut packer = Packer::default();
         packer.add(piece)?;
-        ledger.enter(&packer.write(ledger)?.unwrap())
+        ledger.register_file(&packer.write(ledger)?.unwrap())
     };
     store.write(write).await.unwrap();
     let later = UnixMillis(1 << 40);
-    let thinned = store.list(move |view| view.prune(later, Keep::default())).await.unwrap().unwrap();
+    let thinned =
+        store.list(move |view| view.prune(later, RetentionPolicy::default())).await.unwrap().unwrap();
     let hold = |ledger: &WriteTx<'_>| ledger.execute("INSERT INTO holds VALUES ('P001', 2)", []);
     store.write(hold).await.unwrap();
     store.write(move |ledger| ledger.prune(&thinned)).await.unwrap();

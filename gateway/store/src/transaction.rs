@@ -41,7 +41,7 @@ impl<'a> ReadTx<'a> {
     /// Runs `job` in one snapshot.
     pub(crate) fn in_snapshot<T>(&self, job: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
         self.db.execute_batch("BEGIN")?;
-        let result = caught(|| job(self));
+        let result = catch_panic(|| job(self));
         self.db.execute_batch("ROLLBACK")?;
         result
     }
@@ -127,11 +127,11 @@ impl<'a> WriteTx<'a> {
         self.frees_pages.get()
     }
 
-    pub(crate) fn freed_pages(&self) {
+    pub(crate) fn mark_pages_freed(&self) {
         self.frees_pages.set(true);
     }
 
-    pub(crate) fn is_about(&self, device: DeviceId) {
+    pub(crate) fn set_device(&self, device: DeviceId) {
         self.device.set(Some(device));
     }
 
@@ -139,7 +139,7 @@ impl<'a> WriteTx<'a> {
     pub(crate) fn in_savepoint<T>(&self, job: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
         self.device.set(None);
         self.execute("SAVEPOINT job", [])?;
-        let result = caught(|| job(self));
+        let result = catch_panic(|| job(self));
         self.end_savepoint(result.as_ref().err())?;
         result
     }
@@ -153,7 +153,7 @@ impl<'a> WriteTx<'a> {
             // The whole transaction is lost: SQLite rolls back automatically after some errors, and SQLCipher cannot
             // continue after a page fails to decrypt.
             self.db.execute_batch("ROLLBACK").ok();
-            let cause = failure.filter(|error| error.reveals().is_some()).cloned();
+            let cause = failure.filter(|error| error.implied_health().is_some()).cloned();
             return Err(
                 cause.unwrap_or_else(|| StoreError::Unavailable("the transaction was rolled back".into()))
             );
@@ -166,7 +166,7 @@ impl<'a> WriteTx<'a> {
     /// # Errors
     /// [`StoreError::Reserved`].
     pub fn leave_reserve(&self) -> Result<()> {
-        if *self.is_short.get_or_init(|| reserve::is_short(self.path())) {
+        if *self.is_short.get_or_init(|| reserve::is_low(self.path())) {
             Err(StoreError::Reserved)
         } else {
             Ok(())
@@ -213,6 +213,6 @@ pub(crate) fn collect<T, C: FromIterator<T>>(
 }
 
 /// Converts a job's panic into an error, so that the store stays available to other callers.
-fn caught<T>(job: impl FnOnce() -> Result<T>) -> Result<T> {
+fn catch_panic<T>(job: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(job)).unwrap_or(Err(StoreError::Panicked))
 }

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Existing journal rows added to the Merkle tree per transaction.
-const AT_ONCE: u32 = 500;
+const BACKFILL_BATCH: u32 = 500;
 /// Largest gap in row numbers that the tree fills with empty leaves, so that a tampered row number cannot fill the
 /// disk.
 const LONGEST_GAP: u64 = 10_000;
@@ -98,7 +98,7 @@ impl ReadTx<'_> {
 impl WriteTx<'_> {
     /// Appends journal row `n` to the Merkle tree, which must contain all earlier rows. `None` adds an empty leaf for a
     /// missing row.
-    pub(crate) fn plant(&self, n: u64, row: Option<&Row>, about: Option<&PatientId>) -> Result<()> {
+    pub(crate) fn append_leaf(&self, n: u64, row: Option<&Row>, about: Option<&PatientId>) -> Result<()> {
         let (leaf, mark) = row.map(|row| (row.leaf(n), row.mark())).unwrap_or_default();
         let hashes = self.completed(n, leaf)?.concat();
         let sql = "INSERT INTO tree VALUES (?1, ?2, ?3, ?4)";
@@ -112,13 +112,13 @@ impl WriteTx<'_> {
     pub fn grow_tree(&self) -> Result<bool> {
         let from = self.tree_size()?;
         let mut size = from;
-        for kept in self.kept_after(from, AT_ONCE)? {
+        for kept in self.raw_rows_after(from, BACKFILL_BATCH)? {
             if kept.n - from > LONGEST_GAP {
                 break;
             }
-            (size + 1..kept.n).try_for_each(|missing| self.plant(missing, None, None))?;
+            (size + 1..kept.n).try_for_each(|missing| self.append_leaf(missing, None, None))?;
             let happening = serde_json::from_str::<JournalEvent>(&kept.row.text).ok();
-            self.plant(kept.n, Some(&kept.row), happening.as_ref().and_then(JournalEvent::shown_to))?;
+            self.append_leaf(kept.n, Some(&kept.row), happening.as_ref().and_then(JournalEvent::shown_to))?;
             size = kept.n;
         }
         Ok(size > from)

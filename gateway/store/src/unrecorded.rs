@@ -19,7 +19,7 @@ const FILE: &str = "unrecorded";
 const SIZE: usize = 4_096;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Left {
+pub struct UnsavedWrites {
     /// Counts of unsaved records, for reporting to staff.
     pub unrecorded: Unrecorded,
     /// Keys whose revocation is not yet stored in the database.
@@ -28,7 +28,7 @@ pub struct Left {
     pub lost: Vec<KeyId>,
 }
 
-impl Left {
+impl UnsavedWrites {
     fn encode(&self) -> Vec<u8> {
         let Self { unrecorded: Unrecorded { alerts, receipts, events }, revoked, lost } = self;
         let mut text = format!("{alerts} {receipts} {events}");
@@ -53,27 +53,27 @@ impl Left {
 
 /// The open file in which a running gateway records its failed writes.
 #[derive(Debug, Clone)]
-pub struct Note(Arc<File>);
+pub struct UnsavedWritesFile(Arc<File>);
 
-impl Note {
+impl UnsavedWritesFile {
     /// Opens the file and returns the failed writes left by the previous run.
     ///
     /// # Errors
     /// If the file cannot be read or created.
-    pub fn open(data_dir: &DataDir) -> anyhow::Result<(Left, Self)> {
+    pub fn open(data_dir: &DataDir) -> anyhow::Result<(UnsavedWrites, Self)> {
         let found = data_dir.read(FILE)?;
         if found.as_ref().is_none_or(|found| found.len() != SIZE) {
-            data_dir.write(FILE, &Left::default().encode())?;
+            data_dir.write(FILE, &UnsavedWrites::default().encode())?;
         }
         let file = File::options().write(true).open(data_dir.path().join(FILE))?;
-        Ok((found.and_then(|found| Left::decode(&found)).unwrap_or_default(), Self(Arc::new(file))))
+        Ok((found.and_then(|found| UnsavedWrites::decode(&found)).unwrap_or_default(), Self(Arc::new(file))))
     }
 
     /// Overwrites the file, and blocks until it is synced.
     ///
     /// # Errors
     /// If the disk fails.
-    pub fn write(&self, left: &Left) -> io::Result<()> {
+    pub fn write(&self, left: &UnsavedWrites) -> io::Result<()> {
         let mut file = &*self.0;
         file.rewind()?;
         file.write_all(&left.encode())?;
@@ -89,17 +89,17 @@ mod tests {
     fn pending_writes_are_read_at_next_start() {
         let folder = tempfile::tempdir().unwrap();
         let data_dir = DataDir::open(&folder.path().join("gateway")).unwrap();
-        let (before, note) = Note::open(&data_dir).unwrap();
-        assert_eq!(before, Left::default());
+        let (before, note) = UnsavedWritesFile::open(&data_dir).unwrap();
+        assert_eq!(before, UnsavedWrites::default());
         for count in [3, 250, 0] {
             let revoked: Vec<KeyId> = (0..count).map(|n| KeyId::from_bytes([n; 16])).collect();
-            let left = Left {
+            let left = UnsavedWrites {
                 unrecorded: Unrecorded { alerts: 1, receipts: 20, events: 3 },
                 revoked,
                 lost: Vec::new(),
             };
             note.write(&left).unwrap();
-            let found = Note::open(&data_dir).unwrap().0;
+            let found = UnsavedWritesFile::open(&data_dir).unwrap().0;
             assert_eq!(
                 (found.unrecorded, found.revoked.len()),
                 (left.unrecorded, usize::from(count).min(110))
@@ -111,16 +111,17 @@ mod tests {
     #[test]
     fn lost_keys_round_trip_and_are_absent_in_older_format() {
         let [broken, lost] = [1, 2].map(|n| KeyId::from_bytes([n; 16]));
-        let left = Left { revoked: vec![broken, lost], lost: vec![lost], ..Left::default() };
-        assert_eq!(Left::decode(&left.encode()).as_ref(), Some(&left));
+        let left =
+            UnsavedWrites { revoked: vec![broken, lost], lost: vec![lost], ..UnsavedWrites::default() };
+        assert_eq!(UnsavedWrites::decode(&left.encode()).as_ref(), Some(&left));
         let older = format!("0 0 0 {broken} {lost}  \n");
-        assert_eq!(Left::decode(older.as_bytes()), Some(Left { lost: Vec::new(), ..left }));
+        assert_eq!(UnsavedWrites::decode(older.as_bytes()), Some(UnsavedWrites { lost: Vec::new(), ..left }));
     }
 
     #[test]
     fn malformed_file_is_ignored() {
         for bytes in [&b""[..], b"1", b"1 2", b"a b c", b"\xff 1 2", b"-1 0 0"] {
-            assert_eq!(Left::decode(bytes), None);
+            assert_eq!(UnsavedWrites::decode(bytes), None);
         }
     }
 }

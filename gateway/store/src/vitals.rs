@@ -28,15 +28,15 @@ use crate::{
 
 /// Maximum number of unacknowledged batches that are recognised when a device resends them. Vitalward's firmware has at
 /// most four.
-const SENT_AGAIN: usize = 64;
+const MAX_RESENT_BATCHES: usize = 64;
 /// Number of recent batch hashes cached per device. The state of twenty devices then fits in one database page, which
 /// every commit rewrites.
-pub(crate) const BY_HEART: usize = 8;
+pub(crate) const CACHED_HASHES: usize = 8;
 /// Maximum number of sample blocks searched for duplicates of one batch.
-const MOST_BLOCKS: usize = 16;
+const MAX_BLOCKS: usize = 16;
 /// Byte budget for one batch's duplicate search, including `EACH_PIECE` of overhead per piece. It covers over an hour
 /// of a device's data and takes tens of milliseconds.
-const MOST_READ: usize = 8 << 20;
+const MAX_READ_BYTES: usize = 8 << 20;
 const EACH_PIECE: usize = 1 << 10;
 
 /// Sample numbers are stored as `series << 48 | number`.
@@ -45,13 +45,13 @@ pub(crate) const NUMBER: u64 = (1 << NUMBER_BITS) - 1;
 
 /// A device's upload state. Its stored encoding must never change.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Sender {
+pub(crate) struct UploadState {
     /// The device's current numbering series.
     pub(crate) series: u64,
     /// The highest numbering series started so far.
     pub(crate) highest: u64,
     /// The end positions of the most recent numbering series.
-    pub(crate) ends: BTreeMap<u64, End>,
+    pub(crate) ends: BTreeMap<u64, SeriesEnd>,
     /// Hash prefixes of the device's latest batches.
     pub(crate) hashes: Vec<[u8; 8]>,
     /// Cursor of the device's latest stored piece, or 0 if it has none in the current storage format.
@@ -60,7 +60,7 @@ pub(crate) struct Sender {
 
 /// The end position of one numbering series.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct End {
+pub(crate) struct SeriesEnd {
     /// The highest sequence number received in the series.
     pub(crate) newest: Option<Seq>,
     /// The last stored sample of the series.
@@ -98,12 +98,12 @@ impl Neighbour {
     }
 }
 
-impl Sender {
+impl UploadState {
     /// Number of recent numbering series searched when a sample does not continue the current one.
     pub(crate) const ENDS: usize = 8;
 
     /// Advances the current series past a received sample. `patient` is `None` if the sample was not stored.
-    fn came(&mut self, sample: &Sample, patient: Option<&PatientId>) {
+    fn record_received(&mut self, sample: &Sample, patient: Option<&PatientId>) {
         let end = self.ends.entry(self.series).or_default();
         end.newest = end.newest.max(Some(sample.seq));
         if let Some(patient) = patient
@@ -200,7 +200,7 @@ pub struct StoredSample {
 
 /// Cache of a device's stored samples, loaded while checking one batch for duplicates.
 #[derive(Default)]
-struct Past {
+struct DuplicateCache {
     known: BTreeMap<(u64, Seq), Neighbour>,
     /// Cursor at which to resume reading the device's rows in `recent`.
     next: Option<u64>,
@@ -210,20 +210,20 @@ struct Past {
 
 impl ReadTx<'_> {
     /// Loads a device's upload state.
-    pub(crate) fn sender(&self, device: DeviceId) -> Result<Sender> {
+    pub(crate) fn sender(&self, device: DeviceId) -> Result<UploadState> {
         let sql = "SELECT state FROM senders WHERE device = ?1";
         let state = self
             .first(sql, [Text(device)], |row| Ok(postcard::from_bytes(row.get_ref("state")?.as_blob()?)))?;
-        state.map_or_else(|| self.former_sender(device), |state| state.map_err(damaged))
+        state.map_or_else(|| self.unmigrated_sender(device), |state| state.map_err(damaged))
     }
 
     /// Finds the stored sample with this sequence number, or the closest earlier one in the same numbering series.
     fn neighbour(
         &self,
         device: DeviceId,
-        sender: &Sender,
+        sender: &UploadState,
         (series, seq): (u64, Seq),
-        past: &mut Past,
+        past: &mut DuplicateCache,
     ) -> Result<Option<Neighbour>> {
         match sender.ends.get(&series).and_then(|end| end.last.as_ref()) {
             Some(last) if last.seq > seq => {}
@@ -233,7 +233,7 @@ impl ReadTx<'_> {
         if past.misses(series, seq) {
             self.recent_of(past.next.unwrap_or(sender.piece), |head, piece| {
                 past.next = Some(head.earlier);
-                past.learn(piece)?;
+                past.load_piece(piece)?;
                 Ok(past.misses(series, seq))
             })?;
         }
@@ -247,18 +247,18 @@ impl ReadTx<'_> {
             blocks.extend(self.all(before, params![Text(device), from, number - 1], block)?);
             for block in blocks {
                 if !past.misses(series, seq)
-                    || past.blocks.len() >= MOST_BLOCKS
+                    || past.blocks.len() >= MAX_BLOCKS
                     || !past.blocks.insert(block.place())
                 {
                     continue;
                 }
-                let learn = |pieces: Pieces| pieces.encoded().try_for_each(|piece| past.learn(piece));
+                let learn = |pieces: Pieces| pieces.encoded().try_for_each(|piece| past.load_piece(piece));
                 // An unreadable block must not stop the upload. Its samples are simply stored again.
                 if let Err(error) = self.open_block(&block).and_then(learn) {
                     tracing::error!(%error, "cannot check resent samples for duplicates");
                 }
             }
-            if let Some(former) = self.former_neighbour(device, series, seq)? {
+            if let Some(former) = self.unmigrated_neighbour(device, series, seq)? {
                 past.known.entry((series, former.seq)).or_insert(former);
             }
         }
@@ -270,14 +270,14 @@ impl ReadTx<'_> {
     }
 }
 
-impl Past {
+impl DuplicateCache {
     /// Whether the sequence number is not cached and the read budget allows further searching.
     fn misses(&self, series: u64, seq: Seq) -> bool {
-        self.read < MOST_READ && !self.known.contains_key(&(series, seq))
+        self.read < MAX_READ_BYTES && !self.known.contains_key(&(series, seq))
     }
 
-    fn learn(&mut self, piece: &[u8]) -> Result<()> {
-        if self.read >= MOST_READ {
+    fn load_piece(&mut self, piece: &[u8]) -> Result<()> {
+        if self.read >= MAX_READ_BYTES {
             return Ok(());
         }
         self.read += EACH_PIECE + piece.len();
@@ -301,7 +301,7 @@ impl WriteTx<'_> {
         switched_on: Option<SwitchedOn>,
         received: UnixMillis,
     ) -> Result<Appended> {
-        self.is_about(device);
+        self.set_device(device);
         let wearers = self.wearers(device)?;
         let patient =
             wearers.iter().find(|worn| worn.is_now).ok_or(StoreError::UnknownClient)?.patient.clone();
@@ -326,10 +326,10 @@ impl WriteTx<'_> {
             appended.duplicates = batch.samples.len();
             return Ok(appended);
         }
-        let (mut parts, mut past) = (Vec::<Part>::new(), Past::default());
+        let (mut parts, mut past) = (Vec::<Part>::new(), DuplicateCache::default());
         for (at, sample) in batch.samples.iter().enumerate() {
             in_series(sender.series, sample.seq)?;
-            let (before, begins_anew) = self.find_place(device, sample, &mut sender, &mut past)?;
+            let (before, begins_anew) = self.find_series(device, sample, &mut sender, &mut past)?;
             let is_stored = before.as_ref().is_some_and(|before| before.seq == sample.seq);
             let dated = switched_on.and_then(|switched_on| switched_on.date(sample));
             let taken = sample.taken.wall.or(dated);
@@ -368,7 +368,7 @@ impl WriteTx<'_> {
                     .map(|(taken, ms)| [UnixMillis(taken.0.saturating_sub(ms)), taken]);
                 appended.gap_times.extend(times.map(|times| (gap.0, times)));
             }
-            sender.came(sample, wearer.as_ref());
+            sender.record_received(sample, wearer.as_ref());
             if let Some(patient) = wearer {
                 past.known.insert((sender.series, sample.seq), Neighbour::new(sample, &patient));
                 Part::extend(&mut parts, at, patient, sender.series, is_stored);
@@ -401,7 +401,7 @@ impl WriteTx<'_> {
     }
 
     /// Saves a device's upload state and adds `more` to its sample count.
-    pub(crate) fn save_sender(&self, device: DeviceId, sender: &Sender, more: u64) -> Result<()> {
+    pub(crate) fn save_sender(&self, device: DeviceId, sender: &UploadState, more: u64) -> Result<()> {
         let state = postcard::to_allocvec(sender).map_err(damaged)?;
         let sql = "INSERT INTO senders VALUES (?1, ?2, ?3)
                    ON CONFLICT DO UPDATE SET state = excluded.state, samples = samples + excluded.samples";
@@ -410,12 +410,12 @@ impl WriteTx<'_> {
 
     /// Selects the numbering series for a sample. Returns the stored sample at or before its number, and whether it
     /// starts a new series.
-    fn find_place(
+    fn find_series(
         &self,
         device: DeviceId,
         sample: &Sample,
-        sender: &mut Sender,
-        past: &mut Past,
+        sender: &mut UploadState,
+        past: &mut DuplicateCache,
     ) -> Result<(Option<Neighbour>, bool)> {
         let here = self.neighbour(device, sender, (sender.series, sample.seq), past)?;
         if here.as_ref().is_some_and(|here| here.leads_to(sample)) {
@@ -444,7 +444,7 @@ impl WriteTx<'_> {
 
     /// Returns whether a batch is new, and whether it continues the stored hash chain. A resent batch, even with
     /// samples added, has the same predecessor as the stored one.
-    fn follow_chain(&self, batch: &VitalsBatch, sender: &mut Sender) -> Result<(bool, bool)> {
+    fn follow_chain(&self, batch: &VitalsBatch, sender: &mut UploadState) -> Result<(bool, bool)> {
         let hash = batch.hash();
         // An all-zero predecessor starts a hash chain. A device also uses it after losing its chain state.
         let mut follows = batch.previous == [0; 32] || sender.hashes.contains(&tag(&batch.previous));
@@ -458,11 +458,11 @@ impl WriteTx<'_> {
                     follows |= is_it || stored.previous == batch.previous;
                 }
                 looked_at += 1;
-                Ok(is_new && !follows && looked_at < SENT_AGAIN)
+                Ok(is_new && !follows && looked_at < MAX_RESENT_BATCHES)
             })?;
         }
         if is_new {
-            if sender.hashes.len() >= BY_HEART {
+            if sender.hashes.len() >= CACHED_HASHES {
                 sender.hashes.remove(0);
             }
             sender.hashes.push(tag(&hash));

@@ -15,7 +15,7 @@ use crate::{
 
 /// A period in which a device was assigned to a patient.
 #[derive(Debug)]
-pub(crate) struct Worn {
+pub(crate) struct WearPeriod {
     since: UnixMillis,
     until: Option<UnixMillis>,
     pub(crate) patient: PatientId,
@@ -28,7 +28,7 @@ pub(crate) struct Worn {
 /// may arrive under another patient's pairing. A pairing time after `received` comes from a wrong clock and does not
 /// rule that patient out.
 pub(crate) fn worn_by(
-    wearers: &[Worn],
+    wearers: &[WearPeriod],
     taken: Option<UnixMillis>,
     received: UnixMillis,
 ) -> Option<&PatientId> {
@@ -43,7 +43,7 @@ pub(crate) fn worn_by(
 
 /// Whether `taken` falls between one patient's revocation and the next patient's pairing, when the wearer is unknown.
 /// Out-of-order times indicate a wrong clock and are ignored.
-pub(crate) fn was_unworn(wearers: &[Worn], taken: UnixMillis, received: UnixMillis) -> bool {
+pub(crate) fn was_unworn(wearers: &[WearPeriod], taken: UnixMillis, received: UnixMillis) -> bool {
     wearers.iter().zip(wearers.iter().skip(1)).any(|(one, next)| {
         let is_between =
             |until| one.since <= until && until < taken && taken < next.since && next.since <= received;
@@ -53,7 +53,7 @@ pub(crate) fn was_unworn(wearers: &[Worn], taken: UnixMillis, received: UnixMill
 
 /// Whether a sample may have been measured while the device was lost. Undated samples count as such until the recovered
 /// device has had time to upload its backlog.
-pub(crate) fn was_lost(wearers: &[Worn], taken: Option<UnixMillis>, received: UnixMillis) -> bool {
+pub(crate) fn was_lost(wearers: &[WearPeriod], taken: Option<UnixMillis>, received: UnixMillis) -> bool {
     const BACKLOG: Duration = Duration::from_secs(86_400);
     wearers.iter().zip(wearers.iter().skip(1)).filter(|(one, _)| one.is_lost).any(
         |(one, found)| match taken {
@@ -66,7 +66,7 @@ pub(crate) fn was_lost(wearers: &[Worn], taken: Option<UnixMillis>, received: Un
 /// A device's pairing history, used to attribute its samples to patients before they are stored.
 #[derive(Debug, Default)]
 pub struct Wearers {
-    pairings: Vec<Worn>,
+    pairings: Vec<WearPeriod>,
     /// Sequence number of a sample known to be the current wearer's. Numbers only increase, so later samples are theirs
     /// too.
     present_from: Option<Seq>,
@@ -144,13 +144,13 @@ impl ReadTx<'_> {
     }
 
     /// Returns all of a device's wearers, in pairing order.
-    pub(crate) fn wearers(&self, device: DeviceId) -> Result<Vec<Worn>> {
+    pub(crate) fn wearers(&self, device: DeviceId) -> Result<Vec<WearPeriod>> {
         let sql = "SELECT paired_at, ended_at, patient, state = 'active' AS is_now, is_lost,
                           EXISTS (SELECT 1 FROM erased WHERE erased.patient = bindings.patient) AS is_erased FROM bindings
                    WHERE doctor = ?1 AND kind = 'wearable' AND client = ?2 AND state != 'pending'
                    ORDER BY binding";
         self.all(sql, params![Text(self.doctor), Text(device)], |row| {
-            Ok(Worn {
+            Ok(WearPeriod {
                 since: time(row, "paired_at")?,
                 until: optional_time(row, "ended_at")?,
                 patient: text(row, "patient")?,

@@ -11,7 +11,7 @@ use crate::{ReadTx, Result, Store, StoreError, WriteTx, cipher, column::integer}
 /// Tables that contain patient data beyond the id.
 const TABLES: &str = r#"["sample_keys", "patients", "recent", "samples", "drawn", "observations", "withdrawals", "alarms", "alerts", "messages", "chunks"]"#;
 /// Pages wiped per transaction, which takes a few milliseconds.
-const AT_ONCE: usize = 200;
+const WIPE_BATCH: usize = 200;
 /// How long a checkpoint may block writes while waiting for WAL readers, and also the pause between attempts.
 const WAIT: Duration = Duration::from_millis(100);
 const TRIES: usize = 25;
@@ -95,15 +95,16 @@ impl Store {
         if unfinished.iter().all(|erasure| erasure.is_wiped) {
             return Ok(true);
         }
-        for pages in self.read_on(&self.upkeep, |view| view.pages_with_leftovers()).await?.chunks(AT_ONCE) {
+        for pages in self.read_on(&self.upkeep, |view| view.pages_with_leftovers()).await?.chunks(WIPE_BATCH)
+        {
             let pages = pages.to_vec();
             self.write(move |ledger| ledger.wipe(&pages)).await?;
         }
         for _ in 0..TRIES {
-            if self.empty_log().await? {
+            if self.truncate_wal().await? {
                 let wiped = self.write(|ledger| {
                     // This flag makes the replica truncate its WAL too.
-                    ledger.freed_pages();
+                    ledger.mark_pages_freed();
                     ledger.execute("UPDATE erased SET wiped = 1 WHERE NOT wiped", [])
                 });
                 wiped.await?;
@@ -116,7 +117,7 @@ impl Store {
 
     /// Checkpoints and truncates the WAL. It needs its own connection, because the others always work within a
     /// transaction.
-    async fn empty_log(&self) -> Result<bool> {
+    async fn truncate_wal(&self) -> Result<bool> {
         let (_still, place) = (self.still.map(|still| still()), Arc::clone(&self.place));
         let emptied = tokio::task::spawn_blocking(move || {
             let db = cipher::reader(&place.0, &place.1)?;

@@ -20,19 +20,19 @@ use rusqlite::Connection;
 use tokio::sync::{mpsc::Receiver, watch::Sender};
 
 use crate::{
-    QUEUE, ReadTx, Result, StoreError, WriteTx, check, check::Integrity, cipher, error::unavailable,
-    holes::Holes, mirror::Mirror, pace::Pace, reserve,
+    QUEUE, ReadTx, Result, StoreError, WriteTx, check, check::Integrity, cipher, commit_stats::CommitStats,
+    error::unavailable, holes::Holes, mirror::Mirror, reserve,
 };
 
 /// Maximum jobs per transaction. It matches what a fast disk syncs at once, and bounds the first job's latency.
-pub(crate) const GROUP: usize = 256;
+pub(crate) const MAX_GROUP: usize = 256;
 /// Time limit for adding sample jobs to a transaction. One device uploading an hour's backlog sends as much as hundreds
 /// do in a second.
-const LONGEST: Duration = Duration::from_millis(50);
+const MAX_GROUP_TIME: Duration = Duration::from_millis(50);
 
 /// A job for the writer thread.
 pub(crate) struct Write {
-    /// Deadline for starting the job, on the `Pace` clock. Until then, other jobs may join its transaction.
+    /// Deadline for starting the job, on the `CommitStats` clock. Until then, other jobs may join its transaction.
     pub(crate) due: Duration,
     pub(crate) job: Job,
 }
@@ -57,23 +57,23 @@ pub(crate) struct Done {
 }
 
 /// Derives the storage's health from the results of writes.
-pub(crate) struct Vitality {
+pub(crate) struct HealthTracker {
     health: Sender<StoreHealth>,
     integrity: Sender<Integrity>,
     /// Kinds of job whose last attempt hit corruption. Jobs that use other parts of the database may still succeed.
     failing: BTreeSet<Kind>,
 }
 
-impl Vitality {
+impl HealthTracker {
     pub(crate) const fn new(health: Sender<StoreHealth>, integrity: Sender<Integrity>) -> Self {
         Self { health, integrity, failing: BTreeSet::new() }
     }
 
     /// Records a job's storage failure, and returns whether the rest of its transaction can still be committed.
-    fn fails(&mut self, kind: Option<Kind>, error: &StoreError) -> bool {
+    fn record_failure(&mut self, kind: Option<Kind>, error: &StoreError) -> bool {
         let StoreError::Corrupt(found) = error else { return false };
         self.failing.extend(kind);
-        check::note(&self.integrity, Integrity::Damaged(found.clone()));
+        check::set_integrity(&self.integrity, Integrity::Damaged(found.clone()));
         true
     }
 
@@ -94,7 +94,7 @@ pub(crate) fn read(
     spawn(name, move || {
         while let Some(Some(job)) = queue.blocking_recv() {
             job(&ReadTx::new(&db, &doctor));
-            cipher::renew_if_lost(&mut db, &open);
+            cipher::reopen_if_broken(&mut db, &open);
         }
     })
 }
@@ -103,9 +103,9 @@ pub(crate) fn read(
 pub(crate) struct Writer {
     pub(crate) db: Connection,
     pub(crate) doctor: DoctorId,
-    pub(crate) vitality: Vitality,
+    pub(crate) vitality: HealthTracker,
     pub(crate) committed: Sender<()>,
-    pub(crate) pace: Arc<Pace>,
+    pub(crate) pace: Arc<CommitStats>,
     pub(crate) holes: Holes,
     pub(crate) mirror: Arc<Mirror>,
     /// Whether any commit has succeeded. Earlier failures are not logged, because that would bury the start-up error.
@@ -120,15 +120,15 @@ pub(crate) fn write(
     mut queue: Receiver<Option<Write>>,
     beside: Vec<JoinHandle<()>>,
     closing: Arc<AtomicBool>,
-) -> Result<Running> {
+) -> Result<StoreThreads> {
     let thread = spawn("store-writer", move || {
         let mut waiting = VecDeque::new();
         let pace = Arc::clone(&writer.pace);
         while gather(&mut queue, &mut waiting, || pace.now(), thread::park_timeout) {
-            let end = pace.now() + LONGEST;
+            let end = pace.now() + MAX_GROUP_TIME;
             let group = iter::from_fn(|| begin_next(&mut waiting, || pace.now() < end));
-            if !writer.commit(group.take(GROUP).inspect(|_| pace.begin())) {
-                cipher::renew_if_lost(&mut writer.db, &renew);
+            if !writer.commit(group.take(MAX_GROUP).inspect(|_| pace.job_started())) {
+                cipher::reopen_if_broken(&mut writer.db, &renew);
             }
         }
         closing.store(true, Ordering::Relaxed);
@@ -147,7 +147,7 @@ pub(crate) fn write(
         drop(holes);
         drop(vitality);
     })?;
-    Ok(Running(Some(thread)))
+    Ok(StoreThreads(Some(thread)))
 }
 
 /// Collects jobs in deadline order until one is due or a group is full. `rest` sleeps, and is woken early when that
@@ -174,7 +174,7 @@ fn gather(
         }
         waiting.make_contiguous().sort_by_key(|write| write.due);
         let left = waiting.front().map_or(Duration::ZERO, |write| write.due.saturating_sub(now()));
-        if left.is_zero() || is_late || waiting.len() >= GROUP || queue.is_closed() {
+        if left.is_zero() || is_late || waiting.len() >= MAX_GROUP || queue.is_closed() {
             return true;
         }
         rest(left);
@@ -191,9 +191,9 @@ fn begin_next(waiting: &mut VecDeque<Write>, has_time: impl Fn() -> bool) -> Opt
 /// Owns the store's threads. Dropping it, after the queue senders, waits for the database to close, because SQLCipher
 /// frees its global state at process exit and would crash any thread still using it.
 #[derive(Debug)]
-pub(crate) struct Running(Option<JoinHandle<()>>);
+pub(crate) struct StoreThreads(Option<JoinHandle<()>>);
 
-impl Running {
+impl StoreThreads {
     /// Wakes the writer thread.
     pub(crate) fn wake(&self) {
         if let Some(writer) = &self.0 {
@@ -202,7 +202,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for StoreThreads {
     fn drop(&mut self) {
         self.wake();
         // A job may own the last store handle, and the writer thread cannot join itself.
@@ -224,7 +224,7 @@ impl Writer {
     fn commit(&mut self, jobs: impl Iterator<Item = Write>) -> bool {
         let Self { db, doctor, vitality, committed, pace, holes, mirror, has_stored } = self;
         let ledger = &WriteTx::new(db, doctor);
-        let full = |error| cipher::told_full(error, db.path().unwrap_or_default().as_ref());
+        let full = |error| cipher::detect_disk_full(error, db.path().unwrap_or_default().as_ref());
         let changes = db.total_changes();
         let mut fault = begin(db).err();
         let (mut answers, mut worked) = (Vec::new(), Vec::new());
@@ -234,7 +234,7 @@ impl Writer {
                 None => worked.extend(done.kind),
                 Some(error) if fault.is_none() => {
                     let error = full(error);
-                    let is_its_own = vitality.fails(done.kind, &error) && !db.is_autocommit();
+                    let is_its_own = vitality.record_failure(done.kind, &error) && !db.is_autocommit();
                     fault = Some(error).filter(|_| !is_its_own);
                 }
                 Some(_) => {}
@@ -249,7 +249,7 @@ impl Writer {
             committed.send_replace(());
         }
         match &outcome {
-            Ok(()) if reserve::is_short(ledger.path()) => vitality.publish(StoreHealth::Full),
+            Ok(()) if reserve::is_low(ledger.path()) => vitality.publish(StoreHealth::Full),
             // An empty commit does not touch the disk, so it is no evidence of its health.
             Ok(()) if db.total_changes() == changes && vitality.failing.is_empty() => {}
             Ok(()) => {
@@ -260,7 +260,7 @@ impl Writer {
                 if *has_stored {
                     tracing::error!(%error, jobs = answers.len(), "the transaction failed; none of its writes were stored");
                 }
-                vitality.publish(error.reveals().unwrap_or(StoreHealth::Failing));
+                vitality.publish(error.implied_health().unwrap_or(StoreHealth::Failing));
             }
         }
         for answer in answers {
@@ -268,7 +268,7 @@ impl Writer {
         }
         if outcome.is_ok()
             && ledger.frees_pages()
-            && let Err(error) = holes.make(db)
+            && let Err(error) = holes.punch(db)
         {
             tracing::warn!(%error, "cannot return free database pages to the file system");
         }
@@ -303,7 +303,7 @@ mod tests {
     /// Simulates grouping from 100 ms, with the deadlines in `waiting` and the (arrival, deadline) pairs in `coming`.
     /// Returns the group's size and start time.
     fn group(waiting: &[Duration], coming: &[(Duration, Duration)]) -> (usize, Duration) {
-        let (sender, mut queue) = mpsc::channel(2 * GROUP);
+        let (sender, mut queue) = mpsc::channel(2 * MAX_GROUP);
         waiting.iter().for_each(|at| sender.try_send(due(*at)).ok().unwrap());
         let (now, coming) = (Cell::new(ms(100)), RefCell::new(coming.iter()));
         let rest = |longest| match coming.borrow_mut().next() {
@@ -332,8 +332,11 @@ mod tests {
 
     #[test]
     fn full_group_starts_immediately() {
-        assert_eq!(group(&[ms(350); GROUP + 1], &[]), (GROUP + 1, ms(100)));
-        assert_eq!(group(&[ms(350); GROUP - 1], &[(ms(101), ms(351)), (ms(102), ms(352))]), (GROUP, ms(101)));
+        assert_eq!(group(&[ms(350); MAX_GROUP + 1], &[]), (MAX_GROUP + 1, ms(100)));
+        assert_eq!(
+            group(&[ms(350); MAX_GROUP - 1], &[(ms(101), ms(351)), (ms(102), ms(352))]),
+            (MAX_GROUP, ms(101))
+        );
     }
 
     #[test]

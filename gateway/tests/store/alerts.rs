@@ -81,7 +81,7 @@ async fn tampered_alert_is_not_delivered() {
     let mut signed = alert(1, None, "take 2 pills").encode();
     let text = signed.len() - 64;
     signed[..text].copy_from_slice(&forged[..text]);
-    folder.by_hand().execute("UPDATE alerts SET signed = ?1", [signed]).unwrap();
+    folder.raw_connection().execute("UPDATE alerts SET signed = ?1", [signed]).unwrap();
     let refused = store.read(|view| view.undelivered(&patient("P001"), NOW)).await;
     assert!(matches!(refused, Err(StoreError::Damaged(_))));
 }

@@ -56,7 +56,7 @@ async fn wrong_key_or_doctor_is_reported() {
 async fn newer_database_version_is_refused() {
     let folder = Folder::new();
     folder.open().close().await;
-    folder.by_hand().pragma_update(None, "user_version", 1_000).unwrap();
+    folder.raw_connection().pragma_update(None, "user_version", 1_000).unwrap();
     assert_eq!(folder.try_open(7, "D001").unwrap_err(), StoreError::Newer);
 }
 

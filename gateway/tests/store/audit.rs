@@ -11,17 +11,17 @@ use gateway::{
     api::By,
     audit::{
         check,
-        judge::{Verdict, What},
+        judge::{FindingKind, Verdict},
         source::Source,
     },
-    happening::{AuditStep, Happening, Shown},
+    happening::{AuditStep, Happening, ViewedData},
     store::{Ledger, Store, StoreError, audit::Filter},
 };
 use host::datadir::DataDir;
 
-use crate::{journal::told, support::*};
+use crate::{journal::marker_event, support::*};
 
-const UNGUARDED: &str = "DROP TRIGGER journal_keeps; DROP TRIGGER journal_stays; DROP TRIGGER tree_keeps; DROP TRIGGER tree_stays;";
+const DROP_TRIGGERS: &str = "DROP TRIGGER journal_keeps; DROP TRIGGER journal_stays; DROP TRIGGER tree_keeps; DROP TRIGGER tree_stays;";
 
 struct Journal {
     folder: Folder,
@@ -45,13 +45,13 @@ impl Journal {
 
     async fn add(&self, rows: u64) {
         let add = move |ledger: &Ledger<'_>| {
-            (1..=rows).try_for_each(|n| ledger.note(&told(&format!("<{n}>")), after(n)))
+            (1..=rows).try_for_each(|n| ledger.note(&marker_event(&format!("<{n}>")), after(n)))
         };
         self.store.write(add).await.unwrap();
     }
 
     fn tamper(&self, sql: &str) {
-        self.folder.by_hand().execute_batch(&format!("{UNGUARDED} {sql}")).unwrap();
+        self.folder.raw_connection().execute_batch(&format!("{DROP_TRIGGERS} {sql}")).unwrap();
     }
 
     async fn export(&mut self, name: &str, until: Option<u64>, is_bare: bool) -> PathBuf {
@@ -60,23 +60,23 @@ impl Journal {
         path
     }
 
-    async fn named(&mut self, against: &[PathBuf]) -> Vec<Named> {
+    async fn named(&mut self, against: &[PathBuf]) -> Vec<FindingSummary> {
         named(&self.source.verify(against).await.unwrap().0)
     }
 }
 
-type Named = (What, u64, u64, Option<u64>);
+type FindingSummary = (FindingKind, u64, u64, Option<u64>);
 
-fn named(verdict: &Verdict) -> Vec<Named> {
+fn named(verdict: &Verdict) -> Vec<FindingSummary> {
     verdict.findings.iter().map(|one| (one.what, one.first, one.last, one.to)).collect()
 }
 
-const fn one(what: What, n: u64) -> Named {
+const fn one(what: FindingKind, n: u64) -> FindingSummary {
     (what, n, n, None)
 }
 
-const fn moved(n: u64, to: u64) -> Named {
-    (What::Moved, n, n, Some(to))
+const fn moved(n: u64, to: u64) -> FindingSummary {
+    (FindingKind::Moved, n, n, Some(to))
 }
 
 /// Archives the journal up to row `last`, as `gateway audit export --remove` does.
@@ -92,7 +92,7 @@ pub(crate) fn archive(ledger: &Ledger<'_>, last: u64) -> Result<(), StoreError> 
 
 #[tokio::test]
 async fn verification_reports_exactly_the_tampered_rows() {
-    use What::{Changed, Removed, Tree};
+    use FindingKind::{Changed, Removed, Tree};
     let swap = "UPDATE journal SET n = 99 WHERE n = 3; UPDATE journal SET n = 3 WHERE n = 7; UPDATE journal SET n = 7 WHERE n = 99";
     for (sql, wanted) in [
         ("", vec![]),
@@ -113,7 +113,7 @@ async fn verification_reports_exactly_the_tampered_rows() {
         ("UPDATE journal SET n = 11 WHERE n = 3", vec![moved(3, 11)]),
         (
             "DELETE FROM journal WHERE n = 6; UPDATE journal SET n = n - 1 WHERE n > 6",
-            vec![one(Removed, 6), (What::Moved, 7, 10, Some(6))],
+            vec![one(Removed, 6), (FindingKind::Moved, 7, 10, Some(6))],
         ),
         ("DELETE FROM tree WHERE n = 4", vec![one(Tree, 4)]),
         (
@@ -138,12 +138,12 @@ async fn earlier_exports_reveal_truncation_and_a_rebuilt_tree() {
     journal.tamper("DELETE FROM journal WHERE n > 7; DELETE FROM tree WHERE n > 7");
     assert_eq!(journal.named(&[]).await, [], "truncation is undetectable without an earlier export");
     for kept in [&rows, &head] {
-        assert_eq!(journal.named(std::slice::from_ref(kept)).await, [(What::CutOff, 8, 10, None)]);
+        assert_eq!(journal.named(std::slice::from_ref(kept)).await, [(FindingKind::CutOff, 8, 10, None)]);
     }
     journal.add(4).await;
-    let rebuilt = (What::Rebuilt, 1, 10, None);
+    let rebuilt = (FindingKind::Rebuilt, 1, 10, None);
     assert_eq!(journal.named(&[head]).await, [rebuilt]);
-    assert_eq!(journal.named(&[rows]).await, [(What::Changed, 8, 10, None), rebuilt]);
+    assert_eq!(journal.named(&[rows]).await, [(FindingKind::Changed, 8, 10, None), rebuilt]);
 }
 
 #[tokio::test]
@@ -156,11 +156,11 @@ async fn restore_explains_lost_rows_but_not_earlier_tampering() {
         ledger.note(&Happening::Restored { reaches: None, second: false }, after(60))
     };
     journal.store.write(restore).await.unwrap();
-    let lost = (What::Lost, 8, 10, None);
+    let lost = (FindingKind::Lost, 8, 10, None);
     assert_eq!(journal.named(&kept).await, [lost]);
     journal.add(5).await;
-    journal.folder.by_hand().execute("UPDATE journal SET happening = '{}' WHERE n = 2", []).unwrap();
-    assert_eq!(journal.named(&kept).await, [one(What::Changed, 2), lost]);
+    journal.folder.raw_connection().execute("UPDATE journal SET happening = '{}' WHERE n = 2", []).unwrap();
+    assert_eq!(journal.named(&kept).await, [one(FindingKind::Changed, 2), lost]);
 }
 
 #[tokio::test]
@@ -176,9 +176,9 @@ async fn export_file_is_verified_without_the_database() {
     let without =
         |part: &str| text.lines().filter(|line| !line.contains(part)).collect::<Vec<_>>().join("\n");
     for (text, wanted) in [
-        (text.replace("<7>", "<x>"), Ok(vec![one(What::Changed, 7)])),
-        (without("<7>"), Ok(vec![one(What::Removed, 7)])),
-        (without("<2100>"), Ok(vec![one(What::CutOff, 2_100)])),
+        (text.replace("<7>", "<x>"), Ok(vec![one(FindingKind::Changed, 7)])),
+        (without("<7>"), Ok(vec![one(FindingKind::Removed, 7)])),
+        (without("<2100>"), Ok(vec![one(FindingKind::CutOff, 2_100)])),
         (without("signature"), Err("cut off")),
         (text.replace("\"size\":2100", "\"size\":2099"), Err("does not match its key")),
         (text.replace("{\"n\":9,", "{\"n\":3,"), Err("after row 8")),
@@ -201,10 +201,10 @@ async fn tree_backfill_gives_the_same_root_while_rows_are_added() {
     drop(source);
     store.close().await;
     // Empty the Merkle tree, as it is just after the migration.
-    folder.by_hand().execute_batch("DROP TRIGGER tree_stays; DELETE FROM tree").unwrap();
+    folder.raw_connection().execute_batch("DROP TRIGGER tree_stays; DELETE FROM tree").unwrap();
     let mut journal = Journal::at(folder);
     let read =
-        Happening::Read { patient: Some(patient("P001")), what: Shown::Vitals, by: By::program("Ann") };
+        Happening::Read { patient: Some(patient("P001")), what: ViewedData::Vitals, by: By::program("Ann") };
     journal.store.write(move |ledger| ledger.note(&read, NOW)).await.unwrap();
     assert_eq!(
         journal.store.read(|view| view.tree_size()).await,
@@ -229,7 +229,7 @@ async fn archived_segment_and_old_heads_remain_verifiable() {
     let mut journal = Journal::of(10).await;
     let path = journal.export("first", Some(7), false).await;
     journal.store.write(|ledger| archive(ledger, 6)).await.unwrap();
-    assert!(journal.folder.by_hand().execute("DELETE FROM journal WHERE n = 7", []).is_err());
+    assert!(journal.folder.raw_connection().execute("DELETE FROM journal WHERE n = 7", []).is_err());
     let next = journal.export("next", None, false).await;
     let (verdict, head) = journal.source.verify(&[path.clone(), next.clone()]).await.unwrap();
     assert_eq!((verdict.rows, verdict.archived, named(&verdict)), (5, 6, vec![]));
@@ -248,7 +248,7 @@ async fn search_filters_rows_and_tolerates_an_unreadable_one() {
     let journal = Journal::of(2).await;
     for (minute, whose, who) in [(10, "P001", "Ann"), (20, "P002", "Ann"), (30, "P001", "Bob")] {
         let read =
-            Happening::Read { patient: Some(patient(whose)), what: Shown::Vitals, by: By::program(who) };
+            Happening::Read { patient: Some(patient(whose)), what: ViewedData::Vitals, by: By::program(who) };
         journal.store.write(move |ledger| ledger.note(&read, after(minute))).await.unwrap();
     }
     journal.tamper("UPDATE journal SET happening = '{}' WHERE n = 2");

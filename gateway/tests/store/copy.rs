@@ -9,7 +9,7 @@ use std::{
 use crypto::{Secret, purpose};
 use gateway::store::{
     Ledger, Store, StoreError,
-    copy::{BackupRecord, Brought, Copy},
+    copy::{BackupDatabase, BackupOutcome, BackupRecord},
 };
 use protocol::{alert::Stage, credential::ClientKind, id::ClientId, time::UnixMillis};
 use rusqlite::{Connection, types::Value};
@@ -17,20 +17,20 @@ use rusqlite::{Connection, types::Value};
 use crate::{alerts::receipt, support::*};
 
 /// Tables excluded from the comparison, because the backup omits them or has its own contents.
-const APART: [&str; 6] = ["tokens", "samples", "batches", "backup", "copied_files", "erased"];
+const UNCOMPARED_TABLES: [&str; 6] = ["tokens", "samples", "batches", "backup", "copied_files", "erased"];
 
 fn copy_key() -> Secret<purpose::DatabaseKey> {
     Secret::new([9; 32])
 }
 
 /// A gateway's database and its backup.
-pub(crate) struct Both {
+pub(crate) struct StoreWithBackup {
     pub(crate) folder: Folder,
     pub(crate) store: Store,
     pub(crate) other: Folder,
 }
 
-impl Both {
+impl StoreWithBackup {
     pub(crate) async fn new() -> Self {
         let (folder, other) = (Folder::new(), Folder::new());
         std::fs::write(other.database(), b"").unwrap();
@@ -53,12 +53,12 @@ impl Both {
         Self { folder, store, other }
     }
 
-    fn copy(&self) -> Copy {
+    fn copy(&self) -> BackupDatabase {
         self.store.copy_at(&self.other.database(), &copy_key(), &Arc::default()).unwrap()
     }
 
     #[track_caller]
-    fn bring(&self, whole: bool) -> Brought {
+    fn update_backup(&self, whole: bool) -> BackupOutcome {
         let copy = self.copy();
         for (file, _) in copy.missing_files().unwrap() {
             copy.has_file(file, &[7; 32]).unwrap();
@@ -76,8 +76,8 @@ impl Both {
     /// Updates the backup and asserts that every row matches the gateway's.
     #[track_caller]
     pub(crate) fn assert_equal_after(&self, what: &str) {
-        self.bring(false);
-        let (here, there) = (rows(&self.folder.by_hand()), rows(&opened(&self.other.database(), 9)));
+        self.update_backup(false);
+        let (here, there) = (rows(&self.folder.raw_connection()), rows(&opened(&self.other.database(), 9)));
         for (table, here) in here {
             assert_eq!(here, there[&table], "{table} after {what}");
         }
@@ -101,13 +101,13 @@ fn rows(db: &Connection) -> BTreeMap<String, Vec<Vec<Value>>> {
         let rows = rows.collect::<Result<Vec<Vec<Value>>, _>>().unwrap();
         (name, rows)
     };
-    names.filter(|name| !APART.contains(&name.as_str())).map(of).collect()
+    names.filter(|name| !UNCOMPARED_TABLES.contains(&name.as_str())).map(of).collect()
 }
 
 /// Inserts the rows for a sample file with one block, whose last cursor is `file`.
 fn add_file(folder: &Folder, file: u32, run: u32) {
     folder
-        .by_hand()
+        .raw_connection()
         .execute_batch(&format!(
             "INSERT INTO files VALUES ({file}, {run}, {run}, {file}, 1, 0);
              INSERT INTO blocks VALUES ({run}, 0, {file}, 'P001', 'd', 1, 1, 1);
@@ -119,7 +119,7 @@ fn add_file(folder: &Folder, file: u32, run: u32) {
 
 #[tokio::test]
 async fn backup_matches_the_gateway_after_every_kind_of_change() {
-    let both = Both::new().await;
+    let both = StoreWithBackup::new().await;
     both.assert_equal_after("the start");
     let p2 = ClientId::Patient(patient("P002"));
     for seed in [5, 6] {
@@ -158,7 +158,7 @@ async fn backup_matches_the_gateway_after_every_kind_of_change() {
     }
     both.assert_equal_after("new sample files");
     both.folder
-        .by_hand()
+        .raw_connection()
         .execute_batch(
             "DELETE FROM hours WHERE run = 3; DELETE FROM blocks WHERE run = 3; DELETE FROM files WHERE run = 3;
              DELETE FROM recent WHERE cursor < 60; INSERT INTO sample_keys VALUES ('P001', zeroblob(32), x'');",
@@ -168,11 +168,11 @@ async fn backup_matches_the_gateway_after_every_kind_of_change() {
     add_file(&both.folder, 72, 72);
     both.assert_equal_after("thinning a file and moving samples into files");
     assert_eq!(both.copy().needless_files().unwrap(), [3]);
-    both.folder.by_hand().execute_batch("DELETE FROM sample_keys; DELETE FROM recent;").unwrap();
+    both.folder.raw_connection().execute_batch("DELETE FROM sample_keys; DELETE FROM recent;").unwrap();
     both.assert_equal_after("deleting a patient's sample key");
     // The copy must jump over this gap in the cursors; stepping through it 1,000 at a time would take too long.
     both.folder
-        .by_hand()
+        .raw_connection()
         .execute_batch(
             "INSERT INTO recent VALUES (5000, x'00'), (1797836219937, x'00'), (1797836219938, x'00');",
         )
@@ -180,7 +180,7 @@ async fn backup_matches_the_gateway_after_every_kind_of_change() {
     both.assert_equal_after("a new incarnation with much higher sample cursors");
 }
 
-async fn enrol_again(both: &Both, id: &ClientId, seed: u64) {
+async fn enrol_again(both: &StoreWithBackup, id: &ClientId, seed: u64) {
     let mut again = offer("ABC-DEF-GH2", id.kind(), &patient("P002"));
     again.replaces = true;
     let client = client(id.clone(), seed);
@@ -194,14 +194,14 @@ async fn enrol_again(both: &Both, id: &ClientId, seed: u64) {
 
 #[tokio::test]
 async fn backup_opens_as_a_store_only_with_its_own_key() {
-    let both = Both::new().await;
+    let both = StoreWithBackup::new().await;
     let former = format!(
         "INSERT INTO batches VALUES (1, 'D001', 'd', zeroblob(32), zeroblob(32), 1, 1, NULL);
          INSERT INTO samples VALUES (1, 'D001', 'P001', 'd', 1, 1, '0', 1, NULL, {}, 1, '[]', NULL);",
         NOW.0
     );
-    both.folder.by_hand().execute_batch(&former).unwrap();
-    let brought = both.bring(false);
+    both.folder.raw_connection().execute_batch(&former).unwrap();
+    let brought = both.update_backup(false);
     assert_eq!(
         brought.lacks_until,
         Some(NOW),
@@ -224,8 +224,9 @@ async fn backup_opens_as_a_store_only_with_its_own_key() {
 
 #[tokio::test]
 async fn archived_segment_is_removed_from_the_backup() {
-    let both = Both::new().await;
-    let rows = |ledger: &Ledger<'_>| (0..9).try_for_each(|_| ledger.note(&crate::journal::told("a"), NOW));
+    let both = StoreWithBackup::new().await;
+    let rows =
+        |ledger: &Ledger<'_>| (0..9).try_for_each(|_| ledger.note(&crate::journal::marker_event("a"), NOW));
     for last in [3, 6, 35] {
         both.change(rows).await;
         if last == 35 {
@@ -239,7 +240,7 @@ async fn archived_segment_is_removed_from_the_backup() {
 
 #[tokio::test]
 async fn backup_writes_only_new_rows() {
-    let both = Both::new().await;
+    let both = StoreWithBackup::new().await;
     for number in 1..=200 {
         let sent = alert(number, None, "test");
         both.change(move |ledger| ledger.record_alert(&sent, &[patient("P001")].into())).await;
@@ -247,18 +248,18 @@ async fn backup_writes_only_new_rows() {
     for file in 1..=100 {
         add_file(&both.folder, file, file);
     }
-    assert!(both.bring(false).rows > 700);
+    assert!(both.update_backup(false).rows > 700);
     // Even an idle copy writes rows, because the backup status row is copied twice.
-    let always = both.bring(false).rows;
+    let always = both.update_backup(false).rows;
     assert_eq!(always, 4);
     add_file(&both.folder, 101, 101);
-    assert_eq!(both.bring(false).rows, always + 4);
-    assert_eq!(both.bring(true).rows, always, "a full comparison must find no further differences");
+    assert_eq!(both.update_backup(false).rows, always + 4);
+    assert_eq!(both.update_backup(true).rows, always, "a full comparison must find no further differences");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn backup_is_consistent_during_concurrent_writes() {
-    let both = Both::new().await;
+    let both = StoreWithBackup::new().await;
     let store = both.store.clone();
     let writing = tokio::spawn(async move {
         for number in 1..=100 {
@@ -273,7 +274,7 @@ async fn backup_is_consistent_during_concurrent_writes() {
     });
     let mut copies = 0;
     while !writing.is_finished() || copies == 0 {
-        both.bring(false);
+        both.update_backup(false);
         copies += 1;
         let count = |table| format!("(SELECT count(*) FROM {table})");
         let all = ["journal", "alerts", "recipients"].map(count).join(", ");
@@ -292,12 +293,12 @@ async fn backup_is_consistent_during_concurrent_writes() {
 
 #[tokio::test]
 async fn backup_newer_than_the_gateway_is_detected() {
-    let both = Both::new().await;
-    both.bring(false);
+    let both = StoreWithBackup::new().await;
+    both.update_backup(false);
     let earlier = both.folder.copy();
     let happening = gateway::happening::Happening::KeyRotated {};
     both.change(move |ledger| ledger.note(&happening, NOW)).await;
-    both.bring(false);
+    both.update_backup(false);
     assert!(both.copy().is_of_the_past().unwrap());
     let put_back = earlier.open();
     let copy = put_back.copy_at(&both.other.database(), &copy_key(), &Arc::default()).unwrap();
@@ -306,8 +307,8 @@ async fn backup_newer_than_the_gateway_is_detected() {
 
 #[tokio::test]
 async fn aborted_or_incomplete_copy_leaves_the_backup_unchanged() {
-    let both = Both::new().await;
-    both.bring(false);
+    let both = StoreWithBackup::new().await;
+    both.update_backup(false);
     let before = rows(&opened(&both.other.database(), 9));
     add_file(&both.folder, 1, 1);
     enrol_again(&both, &ClientId::Patient(patient("P002")), 5).await;
@@ -325,11 +326,11 @@ async fn aborted_or_incomplete_copy_leaves_the_backup_unchanged() {
 
 #[tokio::test]
 async fn unplugging_during_a_copy_preserves_the_previous_backup() {
-    let both = Both::new().await;
+    let both = StoreWithBackup::new().await;
     for file in 1..=50 {
         add_file(&both.folder, file, file);
     }
-    both.bring(false);
+    both.update_backup(false);
     let before = rows(&opened(&both.other.database(), 9));
     let copy = both.copy();
     drop(copy);
@@ -354,13 +355,13 @@ async fn unplugging_during_a_copy_preserves_the_previous_backup() {
 
 #[tokio::test]
 async fn backup_that_lagged_at_migration_receives_all_patients() {
-    let both = Both::new().await;
-    both.bring(false);
+    let both = StoreWithBackup::new().await;
+    both.update_backup(false);
     enrol(&both.store, &client(ClientId::Patient(patient("P007")), 5), &patient("P007")).await;
     // Imitate the migration, which derives each database's patient rows from its own pairings, at version 0.
-    both.folder.by_hand().execute_batch("UPDATE patients SET version = 0").unwrap();
+    both.folder.raw_connection().execute_batch("UPDATE patients SET version = 0").unwrap();
     opened(&both.other.database(), 9).execute_batch("UPDATE patients SET version = 0").unwrap();
-    both.bring(false);
+    both.update_backup(false);
     let sql = "SELECT count(*) FROM patients WHERE patient = 'P007'";
     assert_eq!(opened(&both.other.database(), 9).query_row(sql, [], |row| row.get::<_, i64>(0)).unwrap(), 1);
 }

@@ -33,7 +33,7 @@ async fn stored() -> Folder {
     // Add filler devices so that the three real ones are on separate database pages.
     let others = "WITH RECURSIVE n (n) AS (VALUES (0) UNION ALL SELECT n + 1 FROM n WHERE n < 99)
                   INSERT INTO senders SELECT substr(device, 1, 24) || printf('%012d', n), zeroblob(200), 0 FROM senders, n";
-    folder.by_hand().execute(others, []).unwrap();
+    folder.raw_connection().execute(others, []).unwrap();
     folder
 }
 
@@ -43,7 +43,7 @@ fn leave_log(folder: &Folder) {
 }
 
 /// Waits for the integrity check and returns its result.
-async fn found(store: &Store) -> Integrity {
+async fn integrity_result(store: &Store) -> Integrity {
     let mut integrity = store.integrity();
     let found = integrity.wait_for(|now| !matches!(now, Integrity::Checking(_))).await.unwrap();
     found.clone()
@@ -54,7 +54,10 @@ fn damage(folder: &Folder) -> impl FnOnce() + use<> {
     let file = OpenOptions::new().read(true).write(true).open(folder.database()).unwrap();
     let is_found = |number| {
         let last = "SELECT samples FROM senders WHERE device = ?1";
-        folder.by_hand().query_row(last, [device(number).to_string()], |row| row.get::<_, u32>(0)).is_ok()
+        folder
+            .raw_connection()
+            .query_row(last, [device(number).to_string()], |row| row.get::<_, u32>(0))
+            .is_ok()
     };
     for place in (1..file.metadata().unwrap().len() / PAGE).map(|page| page * PAGE + 1_000) {
         let mut sound = [0; 64];
@@ -74,7 +77,7 @@ async fn unclean_shutdown_triggers_one_background_integrity_check() {
     leave_log(&folder);
     let store = folder.open();
     append(&store, 1, 2_000).await.unwrap();
-    assert_eq!(found(&store).await, Integrity::Good);
+    assert_eq!(integrity_result(&store).await, Integrity::Good);
     store.close().await;
     let names: Vec<String> = folder.files().into_iter().map(|(name, _)| name).collect();
     assert_eq!(names, ["gateway.db"], "no file may remain that would trigger another check");
@@ -99,7 +102,7 @@ async fn torn_database_copy_is_reported_as_damaged_at_every_start() {
     leave_log(&folder);
     for _ in 0..2 {
         let store = folder.open();
-        assert_eq!(found(&store).await, Integrity::Damaged("recent".into()));
+        assert_eq!(integrity_result(&store).await, Integrity::Damaged("recent".into()));
         store.close().await;
     }
 }
@@ -123,7 +126,7 @@ async fn health_stays_failing_until_the_damaged_write_succeeds() {
     store.close().await;
     drop(damage(&folder));
     assert_eq!(
-        found(&folder.open()).await,
+        integrity_result(&folder.open()).await,
         Integrity::Damaged("senders".into()),
         "corruption must trigger an integrity check at the next start"
     );
@@ -133,7 +136,7 @@ async fn health_stays_failing_until_the_damaged_write_succeeds() {
 async fn damaged_old_database_migrates_and_accepts_writes() {
     let folder = Folder::new();
     with_wearable(&folder).await.close().await;
-    migration::in_first_form(
+    migration::downgrade_to_first_schema(
         &folder,
         &(0..500).map(|n| batch([0; 32], n * 64..n * 64 + 64)).collect::<Vec<_>>(),
     );

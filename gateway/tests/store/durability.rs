@@ -32,7 +32,7 @@ impl Disk {
     }
 
     /// Enables a disk fault: `full`, `failing` or `quota`.
-    fn becomes(&self, name: &str) {
+    fn inject_fault(&self, name: &str) {
         fs::File::create(self.switch(name)).unwrap();
     }
 
@@ -42,7 +42,7 @@ impl Disk {
 }
 
 /// Re-executes the named test with `disk.c` preloaded. Returns the disk in the child process and `None` in the parent.
-fn watched(test: &str) -> Option<Disk> {
+fn with_disk_shim(test: &str) -> Option<Disk> {
     if let Some(log) = env::var_os("DISK_LOG") {
         return Some(Disk { log: log.into() });
     }
@@ -78,7 +78,7 @@ async fn stored_numbers(store: &Store) -> Vec<u64> {
 
 #[tokio::test]
 async fn writes_are_acknowledged_after_a_shared_sync() {
-    let Some(disk) = watched("writes_are_acknowledged_after_a_shared_sync") else { return };
+    let Some(disk) = with_disk_shim("writes_are_acknowledged_after_a_shared_sync") else { return };
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     for n in 1..=20 {
@@ -101,13 +101,18 @@ async fn writes_are_acknowledged_after_a_shared_sync() {
 
 /// Asserts that during `fault` writes fail with an error matching `is_it`, the store reports `health` and reads still
 /// work. Afterwards writes must recover, and exactly the acknowledged samples must be stored.
-async fn outlives(disk: &Disk, fault: &str, is_it: fn(&StoreError) -> bool, health: StoreHealth) {
+async fn assert_survives_fault(
+    disk: &Disk,
+    fault: &str,
+    is_it: fn(&StoreError) -> bool,
+    health: StoreHealth,
+) {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
     let seen = store.health();
     append(&store, 1).await.unwrap();
     assert_eq!(*seen.borrow(), StoreHealth::Ok);
-    disk.becomes(fault);
+    disk.inject_fault(fault);
     let together: Vec<_> = (2..=10)
         .map(|n| (n, store.clone()))
         .map(|(n, store)| tokio::spawn(async move { append(&store, n).await }))
@@ -131,26 +136,31 @@ async fn outlives(disk: &Disk, fault: &str, is_it: fn(&StoreError) -> bool, heal
 
 #[tokio::test]
 async fn full_disk_fails_writes_and_recovers_without_loss() {
-    let Some(disk) = watched("full_disk_fails_writes_and_recovers_without_loss") else { return };
-    outlives(&disk, "full", |error| *error == StoreError::Full, StoreHealth::Full).await;
+    let Some(disk) = with_disk_shim("full_disk_fails_writes_and_recovers_without_loss") else { return };
+    assert_survives_fault(&disk, "full", |error| *error == StoreError::Full, StoreHealth::Full).await;
 }
 
 #[tokio::test]
 async fn exceeded_quota_is_reported_as_a_full_disk() {
-    let Some(disk) = watched("exceeded_quota_is_reported_as_a_full_disk") else { return };
-    outlives(&disk, "quota", |error| *error == StoreError::Full, StoreHealth::Full).await;
+    let Some(disk) = with_disk_shim("exceeded_quota_is_reported_as_a_full_disk") else { return };
+    assert_survives_fault(&disk, "quota", |error| *error == StoreError::Full, StoreHealth::Full).await;
 }
 
 #[tokio::test]
 async fn failed_sync_is_never_acknowledged() {
-    let Some(disk) = watched("failed_sync_is_never_acknowledged") else { return };
-    outlives(&disk, "failing", |error| matches!(error, StoreError::Unavailable(_)), StoreHealth::Failing)
-        .await;
+    let Some(disk) = with_disk_shim("failed_sync_is_never_acknowledged") else { return };
+    assert_survives_fault(
+        &disk,
+        "failing",
+        |error| matches!(error, StoreError::Unavailable(_)),
+        StoreHealth::Failing,
+    )
+    .await;
 }
 
 #[tokio::test]
 async fn sample_file_and_directories_are_synced_before_commit() {
-    let Some(disk) = watched("sample_file_and_directories_are_synced_before_commit") else {
+    let Some(disk) = with_disk_shim("sample_file_and_directories_are_synced_before_commit") else {
         return;
     };
     let folder = Folder::new();

@@ -8,14 +8,14 @@ use gateway::{
 use crate::support::*;
 
 /// Returns a minimal journal event, identified by `source`.
-pub(crate) fn told(source: &str) -> Happening {
+pub(crate) fn marker_event(source: &str) -> Happening {
     Happening::Refused { source: source.into(), client: None, reason: String::new() }
 }
 
 async fn three_rows(folder: &Folder) -> Store {
     let store = folder.open();
     for source in ["a", "b", "c"] {
-        store.write(move |ledger| ledger.note(&told(source), NOW)).await.unwrap();
+        store.write(move |ledger| ledger.note(&marker_event(source), NOW)).await.unwrap();
     }
     store
 }
@@ -31,8 +31,8 @@ async fn rows_are_numbered_and_read_in_both_directions() {
     let rows = |entries: Vec<gateway::store::journal::Entry>| {
         entries.into_iter().map(|entry| (entry.n, entry.time, entry.happening)).collect::<Vec<_>>()
     };
-    assert_eq!(rows(newest), [(3, NOW, told("c")), (2, NOW, told("b"))]);
-    assert_eq!(rows(after), [(2, NOW, told("b")), (3, NOW, told("c"))]);
+    assert_eq!(rows(newest), [(3, NOW, marker_event("c")), (2, NOW, marker_event("b"))]);
+    assert_eq!(rows(after), [(2, NOW, marker_event("b")), (3, NOW, marker_event("c"))]);
     assert_eq!(chain.n, 3);
 }
 
@@ -40,7 +40,7 @@ async fn rows_are_numbered_and_read_in_both_directions() {
 async fn triggers_reject_changes_to_journal_rows() {
     let folder = Folder::new();
     let _store = three_rows(&folder).await;
-    let db = folder.by_hand();
+    let db = folder.raw_connection();
     for tampering in [
         "UPDATE journal SET happening = '{}' WHERE n = 2",
         "DELETE FROM journal WHERE n = 3",
@@ -66,7 +66,7 @@ async fn verification_detects_tampering_after_triggers_are_dropped() {
         let folder = Folder::new();
         let store = three_rows(&folder).await;
         folder
-            .by_hand()
+            .raw_connection()
             .execute_batch(&format!("DROP TRIGGER journal_keeps; DROP TRIGGER journal_stays; {tampering}"))
             .unwrap();
         let verdict = store.read(|view| view.verify_journal()).await;
@@ -113,6 +113,6 @@ async fn deprecated_audit_api_forwards_to_the_journal() {
     assert_eq!(rows(store.read(|view| view.refusals(2)).await.unwrap()), ["3 refused c", "2 refused b"]);
     assert_eq!(store.read(|view| view.verify_audit()).await, Ok(()));
     let tampering = "DROP TRIGGER journal_keeps; DROP TRIGGER journal_stays; DELETE FROM journal WHERE n = 2";
-    folder.by_hand().execute_batch(tampering).unwrap();
+    folder.raw_connection().execute_batch(tampering).unwrap();
     assert_eq!(store.read(|view| view.verify_audit()).await, Err(StoreError::AuditBroken(2)));
 }

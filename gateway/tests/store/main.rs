@@ -10,13 +10,13 @@ mod damage;
 #[cfg(target_os = "linux")]
 mod durability;
 mod group_commit;
+mod incarnations;
 mod journal;
-mod lives;
+mod maintenance;
 mod migration;
 mod pairing;
 mod plans;
 mod record;
 mod support;
-mod upkeep;
 mod vitals;
 mod wearables;

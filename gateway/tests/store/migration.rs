@@ -92,7 +92,7 @@ pub(crate) const WITHOUT_JOURNAL: &str = "
     BEGIN SELECT RAISE(ABORT, 'audit rows follow one another'); END;";
 
 /// Undoes the oldest migrations, down to schema version 1.
-const BACK: &str = "
+const TO_FIRST_SCHEMA: &str = "
     PRAGMA foreign_keys = OFF;
     DROP INDEX audit_of_updates;
     DROP INDEX alerts_by_expiry;
@@ -125,8 +125,8 @@ const BACK: &str = "
 #[expect(clippy::cast_possible_wrap, reason = "test values are small")]
 /// Downgrades a closed database to the first release's schema, and stores `batches` in that format for device 1 of
 /// `P001`. Add the undo SQL of a new migration at the top of the list.
-pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
-    let db = folder.by_hand();
+pub(crate) fn downgrade_to_first_schema(folder: &Folder, batches: &[VitalsBatch]) {
+    let db = folder.raw_connection();
     db.execute_batch(
         &[
             "ALTER TABLE patients DROP COLUMN monitoring; ALTER TABLE identity DROP COLUMN alarm_reminders;",
@@ -149,7 +149,7 @@ pub(crate) fn in_first_form(folder: &Folder, batches: &[VitalsBatch]) {
             WITHOUT_BACKUP,
             WITHOUT_BLOCKS,
             WITHOUT_JOURNAL,
-            BACK,
+            TO_FIRST_SCHEMA,
         ]
         .concat(),
     )
@@ -200,7 +200,7 @@ async fn migration_from_the_first_schema_preserves_all_data() {
     assert_eq!((before.0.len(), before.1.len(), before.2.len()), (3, 1, 3));
     store.close().await;
 
-    in_first_form(&folder, &[batch([0; 32], 1..=3)]);
+    downgrade_to_first_schema(&folder, &[batch([0; 32], 1..=3)]);
     let store = folder.open();
     assert_eq!(all(&store).await, before);
     // In the first schema, revoking a patient's client meant discharging the patient.
@@ -216,9 +216,10 @@ async fn migration_from_the_first_schema_preserves_all_data() {
     let more = store.write(move |ledger| ledger.append_vitals(device(1), &next, None, NOW)).await.unwrap();
     assert_eq!((more.acknowledged, more.duplicates, more.chain_ok), (Seq(4), 1, true));
     store.close().await;
-    let version: u32 = folder.by_hand().query_row("PRAGMA user_version", [], |row| row.get(0)).unwrap();
+    let version: u32 =
+        folder.raw_connection().query_row("PRAGMA user_version", [], |row| row.get(0)).unwrap();
     assert_eq!(version, 31);
-    let db = folder.by_hand();
+    let db = folder.raw_connection();
     let indexes = "SELECT count(*) FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'batches'";
     for (question, answer) in [("PRAGMA integrity_check", "ok"), (indexes, "0")] {
         let found = db.query_row(question, [], |row| row.get::<_, rusqlite::types::Value>(0)).unwrap();
@@ -236,7 +237,7 @@ async fn migration_from_the_first_schema_preserves_all_data() {
 async fn binding_lookups_use_an_index_for_every_state() {
     let folder = Folder::new();
     folder.open().close().await;
-    let db = folder.by_hand();
+    let db = folder.raw_connection();
     for state in ["= ?3", "= 'active'", "!= 'pending' ORDER BY binding"] {
         let sql = format!(
             "EXPLAIN QUERY PLAN SELECT * FROM bindings WHERE doctor = ?1 AND kind = 'wearable' AND client = ?2 AND state {state}"

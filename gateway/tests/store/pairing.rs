@@ -3,7 +3,7 @@
 use std::{slice, sync::Arc};
 
 use crypto::Secret;
-use gateway::store::{Store, StoreError, clients::Standing, offers::Offer, tokens::TokenRecord};
+use gateway::store::{Store, StoreError, clients::BindingState, offers::Offer, tokens::TokenRecord};
 use protocol::{
     ability::Abilities,
     credential::{ClientKind, PinnedClient, Suite},
@@ -98,7 +98,7 @@ async fn an_offer_is_open_until_it_expires_or_is_cancelled() {
     assert_eq!(store.write(move |ledger| ledger.cancel_offer(selector, after(12))).await, Ok(None));
     assert_eq!(spend(&store, "ABC-XYZ-XYZ", after(12)).await, None);
     let passwords = "SELECT count(password) FROM offers";
-    let kept: i64 = folder.by_hand().query_row(passwords, [], |row| row.get(0)).unwrap();
+    let kept: i64 = folder.raw_connection().query_row(passwords, [], |row| row.get(0)).unwrap();
     assert_eq!(kept, 0, "a closed offer's password must be deleted");
 }
 
@@ -128,7 +128,7 @@ async fn first_login_activates_the_client_and_consumes_the_offer() {
     let active = store.read(|view| view.client(&p001())).await.unwrap().unwrap();
     assert_eq!(
         (active.pinned().unwrap(), active.standing, active.paired_at),
-        (second, Standing::Active, after(1))
+        (second, BindingState::Active, after(1))
     );
     assert_eq!(spend(&store, "ABC-DEF-GH2", after(1)).await, None);
 }
@@ -213,7 +213,7 @@ async fn revoked_client_loses_its_tokens_and_can_pair_again() {
     assert_eq!(store.read(|view| view.client(&p001())).await.unwrap(), None);
     assert_eq!(store.read(|view| view.token(&[1; 32], NOW)).await.unwrap(), None);
     let listed = store.read(|view| view.clients()).await.unwrap();
-    assert_eq!(listed[0].standing, Standing::Revoked(after(1)));
+    assert_eq!(listed[0].standing, BindingState::Revoked(after(1)));
     for again in [
         store.write(|ledger| ledger.revoke(&p001(), NOW)).await,
         store.write(|l| l.seen(&p001(), None, NOW)).await,
@@ -224,7 +224,7 @@ async fn revoked_client_loses_its_tokens_and_can_pair_again() {
     let listed = store.read(|view| view.clients()).await.unwrap();
     assert_eq!(
         listed.iter().map(|c| (c.pinned().unwrap(), c.standing)).collect::<Vec<_>>(),
-        [(new, Standing::Active)]
+        [(new, BindingState::Active)]
     );
 }
 

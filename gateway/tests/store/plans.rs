@@ -44,10 +44,10 @@ const GROWING: [&str; 28] = [
 ];
 
 /// Owner and type columns. A filter on these alone can match an unbounded number of rows.
-const OPEN: [&str; 6] = ["doctor", "device", "patient", "kind", "event", "subject"];
+const UNSELECTIVE_COLUMNS: [&str; 6] = ["doctor", "device", "patient", "kind", "event", "subject"];
 
 /// Indexes with bounded results: they cover only current state, or a few rows per patient.
-const PRESENT: [&str; 13] = [
+const BOUNDED_INDEXES: [&str; 13] = [
     "undelivered_messages",
     "unread_messages",
     "open_questions",
@@ -99,7 +99,7 @@ fn statements(source: &str) -> Vec<String> {
 }
 
 /// Returns the first step of a query plan that scans an unbounded number of rows.
-fn walk(db: &Connection, sql: &str) -> Option<String> {
+fn unbounded_step(db: &Connection, sql: &str) -> Option<String> {
     let mut plan = db.prepare(&format!("EXPLAIN QUERY PLAN {sql}")).unwrap();
     let steps =
         plan.raw_query().mapped(|row| row.get::<_, String>(3)).collect::<Result<Vec<_>, _>>().unwrap();
@@ -115,9 +115,9 @@ fn walk(db: &Connection, sql: &str) -> Option<String> {
             return false;
         };
         let equal = terms.split([' ', ')']).filter_map(|term| term.strip_suffix("=?"));
-        let is_open =
-            how == "SCAN" || (how == "SEARCH" && equal.clone().all(|column| OPEN.contains(&column)));
-        grows && is_open && !ends && !PRESENT.iter().any(|index| step.contains(index))
+        let is_open = how == "SCAN"
+            || (how == "SEARCH" && equal.clone().all(|column| UNSELECTIVE_COLUMNS.contains(&column)));
+        grows && is_open && !ends && !BOUNDED_INDEXES.iter().any(|index| step.contains(index))
     })
 }
 
@@ -125,7 +125,7 @@ fn walk(db: &Connection, sql: &str) -> Option<String> {
 async fn queries_do_not_scan_growing_tables() {
     let folder = Folder::new();
     folder.open().close().await;
-    let db = folder.by_hand();
+    let db = folder.raw_connection();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("store/src");
     let mut planned = Vec::new();
     for path in sources(&root) {
@@ -133,7 +133,7 @@ async fn queries_do_not_scan_growing_tables() {
             continue;
         }
         for sql in statements(&fs::read_to_string(&path).unwrap()) {
-            let walk = walk(&db, &sql);
+            let walk = unbounded_step(&db, &sql);
             assert_eq!(walk.is_some(), UNBOUNDED.contains(&&*sql), "{}: {sql}: {walk:?}", path.display());
             planned.push(sql);
         }
@@ -148,10 +148,10 @@ async fn queries_do_not_scan_growing_tables() {
 async fn plan_check_detects_unbounded_scans() {
     let folder = Folder::new();
     folder.open().close().await;
-    let db = folder.by_hand();
+    let db = folder.raw_connection();
     db.execute_batch("CREATE INDEX batches_of_device ON batches (doctor, device, hash)").unwrap();
     let of_device = "SELECT 1 FROM batches WHERE doctor = ?1 AND device = ?2 AND ?3 IN (hash, previous)";
-    assert!(walk(&db, of_device).is_some());
-    assert!(walk(&db, "SELECT * FROM samples WHERE boot = ?1").is_some());
-    assert_eq!(walk(&db, "SELECT * FROM batches WHERE batch = ?1"), None);
+    assert!(unbounded_step(&db, of_device).is_some());
+    assert!(unbounded_step(&db, "SELECT * FROM samples WHERE boot = ?1").is_some());
+    assert_eq!(unbounded_step(&db, "SELECT * FROM batches WHERE batch = ?1"), None);
 }

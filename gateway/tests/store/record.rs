@@ -15,7 +15,7 @@ use rusqlite::Connection;
 
 use crate::{
     alerts::receipt,
-    copy::{Both, opened},
+    copy::{StoreWithBackup, opened},
     support::*,
 };
 
@@ -47,7 +47,7 @@ async fn erase(store: &Store, id: &str) {
 }
 
 /// Returns the sequence numbers of P001's samples, read in pages of 20. Runs `meanwhile` after the first page.
-async fn walked(store: &Store, span: Span, meanwhile: impl Future<Output = ()>) -> Vec<u64> {
+async fn exported_numbers(store: &Store, span: Span, meanwhile: impl Future<Output = ()>) -> Vec<u64> {
     let mut walk = store.list(|view| view.walk(&patient("P001"), span)).await.unwrap();
     let (mut found, mut meanwhile) = (Vec::new(), Some(meanwhile));
     while !walk.is_over() {
@@ -74,21 +74,24 @@ async fn export_reads_each_sample_once_despite_concurrent_writes() {
         send(&store, 2, hour * 60 + 1..=hour * 60 + 60).await;
     }
     for (since, until) in [(1, 301), (70, 130), (239, 250), (290, 301), (400, 400)] {
-        let found = walked(&store, after(since)..after(until), async {}).await;
+        let found = exported_numbers(&store, after(since)..after(until), async {}).await;
         assert_eq!(found, (since..until).collect::<Vec<_>>());
     }
     let meanwhile = async {
         send(&store, 1, 301..=320).await;
         pack(&store).await;
     };
-    assert_eq!(walked(&store, after(241)..after(999), meanwhile).await, (241..=300).collect::<Vec<_>>());
-    assert_eq!(walked(&store, EVER, async {}).await, (1..=320).collect::<Vec<_>>());
+    assert_eq!(
+        exported_numbers(&store, after(241)..after(999), meanwhile).await,
+        (241..=300).collect::<Vec<_>>()
+    );
+    assert_eq!(exported_numbers(&store, EVER, async {}).await, (1..=320).collect::<Vec<_>>());
 }
 
 #[tokio::test]
 async fn erasure_removes_only_that_patients_samples() {
-    let both = Both::new().await;
-    let Both { folder, store, .. } = &both;
+    let both = StoreWithBackup::new().await;
+    let StoreWithBackup { folder, store, .. } = &both;
     enrol(store, &client(ClientId::Wearable(device(2)), 2), &patient("P002")).await;
     for first in [1, 31] {
         pack(store).await;
@@ -119,7 +122,7 @@ async fn erasure_removes_only_that_patients_samples() {
     pack(store).await;
     assert_eq!(stream().await, others);
     let keys = "SELECT group_concat(patient) FROM sample_keys";
-    assert_eq!(folder.by_hand().query_row(keys, [], |row| row.get(0)), Ok("P002".to_owned()));
+    assert_eq!(folder.raw_connection().query_row(keys, [], |row| row.get(0)), Ok("P002".to_owned()));
     let in_nine_years = after(9 * 366 * 24 * 60);
     while store.prune(in_nine_years).await.unwrap().is_some() {}
     assert_eq!((stream().await, store.read(|view| view.samples()).await), (Vec::new(), Ok(0)));
@@ -154,7 +157,7 @@ async fn erased_patient_cannot_return_through_a_wearable_or_id_reuse() {
 
 #[tokio::test]
 async fn backup_stays_equal_when_erased_row_ids_are_reused() {
-    let both = Both::new().await;
+    let both = StoreWithBackup::new().await;
     let (to_all, last) = (alert(1, None, "to all"), patient("P003"));
     let (id, person) = (to_all.id(), Person::new(last.clone(), NOW));
     both.change(move |ledger| {
@@ -188,7 +191,7 @@ fn pages(db: &Connection) -> String {
 #[tokio::test]
 async fn erasure_wipes_stale_copies_of_rows_that_moved_between_pages() {
     const PEOPLE: usize = 240;
-    let both = Both::new().await;
+    let both = StoreWithBackup::new().await;
     // Insert rows out of order and grow them, so that SQLite splits pages and moves rows.
     for round in 1..=3 {
         both.change(move |ledger| {
@@ -206,12 +209,12 @@ async fn erasure_wipes_stale_copies_of_rows_that_moved_between_pages() {
     let mut goes = (0..PEOPLE).filter(|n| n % 4 != 0).map(|n| patient(&format!("Q{n:03}")));
     both.change(move |ledger| goes.try_for_each(|patient| ledger.erase(&patient, NOW))).await;
     assert!(
-        pages(&both.folder.by_hand()).contains("Goes"),
+        pages(&both.folder.raw_connection()).contains("Goes"),
         "expected stale copies before the wipe: either deletion now removes them, or no rows moved"
     );
     assert_eq!(both.store.wipe().await, Ok(true));
     both.assert_equal_after("erasures");
-    for db in [both.folder.by_hand(), opened(&both.other.database(), 9)] {
+    for db in [both.folder.raw_connection(), opened(&both.other.database(), 9)] {
         let pages = pages(&db);
         assert!(pages.contains("Stays") && !pages.contains("Goes"));
     }

@@ -44,7 +44,7 @@ impl Folder {
     }
 
     /// Opens the database directly with its key, bypassing the store.
-    pub(crate) fn by_hand(&self) -> rusqlite::Connection {
+    pub(crate) fn raw_connection(&self) -> rusqlite::Connection {
         let db = rusqlite::Connection::open(self.database()).unwrap();
         db.execute_batch(&format!("PRAGMA key = \"x'{}'\"", hex::encode(key_of(7).expose()))).unwrap();
         db

@@ -71,7 +71,7 @@ async fn gaps_are_reported_and_late_samples_are_stored() {
     assert_eq!((late.acknowledged, late.stored.len(), late.gaps), (Seq(12), 1, vec![]));
     assert_eq!(stored_numbers(&store).await, [10, 13, 14, 20, 12]);
     let recorded: i64 =
-        folder.by_hand().query_row("SELECT count(*) FROM gaps", [], |row| row.get(0)).unwrap();
+        folder.raw_connection().query_row("SELECT count(*) FROM gaps", [], |row| row.get(0)).unwrap();
     assert_eq!(recorded, 2);
 }
 
@@ -147,7 +147,7 @@ async fn too_many_sequence_restarts_are_refused() {
     append(&store, &run(1, [1])).await;
     append(&store, &run(2, [1])).await;
     // Set the device's count of sequence restarts to 32,767.
-    let db = folder.by_hand();
+    let db = folder.raw_connection();
     let mut state: Vec<u8> = db.query_row("SELECT state FROM senders", [], |row| row.get(0)).unwrap();
     state.splice(1..2, [0xff, 0xff, 1]);
     assert_eq!(db.execute("UPDATE senders SET state = ?1", [state]).unwrap(), 1);

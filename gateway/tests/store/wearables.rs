@@ -90,6 +90,6 @@ async fn wifi_passphrase_is_redacted_and_deleted_with_its_offer() {
     store.write(move |ledger| ledger.close_expired_offers(expires)).await.unwrap();
     store.close().await;
     let secrets = "SELECT count(*) FROM offers WHERE coalesce(ssid, passphrase, password) IS NOT NULL";
-    let of = |sql| folder.by_hand().query_row(sql, [], |row| row.get::<_, u32>(0)).unwrap();
+    let of = |sql| folder.raw_connection().query_row(sql, [], |row| row.get::<_, u32>(0)).unwrap();
     assert_eq!((of(secrets), of("SELECT count(*) FROM offers WHERE outcome = 'expired'")), (0, 1));
 }

@@ -7,7 +7,7 @@
     reason = "test helpers may panic"
 )]
 
-mod careless;
+mod conformance;
 mod support;
 
 use gateway::ward::event::WardEvent;
@@ -37,11 +37,11 @@ async fn intervals_are_sent_immediately_and_after_each_login() {
     let device = clinic.log_in_again(device).await;
     assert_eq!(device.standing, Some(Instruction::Settings(wanted)), "the settings must persist");
     let slow = ["settings", "--wearable", "W001", "--sample", "5m", "--upload", "30s"];
-    assert_eq!(clinic.verb(&slow, "").await.0, 64, "uploads cannot be more frequent than samples");
+    assert_eq!(clinic.run_command(&slow, "").await.0, 64, "uploads cannot be more frequent than samples");
     let odd = ["settings", "--wearable", "W001", "--sample", "2s", "--upload", "30s"];
-    assert!(clinic.verb(&odd, "").await.2.contains("1s (live) or 30s to 5m"));
+    assert!(clinic.run_command(&odd, "").await.2.contains("1s (live) or 30s to 5m"));
     let nobody = ["settings", "--wearable", "W009", "--sample", "1s", "--upload", "1s"];
-    assert!(clinic.verb(&nobody, "").await.2.contains("no wearable called W009"));
+    assert!(clinic.run_command(&nobody, "").await.2.contains("no wearable called W009"));
 }
 
 #[tokio::test]
@@ -57,7 +57,7 @@ async fn wearables_command_shows_the_reported_status() {
         lost: 7,
         ..status(5)
     };
-    device.say(&FromClient::Status(&told));
+    device.send(&FromClient::Status(&told));
     device.settle().await;
     let shown = &clinic.json(&["wearables"]).await[0];
     for (field, value) in [
@@ -74,7 +74,7 @@ async fn wearables_command_shows_the_reported_status() {
     ] {
         assert_eq!(shown["status"][field], value, "{field}");
     }
-    let (_, text, _) = clinic.verb(&["wearables", "--wide"], "").await;
+    let (_, text, _) = clinic.run_command(&["wearables", "--wide"], "").await;
     for part in ["1 s/60 s*", "42 % up", "-61/3", "59/7", "  5  "] {
         assert!(text.contains(part), "{part:?} is not in {text}");
     }
@@ -86,7 +86,7 @@ async fn waveform_is_streamed_and_marked_as_simulated() {
     let mut device = clinic.pair("W001", &[]).await;
     let ask = ["waveform", "--wearable", "W001", "--signal", "ecg", "--seconds", "2", "--csv"];
     let (asked, said) =
-        tokio::join!(device.instruction_then_waves(&[(0, 100), (100, 100)]), clinic.verb(&ask, ""));
+        tokio::join!(device.instruction_then_waves(&[(0, 100), (100, 100)]), clinic.run_command(&ask, ""));
     assert_eq!(asked, Instruction::Waveform(WaveformRequest { signal: Signal::ECG, seconds: 2 }));
     let (code, text, _) = said;
     assert_eq!(code, 0);
@@ -104,7 +104,7 @@ async fn interrupting_a_waveform_stops_it_on_the_device() {
     let pid = watching.id().unwrap().to_string();
     assert!(Command::new("kill").args(["-INT", &pid]).status().await.unwrap().success());
     assert_eq!(device.instruction().await, request(0));
-    let (code, _, said) = ended(watching).await;
+    let (code, _, said) = command_output(watching).await;
     assert_eq!(
         (code, said.contains("stopped; missing: everything: no samples arrived")),
         (3, true),
@@ -118,16 +118,16 @@ async fn waveform_with_a_gap_reports_the_missing_samples() {
     let mut device = clinic.pair("W001", &[]).await;
     let ask = ["waveform", "--wearable", "W001", "--signal", "ppg-red", "--seconds", "2", "--json"];
     let (_, said) =
-        tokio::join!(device.instruction_then_waves(&[(0, 100), (150, 50)]), clinic.verb(&ask, ""));
+        tokio::join!(device.instruction_then_waves(&[(0, 100), (150, 50)]), clinic.run_command(&ask, ""));
     let (code, text, _) = said;
     assert_eq!(code, 3);
     let last: serde_json::Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
     assert_eq!(last, json!({ "complete": false, "missing": ["samples 100 to 149"] }));
-    let (_, said) = tokio::join!(device.instruction_then_waves(&[(0, 0)]), clinic.verb(&ask, ""));
+    let (_, said) = tokio::join!(device.instruction_then_waves(&[(0, 0)]), clinic.run_command(&ask, ""));
     assert!((said.0, said.2.contains("the device has no ppg-red now")) == (1, true), "{said:?}");
     drop(device);
     clinic.wait_until_gone().await;
-    assert!(clinic.verb(&ask, "").await.2.contains("W001 is not connected"));
+    assert!(clinic.run_command(&ask, "").await.2.contains("W001 is not connected"));
 }
 
 #[tokio::test]
@@ -140,7 +140,7 @@ async fn unrequested_waveform_is_dropped_and_reported_once() {
     }
     device.settle().await;
     let ask = ["waveform", "--wearable", "W001", "--signal", "ppg-red", "--seconds", "2"];
-    let (_, said) = tokio::join!(device.instruction_then_waves(&[(0, 200)]), clinic.verb(&ask, ""));
+    let (_, said) = tokio::join!(device.instruction_then_waves(&[(0, 200)]), clinic.run_command(&ask, ""));
     assert_eq!(said.0, 0, "the requested waveform must be shown: {}", said.2);
     // Request one second but send ten; the gateway must forward no more than five.
     let asked = tokio::join!(device.instruction(), clinic.ask_waveform("ppg-infrared", 1)).0;
@@ -166,7 +166,7 @@ async fn unrequested_waveform_is_dropped_and_reported_once() {
 async fn firmware_is_offered_and_served_to_compatible_devices() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
-    device.say(&FromClient::Status(&status(1)));
+    device.send(&FromClient::Status(&status(1)));
     device.settle().await;
     let body: Vec<u8> = (0..2_500_u32).map(|n| u8::try_from(n % 251).unwrap()).collect();
     let file = clinic.image(&body, BOARD, 2);
@@ -178,7 +178,7 @@ async fn firmware_is_offered_and_served_to_compatible_devices() {
     let mut fetched = Vec::new();
     while fetched.len() < body.len() {
         let offset = u32::try_from(fetched.len()).unwrap();
-        device.say(&FromClient::FirmwareRequest(FirmwareRequest {
+        device.send(&FromClient::FirmwareRequest(FirmwareRequest {
             image: offer.image,
             offset,
             length: 1_024,
@@ -197,37 +197,39 @@ async fn firmware_is_offered_and_served_to_compatible_devices() {
         length: 2_500,
         refusal: Some(Unfit::OTHER_MAKER),
     };
-    device.say(&FromClient::FirmwareStatus(refused));
+    device.send(&FromClient::FirmwareStatus(refused));
     device.settle().await;
     let update = &clinic.json(&["wearables"]).await[0]["status"]["update"];
     assert_eq!((&update["state"], &update["version"]), (&json!("refused"), &json!(2)));
     assert_eq!(update["refusal"], json!(Unfit::OTHER_MAKER.to_string()));
-    assert!(clinic.verb(&["wearables", "--wide"], "").await.1.contains("v2 refused"));
+    assert!(clinic.run_command(&["wearables", "--wide"], "").await.1.contains("v2 refused"));
 
     // An image is offered once per session, and never to a device that already runs it or has other hardware.
-    device.say(&FromClient::Status(&status(1)));
+    device.send(&FromClient::Status(&status(1)));
     device.settle().await;
     let mut device = clinic.log_in_again(device).await;
-    device.say(&FromClient::Status(&status(2)));
+    device.send(&FromClient::Status(&status(2)));
     device.settle().await;
     let mut other = status(1);
     other.firmware.hardware = "other".parse().unwrap();
-    device.say(&FromClient::Status(&other));
+    device.send(&FromClient::Status(&other));
     device.settle().await;
 
     let image = offer.image.to_string();
     assert_eq!(clinic.json(&["firmware", "list"]).await.as_array().unwrap().len(), 1);
-    assert!(clinic.verb(&["firmware", "withdraw", "2"], "").await.2.contains(&format!("is image {image}")));
-    assert_eq!(clinic.verb(&["firmware", "withdraw", &image], "").await.0, 0);
-    device.say(&FromClient::FirmwareRequest(FirmwareRequest { image: offer.image, offset: 0, length: 1 }));
+    assert!(
+        clinic.run_command(&["firmware", "withdraw", "2"], "").await.2.contains(&format!("is image {image}"))
+    );
+    assert_eq!(clinic.run_command(&["firmware", "withdraw", &image], "").await.0, 0);
+    device.send(&FromClient::FirmwareRequest(FirmwareRequest { image: offer.image, offset: 0, length: 1 }));
     let Instruction::Chunk(chunk) = device.instruction().await else { panic!("expected a firmware chunk") };
     assert_eq!(chunk.bytes, [0; 0], "a withdrawn image must not be served");
-    assert!(clinic.verb(&["firmware", "withdraw", &image], "").await.2.contains("no image"));
-    device.say(&FromClient::Status(&status(1)));
-    device.say(&FromClient::FirmwareStatus(refused));
+    assert!(clinic.run_command(&["firmware", "withdraw", &image], "").await.2.contains("no image"));
+    device.send(&FromClient::Status(&status(1)));
+    device.send(&FromClient::FirmwareStatus(refused));
     device.settle().await;
     assert_eq!(clinic.json(&["wearables"]).await[0]["update_withdrawn"], true);
-    assert!(!clinic.verb(&["wearables", "--wide"], "").await.1.contains("v2 refused"));
+    assert!(!clinic.run_command(&["wearables", "--wide"], "").await.1.contains("v2 refused"));
     clinic.json(&["firmware", "publish", &file, "--only", "W001"]).await;
     assert_eq!(
         clinic.json(&["wearables"]).await[0].get("update_withdrawn"),
@@ -245,12 +247,12 @@ async fn firmware_is_served_only_to_eligible_devices() {
         u32::try_from(clinic.json(&["firmware", "publish", &file]).await["image"].as_u64().unwrap()).unwrap();
     let mut fetch = async |told: Option<DeviceStatus>, offered: bool| {
         if let Some(told) = told {
-            device.say(&FromClient::Status(&told));
+            device.send(&FromClient::Status(&told));
         }
         if offered {
             assert!(matches!(device.instruction().await, Instruction::Offer(_)));
         }
-        device.say(&FromClient::FirmwareRequest(FirmwareRequest { image, offset: 0, length: 99 }));
+        device.send(&FromClient::FirmwareRequest(FirmwareRequest { image, offset: 0, length: 99 }));
         let Instruction::Chunk(chunk) = device.instruction().await else {
             panic!("expected a firmware chunk")
         };
@@ -270,7 +272,7 @@ async fn invalid_or_wrongly_signed_images_are_not_published() {
     let good = clinic.image(&[1, 2, 3], BOARD, 7);
     let publish = |file: &str| ["firmware", "publish", file].map(str::to_owned);
     let refused = async |arguments: &[&str]| {
-        let (code, _, said) = clinic.verb(arguments, "").await;
+        let (code, _, said) = clinic.run_command(arguments, "").await;
         assert_eq!(code, 1, "{said}");
         said
     };
@@ -303,14 +305,14 @@ async fn republishing_with_a_key_marks_the_image_as_verified() {
 async fn pairing_can_deliver_wifi_credentials() {
     let clinic = Clinic::open().await;
     let pair = ["pair", "--wearable", "--patient", PATIENT, "--network", "Ward 7", "--json"];
-    let (code, text, _) = clinic.verb(&pair, "correct horse\n").await;
+    let (code, text, _) = clinic.run_command(&pair, "correct horse\n").await;
     assert_eq!(code, 0);
     assert!(!text.contains("horse"), "{text}");
     let offer: serde_json::Value = serde_json::from_str(&text).unwrap();
     let granted = clinic.try_pair("W001", offer["code"].as_str().unwrap()).await.unwrap();
     let network = granted.network.as_ref().unwrap();
     assert_eq!((network.ssid(), network.expose()), ("Ward 7", "correct horse"));
-    let (code, _, said) = clinic.verb(&pair, "short\n").await;
+    let (code, _, said) = clinic.run_command(&pair, "short\n").await;
     assert!(code == 64 && said.contains("8 to 128"), "{said}");
 }
 
@@ -319,14 +321,14 @@ async fn open_network_requires_an_explicit_flag() {
     let clinic = Clinic::open().await;
     let pair = ["pair", "--wearable", "--patient", PATIENT, "--network", "Ward 7", "--json"];
     for nothing in ["", "\n", "\r\ncorrect horse\r\n"] {
-        let (code, out, said) = clinic.verb(&pair, nothing).await;
+        let (code, out, said) = clinic.run_command(&pair, nothing).await;
         assert!(code == 64 && out.is_empty() && said.contains("--open-network"), "{nothing:?}: {said}");
     }
     let open = [&pair[..], &["--open-network"]].concat();
     for (line, input, passphrase) in
         [(&open[..], "", ""), (&pair, "\u{feff}correct horse\r\n", "correct horse")]
     {
-        let (code, text, said) = clinic.verb(line, input).await;
+        let (code, text, said) = clinic.run_command(line, input).await;
         assert_eq!(code, 0, "{said}");
         let offer: serde_json::Value = serde_json::from_str(&text).unwrap();
         let granted = clinic.try_pair("W001", offer["code"].as_str().unwrap()).await.unwrap();
@@ -345,8 +347,9 @@ async fn pairing_fails_without_an_open_offer() {
 #[tokio::test]
 async fn bulk_pairing_codes_are_unique_and_valid() {
     let clinic = Clinic::open().await;
-    let (_, text, _) =
-        clinic.verb(&["pair", "--wearable", "--patient", PATIENT, "--count", "40", "--json"], "").await;
+    let (_, text, _) = clinic
+        .run_command(&["pair", "--wearable", "--patient", PATIENT, "--count", "40", "--json"], "")
+        .await;
     let code = |line: &str| serde_json::from_str::<serde_json::Value>(line).unwrap()["code"].to_string();
     let mut codes: Vec<String> = text.lines().map(code).collect();
     let last = codes[39].trim_matches('"').to_owned();

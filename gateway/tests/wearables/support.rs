@@ -25,7 +25,7 @@ use protocol::{
         pairing::{Outcome, PairingEndpoint},
     },
     firmware::Firmware,
-    handshake::{Channel, Terms},
+    handshake::{Channel, ClientOptions},
     id::{BootId, ClientId, DeviceId},
     image::Header,
     message::{FromClient, Instruction},
@@ -48,7 +48,7 @@ pub(crate) const PATIENT: &str = "P001";
 pub(crate) const BOARD: &str = "board";
 
 /// The timeout for every wait in these tests.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) fn maker(seed: u8) -> SigningKey {
     SigningKey::from_secret(&Secret::new([seed; 32]))
@@ -86,11 +86,11 @@ impl Clinic {
     }
 
     /// Runs a gateway command and returns its exit status, standard output and standard error.
-    pub(crate) async fn verb(&self, arguments: &[&str], input: &str) -> (i32, String, String) {
+    pub(crate) async fn run_command(&self, arguments: &[&str], input: &str) -> (i32, String, String) {
         let mut child = self.start(arguments);
         // A command that reads no input may have exited already.
         child.stdin.take().unwrap().write_all(input.as_bytes()).await.ok();
-        ended(child).await
+        command_output(child).await
     }
 
     /// Starts a gateway command without waiting for it.
@@ -103,7 +103,7 @@ impl Clinic {
 
     /// Runs a gateway command that must succeed, and returns its JSON output.
     pub(crate) async fn json(&self, arguments: &[&str]) -> Value {
-        let (code, said, err) = self.verb(&[arguments, &["--json"]].concat(), "").await;
+        let (code, said, err) = self.run_command(&[arguments, &["--json"]].concat(), "").await;
         assert_eq!(code, 0, "{arguments:?}: {err}");
         serde_json::from_str(&said).unwrap()
     }
@@ -179,7 +179,7 @@ impl Clinic {
         identity: Arc<ClientIdentity>,
         pinned: PinnedGateway,
     ) -> Device {
-        let terms = Terms::of(ClientKind::Wearable, Channel::Plain, ClockFlag::None);
+        let terms = ClientOptions::of(ClientKind::Wearable, Channel::Plain, ClockFlag::None);
         let (known, now) = (Arc::clone(&identity), self.clock.now());
         let endpoint = ClientEndpoint::connect(known, pinned.clone(), None, terms, now, &mut system_rng());
         let link = ClientLink::new(stream, endpoint.unwrap(), self.clock);
@@ -202,13 +202,13 @@ impl Clinic {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(PATIENCE, gone).await.unwrap();
+        tokio::time::timeout(TIMEOUT, gone).await.unwrap();
     }
 }
 
 /// Waits for a command and returns its exit status, standard output and standard error.
-pub(crate) async fn ended(verb: Child) -> (i32, String, String) {
-    let ended = tokio::time::timeout(PATIENCE, verb.wait_with_output()).await.unwrap().unwrap();
+pub(crate) async fn command_output(verb: Child) -> (i32, String, String) {
+    let ended = tokio::time::timeout(TIMEOUT, verb.wait_with_output()).await.unwrap().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
     (ended.status.code().unwrap(), text(ended.stdout), text(ended.stderr))
 }
@@ -253,13 +253,13 @@ pub(crate) struct Device {
 
 impl Device {
     async fn next(&mut self) -> Event {
-        tokio::time::timeout(PATIENCE, self.link.next_event())
+        tokio::time::timeout(TIMEOUT, self.link.next_event())
             .await
             .expect("timed out waiting for the gateway")
             .unwrap()
     }
 
-    pub(crate) fn say(&mut self, message: &FromClient<'_>) {
+    pub(crate) fn send(&mut self, message: &FromClient<'_>) {
         self.link.say(message).unwrap();
     }
 
@@ -278,7 +278,7 @@ impl Device {
     /// firmware request acts as the barrier, because messages are handled in order.
     pub(crate) async fn settle(&mut self) {
         let request = protocol::firmware::FirmwareRequest { image: 0, offset: 0, length: 1 };
-        self.say(&FromClient::FirmwareRequest(request));
+        self.send(&FromClient::FirmwareRequest(request));
         let Instruction::Chunk(chunk) = self.instruction().await else {
             panic!("unexpected instruction from the gateway")
         };
@@ -299,7 +299,7 @@ impl Device {
             simulated: true,
             samples: Packed::pack(&samples).0,
         };
-        self.say(&FromClient::Waveform(&wave));
+        self.send(&FromClient::Waveform(&wave));
     }
 
     /// Receives an instruction and, if it requests a waveform, sends `batches`, each given as (first sample number,

@@ -12,7 +12,7 @@ use gateway_model::{
 };
 use gateway_store::{
     StoreError, WriteTx,
-    grants::{Grant, NOBODY},
+    grants::{Grant, RESTRICTED_MARKER},
     staff::{key, token_name},
 };
 use host::entropy::random_bytes;
@@ -25,29 +25,29 @@ use crate::{
     consultation::ConsultError,
     pairing::PeopleError,
     services::AccessService,
-    staff::{StaffError, known},
-    state::directory::{EmergencyAccess, Tie},
+    staff::{StaffError, require_member},
+    state::directory::{AccessBasis, EmergencyAccess},
 };
 
 /// How long emergency access to a patient lasts.
-const EMERGENCY: Duration = Duration::from_secs(3_600);
+const EMERGENCY_ACCESS_DURATION: Duration = Duration::from_secs(3_600);
 /// Minimum length of an emergency access reason, in characters, so that a single keystroke is not accepted.
-const REASON: usize = 8;
+const MIN_REASON_CHARS: usize = 8;
 
 impl AccessService<'_> {
-    pub fn tie(self, by: &Actor, patient: &PatientId) -> Tie {
+    pub fn tie(self, by: &Actor, patient: &PatientId) -> AccessBasis {
         let state = self.ward.state();
         let is_called = || state.monitor.alarms().of(patient).any(Alarm::is_called);
         state.directory.tie(by, patient, is_called, self.ward.now().wall)
     }
 
     /// Whether access to any patient is restricted to a care team.
-    pub fn is_divided(self) -> bool {
+    pub fn has_restricted_patients(self) -> bool {
         self.ward.state().directory.restricted().next().is_some()
     }
 
     /// Returns the patient of an open alarm.
-    pub fn whose_alarm(self, number: u64) -> Option<PatientId> {
+    pub fn patient_of_alarm(self, number: u64) -> Option<PatientId> {
         self.ward.state().monitor.alarm(number)?.patient.clone()
     }
 
@@ -83,7 +83,7 @@ impl AccessService<'_> {
         is_given: bool,
         by: &Actor,
     ) -> Result<AccessView, StaffError> {
-        let is_sharing = is_given && by.role() == Role::Doctor && self.tie(by, patient) == Tie::Ward;
+        let is_sharing = is_given && by.role() == Role::Doctor && self.tie(by, patient) == AccessBasis::Ward;
         let (name, id, by) = (name.to_owned(), patient.clone(), by.clone());
         let changed = self.ward.personnel().change_staff(move |ledger, since| {
             let who = holder(ledger, &name)?;
@@ -95,10 +95,10 @@ impl AccessService<'_> {
             let mut events = Vec::new();
             for who in [who].into_iter().chain(sharer) {
                 let step = if is_given {
-                    ledger.keep_grant(&grant(NOBODY.into()))?;
-                    ledger.keep_grant(&grant(key(&who)))?.then_some(AccessStep::Granted { who })
+                    ledger.save_grant(&grant(RESTRICTED_MARKER.into()))?;
+                    ledger.save_grant(&grant(key(&who)))?.then_some(AccessStep::Granted { who })
                 } else {
-                    ledger.end_grant(&id, Some(&key(&who)))?.then_some(AccessStep::Revoked { who })
+                    ledger.delete_grant(&id, Some(&key(&who)))?.then_some(AccessStep::Revoked { who })
                 };
                 let event = |step| JournalEvent::Access { patient: id.clone(), step, by: by.clone() };
                 events.extend(step.map(event));
@@ -117,7 +117,7 @@ impl AccessService<'_> {
         let (id, by) = (patient.clone(), by.clone());
         let changed = self.ward.personnel().change_staff(move |ledger, _| {
             ledger.person(&id)?.ok_or_else(|| PeopleError::NoPatient(id.clone()))?;
-            let was_given = ledger.end_grant(&id, None)?;
+            let was_given = ledger.delete_grant(&id, None)?;
             Ok((
                 (),
                 was_given.then_some(JournalEvent::Access { patient: id, step: AccessStep::Opened {}, by }),
@@ -140,15 +140,16 @@ impl AccessService<'_> {
         reason: &str,
         by: &Actor,
     ) -> Result<AccessView, ConsultError> {
-        let reason = person::name(reason, "reason").ok().filter(|reason| reason.chars().count() >= REASON);
+        let reason =
+            person::name(reason, "reason").ok().filter(|reason| reason.chars().count() >= MIN_REASON_CHARS);
         let reason = reason.ok_or(ConsultError::Reason)?;
-        if !by.is_member() || matches!(self.tie(by, patient), Tie::Ward | Tie::Given) {
+        if !by.is_member() || matches!(self.tie(by, patient), AccessBasis::Ward | AccessBasis::Given) {
             return Err(ConsultError::HasAccess(by.to_string(), patient.clone()));
         }
         let notice = Body::EmergencyAccess(reason.clone());
         let entry = self.ward.messaging().sign(patient, MessageId::from_bytes(random_bytes()), notice, by)?;
         let since = self.ward.now().wall;
-        let until = since + EMERGENCY;
+        let until = since + EMERGENCY_ACCESS_DURATION;
         let grant = Grant {
             patient: patient.clone(),
             holder: key(&by.to_string()),
@@ -159,24 +160,24 @@ impl AccessService<'_> {
         let step = AccessStep::Emergency { reason, until: rfc3339(until) };
         let told = JournalEvent::Access { patient: patient.clone(), step, by: by.clone() };
         let taken = EmergencyAccess { grant, entry, by: by.clone() };
-        match self.keep_emergency(taken.clone(), Some(told.clone())).await {
+        match self.save_emergency_access(taken.clone(), Some(told.clone())).await {
             Err(error) if error.is_of_the_disk() => {
                 self.ward.state().directory.add_emergency(taken);
-                self.ward.happened(told);
+                self.ward.log_event(told);
             }
             kept => kept?,
         }
         Ok(self.access_view(patient))
     }
 
-    async fn keep_emergency(
+    async fn save_emergency_access(
         self,
         EmergencyAccess { grant, entry, by }: EmergencyAccess,
         told: Option<JournalEvent>,
     ) -> Result<(), StoreError> {
         let patient = grant.patient.clone();
         let kept = self.ward.messaging().change_conversation(&patient, move |ledger, patient, now| {
-            ledger.keep_grant(&grant)?;
+            ledger.save_grant(&grant)?;
             let message = ledger.add_message(patient, &entry, None, now)?;
             let step = ConsultationStep::Notified { message };
             let written = JournalEvent::Consultation { patient: patient.clone(), step, by: Some(by) };
@@ -191,7 +192,7 @@ impl AccessService<'_> {
         let waiting = self.ward.state().directory.pending_emergencies();
         for taken in waiting {
             let id = taken.entry.content().id;
-            if !self.keep_emergency(taken, None).await.is_err_and(|error| error.is_of_the_disk()) {
+            if !self.save_emergency_access(taken, None).await.is_err_and(|error| error.is_of_the_disk()) {
                 self.ward.state().directory.emergency_is_stored(id);
             }
         }
@@ -202,7 +203,7 @@ impl AccessService<'_> {
 fn holder(ledger: &WriteTx<'_>, name: &str) -> Result<String, StaffError> {
     let number =
         key(name.trim()).strip_prefix("token ").and_then(|rest| rest.split(' ').next()?.parse().ok());
-    let Some(number) = number else { return Ok(known(ledger, name)?.name) };
+    let Some(number) = number else { return Ok(require_member(ledger, name)?.name) };
     let token = ledger.access()?.into_iter().find(|access| access.number == number);
     token.map(|access| token_name(&access)).ok_or(StaffError::NoToken(number))
 }
@@ -234,9 +235,9 @@ mod tests {
             Err(StaffError::Unknown(_))
         ));
         add("B", Role::Doctor).await.unwrap();
-        assert_eq!(ties(), [Tie::Ward; 2]);
+        assert_eq!(ties(), [AccessBasis::Ward; 2]);
 
         ward.grants().grant("A", &patient, true, &doctor).await.unwrap();
-        assert_eq!(ties(), [Tie::Given; 2]);
+        assert_eq!(ties(), [AccessBasis::Given; 2]);
     }
 }

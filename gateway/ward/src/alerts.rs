@@ -19,16 +19,16 @@ use protocol::{
 use thiserror::Error;
 
 use crate::{
-    journal::{DISK_LIMIT, while_committing},
+    journal::{DISK_TIMEOUT, while_committing},
     services::BroadcastService,
     state::{
         State,
-        broadcasts::pending::{Raised, Received},
+        broadcasts::pending::{RaisedAlert, ReceivedReceipt},
     },
 };
 
 /// Maximum number of receipts in the store's write queue at one time.
-pub(crate) const RECEIPTS_AT_ONCE: usize = 512;
+pub(crate) const MAX_QUEUED_RECEIPTS: usize = 512;
 /// A request to send an alert to patients.
 #[derive(Debug, Clone)]
 pub struct AlertRequest {
@@ -94,7 +94,7 @@ impl AlertError {
 }
 
 /// An alert's resolved recipients and its lowest permitted sequence number.
-pub(crate) struct Addressed {
+pub(crate) struct AlertRecipients {
     audience: Audience,
     pub(crate) recipients: BTreeSet<PatientId>,
     /// Addressed patients who have no paired computer.
@@ -119,7 +119,7 @@ impl BroadcastService<'_> {
         }
         let now = self.ward.now();
         let id = AlertId::new(now.wall, random_bytes());
-        let Addressed { audience, recipients, without, sequence, cancelled_expires } =
+        let AlertRecipients { audience, recipients, without, sequence, cancelled_expires } =
             self.address(to, cancels).await?;
         let sequence = self.ward.state().broadcasts.next_sequence(sequence);
         let draft = Draft {
@@ -127,7 +127,8 @@ impl BroadcastService<'_> {
             sequence,
             created: now.wall,
             // An offline patient must receive a cancellation for as long as the cancelled alert is shown as valid.
-            expires: (now.wall + expires_in.min(LONGEST_LIFE)).max(cancelled_expires.unwrap_or(now.wall)),
+            expires: (now.wall + expires_in.min(MAX_ALERT_LIFETIME))
+                .max(cancelled_expires.unwrap_or(now.wall)),
             priority: match kind {
                 AlertKind::Emergency => Priority::High,
                 AlertKind::Message => Priority::Low,
@@ -137,9 +138,9 @@ impl BroadcastService<'_> {
             text,
         };
         let alert = Arc::new(draft.sign(self.ward.keyring().alert_key()).map_err(|_| AlertError::Text)?);
-        let raised = Raised { alert, recipients, without, by: Some(by) };
+        let raised = RaisedAlert { alert, recipients, without, by: Some(by) };
         // A write that times out may still commit. Retrying is safe because `record` is idempotent.
-        let recorded = tokio::time::timeout(DISK_LIMIT, self.record(raised.clone())).await;
+        let recorded = tokio::time::timeout(DISK_TIMEOUT, self.record(raised.clone())).await;
         let is_recorded = matches!(recorded, Ok(Ok(())));
         if !is_recorded {
             tracing::error!(alert = %id, ?recorded, "sending an alert that could not be stored yet");
@@ -154,7 +155,7 @@ impl BroadcastService<'_> {
         self,
         to: Option<BTreeSet<PatientId>>,
         cancels: Option<AlertId>,
-    ) -> Result<Addressed, AlertError> {
+    ) -> Result<AlertRecipients, AlertError> {
         let looked = self.ward.store.read(move |view| {
             let cancelled = match cancels {
                 Some(id) => view.alert(id)?.zip(view.progress(id)?),
@@ -162,7 +163,7 @@ impl BroadcastService<'_> {
             };
             Ok((view.paired_patients()?, cancelled, view.next_alert_sequence()?))
         });
-        let looked = tokio::time::timeout(DISK_LIMIT, looked).await;
+        let looked = tokio::time::timeout(DISK_TIMEOUT, looked).await;
         let now = self.ward.now().wall;
         let mut state = self.ward.state();
         let (mut paired, cancelled, next) = match looked {
@@ -206,12 +207,15 @@ impl BroadcastService<'_> {
             return Err(AlertError::Unknown(unknown));
         }
         let (recipients, without) = concerned.into_iter().partition(|patient| paired.contains(patient));
-        Ok(Addressed { audience, recipients, without, sequence: next, cancelled_expires })
+        Ok(AlertRecipients { audience, recipients, without, sequence: next, cancelled_expires })
     }
 
     /// Stores an alert, unless it is already stored.
-    async fn record(self, Raised { alert, recipients, without, by }: Raised) -> Result<(), StoreError> {
-        let recorded = self.ward.store.write_here(move |ledger| {
+    async fn record(
+        self,
+        RaisedAlert { alert, recipients, without, by }: RaisedAlert,
+    ) -> Result<(), StoreError> {
+        let recorded = self.ward.store.write_local(move |ledger| {
             let id = alert.id();
             if ledger.alert(id)?.is_some() {
                 return Ok(());
@@ -245,12 +249,13 @@ impl BroadcastService<'_> {
                 Ok(()) => self.ward.state().sessions.revocation_is_written(&revoked),
             }
         }
-        let alerts: Vec<Raised> = self.ward.state().broadcasts.pending().alerts().rev().cloned().collect();
+        let alerts: Vec<RaisedAlert> =
+            self.ward.state().broadcasts.pending().alerts().rev().cloned().collect();
         for raised in alerts {
             let id = raised.alert.id();
             if self.record(raised).await.is_ok() {
                 tracing::info!(alert = %id, "stored a pending alert that had already been sent");
-                self.ward.state().broadcasts.pending_mut().is_written(id);
+                self.ward.state().broadcasts.pending_mut().mark_alert_stored(id);
             }
         }
         let receipts = self.ward.state().broadcasts.pending().receipts();
@@ -268,11 +273,15 @@ impl BroadcastService<'_> {
             Ok(receipts)
         });
         if let Ok(written) = recorded.await {
-            self.ward.state().broadcasts.pending_mut().are_written(&written);
+            self.ward.state().broadcasts.pending_mut().mark_receipts_stored(&written);
         }
     }
 
-    fn send(self, Raised { alert, recipients, by, .. }: Raised, is_recorded: bool) -> Result<(), AlertError> {
+    fn send(
+        self,
+        RaisedAlert { alert, recipients, by, .. }: RaisedAlert,
+        is_recorded: bool,
+    ) -> Result<(), AlertError> {
         let now = self.ward.now();
         let (epoch, sent) = {
             let State { broadcasts, sessions, .. } = &mut *self.ward.state();
@@ -308,7 +317,7 @@ impl BroadcastService<'_> {
     ///
     /// # Errors
     /// [`Fault::DeniedProof`], [`Fault::LocalStorage`].
-    pub async fn take_receipt(
+    pub async fn handle_receipt(
         self,
         patient: PatientId,
         key: VerifyingKey,
@@ -325,12 +334,12 @@ impl BroadcastService<'_> {
             }
             let unwritten = broadcasts.pending().alert(alert);
             let is_unwritten = unwritten.map(|raised| raised.alert.content_hash() == receipt.content_hash());
-            (broadcasts.hear(alert, &patient, now.mono), is_unwritten)
+            (broadcasts.receipt_arrived(alert, &patient, now.mono), is_unwritten)
         };
         // Use the wall clock if the alert is no longer tracked in memory, for example after a restart.
         let after_ms = millis(after.unwrap_or_else(|| now.wall.since(alert.made())));
         let happening = JournalEvent::Receipt { alert, patient: patient.clone(), stage, after_ms };
-        let received = Received { receipt, at: now.wall, happenings: vec![happening.clone()] };
+        let received = ReceivedReceipt { receipt, at: now.wall, happenings: vec![happening.clone()] };
         let stored = match is_unwritten {
             Some(true) => Err(StoreError::Reserved),
             Some(false) => Err(StoreError::OtherContent),
@@ -352,7 +361,7 @@ impl BroadcastService<'_> {
             // The receipt may be for a conversation message that was sent as an alert. Otherwise it is ignored: the
             // patient joined between storing and sending, or received the cancellation of an alert meant for others.
             Err(StoreError::UnknownAlert) => {
-                self.ward.messaging().take_notice_receipt(&patient, alert, stage).await;
+                self.ward.messaging().handle_notice_receipt(&patient, alert, stage).await;
                 return Ok(());
             }
             Err(error) => return Err(error.into()),
@@ -365,9 +374,9 @@ impl BroadcastService<'_> {
     }
 
     /// Records a patient client's reason for sending no receipt, for the delivery report.
-    pub fn take_no_receipt(self, alert: AlertId, patient: &PatientId, why: NoReceipt) {
+    pub fn handle_no_receipt(self, alert: AlertId, patient: &PatientId, why: NoReceipt) {
         let State { broadcasts, sessions, .. } = &mut *self.ward.state();
-        broadcasts.explain(sessions.roster_mut(), patient, alert, why);
+        broadcasts.record_no_receipt(sessions.roster_mut(), patient, alert, why);
     }
 }
 
@@ -389,18 +398,18 @@ fn raised(alert: &Alert, recipients: usize, by: Option<Actor>) -> JournalEvent {
 fn record_receipt(
     ledger: &WriteTx<'_>,
     patient: &PatientId,
-    Received { receipt, at, happenings }: &Received,
+    ReceivedReceipt { receipt, at, happenings }: &ReceivedReceipt,
 ) -> Result<ReceiptOutcome, StoreError> {
     let outcome = ledger.record_receipt(patient, receipt, *at)?;
     if outcome == ReceiptOutcome::New {
-        ledger.note_all(happenings, *at)?;
+        ledger.append_events(happenings, *at)?;
     }
     Ok(outcome)
 }
 /// The default lifetime of an emergency alert, in command-line syntax.
-pub const LIFE_TYPED: &str = "24h";
+pub const DEFAULT_EMERGENCY_LIFETIME: &str = "24h";
 /// The default lifetime of an announcement, in command-line syntax.
 pub const MESSAGE_LIFE_TYPED: &str = "7d";
 
 /// Maximum lifetime of an alert: 30 days, so that it expires before clients forget its id.
-pub const LONGEST_LIFE: Duration = Duration::from_secs(30 * 24 * 3_600);
+pub const MAX_ALERT_LIFETIME: Duration = Duration::from_secs(30 * 24 * 3_600);

@@ -14,7 +14,7 @@ use gateway_model::{
     actor::Actor,
     arguments::Stream,
     event::rfc3339,
-    journal::{AuditStep, JournalEvent, Shown},
+    journal::{AuditStep, JournalEvent, ViewedData},
     view::{Dispute, EntryView, JournalProof, Row},
 };
 use gateway_reports::audit::signer;
@@ -27,10 +27,10 @@ use protocol::{
 use thiserror::Error;
 use tokio::time::timeout;
 
-use crate::{journal::DISK_LIMIT, services::AuditService, state::audit::Reading};
+use crate::{journal::DISK_TIMEOUT, services::AuditService, state::audit::DataAccess};
 
 /// How often to check that the journal's Merkle tree covers all rows.
-const LOOKED: Duration = Duration::from_secs(60);
+const TREE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of rows returned to a reader per request.
 const PAGE: u32 = 1_000;
 
@@ -47,14 +47,14 @@ pub enum ArchiveError {
 
 impl AuditService<'_> {
     /// Logs a read of patient data in the journal, without waiting for the write.
-    pub fn was_read(self, patient: Option<PatientId>, what: Shown, by: &Actor) {
-        if !self.reads_again(patient.clone(), Reading::Data(what), by) {
-            self.ward.happened(JournalEvent::Read { patient, what, by: by.clone() });
+    pub fn log_read(self, patient: Option<PatientId>, what: ViewedData, by: &Actor) {
+        if !self.reads_again(patient.clone(), DataAccess::Data(what), by) {
+            self.ward.log_event(JournalEvent::Read { patient, what, by: by.clone() });
         }
     }
 
     /// Whether the same read was already logged within the last hour. If not, the caller must log it.
-    pub(crate) fn reads_again(self, patient: Option<PatientId>, what: Reading, by: &Actor) -> bool {
+    pub(crate) fn reads_again(self, patient: Option<PatientId>, what: DataAccess, by: &Actor) -> bool {
         self.ward.state().audit.reads_again(patient, what, by, self.ward.now().mono)
     }
 
@@ -90,9 +90,10 @@ impl AuditService<'_> {
             }
             // Limit the wait, because the client's receipts and calls for help queue behind this request. A slow write
             // still completes.
-            Request::Show(head) => {
-                timeout(DISK_LIMIT, self.hear_head(patient, head)).await.unwrap_or(Ok(())).map(|()| None)
-            }
+            Request::Show(head) => timeout(DISK_TIMEOUT, self.check_disputed_head(patient, head))
+                .await
+                .unwrap_or(Ok(()))
+                .map(|()| None),
         };
         let reply = reply.inspect_err(
             |error| tracing::warn!(%error, "cannot answer a patient client's request for a journal proof"),
@@ -102,7 +103,7 @@ impl AuditService<'_> {
 
     /// Checks a signed tree head that a patient client presents as evidence of a rewritten journal. Records a dispute
     /// only if this gateway signed the head and its own Merkle tree contradicts it.
-    async fn hear_head(self, patient: PatientId, head: Head) -> Result<(), StoreError> {
+    async fn check_disputed_head(self, patient: PatientId, head: Head) -> Result<(), StoreError> {
         let keyring = self.ward.keyring();
         let Some(key) = signer(&head, self.ward.identity.gateway, &keyring.verifiers()).cloned() else {
             let fault = Fault::DeniedProof("signature of the tree head in AUDIT");
@@ -123,7 +124,7 @@ impl AuditService<'_> {
                 ledger.is_tree_behind()?
             };
             let restored = head.life < ledger.lives()?.own;
-            if is_there || !ledger.keep_dispute(&dispute, restored, &key)? {
+            if is_there || !ledger.save_dispute(&dispute, restored, &key)? {
                 return Ok(None);
             }
             let step = AuditStep::Disputed {
@@ -171,23 +172,23 @@ impl AuditService<'_> {
             Ok(Ok(happening))
         });
         self.ward.publish(closed.await??);
-        Ok(self.in_parts(|ledger| ledger.drop_archived()).await?)
+        Ok(self.run_in_steps(|ledger| ledger.drop_archived()).await?)
     }
 
     /// Periodically adds missing journal rows to the Merkle tree and finishes interrupted archiving. Never returns.
     pub(crate) async fn run_tree_upkeep(self) {
-        let mut tick = tokio::time::interval(LOOKED);
+        let mut tick = tokio::time::interval(TREE_CHECK_INTERVAL);
         loop {
             tick.tick().await;
             let now = self.ward.now().mono;
             self.ward.state().audit.expire(now);
-            if let Err(error) = self.tend_tree().await {
+            if let Err(error) = self.maintain_tree().await {
                 tracing::warn!(%error, "cannot update the journal's Merkle tree; will retry");
             }
         }
     }
 
-    async fn tend_tree(self) -> Result<(), StoreError> {
+    async fn maintain_tree(self) -> Result<(), StoreError> {
         let found = self
             .ward
             .store
@@ -195,17 +196,17 @@ impl AuditService<'_> {
         let (is_behind, has_archived, disputes) = found.await?;
         self.ward.state().audit.record_dispute(disputes.last().map(|dispute| dispute.shown));
         if is_behind {
-            self.in_parts(|ledger| ledger.grow_tree()).await?;
+            self.run_in_steps(|ledger| ledger.grow_tree()).await?;
         }
         if has_archived {
-            self.in_parts(|ledger| ledger.drop_archived()).await?;
+            self.run_in_steps(|ledger| ledger.drop_archived()).await?;
         }
         Ok(())
     }
 
     /// Repeats a write job until it is finished. Pauses after each step for as long as the step took, so that other
     /// writes get half of the time.
-    async fn in_parts(self, job: fn(&WriteTx<'_>) -> Result<bool, StoreError>) -> Result<(), StoreError> {
+    async fn run_in_steps(self, job: fn(&WriteTx<'_>) -> Result<bool, StoreError>) -> Result<(), StoreError> {
         loop {
             let began = self.ward.now().mono;
             if !self.ward.store.write_alone(job).await? {

@@ -1,18 +1,19 @@
 //! Previews alarm limits by replaying stored samples against the current and the proposed limits, with the same rules
-//! as live monitoring ([`Alarms::hear`]). It changes nothing, and reads one hour at a time so that other queries are
+//! as live monitoring ([`Alarms::replay_sample`]). It changes nothing, and reads one hour at a time so that other queries are
 //! not blocked.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use alarms::{
-    Alarms, Change, Condition, Heard, Limits, OUT_OF_SIGHT, Profile, Range, Sign, Step, Watch, is_judged,
+    Alarms, Change, Condition, Limits, Profile, Range, ReceivedSample, Sign, SignEvaluator, Step,
+    UNMEASURED_AFTER, is_evaluated,
 };
 use gateway_model::{
-    backtest::{Rehearsed, Spell},
+    backtest::{BacktestAlarm, BacktestResult},
     person::Person,
-    view::RehearsalView,
+    view::BacktestView,
 };
-use gateway_store::{Store, StoreError, history::Came};
+use gateway_store::{Store, StoreError, history::ArrivedSample};
 use protocol::{
     cadence::Cadence,
     id::{DeviceId, PatientId},
@@ -23,19 +24,19 @@ use tokio::{
     task::{JoinSet, spawn_blocking},
 };
 
-use crate::{answering::AlarmError, pairing::PeopleError, services::MonitoringService};
+use crate::{alarm_responses::AlarmError, pairing::PeopleError, services::MonitoringService};
 
 /// Longest period that can be backtested: 31 days, plus the hour that a run on a large ward may take.
-const LONGEST: Duration = Duration::from_secs(31 * 86_400 + 3_600);
+const MAX_BACKTEST_PERIOD: Duration = Duration::from_secs(31 * 86_400 + 3_600);
 /// Maximum number of patients backtested concurrently, across all requests. Two can use all of a small machine's
 /// processors while still letting live samples through.
-const AT_ONCE: usize = 2;
+const MAX_CONCURRENT_BACKTESTS: usize = 2;
 
-static PLACES: Semaphore = Semaphore::const_new(AT_ONCE);
+static BACKTEST_PERMITS: Semaphore = Semaphore::const_new(MAX_CONCURRENT_BACKTESTS);
 
 /// The patient and the alarm limits to backtest.
 #[derive(Debug, Clone)]
-pub struct Bed {
+pub struct BacktestInput {
     /// The patient whose samples are replayed.
     pub patient: PatientId,
     /// The current limits, then the proposed limits.
@@ -43,27 +44,27 @@ pub struct Bed {
 }
 
 /// The alarm state of one patient's replay under one set of limits.
-struct Course {
-    watch: Watch,
+struct AlarmReplay {
+    watch: SignEvaluator,
     alarms: Alarms,
     felt: Option<Monotonic>,
-    spells: Vec<Spell>,
+    spells: Vec<BacktestAlarm>,
 }
 
-impl Course {
+impl AlarmReplay {
     fn new(limits: Limits) -> Self {
-        Self { watch: Watch::new(limits), alarms: Alarms::default(), felt: None, spells: Vec::new() }
+        Self { watch: SignEvaluator::new(limits), alarms: Alarms::default(), felt: None, spells: Vec::new() }
     }
 
     /// Evaluates a sample as of its arrival time. Returns how long the patient was monitored since the previous sample.
-    fn hear(&mut self, heard: &Heard<'_>, now: Now) -> Duration {
+    fn replay_sample(&mut self, heard: &ReceivedSample<'_>, now: Now) -> Duration {
         // Emulate the ward's once-a-second check, which can only affect alarms that are already open.
         if self.alarms.iter().next().is_some() {
-            let lost = self.felt.map(|felt| felt + OUT_OF_SIGHT + Duration::from_secs(1));
+            let lost = self.felt.map(|felt| felt + UNMEASURED_AFTER + Duration::from_secs(1));
             if let Some(lost) = lost.filter(|lost| *lost < now.mono) {
-                self.judge_again(heard.patient, Now { wall: UnixMillis(lost.0), mono: lost });
+                self.reevaluate(heard.patient, Now { wall: UnixMillis(lost.0), mono: lost });
             }
-            self.judge_again(heard.patient, now);
+            self.reevaluate(heard.patient, now);
         }
         let felt = self.alarms.hear(&mut self.watch, heard, now);
         self.settle(now);
@@ -73,7 +74,7 @@ impl Course {
         if since <= heard.limit { since } else { Duration::ZERO }
     }
 
-    fn judge_again(&mut self, patient: &PatientId, now: Now) {
+    fn reevaluate(&mut self, patient: &PatientId, now: Now) {
         self.alarms.judge_again(patient, Some(&self.watch), self.felt, now);
         self.settle(now);
     }
@@ -94,33 +95,33 @@ impl Course {
                 self.spells
                     .retain(|spell| (spell.condition, spell.began) != (alarm.condition, alarm.began.wall));
             }
-            if step == Some(Step::Ended {}) && is_by_limits(alarm.condition) {
-                self.spells.push(Spell::of(&alarm, Some(now.wall)));
+            if step == Some(Step::Ended {}) && depends_on_limits(alarm.condition) {
+                self.spells.push(BacktestAlarm::of(&alarm, Some(now.wall)));
             }
         }
     }
 
-    fn end(mut self) -> Vec<Spell> {
-        let standing = self.alarms.iter().filter(|alarm| is_by_limits(alarm.condition));
-        self.spells.extend(standing.map(|alarm| Spell::of(alarm, None)));
+    fn end(mut self) -> Vec<BacktestAlarm> {
+        let standing = self.alarms.iter().filter(|alarm| depends_on_limits(alarm.condition));
+        self.spells.extend(standing.map(|alarm| BacktestAlarm::of(alarm, None)));
         self.spells
     }
 }
 
 /// Whether a condition depends on alarm limits. Asystole and loss of monitoring, for example, do not.
-const fn is_by_limits(condition: Condition) -> bool {
+const fn depends_on_limits(condition: Condition) -> bool {
     matches!(condition, Condition::TooLow(_) | Condition::TooHigh(_))
 }
 
 /// Estimates a device's upload interval from the arrival times of its samples.
 #[derive(Debug, Clone, Copy, Default)]
-struct Pace {
+struct UploadRate {
     last: Option<UnixMillis>,
     /// The last two intervals between uploads. The shorter one is used, because an outage lengthens the other.
     gaps: [Duration; 2],
 }
 
-impl Pace {
+impl UploadRate {
     /// Records an arrival time, and returns the age at which values become stale at the estimated upload interval.
     fn limit(&mut self, received: UnixMillis) -> Duration {
         let gap = self.last.replace(received).map_or(Duration::ZERO, |last| received.since(last));
@@ -135,25 +136,25 @@ impl Pace {
 }
 
 /// Replays the same samples under the current and the proposed limits.
-struct Both {
-    bed: Bed,
-    paces: BTreeMap<DeviceId, Pace>,
-    courses: [Course; 2],
+struct LimitComparison {
+    bed: BacktestInput,
+    paces: BTreeMap<DeviceId, UploadRate>,
+    courses: [AlarmReplay; 2],
     measured: Duration,
     now: Monotonic,
 }
 
-impl Both {
-    fn hear(&mut self, came: &Came<'_>) {
+impl LimitComparison {
+    fn replay_sample(&mut self, came: &ArrivedSample<'_>) {
         let Self { bed, paces, courses: [now, then], measured, .. } = self;
         // Replay time never goes backwards, even if the wall clock did.
         self.now = self.now.max(Monotonic(came.received.0));
         let time = Now { wall: UnixMillis(self.now.0), mono: self.now };
-        let Came { device, sample, taken, received, .. } = *came;
+        let ArrivedSample { device, sample, taken, received, .. } = *came;
         let limit = paces.entry(device).or_default().limit(received);
-        let heard = Heard { patient: &bed.patient, device, sample, taken, limit };
-        *measured += now.hear(&heard, time);
-        then.hear(&heard, time);
+        let heard = ReceivedSample { patient: &bed.patient, device, sample, taken, limit };
+        *measured += now.replay_sample(&heard, time);
+        then.replay_sample(&heard, time);
     }
 }
 
@@ -161,23 +162,29 @@ impl Both {
 ///
 /// # Errors
 /// Returns errors from `ReadTx::came_after` and `Stretch::read`.
-pub async fn rehearse(store: &Store, bed: Bed, since: UnixMillis) -> Result<Rehearsed, StoreError> {
-    let _place = PLACES.acquire().await;
+pub async fn rehearse(
+    store: &Store,
+    bed: BacktestInput,
+    since: UnixMillis,
+) -> Result<BacktestResult, StoreError> {
+    let _place = BACKTEST_PERMITS.acquire().await;
     let patient = bed.patient.clone();
-    let courses = bed.limits.clone().map(Course::new);
-    let mut both = Both { bed, paces: BTreeMap::new(), courses, measured: Duration::ZERO, now: Monotonic(0) };
+    let courses = bed.limits.clone().map(AlarmReplay::new);
+    let mut both =
+        LimitComparison { bed, paces: BTreeMap::new(), courses, measured: Duration::ZERO, now: Monotonic(0) };
     let whose = patient.clone();
     let mut after = Some(store.list(move |view| view.came_after(&whose, since)).await?);
     while let Some(cursor) = after {
         let whose = patient.clone();
         let stretch = store.list(move |view| view.stretch(&whose, cursor)).await?;
         after = stretch.until;
-        let heard =
-            spawn_blocking(move || stretch.read(since, is_judged, |came| both.hear(came)).map(|()| both));
+        let heard = spawn_blocking(move || {
+            stretch.read(since, is_evaluated, |came| both.replay_sample(came)).map(|()| both)
+        });
         both = heard.await.map_err(|_| StoreError::Panicked)??;
     }
-    let Both { courses, measured, .. } = both;
-    Ok(Rehearsed { measured, spells: courses.map(Course::end) })
+    let LimitComparison { courses, measured, .. } = both;
+    Ok(BacktestResult { measured, spells: courses.map(AlarmReplay::end) })
 }
 
 impl MonitoringService<'_> {
@@ -192,12 +199,12 @@ impl MonitoringService<'_> {
         since: UnixMillis,
         profile: Option<Profile>,
         own: &BTreeMap<Sign, Option<Range>>,
-    ) -> Result<Vec<RehearsalView>, AlarmError> {
+    ) -> Result<Vec<BacktestView>, AlarmError> {
         for (sign, range) in own {
             range.map_or(Ok(()), |range| range.check(*sign))?;
         }
         let now = self.ward.now();
-        if now.wall.since(since) > LONGEST {
+        if now.wall.since(since) > MAX_BACKTEST_PERIOD {
             return Err(PeopleError::Rehearsal.into());
         }
         let mut heard = JoinSet::new();
@@ -210,7 +217,7 @@ impl MonitoringService<'_> {
         };
         for (place, person) in beds.into_iter().enumerate() {
             let limits = [person.limits.clone(), person.limits.clone().changed(profile, own)];
-            let bed = Bed { patient: person.patient.clone(), limits };
+            let bed = BacktestInput { patient: person.patient.clone(), limits };
             let store = self.ward.store.clone();
             heard.spawn(async move { (place, person, rehearse(&store, bed, since).await) });
         }
@@ -219,7 +226,7 @@ impl MonitoringService<'_> {
             let (place, person, rehearsed) = done.map_err(|_| PeopleError::from(StoreError::Panicked))?;
             let limits = person.limits.clone().changed(profile, own);
             let rehearsed = rehearsed.map_err(PeopleError::from)?;
-            views.insert(place, RehearsalView::new(&person, &limits, &rehearsed, (since, now.wall)));
+            views.insert(place, BacktestView::new(&person, &limits, &rehearsed, (since, now.wall)));
         }
         Ok(views.into_values().collect())
     }

@@ -6,7 +6,7 @@ use crypto::identity::{SigningKey, VerifyingKey};
 use gateway_model::{actor::Actor, event::rfc3339, journal::JournalEvent, view::CertificateView};
 use gateway_store::{
     StoreError,
-    certificates::{Issued, Stage},
+    certificates::{IssuedCertificate, Stage},
 };
 use host::entropy::system_rng;
 use protocol::{
@@ -18,20 +18,20 @@ use protocol::{
 use provision::{
     certificate::{Certificate, GRACE, RENEWAL, Status, requested_key},
     failure::Failure,
-    message::{Answer, Order, decode},
+    message::{ProvisionCommand, ProvisionResponse, decode},
 };
 use rustls::CertificateError;
 use tokio::time::timeout;
 
 use crate::{
-    devices::{ANSWER_LIMIT, link_for_orders, name_of},
+    devices::{DEVICE_REPLY_TIMEOUT, link_for_orders, name_of},
     provisioning::ProvisionError,
     services::ProvisioningService,
     state::sessions::Renewal,
 };
 
 /// Delay before retrying a certificate renewal that a connected device has not completed.
-const RENEW_AGAIN: Duration = Duration::from_secs(3_600);
+const RENEWAL_RETRY_INTERVAL: Duration = Duration::from_secs(3_600);
 
 impl ProvisioningService<'_> {
     /// Loads the certificate authority and the revocation list. Creates the authority on the first start.
@@ -42,7 +42,7 @@ impl ProvisioningService<'_> {
         let key = SigningKey::generate(&mut system_rng());
         self.ward.store.write(move |ledger| ledger.found_authority(&key)).await?;
         self.ward.keys().load_keys().await?;
-        Ok(self.tend_certificates().await?)
+        Ok(self.maintain_certificates().await?)
     }
 
     /// The number of the certificate authority that signs new certificates.
@@ -132,12 +132,12 @@ impl ProvisioningService<'_> {
         Ok(())
     }
 
-    async fn certificates_of(self, client: &ClientId) -> Result<Vec<Issued>, StoreError> {
+    async fn certificates_of(self, client: &ClientId) -> Result<Vec<IssuedCertificate>, StoreError> {
         let client = client.clone();
         self.ward.store.read(move |view| view.certificates_of(&client)).await
     }
 
-    async fn installed(self, client: &ClientId) -> Result<Issued, ProvisionError> {
+    async fn installed(self, client: &ClientId) -> Result<IssuedCertificate, ProvisionError> {
         let mut own = self.certificates_of(client).await?.into_iter();
         own.find(|issued| issued.stage == Stage::Installed).ok_or(ProvisionError::NoCertificate)
     }
@@ -151,7 +151,7 @@ impl ProvisioningService<'_> {
     }
 
     /// Renews certificates that are due, counts those about to expire, and deletes those past the grace period.
-    pub(crate) async fn tend_certificates(self) -> Result<(), StoreError> {
+    pub(crate) async fn maintain_certificates(self) -> Result<(), StoreError> {
         let (now, over, newest) = (self.ward.now(), self.grace_began(), self.newest_authority());
         let read = self.ward.store.read(move |view| {
             Ok((view.certificates_due(now.wall + RENEWAL, newest)?, view.revoked_certificates()?))
@@ -164,10 +164,10 @@ impl ProvisioningService<'_> {
             due.retain(|due| {
                 let asked = state.sessions.link(&due.client).and_then(|link| link.renewal.as_ref());
                 state.sessions.get(&due.client).is_some()
-                    && asked.is_none_or(|asked| now.mono.since(asked.at) >= RENEW_AGAIN)
+                    && asked.is_none_or(|asked| now.mono.since(asked.at) >= RENEWAL_RETRY_INTERVAL)
             });
         }
-        for Issued { client, .. } in due {
+        for IssuedCertificate { client, .. } in due {
             if let Err(error) = self.renew(&client, None).await {
                 tracing::warn!(%client, %error, "cannot renew the client's certificate");
             }
@@ -180,7 +180,7 @@ impl ProvisioningService<'_> {
         let renewal = Renewal { at: self.ward.now().mono, by, awaits_request: is_computer };
         link_for_orders(&mut self.ward.state().sessions, client)?.renewal = Some(renewal);
         if is_computer {
-            return self.order(client, &Order::Renew);
+            return self.order(client, &ProvisionCommand::Renew);
         }
         let id = client.clone();
         let enrolled =
@@ -193,14 +193,14 @@ impl ProvisioningService<'_> {
 
     /// Issues and sends a new certificate. The old one stays valid until the device has installed the new one.
     async fn send_certificate(self, client: &ClientId, key: &VerifyingKey) -> Result<(), ProvisionError> {
-        let Issued { login, origin, .. } = self.installed(client).await?;
+        let IssuedCertificate { login, origin, .. } = self.installed(client).await?;
         let keyring = self.ward.keyring();
         let authority = keyring.authorities.last().ok_or(Failure::Certificate)?;
         let next = authority.key.issue(client, login, key, self.ward.now().wall, &mut system_rng())?;
         let (issuer, der) = (authority.n, next.der.clone());
         let order = match issuer {
-            0 => Order::Certificate(der),
-            _ => Order::Authority(authority.key.root().der().to_vec(), der),
+            0 => ProvisionCommand::Certificate(der),
+            _ => ProvisionCommand::Authority(authority.key.root().der().to_vec(), der),
         };
         self.ward.store.write(move |ledger| ledger.keep_certificate(&next, issuer, &origin)).await?;
         self.order(client, &order)
@@ -226,11 +226,11 @@ impl ProvisioningService<'_> {
     ///
     /// # Errors
     /// See [`ProvisionError`] for the possible causes.
-    pub async fn take_answer(self, client: &ClientId, body: &[u8]) -> Result<(), ProvisionError> {
+    pub async fn handle_answer(self, client: &ClientId, body: &[u8]) -> Result<(), ProvisionError> {
         match decode(body) {
-            Some(Answer::Erasing) => self.confirm_erasing(client),
-            Some(Answer::Installed(serial)) => self.install(client, serial).await?,
-            Some(Answer::SigningRequest(request)) => {
+            Some(ProvisionResponse::Erasing) => self.confirm_erasing(client),
+            Some(ProvisionResponse::Installed(serial)) => self.install(client, serial).await?,
+            Some(ProvisionResponse::SigningRequest(request)) => {
                 let is_asked = self.ward.state().sessions.link_mut(client).accept_signing_request();
                 if is_asked {
                     self.send_certificate(client, &requested_key(&request)?).await?;
@@ -248,9 +248,9 @@ impl ProvisioningService<'_> {
     pub async fn rotate_certificate(self, name: &str, by: &Actor) -> Result<CertificateView, ProvisionError> {
         let device = self.find_device(name).await?;
         self.installed(&device.id).await?;
-        let renewed = self.ward.next_happening(|happening| matches!(happening, JournalEvent::CertificateRenewed { client, .. } if *client == device.id));
+        let renewed = self.ward.next_journal_event(|happening| matches!(happening, JournalEvent::CertificateRenewed { client, .. } if *client == device.id));
         self.renew(&device.id, Some(by.clone())).await?;
-        timeout(ANSWER_LIMIT, renewed).await.map_err(|_| ProvisionError::NoAnswer)?;
+        timeout(DEVICE_REPLY_TIMEOUT, renewed).await.map_err(|_| ProvisionError::NoAnswer)?;
         let installed = self.installed(&device.id).await?;
         Ok(CertificateView { name: name_of(&device), ..view(&installed, self.ward.now().wall) })
     }
@@ -267,7 +267,7 @@ impl ProvisioningService<'_> {
     }
 }
 
-pub(crate) fn view(issued: &Issued, now: UnixMillis) -> CertificateView {
+pub(crate) fn view(issued: &IssuedCertificate, now: UnixMillis) -> CertificateView {
     let is_revoked = issued.stage == Stage::Revoked;
     CertificateView {
         name: match &issued.client {

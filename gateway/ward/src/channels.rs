@@ -10,8 +10,8 @@ use gateway_store::{channels::Contact, staff::key};
 
 use crate::{
     services::NotificationService,
-    staff::{StaffError, known},
-    state::{health::called, monitor::Calling},
+    staff::{StaffError, require_member},
+    state::{health::personal_channel_name, monitor::StaffCall},
 };
 
 impl NotificationService<'_> {
@@ -38,20 +38,20 @@ impl NotificationService<'_> {
     ) -> Result<(), StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let added = self.ward.personnel().change_staff(move |ledger, added| {
-            let who = known(ledger, &name)?.name;
+            let who = require_member(ledger, &name)?.name;
             let contact =
                 Contact { member: key(&who), kind, address, names, added, added_by: by.to_string() };
             for other in ledger.contacts()?.into_iter().filter(|_| kind == ChannelKind::Telegram) {
                 if (other.kind, &other.address) == (kind, &contact.address) && other.member != contact.member
                 {
-                    ledger.end_contact(&other.member, kind)?;
-                    let channel = called(&known(ledger, &other.member)?.name, kind);
+                    ledger.delete_contact(&other.member, kind)?;
+                    let channel = personal_channel_name(&require_member(ledger, &other.member)?.name, kind);
                     let step = ChannelStep::Removed { by: by.clone() };
                     ledger.note(&JournalEvent::Channel { channel, step }, added)?;
                 }
             }
-            ledger.keep_contact(&contact)?;
-            let (channel, step) = (called(&who, kind), ChannelStep::Added { names, by });
+            ledger.save_contact(&contact)?;
+            let (channel, step) = (personal_channel_name(&who, kind), ChannelStep::Added { names, by });
             Ok((channel.clone(), Some(JournalEvent::Channel { channel, step })))
         });
         let channel = added.await?;
@@ -66,10 +66,12 @@ impl NotificationService<'_> {
     pub async fn remove_contact(self, name: &str, kind: ChannelKind, by: &Actor) -> Result<bool, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let removed = self.ward.personnel().change_staff(move |ledger, _| {
-            let who = known(ledger, &name)?.name;
-            let was_there = ledger.end_contact(&key(&who), kind)?;
-            let told =
-                JournalEvent::Channel { channel: called(&who, kind), step: ChannelStep::Removed { by } };
+            let who = require_member(ledger, &name)?.name;
+            let was_there = ledger.delete_contact(&key(&who), kind)?;
+            let told = JournalEvent::Channel {
+                channel: personal_channel_name(&who, kind),
+                step: ChannelStep::Removed { by },
+            };
             Ok((was_there, was_there.then_some(told)))
         });
         removed.await
@@ -77,7 +79,7 @@ impl NotificationService<'_> {
 
     /// Returns the alarms that staff must be notified of, most urgent first. Returns `None` if this gateway is not the
     /// active primary and must send no notifications.
-    pub fn calls(self) -> Option<Vec<Calling>> {
+    pub fn calls(self) -> Option<Vec<StaffCall>> {
         self.ward.read_monitor(|monitor, cx| monitor.calls(cx, self.ward.now()))
     }
 

@@ -10,7 +10,7 @@ use gateway_model::{
     person::Person,
     view::{News2View, ObservedView},
 };
-use gateway_store::{StoreError, observations::Observed};
+use gateway_store::{StoreError, observations::ObservationRecord};
 use protocol::{id::PatientId, time::UnixMillis};
 
 use crate::{pairing::PeopleError, services::ObservationService};
@@ -38,15 +38,16 @@ impl ObservationService<'_> {
     pub async fn observed(self, patient: &PatientId) -> Result<Vec<ObservedView>, PeopleError> {
         let (id, since) = (patient.clone(), self.admitted(patient));
         let observed = self.ward.store.list(move |view| view.observed_since(&id, since)).await?;
-        let view = |(number, Observed { at, by, observation, score, withdrawn_by, .. })| ObservedView {
-            number,
-            time: rfc3339(at),
-            by,
-            observation,
-            total: score.map(|total| total.points),
-            risk: score.map_or(Risk::Incomplete, Total::risk),
-            withdrawn_by,
-        };
+        let view =
+            |(number, ObservationRecord { at, by, observation, score, withdrawn_by, .. })| ObservedView {
+                number,
+                time: rfc3339(at),
+                by,
+                observation,
+                total: score.map(|total| total.points),
+                risk: score.map_or(Risk::Incomplete, Total::risk),
+                withdrawn_by,
+            };
         Ok(observed.into_iter().rev().map(view).collect())
     }
 
@@ -69,7 +70,7 @@ impl ObservationService<'_> {
         let (id, author, since, now) =
             (patient.clone(), by.clone(), self.admitted(patient), self.ward.now().wall);
         let withdrawn = self.ward.store.write(move |ledger| {
-            let is_it = |(n, one): &(u64, Observed)| *n == number && one.withdrawn_by.is_none();
+            let is_it = |(n, one): &(u64, ObservationRecord)| *n == number && one.withdrawn_by.is_none();
             let Some((_, wrong)) = ledger.observed_since(&id, since)?.into_iter().find(is_it) else {
                 return Ok(Err(BadObservation::NoneToWithdraw(id)));
             };

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use alarms::{Limits, Profile, Range, Sign, Times};
+use alarms::{EscalationTimes, Limits, Profile, Range, Sign};
 use crypto::identity::VerifyingKey;
 use gateway_model::{
     actor::{Actor, Role},
@@ -12,11 +12,11 @@ use gateway_model::{
     person::Details,
     pin::Hash,
     view::{
-        AccessView, AlarmView, AlertReport, Amounts, ClinicView, ClockSet, Compacted, ConversationView,
-        DrillView, DutyView, EntryView, EpisodeView, ErasureView, HoldView, ImageView, JournalProof,
-        MemberView, MessageView, News2View, ObservedView, OfferView, PatientView, PersonView, PieceView,
-        RefusalView, RehearsalView, Row, SettingsView, ShiftsView, Status, TokenView, TrendView,
-        WaveformAsked, WearableView,
+        AccessView, AlarmView, AlertReport, Amounts, BacktestView, ClinicView, ClockSet, Compacted,
+        ConversationView, DrillView, DutyView, EntryView, EpisodeView, ErasureView, HoldView, ImageView,
+        JournalProof, MemberView, MessageView, News2View, ObservedView, OfferView, PatientView, PersonView,
+        PieceView, RefusalView, Row, SettingsView, ShiftsView, Status, TokenView, TrendView, WaveformAsked,
+        WearableView,
     },
 };
 use gateway_reports::record::Part;
@@ -32,11 +32,11 @@ use protocol::{
 
 use crate::{
     Ward,
+    alarm_responses::AlarmError,
     alerts::{AlertError, AlertRequest},
-    answering::AlarmError,
     consultation::ConsultError,
     erasure::EraseError,
-    export::{Export, Wanted},
+    export::{Export, ExportScope},
     pairing::{Invitation, PeopleError},
     staff::StaffError,
     wearables::WearableError,
@@ -74,7 +74,7 @@ forward! { []
     personnel: tokens() -> Vec<TokenView>;
     sessions: disconnect_all(by: &Actor) -> usize;
     sessions: refusals(limit: usize) -> Vec<RefusalView>;
-    monitoring: alarm_times() -> Times;
+    monitoring: alarm_times() -> EscalationTimes;
     monitoring: alarms() -> Vec<AlarmView>;
     monitoring: silence(time: Duration, by: &Actor) -> Duration;
     observations: news2(patient: Option<&PatientId>) -> Result<Vec<News2View>, PeopleError>;
@@ -111,8 +111,8 @@ forward! { [async await]
     monitoring: limit(patient: &PatientId, profile: Option<Profile>, own: BTreeMap<Sign, Option<Range>>, by: &Actor) -> Result<Limits, AlarmError>;
     monitoring: pass_alarm(number: u64, by: &Actor, name: Option<&str>) -> Result<AlarmView, AlarmError>;
     monitoring: past_alarms(patient: Option<PatientId>, limit: u32) -> Result<Vec<AlarmView>, StoreError>;
-    monitoring: rehearse(patients: Vec<PatientId>, since: UnixMillis, profile: Option<Profile>, own: &BTreeMap<Sign, Option<Range>>) -> Result<Vec<RehearsalView>, AlarmError>;
-    monitoring: set_alarm_times(times: Times, by: &Actor) -> Result<Times, AlarmError>;
+    monitoring: rehearse(patients: Vec<PatientId>, since: UnixMillis, profile: Option<Profile>, own: &BTreeMap<Sign, Option<Range>>) -> Result<Vec<BacktestView>, AlarmError>;
+    monitoring: set_alarm_times(times: EscalationTimes, by: &Actor) -> Result<EscalationTimes, AlarmError>;
     monitoring: take_alarm(number: u64, by: &Actor, name: Option<&str>) -> Result<AlarmView, AlarmError>;
     observations: observe(patient: &PatientId, observation: Observation, by: &Actor) -> Result<News2View, PeopleError>;
     observations: observed(patient: &PatientId) -> Result<Vec<ObservedView>, PeopleError>;
@@ -135,7 +135,7 @@ forward! { [async await]
     overview: wearables() -> Result<Vec<WearableView>, StoreError>;
     records: erase(patient: &PatientId, by: &Actor) -> Result<Amounts, EraseError>;
     records: erasure(patient: &PatientId) -> Result<ErasureView, EraseError>;
-    records: export(wanted: Wanted, by: &Actor) -> Result<(Export, Part), PeopleError>;
+    records: export(wanted: ExportScope, by: &Actor) -> Result<(Export, Part), PeopleError>;
     records: export_more(export: &mut Export) -> Result<Part, StoreError>;
     records: shifts() -> Result<ShiftsView, StoreError>;
     records: trend(patient: &PatientId, since: UnixMillis, until: UnixMillis, step: Duration) -> Result<TrendView, PeopleError>;

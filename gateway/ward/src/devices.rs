@@ -9,17 +9,17 @@ use gateway_model::{
     actor::Actor,
     event::rfc3339,
     journal::JournalEvent,
-    text::several,
+    text::pluralise,
     view::{DeviceView, ResetView},
 };
 use gateway_store::{
     StoreError,
-    clients::{EnrolledClient, Standing},
+    clients::{BindingState, EnrolledClient},
 };
 use protocol::{credential::ClientKind, id::ClientId, message::Instruction};
 use provision::{
     certificate::Status,
-    message::{Order, encode},
+    message::{ProvisionCommand, encode},
     state::State as Provisioning,
 };
 use tokio::{sync::oneshot, time::timeout};
@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// Maximum time to wait for a connected device to respond.
-pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(8);
+pub(crate) const DEVICE_REPLY_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The name that identifies a client in commands: its assigned name, or else its id.
 pub fn name_of(client: &EnrolledClient) -> String {
@@ -68,7 +68,7 @@ impl ProvisioningService<'_> {
     ///
     /// # Errors
     /// Fails if the device is not connected or does not support commands.
-    pub fn order(self, client: &ClientId, order: &Order) -> Result<(), ProvisionError> {
+    pub fn order(self, client: &ClientId, order: &ProvisionCommand) -> Result<(), ProvisionError> {
         let mut state = self.ward.state();
         link_for_orders(&mut state.sessions, client)?;
         state.sessions.roster().send(client, Outbound::Instruction(Instruction::Provision(encode(order))));
@@ -118,18 +118,20 @@ impl ProvisioningService<'_> {
                 (ClientId::Patient(_), _) => "its keys and the messages on it".into(),
                 (_, 0) => "its keys and settings; it has no unsent samples".into(),
                 (_, count) => {
-                    format!("its keys, its settings and {}, lost for good", several(count, "unsent sample"))
+                    format!("its keys, its settings and {}, lost for good", pluralise(count, "unsent sample"))
                 }
             };
             return Err(ProvisionError::Unconfirmed(format!("This erases {}: {lost}.", described(&device))));
         }
         // Log the reset before ordering it, because the device may erase itself without its confirmation arriving.
         let (client, patient) = (device.id.clone(), Some(device.patient.clone()));
-        self.ward.note_now(JournalEvent::FactoryReset { client, patient, unsent, by: by.clone() }).await?;
+        self.ward
+            .commit_event(JournalEvent::FactoryReset { client, patient, unsent, by: by.clone() })
+            .await?;
         let (tell, told) = oneshot::channel();
         self.ward.state().sessions.link_mut(&device.id).erasing = Some(tell);
-        self.order(&device.id, &Order::Erase)?;
-        let heard = answered(told).await;
+        self.order(&device.id, &ProvisionCommand::Erase)?;
+        let heard = await_reply(told).await;
         self.ward.pairing().revoke_client(device.clone(), false, by).await?;
         heard.map_err(|_| ProvisionError::PerhapsNotErased)?;
         Ok(ResetView { name: name_of(&device), erased_samples: Some(unsent) })
@@ -149,7 +151,7 @@ impl ProvisioningService<'_> {
         link_for_orders(&mut self.ward.state().sessions, client)?.unsent = Some(tell);
         let ClientId::Wearable(device) = *client else { return Ok(0) };
         self.ward.devices().send_settings(device).await?;
-        answered(told).await
+        await_reply(told).await
     }
 
     /// Lists admitted patients' devices, however they were paired; then open pairing codes; then devices known only
@@ -168,7 +170,11 @@ impl ProvisioningService<'_> {
         clients.retain(|client| !client.only_sends());
         // If a client has several pairings, show the active one, or else the pending one.
         clients.sort_by_cached_key(|client| {
-            (client.id.clone(), client.standing != Standing::Active, client.standing != Standing::Pending)
+            (
+                client.id.clone(),
+                client.standing != BindingState::Active,
+                client.standing != BindingState::Pending,
+            )
         });
         clients.dedup_by(|later, first| later.id == first.id);
         let (mut devices, mut left) = (Vec::new(), BTreeMap::new());
@@ -178,12 +184,12 @@ impl ProvisioningService<'_> {
             // Lock once per client, so that a long list does not delay alarms.
             let state = self.ward.state();
             let how_far = match client.standing {
-                Standing::Active => Provisioning::Provisioned,
-                Standing::Pending => Provisioning::Validating,
-                Standing::Revoked(_) if state.directory.contains(&client.patient) => {
+                BindingState::Active => Provisioning::Provisioned,
+                BindingState::Pending => Provisioning::Validating,
+                BindingState::Revoked(_) if state.directory.contains(&client.patient) => {
                     Provisioning::NotProvisioned
                 }
-                Standing::Revoked(_) => {
+                BindingState::Revoked(_) => {
                     left.insert(client.id, client.last_seen);
                     continue;
                 }
@@ -228,8 +234,8 @@ impl ProvisioningService<'_> {
     }
 }
 
-async fn answered<T>(told: oneshot::Receiver<T>) -> Result<T, ProvisionError> {
-    timeout(ANSWER_LIMIT, told).await.ok().and_then(Result::ok).ok_or(ProvisionError::NoAnswer)
+async fn await_reply<T>(told: oneshot::Receiver<T>) -> Result<T, ProvisionError> {
+    timeout(DEVICE_REPLY_TIMEOUT, told).await.ok().and_then(Result::ok).ok_or(ProvisionError::NoAnswer)
 }
 
 /// The view of a device that has never connected.

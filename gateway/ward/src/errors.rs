@@ -1,15 +1,15 @@
 //! Converts the ward's errors to those that the API returns.
 
 use gateway_model::errors::{ErrorCode, usage, without_command};
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 
 use crate::{
-    alerts::AlertError, answering::AlarmError, consultation::ConsultError, erasure::EraseError,
-    hospital::KeyError, legacy::LegacyError, pairing::PeopleError, provisioning::ProvisionError,
+    alarm_responses::AlarmError, alerts::AlertError, consultation::ConsultError, erasure::EraseError,
+    legacy::LegacyError, mqtt_monitors::KeyError, pairing::PeopleError, provisioning::ProvisionError,
     staff::StaffError, wearables::WearableError,
 };
 
-impl From<ConsultError> for Stop {
+impl From<ConsultError> for ExitError {
     fn from(error: ConsultError) -> Self {
         let code = match error {
             ConsultError::People(error) => return error.into(),
@@ -27,7 +27,7 @@ impl From<ConsultError> for Stop {
     }
 }
 
-impl From<EraseError> for Stop {
+impl From<EraseError> for ExitError {
     fn from(error: EraseError) -> Self {
         let code = match error {
             EraseError::People(error) => return error.into(),
@@ -39,7 +39,7 @@ impl From<EraseError> for Stop {
     }
 }
 
-impl From<PeopleError> for Stop {
+impl From<PeopleError> for ExitError {
     fn from(error: PeopleError) -> Self {
         match error {
             PeopleError::Store(ref cause) => error.kind().error(format!("not done: {cause}")),
@@ -48,7 +48,7 @@ impl From<PeopleError> for Stop {
     }
 }
 
-impl From<WearableError> for Stop {
+impl From<WearableError> for ExitError {
     fn from(error: WearableError) -> Self {
         match error {
             WearableError::People(error) => error.into(),
@@ -58,7 +58,7 @@ impl From<WearableError> for Stop {
     }
 }
 
-impl From<AlarmError> for Stop {
+impl From<AlarmError> for ExitError {
     fn from(error: AlarmError) -> Self {
         match error {
             AlarmError::People(error) => error.into(),
@@ -68,19 +68,19 @@ impl From<AlarmError> for Stop {
     }
 }
 
-impl From<AlertError> for Stop {
+impl From<AlertError> for ExitError {
     fn from(error: AlertError) -> Self {
         error.kind().error(error.to_string())
     }
 }
 
-impl From<StaffError> for Stop {
+impl From<StaffError> for ExitError {
     fn from(error: StaffError) -> Self {
         error.kind().error(error.to_string())
     }
 }
 
-impl From<ProvisionError> for Stop {
+impl From<ProvisionError> for ExitError {
     fn from(error: ProvisionError) -> Self {
         let (code, text) = (error.kind(), error.to_string());
         match error {
@@ -91,7 +91,7 @@ impl From<ProvisionError> for Stop {
     }
 }
 
-impl From<LegacyError> for Stop {
+impl From<LegacyError> for ExitError {
     fn from(error: LegacyError) -> Self {
         let code = match error {
             LegacyError::People(error) => return error.into(),
@@ -102,7 +102,7 @@ impl From<LegacyError> for Stop {
     }
 }
 
-impl From<KeyError> for Stop {
+impl From<KeyError> for ExitError {
     fn from(error: KeyError) -> Self {
         use KeyError as E;
         let code = match error {

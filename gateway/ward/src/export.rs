@@ -15,7 +15,7 @@ use gateway_reports::{
 };
 use gateway_store::{
     ReadTx, Store, StoreError,
-    record::{Had, Span, Walk},
+    record::{DeviceAssignment, SampleScan, Span},
 };
 use protocol::{
     consult::CHUNK,
@@ -23,13 +23,15 @@ use protocol::{
     time::UnixMillis,
 };
 
-use crate::{answering::Whole, consultation::message_view, pairing::PeopleError, services::RecordService};
+use crate::{
+    alarm_responses::AlarmRecord, consultation::message_view, pairing::PeopleError, services::RecordService,
+};
 
 /// Maximum number of samples per export part (about 2 MB). `FILES` limits the sample files opened per part.
 const SAMPLES: usize = 10_000;
 const FILES: usize = 100;
 /// Once a part has this many samples, no further file is opened, because a file split across parts is read twice.
-const ENOUGH: usize = 3_000;
+const TARGET_SAMPLES_PER_PART: usize = 3_000;
 /// Maximum number of messages per export part.
 const MESSAGES: u64 = 200;
 /// Attachment bytes per export part. A multiple of three, so that the base64 chunks can be concatenated.
@@ -37,7 +39,7 @@ const PIECE: u32 = 24 * CHUNK;
 
 /// Selects what to export from a patient's record.
 #[derive(Debug, Clone)]
-pub struct Wanted {
+pub struct ExportScope {
     pub patient: PatientId,
     pub span: Span,
     /// Whether the caller may read the patient's conversation.
@@ -49,14 +51,14 @@ pub struct Wanted {
 /// An export in progress.
 #[derive(Debug)]
 pub struct Export {
-    pub wanted: Wanted,
-    next: Next,
-    walk: Walk,
+    pub wanted: ExportScope,
+    next: ExportCursor,
+    walk: SampleScan,
 }
 
 /// The export's position: the section being read and the last item read from it.
 #[derive(Debug, Clone, Copy)]
-enum Next {
+enum ExportCursor {
     Events(u64),
     Observations(UnixMillis, u64),
     Alarms(u64),
@@ -69,7 +71,7 @@ enum Next {
 impl Export {
     #[must_use]
     pub const fn is_over(&self) -> bool {
-        matches!(self.next, Next::Samples) && self.walk.is_over()
+        matches!(self.next, ExportCursor::Samples) && self.walk.is_over()
     }
 }
 
@@ -78,16 +80,16 @@ impl RecordService<'_> {
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Store`]. Nothing is exported if the journal write fails.
-    pub async fn export(self, wanted: Wanted, by: &Actor) -> Result<(Export, Part), PeopleError> {
+    pub async fn export(self, wanted: ExportScope, by: &Actor) -> Result<(Export, Part), PeopleError> {
         self.ward.await_journal().await;
-        let Wanted { patient, span, conversation, .. } = wanted.clone();
+        let ExportScope { patient, span, conversation, .. } = wanted.clone();
         let (id, of) = (patient.clone(), span.clone());
         let read = self.ward.store.list(move |view| {
             view.refuse_if_erased(&id)?;
             let first = view.journal_after(0, 1)?.pop().map(|first| first.time);
             let is_archived = view.archived()?.n > 0;
             let journal_since = first.filter(|first| is_archived && *first > of.start);
-            Ok((view.walk(&id, of)?, view.had(&id)?, journal_since, view.lives()?.own))
+            Ok((view.walk(&id, of)?, view.device_assignments(&id)?, journal_since, view.lives()?.own))
         });
         let (walk, had, journal_since, restored) = read.await?;
         let person = self.ward.admissions().refresh(&patient).await?;
@@ -104,7 +106,7 @@ impl RecordService<'_> {
             until: until.clone(),
         };
         let happening = JournalEvent::RecordExported { patient, since, until, conversation, by: by.clone() };
-        self.ward.note_now(happening).await?;
+        self.ward.commit_event(happening).await?;
         let came = had.iter().map(|had| had.since).chain(time::parsed(&person.admitted)).min();
         let was_here = restored > span.start && came.is_some_and(|came| came < restored);
         let mut entries =
@@ -125,13 +127,15 @@ impl RecordService<'_> {
             let why = format!("at {at} the gateway was restored from an older copy");
             entries.push(left_out("perhaps the last entries before a failure", why));
         }
-        entries.extend(had.into_iter().map(|Had { client, name, since, until }| Entry::Device {
-            device: matches!(client, ClientId::Wearable(_)).then(|| client.to_string()),
-            name,
-            since: rfc3339(since),
-            until: until.map(rfc3339),
+        entries.extend(had.into_iter().map(|DeviceAssignment { client, name, since, until }| {
+            Entry::Device {
+                device: matches!(client, ClientId::Wearable(_)).then(|| client.to_string()),
+                name,
+                since: rfc3339(since),
+                until: until.map(rfc3339),
+            }
         }));
-        Ok((Export { wanted, next: Next::Events(0), walk }, Part::new(entries, &[])))
+        Ok((Export { wanted, next: ExportCursor::Events(0), walk }, Part::new(entries, &[])))
     }
 
     /// Returns the next part of an export.
@@ -141,8 +145,8 @@ impl RecordService<'_> {
     pub async fn export_more(self, export: &mut Export) -> Result<Part, StoreError> {
         let (wanted, next) = (export.wanted.clone(), export.next);
         let (part, next) = match next {
-            Next::Samples => (samples(&self.ward.store, &mut export.walk).await?, next),
-            Next::Alarms(after) => self.export_alarms(wanted, after).await?,
+            ExportCursor::Samples => (samples(&self.ward.store, &mut export.walk).await?, next),
+            ExportCursor::Alarms(after) => self.export_alarms(wanted, after).await?,
             _ => {
                 let (entries, next) = self.ward.store.list(move |view| entries(view, &wanted, next)).await?;
                 (Part::new(entries, &[]), next)
@@ -155,17 +159,21 @@ impl RecordService<'_> {
         Ok(part)
     }
 
-    async fn export_alarms(self, wanted: Wanted, after: u64) -> Result<(Part, Next), StoreError> {
-        let alerts = Next::Alerts(AlertId::new(wanted.span.start, [0; 10]));
+    async fn export_alarms(
+        self,
+        wanted: ExportScope,
+        after: u64,
+    ) -> Result<(Part, ExportCursor), StoreError> {
+        let alerts = ExportCursor::Alerts(AlertId::new(wanted.span.start, [0; 10]));
         let read = self.ward.store.list(move |view| {
             let alarms = view.alarms_of(&wanted.patient, &wanted.span, after)?.into_iter();
-            let whole = |episode| Whole::read(view, episode);
+            let whole = |episode| AlarmRecord::read(view, episode);
             alarms.map(|(number, episode)| Ok((number, episode.map(whole).transpose()?))).collect()
         });
         let alarms: Vec<_> = read.await?;
-        let next = alarms.last().map_or(alerts, |(number, ..)| Next::Alarms(*number));
+        let next = alarms.last().map_or(alerts, |(number, ..)| ExportCursor::Alarms(*number));
         let entries = alarms.into_iter().map(|(number, whole)| match whole {
-            Some(whole) => Entry::Alarm(self.ward.monitoring().whole_alarm(whole)),
+            Some(whole) => Entry::Alarm(self.ward.monitoring().alarm_record_view(whole)),
             None => damaged(format!("alarm {number}"), "it cannot be read"),
         });
         Ok((Part::new(entries.collect(), &[]), next))
@@ -178,10 +186,10 @@ fn damaged(what: String, why: &str) -> Entry {
 
 /// Reads the next samples to export. Files are decoded off the store's threads, so that other queries do not wait. A
 /// corrupt file is reported as an entry in the export.
-async fn samples(store: &Store, walk: &mut Walk) -> Result<Part, StoreError> {
+async fn samples(store: &Store, walk: &mut SampleScan) -> Result<Part, StoreError> {
     let (mut entries, mut packed, mut count) = (Vec::new(), Vec::new(), 0);
     for _ in 0..FILES {
-        if walk.is_over() || count >= ENOUGH {
+        if walk.is_over() || count >= TARGET_SAMPLES_PER_PART {
             break;
         }
         let from = walk.clone();
@@ -206,20 +214,28 @@ async fn samples(store: &Store, walk: &mut Walk) -> Result<Part, StoreError> {
 }
 
 /// Reads the next entries of an export section that needs only the store.
-fn entries(view: &ReadTx<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>, Next), StoreError> {
-    let Wanted { patient, span, .. } = wanted;
+fn entries(
+    view: &ReadTx<'_>,
+    wanted: &ExportScope,
+    next: ExportCursor,
+) -> Result<(Vec<Entry>, ExportCursor), StoreError> {
+    let ExportScope { patient, span, .. } = wanted;
     Ok(match next {
-        Next::Events(after) => {
+        ExportCursor::Events(after) => {
             let events = view.events_of(patient, after)?;
-            let next = events.last().map_or(Next::Observations(span.start, 0), |last| Next::Events(last.n));
+            let next = events
+                .last()
+                .map_or(ExportCursor::Observations(span.start, 0), |last| ExportCursor::Events(last.n));
             let events = events.into_iter().filter(|event| span.contains(&event.time));
             let entries =
                 events.map(|one| Entry::Event { time: rfc3339(one.time), happening: one.happening });
             (entries.collect(), next)
         }
-        Next::Observations(time, n) => {
+        ExportCursor::Observations(time, n) => {
             let observed = view.observed_of(patient, (time, n), span.end)?;
-            let next = observed.last().map_or(Next::Alarms(0), |(n, last)| Next::Observations(last.at, *n));
+            let next = observed
+                .last()
+                .map_or(ExportCursor::Alarms(0), |(n, last)| ExportCursor::Observations(last.at, *n));
             let entries = observed.into_iter().map(|(number, one)| Entry::Observation {
                 number,
                 time: rfc3339(one.at),
@@ -230,43 +246,51 @@ fn entries(view: &ReadTx<'_>, wanted: &Wanted, next: Next) -> Result<(Vec<Entry>
             });
             (entries.collect(), next)
         }
-        Next::Alerts(after) => {
+        ExportCursor::Alerts(after) => {
             let (sent, last) = view.alerts_of(patient, after, span.end)?;
             let entries = sent.iter().map(alert_entry);
-            let after_all = if wanted.conversation { Next::Messages(0) } else { Next::Samples };
-            (entries.collect(), last.map_or(after_all, Next::Alerts))
+            let after_all =
+                if wanted.conversation { ExportCursor::Messages(0) } else { ExportCursor::Samples };
+            (entries.collect(), last.map_or(after_all, ExportCursor::Alerts))
         }
-        Next::Messages(after) => messages(view, wanted, after)?,
-        Next::File { message, id, offset } => {
+        ExportCursor::Messages(after) => messages(view, wanted, after)?,
+        ExportCursor::File { message, id, offset } => {
             let upload = view.upload(patient, id)?.ok_or_else(|| StoreError::Erased(patient.clone()))?;
             let data = STANDARD.encode(view.file_bytes(&upload, offset, PIECE)?);
             let next = match offset + PIECE {
-                offset if offset < upload.size => Next::File { message, id, offset },
-                _ => Next::Messages(message),
+                offset if offset < upload.size => ExportCursor::File { message, id, offset },
+                _ => ExportCursor::Messages(message),
             };
             (vec![Entry::File { message, offset, data }], next)
         }
-        Next::Alarms(_) | Next::Samples => (Vec::new(), next),
+        ExportCursor::Alarms(_) | ExportCursor::Samples => (Vec::new(), next),
     })
 }
 
 /// Reads the next messages to export, stopping after one whose attachment must follow. Does not mark them as read.
-fn messages(view: &ReadTx<'_>, wanted: &Wanted, after: u64) -> Result<(Vec<Entry>, Next), StoreError> {
+fn messages(
+    view: &ReadTx<'_>,
+    wanted: &ExportScope,
+    after: u64,
+) -> Result<(Vec<Entry>, ExportCursor), StoreError> {
     let mut entries = Vec::new();
     for number in after + 1..=after + MESSAGES {
         let Some(message) = view.message(&wanted.patient, number)? else {
-            return Ok((entries, Next::Samples));
+            return Ok((entries, ExportCursor::Samples));
         };
         let shown = message_view(view, &wanted.patient, &message, Computer::None)?;
         let Some(shown) = shown.filter(|_| wanted.span.contains(&message.time)) else { continue };
         let has_file = shown.attachment.as_ref().is_some_and(|file| file.received == Some(file.size));
         entries.push(Entry::Message(shown));
         if has_file && wanted.files {
-            return Ok((entries, Next::File { message: number, id: message.entry.content().id, offset: 0 }));
+            return Ok((
+                entries,
+                ExportCursor::File { message: number, id: message.entry.content().id, offset: 0 },
+            ));
         } else if has_file {
             let why = "this format cannot include them; use html or jsonl".into();
             entries.push(Entry::LeftOut { what: "files of messages".into(), why, damaged: false });
         }
     }
-    Ok((entries, Next::Messages(after + MESSAGES)))
+    Ok((entries, ExportCursor::Messages(after + MESSAGES)))
 }

@@ -24,7 +24,7 @@ use crate::{
     services::UpdateService,
     state::{
         State,
-        devices::{device::Device, update::is_end},
+        devices::{device::Device, update::is_final_status},
         trials::Trial,
     },
     wearables::WearableError,
@@ -49,20 +49,20 @@ impl UpdateService<'_> {
     }
 
     /// Records a wearable's firmware update progress.
-    pub fn take_firmware_status(self, device: DeviceId, update: FirmwareStatus) {
+    pub fn handle_firmware_status(self, device: DeviceId, update: FirmwareStatus) {
         let now = self.ward.now().mono;
-        self.ward.state().devices.entry(device, now).update.hear(Some(update), now);
+        self.ward.state().devices.entry(device, now).update.record_status(Some(update), now);
     }
 
     /// Publishes the firmware progress events that are due. An update's final result is stored before it is published.
     pub(crate) async fn publish_updates(self, now: Monotonic) {
         let mut news: Vec<(DeviceId, Vec<FirmwareStatus>)> = {
             let mut state = self.ward.state();
-            let news = |(id, device): (&DeviceId, &mut Device)| (*id, device.update.poll_news(now));
+            let news = |(id, device): (&DeviceId, &mut Device)| (*id, device.update.poll_progress(now));
             state.devices.iter_mut().map(news).filter(|(_, news)| !news.is_empty()).collect()
         };
         let updates = news.iter().flat_map(|(device, news)| news.iter().map(|update| (*device, *update)));
-        let ends: Vec<_> = updates.filter(|(_, update)| is_end(update)).collect();
+        let ends: Vec<_> = updates.filter(|(_, update)| is_final_status(update)).collect();
         if !ends.is_empty() {
             let now = self.ward.now().wall;
             let noted = self.ward.store.write(move |ledger| {
@@ -70,11 +70,11 @@ impl UpdateService<'_> {
             });
             if let Err(error) = noted.await {
                 tracing::warn!(%error, "cannot store the results of firmware updates; will retry");
-                news.retain(|(_, news)| !news.iter().any(is_end));
+                news.retain(|(_, news)| !news.iter().any(is_final_status));
             }
         }
         for (device, news) in news {
-            self.ward.state().devices.entry(device, now).update.told(&news);
+            self.ward.state().devices.entry(device, now).update.mark_published(&news);
             for update in news {
                 self.ward.publish(updated(device, update));
             }
@@ -155,7 +155,7 @@ impl UpdateService<'_> {
             return Err(StoreError::SameVersion.into());
         }
         let (published, told) =
-            self.keep_image(header.clone(), body.to_vec(), maker.is_some(), &named, by).await?;
+            self.save_image(header.clone(), body.to_vec(), maker.is_some(), &named, by).await?;
         self.ward.publish(told);
         let fitting: Vec<(DeviceId, Firmware)> = {
             let mut state = self.ward.state();
@@ -195,7 +195,7 @@ impl UpdateService<'_> {
 
     /// Stores a published firmware image and its journal event. For a trial image, the store only reserves the image
     /// number.
-    async fn keep_image(
+    async fn save_image(
         self,
         header: Header,
         body: Vec<u8>,

@@ -17,20 +17,20 @@ use gateway_model::{
     pin::Hash,
     view::{Coverage, HoursKind},
 };
-use gateway_store::{Store, WriteTx, offers::Offer, unrecorded::Left};
+use gateway_store::{Store, WriteTx, offers::Offer, unrecorded::UnsavedWrites};
 use host::{Clock, clock::TimeSource, entropy::system_rng};
 use protocol::{
     credential::{ClientIdentity, ClientKind, LoginKey, PinnedClient},
     frame::FrameReader,
-    handshake::{Channel, Established, Terms, initiator::AwaitReply, responder::Login},
+    handshake::{Channel, ClientOptions, Established, initiator::AwaitReply, responder::Login},
     id::{ClientId, DeviceId},
     time::{ClockFlag, Monotonic, UnixMillis},
 };
 
 use crate::{
     Ward,
-    admission::{Admitted, Arrival},
     identity::new_identity,
+    login::{ClientSession, LoginConnection},
     pairing::OFFER_LIFETIME,
     state::State,
 };
@@ -126,8 +126,8 @@ pub(crate) async fn pair_as(ward: &Ward, code: &str, patient: &str, id: ClientId
 }
 
 /// Returns the details of a test connection accepted at monotonic time `connected`.
-pub(crate) fn here(connected: u64) -> Arrival {
-    Arrival {
+pub(crate) fn connection_at(connected: u64) -> LoginConnection {
+    LoginConnection {
         source: "here".into(),
         post_quantum: false,
         connected: Monotonic(connected),
@@ -140,7 +140,7 @@ pub(crate) fn here(connected: u64) -> Arrival {
 }
 
 /// Runs a valid login handshake and verifies it against the client's current pairing.
-pub(crate) async fn proved(ward: &Ward, client: ClientIdentity) -> Established {
+pub(crate) async fn verified_login(ward: &Ward, client: ClientIdentity) -> Established {
     let body = |frame: &[u8]| {
         let mut reader = FrameReader::new(frame.len());
         reader.push(frame);
@@ -148,7 +148,7 @@ pub(crate) async fn proved(ward: &Ward, client: ClientIdentity) -> Established {
     };
     let (now, rng) = (ward.now(), &mut system_rng());
     let pinned = ward.identity().pinned(ClientKind::Wearable);
-    let terms = Terms::of(ClientKind::Wearable, Channel::Plain, ClockFlag::None);
+    let terms = ClientOptions::of(ClientKind::Wearable, Channel::Plain, ClockFlag::None);
     let (waiting, hello) = AwaitReply::start(Arc::new(client), pinned, terms, now, rng).unwrap();
     let login = Login::parse(hello, ClientKind::Wearable, Channel::Plain).unwrap();
     let (expected, reply) = login.answer(ward.identity(), now, rng).unwrap();
@@ -159,10 +159,10 @@ pub(crate) async fn proved(ward: &Ward, client: ClientIdentity) -> Established {
 }
 
 /// Pairs a wearable and opens its session.
-pub async fn admitted(ward: &Arc<Ward>, code: &str) -> Admitted {
+pub async fn admitted(ward: &Arc<Ward>, code: &str) -> ClientSession {
     let client = pair(ward, code).await;
-    let established = proved(ward, client).await;
-    ward.sessions().admit(established, here(1)).await.unwrap().0
+    let established = verified_login(ward, client).await;
+    ward.sessions().admit(established, connection_at(1)).await.unwrap().0
 }
 
 /// Returns a ward that has a stored gateway identity and has completed start-up.
@@ -176,7 +176,7 @@ pub(crate) async fn started(folder: &Path) -> Arc<Ward> {
 pub(crate) async fn restarted(ward: &Ward) -> Arc<Ward> {
     let keys = ward.store.read(|view| view.identity()).await.unwrap().unwrap().keys;
     let ward = Ward::new(Arc::new(keys), ward.store.clone(), ward.clock);
-    ward.take_over(&Left::default()).await.unwrap();
+    ward.take_over(&UnsavedWrites::default()).await.unwrap();
     ward
 }
 

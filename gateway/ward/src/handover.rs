@@ -8,11 +8,11 @@ use gateway_model::{
     time,
     view::{AlertKind, AlertReport, LimitsView, ObservedView},
 };
-use gateway_reports::handover::{Bed, Left, Style, translated, write};
-use gateway_store::{StoreError, observations::LAST};
+use gateway_reports::handover::{Bed, DischargedPatient, Style, translated, write};
+use gateway_store::{StoreError, observations::RECENT_LIMIT};
 use protocol::time::UnixMillis;
 
-use crate::{Ward, pairing::PeopleError, snapshot::AT_ONCE};
+use crate::{Ward, pairing::PeopleError, snapshot::BEDS_PER_LOCK};
 
 /// Number of points in each trend chart.
 const POINTS: u64 = 400;
@@ -37,7 +37,7 @@ pub async fn page(
     let paired = ward.overview().paired().await?;
     let mut all = ward.overview().all_beds(&paired);
     all.retain(|patient| is_seen(patient.as_str()));
-    for patient in all.chunks(AT_ONCE).flat_map(|some| ward.overview().beds_of(&paired, some, false)) {
+    for patient in all.chunks(BEDS_PER_LOCK).flat_map(|some| ward.overview().beds_of(&paired, some, false)) {
         let Ok(id) = patient.id.parse() else { continue };
         // A read error for one patient must not prevent the report for the others.
         let trend =
@@ -45,9 +45,9 @@ pub async fn page(
         let person = ward.admissions().known(&id);
         let admitted = person.as_ref().map_or(since, |person| person.admitted);
         let observed = ward.observations().observed(&id).await;
-        let oldest = observed.as_ref().ok().and_then(|all| all.get(LAST as usize - 1));
+        let oldest = observed.as_ref().ok().and_then(|all| all.get(RECENT_LIMIT as usize - 1));
         let is_observed_cut = oldest.is_some_and(|oldest| time::parsed(&oldest.time) >= Some(since));
-        let observed = observed.map(|all| still_told(all, since));
+        let observed = observed.map(|all| relevant_observations(all, since));
         let limits = person.as_ref().map(|person| LimitsView::new(&person.limits));
         let alarms = ward.records().called_since(&id, since).await?;
         let mut unread = unread(&alerts, &patient.id, until);
@@ -77,7 +77,11 @@ pub async fn page(
         let Ok(id) = person.id.parse() else { continue };
         let last = ward.records().vitals(&id, None, 1).await.unwrap_or_default();
         let is_simulated = last.iter().any(|sample| sample.simulated);
-        left.push(Left { person, is_simulated, alarms: ward.records().called_since(&id, since).await? });
+        left.push(DischargedPatient {
+            person,
+            is_simulated,
+            alarms: ward.records().called_since(&id, since).await?,
+        });
     }
     // Include cancellations: a patient who has not read one may still be acting on the emergency alert.
     let is_emergency = |alert: &&AlertReport| {
@@ -94,7 +98,7 @@ pub async fn page(
 
 /// Filters observations (newest first) for the handover. Retains those made from `since` onwards, and the latest
 /// observation of each vital sign, however old.
-fn still_told(mut observed: Vec<ObservedView>, since: UnixMillis) -> Vec<ObservedView> {
+fn relevant_observations(mut observed: Vec<ObservedView>, since: UnixMillis) -> Vec<ObservedView> {
     let mut untold = Part::ALL.to_vec();
     observed.retain(|one| {
         let (signs, before) = (one.observation.signs().unwrap_or_default(), untold.len());

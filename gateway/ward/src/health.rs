@@ -4,9 +4,9 @@ use std::sync::MutexGuard;
 
 use gateway_model::{
     event::rfc3339,
-    view::{SecondProgress, SecondState, SecondView},
+    view::{ReplicaProgress, ReplicaState, ReplicaView},
 };
-use gateway_store::mirror::Step;
+use gateway_store::mirror::SyncState;
 use host::lock;
 use protocol::time::UnixMillis;
 
@@ -18,7 +18,7 @@ pub struct ReplicaStatus {
     pub address: Option<String>,
     pub whole_until: Option<UnixMillis>,
     pub trouble: Option<String>,
-    pub copying: Option<SecondProgress>,
+    pub copying: Option<ReplicaProgress>,
     pub lacks: Vec<String>,
     /// Whether the replica was in sync according to the last journal event.
     pub reported_in_sync: Option<bool>,
@@ -37,15 +37,15 @@ impl Ward {
     }
 
     /// The replica's status, if there is a replica.
-    pub fn second_view(&self) -> Option<SecondView> {
-        let state = match self.store().mirror().step() {
-            Step::Together => SecondState::InStep,
-            Step::Alone | Step::Joining => SecondState::Behind,
-            Step::Held => SecondState::TakingOver,
-            Step::Refused => SecondState::Replaced,
+    pub fn replica_view(&self) -> Option<ReplicaView> {
+        let state = match self.store().mirror().sync_state() {
+            SyncState::Together => ReplicaState::InStep,
+            SyncState::Alone | SyncState::Joining => ReplicaState::Behind,
+            SyncState::Held => ReplicaState::TakingOver,
+            SyncState::Refused => ReplicaState::Replaced,
         };
         let status = self.replica_status();
-        Some(SecondView {
+        Some(ReplicaView {
             is_this_machine: false,
             address: status.address.clone()?,
             state,
@@ -63,7 +63,7 @@ impl Ward {
             let health = &mut self.state().health;
             (report(health), health.take_events())
         };
-        events.into_iter().for_each(|event| self.happened(event));
+        events.into_iter().for_each(|event| self.log_event(event));
         result
     }
 }

@@ -5,20 +5,20 @@
 use crypto::identity::SigningKey;
 use gateway_model::{actor::Actor, event::rfc3339, journal::JournalEvent};
 use gateway_store::{StoreError, incarnations::Incarnations};
-use protocol::{error::Fault, life::Life, time::UnixMillis};
+use protocol::{error::Fault, incarnation::SignedIncarnation, time::UnixMillis};
 
 use crate::services::FailoverService;
 
 impl FailoverService<'_> {
     /// Returns this gateway's incarnation, signed for clients that trust this alert key.
-    pub fn life(self, key: &SigningKey) -> Life {
-        let own = self.own_life();
-        if own > UnixMillis(0) { Life::sign(own, key) } else { Life::default() }
+    pub fn life(self, key: &SigningKey) -> SignedIncarnation {
+        let own = self.own_incarnation();
+        if own > UnixMillis(0) { SignedIncarnation::sign(own, key) } else { SignedIncarnation::default() }
     }
 
     /// When another copy superseded this gateway, if one has.
     pub fn replaced_since(self) -> Option<UnixMillis> {
-        self.ward.state().sessions.lives().replaced_since()
+        self.ward.state().sessions.incarnations().replaced_since()
     }
 
     /// Handles a signed incarnation presented by a client. If it is newer than this gateway's, this gateway stops
@@ -26,7 +26,7 @@ impl FailoverService<'_> {
     ///
     /// # Errors
     /// [`Fault::DeniedProof`] if this gateway's keys have not signed it.
-    pub async fn hear_life(self, life: &Life) -> Result<(), Fault> {
+    pub async fn hear_life(self, life: &SignedIncarnation) -> Result<(), Fault> {
         let keyring = self.ward.keyring();
         let verify = |key: &SigningKey| life.verify(&key.verifying_key());
         let by_older =
@@ -37,8 +37,8 @@ impl FailoverService<'_> {
     }
 
     /// When this gateway's current incarnation began.
-    pub fn own_life(self) -> UnixMillis {
-        self.ward.state().sessions.lives().own
+    pub fn own_incarnation(self) -> UnixMillis {
+        self.ward.state().sessions.incarnations().own
     }
 
     /// Steps down as primary if another copy's verified incarnation, started at `began`, is newer than this one's.
@@ -51,7 +51,7 @@ impl FailoverService<'_> {
         let kept = self.ward.record(&replaced, self.ward.now().wall, move |ledger| ledger.hear_life(began));
         if let Err(error) = kept.await {
             tracing::warn!(%error, "cannot store that this gateway is superseded; clients will report it again after a restart");
-            self.ward.note_later(replaced);
+            self.ward.queue_event(replaced);
         }
     }
 
@@ -63,7 +63,7 @@ impl FailoverService<'_> {
         let (took_over, now) = (JournalEvent::TookOver { by: by.clone() }, self.ward.now().wall);
         let began = self.ward.record(&took_over, now, move |ledger| ledger.begin_life(now)).await?;
         let sessions = &mut self.ward.state().sessions;
-        sessions.set_lives(Incarnations { own: began, ..sessions.lives() });
+        sessions.set_incarnations(Incarnations { own: began, ..sessions.incarnations() });
         self.ward.publish(took_over);
         Ok(rfc3339(began))
     }

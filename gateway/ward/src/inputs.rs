@@ -17,14 +17,14 @@ use protocol::{
     cadence::Cadence,
     error::Fault,
     id::{BootId, ClientId, DeviceId, KeyId, PatientId, Seq, SessionId, WearableName},
-    message::Farewell,
+    message::DisconnectReason,
     time::UnixMillis,
     vitals::{MAX_SAMPLES, Quantity, Sample, SampleTime, VitalsBatch},
 };
 use tokio::sync::{SetOnce, mpsc};
 
 use crate::{
-    admission::SessionGuard,
+    login::SessionGuard,
     pairing::PeopleError,
     people::StayError,
     services::InputService,
@@ -32,7 +32,7 @@ use crate::{
         devices::{capabilities::Capabilities, device::Device},
         sessions::{
             SessionEnd,
-            roster::{End, Outbound, QUEUE, SessionHandle},
+            roster::{CloseReason, OUTBOUND_CAPACITY, Outbound, SessionHandle},
         },
     },
 };
@@ -57,7 +57,7 @@ pub struct Feed {
     assigned: UnixMillis,
     next: Arc<AtomicU64>,
     inbox: Arc<Mutex<mpsc::Receiver<Box<Outbound>>>>,
-    end: Arc<SetOnce<End>>,
+    end: Arc<SetOnce<CloseReason>>,
 }
 
 impl Feed {
@@ -90,7 +90,7 @@ impl Feed {
         let taken = SampleTime { since_boot_ms: ward.now().mono.0, wall: Some(taken) };
         let sample = Sample { seq, boot: self.boot, taken, simulated, quantities };
         // After a revocation the source may be on another patient.
-        if self.end.get() != Some(&End::Farewell(Farewell::Revoked)) {
+        if self.end.get() != Some(&CloseReason::Farewell(DisconnectReason::Revoked)) {
             ward.show_vitals(self.device, self.patient(), self.assigned, slice::from_ref(&sample), false);
         }
         sample
@@ -125,8 +125,8 @@ impl Feed {
     /// Why the ward has ended the session, if it has.
     pub fn ended(&self) -> Option<SessionEnd> {
         Some(match self.end.get()? {
-            End::Farewell(farewell) => SessionEnd::ByWard(*farewell),
-            End::NotReading => SessionEnd::Lost("the device's request queue overflowed".into()),
+            CloseReason::Farewell(farewell) => SessionEnd::ByWard(*farewell),
+            CloseReason::NotReading => SessionEnd::Lost("the device's request queue overflowed".into()),
         })
     }
 
@@ -202,7 +202,7 @@ impl InputService<'_> {
             enrolled.only_sends() && !self.ward.state().sessions.is_revoked(&client, enrolled.key_id)
         });
         let Some(enrolled) = enrolled else { return Ok(None) };
-        let ((queue, inbox), end) = (mpsc::channel(QUEUE), Arc::new(SetOnce::new()));
+        let ((queue, inbox), end) = (mpsc::channel(OUTBOUND_CAPACITY), Arc::new(SetOnce::new()));
         let session = SessionId::from_bytes(random_bytes());
         let handle = SessionHandle {
             session,
@@ -219,18 +219,18 @@ impl InputService<'_> {
         };
         let (seat, next) = {
             let mut state = self.ward.state();
-            if state.sessions.is_stopping() || state.sessions.is_off() {
+            if state.sessions.is_stopping() || state.sessions.is_inactive() {
                 return Err(Fault::DeniedBusy);
             }
             state.sessions.open(&client, enrolled.key_id, handle, None, now.mono)?;
             let known = state.devices.entry(device, now.mono);
-            known.enter(false, wearers, now.mono);
+            known.start_session(false, wearers, now.mono);
             known.expected = cadence;
             let seat = SessionGuard::new(self.ward, client.clone(), enrolled.patient.clone(), session);
             (Arc::new(seat), known.counter(enrolled.key_id, next))
         };
         self.ward.sessions().refuse_if_ended_meanwhile(&client, enrolled.key_id).await?;
-        self.ward.happened(JournalEvent::Session {
+        self.ward.log_event(JournalEvent::Session {
             client: Client { id: client, patient: enrolled.patient },
             session,
             resumed: false,

@@ -9,18 +9,18 @@ use gateway_store::{StoreError, WriteTx};
 use protocol::time::UnixMillis;
 use tokio::{sync::watch, time::timeout};
 
-use crate::{Ward, state::journal::Queued};
+use crate::{Ward, state::journal::QueuedEvent};
 
 /// Delay before retrying a failed journal write.
-const AGAIN: Duration = Duration::from_secs(1);
+const WRITE_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum time that an urgent operation waits for the disk before continuing without it.
-pub(crate) const DISK_LIMIT: Duration = Duration::from_millis(400);
+pub(crate) const DISK_TIMEOUT: Duration = Duration::from_millis(400);
 
 impl Ward {
     /// Publishes a standalone event and queues it for the journal.
-    pub fn happened(&self, happening: JournalEvent) {
+    pub fn log_event(&self, happening: JournalEvent) {
         self.publish(happening.clone());
-        self.note_later(happening);
+        self.queue_event(happening);
     }
 
     /// Commits a standalone event, then publishes it. Use this for actions that must not proceed unless they are
@@ -28,7 +28,7 @@ impl Ward {
     ///
     /// # Errors
     /// Fails if the store returns an error.
-    pub async fn note_now(&self, happening: JournalEvent) -> Result<(), StoreError> {
+    pub async fn commit_event(&self, happening: JournalEvent) -> Result<(), StoreError> {
         self.commit(happening, self.now().wall, |_| Ok(())).await
     }
 
@@ -71,9 +71,9 @@ impl Ward {
     }
 
     /// Queues an event for the background journal writer, without publishing it.
-    pub(crate) fn note_later(&self, happening: JournalEvent) {
+    pub(crate) fn queue_event(&self, happening: JournalEvent) {
         let now = self.now().wall;
-        self.state().journal.note(now, happening);
+        self.state().journal.push_event(now, happening);
         self.events.wake_writer();
     }
 
@@ -81,7 +81,7 @@ impl Ward {
     pub(crate) async fn run_journal(&self) {
         loop {
             if self.write_journal().await.is_err() {
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(WRITE_RETRY_DELAY).await;
             } else {
                 self.events.queued.notified().await;
             }
@@ -121,13 +121,13 @@ impl Ward {
         let drained = self.events.drained.notified();
         if !self.state().journal.is_empty() {
             // After a timeout, the write completes in the background.
-            timeout(DISK_LIMIT, drained).await.ok();
+            timeout(DISK_TIMEOUT, drained).await.ok();
         }
     }
 }
 
 /// Waits for a write for as long as the store keeps committing, so that a long queue (such as 10,000 receipts) is not
-/// mistaken for a disk failure. Returns `None` if nothing was committed for `DISK_LIMIT`.
+/// mistaken for a disk failure. Returns `None` if nothing was committed for `DISK_TIMEOUT`.
 pub(crate) async fn while_committing<T>(
     mut commits: watch::Receiver<()>,
     write: impl Future<Output = T>,
@@ -135,7 +135,7 @@ pub(crate) async fn while_committing<T>(
     let mut write = pin!(write);
     loop {
         commits.mark_unchanged();
-        match timeout(DISK_LIMIT, &mut write).await {
+        match timeout(DISK_TIMEOUT, &mut write).await {
             Ok(written) => return Some(written),
             Err(_) if commits.has_changed().unwrap_or(false) => {}
             Err(_) => return None,
@@ -143,7 +143,7 @@ pub(crate) async fn while_committing<T>(
     }
 }
 
-impl Queued {
+impl QueuedEvent {
     fn is_stored(&self, ledger: &WriteTx<'_>) -> Result<bool, StoreError> {
         let Some(before) = self.row.load(Ordering::Relaxed).checked_sub(1) else { return Ok(false) };
         let found = ledger.journal_after(before, 1)?;

@@ -19,7 +19,7 @@ use protocol::{
     alert::key_id,
     credential::{ClientKind, GatewayIdentity, LoginKey, PinnedGateway},
     id::KeyId,
-    keys::{NAME_ENDS, server_name},
+    keys::{SERVER_NAME_SUFFIX, server_name},
     time::UnixMillis,
 };
 use provision::certificate::Authority;
@@ -28,7 +28,7 @@ use sha2::{Digest, Sha256};
 
 /// A key with its position in the rotation sequence.
 #[derive(Debug)]
-pub struct Numbered<T> {
+pub struct NumberedKey<T> {
     pub n: u64,
     /// When the key was created, or `None` for a key created at the gateway's first start.
     pub(crate) made: Option<UnixMillis>,
@@ -37,7 +37,7 @@ pub struct Numbered<T> {
 
 /// The gateway's login keys and their matching alert key. The login key that a client uses shows which alert key it
 /// trusts.
-pub(crate) type Identity = Arc<Numbered<Arc<GatewayIdentity>>>;
+pub(crate) type Identity = Arc<NumberedKey<Arc<GatewayIdentity>>>;
 
 /// A TLS certificate and key for the port that patient clients connect to.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ pub struct TlsKey {
 
 /// The gateway keys that a connected client has pinned.
 #[derive(Debug, Clone)]
-pub(crate) struct Trusted {
+pub(crate) struct TrustedKeys {
     pub(crate) identity: Arc<GatewayIdentity>,
     /// The id of the alert key that the client trusts.
     pub(crate) signer: KeyId,
@@ -59,7 +59,7 @@ pub(crate) struct Trusted {
 
 /// For each kind of gateway key, the number of the oldest key that a client still pins.
 #[derive(Debug, Clone, Copy, Default)]
-struct Oldest {
+struct OldestPins {
     login: u64,
     tls: u64,
     /// The TLS key for clients that do not request a certificate by name (SNI). They cannot be distinguished during the
@@ -73,10 +73,10 @@ struct Oldest {
 pub struct Keyring {
     pub(crate) newest: Identity,
     pub(crate) logins: Vec<Identity>,
-    pub(crate) alerts: Vec<Numbered<SigningKey>>,
-    pub(crate) tls: Vec<Numbered<TlsKey>>,
-    pub(crate) authorities: Vec<Numbered<Authority>>,
-    oldest: Oldest,
+    pub(crate) alerts: Vec<NumberedKey<SigningKey>>,
+    pub(crate) tls: Vec<NumberedKey<TlsKey>>,
+    pub(crate) authorities: Vec<NumberedKey<Authority>>,
+    oldest: OldestPins,
 }
 
 fn damaged(error: impl std::fmt::Display) -> StoreError {
@@ -90,14 +90,14 @@ fn copy(key: &SigningKey) -> SigningKey {
 impl Keyring {
     /// Creates a keyring with only the gateway's original login and alert keys.
     pub(crate) fn first(identity: &Arc<GatewayIdentity>) -> Self {
-        let newest = Arc::new(Numbered { n: 0, made: None, key: Arc::clone(identity) });
+        let newest = Arc::new(NumberedKey { n: 0, made: None, key: Arc::clone(identity) });
         Self {
             logins: vec![Arc::clone(&newest)],
             newest,
-            alerts: vec![Numbered { n: 0, made: None, key: copy(&identity.alerts) }],
+            alerts: vec![NumberedKey { n: 0, made: None, key: copy(&identity.alerts) }],
             tls: Vec::new(),
             authorities: Vec::new(),
-            oldest: Oldest::default(),
+            oldest: OldestPins::default(),
         }
     }
 
@@ -113,23 +113,23 @@ impl Keyring {
         for own in kept {
             let (n, made) = (own.n, own.made);
             match own.name {
-                KeyName::Alert if n > 0 => ring.alerts.push(Numbered { n, made, key: own.signing_key()? }),
+                KeyName::Alert if n > 0 => ring.alerts.push(NumberedKey { n, made, key: own.signing_key()? }),
                 KeyName::Login => {
                     let key = Arc::new(ring.identity_of(&own.material.secret, first.tls_spki)?);
-                    ring.newest = Arc::new(Numbered { n, made, key });
+                    ring.newest = Arc::new(NumberedKey { n, made, key });
                     ring.logins.push(Arc::clone(&ring.newest));
                 }
-                KeyName::Tls => ring.tls.push(Numbered { n, made, key: TlsKey::of(own)? }),
+                KeyName::Tls => ring.tls.push(NumberedKey { n, made, key: TlsKey::of(own)? }),
                 KeyName::Devices => {
                     let key = Authority::new(first.gateway, &own.signing_key()?).map_err(damaged)?;
-                    ring.authorities.push(Numbered { n, made, key });
+                    ring.authorities.push(NumberedKey { n, made, key });
                 }
                 KeyName::Alert | KeyName::Web | KeyName::Group | KeyName::Samples | KeyName::Database => {}
             }
         }
         let patients = || clients.iter().filter(|client| client.id.kind() == ClientKind::Patient);
         let unnamed = patients().filter(|client| !client.pins.takes_keys);
-        ring.oldest = Oldest {
+        ring.oldest = OldestPins {
             login: clients.iter().map(|client| client.pins.login).min().unwrap_or(u64::MAX),
             tls: patients().map(|client| client.pins.tls).min().unwrap_or(u64::MAX),
             unnamed: unnamed.map(|client| client.pins.tls).min().unwrap_or(u64::MAX),
@@ -180,18 +180,18 @@ impl Keyring {
     }
 
     /// The TLS keys that clients may still use, newest first.
-    pub(crate) fn served_tls(&self) -> impl Iterator<Item = &Numbered<TlsKey>> {
+    pub(crate) fn served_tls(&self) -> impl Iterator<Item = &NumberedKey<TlsKey>> {
         served(&self.tls, self.oldest.tls)
     }
 
     /// The certificate authorities that are still trusted, newest first.
-    pub(crate) fn served_authorities(&self) -> impl Iterator<Item = &Numbered<Authority>> {
+    pub(crate) fn served_authorities(&self) -> impl Iterator<Item = &NumberedKey<Authority>> {
         served(&self.authorities, self.oldest.authority)
     }
 
     /// Selects the TLS certificate for a server name (SNI). Also returns whether the name has Vitalward's own suffix.
-    pub fn tls_for(&self, name: Option<&str>) -> Option<(&Numbered<TlsKey>, bool)> {
-        let name = name.filter(|name| name.ends_with(NAME_ENDS));
+    pub fn tls_for(&self, name: Option<&str>) -> Option<(&NumberedKey<TlsKey>, bool)> {
+        let name = name.filter(|name| name.ends_with(SERVER_NAME_SUFFIX));
         let asked = self.served_tls().find(|tls| match name {
             Some(name) => tls.key.name == name,
             None => tls.n == self.oldest.unnamed,
@@ -209,9 +209,13 @@ impl Keyring {
         Ok((identity, Pins { login: self.newest.n, tls: tls.map_or(0, |tls| tls.n), takes_keys: true }))
     }
 
-    pub(crate) fn trusted(&self, pins: Pins) -> Trusted {
+    pub(crate) fn trusted(&self, pins: Pins) -> TrustedKeys {
         let login = self.logins.iter().find(|login| login.n == pins.login).unwrap_or(&self.newest);
-        Trusted { identity: Arc::clone(&login.key), signer: key_id(&login.key.alerts.verifying_key()), pins }
+        TrustedKeys {
+            identity: Arc::clone(&login.key),
+            signer: key_id(&login.key.alerts.verifying_key()),
+            pins,
+        }
     }
 
     /// Whether the gateway has newer keys than the client has pinned.
@@ -239,7 +243,7 @@ pub(crate) fn seeds(patients: &LoginKey, wearables: &LoginKey) -> zeroize::Zeroi
     [&patients.to_secret().expose()[..], wearables.to_secret().expose()].concat().into()
 }
 
-fn served<T>(all: &[Numbered<T>], oldest: u64) -> impl Iterator<Item = &Numbered<T>> {
+fn served<T>(all: &[NumberedKey<T>], oldest: u64) -> impl Iterator<Item = &NumberedKey<T>> {
     let oldest = all.last().map_or(oldest, |newest| newest.n.min(oldest));
     all.iter().rev().filter(move |key| key.n >= oldest)
 }

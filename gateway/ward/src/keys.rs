@@ -15,7 +15,7 @@ use gateway_reports::proof::Fingerprint;
 use gateway_store::{
     ReadTx, StoreError,
     certificates::Stage,
-    clients::{EnrolledClient, Standing},
+    clients::{BindingState, EnrolledClient},
     keys::KeyMaterial,
 };
 use host::entropy::system_rng;
@@ -28,18 +28,18 @@ use protocol::{
 
 use crate::{
     devices::name_of,
-    keyring::{Keyring, Numbered, seeds},
+    keyring::{Keyring, NumberedKey, seeds},
     services::KeyService,
 };
 
 /// Maximum number of clients that are sent new keys per second. Each then repeats its full login and is briefly
 /// unreachable.
-const HANDED_AT_ONCE: usize = 50;
+const KEY_UPDATES_PER_SECOND: usize = 50;
 
 /// Returns the clients that may log in, and therefore pin gateway keys.
-fn pinning(view: &ReadTx<'_>) -> Result<Vec<EnrolledClient>, StoreError> {
+fn pinning_clients(view: &ReadTx<'_>) -> Result<Vec<EnrolledClient>, StoreError> {
     let mut clients = view.clients()?;
-    clients.retain(|client| !client.only_sends() && !matches!(client.standing, Standing::Revoked(_)));
+    clients.retain(|client| !client.only_sends() && !matches!(client.standing, BindingState::Revoked(_)));
     Ok(clients)
 }
 
@@ -55,7 +55,7 @@ impl KeyService<'_> {
     async fn read_keys(self) -> Result<(), StoreError> {
         let read = self.ward.store.list(|view| {
             let kept = view.own_keys()?;
-            let clients = if kept.iter().any(|key| key.n > 0) { pinning(view)? } else { Vec::new() };
+            let clients = if kept.iter().any(|key| key.n > 0) { pinning_clients(view)? } else { Vec::new() };
             Ok((kept, clients, view.oldest_authority()?))
         });
         let (kept, clients, authority) = read.await?;
@@ -105,7 +105,7 @@ impl KeyService<'_> {
         }
         if names.contains(&KeyName::Devices) {
             self.ward.state().sessions.restart_renewals();
-            self.ward.provisioning().tend_certificates().await?;
+            self.ward.provisioning().maintain_certificates().await?;
         }
         Ok(backed_up)
     }
@@ -135,13 +135,13 @@ impl KeyService<'_> {
     }
 
     /// Sends the newest keys to the next batch of connected clients that support rotation, at most once per session.
-    pub(crate) fn hand_over_keys(self) {
+    pub(crate) fn distribute_keys(self) {
         let keyring = self.ward.keyring();
-        let next = |client: &ClientId, present: &crate::keyring::Trusted| {
+        let next = |client: &ClientId, present: &crate::keyring::TrustedKeys| {
             let is_due = present.pins.takes_keys && keyring.is_behind(client.kind(), present.pins);
             is_due.then(|| NextKeys::sign(&present.identity, &keyring.pinned(client.kind())))
         };
-        self.ward.state().sessions.roster_mut().hand_over(HANDED_AT_ONCE, next);
+        self.ward.state().sessions.roster_mut().send_next_keys(KEY_UPDATES_PER_SECOND, next);
     }
 
     /// Lists the login, alert, TLS and certificate authority keys, newest first within each kind.
@@ -150,7 +150,7 @@ impl KeyService<'_> {
     /// Fails if the store returns an error.
     pub async fn own_keys(self) -> Result<Vec<OwnKeyView>, StoreError> {
         self.load_keys().await?;
-        let read = self.ward.store.list(|view| Ok((pinning(view)?, view.issued_certificates()?)));
+        let read = self.ward.store.list(|view| Ok((pinning_clients(view)?, view.issued_certificates()?)));
         let (clients, mut certificates) = read.await?;
         certificates.retain(|issued| issued.stage == Stage::Installed);
         let ring = self.ward.keyring();
@@ -201,7 +201,7 @@ fn start_of(hash: &[u8; 32]) -> KeyId {
 fn list<T>(
     all: &mut Vec<OwnKeyView>,
     name: KeyName,
-    key: &Numbered<T>,
+    key: &NumberedKey<T>,
     id: KeyId,
     is_served: bool,
     holders: Vec<Holder>,

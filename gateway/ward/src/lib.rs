@@ -5,9 +5,8 @@
 //! emergency broadcasts do not wait for the disk.
 
 pub mod access;
-mod admission;
+pub mod alarm_responses;
 pub mod alerts;
-pub mod answering;
 pub mod audit;
 pub mod backtest;
 mod certificates;
@@ -15,6 +14,7 @@ pub mod channels;
 mod charting;
 mod compat;
 pub mod consultation;
+mod delivery_proofs;
 pub mod devices;
 pub mod erasure;
 mod errors;
@@ -24,7 +24,7 @@ mod firmware;
 pub mod fixtures;
 pub mod handover;
 pub mod health;
-pub mod hospital;
+mod history;
 pub mod identity;
 mod incarnations;
 pub mod inputs;
@@ -33,14 +33,15 @@ mod keyring;
 mod keys;
 pub mod legacy;
 mod lifecycle;
+mod login;
+mod maintenance;
 mod monitor;
-pub mod observing;
+pub mod mqtt_monitors;
+pub mod observations;
 pub mod pairing;
-mod past;
 pub mod pending;
 pub mod people;
 mod presence;
-mod proving;
 pub mod provisioning;
 mod rota;
 pub mod services;
@@ -50,7 +51,6 @@ pub mod staff;
 mod state;
 pub mod statistics;
 mod trend;
-mod upkeep;
 mod vitals;
 pub mod wearables;
 
@@ -66,7 +66,7 @@ use gateway_model::{
     storage::{StoreHealth, Unrecorded},
     time::millis,
 };
-use gateway_store::{Integrity, Store, unrecorded::Left};
+use gateway_store::{Integrity, Store, unrecorded::UnsavedWrites};
 use host::{Clock, entropy::system_rng, lock};
 use protocol::{
     credential::GatewayIdentity,
@@ -75,24 +75,24 @@ use protocol::{
 };
 use tokio::sync::broadcast;
 
-pub use self::{
-    admission::{Admitted, Arrival, Welcome},
-    state::{
-        devices::{capabilities::Capabilities, update::OFFER_AGAIN},
-        directory::{Tie, is_child},
-        health::{Health, called},
-        monitor::{BATTERY_LOW, Calling, CountedBed, Value},
-        sessions::{
-            LeavingSession, SessionEnd,
-            roster::{End, Outbound},
-        },
-    },
-};
 use self::{
-    hospital::Hospital,
     keyring::Keyring,
     legacy::Legacy,
+    mqtt_monitors::MqttMonitors,
     state::{State, context::Context, monitor::Monitor, sessions::roster::Roster},
+};
+pub use self::{
+    login::{ClientSession, LoginConnection, LoginGrant},
+    state::{
+        devices::{capabilities::Capabilities, update::OFFER_RETRY_INTERVAL},
+        directory::{AccessBasis, is_child},
+        health::{Health, personal_channel_name},
+        monitor::{BATTERY_LOW, BedMetrics, StaffCall, Value},
+        sessions::{
+            LeavingSession, SessionEnd,
+            roster::{CloseReason, Outbound},
+        },
+    },
 };
 use crate::state::journal::EventBus;
 
@@ -120,7 +120,7 @@ pub struct Ward {
     /// The patient whose one-year trend has been requested but not yet computed.
     year_wanted: Mutex<Option<PatientId>>,
     legacy: Mutex<Legacy>,
-    hospital: Mutex<Hospital>,
+    hospital: Mutex<MqttMonitors>,
     /// Held from numbering MQTT monitor readings until they are stored.
     taking: tokio::sync::Mutex<()>,
     /// Held while MQTT monitors are reloaded or their sessions are opened.
@@ -157,7 +157,7 @@ impl Ward {
             hospital: Mutex::default(),
             taking: tokio::sync::Mutex::default(),
             seating: tokio::sync::Mutex::default(),
-            receipts: tokio::sync::Semaphore::new(alerts::RECEIPTS_AT_ONCE),
+            receipts: tokio::sync::Semaphore::new(alerts::MAX_QUEUED_RECEIPTS),
             replica: Mutex::default(),
             state: Arc::new(Mutex::new(state)),
         })
@@ -170,7 +170,7 @@ impl Ward {
     }
 
     /// Sets the deployment profile. Call this before accepting any input.
-    pub fn run_for(&self, profile: Profile) {
+    pub fn set_profile(&self, profile: Profile) {
         self.profile.set(profile).ok();
     }
 
@@ -197,13 +197,16 @@ impl Ward {
     }
 
     /// Subscribes to future journal events, which exclude samples and waveforms.
-    pub fn happenings(&self) -> broadcast::Receiver<JournalEvent> {
+    pub fn subscribe_to_journal(&self) -> broadcast::Receiver<JournalEvent> {
         self.events.subscribe_to_journal()
     }
 
     /// Waits for the first matching journal event published after this call.
-    pub fn next_happening(&self, mut is_it: impl FnMut(&JournalEvent) -> bool) -> impl Future<Output = ()> {
-        let mut happenings = self.happenings();
+    pub fn next_journal_event(
+        &self,
+        mut is_it: impl FnMut(&JournalEvent) -> bool,
+    ) -> impl Future<Output = ()> {
+        let mut happenings = self.subscribe_to_journal();
         // The ward outlives this wait, so the receiver can only fail by lagging.
         async move { while !happenings.recv().await.is_ok_and(|happening| is_it(&happening)) {} }
     }
@@ -218,10 +221,10 @@ impl Ward {
     }
 
     /// Summarises the events, alerts, receipts and revocations that have not been stored yet.
-    pub fn unrecorded(&self) -> Left {
+    pub fn unrecorded(&self) -> UnsavedWrites {
         let state = self.state();
         let revoked = state.sessions.revocations();
-        Left {
+        UnsavedWrites {
             unrecorded: Unrecorded { events: state.journal.left(), ..state.broadcasts.pending().counts() },
             revoked: revoked.iter().map(|revoked| revoked.key).collect(),
             lost: revoked.iter().filter(|revoked| revoked.is_lost).map(|revoked| revoked.key).collect(),

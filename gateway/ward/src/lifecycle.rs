@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use gateway_model::{actor::Actor, event::rfc3339, journal::JournalEvent, text::replaced};
-use gateway_store::{clients::EnrolledClient, unrecorded::Left};
+use gateway_model::{actor::Actor, event::rfc3339, journal::JournalEvent, text::superseded_warning};
+use gateway_store::{clients::EnrolledClient, unrecorded::UnsavedWrites};
 use host::entropy::system_rng;
-use protocol::message::Farewell;
+use protocol::message::DisconnectReason;
 use tokio::time::MissedTickBehavior;
 
 use crate::{
@@ -23,7 +23,7 @@ impl Ward {
     ///
     /// # Errors
     /// [`PeopleError::Store`].
-    pub async fn take_over(&self, left: &Left) -> Result<(), PeopleError> {
+    pub async fn take_over(&self, left: &UnsavedWrites) -> Result<(), PeopleError> {
         let clients =
             if left.revoked.is_empty() { Vec::new() } else { self.store.read(|view| view.clients()).await? };
         let lives = self.store.read(|view| view.lives()).await?;
@@ -37,11 +37,11 @@ impl Ward {
         // Load device assignments first: which observations still count depends on the patient's devices.
         self.overview().paired().await?;
         self.observations().load_observations().await?;
-        self.state().sessions.set_lives(lives);
+        self.state().sessions.set_incarnations(lives);
         // Load alarms last: their owners and escalation depend on the loaded staff and patients.
         self.monitoring().load_alarms().await?;
         if let Some(since) = lives.replaced_since() {
-            tracing::error!("{}", replaced(&rfc3339(since)));
+            tracing::error!("{}", superseded_warning(&rfc3339(since)));
         }
         let at = self.now().wall;
         let mut state = self.state();
@@ -80,7 +80,7 @@ impl Ward {
                 _ = second.tick() => {
                     self.state().change_shifts(self.now());
                     self.monitoring().check_all_in_slices().await;
-                    self.keys().hand_over_keys();
+                    self.keys().distribute_keys();
                 }
                 _ = own.tick() => self.monitoring().send_own_vitals(),
             }
@@ -120,7 +120,7 @@ impl Ward {
 
     fn publish_storage(&self) {
         let (health, damaged) = self.storage();
-        self.happened(JournalEvent::Storage { health, damaged });
+        self.log_event(JournalEvent::Storage { health, damaged });
     }
 
     pub(crate) async fn each_minute(&self) {
@@ -129,15 +129,15 @@ impl Ward {
         if let Err(error) = self.overview().paired().await {
             tracing::warn!(%error, "cannot read the device assignments");
         }
-        let count = self.state().refusals.take_untold();
+        let count = self.state().refusals.take_suppressed();
         if count > 0 {
-            self.happened(JournalEvent::MoreRefused { count });
+            self.log_event(JournalEvent::MoreRefused { count });
         }
         self.updates().offer_again(now.mono).await;
         if let Err(error) = self.keys().load_keys().await {
             tracing::warn!(%error, "cannot reload the gateway's keys");
         }
-        if let Err(error) = self.provisioning().tend_certificates().await {
+        if let Err(error) = self.provisioning().maintain_certificates().await {
             tracing::warn!(%error, "certificate maintenance failed");
         }
         if let Err(error) = self.store.write(move |ledger| ledger.give_up_drafts(now.wall)).await {
@@ -163,9 +163,9 @@ impl Ward {
 
     /// Ends all sessions for shutdown. Clients reconnect automatically.
     pub fn shut_down(&self, by: Option<Actor>) -> usize {
-        self.happened(JournalEvent::Stopping { by });
+        self.log_event(JournalEvent::Stopping { by });
         self.state().sessions.stop();
         self.mqtt().publish_drops();
-        self.state().sessions.roster_mut().end_all(Farewell::Shutdown, |_| true)
+        self.state().sessions.roster_mut().end_all(DisconnectReason::Shutdown, |_| true)
     }
 }

@@ -14,7 +14,7 @@ use protocol::{
 use crate::{
     pairing::PeopleError,
     services::MonitoringService,
-    snapshot::AT_ONCE,
+    snapshot::BEDS_PER_LOCK,
     state::{
         monitor::{Monitoring, StoredAlarms},
         sessions::roster::Outbound,
@@ -33,18 +33,18 @@ impl MonitoringService<'_> {
     /// Evaluates the alarm conditions of every patient and of the gateway itself.
     pub fn check_all(self) {
         let patients: Vec<PatientId> = self.ward.state().directory.people().keys().cloned().collect();
-        patients.chunks(AT_ONCE).for_each(|some| self.check_patients(some));
+        patients.chunks(BEDS_PER_LOCK).for_each(|some| self.check_patients(some));
         self.check_ward();
     }
 
     /// Evaluates all alarm conditions, yielding between groups of patients so that incoming samples are not delayed.
     pub(crate) async fn check_all_in_slices(self) {
         let patients: Vec<PatientId> = self.ward.state().directory.people().keys().cloned().collect();
-        for (index, slice) in patients.chunks(AT_ONCE.max(patients.len() / SLICES)).enumerate() {
+        for (index, slice) in patients.chunks(BEDS_PER_LOCK.max(patients.len() / SLICES)).enumerate() {
             if index > 0 {
                 tokio::task::yield_now().await;
             }
-            slice.chunks(AT_ONCE).for_each(|some| self.check_patients(some));
+            slice.chunks(BEDS_PER_LOCK).for_each(|some| self.check_patients(some));
         }
         self.check_ward();
     }
@@ -53,7 +53,7 @@ impl MonitoringService<'_> {
     fn check_ward(self) {
         let is_stuck = *self.ward.store.health().borrow() != StoreHealth::Ok;
         self.ward.with_alarms(|state, now| {
-            if state.sessions.is_off() {
+            if state.sessions.is_inactive() {
                 return;
             }
             let (monitor, cx) = state.split();
@@ -71,7 +71,7 @@ impl MonitoringService<'_> {
     pub(crate) fn check_patients(self, patients: &[PatientId]) {
         let now = self.ward.now();
         let mut state = self.ward.state();
-        if state.sessions.is_off() {
+        if state.sessions.is_inactive() {
             return;
         }
         let (monitor, cx) = state.split();
@@ -114,7 +114,7 @@ impl MonitoringService<'_> {
     }
 
     /// Handles a call for help, or its cancellation, from a patient client.
-    pub fn take_help(self, patient: &PatientId, help: Help) {
+    pub fn handle_help(self, patient: &PatientId, help: Help) {
         self.ward.with_alarms(|state, now| {
             state.monitor.receive_help(patient, help, now);
             // Reply even if nothing changed, because the client waits for confirmation.
@@ -135,7 +135,7 @@ impl MonitoringService<'_> {
     ) -> Result<Vec<Sign>, PeopleError> {
         self.ward.admissions().known(patient).ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
         let stop = |sign| {
-            self.ward.happened(JournalEvent::Unmonitored { patient: patient.clone(), sign, by: by.clone() });
+            self.ward.log_event(JournalEvent::Unmonitored { patient: patient.clone(), sign, by: by.clone() });
             self.ward.with_monitor(|monitor, cx, now| monitor.unmonitor(cx, patient, sign, by, now))
         };
         // Respiration is derived from the oximeter's pulse wave, and is lost with it.

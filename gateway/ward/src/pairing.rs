@@ -12,7 +12,7 @@ use gateway_model::{
 };
 use gateway_store::{
     StoreError,
-    clients::{EnrolledClient, Standing},
+    clients::{BindingState, EnrolledClient},
     offers::Offer,
 };
 use host::entropy::system_rng;
@@ -26,12 +26,12 @@ use protocol::{
 };
 use thiserror::Error;
 
-use crate::{journal::DISK_LIMIT, people::StayError, services::PairingService, state::sessions::Revoked};
+use crate::{journal::DISK_TIMEOUT, people::StayError, services::PairingService, state::sessions::Revoked};
 
 /// Default lifetime of a pairing code.
 pub const OFFER_LIFETIME: Duration = Duration::from_secs(10 * 60);
 /// Maximum lifetime of a pairing code, for printed invitations. A longer lifetime allows no additional attempts.
-pub const LONGEST_OFFER: Duration = Duration::from_secs(7 * 86_400);
+pub const MAX_OFFER_LIFETIME: Duration = Duration::from_secs(7 * 86_400);
 /// Maximum number of samples per read. Earlier CLI releases request all their samples at once instead of paging.
 pub(crate) const AT_ONCE: u32 = 5_000;
 /// Number of attempts allowed per pairing code.
@@ -129,7 +129,7 @@ pub enum PeopleError {
     /// The requested trend is too long or has too many points.
     #[error(
         "a trend covers at most 400 days and {} points; with steps under 10 minutes, at most 31 days",
-        crate::trend::MOST
+        crate::trend::MAX_POINTS
     )]
     Trend,
     /// The trend is still being computed.
@@ -302,9 +302,9 @@ impl PairingService<'_> {
         let revoked =
             Revoked { client: id.clone(), patient, key, by: Some(by.clone()), at: now.wall, is_lost };
         self.ward.state().revoke(&revoked, now);
-        self.ward.publish(revoked.happening());
+        self.ward.publish(revoked.journal_event());
         self.ward.publish_alarms(self.ward.state());
-        match tokio::time::timeout(DISK_LIMIT, self.write_revocation(revoked.clone())).await {
+        match tokio::time::timeout(DISK_TIMEOUT, self.write_revocation(revoked.clone())).await {
             Ok(Ok(())) => self.ward.state().sessions.revocation_is_written(&revoked),
             Ok(Err(error)) if !error.is_of_the_disk() => {
                 self.ward.state().sessions.revocation_is_written(&revoked);
@@ -320,7 +320,9 @@ impl PairingService<'_> {
     pub(crate) async fn write_revocation(self, revoked: Revoked) -> Result<(), StoreError> {
         let written = self.ward.store.write(move |ledger| {
             let Revoked { client, key, at, .. } = &revoked;
-            if ledger.client(client)?.is_none_or(|now| now.key_id != *key || now.standing != Standing::Active)
+            if ledger
+                .client(client)?
+                .is_none_or(|now| now.key_id != *key || now.standing != BindingState::Active)
             {
                 return Ok(());
             }
@@ -328,7 +330,7 @@ impl PairingService<'_> {
                 ledger.lose(client)?;
             }
             ledger.revoke(client, *at)?;
-            ledger.note(&revoked.happening(), *at)
+            ledger.note(&revoked.journal_event(), *at)
         });
         written.await
     }
@@ -341,7 +343,7 @@ impl PairingService<'_> {
     pub(crate) async fn find(self, kind: ClientKind, name: &str) -> Result<EnrolledClient, PeopleError> {
         // Patient ids match case-insensitively.
         let typed = match kind {
-            ClientKind::Patient => self.ward.admissions().named_at_once(name).await.ok(),
+            ClientKind::Patient => self.ward.admissions().resolve_id_urgently(name).await.ok(),
             ClientKind::Wearable => None,
         };
         let fits = |client: &EnrolledClient| match &client.id {
@@ -356,7 +358,7 @@ impl PairingService<'_> {
         // Use `read` instead of `list`, so that revoking a stolen computer does not wait behind a long query.
         let clients = self.ward.store.read(|view| view.clients()).await?;
         let mut found: Vec<EnrolledClient> =
-            clients.into_iter().filter(|c| c.standing == Standing::Active && fits(c)).collect();
+            clients.into_iter().filter(|c| c.standing == BindingState::Active && fits(c)).collect();
         // Prefer an exact match, because names may differ only in case or look like a UUID prefix.
         let is_exact =
             |client: &EnrolledClient| client.name.as_ref().is_some_and(|given| given.as_str() == name);

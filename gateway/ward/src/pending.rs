@@ -15,7 +15,7 @@ use host::{datadir::DataDir, lock};
 use protocol::{alert::UnverifiedAlert, id::PatientId, time::UnixMillis};
 use serde::{Deserialize, Serialize};
 
-use crate::{Ward, journal::DISK_LIMIT, state::broadcasts::pending::Raised};
+use crate::{Ward, journal::DISK_TIMEOUT, state::broadcasts::pending::RaisedAlert};
 
 /// Interval between updates of the recovery file.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -46,7 +46,7 @@ enum Item<E> {
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Snapshot {
     alarms: Vec<Arc<Episode>>,
-    alerts: Vec<Raised>,
+    alerts: Vec<RaisedAlert>,
 }
 
 impl Snapshot {
@@ -59,7 +59,7 @@ impl Snapshot {
             .sort_by_key(|Episode { alarm, ended }| Reverse((ended.is_none(), alarm.priority, alarm.number)));
         let rest =
             alarms.split_off(alarms.partition_point(|one| one.ended.is_none() && one.alarm.is_called()));
-        let alerts = self.alerts.iter().cloned().map(|Raised { alert, recipients, without, by }| {
+        let alerts = self.alerts.iter().cloned().map(|RaisedAlert { alert, recipients, without, by }| {
             Item::Alert { signed: alert.encode(), recipients, without, by }
         });
         let first = highest.into_iter().chain(alarms).map(Item::Alarm);
@@ -83,7 +83,7 @@ impl Pending {
             let alarms = state.journal.alarms().cloned().collect();
             let snapshot =
                 Snapshot { alarms, alerts: state.broadcasts.pending().alerts().cloned().collect() };
-            (state.sessions.lives().own, state.journal.version().load(Ordering::SeqCst), snapshot)
+            (state.sessions.incarnations().own, state.journal.version().load(Ordering::SeqCst), snapshot)
         };
         if saved.take().as_ref() != Some(&snapshot) {
             let mut items = snapshot.items();
@@ -122,7 +122,7 @@ impl Pending {
 
 impl Ward {
     fn is_behind(&self) -> bool {
-        let is_slow = self.store.longest_commit() > DISK_LIMIT;
+        let is_slow = self.store.longest_commit() > DISK_TIMEOUT;
         let state = self.state();
         is_slow || state.journal.is_stuck() || state.broadcasts.pending().alerts().next().is_some()
     }
@@ -165,7 +165,7 @@ impl Ward {
                             UnverifiedAlert::decode(&signed).ok()?.verify(&key.verifying_key()).ok()
                         });
                         let Some(alert) = alert.map(Arc::new) else { continue };
-                        alerts.push(Raised { alert, recipients, without, by });
+                        alerts.push(RaisedAlert { alert, recipients, without, by });
                     }
                 }
             }

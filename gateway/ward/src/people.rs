@@ -9,10 +9,10 @@ use gateway_model::{
     event::rfc3339,
     journal::{JournalEvent, Stay, Step},
     person,
-    person::{Details, LONGEST_STANDBY, Person, Unfit},
+    person::{Details, InvalidDetails, LONGEST_STANDBY, Person},
     view::{ClinicView, PersonView},
 };
-use gateway_store::{StoreError, WriteTx, clients::Standing};
+use gateway_store::{StoreError, WriteTx, clients::BindingState};
 use protocol::{
     id::{ClientId, PatientId},
     time::{Readable, UnixMillis},
@@ -20,7 +20,7 @@ use protocol::{
 use thiserror::Error;
 use tokio::time::timeout;
 
-use crate::{journal::DISK_LIMIT, pairing::PeopleError, services::PatientService};
+use crate::{journal::DISK_TIMEOUT, pairing::PeopleError, services::PatientService};
 
 /// Number of patients read per query.
 const PAGE: u32 = 1_000;
@@ -58,11 +58,11 @@ pub enum StayError {
     Standby,
     /// An entered value is invalid.
     #[error(transparent)]
-    Unfit(#[from] Unfit),
+    Unfit(#[from] InvalidDetails),
 }
 
 /// Picks the patient from the case-insensitive matches for an id. Returns `None` for no match and an error for several.
-fn chosen<'a>(
+fn unique_match<'a>(
     typed: &PatientId,
     mut alike: impl ExactSizeIterator<Item = &'a PatientId>,
 ) -> Option<Result<PatientId, PeopleError>> {
@@ -92,8 +92,8 @@ impl PatientService<'_> {
         if alike.contains(&typed) {
             return Ok(typed);
         }
-        let here = chosen(&typed, self.ward.state().directory.alike(&typed).into_iter());
-        here.or_else(|| chosen(&typed, alike.iter())).unwrap_or(Ok(typed))
+        let here = unique_match(&typed, self.ward.state().directory.alike(&typed).into_iter());
+        here.or_else(|| unique_match(&typed, alike.iter())).unwrap_or(Ok(typed))
     }
 
     /// Resolves an entered patient id for an urgent operation, using the cached patients if the store is slow or
@@ -101,11 +101,12 @@ impl PatientService<'_> {
     ///
     /// # Errors
     /// See [`PeopleError`] for the possible causes.
-    pub async fn named_at_once(self, typed: &str) -> Result<PatientId, PeopleError> {
-        match timeout(DISK_LIMIT, self.named(typed)).await {
+    pub async fn resolve_id_urgently(self, typed: &str) -> Result<PatientId, PeopleError> {
+        match timeout(DISK_TIMEOUT, self.named(typed)).await {
             Ok(Err(PeopleError::Store(_))) | Err(_) => {
                 let typed: PatientId = typed.trim().parse().map_err(|_| PeopleError::Id(typed.to_owned()))?;
-                chosen(&typed, self.ward.state().directory.alike(&typed).into_iter()).unwrap_or(Ok(typed))
+                unique_match(&typed, self.ward.state().directory.alike(&typed).into_iter())
+                    .unwrap_or(Ok(typed))
             }
             Ok(found) => found,
         }
@@ -298,9 +299,9 @@ impl PatientService<'_> {
             (person.discharged, person.standby) = (Some(now), None);
             ledger.keep_person(&person)?;
             ledger.end_duties_for(&id)?;
-            let (gone, mut happened) = shut_out(ledger, &id, &author, now)?;
+            let (gone, mut happened) = revoke_all_clients(ledger, &id, &author, now)?;
             happened.push(JournalEvent::Patient { step: Stay::Discharged {}, patient: id, by: author });
-            ledger.note_all(&happened, now)?;
+            ledger.append_events(&happened, now)?;
             Ok(Ok((gone, happened)))
         });
         let (gone, happened) =
@@ -409,7 +410,7 @@ impl PatientService<'_> {
 }
 
 /// Revokes all of a patient's clients and cancels their pairing codes.
-fn shut_out(
+fn revoke_all_clients(
     ledger: &WriteTx<'_>,
     patient: &PatientId,
     by: &Actor,
@@ -417,11 +418,11 @@ fn shut_out(
 ) -> Result<(Vec<ClientId>, Vec<JournalEvent>), StoreError> {
     let (mut gone, mut happened) = (Vec::new(), Vec::new());
     for client in ledger.clients()?.into_iter().filter(|client| client.patient == *patient) {
-        if client.standing == Standing::Active {
+        if client.standing == BindingState::Active {
             let step = Step::Revoked { client: Some(client.id.clone()), by: Some(by.clone()), lost: false };
             happened.push(JournalEvent::Pairing { step, kind: client.id.kind(), patient: patient.clone() });
         }
-        if !matches!(client.standing, Standing::Revoked(_)) {
+        if !matches!(client.standing, BindingState::Revoked(_)) {
             ledger.revoke(&client.id, now)?;
             gone.push(client.id);
         }

@@ -7,14 +7,14 @@ use protocol::{
     error::{Fault, Refusal},
     handshake::Established,
     id::{ClientId, SessionId},
-    message::Farewell,
+    message::DisconnectReason,
     time::Monotonic,
 };
 
 use crate::services::SessionService;
 
 /// The reason shown to staff when a cloned wearable is refused.
-const REFUSED: &str = "a second device with the same keys is on (a copy of this wearable's memory): pair the patient's wearable again, without a reset, to lock out the copy";
+const CLONE_REFUSED: &str = "a second device with the same keys is on (a copy of this wearable's memory): pair the patient's wearable again, without a reset, to lock out the copy";
 impl SessionService<'_> {
     /// Checks an authenticated client's clock and returns a warning for the patient if it is wrong. The client still
     /// receives emergency alerts. No warning is given if the gateway's clock is the wrong one.
@@ -31,14 +31,14 @@ impl SessionService<'_> {
     }
 
     /// Records that data was received from a connected client.
-    pub fn hear(self, client: &ClientId, session: SessionId, bytes: usize) {
+    pub fn record_activity(self, client: &ClientId, session: SessionId, bytes: usize) {
         let now = self.ward.now().mono;
         let mut state = self.ward.state();
         state.sessions.count(client, bytes, 0);
         if let ClientId::Wearable(device) = client
             && state.sessions.get(client).is_some_and(|present| present.session == session)
         {
-            state.devices.entry(*device, now).copies.hear(now);
+            state.devices.entry(*device, now).copies.record_activity(now);
         }
     }
 
@@ -47,7 +47,7 @@ impl SessionService<'_> {
     ///
     /// # Errors
     /// [`Fault::DeniedBusy`] if two devices are using the same keys.
-    pub async fn refuse_copy(self, client: &ClientId, connected: Monotonic) -> Result<(), Fault> {
+    pub async fn refuse_clone(self, client: &ClientId, connected: Monotonic) -> Result<(), Fault> {
         let ClientId::Wearable(device) = client else { return Ok(()) };
         let (queue, limit) = {
             let now = self.ward.now().mono;
@@ -61,7 +61,7 @@ impl SessionService<'_> {
             return Ok(());
         }
         let now = self.ward.now().mono;
-        let are_two = self.ward.state().devices.entry(*device, now).copies.are_two(connected, now);
+        let are_two = self.ward.state().devices.entry(*device, now).copies.confirm_clone(connected, now);
         if are_two { Err(Fault::DeniedBusy) } else { Ok(()) }
     }
 
@@ -69,9 +69,9 @@ impl SessionService<'_> {
     pub fn reason(self, client: Option<&ClientId>, fault: &Fault) -> String {
         let now = self.ward.now().mono;
         let is_copy = matches!(client, Some(ClientId::Wearable(device)) if *fault == Fault::DeniedBusy
-            && self.ward.state().devices.get(device).is_some_and(|device| device.copies.are_known(now)));
+            && self.ward.state().devices.get(device).is_some_and(|device| device.copies.has_recent_clone(now)));
         match (fault, self.ward.failover().replaced_since()) {
-            _ if is_copy => REFUSED.into(),
+            _ if is_copy => CLONE_REFUSED.into(),
             (Fault::DeniedBusy | Fault::DeniedToken, Some(since)) => {
                 Fault::DeniedOldCopy { since }.to_string()
             }
@@ -106,16 +106,16 @@ impl SessionService<'_> {
                 state.sessions.count(client, 0, 1);
                 // Do not list a paired client as unpaired: a device with its old keys may connect while it is offline.
                 if matches!(fault, Fault::DeniedUnknown | Fault::DeniedKey) && !state.is_paired(client) {
-                    state.refusals.turn_away(client, source, at);
+                    state.refusals.record_unpaired(client, source, at);
                 }
             }
         }
         if *fault == Fault::DeniedCodeUnknown {
             let at = self.ward.now().mono;
-            self.ward.state().refusals.came_early(source, at);
+            self.ward.state().refusals.record_unknown_code(source, at);
         }
         if self.ward.state().refusals.note(view, fault) {
-            self.ward.happened(JournalEvent::Refused {
+            self.ward.log_event(JournalEvent::Refused {
                 source: source.to_owned(),
                 client: client.cloned(),
                 reason,
@@ -132,9 +132,9 @@ impl SessionService<'_> {
     /// Ends all patient sessions. The clients stay disconnected until the patients reconnect them. Wearables are not
     /// affected.
     pub fn disconnect_all(self, by: &Actor) -> usize {
-        self.ward.happened(JournalEvent::SessionsEnded { by: by.clone() });
+        self.ward.log_event(JournalEvent::SessionsEnded { by: by.clone() });
         let is_patient = |client: &ClientId| matches!(client, ClientId::Patient(_));
-        self.ward.state().sessions.roster_mut().end_all(Farewell::EndedByDoctor, is_patient)
+        self.ward.state().sessions.roster_mut().end_all(DisconnectReason::EndedByDoctor, is_patient)
     }
 
     /// Whether all sessions have ended and finished sending their final messages.

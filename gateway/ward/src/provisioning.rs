@@ -19,14 +19,14 @@ use provision::{
     configuration::{Configuration, SignedConfiguration},
     failure::Failure,
     manifest::Manifest,
-    state::NotNow,
-    station::Applicant,
+    state::InvalidTransition,
+    station::AuthenticatedDevice,
 };
 use thiserror::Error;
 
 use crate::{
     devices::{described, name_of},
-    keyring::Numbered,
+    keyring::NumberedKey,
     pairing::{OFFER_LIFETIME, PeopleError},
     people::StayError,
     services::ProvisioningService,
@@ -47,7 +47,7 @@ pub enum ProvisionError {
     )]
     NotSought,
     #[error(transparent)]
-    NotNow(#[from] NotNow),
+    NotNow(#[from] InvalidTransition),
     #[error("provisioning is not started or has timed out; start it and choose the device's patient")]
     NotStarted,
     #[error("you have already started provisioning for {}, perhaps in another window. Finish or cancel that first: gateway provision cancel", .0.as_ref().map_or("a new bed", PatientId::as_str))]
@@ -147,7 +147,7 @@ impl ProvisionError {
 
 /// The options that a technician chooses before scanning a device's code.
 #[derive(Debug, Clone, Default)]
-pub struct Plan {
+pub struct ProvisioningPlan {
     /// The patient to assign the device to. `None` creates a new patient and never reuses a current or past one.
     pub patient: Option<PatientId>,
     /// The Wi-Fi credentials to send to a wearable.
@@ -158,7 +158,7 @@ pub struct Plan {
 
 /// A device's pending pairing, with the grant and configuration to send to it.
 #[derive(Debug)]
-pub struct Accepted {
+pub struct AcceptedDevice {
     pub client: ClientId,
     pub login: KeyId,
     pub patient: PatientId,
@@ -194,11 +194,11 @@ impl ProvisioningService<'_> {
     /// Fails if the store returns an error.
     pub async fn accept(
         self,
-        applicant: Applicant,
+        applicant: AuthenticatedDevice,
         code: PairingCode,
-        plan: Plan,
+        plan: ProvisioningPlan,
         server_url: String,
-    ) -> Result<(Applicant, Result<Accepted, ProvisionError>), StoreError> {
+    ) -> Result<(AuthenticatedDevice, Result<AcceptedDevice, ProvisionError>), StoreError> {
         let ward = self.ward.shared();
         let accepted = self.ward.store.write(move |ledger| {
             match ward.provisioning().enrol_applicant(ledger, &applicant, code, plan, server_url) {
@@ -212,19 +212,19 @@ impl ProvisioningService<'_> {
     fn enrol_applicant(
         self,
         ledger: &WriteTx<'_>,
-        applicant: &Applicant,
+        applicant: &AuthenticatedDevice,
         code: PairingCode,
-        plan: Plan,
+        plan: ProvisioningPlan,
         server_url: String,
-    ) -> Result<Accepted, ProvisionError> {
+    ) -> Result<AcceptedDevice, ProvisionError> {
         let (now, enrolment, rng) = (self.ward.now().wall, &applicant.enrolment, &mut system_rng());
         // Cancel any earlier attempt with this code, releasing the new patient id that it reserved.
         ledger.withdraw_code(code, now)?;
-        let (client, patient) = decide(ledger, applicant, &plan)?;
+        let (client, patient) = resolve_assignment(ledger, applicant, &plan)?;
         let pinned = enrolment.binding(client.clone()).map_err(|_| Failure::CodeInvalid)?;
         let keyring = self.ward.keyring();
         let (granted, pins) = keyring.to_grant(None)?;
-        let Numbered { n: issuer, key: authority, .. } =
+        let NumberedKey { n: issuer, key: authority, .. } =
             keyring.authorities.last().ok_or(Failure::Certificate)?;
         let (login, kind) = (pinned.login.key_id(), client.kind());
         let certificate = authority.issue(&client, login, &applicant.key, now, rng)?;
@@ -270,7 +270,7 @@ impl ProvisioningService<'_> {
             configuration: configuration.hash(),
         };
         ledger.keep_certificate(&certificate, *issuer, &origin)?;
-        Ok(Accepted { client, login, patient, grant, configuration })
+        Ok(AcceptedDevice { client, login, patient, grant, configuration })
     }
 
     /// Cancels a provisioning code and any pairing made with it that has not logged in yet.
@@ -331,10 +331,10 @@ impl ProvisioningService<'_> {
 }
 
 /// Determines the client id and the patient for a device being provisioned.
-fn decide(
+fn resolve_assignment(
     view: &ReadTx<'_>,
-    applicant: &Applicant,
-    plan: &Plan,
+    applicant: &AuthenticatedDevice,
+    plan: &ProvisioningPlan,
 ) -> Result<(ClientId, PatientId), ProvisionError> {
     let (serial, claimed) = (&applicant.identity.serial, &applicant.identity.id);
     let patient = match (&plan.patient, claimed) {

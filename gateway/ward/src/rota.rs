@@ -11,8 +11,8 @@ use gateway_store::{channels::Timetable, staff::key};
 
 use crate::{
     services::StaffService,
-    staff::{StaffError, known},
-    state::directory::began,
+    staff::{StaffError, require_member},
+    state::directory::current_period_start,
 };
 
 impl StaffService<'_> {
@@ -24,7 +24,7 @@ impl StaffService<'_> {
                 who: self.member(&timetable.member)?.name,
                 kind: timetable.kind,
                 hours: timetable.hours.to_string(),
-                now: began(&timetable, now).is_some(),
+                now: current_period_start(&timetable, now).is_some(),
                 changed: rfc3339(timetable.changed),
                 by: timetable.changed_by,
             })
@@ -36,7 +36,9 @@ impl StaffService<'_> {
         let (now, state) = (self.ward.now().wall, self.ward.state());
         let mut theirs =
             state.directory.staff().timetables.iter().filter(|timetable| timetable.member == member);
-        theirs.any(|timetable| timetable.kind == HoursKind::Quiet && began(timetable, now).is_some())
+        theirs.any(|timetable| {
+            timetable.kind == HoursKind::Quiet && current_period_start(timetable, now).is_some()
+        })
     }
 
     /// Sets or clears a staff member's rota or quiet hours. Clearing a rota does not take the member off duty.
@@ -52,20 +54,20 @@ impl StaffService<'_> {
     ) -> Result<(), StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let changed = self.change_staff(move |ledger, changed| {
-            let known = known(ledger, &name)?;
+            let known = require_member(ledger, &name)?;
             if !known.role.is_clinical() {
                 return Err(StaffError::NotClinical { name: known.name, role: known.role });
             }
             let (member, said) = (key(&known.name), hours.as_ref().map(Hours::to_string));
             match hours {
-                None => ledger.end_timetable(&member, kind)?,
+                None => ledger.delete_timetable(&member, kind)?,
                 Some(hours) => {
                     // A shift in progress ends according to the new hours.
                     let mut before = ledger.timetables()?.into_iter();
                     let shift =
                         before.find(|old| old.member == member && old.kind == kind).and_then(|old| old.shift);
                     let changed_by = by.to_string();
-                    ledger.keep_timetable(&Timetable { member, kind, hours, changed, changed_by, shift })?;
+                    ledger.save_timetable(&Timetable { member, kind, hours, changed, changed_by, shift })?;
                 }
             }
             Ok(((), Some(JournalEvent::Hours { who: known.name, kind, hours: said, by })))
@@ -83,7 +85,7 @@ impl StaffService<'_> {
             let due = state
                 .directory
                 .shifts(now)
-                .filter(|(rota, shift)| *shift != rota.shift && !state.sessions.is_off());
+                .filter(|(rota, shift)| *shift != rota.shift && !state.sessions.is_inactive());
             due.map(|(rota, shift)| (rota.member.clone(), shift)).collect()
         };
         // Start incoming shifts first, so that the alarms released by outgoing staff have a recipient.
@@ -92,7 +94,7 @@ impl StaffService<'_> {
             // A failed write raises its own storage alarm, and is retried in a second.
             if self.set_duty(&member, shift.is_some(), None, &Actor::program("the rota")).await.is_ok() {
                 let kept = self
-                    .change_staff(move |ledger, _| Ok((ledger.keep_shift(&member, shift.as_deref())?, None)));
+                    .change_staff(move |ledger, _| Ok((ledger.save_shift(&member, shift.as_deref())?, None)));
                 kept.await.ok();
             }
         }

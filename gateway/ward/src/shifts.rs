@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
-use alarms::{Alarm, Condition, Priority, Standing, Step};
+use alarms::{Alarm, Condition, EscalationStage, Priority, Step};
 use gateway_model::{
     event::rfc3339,
     time::millis,
@@ -12,15 +12,15 @@ use gateway_store::StoreError;
 use host::plain::local;
 use protocol::{id::PatientId, time::UnixMillis};
 
-use crate::{past::PAGE, services::RecordService};
+use crate::{history::PAGE, services::RecordService};
 
 /// The hours at which shifts start, in local time.
-const BEGIN: [i8; 3] = [22, 14, 6];
-const BACK_MS: u64 = 7 * 86_400_000;
+const SHIFT_START_HOURS: [i8; 3] = [22, 14, 6];
+const REPORT_PERIOD_MS: u64 = 7 * 86_400_000;
 
 /// The statistics of one alarm that notified staff.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Called {
+struct AlarmCall {
     /// The start of the shift in which staff were first notified.
     shift: UnixMillis,
     patient: Option<PatientId>,
@@ -30,21 +30,21 @@ struct Called {
     taken_after: Option<Duration>,
 }
 
-impl Called {
+impl AlarmCall {
     fn of(alarm: &Alarm) -> Option<Self> {
         let calls = alarm.history.iter().filter_map(|(at, step)| match step {
             Step::Call { standing } => Some((*at, standing)),
             _ => None,
         });
         let (at, _) = calls.clone().next().filter(|_| alarm.is_called())?;
-        let taken = calls.clone().find(|(_, standing)| matches!(standing, Standing::Taken { .. }));
+        let taken = calls.clone().find(|(_, standing)| matches!(standing, EscalationStage::Taken { .. }));
         Some(Self {
             shift: shift(at),
             patient: alarm.patient.clone(),
             condition: alarm.condition,
             is_urgent: alarm.priority == Priority::High,
             is_unanswered: alarm.is_unanswered()
-                || calls.clone().any(|(_, standing)| *standing == Standing::Unanswered {}),
+                || calls.clone().any(|(_, standing)| *standing == EscalationStage::Unanswered {}),
             taken_after: taken.map(|(taken, _)| taken.since(at)),
         })
     }
@@ -54,7 +54,7 @@ impl Called {
 fn shift(time: UnixMillis) -> UnixMillis {
     let begin = || {
         let local = local(time)?;
-        let hour = BEGIN.into_iter().find(|hour| *hour <= local.hour());
+        let hour = SHIFT_START_HOURS.into_iter().find(|hour| *hour <= local.hour());
         // Before 06:00, the night shift started on the previous day.
         let day = if hour.is_some() { local.date() } else { local.date().yesterday().ok()? };
         let begin = day.at(hour.unwrap_or(22), 0, 0, 0).to_zoned(local.time_zone().clone()).ok()?;
@@ -63,8 +63,8 @@ fn shift(time: UnixMillis) -> UnixMillis {
     begin().unwrap_or(time)
 }
 
-fn counted(calls: &[&Called]) -> CallsView {
-    let count = |is_so: fn(&Called) -> bool| calls.iter().filter(|called| is_so(called)).count() as u64;
+fn counted(calls: &[&AlarmCall]) -> CallsView {
+    let count = |is_so: fn(&AlarmCall) -> bool| calls.iter().filter(|called| is_so(called)).count() as u64;
     let mut after: Vec<Duration> = calls.iter().filter_map(|called| called.taken_after).collect();
     after.sort_unstable();
     let median = after.get(after.len() / 2);
@@ -84,14 +84,14 @@ impl RecordService<'_> {
     pub async fn shifts(self) -> Result<ShiftsView, StoreError> {
         self.ward.await_journal().await;
         let now = self.ward.now().wall;
-        let first = shift(UnixMillis(now.0.saturating_sub(BACK_MS)));
+        let first = shift(UnixMillis(now.0.saturating_sub(REPORT_PERIOD_MS)));
         let begin = |last: &UnixMillis| Some(shift(UnixMillis(last.0.checked_sub(1)?)));
         let mut shifts: Vec<UnixMillis> =
             std::iter::successors(Some(shift(now)), begin).take_while(|begin| *begin >= first).collect();
-        let (mut calls, mut before) = (Vec::<Called>::new(), u64::MAX);
+        let (mut calls, mut before) = (Vec::<AlarmCall>::new(), u64::MAX);
         loop {
             let page = self.ward.store.list(move |view| view.alarms_before(before, PAGE)).await?;
-            calls.extend(page.iter().filter_map(|episode| Called::of(&episode.alarm)));
+            calls.extend(page.iter().filter_map(|episode| AlarmCall::of(&episode.alarm)));
             // Alarms from delayed samples start long before they are raised, so use history timestamps to decide when
             // to stop paging.
             let is_last = !page.iter().flat_map(|episode| &episode.alarm.history).any(|(at, _)| *at >= first);
@@ -110,7 +110,7 @@ impl RecordService<'_> {
         Ok(self.counted(&shifts, &calls))
     }
 
-    fn counted(self, shifts: &[UnixMillis], calls: &[Called]) -> ShiftsView {
+    fn counted(self, shifts: &[UnixMillis], calls: &[AlarmCall]) -> ShiftsView {
         let mut names: BTreeMap<PatientId, Option<String>> =
             calls.iter().filter_map(|called| Some((called.patient.clone()?, None))).collect();
         let state = self.ward.state();
@@ -123,7 +123,7 @@ impl RecordService<'_> {
         drop(state);
         let bed = |(patient, name): (PatientId, _)| {
             let of_bed = calls.iter().filter(|called| called.patient.as_ref() == Some(&patient));
-            let of_bed: Vec<&Called> = of_bed.collect();
+            let of_bed: Vec<&AlarmCall> = of_bed.collect();
             let count =
                 |begin: &UnixMillis| of_bed.iter().filter(|called| called.shift == *begin).count() as u64;
             BedCallsView {
@@ -163,7 +163,7 @@ mod tests {
         for hour in 0..72 {
             let time = UnixMillis(1_795_232_000_000 + hour * HOUR);
             let begin = shift(time);
-            assert!(BEGIN.contains(&local(begin).unwrap().hour()), "{hour}");
+            assert!(SHIFT_START_HOURS.contains(&local(begin).unwrap().hour()), "{hour}");
             assert!(time.since(begin) < Duration::from_secs(9 * 3_600), "{hour}");
             assert_eq!(shift(begin), begin);
         }
@@ -171,9 +171,9 @@ mod tests {
 
     #[test]
     fn response_time_counts_from_first_notification() {
-        let asked = |who: &str| Step::Call { standing: Standing::Asked { who: who.into() } };
-        let taken = Step::Call { standing: Standing::Taken { by: "B".into() } };
-        let unanswered = Step::Call { standing: Standing::Unanswered {} };
+        let asked = |who: &str| Step::Call { standing: EscalationStage::Asked { who: who.into() } };
+        let taken = Step::Call { standing: EscalationStage::Taken { by: "B".into() } };
+        let unanswered = Step::Call { standing: EscalationStage::Unanswered {} };
         let text = serde_json::json!({
             "number": 1, "patient": "P001", "condition": "spo2_low", "priority": "medium", "began": 1_000, "gone": null,
             "value": null, "worst": null, "limit": null, "device": null, "told": null,
@@ -183,11 +183,11 @@ mod tests {
                 [340_000, asked("B")], [640_000, unanswered], [650_000, taken],
             ],
         });
-        let called = Called::of(&serde_json::from_value(text).unwrap()).unwrap();
+        let called = AlarmCall::of(&serde_json::from_value(text).unwrap()).unwrap();
         assert_eq!(called.taken_after, Some(Duration::from_secs(38)));
         let quick =
-            Called { taken_after: Some(Duration::from_secs(2)), is_unanswered: false, ..called.clone() };
-        let nobody = Called { taken_after: None, is_urgent: true, ..called.clone() };
+            AlarmCall { taken_after: Some(Duration::from_secs(2)), is_unanswered: false, ..called.clone() };
+        let nobody = AlarmCall { taken_after: None, is_urgent: true, ..called.clone() };
         let counted = counted(&[&quick, &called, &nobody]);
         let expected = CallsView { alarms: 3, urgent: 1, unanswered: 2, taken_after_ms: Some(38_000) };
         assert_eq!(counted, expected);

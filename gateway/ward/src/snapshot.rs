@@ -7,14 +7,14 @@ use gateway_model::{
     event::rfc3339,
     load::Load,
     view::{
-        LastDrillView, PatientView, Status, WearableView, Without, reach::LastDrill,
+        LastDrillView, NoVitalsReason, PatientView, Status, WearableView, reach::LastDrill,
         wearables::PublishedImage,
     },
 };
 use gateway_reports::proof::Fingerprint;
 use gateway_store::{
     Integrity, StoreError,
-    clients::{EnrolledClient, Standing},
+    clients::{BindingState, EnrolledClient},
 };
 use protocol::{
     cadence::Settings,
@@ -32,18 +32,18 @@ use crate::{
 };
 
 /// Number of patients processed each time the ward's lock is taken. Incoming samples wait while it is held.
-pub const AT_ONCE: usize = 25;
+pub const BEDS_PER_LOCK: usize = 25;
 
 /// The paired clients, their settings and related data, as read from the store.
 #[derive(Debug)]
-pub struct Paired {
+pub struct PairedClients {
     pub(crate) clients: Vec<EnrolledClient>,
     settings: BTreeMap<DeviceId, Settings>,
     last_drill: Option<LastDrill>,
     images: Vec<PublishedImage>,
 }
 
-impl Paired {
+impl PairedClients {
     /// The patient of each client that is not revoked.
     pub(crate) fn owners(&self, sessions: &Sessions) -> BTreeMap<&ClientId, &PatientId> {
         sessions.valid(&self.clients).map(|client| (&client.id, &client.patient)).collect()
@@ -55,9 +55,10 @@ impl OverviewService<'_> {
     ///
     /// # Errors
     /// Fails if the store returns an error.
-    pub async fn paired(self) -> Result<Paired, StoreError> {
+    pub async fn paired(self) -> Result<PairedClients, StoreError> {
         let read = self.ward.store.list(|view| {
-            let clients = view.clients()?.into_iter().filter(|client| client.standing == Standing::Active);
+            let clients =
+                view.clients()?.into_iter().filter(|client| client.standing == BindingState::Active);
             let clients: Vec<EnrolledClient> = clients.collect();
             let mut settings = BTreeMap::new();
             for client in &clients {
@@ -67,7 +68,7 @@ impl OverviewService<'_> {
             }
             // A corrupt firmware image must not blank the screens. The firmware list reports the error.
             let images = view.firmware().unwrap_or_default();
-            Ok(Paired { clients, settings, last_drill: view.last_drill()?, images })
+            Ok(PairedClients { clients, settings, last_drill: view.last_drill()?, images })
         });
         let paired = read.await?;
         self.ward.with_alarms(|state, now| state.load_assignments(&paired.clients, now));
@@ -82,10 +83,10 @@ impl OverviewService<'_> {
         let paired = self.paired().await?;
         let all = self.all_beds(&paired);
         let mut beds: Vec<PatientView> =
-            all.chunks(AT_ONCE).flat_map(|some| self.beds_of(&paired, some, true)).collect();
+            all.chunks(BEDS_PER_LOCK).flat_map(|some| self.beds_of(&paired, some, true)).collect();
         beds.retain(|bed| {
             bed.has_computer
-                || bed.without != Some(Without::NoWearable)
+                || bed.without != Some(NoVitalsReason::NoWearable)
                 || !bed.needs.is_empty()
                 || !bed.monitoring.spot.is_empty()
         });
@@ -101,7 +102,7 @@ impl OverviewService<'_> {
     }
 
     /// Returns the sorted ids of all patients who are admitted or have a paired client.
-    pub fn all_beds(self, paired: &Paired) -> Vec<PatientId> {
+    pub fn all_beds(self, paired: &PairedClients) -> Vec<PatientId> {
         let state = self.ward.state();
         let with_clients = state.sessions.valid(&paired.clients).map(|client| &client.patient);
         let all = state.directory.people().keys().chain(with_clients);
@@ -110,12 +111,17 @@ impl OverviewService<'_> {
 
     /// Returns a batch of beds that have received values since the last call. `wanted` turns this tracking on or off.
     pub fn fresh_beds(self, wanted: bool) -> Vec<PatientId> {
-        self.ward.state().monitor.fresh_beds(wanted, AT_ONCE)
+        self.ward.state().monitor.fresh_beds(wanted, BEDS_PER_LOCK)
     }
 
-    /// Returns these patients' bed views. `with_samples` adds each bed's latest raw sample. Pass at most [`AT_ONCE`]
+    /// Returns these patients' bed views. `with_samples` adds each bed's latest raw sample. Pass at most [`BEDS_PER_LOCK`]
     /// patients per call, so that the lock does not delay alarms.
-    pub fn beds_of(self, paired: &Paired, patients: &[PatientId], with_samples: bool) -> Vec<PatientView> {
+    pub fn beds_of(
+        self,
+        paired: &PairedClients,
+        patients: &[PatientId],
+        with_samples: bool,
+    ) -> Vec<PatientView> {
         // Re-evaluate first, because the periodic check for missing data may be a second old.
         self.ward.monitoring().check_patients(patients);
         let state = self.ward.state();
@@ -136,7 +142,7 @@ impl OverviewService<'_> {
     }
 
     /// Returns, for each patient, whether they have a computer and the names of their wearables.
-    pub(crate) fn equipment(self, paired: &Paired) -> BTreeMap<PatientId, (bool, Vec<String>)> {
+    pub(crate) fn equipment(self, paired: &PairedClients) -> BTreeMap<PatientId, (bool, Vec<String>)> {
         let mut equipment: BTreeMap<PatientId, (bool, Vec<String>)> = BTreeMap::new();
         for client in self.ward.state().sessions.valid(&paired.clients) {
             let (has_computer, wearables) = equipment.entry(client.patient.clone()).or_default();
@@ -148,7 +154,7 @@ impl OverviewService<'_> {
         equipment
     }
 
-    pub fn wearables_of(self, paired: &Paired) -> Vec<WearableView> {
+    pub fn wearables_of(self, paired: &PairedClients) -> Vec<WearableView> {
         let now = self.ward.now().mono;
         let state = self.ward.state();
         let is_on_body = |client: &EnrolledClient| match client.id {
@@ -174,7 +180,7 @@ impl OverviewService<'_> {
                 connected: session.is_some(),
                 since: session.map(|s| s.since).or(client.last_seen).map(rfc3339),
                 overdue: session.is_some() && device.is_some_and(|device| device.is_overdue(now)),
-                update_withdrawn: status.as_ref().is_some_and(|status| status.waits_in_vain(offered)),
+                update_withdrawn: status.as_ref().is_some_and(|status| status.is_update_withdrawn(offered)),
                 status,
                 worn_with_another: is_on_body(client) && worn.get(&client.patient) > Some(&1),
                 has_dead_sensor: state.monitor.has_dead_sensor(&client.patient, id, now),
@@ -184,7 +190,7 @@ impl OverviewService<'_> {
                 post_quantum: client.suite.map(Suite::is_post_quantum),
                 origin: capabilities.has_insecure_link.then(|| Method::INSECURE_LINK.to_string()),
                 brokered: capabilities.uses_broker,
-                copied: device.is_some_and(|device| device.copies.are_known(now)),
+                copied: device.is_some_and(|device| device.copies.has_recent_clone(now)),
                 has_no_time: device.is_some_and(|device| device.uptime.has_no_time()),
                 takes_clock: device.is_some_and(|device| device.takes_clock),
                 data_age_ms: heard.map(|(at, _)| elapsed_ms(now, at)),
@@ -196,7 +202,7 @@ impl OverviewService<'_> {
 
     /// Returns the gateway's status. The caller adds the addresses, data directory and key protection, which the ward
     /// does not know.
-    pub fn status_of(self, paired: &Paired) -> Status {
+    pub fn status_of(self, paired: &PairedClients) -> Status {
         let now = self.ward.now();
         let legacy = self.ward.legacy().legacy_state().status(&self.ward.state().sessions, paired, now.mono);
         let hospital = self.ward.mqtt().hospital_status(now.mono);
@@ -249,9 +255,9 @@ impl OverviewService<'_> {
             refused_before_pairing: state.refusals.before_pairing(),
             not_paired: state.refusals.not_paired(now.mono),
             gateway_clock_ahead_ms: state.clocks.own_error(now),
-            replaced_since: state.sessions.lives().replaced_since().map(rfc3339),
+            replaced_since: state.sessions.incarnations().replaced_since().map(rfc3339),
             audit_disputed: state.audit.disputed(now.wall),
-            second: self.ward.second_view(),
+            second: self.ward.replica_view(),
             load: Load::on_disk(self.ward.store.longest_commit()),
             ..Status::default()
         }

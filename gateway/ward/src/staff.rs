@@ -8,13 +8,13 @@ use gateway_model::{
     event::rfc3339,
     journal::{JournalEvent, StaffStep},
     person,
-    person::Unfit,
+    person::InvalidDetails,
     pin::Hash,
     view::{DutyView, MemberView, TokenView},
 };
 use gateway_store::{
     StoreError, WriteTx,
-    staff::{Access, Duty, Member, key, token_name},
+    staff::{ApiToken, Duty, Member, key, token_name},
 };
 use protocol::{
     id::PatientId,
@@ -53,7 +53,7 @@ pub enum StaffError {
     Nameless,
     /// The name or label is invalid.
     #[error(transparent)]
-    Unfit(#[from] Unfit),
+    Unfit(#[from] InvalidDetails),
     /// The staff member's role is not clinical, so they cannot be on duty.
     #[error("{name} has the role {role}; only nurses and doctors can be on duty")]
     NotClinical {
@@ -133,7 +133,7 @@ impl StaffService<'_> {
     }
 
     /// Looks up an unexpired API token by its hash.
-    pub fn access(self, hash: &[u8; 32]) -> Option<Access> {
+    pub fn access(self, hash: &[u8; 32]) -> Option<ApiToken> {
         let now = self.ward.now().wall;
         let state = self.ward.state();
         let tokens = &state.directory.staff().access;
@@ -159,7 +159,7 @@ impl StaffService<'_> {
             Err(refusal) => Ok(Err(refusal)),
             Ok((done, events)) => {
                 let events = Vec::from_iter(events);
-                ledger.note_all(&events, now)?;
+                ledger.append_events(&events, now)?;
                 Ok(Ok((done, events)))
             }
         });
@@ -185,7 +185,7 @@ impl StaffService<'_> {
         if name.is_empty() {
             return Err(StaffError::Nameless);
         }
-        if Actor::is_taken(&name) {
+        if Actor::is_reserved_name(&name) {
             return Err(StaffError::Taken(name));
         }
         let added = self.change_staff(move |ledger, now| {
@@ -200,7 +200,7 @@ impl StaffService<'_> {
         });
         let member = added.await?;
         if member.role.is_clinical() {
-            self.ward.with_monitor(Monitor::release_strangers);
+            self.ward.with_monitor(Monitor::release_non_staff_alarms);
         }
         Ok(self.ward.state().directory.member_view(&member))
     }
@@ -212,7 +212,7 @@ impl StaffService<'_> {
     pub async fn change_pin(self, name: &str, pin: Hash, by: &Actor) -> Result<MemberView, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let changed = self.change_staff(move |ledger, _| {
-            let member = Member { pin: Some(pin), ..known(ledger, &name)? };
+            let member = Member { pin: Some(pin), ..require_member(ledger, &name)? };
             ledger.keep_member(&member)?;
             let who = member.name.clone();
             Ok((member, Some(JournalEvent::Staff { step: StaffStep::PinChanged {}, who, by })))
@@ -228,11 +228,11 @@ impl StaffService<'_> {
     pub async fn remove_member(self, name: &str, by: &Actor) -> Result<String, StaffError> {
         let (name, by) = (name.to_owned(), by.clone());
         let removed = self.change_staff(move |ledger, now| {
-            let member = Member { pin: None, removed: Some(now), ..known(ledger, &name)? };
+            let member = Member { pin: None, removed: Some(now), ..require_member(ledger, &name)? };
             ledger.keep_member(&member)?;
             ledger.end_duty(&member.name, None)?;
-            ledger.end_grants_of(&key(&member.name))?;
-            ledger.end_channels_of(&key(&member.name))?;
+            ledger.delete_grants_of(&key(&member.name))?;
+            ledger.delete_channels_of(&key(&member.name))?;
             let who = member.name.clone();
             Ok((member.name, Some(JournalEvent::Staff { step: StaffStep::Removed {}, who, by })))
         });
@@ -255,7 +255,7 @@ impl StaffService<'_> {
     ) -> Result<DutyView, StaffError> {
         let (called, whose, by) = (name.to_owned(), patient.clone(), by.clone());
         let set = self.change_staff(move |ledger, now| {
-            let member = known(ledger, &called)?;
+            let member = require_member(ledger, &called)?;
             if !member.role.is_clinical() {
                 return Err(StaffError::NotClinical { name: member.name, role: member.role });
             }
@@ -305,7 +305,7 @@ impl StaffService<'_> {
         let (label, by) = (label.filter(|label| !label.is_empty()), by.clone());
         let created = self.change_staff(move |ledger, now| {
             let (made_by, expires) = (by.to_string(), now + valid);
-            let access = Access { number: 0, hash, role, label, made: now, made_by, expires };
+            let access = ApiToken { number: 0, hash, role, label, made: now, made_by, expires };
             let access = ledger.keep_access(access)?;
             let step = StaffStep::TokenMade { role, expires: rfc3339(expires) };
             let told = JournalEvent::Staff { step, who: token_name(&access), by };
@@ -332,12 +332,12 @@ impl StaffService<'_> {
 }
 
 /// Reads a current staff member by name, or fails if there is none.
-pub(crate) fn known(ledger: &WriteTx<'_>, name: &str) -> Result<Member, StaffError> {
+pub(crate) fn require_member(ledger: &WriteTx<'_>, name: &str) -> Result<Member, StaffError> {
     let member = ledger.member(name.trim())?.filter(|member| member.removed.is_none());
     member.ok_or_else(|| StaffError::Unknown(name.to_owned()))
 }
 
-fn token_view(access: &Access) -> TokenView {
+fn token_view(access: &ApiToken) -> TokenView {
     TokenView {
         number: access.number,
         label: access.label.clone(),

@@ -4,11 +4,11 @@ use std::ops::Bound;
 
 use gateway_model::{
     storage::StoreHealth,
-    view::{CentralStatus, MqttStatus, SecondState},
+    view::{CentralStatus, MqttStatus, ReplicaState},
 };
 use protocol::id::PatientId;
 
-use crate::{services::OverviewService, snapshot::AT_ONCE, state::monitor::CountedBed};
+use crate::{services::OverviewService, snapshot::BEDS_PER_LOCK, state::monitor::BedMetrics};
 
 /// Gateway-wide statistics.
 #[derive(Debug)]
@@ -37,20 +37,22 @@ impl OverviewService<'_> {
             days_left: state.health.storage().days_left,
             samples_stored: state.health.samples_stored(),
             unanswered: state.monitor.alarms().iter().filter(|alarm| alarm.is_unanswered()).count(),
-            is_replaced: state.sessions.lives().replaced_since().is_some(),
-            second_is_in_step: self.ward.second_view().map(|second| second.state == SecondState::InStep),
+            is_replaced: state.sessions.incarnations().replaced_since().is_some(),
+            second_is_in_step: self.ward.replica_view().map(|second| second.state == ReplicaState::InStep),
         }
     }
 
-    /// Iterates over the metrics of all beds. The ward's lock is held for [`AT_ONCE`] beds at a time, and released
+    /// Iterates over the metrics of all beds. The ward's lock is held for [`BEDS_PER_LOCK`] beds at a time, and released
     /// while the caller processes them.
-    pub fn counted_beds(self) -> impl Iterator<Item = CountedBed> {
+    pub fn bed_metrics(self) -> impl Iterator<Item = BedMetrics> {
         let mut after = Bound::<PatientId>::Unbounded;
         let parts = std::iter::from_fn(move || {
             let (state, now) = (self.ward.state(), self.ward.now());
-            let patients = state.directory.people().range((after.clone(), Bound::Unbounded)).take(AT_ONCE);
-            let beds: Vec<_> =
-                patients.map(|(patient, _)| state.monitor.counted(state.context(), patient, now)).collect();
+            let patients =
+                state.directory.people().range((after.clone(), Bound::Unbounded)).take(BEDS_PER_LOCK);
+            let beds: Vec<_> = patients
+                .map(|(patient, _)| state.monitor.bed_metrics(state.context(), patient, now))
+                .collect();
             after = Bound::Excluded(beds.last()?.patient.clone());
             Some(beds)
         });

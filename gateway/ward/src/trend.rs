@@ -8,7 +8,7 @@ use gateway_model::{
     view::{SignTrend, TrendView},
 };
 use gateway_reports::signs::{SIGNS, value};
-use gateway_store::{StoreError, drawn::Undrawn, vitals::StoredSample};
+use gateway_store::{StoreError, hourly_trends::PendingTrendHour, vitals::StoredSample};
 use host::lock;
 use protocol::{
     id::PatientId,
@@ -19,7 +19,7 @@ use protocol::{
 use crate::{pairing::PeopleError, services::RecordService};
 
 /// Maximum number of points in a trend.
-pub(crate) const MOST: u64 = 2_000;
+pub(crate) const MAX_POINTS: u64 = 2_000;
 /// One hour in milliseconds: the span of each sample read and of each cached trend summary.
 const HOUR: u64 = 3_600_000;
 /// Maximum number of samples per query. A legacy device produces about 69,000 an hour.
@@ -29,11 +29,11 @@ const PAGE: u32 = 25_000;
 const LONGEST: Duration = Duration::from_secs(400 * 86_400);
 const LONGEST_OF_SAMPLES: Duration = Duration::from_secs(31 * 86_400);
 /// The interval covered by each cached trend point, in milliseconds.
-const KEPT_MS: u64 = 600_000;
+const CACHED_STEP_MS: u64 = 600_000;
 /// Hours more recent than this may still change, so they are read from samples and summarised later.
-const YOUNG: u64 = 2 * HOUR;
+const RECENT_MS: u64 = 2 * HOUR;
 /// A trend request is deferred if this many of its hours have no cached summary yet.
-const BEHIND: usize = 800;
+const MAX_UNCACHED_HOURS: usize = 800;
 /// Number of hours summarised before pausing for other work. `ALL` bounds the hours for one patient, at more than a
 /// year.
 const AT_ONCE: usize = 50;
@@ -53,34 +53,34 @@ impl RecordService<'_> {
     ) -> Result<TrendView, PeopleError> {
         let step_ms = millis(step);
         let length = until.0.saturating_sub(since.0);
-        let points = length.checked_div(step_ms).filter(|points| *points <= MOST);
-        let longest = if step_ms >= KEPT_MS { LONGEST } else { LONGEST_OF_SAMPLES };
+        let points = length.checked_div(step_ms).filter(|points| *points <= MAX_POINTS);
+        let longest = if step_ms >= CACHED_STEP_MS { LONGEST } else { LONGEST_OF_SAMPLES };
         let points = points.filter(|_| until.since(since) <= longest).ok_or(PeopleError::Trend)?;
         let id = patient.clone();
         if !self.ward.store.list(move |view| view.is_patient(&id)).await? {
             return Err(PeopleError::NoPatient(patient.clone()));
         }
         let count = usize::try_from(points).unwrap_or_default() + 1;
-        let mut drawn = Drawn::new(since.0, step_ms, count);
+        let mut drawn = TrendPoints::new(since.0, step_ms, count);
         let hours = since.0 / HOUR..until.0.div_ceil(HOUR);
         // Read raw samples for hours with no cached summary, or for all hours if the step is finer than the cache.
         let mut to_read: BTreeSet<u64> = hours.clone().collect();
-        if step_ms >= KEPT_MS {
+        if step_ms >= CACHED_STEP_MS {
             let id = patient.clone();
             let known = self.ward.store.list(move |view| {
                 let fresh = view.hours_in_no_file(&id, hours.start)?;
-                Ok((view.drawn(&id, &hours)?, view.undrawn(&id, &hours, BEHIND)?, fresh))
+                Ok((view.drawn(&id, &hours)?, view.undrawn(&id, &hours, MAX_UNCACHED_HOURS)?, fresh))
             });
             let (kept, undrawn, fresh) = known.await?;
-            if undrawn.len() >= BEHIND {
+            if undrawn.len() >= MAX_UNCACHED_HOURS {
                 *lock(&self.ward.year_wanted) = Some(patient.clone());
                 return Err(PeopleError::NotDrawn);
             }
-            let young = self.ward.now().wall.0.saturating_sub(YOUNG) / HOUR;
+            let young = self.ward.now().wall.0.saturating_sub(RECENT_MS) / HOUR;
             let undrawn: BTreeSet<u64> = undrawn.iter().map(|undrawn| undrawn.hour).chain(fresh).collect();
             to_read.retain(|hour| *hour >= young || undrawn.contains(hour));
             for (hour, points) in kept.iter().filter(|(hour, _)| !to_read.contains(hour)) {
-                drawn.take_kept(hour * HOUR, points);
+                drawn.merge_encoded(hour * HOUR, points);
             }
         }
         let mut damaged = false;
@@ -95,7 +95,7 @@ impl RecordService<'_> {
                 read => read?,
             }
         }
-        let Drawn { signs, insecure, .. } = drawn;
+        let TrendPoints { signs, insecure, .. } = drawn;
         let signs =
             SIGNS.iter().enumerate().zip(signs).filter(|(_, points)| points.iter().any(Option::is_some));
         let signs = signs.map(|((at, (sign, _)), points)| SignTrend {
@@ -135,8 +135,8 @@ impl RecordService<'_> {
 
     /// Caches trend summaries for hours whose samples have moved to files, newest first. A patient whose long trend was
     /// requested takes priority. Unreadable hours are retried on the next run.
-    pub(crate) async fn draw_hours(self) -> Result<(), StoreError> {
-        let young = self.ward.now().wall.0.saturating_sub(YOUNG) / HOUR;
+    pub(crate) async fn summarise_hours(self) -> Result<(), StoreError> {
+        let young = self.ward.now().wall.0.saturating_sub(RECENT_MS) / HOUR;
         let mut before = young;
         loop {
             let wanted = lock(&self.ward.year_wanted).take();
@@ -154,7 +154,7 @@ impl RecordService<'_> {
             for some in next.chunks(AT_ONCE) {
                 let (began, mut drawn) = (self.ward.now().mono, Vec::new());
                 for undrawn in some {
-                    match self.draw(undrawn).await {
+                    match self.summarise_hour(undrawn).await {
                         Ok(points) => drawn.push((undrawn.clone(), points)),
                         Err(error) => {
                             tracing::warn!(%error, "cannot compute an hourly trend summary; will retry")
@@ -171,18 +171,21 @@ impl RecordService<'_> {
         }
     }
 
-    async fn draw(self, Undrawn { patient, hour, .. }: &Undrawn) -> Result<Vec<u8>, StoreError> {
+    async fn summarise_hour(
+        self,
+        PendingTrendHour { patient, hour, .. }: &PendingTrendHour,
+    ) -> Result<Vec<u8>, StoreError> {
         let since = hour * HOUR;
-        let count = usize::try_from(HOUR / KEPT_MS).unwrap_or_default();
-        let mut drawn = Drawn::new(since, KEPT_MS, count);
+        let count = usize::try_from(HOUR / CACHED_STEP_MS).unwrap_or_default();
+        let mut drawn = TrendPoints::new(since, CACHED_STEP_MS, count);
         let (from, to) = (UnixMillis(since), UnixMillis(since + HOUR));
         self.samples_of(patient, from, to, |at, sign, value| drawn.measure(at, sign, value)).await?;
-        Ok(drawn.kept())
+        Ok(drawn.encode())
     }
 }
 
 /// The trend points of all vital signs. Each point holds the minimum and maximum of its interval.
-struct Drawn {
+struct TrendPoints {
     since: u64,
     step_ms: u64,
     signs: Vec<Vec<Option<(f32, f32)>>>,
@@ -190,7 +193,7 @@ struct Drawn {
     insecure: u8,
 }
 
-impl Drawn {
+impl TrendPoints {
     fn new(since: u64, step_ms: u64, points: usize) -> Self {
         Self { since, step_ms, signs: vec![vec![None; points]; SIGNS.len()], insecure: 0 }
     }
@@ -213,20 +216,20 @@ impl Drawn {
 
     /// Encodes the points for the cache: for each sign, each point's minimum and maximum as little-endian `f32`, with
     /// NaN for gaps. The `insecure` byte follows unless it is 0.
-    fn kept(&self) -> Vec<u8> {
+    fn encode(&self) -> Vec<u8> {
         let points = self.signs.iter().flatten().map(|point| point.unwrap_or((f32::NAN, f32::NAN)));
         let points = points.flat_map(|(least, most)| [least, most]).flat_map(f32::to_le_bytes);
         points.chain((self.insecure != 0).then_some(self.insecure)).collect()
     }
 
-    fn take_kept(&mut self, since: u64, kept: &[u8]) {
+    fn merge_encoded(&mut self, since: u64, kept: &[u8]) {
         let (values, insecure) = kept.as_chunks::<4>();
         self.insecure |= insecure.first().copied().unwrap_or_default();
         let values: Vec<f32> = values.iter().copied().map(f32::from_le_bytes).collect();
-        let in_an_hour = usize::try_from(HOUR / KEPT_MS).unwrap_or(1);
+        let in_an_hour = usize::try_from(HOUR / CACHED_STEP_MS).unwrap_or(1);
         let (points, _) = values.as_chunks::<2>();
         for (at, &[least, most]) in points.iter().enumerate().filter(|(_, [least, _])| !least.is_nan()) {
-            self.take(since + (at % in_an_hour) as u64 * KEPT_MS, at / in_an_hour, (least, most));
+            self.take(since + (at % in_an_hour) as u64 * CACHED_STEP_MS, at / in_an_hour, (least, most));
         }
     }
 }
@@ -239,8 +242,8 @@ mod tests {
 
     #[test]
     fn four_sign_summary_decodes_without_pressure() {
-        let mut read = Drawn::new(0, KEPT_MS, 6);
-        read.take_kept(0, &[37_f32.to_le_bytes().repeat(4 * 6 * 2), vec![0b1000]].concat());
+        let mut read = TrendPoints::new(0, CACHED_STEP_MS, 6);
+        read.merge_encoded(0, &[37_f32.to_le_bytes().repeat(4 * 6 * 2), vec![0b1000]].concat());
         assert_eq!((read.signs[3][5], read.signs[4][0], read.insecure), (Some((37.0, 37.0)), None, 0b1000));
     }
 
@@ -248,9 +251,10 @@ mod tests {
     fn summary_preserves_the_insecure_link_flag() {
         let measured = KnownQuantity::BODY_TEMPERATURE.measured(366, -1).reading.unwrap();
         for (method, insecure) in [(measured.method, 0), (Method::REPLAYED, 0b1000)] {
-            let (mut hour, mut read) = (Drawn::new(0, KEPT_MS, 6), Drawn::new(0, KEPT_MS, 6));
+            let (mut hour, mut read) =
+                (TrendPoints::new(0, CACHED_STEP_MS, 6), TrendPoints::new(0, CACHED_STEP_MS, 6));
             hour.measure(HOUR - 1, 3, Measurement { method, ..measured });
-            read.take_kept(0, &hour.kept());
+            read.merge_encoded(0, &hour.encode());
             assert_eq!((read.signs, read.insecure), (hour.signs, insecure));
         }
     }

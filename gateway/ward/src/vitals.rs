@@ -28,10 +28,10 @@ use crate::{
 
 /// How long samples wait to share a commit, since commit overhead is most of what they write. Screens already show
 /// them, and devices tolerate the delayed acknowledgement.
-const PATIENCE: Duration = Duration::from_millis(250);
+const GROUP_COMMIT_DELAY: Duration = Duration::from_millis(250);
 /// A commit slower than this is shown as a disk delay, because some wearables send nothing new until they are
 /// acknowledged.
-const SLOW: Duration = Duration::from_secs(1);
+const SLOW_COMMIT: Duration = Duration::from_secs(1);
 
 /// Evaluates the samples whose patient only the store could determine, such as renumbered ones. Evaluating the others
 /// again would break a backlog's order. Returns the patients with alarms among the owners of undated and
@@ -99,12 +99,12 @@ impl Ward {
     ///
     /// # Errors
     /// [`Fault::LocalStorage`] for a store error that is not caused by the disk.
-    pub async fn take_vitals(
+    pub async fn commit_vitals(
         &self,
         device: DeviceId,
         batches: Arc<Vec<VitalsBatch>>,
     ) -> Result<Option<Seq>, Fault> {
-        self.store_vitals(device, batches, PATIENCE, |_| Ok(())).await
+        self.store_vitals(device, batches, GROUP_COMMIT_DELAY, |_| Ok(())).await
     }
 
     /// Stores a device's batches, and runs `with_them` in the same transaction.
@@ -119,7 +119,7 @@ impl Ward {
         let (switched_on, has_unsaved_spot, has_pending_alarm) = {
             let mut state = self.state();
             let sender = state.devices.entry(device, now.mono);
-            sender.late_from.get_or_insert(now.mono + SLOW);
+            sender.late_from.get_or_insert(now.mono + SLOW_COMMIT);
             (
                 sender.uptime.switched_on(now),
                 state.monitor.take_unsaved_spot(device),
@@ -134,7 +134,7 @@ impl Ward {
             let append = |batch: &VitalsBatch| {
                 let appended = ledger.append_vitals(device, batch, switched_on, now.wall)?;
                 let remarks = if appended.is_new { remarks(device, &appended) } else { Vec::new() };
-                ledger.note_all(&remarks, now.wall)?;
+                ledger.append_events(&remarks, now.wall)?;
                 patients.extend(evaluate_assigned(&state, device, batch, &appended, clock));
                 patients.extend((has_unsaved_spot || has_pending_alarm).then(|| appended.patient.clone()));
                 Ok(appended)

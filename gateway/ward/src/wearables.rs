@@ -5,7 +5,7 @@ use gateway_model::{
     errors::ErrorCode,
     event::{WardEvent, rfc3339},
     journal::JournalEvent,
-    text::own_clock,
+    text::gateway_clock_warning,
     view::{ClockSet, SettingsView, WaveformAsked},
 };
 use gateway_store::{StoreError, clients::EnrolledClient};
@@ -26,7 +26,7 @@ use thiserror::Error;
 use crate::{
     pairing::PeopleError,
     services::DeviceService,
-    state::{State, audit::Reading},
+    state::{State, audit::DataAccess},
 };
 
 /// An error from sending a command to a wearable or publishing firmware.
@@ -44,7 +44,7 @@ pub enum WearableError {
     )]
     KeepsItsTime(String, PatientId),
     /// The gateway's own clock appears to be wrong.
-    #[error("{}", own_clock(*.0))]
+    #[error("{}", gateway_clock_warning(*.0))]
     OwnClock(i64),
     /// The file is not a valid firmware image, or is not signed by this manufacturer.
     #[error("the image {0}")]
@@ -88,13 +88,13 @@ impl DeviceService<'_> {
     ///
     /// # Errors
     /// [`Fault::LocalStorage`].
-    pub async fn standing_instruction(self, device: DeviceId) -> Result<Option<Instruction>, Fault> {
+    pub async fn initial_settings(self, device: DeviceId) -> Result<Option<Instruction>, Fault> {
         let stored = self.ward.store.read(move |view| view.settings(device)).await?;
         Ok(self.effective_settings(device, stored).map(Instruction::Settings))
     }
 
     /// Handles a wearable's status report.
-    pub fn take_status(self, device: DeviceId, patient: &PatientId, status: &DeviceStatus) {
+    pub fn handle_status(self, device: DeviceId, patient: &PatientId, status: &DeviceStatus) {
         if let Some(waiting) = self.ward.state().sessions.link_mut(&ClientId::Wearable(device)).unsent.take()
         {
             // The requester may have timed out.
@@ -103,14 +103,14 @@ impl DeviceService<'_> {
         let now = self.ward.now().mono;
         let mut state = self.ward.state();
         state.monitor.set_cadence(patient, device, status.cadence, now);
-        state.devices.entry(device, now).tell(status.clone(), now);
+        state.devices.entry(device, now).record_status(status.clone(), now);
     }
 
     /// Handles a batch of a live waveform or of a stored ECG strip.
     ///
     /// # Errors
     /// Fails, and drops the batch, if it was not requested or exceeds the rate or size limit.
-    pub fn take_waveform(self, device: DeviceId, waveform: &Waveform) -> Result<(), Fault> {
+    pub fn handle_waveform(self, device: DeviceId, waveform: &Waveform) -> Result<(), Fault> {
         if self.ward.state().devices.receive_waveform(device, waveform, self.ward.now().mono)? {
             self.publish_waveform(device, waveform, None);
         }
@@ -192,7 +192,7 @@ impl DeviceService<'_> {
         drop(state);
         let time = rfc3339(now.wall);
         for &device in &devices {
-            self.ward.happened(JournalEvent::ClockSet { device, set_to: time.clone(), by: by.clone() });
+            self.ward.log_event(JournalEvent::ClockSet { device, set_to: time.clone(), by: by.clone() });
         }
         Ok(devices.iter().map(|id| ClockSet { wearable: id.to_string(), time: time.clone() }).collect())
     }
@@ -219,17 +219,17 @@ impl DeviceService<'_> {
         state.sessions.get(&ClientId::Wearable(device)).ok_or_else(not_connected)?;
         let waveforms = &mut state.devices.entry(device, now).waveforms;
         let goes_on = seconds > 0 && waveforms.are_watched_by(signal, by, now);
-        let request = waveforms.ask(WaveformRequest { signal, seconds }, by, now);
+        let request = waveforms.update_request(WaveformRequest { signal, seconds }, by, now);
         if !state.sessions.instruct(device, Instruction::Waveform(request)) {
             return Err(not_connected());
         }
         drop(state);
-        let again =
-            seconds > 0 && self.ward.audit().reads_again(Some(patient.clone()), Reading::Signal(signal), by);
+        let again = seconds > 0
+            && self.ward.audit().reads_again(Some(patient.clone()), DataAccess::Signal(signal), by);
         let signal = signal.to_string();
         // An open page renews its request repeatedly, so log renewals only once an hour.
         if !(goes_on && again) {
-            self.ward.happened(JournalEvent::WaveformAsked {
+            self.ward.log_event(JournalEvent::WaveformAsked {
                 patient: Some(patient),
                 again,
                 device,
@@ -271,7 +271,7 @@ impl DeviceService<'_> {
             devices.newly_overdue(sessions, now)
         };
         for device in overdue {
-            self.ward.happened(JournalEvent::Overdue { device });
+            self.ward.log_event(JournalEvent::Overdue { device });
         }
     }
 

@@ -9,20 +9,20 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{errors::usage, request::Request, view::PieceView};
 use serde::Deserialize;
 
-use crate::request::{Refusal, Visitor};
+use crate::request::{HttpError, WebCaller};
 
 /// Query parameters that identify an attachment by patient and message number.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Wanted {
+pub(crate) struct AttachmentQuery {
     patient: String,
     message: u64,
 }
 
 pub(crate) async fn attachment(
-    mut visitor: Visitor,
-    Query(Wanted { patient, message }): Query<Wanted>,
-) -> Result<Response, Refusal> {
+    mut visitor: WebCaller,
+    Query(AttachmentQuery { patient, message }): Query<AttachmentQuery>,
+) -> Result<Response, HttpError> {
     let mut bytes = Vec::new();
     let file = loop {
         let offset = u32::try_from(bytes.len()).map_err(usage)?;

@@ -12,42 +12,44 @@ use gateway_model::{
     errors::{ErrorCode, usage},
     exit,
     request::Request,
-    view::{JobView, Offered},
+    view::{JobView, ProvisioningAction},
 };
 use rqrr::PreparedImage;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, oneshot};
 
-use crate::request::{Refusal, Visitor, read_body};
+use crate::request::{HttpError, WebCaller, read_body};
 
 /// Minimum and maximum side length of a square frame, in pixels.
-const SMALLEST: usize = 64;
-const LARGEST: usize = 1_024;
+const MIN_SIDE: usize = 64;
+const MAX_SIDE: usize = 1_024;
 
 /// A lock that allows one frame to be decoded at a time, leaving the other CPU cores for monitoring.
 #[derive(Debug, Clone, Default)]
-struct Turn(Arc<Mutex<()>>);
+struct DecodeLock(Arc<Mutex<()>>);
 
 pub(crate) fn route() -> MethodRouter<Arc<Api>> {
-    post(look).layer(Extension(Turn::default()))
+    post(scan_frame).layer(Extension(DecodeLock::default()))
 }
 
-async fn look(
-    Extension(Turn(turn)): Extension<Turn>,
-    mut visitor: Visitor,
+async fn scan_frame(
+    Extension(DecodeLock(turn)): Extension<DecodeLock>,
+    mut visitor: WebCaller,
     body: Body,
-) -> Result<Json<Value>, Refusal> {
+) -> Result<Json<Value>, HttpError> {
     // This also checks permission: only a user who may provision can have a job that awaits a scan.
     let job = Box::pin(visitor.execute(Request::Provisioning {})).await?;
-    if !serde_json::from_value::<JobView>(job).is_ok_and(|job| job.actions.contains(&Offered::Scan)) {
+    if !serde_json::from_value::<JobView>(job)
+        .is_ok_and(|job| job.actions.contains(&ProvisioningAction::Scan))
+    {
         let said = "QR codes can be scanned only during provisioning; start provisioning first";
         return Err(ErrorCode::NotStarted.error(said).into());
     }
-    let grey = read_body(body, LARGEST * LARGEST).await.unwrap_or_default();
+    let grey = read_body(body, MAX_SIDE * MAX_SIDE).await.unwrap_or_default();
     let side = grey.len().isqrt();
-    if side < SMALLEST || side * side != grey.len() {
+    if side < MIN_SIDE || side * side != grey.len() {
         let said = format!(
-            "send a square greyscale image of {SMALLEST} to {LARGEST} pixels a side, one byte per pixel"
+            "send a square greyscale image of {MIN_SIDE} to {MAX_SIDE} pixels a side, one byte per pixel"
         );
         return Err(usage(said).into());
     }

@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::Context;
 use gateway_model::certificate::{Certificate, Certificates};
-use host::nearby;
+use host::discovery;
 use jiff::{Timestamp, tz::TimeZone};
 use protocol::{id::DoctorId, time::UnixMillis};
 use rcgen::{
@@ -28,16 +28,16 @@ use zeroize::Zeroizing;
 
 const DAY: u64 = 86_400_000;
 /// Lifetime of the CA certificate.
-const OF_AUTHORITY: u64 = 20 * 365 * DAY;
-/// Lifetime of the server certificate, which is renewed `SPARE` before it expires. Browsers reject lifetimes over about
+const CA_LIFETIME: u64 = 20 * 365 * DAY;
+/// Lifetime of the server certificate, which is renewed `RENEWAL_MARGIN` before it expires. Browsers reject lifetimes over about
 /// 13 months.
-const OF_PAGES: u64 = 390 * DAY;
-const SPARE: u64 = 30 * DAY;
+const SERVER_LIFETIME: u64 = 390 * DAY;
+const RENEWAL_MARGIN: u64 = 30 * DAY;
 /// The earliest plausible time, 1 January 2026, used if the system clock is earlier.
 const EARLIEST: u64 = 1_767_225_600_000;
 /// The loopback, private and link-local networks in the CA's name constraints, which stop a stolen CA key from
 /// impersonating public websites.
-const OF_THE_HOUSE: [(IpAddr, u8); 8] = [
+const PRIVATE_NETWORKS: [(IpAddr, u8); 8] = [
     (IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0)), 8),
     (IpAddr::V4(Ipv4Addr::new(10, 0, 0, 0)), 8),
     (IpAddr::V4(Ipv4Addr::new(172, 16, 0, 0)), 12),
@@ -48,7 +48,7 @@ const OF_THE_HOUSE: [(IpAddr, u8); 8] = [
     (IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0)), 10),
 ];
 
-fn is_of_the_house(name: &str) -> bool {
+fn is_private_name(name: &str) -> bool {
     match name.parse() {
         Ok(IpAddr::V4(address)) => address.is_private() || address.is_loopback() || address.is_link_local(),
         Ok(IpAddr::V6(address)) => {
@@ -59,12 +59,12 @@ fn is_of_the_house(name: &str) -> bool {
 }
 
 /// The sorted host names and addresses for the server certificate, including the externally used `names`.
-pub(crate) fn found_at(listen: SocketAddr, names: Vec<String>) -> Vec<String> {
+pub(crate) fn subject_names(listen: SocketAddr, names: Vec<String>) -> Vec<String> {
     let mut addresses = vec![IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()];
     if listen.ip().is_unspecified() {
         // Skip public IPv6 addresses: providers may change them daily, and each change would need a new CA.
-        let is_lasting = |address: &IpAddr| address.is_ipv4() || is_of_the_house(&address.to_string());
-        addresses.extend(nearby::addresses().into_iter().filter(is_lasting));
+        let is_lasting = |address: &IpAddr| address.is_ipv4() || is_private_name(&address.to_string());
+        addresses.extend(discovery::addresses().into_iter().filter(is_lasting));
     } else {
         addresses.push(listen.ip());
     }
@@ -86,8 +86,8 @@ pub(crate) fn renewed(
     now: UnixMillis,
 ) -> anyhow::Result<Certificates> {
     let now = now.0.max(EARLIEST);
-    let is_good = |kept: &&Certificate| now + SPARE < kept.until && kept.since <= now;
-    let foreign: Vec<String> = names.iter().filter(|name| !is_of_the_house(name)).cloned().collect();
+    let is_good = |kept: &&Certificate| now + RENEWAL_MARGIN < kept.until && kept.since <= now;
+    let foreign: Vec<String> = names.iter().filter(|name| !is_private_name(name)).cloned().collect();
     let vouches = |kept: &&Certificate| foreign.iter().all(|name| kept.names.contains(name));
     let authority = before.map(|before| &before.authority).filter(is_good).filter(vouches);
     let page = before.map(|before| &before.page).filter(is_good).filter(|page| page.names == *names);
@@ -95,7 +95,7 @@ pub(crate) fn renewed(
         return Ok(Certificates { authority: authority.clone(), page: page.clone() });
     }
     let authority = authority.map_or_else(|| new_authority(doctor, foreign, now), |kept| Ok(kept.clone()))?;
-    let page = new_page(&authority, doctor, names, now)?;
+    let page = new_server_certificate(&authority, doctor, names, now)?;
     Ok(Certificates { authority, page })
 }
 
@@ -116,14 +116,14 @@ fn authority_params(doctor: &DoctorId, names: &[String]) -> CertificateParams {
         Err(_) => GeneralSubtree::DnsName(name.clone()),
     };
     let own = ["localhost", "local"].map(|name| GeneralSubtree::DnsName(name.into()));
-    let permitted = OF_THE_HOUSE.into_iter().map(network).chain(own).chain(names.iter().map(name));
+    let permitted = PRIVATE_NETWORKS.into_iter().map(network).chain(own).chain(names.iter().map(name));
     params.name_constraints =
         Some(NameConstraints { permitted_subtrees: permitted.collect(), excluded_subtrees: Vec::new() });
     params
 }
 
 /// Sets and returns a certificate's validity period, backdated two days to allow for clock skew.
-fn last(params: &mut CertificateParams, now: u64, length: u64) -> (u64, u64) {
+fn set_validity(params: &mut CertificateParams, now: u64, length: u64) -> (u64, u64) {
     let date = |time: u64| {
         let time = i64::try_from(time).ok().and_then(|time| Timestamp::from_millisecond(time).ok());
         let date = time.unwrap_or_default().to_zoned(TimeZone::UTC).date();
@@ -137,13 +137,13 @@ fn last(params: &mut CertificateParams, now: u64, length: u64) -> (u64, u64) {
 fn new_authority(doctor: &DoctorId, names: Vec<String>, now: u64) -> anyhow::Result<Certificate> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let mut params = authority_params(doctor, &names);
-    let (since, until) = last(&mut params, now, OF_AUTHORITY);
+    let (since, until) = set_validity(&mut params, now, CA_LIFETIME);
     let made = params.self_signed(&key).context("cannot create the CA certificate")?;
     let (der, key) = (made.der().to_vec(), Zeroizing::new(key.serialize_der()));
     Ok(Certificate { der, key, names, since, until })
 }
 
-fn new_page(
+fn new_server_certificate(
     authority: &Certificate,
     doctor: &DoctorId,
     names: &[String],
@@ -160,7 +160,7 @@ fn new_page(
             Err(_) => SanType::DnsName(name.as_str().try_into()?),
         });
     }
-    let (since, until) = last(&mut params, now, OF_PAGES);
+    let (since, until) = set_validity(&mut params, now, SERVER_LIFETIME);
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let made = params.signed_by(&key, &issuer)?;
     let (der, key) = (made.der().to_vec(), Zeroizing::new(key.serialize_der()));

@@ -10,7 +10,7 @@ use gateway_reports::{chart::draw, handover::translated};
 use serde::Deserialize;
 use tokio::task::spawn_blocking;
 
-use crate::request::{Refusal, Visitor};
+use crate::request::{HttpError, WebCaller};
 
 /// Maximum number of points in a chart.
 const POINTS: u64 = 600;
@@ -20,7 +20,7 @@ const ALARMS: u32 = 1_000;
 /// Query parameters for a chart: the patient, period, size and appearance.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Wanted {
+pub(crate) struct ChartQuery {
     patient: String,
     since: u64,
     until: u64,
@@ -33,8 +33,11 @@ pub(crate) struct Wanted {
     german: bool,
 }
 
-pub(crate) async fn chart(mut visitor: Visitor, Query(wanted): Query<Wanted>) -> Result<Response, Refusal> {
-    let Wanted { patient, since, until, width, height, light, german } = wanted;
+pub(crate) async fn chart(
+    mut visitor: WebCaller,
+    Query(wanted): Query<ChartQuery>,
+) -> Result<Response, HttpError> {
+    let ChartQuery { patient, since, until, width, height, light, german } = wanted;
 
     if since >= until || !(200..=4_000).contains(&width) || !(80..=4_000).contains(&height) {
         return Err(

@@ -24,12 +24,12 @@ use serde_json::{Value, json};
 
 use crate::{
     guard::host_of,
-    request::{Refusal, Visitor, read_body},
+    request::{HttpError, WebCaller, read_body},
 };
 
 const JSON: &str = "application/fhir+json; charset=utf-8";
 /// Maximum size of a POST search body, in bytes.
-const LONGEST: usize = 16 << 10;
+const MAX_FORM_BYTES: usize = 16 << 10;
 
 type Parameters = Vec<(String, String)>;
 
@@ -40,8 +40,8 @@ fn failure(status: StatusCode, said: impl Into<String>) -> Failure {
     Failure(status, said.into(), None)
 }
 
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Self {
+impl From<HttpError> for Failure {
+    fn from(refusal: HttpError) -> Self {
         let (status, code) = refusal.coded();
         let mut said = refusal.0.to_string();
         if status == StatusCode::UNAUTHORIZED {
@@ -75,7 +75,7 @@ pub(crate) async fn fhir(State(api): State<Arc<Api>>, request: Http) -> Result<R
     let body = Box::pin(answer(&api, &mut parts, body)).await?.to_string();
     let hash = crypto::sha256("fhir etag", &[body.as_bytes()]);
     let tag = format!("\"{}\"", hex::encode(hash.split_at(16).0));
-    let is_known = words(&parts.headers, IF_NONE_MATCH.as_str())
+    let is_known = header_values(&parts.headers, IF_NONE_MATCH.as_str())
         .any(|known| known == "*" || known.trim_start_matches("W/") == tag);
     let tag = [(ETAG, format!("W/{tag}"))];
     Ok(if is_known && parts.method != Method::POST {
@@ -97,7 +97,7 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
     let mut parameters = form(parts.uri.query().unwrap_or_default())?;
     let format = parameters.iter().find(|(name, _)| name == "_format").map(|(_, format)| format.as_str());
     let accepted: Vec<&str> =
-        format.map_or_else(|| words(&parts.headers, ACCEPT.as_str()).collect(), |one| vec![one]);
+        format.map_or_else(|| header_values(&parts.headers, ACCEPT.as_str()).collect(), |one| vec![one]);
     if !accepted.is_empty() && !accepted.iter().any(|one| one.contains("json") || one.contains('*')) {
         return Err(failure(
             StatusCode::NOT_ACCEPTABLE,
@@ -107,7 +107,7 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
     if path == ["metadata"] {
         return Ok(capabilities(&base));
     }
-    let visitor: Visitor = parts.extract_with_state(api).await?;
+    let visitor: WebCaller = parts.extract_with_state(api).await?;
     let absent = || {
         failure(StatusCode::NOT_FOUND, "there is no such resource; /fhir/metadata lists the supported types")
     };
@@ -122,12 +122,14 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
         _ => return Err(absent()),
     }
     if is_form {
-        let body = read_body(body, LONGEST).await;
+        let body = read_body(body, MAX_FORM_BYTES).await;
         let body = body.ok_or_else(|| usage("send the search as a form of at most 16 KiB"))?;
         parameters.extend(form(&String::from_utf8_lossy(&body))?);
     }
     let query = Query::read(kind, &parameters).map_err(usage)?;
-    if !query.ignored.is_empty() && words(&parts.headers, "prefer").any(|wish| wish == "handling=strict") {
+    if !query.ignored.is_empty()
+        && header_values(&parts.headers, "prefer").any(|wish| wish == "handling=strict")
+    {
         let unknown = query.ignored.join(", ");
         return Err(usage(format!(
             "not supported: {unknown}; /fhir/metadata lists the supported parameters"
@@ -141,9 +143,9 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
     Ok(bundle(&format!("{base}/{kind:?}"), &query, found))
 }
 
-async fn search(mut visitor: Visitor, kind: Kind, query: &Query) -> Result<FhirPage, Failure> {
+async fn search(mut visitor: WebCaller, kind: Kind, query: &Query) -> Result<FhirPage, Failure> {
     let request = Request::Fhir { kind, patient: query.patient.clone(), parameters: query.used.clone() };
-    let found = visitor.execute(request).await.map_err(Refusal)?;
+    let found = visitor.execute(request).await.map_err(HttpError)?;
     serde_json::from_value(found).map_err(usage)
 }
 
@@ -185,11 +187,11 @@ fn form(text: &str) -> Result<Parameters, Failure> {
 }
 
 /// The comma- or semicolon-separated values of all headers with this name.
-fn words<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+fn header_values<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let lines = headers.get_all(name).into_iter().map(HeaderValue::to_str).filter_map(Result::ok);
     lines.flat_map(|line| line.split([',', ';'])).map(str::trim)
 }
 
 fn usage(error: impl ToString) -> Failure {
-    Refusal(gateway_model::errors::usage(error)).into()
+    HttpError(gateway_model::errors::usage(error)).into()
 }

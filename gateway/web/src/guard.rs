@@ -18,7 +18,7 @@ use gateway_api::Api;
 use host::command_line::parse_address;
 use tokio::{sync::Mutex, time::timeout};
 
-use crate::Ends;
+use crate::ConnectionInfo;
 
 /// Security headers for every response. They allow only same-origin resources and forbid framing.
 const HEADERS: [(HeaderName, &str); 6] = [
@@ -44,7 +44,7 @@ pub(crate) async fn guard(State(api): State<Arc<Api>>, request: Request, next: N
         }
         Some(refusal) => refusal.into_response(),
         None if request.version() == Version::HTTP_2 && request.method() == Method::POST => {
-            hear_out(request, next).await
+            run_and_drain_body(request, next).await
         }
         None => next.run(request).await,
     };
@@ -59,7 +59,7 @@ pub(crate) async fn guard(State(api): State<Arc<Api>>, request: Request, next: N
 
 /// Runs a request, and drains its body before returning a 401. HTTP/2 resets a stream that is answered early, and curl
 /// 7.88 then reports the reset instead of the 401.
-async fn hear_out(request: Request, next: Next) -> Response {
+async fn run_and_drain_body(request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
     let body = Arc::new(Mutex::new(body.into_data_stream().fuse()));
     let rest = || {
@@ -77,12 +77,12 @@ async fn hear_out(request: Request, next: Next) -> Response {
 }
 
 fn refusal(api: &Api, request: &Request) -> Option<(StatusCode, String)> {
-    let Some(ends) = request.extensions().get::<Ends>() else {
+    let Some(ends) = request.extensions().get::<ConnectionInfo>() else {
         return Some((StatusCode::FORBIDDEN, "cannot determine the request's source address\n".into()));
     };
     let headers = request.headers();
     let host = host_of(request.uri(), headers);
-    if !is_ours(host, ends, &api.reached_names()) {
+    if !is_ours(host, ends, &api.host_names()) {
         let said =
             format!("{host:?} is not a host name of this gateway; to see its address: gateway status\n");
         return Some((StatusCode::MISDIRECTED_REQUEST, said));
@@ -105,7 +105,7 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
 }
 
 /// Whether `host` is one of the gateway's names or the connection's local address.
-fn is_ours(host: &str, ends: &Ends, names: &[String]) -> bool {
+fn is_ours(host: &str, ends: &ConnectionInfo, names: &[String]) -> bool {
     let bare = parse_address(host).ok();
     let bare = bare.as_deref().and_then(|whole| whole.rsplit_once(':')).map_or(host, |(name, _)| name);
     let bare = bare.trim_matches(['[', ']']).to_ascii_lowercase();
@@ -123,7 +123,7 @@ mod tests {
     fn host_check_rejects_dns_rebinding() {
         let names = ["clinic.example".to_owned()];
         let is_ours = |host, local: &str| {
-            let ends = Ends {
+            let ends = ConnectionInfo {
                 source: "192.0.2.9".parse().unwrap(),
                 local: local.parse().unwrap(),
                 is_known: Arc::default(),

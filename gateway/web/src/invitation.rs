@@ -13,20 +13,20 @@ use gateway_reports::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::request::{Refusal, Visitor};
+use crate::request::{HttpError, WebCaller};
 
 /// Query parameters for an invitation. The pairing code stays out of the URL, and so out of the browser's history.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Wanted {
+pub(crate) struct InvitationQuery {
     patient: String,
 }
 
 /// Renders the printable invitation for a patient's newest app pairing code.
 pub(crate) async fn invitation(
-    mut visitor: Visitor,
-    Query(Wanted { patient }): Query<Wanted>,
-) -> Result<Html<String>, Refusal> {
+    mut visitor: WebCaller,
+    Query(InvitationQuery { patient }): Query<InvitationQuery>,
+) -> Result<Html<String>, HttpError> {
     let offers = visitor.execute(Request::Offers { patient: Some(patient.clone()) }).await?;
     let status = visitor.execute(Request::Status {}).await?;
     let (offers, status): (Vec<OfferView>, Status) =

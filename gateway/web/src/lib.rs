@@ -12,7 +12,7 @@
 //! | FHIR | `fhir` |
 //! | message attachments | `attachment` |
 //! | waveforms | `signals` |
-//! | charts and CSV export | `chart`, `table` |
+//! | charts and CSV export | `chart`, `csv_export` |
 //! | printable patient invitations | `invitation` |
 //! | HTML and static files | `page`, `files/` |
 
@@ -20,6 +20,7 @@ mod attachment;
 mod camera;
 mod certificate;
 mod chart;
+mod csv_export;
 mod fhir;
 mod guard;
 mod invitation;
@@ -29,7 +30,6 @@ mod page;
 mod predict;
 mod request;
 mod signals;
-mod table;
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -47,7 +47,7 @@ use axum::{
     middleware,
     routing::{any, get, post},
 };
-use gateway_api::{Api, Served};
+use gateway_api::{Api, WebListenerState};
 use gateway_model::{
     certificate::Certificates,
     limits::{browsers, descriptor_limit, network_of},
@@ -68,17 +68,17 @@ use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt;
 
 /// Timeout for the TLS handshake and for reading a request.
-const PATIENCE: Duration = Duration::from_secs(20);
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// A connection that has not authenticated is closed after this long. Browsers reconnect when needed.
-const STRANGE: Duration = Duration::from_secs(120);
+const UNAUTHENTICATED_TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval for rechecking the listener and certificate, since the machine's addresses can change.
-const LOOKED: Duration = Duration::from_secs(60);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum request body size, which fits a hex-encoded firmware image.
-const LARGEST: usize = 4 << 20;
+const MAX_BODY_BYTES: usize = 4 << 20;
 
 /// A connection's addresses and authentication state.
 #[derive(Debug, Clone)]
-struct Ends {
+struct ConnectionInfo {
     source: IpAddr,
     local: SocketAddr,
     /// Whether any request on this connection has authenticated.
@@ -87,7 +87,7 @@ struct Ends {
 
 /// The HTTPS server for the web interface.
 #[derive(Debug)]
-pub struct Pages {
+pub struct WebServer {
     api: Arc<Api>,
     listener: TcpListener,
     /// The configured listen address.
@@ -96,7 +96,7 @@ pub struct Pages {
     connections: JoinSet<()>,
 }
 
-impl Pages {
+impl WebServer {
     /// Binds the listener; returns `None` if the web interface is disabled.
     ///
     /// # Errors
@@ -119,14 +119,14 @@ impl Pages {
         };
         let home = if is_there || listen.is_none() { listener.local_addr()? } else { wanted };
         let on_network = api.is_web_on_network().await?;
-        let served = Served {
+        let served = WebListenerState {
             listen: listener.local_addr().ok(),
             wants_network: on_network.unwrap_or_else(|| !home.ip().is_loopback()),
-            ..Served::default()
+            ..WebListenerState::default()
         };
-        api.served().send_replace(served);
+        api.web_listener().send_replace(served);
         let mut pages = Self { api, listener, home, certificates: None, connections: JoinSet::new() };
-        pages.settle().await;
+        pages.rebind().await;
         Ok(Some(pages))
     }
 
@@ -135,13 +135,13 @@ impl Pages {
         let routes = routes(Arc::clone(&self.api));
         let count = browsers(descriptor_limit());
         let places = Arc::new(Semaphore::new(count));
-        let mut served = self.api.served().subscribe();
-        let mut looks = tokio::time::interval(LOOKED);
+        let mut served = self.api.web_listener().subscribe();
+        let mut looks = tokio::time::interval(REFRESH_INTERVAL);
         let (mut sources, mut tls) = (Vec::<(IpAddr, Weak<AtomicBool>)>::new(), None);
         loop {
             tokio::select! {
-                _ = looks.tick() => tls = self.look().await.or(tls),
-                Ok(()) = served.changed() => tls = self.look().await.or(tls),
+                _ = looks.tick() => tls = self.refresh().await.or(tls),
+                Ok(()) = served.changed() => tls = self.refresh().await.or(tls),
                 Some(_) = self.connections.join_next() => {}
                 (accepted, place) = accept(&self.listener, &places) => match (accepted, &tls) {
                     (Ok((stream, source)), Some(tls)) => {
@@ -166,17 +166,17 @@ impl Pages {
     }
 
     /// Updates the listen address and the certificate. Returns a new TLS acceptor if the certificate changed.
-    async fn look(&mut self) -> Option<TlsAcceptor> {
-        self.settle().await;
+    async fn refresh(&mut self) -> Option<TlsAcceptor> {
+        self.rebind().await;
         let made = self.renew().await;
         made.inspect_err(|error| tracing::error!(%error, "cannot renew the web certificate")).ok()?
     }
 
     async fn renew(&mut self) -> anyhow::Result<Option<TlsAcceptor>> {
-        let names = certificate::found_at(self.listener.local_addr()?, self.api.reached_names());
+        let names = certificate::subject_names(self.listener.local_addr()?, self.api.host_names());
         let now = self.api.now().wall;
         // No certificate is active at start-up or after a key rotation, so load it from the store.
-        let is_shown = !self.api.served().borrow().authority.is_empty();
+        let is_shown = !self.api.web_listener().borrow().authority.is_empty();
         if !is_shown {
             self.certificates = self.api.web_certificates().await?;
         }
@@ -190,7 +190,7 @@ impl Pages {
             tracing::warn!(%error, "cannot save the web certificate, so browsers will warn again after a restart");
         }
         let authority = renewed.authority.der.clone();
-        self.api.served().send_if_modified(|served| {
+        self.api.web_listener().send_if_modified(|served| {
             let is_new = served.authority != authority;
             served.authority = authority;
             is_new
@@ -201,9 +201,9 @@ impl Pages {
 
     /// Rebinds the listener to the network or to loopback, as configured. Returns to the previous address if that
     /// fails.
-    async fn settle(&mut self) {
+    async fn rebind(&mut self) {
         let Ok(now) = self.listener.local_addr() else { return };
-        let wanted = match (self.api.served().borrow().wants_network, self.home.ip().is_loopback()) {
+        let wanted = match (self.api.web_listener().borrow().wants_network, self.home.ip().is_loopback()) {
             (false, false) => SocketAddr::from((Ipv4Addr::LOCALHOST, self.home.port())),
             (true, true) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, self.home.port())),
             _ => self.home,
@@ -229,7 +229,7 @@ impl Pages {
             }
         }
         let listen = self.listener.local_addr().ok();
-        let is_new = self.api.served().send_if_modified(|served| {
+        let is_new = self.api.web_listener().send_if_modified(|served| {
             let is_new = (served.listen, &served.trouble) != (listen, &trouble);
             (served.listen, served.trouble) = (listen, trouble.clone());
             is_new
@@ -262,26 +262,26 @@ async fn serve_one(
     let (Ok(local), Ok(source)) = (stream.local_addr(), stream.peer_addr()) else { return };
     stream.set_nodelay(true).ok();
     // Handshake failures are normal for port probes and for browsers that do not trust the certificate yet.
-    let Ok(Ok(stream)) = timeout(PATIENCE, tls.accept(stream)).await else { return };
-    let ends = Ends { source: source.ip(), local, is_known: Arc::clone(&is_known) };
+    let Ok(Ok(stream)) = timeout(READ_TIMEOUT, tls.accept(stream)).await else { return };
+    let ends = ConnectionInfo { source: source.ip(), local, is_known: Arc::clone(&is_known) };
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         request.extensions_mut().insert(ends.clone());
         routes.clone().oneshot(request)
     });
     let mut http = auto::Builder::new(TokioExecutor::new());
-    http.http1().timer(TokioTimer::new()).header_read_timeout(PATIENCE);
-    http.http2().timer(TokioTimer::new()).keep_alive_interval(PATIENCE).max_concurrent_streams(100);
+    http.http1().timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
+    http.http2().timer(TokioTimer::new()).keep_alive_interval(READ_TIMEOUT).max_concurrent_streams(100);
     let serving = http.serve_connection_with_upgrades(TokioIo::new(stream), service);
     tokio::select! {
         served = serving => if let Err(error) = served {
             tracing::debug!(%error, "a browser's connection ended");
         },
-        () = stays_strange(&is_known) => {}
+        () = unauthenticated_timeout(&is_known) => {}
     }
 }
 
-async fn stays_strange(is_known: &AtomicBool) {
-    tokio::time::sleep(STRANGE).await;
+async fn unauthenticated_timeout(is_known: &AtomicBool) {
+    tokio::time::sleep(UNAUTHENTICATED_TIMEOUT).await;
     if is_known.load(Ordering::Relaxed) {
         std::future::pending::<()>().await;
     }
@@ -289,10 +289,10 @@ async fn stays_strange(is_known: &AtomicBool) {
 
 fn routes(api: Arc<Api>) -> Router {
     Router::new()
-        .route("/enter", post(request::enter))
-        .route("/leave", post(request::leave))
+        .route("/enter", post(request::sign_in))
+        .route("/leave", post(request::sign_out))
         .route("/me", get(request::me))
-        .route("/api/{verb}", post(request::ask))
+        .route("/api/{verb}", post(request::handle_operation))
         .route(request::PAIR, post(request::pair))
         .route("/predict", post(predict::predict))
         .route("/predict/training.csv", get(predict::training))
@@ -307,11 +307,11 @@ fn routes(api: Arc<Api>) -> Router {
         .route("/handover", get(page::handover))
         .route("/invitation", get(invitation::invitation))
         .route("/attachment", get(attachment::attachment))
-        .route("/vitals.csv", get(table::vitals))
+        .route("/vitals.csv", get(csv_export::vitals))
         .route("/authority.crt", get(page::authority))
         .route("/files/{*file}", get(page::file))
         .fallback(get(page::page))
-        .layer(DefaultBodyLimit::max(LARGEST))
+        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .layer(middleware::from_fn_with_state(Arc::clone(&api), guard::guard))
         .with_state(api)
 }

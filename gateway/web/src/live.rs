@@ -17,16 +17,16 @@ use tokio::{
     time::{Instant, Interval, interval_at},
 };
 
-use crate::request::{Refusal, Visitor, said, signed_out};
+use crate::request::{HttpError, WebCaller, signed_out, with_display_text};
 
 /// Interval for rechecking that the stream's session is still valid.
-const LOOKED: Duration = Duration::from_secs(30);
+const SESSION_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Number of past events sent when a stream opens.
-const LATELY: u32 = 200;
+const PAST_EVENTS: u32 = 200;
 
-struct Told {
-    visitor: Visitor,
+struct LiveStream {
+    visitor: WebCaller,
     viewer: Viewer,
     events: Receiver<WardEvent>,
     values: Receiver<Latest<Values>>,
@@ -34,22 +34,22 @@ struct Told {
 }
 
 pub(crate) async fn live(
-    visitor: Visitor,
-) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, Refusal> {
+    visitor: WebCaller,
+) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, HttpError> {
     let api = &visitor.api;
-    let by = visitor.by().ok_or_else(signed_out)?;
-    api.is_watched_by(&by);
-    let (events, values) = (api.watch_picture(), api.watch_values());
+    let by = visitor.actor().ok_or_else(signed_out)?;
+    api.audit_ward_view(&by);
+    let (events, values) = (api.watch_snapshots(), api.watch_values());
     // Start with recent events, so that a new page shows the same event log as the others.
-    let past = api.lately(LATELY, &by).await.unwrap_or_default();
-    let past = json!({ "event": "past", "entries": said(past) }).to_string();
-    let looks = interval_at(Instant::now() + LOOKED, LOOKED);
-    let told = Told { visitor, viewer: Viewer::new(by), events, values, looks };
+    let past = api.recent_events(PAST_EVENTS, &by).await.unwrap_or_default();
+    let past = json!({ "event": "past", "entries": with_display_text(past) }).to_string();
+    let looks = interval_at(Instant::now() + SESSION_CHECK_INTERVAL, SESSION_CHECK_INTERVAL);
+    let told = LiveStream { visitor, viewer: Viewer::new(by), events, values, looks };
     let events = stream::unfold(told, async |mut told| Some((told.next().await?, told)));
     Ok(Sse::new(stream::iter([past]).chain(events).map(|text| Ok(Event::default().data(text)))))
 }
 
-impl Told {
+impl LiveStream {
     /// Returns the next event, or `None` when the user is signed out or the gateway stops.
     async fn next(&mut self) -> Option<String> {
         loop {
@@ -66,7 +66,7 @@ impl Told {
                     Err(RecvError::Closed) => return None,
                 },
                 _ = self.looks.tick() => {
-                    self.visitor.by()?;
+                    self.visitor.actor()?;
                     None
                 }
             };
@@ -81,13 +81,13 @@ impl Told {
 fn text(event: &WardEvent) -> Option<String> {
     let WardEvent::Happened(happening) = event else { return serde_json::to_string(event).ok() };
     let mut told = serde_json::to_value(event).ok()?;
-    say(happening, &mut told);
+    add_display_text(happening, &mut told);
     Some(told.to_string())
 }
 
 /// Adds display fields to a journal event's JSON: `said` (its text), `tone` and, if relevant to nurses, `care` (their
 /// wording).
-pub(crate) fn say(happening: &JournalEvent, told: &mut Value) {
+pub(crate) fn add_display_text(happening: &JournalEvent, told: &mut Value) {
     let (tone, said) = happening.sentence(ToString::to_string);
     let tone = match tone {
         Tone::Plain => "plain",

@@ -15,7 +15,7 @@ use maud::{DOCTYPE, html};
 use rust_embed::Embed;
 use serde::Deserialize;
 
-use crate::request::{Refusal, Visitor};
+use crate::request::{HttpError, WebCaller};
 
 /// The web interface's embedded static files.
 #[derive(Embed)]
@@ -69,14 +69,14 @@ pub(crate) async fn file(Path(name): Path<String>, headers: HeaderMap) -> Respon
 
 /// Serves the CA certificate for installation on other devices.
 pub(crate) async fn authority(State(api): State<Arc<Api>>) -> Response {
-    let certificate = api.served().borrow().authority.clone();
+    let certificate = api.web_listener().borrow().authority.clone();
     ([(header::CONTENT_TYPE, "application/x-x509-ca-cert")], certificate).into_response()
 }
 
 /// Query parameters for the handover report: its period in hours, and its language.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Wanted {
+pub(crate) struct HandoverQuery {
     hours: u64,
     #[serde(default)]
     german: bool,
@@ -84,9 +84,9 @@ pub(crate) struct Wanted {
 
 /// Serves the printable shift handover report.
 pub(crate) async fn handover(
-    visitor: Visitor,
-    Query(Wanted { hours, german }): Query<Wanted>,
-) -> Result<Html<String>, Refusal> {
+    visitor: WebCaller,
+    Query(HandoverQuery { hours, german }): Query<HandoverQuery>,
+) -> Result<Html<String>, HttpError> {
     let period = Duration::from_hours(hours.min(24 * 31));
     Ok(Html(visitor.api.handover(&visitor.session, visitor.ends.source, period, german).await?))
 }

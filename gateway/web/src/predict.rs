@@ -19,12 +19,12 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::{
-    Ends,
+    ConnectionInfo,
     request::{bearer, read_body},
 };
 
 /// Maximum request size in bytes, with allowance for ignored fields.
-const LONGEST: usize = 16 << 10;
+const MAX_READING_BYTES: usize = 16 << 10;
 const NO_READING: &str = "send one JSON object of at most 16 KiB; /openapi.json lists its fields";
 
 /// A caller with a valid scorer token. It is extracted from the headers, so an unauthenticated body is never read.
@@ -34,13 +34,13 @@ impl FromRequestParts<Arc<Api>> for Scorer {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Response> {
-        if let Err(why) = api.admit_scorer(bearer(parts)) {
+        if let Err(why) = api.authenticate_scorer(bearer(parts)) {
             let said =
                 format!("{why}; create a token with: gateway token create --role scorer --expires 30d");
             let refusal = refusal(StatusCode::UNAUTHORIZED, "invalid_token", &said);
             return Err(([(WWW_AUTHENTICATE, "Bearer")], refusal).into_response());
         }
-        if let Some(ends) = parts.extensions.get::<Ends>() {
+        if let Some(ends) = parts.extensions.get::<ConnectionInfo>() {
             ends.is_known.store(true, Ordering::Relaxed);
         }
         Ok(Self)
@@ -52,7 +52,7 @@ fn refusal(status: StatusCode, code: &str, error: &str) -> Response {
 }
 
 pub(crate) async fn predict(_: Scorer, body: Body) -> Response {
-    let body = read_body(body, LONGEST).await;
+    let body = read_body(body, MAX_READING_BYTES).await;
     let Some(fields) = body.and_then(|body| serde_json::from_slice(&body).ok()) else {
         return refusal(StatusCode::BAD_REQUEST, "usage", NO_READING);
     };

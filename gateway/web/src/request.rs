@@ -13,7 +13,7 @@ use axum::{
     },
     response::{IntoResponse, Response},
 };
-use gateway_api::{Api, Entry, Session};
+use gateway_api::{Api, Session, SignInCredentials};
 use gateway_model::{
     actor::Actor,
     errors::{ErrorCode, summary, usage},
@@ -21,16 +21,16 @@ use gateway_model::{
     request::Request,
     view::EntryView,
 };
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
 
-use crate::{Ends, PATIENCE, live};
+use crate::{ConnectionInfo, READ_TIMEOUT, live};
 
 /// Maximum size of a sign-in body or bearer token, in bytes.
-const LONGEST_ENTRY: usize = 4_096;
+const MAX_CREDENTIAL_BYTES: usize = 4_096;
 /// How long browsers keep the session cookie. The gateway decides separately whether the session is valid.
-const KEPT_SECONDS: u32 = 400 * 24 * 3_600;
+const COOKIE_MAX_AGE: u32 = 400 * 24 * 3_600;
 
 /// Upper limit on a request's `wait_ms`; the page can repeat the request.
 const LONGEST_WAIT_MS: u64 = 60_000;
@@ -40,77 +40,78 @@ pub(crate) const PAIR: &str = "/api/provisioning/pair";
 
 /// An authenticated HTTPS caller.
 #[derive(Debug, Clone)]
-pub(crate) struct Visitor {
+pub(crate) struct WebCaller {
     pub(crate) api: Arc<Api>,
     pub(crate) session: Session,
     /// Holding it keeps an upgraded WebSocket counted against its host's connection limit.
-    pub(crate) ends: Ends,
+    pub(crate) ends: ConnectionInfo,
 }
 
-impl Visitor {
+impl WebCaller {
     /// The caller's identity; `None` if the session is no longer valid.
-    pub(crate) fn by(&self) -> Option<Actor> {
-        self.api.visitor(&self.session, self.ends.source)
+    pub(crate) fn actor(&self) -> Option<Actor> {
+        self.api.session_actor(&self.session, self.ends.source)
     }
 
     /// Executes a request in this visitor's session.
-    pub(crate) async fn execute(&mut self, request: Request) -> Result<Value, Stop> {
-        self.api.carry_out_for(request, &mut self.session, self.ends.source).await
+    pub(crate) async fn execute(&mut self, request: Request) -> Result<Value, ExitError> {
+        self.api.execute_for_session(request, &mut self.session, self.ends.source).await
     }
 
     /// A JSON response that renews the session cookie.
     fn respond(&self, body: Value) -> Response {
-        let cookie = self.api.remember(&self.session).map(|value| cookie(&self.api, &value, KEPT_SECONDS));
+        let cookie =
+            self.api.renew_session(&self.session).map(|value| cookie(&self.api, &value, COOKIE_MAX_AGE));
         (cookie, Json(body)).into_response()
     }
 }
 
-impl FromRequestParts<Arc<Api>> for Visitor {
-    type Rejection = Refusal;
+impl FromRequestParts<Arc<Api>> for WebCaller {
+    type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Refusal> {
-        let ends = parts.extensions.get::<Ends>().ok_or_else(signed_out)?;
+    async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, HttpError> {
+        let ends = parts.extensions.get::<ConnectionInfo>().ok_or_else(signed_out)?;
         let cookies = parts.headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
         let mut cookies = cookies.flat_map(|cookies| cookies.split(';'));
         let name = cookie_name(api);
         let kept = cookies.find_map(|cookie| cookie.trim().strip_prefix(&name)?.strip_prefix('='));
         let session = match kept.and_then(|kept| api.session(kept)) {
             Some(session) => session,
-            None => api.enter_once(bearer(parts).ok_or_else(signed_out)?, ends.source).await?,
+            None => api.authenticate_bearer(bearer(parts).ok_or_else(signed_out)?, ends.source).await?,
         };
         let visitor = Self { api: Arc::clone(api), session, ends: ends.clone() };
-        visitor.by().ok_or_else(signed_out)?;
+        visitor.actor().ok_or_else(signed_out)?;
         ends.is_known.store(true, Ordering::Relaxed);
         Ok(visitor)
     }
 }
 
-pub(crate) fn signed_out() -> Refusal {
-    Refusal(ErrorCode::SignedOut.error("sign in first"))
+pub(crate) fn signed_out() -> HttpError {
+    HttpError(ErrorCode::SignedOut.error("sign in first"))
 }
 
 /// The token of `Authorization: Bearer`.
 pub(crate) fn bearer(parts: &Parts) -> Option<&str> {
     let (scheme, token) = parts.headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-    (scheme.eq_ignore_ascii_case("bearer") && token.len() <= LONGEST_ENTRY).then(|| token.trim())
+    (scheme.eq_ignore_ascii_case("bearer") && token.len() <= MAX_CREDENTIAL_BYTES).then(|| token.trim())
 }
 
 /// Reads a request's body; `None` if it is longer than `limit` bytes, late or cut off.
 pub(crate) async fn read_body(body: Body, limit: usize) -> Option<Bytes> {
-    timeout(PATIENCE, to_bytes(body, limit)).await.ok()?.ok()
+    timeout(READ_TIMEOUT, to_bytes(body, limit)).await.ok()?.ok()
 }
 
 /// An API error that converts to an HTTP response.
 #[derive(Debug)]
-pub(crate) struct Refusal(pub(crate) Stop);
+pub(crate) struct HttpError(pub(crate) ExitError);
 
-impl From<Stop> for Refusal {
-    fn from(stop: Stop) -> Self {
+impl From<ExitError> for HttpError {
+    fn from(stop: ExitError) -> Self {
         Self(stop)
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
         let (status, code) = self.coded();
         (status, Json(json!({ "code": code, "error": self.0.to_string(), "summary": summary(&self.0) })))
@@ -118,11 +119,11 @@ impl IntoResponse for Refusal {
     }
 }
 
-impl Refusal {
+impl HttpError {
     pub(crate) fn coded(&self) -> (StatusCode, &str) {
         let Self(stop) = self;
         let code = stop.code().unwrap_or("failed");
-        let fallback = if Stop::exit_of(stop) == Exit::Usage { 400 } else { 409 };
+        let fallback = if ExitError::exit_of(stop) == Exit::Usage { 400 } else { 409 };
         let status = ErrorCode::of(stop).map_or(fallback, ErrorCode::http_status);
         (StatusCode::from_u16(status).unwrap_or(StatusCode::CONFLICT), code)
     }
@@ -140,45 +141,45 @@ fn cookie(api: &Api, value: &str, seconds: u32) -> [(HeaderName, String); 1] {
 }
 
 /// Runs `work` to completion even if the browser disconnects, so that a committed change is always published.
-async fn to_its_end<T: Send + 'static>(
-    work: impl Future<Output = Result<T, Stop>> + Send + 'static,
-) -> Result<T, Stop> {
+async fn run_to_completion<T: Send + 'static>(
+    work: impl Future<Output = Result<T, ExitError>> + Send + 'static,
+) -> Result<T, ExitError> {
     tokio::spawn(work).await.map_err(exit::failed)?
 }
 
-pub(crate) async fn enter(
+pub(crate) async fn sign_in(
     State(api): State<Arc<Api>>,
-    axum::Extension(ends): axum::Extension<Ends>,
+    axum::Extension(ends): axum::Extension<ConnectionInfo>,
     body: Body,
-) -> Result<Response, Refusal> {
+) -> Result<Response, HttpError> {
     // The caller is not authenticated yet, so limit the body's size and read time.
-    let body = timeout(PATIENCE, to_bytes(body, LONGEST_ENTRY)).await.map_err(usage)?;
-    let entry: Entry = serde_json::from_slice(&body.map_err(usage)?).map_err(usage)?;
+    let body = timeout(READ_TIMEOUT, to_bytes(body, MAX_CREDENTIAL_BYTES)).await.map_err(usage)?;
+    let entry: SignInCredentials = serde_json::from_slice(&body.map_err(usage)?).map_err(usage)?;
     let (own, source) = (Arc::clone(&api), ends.source);
-    let session = to_its_end(async move { own.enter(&entry, source).await }).await?;
-    Ok(me(Visitor { api, session, ends }).await)
+    let session = run_to_completion(async move { own.open_session(&entry, source).await }).await?;
+    Ok(me(WebCaller { api, session, ends }).await)
 }
 
-pub(crate) async fn leave(Visitor { api, session, .. }: Visitor) -> Response {
-    api.leave(&session);
+pub(crate) async fn sign_out(WebCaller { api, session, .. }: WebCaller) -> Response {
+    api.end_session(&session);
     (cookie(&api, "", 0), StatusCode::NO_CONTENT).into_response()
 }
 
 /// Returns the signed-in user and renews the cookie. Open pages call this regularly to stay signed in.
-pub(crate) async fn me(visitor: Visitor) -> Response {
-    let by = visitor.by();
-    let may: Vec<_> = by.iter().flat_map(|by| by.role().rights()).collect();
+pub(crate) async fn me(visitor: WebCaller) -> Response {
+    let by = visitor.actor();
+    let may: Vec<_> = by.iter().flat_map(|by| by.role().permissions()).collect();
     let name = by.as_ref().map(ToString::to_string);
     visitor.respond(json!({ "name": name, "role": by.map(|by| by.role()), "may": may }))
 }
 
 /// Handles an API request: the path names the operation, and the JSON body has its fields.
-pub(crate) async fn ask(
-    visitor: Visitor,
+pub(crate) async fn handle_operation(
+    visitor: WebCaller,
     Path(verb): Path<String>,
     Json(fields): Json<Map<String, Value>>,
-) -> Result<Response, Refusal> {
-    let (done, visitor) = carry_out(visitor, &verb, fields).await?;
+) -> Result<Response, HttpError> {
+    let (done, visitor) = execute_operation(visitor, &verb, fields).await?;
     Ok(visitor.respond(done))
 }
 
@@ -186,14 +187,14 @@ pub(crate) async fn ask(
 pub(crate) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract::Request) -> Response {
     let paired = async {
         // Authenticate before reading the body.
-        let visitor: Visitor = request.extract_parts_with_state(&api).await?;
+        let visitor: WebCaller = request.extract_parts_with_state(&api).await?;
         let fields = request.extract::<Json<Map<String, Value>>, _>().await;
         let Json(mut fields) = fields.map_err(|error| usage(error.body_text()))?;
         // Accept a QR code's whole payload, ignoring the fields that its token already contains.
         for repeated in ["deviceSerial", "ipAddress", "expiresAt", "firmwareVersion"] {
             fields.remove(repeated);
         }
-        carry_out(visitor, "provision_pair", fields).await
+        execute_operation(visitor, "provision_pair", fields).await
     };
     match paired.await {
         Ok((job, visitor)) => {
@@ -208,13 +209,14 @@ pub(crate) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract
 }
 
 /// Executes an operation, and returns its response and the caller with the updated session.
-async fn carry_out(
-    mut visitor: Visitor,
+async fn execute_operation(
+    mut visitor: WebCaller,
     verb: &str,
     mut fields: Map<String, Value>,
-) -> Result<(Value, Visitor), Refusal> {
+) -> Result<(Value, WebCaller), HttpError> {
     // A `login` field runs this one request as a different user from the one who is signed in.
-    let login = fields.remove("login").map(serde_json::from_value::<Entry>).transpose().map_err(usage)?;
+    let login =
+        fields.remove("login").map(serde_json::from_value::<SignInCredentials>).transpose().map_err(usage)?;
     fields.insert("verb".into(), verb.into());
     if let Some(wait) =
         fields.get_mut("wait_ms").filter(|wait| wait.as_u64().is_some_and(|ms| ms > LONGEST_WAIT_MS))
@@ -225,22 +227,22 @@ async fn carry_out(
     let is_journal = matches!(request, Request::Journal { .. });
     let asked = async move {
         let done = if let Some(login) = login {
-            let session = visitor.api.enter(&login, visitor.ends.source).await?;
-            Visitor { session, ..visitor.clone() }.execute(request).await?
+            let session = visitor.api.open_session(&login, visitor.ends.source).await?;
+            WebCaller { session, ..visitor.clone() }.execute(request).await?
         } else {
             visitor.execute(request).await?
         };
         Ok((done, visitor))
     };
-    let (done, visitor) = to_its_end(asked).await?;
-    Ok((if is_journal { said(done) } else { done }, visitor))
+    let (done, visitor) = run_to_completion(asked).await?;
+    Ok((if is_journal { with_display_text(done) } else { done }, visitor))
 }
 
 /// Adds display text to each journal entry.
-pub(crate) fn said(mut entries: Value) -> Value {
+pub(crate) fn with_display_text(mut entries: Value) -> Value {
     for entry in entries.as_array_mut().into_iter().flatten() {
         let Ok(EntryView { happening, .. }) = serde_json::from_value(entry.clone()) else { continue };
-        live::say(&happening, entry);
+        live::add_display_text(&happening, entry);
     }
     entries
 }

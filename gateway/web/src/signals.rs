@@ -32,33 +32,33 @@ use tokio::{
     time::{MissedTickBehavior, interval},
 };
 
-use crate::request::Visitor;
+use crate::request::WebCaller;
 
 /// Duration and renewal interval of waveform requests. They expire, so streaming stops by itself after a page closes.
-const ASKED_SECONDS: u16 = 60;
-const AGAIN: Duration = Duration::from_secs(45);
+const STREAM_SECONDS: u16 = 60;
+const RENEW_INTERVAL: Duration = Duration::from_secs(45);
 /// Maximum number of devices streamed per connection.
-const MOST: usize = 64;
+const MAX_DEVICES: usize = 64;
 /// Maximum size of the device list message, in bytes.
-const LONGEST: usize = 4_096;
+const MAX_LIST_BYTES: usize = 4_096;
 /// The streamed signals: ECG and infrared PPG for wearables, and the pulse signal for legacy devices.
 const SHOWN: [Signal; 3] = [Signal::ECG, Signal::PPG_INFRARED, Signal::PULSE];
 
-pub(crate) async fn signals(visitor: Visitor, socket: WebSocketUpgrade) -> Response {
-    socket.max_message_size(LONGEST).on_upgrade(async move |socket| show(socket, &visitor).await)
+pub(crate) async fn signals(visitor: WebCaller, socket: WebSocketUpgrade) -> Response {
+    socket.max_message_size(MAX_LIST_BYTES).on_upgrade(async move |socket| show(socket, &visitor).await)
 }
 
-async fn show(mut socket: WebSocket, visitor: &Visitor) {
+async fn show(mut socket: WebSocket, visitor: &WebCaller) {
     let api = &visitor.api;
     let (mut events, mut shown, mut list) = (api.watch_signals(), Vec::<String>::new(), 0_u16);
-    let mut again = interval(AGAIN);
+    let mut again = interval(RENEW_INTERVAL);
     again.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             said = socket.recv() => match said {
                 Some(Ok(Message::Text(text))) => {
                     let Ok(mut wanted) = serde_json::from_str::<Vec<String>>(&text) else { return };
-                    wanted.truncate(MOST);
+                    wanted.truncate(MAX_DEVICES);
                     (shown, list) = (wanted, list.wrapping_add(1));
                     again.reset_immediately();
                 }
@@ -66,24 +66,24 @@ async fn show(mut socket: WebSocket, visitor: &Visitor) {
                 Some(Ok(_)) => {}
             },
             _ = again.tick() => {
-                let Some(by) = visitor.by() else { return };
-                let is_shut = api.served().borrow().listen.is_some_and(|listen| listen.ip().is_loopback());
+                let Some(by) = visitor.actor() else { return };
+                let is_shut = api.web_listener().borrow().listen.is_some_and(|listen| listen.ip().is_loopback());
                 if is_shut && !visitor.ends.source.to_canonical().is_loopback() {
                     return;
                 }
                 for (device, signal) in shown.iter().flat_map(|device| SHOWN.map(|signal| (device, signal))) {
-                    if api.is_old_device(device) != (signal == Signal::PULSE) {
+                    if api.is_legacy_device(device) != (signal == Signal::PULSE) {
                         continue;
                     }
                     let (name, signal) = (device.clone(), signal.to_string());
                     // Ignore errors: the request to an offline device is repeated at the next renewal.
-                    api.carry_out(Request::Waveform { name, signal, seconds: ASKED_SECONDS }, &by).await.ok();
+                    api.carry_out(Request::Waveform { name, signal, seconds: STREAM_SECONDS }, &by).await.ok();
                 }
             }
             event = events.recv() => match event {
                 Ok(event) => {
-                    let Some(piece) = piece(&event, &shown, list) else { continue };
-                    if visitor.by().and_then(|by| Viewer::new(by).event(api, event)).is_none() {
+                    let Some(piece) = encode_chunk(&event, &shown, list) else { continue };
+                    if visitor.actor().and_then(|by| Viewer::new(by).event(api, event)).is_none() {
                         continue;
                     }
                     if socket.send(Message::Binary(piece.into())).await.is_err() {
@@ -103,7 +103,7 @@ async fn show(mut socket: WebSocket, visitor: &Visitor) {
     clippy::cast_precision_loss,
     reason = "the values are only used for drawing"
 )]
-fn piece(event: &WardEvent, shown: &[String], list: u16) -> Option<Vec<u8>> {
+fn encode_chunk(event: &WardEvent, shown: &[String], list: u16) -> Option<Vec<u8>> {
     let WardEvent::Waveform { device, signal, first, time, rate_hz, scale, unit, samples, .. } = event else {
         return None;
     };

@@ -16,7 +16,7 @@ use axum::{
 use gateway_api::fixtures::api;
 use gateway_model::{
     actor::{Actor, Role},
-    permission::Whose,
+    permission::DutyRelation,
     request::{Description, Request as Asked, describe},
 };
 use gateway_ward::identity::new_identity;
@@ -47,7 +47,7 @@ impl Browser {
         host: &str,
         origin: &str,
     ) -> (StatusCode, HeaderMap, Value) {
-        let ends = Ends {
+        let ends = ConnectionInfo {
             source: "127.0.0.1".parse().unwrap(),
             local: HERE.parse().unwrap(),
             is_known: Arc::default(),
@@ -78,7 +78,7 @@ impl Browser {
     }
 }
 
-async fn do_it(api: &Api, request: Value) -> Value {
+async fn execute_as_owner(api: &Api, request: Value) -> Value {
     let request: Asked = serde_json::from_value(request).unwrap();
     api.carry_out(request, &Actor::program("a test")).await.unwrap()
 }
@@ -86,12 +86,13 @@ async fn do_it(api: &Api, request: Value) -> Value {
 /// A ward with one patient and one staff member per role, all with PIN 4071. The nurse and doctor are on duty.
 async fn ward(folder: &Path) -> Arc<Api> {
     let api = Arc::new(api(folder).await);
-    do_it(&api, json!({ "verb": "admit", "person": { "name": "A" } })).await;
+    execute_as_owner(&api, json!({ "verb": "admit", "person": { "name": "A" } })).await;
     for role in Role::OF_STAFF {
         let name = role.to_string();
-        do_it(&api, json!({ "verb": "add_staff", "name": name, "role": name, "pin": "4071" })).await;
+        execute_as_owner(&api, json!({ "verb": "add_staff", "name": name, "role": name, "pin": "4071" }))
+            .await;
         if role.is_clinical() {
-            do_it(&api, json!({ "verb": "duty", "name": name, "on": true })).await;
+            execute_as_owner(&api, json!({ "verb": "duty", "name": name, "on": true })).await;
         }
     }
     api
@@ -99,7 +100,7 @@ async fn ward(folder: &Path) -> Arc<Api> {
 
 static OPERATIONS: LazyLock<Vec<Description>> = LazyLock::new(describe);
 
-fn verbs() -> Vec<String> {
+fn operation_names() -> Vec<String> {
     OPERATIONS.iter().map(|operation| operation.verb.clone()).collect()
 }
 
@@ -134,7 +135,7 @@ async fn every_route_enforces_the_permission_table() {
         let (name, pin) = (role.to_string(), "4071");
         let entered = browser.post("/enter", &json!({ "name": name, "pin": pin })).await;
         assert_eq!(entered.1["role"], name, "{entered:?}");
-        for verb in verbs() {
+        for verb in operation_names() {
             let fields = fields(&verb);
             let (unsigned, _) = stranger.post(&format!("/api/{verb}"), &fields).await;
             assert_eq!(unsigned, StatusCode::UNAUTHORIZED, "{verb}");
@@ -144,7 +145,7 @@ async fn every_route_enforces_the_permission_table() {
             let request: Asked = serde_json::from_value(request).unwrap();
             assert_eq!(
                 status == StatusCode::FORBIDDEN,
-                !(request.is_for_browsers() && role.may(request.right(), Whose::Own)),
+                !(request.is_for_browsers() && role.may(request.permission(), DutyRelation::Own)),
                 "{role} {verb}: {status} {said}"
             );
             // Other errors are expected, because the test store has no gateway identity.
@@ -180,7 +181,7 @@ async fn oversized_bodies_and_signed_out_cookies_are_rejected() {
     let api = ward(folder.path()).await;
     let mut browser = Browser::new(&api);
     browser.post("/enter", &json!({ "name": "nurse", "pin": "4071" })).await;
-    let long = json!({ "text": "x".repeat(LARGEST) });
+    let long = json!({ "text": "x".repeat(MAX_BODY_BYTES) });
     assert_eq!(browser.post("/api/alert", &long).await.0, StatusCode::PAYLOAD_TOO_LARGE);
     let kept = browser.cookie.clone();
     assert_eq!(browser.post("/leave", &json!({})).await.0, StatusCode::NO_CONTENT);
@@ -202,14 +203,14 @@ async fn network_setting_persists_and_bind_failure_is_not_fatal() {
     store.write(move |ledger| ledger.save_identity(&identity)).await.unwrap();
     let open = async |address: &str| {
         let listen = Some(address.parse().unwrap());
-        Pages::open(listen, Arc::clone(&api)).await.unwrap().unwrap()
+        WebServer::open(listen, Arc::clone(&api)).await.unwrap().unwrap()
     };
-    let is_here = || api.served().borrow().listen.unwrap().ip().is_loopback();
+    let is_here = || api.web_listener().borrow().listen.unwrap().ip().is_loopback();
     let mut pages = open("127.0.0.1:0").await;
     assert!(is_here());
     for on_network in [true, false] {
-        api.served().send_modify(|served| served.wants_network = on_network);
-        assert!(pages.look().await.is_some() || !on_network, "new addresses need a new certificate");
+        api.web_listener().send_modify(|served| served.wants_network = on_network);
+        assert!(pages.refresh().await.is_some() || !on_network, "new addresses need a new certificate");
         assert_eq!(is_here(), !on_network);
     }
     drop(pages);
@@ -223,8 +224,10 @@ async fn network_setting_persists_and_bind_failure_is_not_fatal() {
     store.write(|ledger| ledger.let_network_in(true)).await.unwrap();
     let mut pages = open("192.0.2.1:8443").await;
     for _ in 0..2 {
-        assert!(is_here() && api.served().borrow().trouble.as_ref().unwrap().contains("192.0.2.1:8443"));
-        pages.settle().await;
+        assert!(
+            is_here() && api.web_listener().borrow().trouble.as_ref().unwrap().contains("192.0.2.1:8443")
+        );
+        pages.rebind().await;
     }
 }
 

@@ -18,9 +18,9 @@ use protocol::{
 };
 
 use super::{
-    bench::{Bench, Outcome, PATIENCE, new_identity},
+    device_connection::{DeviceConnection, Incoming},
     image::Offer,
-    talk::{Heard, Talk},
+    test_gateway::{Outcome, RESPONSE_TIMEOUT, TestGateway, new_identity},
 };
 
 macro_rules! cases {
@@ -98,7 +98,7 @@ impl Case {
         })
     }
 
-    pub(super) async fn play(self, bench: &mut Bench) -> Outcome {
+    pub(super) async fn run(self, bench: &mut TestGateway) -> Outcome {
         let seen = match self {
             Self::Good => return good(bench).await,
             Self::WrongKey => wrong_key(bench).await,
@@ -108,8 +108,10 @@ impl Case {
             Self::Unconfirmed => unconfirmed(bench).await,
             Self::Silent => silent(bench).await,
             Self::Refusal => refusal(bench).await,
-            Self::NoGateway => answers(bench, b"HTTP/1.1 400 Bad Request\r\n\r\n").await,
-            Self::Oversize => answers(bench, &[0xff, 0xff, 0xff, 0xff, Opcode::HelloReply as u8]).await,
+            Self::NoGateway => reply_with_bytes(bench, b"HTTP/1.1 400 Bad Request\r\n\r\n").await,
+            Self::Oversize => {
+                reply_with_bytes(bench, &[0xff, 0xff, 0xff, 0xff, Opcode::HelloReply as u8]).await
+            }
             Self::CutShort => cut_short(bench).await,
             Self::LostAck => lost_ack(bench).await,
             Self::TwoAcks => two_acks(bench).await,
@@ -123,28 +125,28 @@ impl Case {
     }
 }
 
-async fn good(bench: &mut Bench) -> Outcome {
+async fn good(bench: &mut TestGateway) -> Outcome {
     let mut talk = bench.pair().await?;
-    let first = bench.take_vitals(&mut talk).await?;
-    let second = bench.take_vitals(&mut talk).await?;
-    talk.farewell().await;
+    let first = bench.receive_new_vitals(&mut talk).await?;
+    let second = bench.receive_new_vitals(&mut talk).await?;
+    talk.disconnect().await;
     bench.recover().await?;
     let status = bench.status.as_ref().ok_or("the device did not report its status (DEVICE_STATUS)")?;
     Ok(format!("samples {} and {}; {}", first.0, second.0, status.firmware.name))
 }
 
 /// Answers the login with the correct gateway identity but the wrong signing key.
-async fn wrong_key(bench: &mut Bench) -> Outcome {
+async fn wrong_key(bench: &mut TestGateway) -> Outcome {
     let impostor = new_identity()?;
-    let (mut talk, login) = bench.greet().await?;
+    let (mut talk, login) = bench.accept_hello().await?;
     let answered = login.answer_as(&bench.identity, &impostor.wearable_login, talk.now(), &mut system_rng());
     let (state, frame) = answered.map_err(|fault| fault.to_string())?;
     talk.endpoint.proceed(Next::Proof(state), frame, talk.now());
-    hangs_up(bench, talk, "the reply was signed with another key").await
+    check_disconnects(bench, talk, "the reply was signed with another key").await
 }
 
-async fn other_gateway(bench: &mut Bench) -> Outcome {
-    let (mut talk, login) = bench.greet().await?;
+async fn other_gateway(bench: &mut TestGateway) -> Outcome {
+    let (mut talk, login) = bench.accept_hello().await?;
     let elsewhere = GatewayIdentity {
         gateway: GatewayId::from_random([7; 16]),
         wearable_login: same_key(&bench.identity.wearable_login)?,
@@ -153,7 +155,7 @@ async fn other_gateway(bench: &mut Bench) -> Outcome {
     let answered = login.answer_as(&elsewhere, &bench.identity.wearable_login, talk.now(), &mut system_rng());
     let (state, frame) = answered.map_err(|fault| fault.to_string())?;
     talk.endpoint.proceed(Next::Proof(state), frame, talk.now());
-    hangs_up(bench, talk, "the reply named another gateway").await
+    check_disconnects(bench, talk, "the reply named another gateway").await
 }
 
 fn same_key(key: &LoginKey) -> Result<LoginKey, String> {
@@ -162,26 +164,26 @@ fn same_key(key: &LoginKey) -> Result<LoginKey, String> {
 }
 
 /// Replies with a suite that was not offered, by changing the first byte of `HELLO_REPLY`.
-async fn other_suite(bench: &mut Bench) -> Outcome {
-    let (mut talk, mut reply) = answered(bench).await?;
+async fn other_suite(bench: &mut TestGateway) -> Outcome {
+    let (mut talk, mut reply) = prepare_reply(bench).await?;
     if let Some(suite) = reply.get_mut(HEADER_LEN) {
         *suite = 1;
     }
     talk.send(&reply).await;
-    hangs_up(bench, talk, "the reply chose suite 1").await
+    check_disconnects(bench, talk, "the reply chose suite 1").await
 }
 
-async fn old_reply(bench: &mut Bench) -> Outcome {
-    let (talk, recorded) = answered(bench).await?;
+async fn old_reply(bench: &mut TestGateway) -> Outcome {
+    let (talk, recorded) = prepare_reply(bench).await?;
     drop(talk);
-    let (mut talk, _) = answered(bench).await?;
+    let (mut talk, _) = prepare_reply(bench).await?;
     talk.send(&recorded).await;
-    hangs_up(bench, talk, "the reply was replayed from an earlier login").await
+    check_disconnects(bench, talk, "the reply was replayed from an earlier login").await
 }
 
 /// Runs a login up to the gateway's reply, and returns the reply without sending it.
-async fn answered(bench: &mut Bench) -> Result<(Talk, Vec<u8>), String> {
-    let (mut talk, login) = bench.greet().await?;
+async fn prepare_reply(bench: &mut TestGateway) -> Result<(DeviceConnection, Vec<u8>), String> {
+    let (mut talk, login) = bench.accept_hello().await?;
     let answered = login.answer(&bench.identity, talk.now(), &mut system_rng());
     let (state, frame) = answered.map_err(|fault| fault.to_string())?;
     talk.endpoint.proceed(Next::Proof(state), Vec::new(), talk.now());
@@ -189,51 +191,53 @@ async fn answered(bench: &mut Bench) -> Result<(Talk, Vec<u8>), String> {
     Ok((talk, frame))
 }
 
-async fn unconfirmed(bench: &mut Bench) -> Outcome {
-    let (mut talk, reply) = answered(bench).await?;
+async fn unconfirmed(bench: &mut TestGateway) -> Outcome {
+    let (mut talk, reply) = prepare_reply(bench).await?;
     talk.send(&reply).await;
     let proof = bench.proof(&mut talk).await?;
     let (session, mut confirmation) = bench.verify(&talk, proof)?;
     flip(&mut confirmation);
     talk.endpoint.proceed(session, confirmation, talk.now());
-    match talk.hear(PATIENCE).await {
-        Heard::HungUp => Ok("the device disconnected".into()),
-        Heard::Event(Event::Vitals(_)) => Err("the device sent vitals in an unconfirmed session".into()),
-        Heard::Event(_) => Err("the device sent a message in an unconfirmed session".into()),
-        Heard::Nothing => Err("the device stayed connected".into()),
+    match talk.receive(RESPONSE_TIMEOUT).await {
+        Incoming::HungUp => Ok("the device disconnected".into()),
+        Incoming::Event(Event::Vitals(_)) => Err("the device sent vitals in an unconfirmed session".into()),
+        Incoming::Event(_) => Err("the device sent a message in an unconfirmed session".into()),
+        Incoming::Nothing => Err("the device stayed connected".into()),
     }
 }
 
-async fn silent(bench: &mut Bench) -> Outcome {
-    let (mut talk, _) = bench.greet().await?;
+async fn silent(bench: &mut TestGateway) -> Outcome {
+    let (mut talk, _) = bench.accept_hello().await?;
     // The login is never answered, so the endpoint sends nothing.
-    match talk.hear(LOGIN_LIMIT * 2).await {
-        Heard::HungUp => Ok("the device timed out and disconnected".into()),
-        Heard::Event(_) => Err("the device continued without a reply".into()),
-        Heard::Nothing => Err(format!("the device was still waiting after {} s", LOGIN_LIMIT.as_secs() * 2)),
+    match talk.receive(LOGIN_LIMIT * 2).await {
+        Incoming::HungUp => Ok("the device timed out and disconnected".into()),
+        Incoming::Event(_) => Err("the device continued without a reply".into()),
+        Incoming::Nothing => {
+            Err(format!("the device was still waiting after {} s", LOGIN_LIMIT.as_secs() * 2))
+        }
     }
 }
 
 /// Sends an unauthenticated refusal, which any host on the network could forge.
-async fn refusal(bench: &mut Bench) -> Outcome {
-    let (mut talk, _) = bench.greet().await?;
+async fn refusal(bench: &mut TestGateway) -> Outcome {
+    let (mut talk, _) = bench.accept_hello().await?;
     talk.endpoint.refuse(Fault::DeniedUnknown, talk.now());
     talk.flush().await;
     Ok("the device reconnected".into())
 }
 
 /// Sends `bytes` instead of `HELLO_REPLY` and expects the device to disconnect.
-async fn answers(bench: &mut Bench, bytes: &[u8]) -> Outcome {
-    let (mut talk, _) = bench.greet().await?;
+async fn reply_with_bytes(bench: &mut TestGateway, bytes: &[u8]) -> Outcome {
+    let (mut talk, _) = bench.accept_hello().await?;
     talk.send(bytes).await;
-    match talk.hear(Duration::from_secs(5)).await {
-        Heard::HungUp => Ok("the device disconnected".into()),
-        Heard::Event(_) => Err("the device continued after an invalid reply".into()),
-        Heard::Nothing => Err("the device was still waiting after 5 s".into()),
+    match talk.receive(Duration::from_secs(5)).await {
+        Incoming::HungUp => Ok("the device disconnected".into()),
+        Incoming::Event(_) => Err("the device continued after an invalid reply".into()),
+        Incoming::Nothing => Err("the device was still waiting after 5 s".into()),
     }
 }
 
-async fn cut_short(bench: &mut Bench) -> Outcome {
+async fn cut_short(bench: &mut TestGateway) -> Outcome {
     let mut talk = bench.connect().await?;
     let last = bench.vitals(&mut talk).await?.last().unwrap_or(Seq(0));
     let record = record_of(&mut talk, &FromGateway::VitalsAck(last)).await?;
@@ -242,94 +246,95 @@ async fn cut_short(bench: &mut Bench) -> Outcome {
     Ok(format!("half of the acknowledgement of {} was sent", last.0))
 }
 
-async fn lost_ack(bench: &mut Bench) -> Outcome {
+async fn lost_ack(bench: &mut TestGateway) -> Outcome {
     let mut talk = bench.connect().await?;
     let last = bench.vitals(&mut talk).await?.last().unwrap_or(Seq(0));
     Ok(format!("samples up to {} were resent", last.0))
 }
 
-async fn two_acks(bench: &mut Bench) -> Outcome {
+async fn two_acks(bench: &mut TestGateway) -> Outcome {
     let mut talk = bench.connect().await?;
-    let last = bench.take_vitals(&mut talk).await?;
+    let last = bench.receive_new_vitals(&mut talk).await?;
     bench.acknowledge(&mut talk, last)?;
-    talk.say(&FromGateway::VitalsAck(Seq(last.0.saturating_sub(1)))).map_err(|fault| fault.to_string())?;
-    let next = bench.take_only_new(&mut talk).await?;
+    talk.queue_message(&FromGateway::VitalsAck(Seq(last.0.saturating_sub(1))))
+        .map_err(|fault| fault.to_string())?;
+    let next = bench.receive_without_repeats(&mut talk).await?;
     // Check a second batch: the first may have been sent before the device received all acknowledgements.
-    bench.take_only_new(&mut talk).await?;
-    talk.farewell().await;
+    bench.receive_without_repeats(&mut talk).await?;
+    talk.disconnect().await;
     let mut talk = bench.connect().await?;
-    bench.take_only_new(&mut talk).await?;
-    talk.farewell().await;
+    bench.receive_without_repeats(&mut talk).await?;
+    talk.disconnect().await;
     Ok(format!("sample {} was acknowledged twice; {} came next", last.0, next.0))
 }
 
-async fn future_ack(bench: &mut Bench) -> Outcome {
+async fn future_ack(bench: &mut TestGateway) -> Outcome {
     let mut talk = bench.connect().await?;
     let last = bench.vitals(&mut talk).await?.last().unwrap_or(Seq(0));
     let future = Seq(last.0 + 1_000_000);
-    talk.say(&FromGateway::VitalsAck(future)).map_err(|fault| fault.to_string())?;
+    talk.queue_message(&FromGateway::VitalsAck(future)).map_err(|fault| fault.to_string())?;
     talk.flush().await;
-    talk.farewell().await;
+    talk.disconnect().await;
     Ok(format!("sample {} was acknowledged, but {} was the last one sent", future.0, last.0))
 }
 
-async fn twice_sent(bench: &mut Bench) -> Outcome {
+async fn twice_sent(bench: &mut TestGateway) -> Outcome {
     let mut talk = bench.connect().await?;
     let now = talk.now();
     let record = record_of(&mut talk, &FromGateway::Heartbeat(now.wall)).await?;
     talk.send(&record).await;
     talk.send(&record).await;
-    hangs_up(bench, talk, "a record was sent twice").await
+    check_disconnects(bench, talk, "a record was sent twice").await
 }
 
-async fn altered(bench: &mut Bench) -> Outcome {
+async fn altered(bench: &mut TestGateway) -> Outcome {
     let mut talk = bench.connect().await?;
     let now = talk.now();
     let mut record = record_of(&mut talk, &FromGateway::Heartbeat(now.wall)).await?;
     flip(&mut record);
     talk.send(&record).await;
-    hangs_up(bench, talk, "a record was altered").await
+    check_disconnects(bench, talk, "a record was altered").await
 }
 
-async fn old_image(bench: &mut Bench) -> Outcome {
+async fn old_image(bench: &mut TestGateway) -> Outcome {
     let runs = bench.status.as_ref().map(|status| status.firmware.clone());
     let offer =
         Offer::of(bench.old_image.as_ref(), &runs.ok_or("the device did not report its firmware version")?)?;
     let mut talk = bench.connect().await?;
     let said = Instruction::Offer(offer.wire());
-    talk.say(&FromGateway::Instruction(&said)).map_err(|fault| fault.to_string())?;
+    talk.queue_message(&FromGateway::Instruction(&said)).map_err(|fault| fault.to_string())?;
     // Use a fixed deadline so that other messages from the device do not extend the wait.
-    let until = talk.now().mono + PATIENCE;
+    let until = talk.now().mono + RESPONSE_TIMEOUT;
     loop {
         let left = until.since(talk.now().mono);
-        let judged = match talk.hear(left).await {
-            Heard::Event(Event::FirmwareRequest(request)) => offer.asked_for(request),
-            Heard::Event(Event::FirmwareStatus(status)) => offer.told(status),
-            Heard::Event(Event::Vitals(batch)) => {
+        let judged = match talk.receive(left).await {
+            Incoming::Event(Event::FirmwareRequest(request)) => offer.evaluate_request(request),
+            Incoming::Event(Event::FirmwareStatus(status)) => offer.evaluate_status(status),
+            Incoming::Event(Event::Vitals(batch)) => {
                 bench.acknowledge(&mut talk, batch.last().unwrap_or(Seq(0)))?;
                 None
             }
-            Heard::Event(_) => None,
-            Heard::HungUp | Heard::Nothing => break,
+            Incoming::Event(_) => None,
+            Incoming::HungUp | Incoming::Nothing => break,
         };
         if let Some(outcome) = judged {
-            talk.farewell().await;
+            talk.disconnect().await;
             return outcome;
         }
     }
-    talk.farewell().await;
+    talk.disconnect().await;
     Ok("the device did not request the image".into())
 }
 
-async fn hangs_up(bench: &mut Bench, mut talk: Talk, so_far: &str) -> Outcome {
-    bench.must_hang_up(&mut talk, so_far).await?;
+async fn check_disconnects(bench: &mut TestGateway, mut talk: DeviceConnection, so_far: &str) -> Outcome {
+    bench.expect_disconnect(&mut talk, so_far).await?;
     Ok("the device disconnected".into())
 }
 
 /// Flushes earlier frames, then encrypts `message` and returns its record without sending it.
-async fn record_of(talk: &mut Talk, message: &FromGateway<'_>) -> Result<Vec<u8>, String> {
+async fn record_of(talk: &mut DeviceConnection, message: &FromGateway<'_>) -> Result<Vec<u8>, String> {
     talk.flush().await;
-    talk.say(message).map_err(|fault| fault.to_string())?;
+    talk.queue_message(message).map_err(|fault| fault.to_string())?;
     talk.take_frames().into_iter().next().ok_or_else(|| "the session had ended".into())
 }
 

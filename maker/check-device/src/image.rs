@@ -11,7 +11,7 @@ use protocol::{
 };
 use rand_core::Rng as _;
 
-use super::bench::Outcome;
+use super::test_gateway::Outcome;
 
 /// The result text for a device that passes only because it does not support updates.
 pub(crate) const NO_UPDATES: &str =
@@ -77,12 +77,12 @@ impl Offer {
     }
 
     /// Fails the test if the device requests this image, because the header alone is enough to refuse it.
-    pub(super) fn asked_for(&self, request: FirmwareRequest) -> Option<Outcome> {
+    pub(super) fn evaluate_request(&self, request: FirmwareRequest) -> Option<Outcome> {
         (request.image == IMAGE).then(|| Err("the device requested the invalid image".into()))
     }
 
     /// Evaluates the device's update status. Returns `None` if it is inconclusive or concerns another image.
-    pub(super) fn told(&self, status: FirmwareStatus) -> Option<Outcome> {
+    pub(super) fn evaluate_status(&self, status: FirmwareStatus) -> Option<Outcome> {
         let is_this = status.version == self.header.version();
         match (status.state, status.refusal) {
             (UpdateState::RECEIVING | UpdateState::VERIFIED, _) if is_this => {
@@ -144,7 +144,10 @@ mod tests {
     }
 
     fn passes(offer: &Offer, why: Refusal) -> bool {
-        offer.told(status(UpdateState::REFUSED, offer.header.version(), Some(why))).unwrap().is_ok()
+        offer
+            .evaluate_status(status(UpdateState::REFUSED, offer.header.version(), Some(why)))
+            .unwrap()
+            .is_ok()
     }
 
     #[test]
@@ -178,11 +181,11 @@ mod tests {
         for state in
             [UpdateState::TRYING, UpdateState::CONFIRMED, UpdateState::RECEIVING, UpdateState::VERIFIED]
         {
-            assert_eq!(offer.told(status(state, 7, None)), None);
+            assert_eq!(offer.evaluate_status(status(state, 7, None)), None);
         }
-        assert_eq!(offer.told(status(UpdateState::CONFIRMED, 6, None)), None);
-        assert!(offer.told(status(UpdateState::RECEIVING, 6, None)).unwrap().is_err());
-        assert!(offer.told(status(UpdateState::VERIFIED, 6, None)).unwrap().is_err());
+        assert_eq!(offer.evaluate_status(status(UpdateState::CONFIRMED, 6, None)), None);
+        assert!(offer.evaluate_status(status(UpdateState::RECEIVING, 6, None)).unwrap().is_err());
+        assert!(offer.evaluate_status(status(UpdateState::VERIFIED, 6, None)).unwrap().is_err());
     }
 
     #[test]

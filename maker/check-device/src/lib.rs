@@ -1,13 +1,13 @@
 //! `maker check-device` and `gateway check-device`: lets manufacturers test a wearable against one correct gateway and
 //! many faulty ones. It needs no data directory and uses temporary keys.
 //!
-//! `cases` lists the test cases, `bench` is the correct gateway, `image` tests firmware offers and `talk` wraps a
+//! `cases` lists the test cases, `test_gateway` is the correct gateway, `image` tests firmware offers and `device_connection` wraps a
 //! connection. After each fault, the correct gateway checks that no sample was lost.
 
-mod bench;
 mod cases;
+mod device_connection;
 mod image;
-mod talk;
+mod test_gateway;
 
 use std::{
     io::{self, Write},
@@ -18,17 +18,17 @@ use std::{
 
 use clap::Args;
 use host::{
-    BoxedHere,
+    LocalBoxed,
     command_line::parse_duration,
-    exit::{Exit, Stop, written},
+    exit::{Exit, ExitError, written},
 };
 use protocol::pairing::code::PairingCode;
 use serde::Serialize;
 use tokio::net::TcpListener;
 
 use self::{
-    bench::{Bench, Outcome},
     cases::Case,
+    test_gateway::{Outcome, TestGateway},
 };
 
 /// Options for testing a device.
@@ -62,7 +62,7 @@ pub struct CheckArgs {
 
 /// The result of one test case.
 #[derive(Debug, Serialize)]
-struct Row {
+struct CaseResult {
     name: &'static str,
     /// The gateway's behaviour in the test case.
     gateway: &'static str,
@@ -74,7 +74,7 @@ struct Row {
     seen: String,
 }
 
-impl Row {
+impl CaseResult {
     fn of(case: Case, outcome: Outcome) -> Self {
         let (passed, seen) = outcome.map_or_else(|seen| (false, seen), |seen| (true, seen));
         Self { name: case.name(), gateway: case.gateway(), device_must: case.device_must(), passed, seen }
@@ -105,39 +105,39 @@ impl CheckArgs {
     /// Runs the test cases against the first device that connects.
     ///
     /// # Errors
-    /// Returns a [`Stop`] if the address is in use, the image cannot be read, or no device connects.
-    pub fn carry_out(self) -> BoxedHere<'static, Result<Exit, Stop>> {
-        Box::pin(self.play())
+    /// Returns a [`ExitError`] if the address is in use, the image cannot be read, or no device connects.
+    pub fn carry_out(self) -> LocalBoxed<'static, Result<Exit, ExitError>> {
+        Box::pin(self.run_cases())
     }
 
-    async fn play(self) -> Result<Exit, Stop> {
+    async fn run_cases(self) -> Result<Exit, ExitError> {
         let image = self.old_image.as_deref().map(image::read).transpose();
-        let image = image.map_err(|said| Stop::new(Exit::Usage, said))?;
+        let image = image.map_err(|said| ExitError::new(Exit::Usage, said))?;
         let listener = TcpListener::bind(self.listen).await;
         let listener = listener.map_err(|error| {
             let said = format!("cannot listen on {}: {error}; choose another with --listen", self.listen);
-            Stop::new(Exit::Unavailable, said)
+            ExitError::new(Exit::Unavailable, said)
         })?;
         let address = listener.local_addr().unwrap_or(self.listen);
-        let bench = Bench::new(listener, self.code, image, self.wait);
-        let mut bench = bench.map_err(|said| Stop::new(Exit::Failed, said))?;
-        self.introduce(address, &bench)?;
+        let bench = TestGateway::new(listener, self.code, image, self.wait);
+        let mut bench = bench.map_err(|said| ExitError::new(Exit::Failed, said))?;
+        self.print_instructions(address, &bench)?;
 
         let chosen = |case: &&Case| **case == Case::Good || self.only.is_empty() || self.only.contains(case);
         let (mut rows, all) = (Vec::new(), Case::ALL.iter().filter(chosen).count());
         for case in Case::ALL.iter().filter(chosen) {
-            self.tell(&format!("{:>2}/{all}  {:<18} ", rows.len() + 1, case.name()))?;
-            let outcome = case.play(&mut bench).await;
-            if *case == Case::Good && bench.no_show() {
-                self.tell("no device\n")?;
+            self.print_text(&format!("{:>2}/{all}  {:<18} ", rows.len() + 1, case.name()))?;
+            let outcome = case.run(&mut bench).await;
+            if *case == Case::Good && bench.never_connected() {
+                self.print_text("no device\n")?;
                 let said = format!("no device connected within {} s", self.wait.as_secs());
-                self.tell_json(&Row::of(*case, Err(said.clone())))?;
-                self.tell_json(&Verdict { device: None, passed: 0, failed: 1, not_played: all - 1 })?;
-                return Err(Stop::new(Exit::Unavailable, said));
+                self.print_json(&CaseResult::of(*case, Err(said.clone())))?;
+                self.print_json(&Verdict { device: None, passed: 0, failed: 1, not_played: all - 1 })?;
+                return Err(ExitError::new(Exit::Unavailable, said));
             }
-            let row = Row::of(*case, outcome);
-            self.tell(&format!("{}  {}\n", if row.passed { "pass" } else { "FAIL" }, row.seen))?;
-            self.tell_json(&row)?;
+            let row = CaseResult::of(*case, outcome);
+            self.print_text(&format!("{}  {}\n", if row.passed { "pass" } else { "FAIL" }, row.seen))?;
+            self.print_json(&row)?;
             let passed = row.passed;
             rows.push(row);
             // The remaining cases need a paired, reachable device.
@@ -145,23 +145,23 @@ impl CheckArgs {
                 break;
             }
         }
-        self.conclude(&rows, all - rows.len(), &bench)
+        self.print_verdict(&rows, all - rows.len(), &bench)
     }
 
-    fn introduce(&self, address: SocketAddr, bench: &Bench) -> Result<(), Stop> {
+    fn print_instructions(&self, address: SocketAddr, bench: &TestGateway) -> Result<(), ExitError> {
         let code = bench.code().to_string();
-        self.tell(&format!("Waiting for a wearable on {address}. Pair it with the code {code}.\nThe full check takes several minutes, because a device backs off for a minute after some faults.\n\n"))?;
-        self.tell_json(&Listening { listening: address, code })
+        self.print_text(&format!("Waiting for a wearable on {address}. Pair it with the code {code}.\nThe full check takes several minutes, because a device backs off for a minute after some faults.\n\n"))?;
+        self.print_json(&Listening { listening: address, code })
     }
 
-    fn tell_json(&self, value: &impl Serialize) -> Result<(), Stop> {
+    fn print_json(&self, value: &impl Serialize) -> Result<(), ExitError> {
         if !self.json {
             return Ok(());
         }
         written(writeln!(io::stdout(), "{}", serde_json::to_string(value).unwrap_or_default()))
     }
 
-    fn tell(&self, text: &str) -> Result<(), Stop> {
+    fn print_text(&self, text: &str) -> Result<(), ExitError> {
         if self.json {
             return Ok(());
         }
@@ -169,26 +169,31 @@ impl CheckArgs {
         written(write!(out, "{text}").and_then(|()| out.flush()))
     }
 
-    fn conclude(&self, rows: &[Row], not_played: usize, bench: &Bench) -> Result<Exit, Stop> {
+    fn print_verdict(
+        &self,
+        rows: &[CaseResult],
+        not_played: usize,
+        bench: &TestGateway,
+    ) -> Result<Exit, ExitError> {
         let device = bench.device();
-        let failed: Vec<&Row> = rows.iter().filter(|row| !row.passed).collect();
+        let failed: Vec<&CaseResult> = rows.iter().filter(|row| !row.passed).collect();
         let passed = rows.len() - failed.len();
         let who = device.as_deref().unwrap_or("the device");
         let untried = rows.iter().find(|row| row.seen == image::NO_UPDATES);
         let untried = untried.map_or_else(String::new, |row| format!(", but {}", row.seen));
-        self.tell(&format!("\n{who}: {passed} of {} passed{untried}\n", rows.len()))?;
-        for Row { name, gateway, device_must, seen, .. } in &failed {
-            self.tell(&format!(
+        self.print_text(&format!("\n{who}: {passed} of {} passed{untried}\n", rows.len()))?;
+        for CaseResult { name, gateway, device_must, seen, .. } in &failed {
+            self.print_text(&format!(
                 "\n{name}: the gateway {gateway}.\n  The device must {device_must}.\n  Seen: {seen}.\n"
             ))?;
         }
         if bench.is_gone && not_played > 0 {
-            self.tell(&format!(
+            self.print_text(&format!(
                 "\nThe device did not reconnect, so the check stopped with {not_played} cases not run. Keep it running and \
                  measuring throughout; if it needs longer to reconnect, raise --wait.\n"
             ))?;
         }
-        self.tell_json(&Verdict { device, passed, failed: failed.len(), not_played })?;
+        self.print_json(&Verdict { device, passed, failed: failed.len(), not_played })?;
         Ok(if failed.is_empty() { Exit::Done } else { Exit::Failed })
     }
 }

@@ -8,70 +8,70 @@ use protocol::{
     message::FromClient,
 };
 
-use super::{Agent, AgentEvent, AlertNotice, Link, Member, inbox::Verdict};
+use super::{Agent, AgentEvent, AlertNotice, Link, PairedClient, inbox::Verdict};
 use crate::{
-    store::{Binding, KeptAlert, Store},
+    store::{Binding, Store, StoredAlert},
     wording,
 };
 
 impl Agent {
     /// Handles an incoming alert: stores it, passes it to the user interface, then sends the receipt.
-    pub(super) async fn take(
+    pub(super) async fn handle_alert(
         &mut self,
-        member: &mut Member,
+        member: &mut PairedClient,
         link: &mut Link,
         alert: Alert,
         epoch: Option<Epoch>,
     ) -> Result<(), Fault> {
         let now = self.gateway_now();
         let id = alert.id();
-        let repeated = match member.inbox.judge(&alert, epoch, now) {
+        let repeated = match member.inbox.classify(&alert, epoch, now) {
             Verdict::New => false,
             Verdict::Repeated => true,
             Verdict::Refused(why) => {
                 let reason = format!("A message sent at {} was {why}.", wording::local_time(alert.created()));
-                self.tell(AgentEvent::AlertRefused { reason }).await;
+                self.emit(AgentEvent::AlertRefused { reason }).await;
                 return link.say(&FromClient::NoReceipt(id, why));
             }
         };
         let kept = match member.inbox.get(id) {
             Some(kept) => kept.clone(),
-            None => KeptAlert { alert, seen: now, stage: Stage::Decrypted, read: None },
+            None => StoredAlert { alert, seen: now, stage: Stage::Decrypted, read: None },
         };
-        let stored = member.inbox.is_stored(id) || self.keep(member, kept.clone()).await;
+        let stored = member.inbox.is_stored(id) || self.store_alert(member, kept.clone()).await;
         member.inbox.put(kept.clone(), stored);
         let notice = AlertNotice { repeated, ..member.notice(&kept, now, epoch) };
-        self.tell(AgentEvent::Alert(notice)).await;
+        self.emit(AgentEvent::Alert(notice)).await;
         if !stored {
             // The alert was shown but not stored. Withhold the receipt so that the gateway resends it and storing is
             // retried.
             return link.say(&FromClient::NoReceipt(id, NoReceipt::NOT_KEPT));
         }
-        self.say_receipt(member, link, id, Stage::Decrypted).await?;
+        self.send_receipt(member, link, id, Stage::Decrypted).await?;
         if kept.stage == Stage::Acknowledged {
-            member.inbox.owe(id);
+            member.inbox.queue_receipt(id);
         } else if self.config.acknowledges {
             self.acknowledge(member, id).await;
         }
-        self.say_owed(member, link).await
+        self.send_pending_receipts(member, link).await
     }
 
     /// Marks an alert as read by the patient, and queues the read receipt once that is stored.
-    pub(super) async fn acknowledge(&mut self, member: &mut Member, id: AlertId) {
+    pub(super) async fn acknowledge(&mut self, member: &mut PairedClient, id: AlertId) {
         let Some(kept) = member.inbox.get(id).filter(|kept| kept.stage == Stage::Decrypted) else { return };
         let read = Some(self.clock.now().wall);
-        let kept = KeptAlert { stage: Stage::Acknowledged, read, ..kept.clone() };
-        let stored = self.keep(member, kept.clone()).await;
+        let kept = StoredAlert { stage: Stage::Acknowledged, read, ..kept.clone() };
+        let stored = self.store_alert(member, kept.clone()).await;
         member.inbox.put(kept, stored);
         if stored {
-            member.inbox.owe(id);
+            member.inbox.queue_receipt(id);
         }
-        self.tell(AgentEvent::Acknowledged(id)).await;
+        self.emit(AgentEvent::Acknowledged(id)).await;
     }
 
     /// Stores an alert and returns whether the write succeeded. A failure is reported but not fatal, because alerts
     /// must still be shown.
-    pub(super) async fn keep(&self, member: &mut Member, kept: KeptAlert) -> bool {
+    pub(super) async fn store_alert(&self, member: &mut PairedClient, kept: StoredAlert) -> bool {
         let stored = member.with_store(move |store| store.keep_alert(&kept)).await;
         let fault = stored.err().map(|error| {
             format!(
@@ -80,49 +80,53 @@ impl Agent {
             )
         });
         let is_stored = fault.is_none();
-        self.tell_storage(member, fault).await;
+        self.report_storage_state(member, fault).await;
         is_stored
     }
 
     /// Retries failed alert writes once the disk is writable again.
-    pub(super) async fn keep_again(&self, member: &mut Member) {
+    pub(super) async fn retry_pending_writes(&self, member: &mut PairedClient) {
         if member.stores || member.is_stalled() || member.with_store(Store::writable).await.is_err() {
             return;
         }
         for kept in member.inbox.unstored() {
-            if !self.keep(member, kept.clone()).await {
+            if !self.store_alert(member, kept.clone()).await {
                 return;
             }
             if kept.stage == Stage::Acknowledged {
-                member.inbox.owe(kept.alert.id());
+                member.inbox.queue_receipt(kept.alert.id());
             }
             member.inbox.put(kept, true);
         }
-        self.tell_storage(member, None).await;
+        self.report_storage_state(member, None).await;
     }
 
     /// Emits an event when alert storage starts failing or recovers, once per change.
-    pub(super) async fn tell_storage(&self, member: &mut Member, fault: Option<String>) {
+    pub(super) async fn report_storage_state(&self, member: &mut PairedClient, fault: Option<String>) {
         if member.stores == fault.is_some() {
             member.stores = fault.is_none();
-            self.tell(AgentEvent::Storage { fault }).await;
+            self.emit(AgentEvent::Storage { fault }).await;
         }
     }
 
-    pub(super) async fn say_owed(&self, member: &mut Member, link: &mut Link) -> Result<(), Fault> {
+    pub(super) async fn send_pending_receipts(
+        &self,
+        member: &mut PairedClient,
+        link: &mut Link,
+    ) -> Result<(), Fault> {
         if !link.is_established() {
             return Ok(());
         }
-        for id in member.inbox.owed() {
-            self.say_receipt(member, link, id, Stage::Acknowledged).await?;
-            member.inbox.said(id, self.clock.now().mono);
+        for id in member.inbox.pending_receipts() {
+            self.send_receipt(member, link, id, Stage::Acknowledged).await?;
+            member.inbox.mark_sent(id, self.clock.now().mono);
         }
         Ok(())
     }
 
-    pub(super) async fn say_receipt(
+    pub(super) async fn send_receipt(
         &self,
-        member: &Member,
+        member: &PairedClient,
         link: &mut Link,
         id: AlertId,
         stage: Stage,
@@ -132,7 +136,7 @@ impl Agent {
             let now = self.clock.now().wall;
             let receipt = Receipt::sign(&kept.alert, stage, now, patient, &gateway.alerts, key);
             link.say(&FromClient::Receipt(&receipt))?;
-            self.tell(AgentEvent::Receipt { alert: id, stage }).await;
+            self.emit(AgentEvent::Receipt { alert: id, stage }).await;
         }
         Ok(())
     }

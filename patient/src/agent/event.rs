@@ -4,21 +4,21 @@ use std::{path::PathBuf, time::Duration};
 
 use host::{
     datadir::DataDirError,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
 };
 use protocol::{
     alert::{Priority, Stage},
     error::Refusal,
     group::Epoch,
     id::{AlertId, DoctorId, GatewayId, PatientId, SessionId},
-    own::{Names, OwnVitals},
     pairing::code::PairingCode,
+    patient_info::{Names, OwnVitals},
     time::UnixMillis,
 };
 use thiserror::Error;
 
 use crate::{
-    conversation::{Conversation, Wish},
+    conversation::{Conversation, ConversationAction},
     store::StoreError,
 };
 
@@ -42,7 +42,7 @@ pub enum AgentEvent {
     /// The status and latest readings of the patient's own devices.
     OwnVitals(OwnVitals),
     /// The status of the patient's call for help changed. The call may come from this computer or a wearable.
-    Help(Call),
+    Help(HelpCallStatus),
     /// The agent is connecting to the gateway.
     Connecting { gateway: String },
     /// Pairing succeeded and the credentials are stored.
@@ -93,7 +93,7 @@ pub enum AgentEvent {
     /// Whether the gateway's version supports conversations. Emitted when this changes.
     Converses(bool),
     /// The result of verifying the clinic's audit journal.
-    Audit(crate::audit::Standing),
+    Audit(crate::audit::AuditStatus),
     /// The gateway or this client rejected a login or request.
     Refused {
         /// The reason for the rejection and how to resolve it.
@@ -125,14 +125,14 @@ pub enum AgentEvent {
         message: String,
     },
     /// The category of the error that stops the agent, used to explain it to the patient. [`Self::Stopped`] follows.
-    Ends(Ending),
+    Ends(StopReason),
     /// Whether a device sends the patient's vital signs: at the start if one did in the last run, then at each change.
     Worn(bool),
 }
 
 /// The status of a patient's call for help.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Call {
+pub enum HelpCallStatus {
     /// The call for help is being sent to the clinic.
     Sent,
     /// The gateway has not confirmed the call for help. The client resends it until confirmed.
@@ -158,7 +158,7 @@ pub enum Call {
 
 /// Why the agent stopped, in the categories that are explained to the patient.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum StopReason {
     /// The clinic revoked this computer's access.
     Revoked,
     /// Another instance of the client is already running on this computer.
@@ -209,7 +209,7 @@ pub enum AgentCommand {
     /// Calls for help (`true`) or cancels the call (`false`).
     Help(bool),
     /// Sends, withdraws or reads messages in the conversation with the clinic.
-    Talk(Wish),
+    Talk(ConversationAction),
     /// Disconnects at the patient's request and stays offline.
     Leave,
     /// Reconnects now, whether the client is offline by choice or waiting to retry.
@@ -229,7 +229,7 @@ pub enum AgentError {
     Code(String),
     /// The requested provisioning code cannot be shown.
     #[error("{0}")]
-    NoCode(Stop),
+    NoCode(ExitError),
     /// The stored identity or the gateway does not match the requested patient or doctor ID.
     #[error("{0}")]
     Another(String),
@@ -259,12 +259,12 @@ impl From<StoreError> for AgentError {
 impl AgentError {
     /// Returns the error's category, used to explain it to the patient.
     #[must_use]
-    pub const fn ending(&self) -> Ending {
+    pub const fn ending(&self) -> StopReason {
         match self {
-            Self::Revoked(_) => Ending::Revoked,
-            Self::Displaced(_) => Ending::Displaced,
-            Self::NotTheGateway(_) => Ending::Stranger,
-            Self::Store(StoreError::Folder { source: DataDirError::InUse(_), .. }) => Ending::RunsAlready,
+            Self::Revoked(_) => StopReason::Revoked,
+            Self::Displaced(_) => StopReason::Displaced,
+            Self::NotTheGateway(_) => StopReason::Stranger,
+            Self::Store(StoreError::Folder { source: DataDirError::InUse(_), .. }) => StopReason::RunsAlready,
             Self::Store(
                 StoreError::WhichOne(_) | StoreError::Folder { source: DataDirError::Unknown { .. }, .. },
             )
@@ -272,8 +272,8 @@ impl AgentError {
             | Self::Code(_)
             | Self::NoCode(_)
             | Self::Another(_)
-            | Self::Protocol(_) => Ending::Misused,
-            Self::Store(_) => Ending::Unreadable,
+            | Self::Protocol(_) => StopReason::Misused,
+            Self::Store(_) => StopReason::Unreadable,
         }
     }
 
@@ -281,7 +281,7 @@ impl AgentError {
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {
-            Self::NoCode(stop) => Stop::exit_of(stop),
+            Self::NoCode(stop) => ExitError::exit_of(stop),
             Self::NotPaired(_) | Self::Code(_) | Self::Another(_) | Self::Revoked(_) => Exit::Configuration,
             Self::Store(StoreError::Folder { source, .. }) => source.exit(),
             Self::Store(_) => Exit::Configuration,

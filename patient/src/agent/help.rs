@@ -10,27 +10,27 @@ use protocol::{
     time::{Monotonic, Now, UnixMillis},
 };
 
-use super::{Agent, AgentEvent, Call, Link, Member};
+use super::{Agent, AgentEvent, HelpCallStatus, Link, PairedClient};
 
 /// How long to wait, while connected, for the gateway to confirm a call for help.
-const ANSWER: Duration = Duration::from_secs(5);
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a new call for help waits for a connection before the patient is advised to telephone.
-const CONNECTION: Duration = Duration::from_secs(2);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a call that the gateway has confirmed waits for reconnection before the patient is warned. Its alarm stays
 /// active meanwhile.
-const HEARD: Duration = Duration::from_secs(10);
+const CONFIRMED_OFFLINE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a call that staff have accepted waits for reconnection before the patient is warned.
-const COMING: Duration = Duration::from_secs(60);
+const ACCEPTED_OFFLINE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum age of an unaccepted call for help that is resumed after a restart.
-const REMEMBERED: Duration = Duration::from_secs(86_400);
+const MAX_RESUME_AGE: Duration = Duration::from_secs(86_400);
 /// Interval at which an unconfirmed call for help is resent.
-const AGAIN: Duration = Duration::from_secs(2);
+const RESEND_INTERVAL: Duration = Duration::from_secs(2);
 /// Presses of the help key within this interval count as one, because the key is probably held down.
-const HELD: Duration = Duration::from_secs(2);
+const KEY_REPEAT_WINDOW: Duration = Duration::from_secs(2);
 
 /// The state of an active call for help.
 #[derive(Debug)]
-pub(super) struct OwnCall {
+pub(super) struct ActiveCall {
     /// False if the patient cancelled the call and the gateway has not confirmed that yet.
     is_needed: bool,
     /// When this run made or resumed the call. `before` is the age that a resumed call already had.
@@ -43,14 +43,14 @@ pub(super) struct OwnCall {
     /// Whether the gateway has already reported once that no call is active. The first such report is ignored, because
     /// it may predate this call.
     is_denied: bool,
-    told: Call,
+    told: HelpCallStatus,
 }
 
 impl Agent {
     /// Returns a future that completes when the call for help is due to be resent or to time out.
     pub(super) fn call_due(&self) -> impl Future<Output = ()> + use<> {
         let now = self.clock.now().mono;
-        let due = self.call.as_ref().and_then(OwnCall::due).map(|due| due.since(now));
+        let due = self.call.as_ref().and_then(ActiveCall::due).map(|due| due.since(now));
         async move {
             match due {
                 Some(wait) => tokio::time::sleep(wait).await,
@@ -60,20 +60,24 @@ impl Agent {
     }
 
     /// Starts or cancels a call for help.
-    pub(super) async fn want_help(&mut self, member: &Member, is_needed: bool, in_session: bool) {
+    pub(super) async fn want_help(&mut self, member: &PairedClient, is_needed: bool, in_session: bool) {
         let now = self.clock.now().mono;
-        let told = if is_needed { Call::Sent } else { Call::Over };
+        let told = if is_needed { HelpCallStatus::Sent } else { HelpCallStatus::Over };
         let is_same = self.call.as_ref().is_some_and(|call| {
             // Calling again after the call was accepted, undelivered or unanswered means that help has not arrived, so
             // start a new call.
-            let waits =
-                matches!(call.told, Call::Coming { .. } | Call::NotReached { .. } | Call::Unanswered { .. });
-            call.is_needed == is_needed && (!is_needed || !waits || now.since(call.said) < HELD)
+            let waits = matches!(
+                call.told,
+                HelpCallStatus::Coming { .. }
+                    | HelpCallStatus::NotReached { .. }
+                    | HelpCallStatus::Unanswered { .. }
+            );
+            call.is_needed == is_needed && (!is_needed || !waits || now.since(call.said) < KEY_REPEAT_WINDOW)
         });
         if is_same || (self.call.is_none() && !is_needed) {
             return;
         }
-        self.call = Some(OwnCall {
+        self.call = Some(ActiveCall {
             is_needed,
             said: now,
             before: Duration::ZERO,
@@ -82,33 +86,36 @@ impl Agent {
             is_denied: false,
             told: told.clone(),
         });
-        self.tell(AgentEvent::Help(told)).await;
+        self.emit(AgentEvent::Help(told)).await;
         self.store_call(member).await;
     }
 
     /// Keeps the call on disk until staff have accepted it: a gateway that has only received it may still lose it in a power cut.
-    async fn store_call(&self, member: &Member) {
-        let open =
-            self.call.as_ref().filter(|call| call.is_needed && !matches!(call.told, Call::Coming { .. }));
-        member.keep_call(open.map(|call| call.made(self.clock.now()))).await;
+    async fn store_call(&self, member: &PairedClient) {
+        let open = self
+            .call
+            .as_ref()
+            .filter(|call| call.is_needed && !matches!(call.told, HelpCallStatus::Coming { .. }));
+        member.save_call(open.map(|call| call.made(self.clock.now()))).await;
     }
 
     /// Resumes a call for help that staff had not accepted when the client last exited.
-    pub(super) async fn resume_call(&mut self, member: &Member) {
+    pub(super) async fn resume_call(&mut self, member: &PairedClient) {
         let now = self.clock.now();
-        let Some(called) = member.store.call().filter(|called| now.wall.since(*called) < REMEMBERED) else {
+        let Some(called) = member.store.call().filter(|called| now.wall.since(*called) < MAX_RESUME_AGE)
+        else {
             return;
         };
-        self.call = Some(OwnCall {
+        self.call = Some(ActiveCall {
             is_needed: true,
             said: now.mono,
             before: now.wall.since(called),
             waits: Some(now.mono),
             next: None,
             is_denied: false,
-            told: Call::Sent,
+            told: HelpCallStatus::Sent,
         });
-        self.tell(AgentEvent::Help(Call::Sent)).await;
+        self.emit(AgentEvent::Help(HelpCallStatus::Sent)).await;
     }
 
     /// Whether a call for help is awaiting the gateway's confirmation.
@@ -117,9 +124,9 @@ impl Agent {
     }
 
     /// Resends an unconfirmed call for help, and warns the patient if confirmation times out.
-    pub(super) async fn go_on_calling(
+    pub(super) async fn resend_call(
         &mut self,
-        member: &Member,
+        member: &PairedClient,
         link: Option<&mut Link>,
     ) -> Result<(), Fault> {
         let now = self.clock.now().mono;
@@ -130,12 +137,12 @@ impl Agent {
             let ms_ago = u64::try_from(call.ago(now).as_millis()).unwrap_or(u64::MAX);
             // Nothing is sent to an older gateway that does not support calls for help, so the call times out.
             link.say(&FromClient::Help(Help { is_needed: call.is_needed, ms_ago }))?;
-            call.next = Some(now + AGAIN);
+            call.next = Some(now + RESEND_INTERVAL);
         }
-        if call.given_up().is_some_and(|due| now >= due) {
-            call.told = Call::NotReached { phone: member.names.phone.clone() };
+        if call.warning_deadline().is_some_and(|due| now >= due) {
+            call.told = HelpCallStatus::NotReached { phone: member.names.phone.clone() };
             let told = call.told.clone();
-            self.tell(AgentEvent::Help(told)).await;
+            self.emit(AgentEvent::Help(told)).await;
             self.store_call(member).await;
         }
         Ok(())
@@ -145,13 +152,13 @@ impl Agent {
     pub(super) fn call_again(&mut self) {
         let now = self.clock.now().mono;
         if let Some(call) = &mut self.call {
-            let waits = Some(now).filter(|_| !matches!(call.told, Call::Coming { .. }));
+            let waits = Some(now).filter(|_| !matches!(call.told, HelpCallStatus::Coming { .. }));
             (call.next, call.waits, call.is_denied) = (Some(now), waits, false);
         }
     }
 
     /// Marks the call for help as unconfirmed after the session is lost.
-    pub(super) fn lose_call(&mut self) {
+    pub(super) fn mark_call_unconfirmed(&mut self) {
         let now = self.clock.now().mono;
         if let Some(call) = &mut self.call {
             (call.next, call.is_denied) = (None, false);
@@ -160,7 +167,11 @@ impl Agent {
     }
 
     /// Applies the gateway's status update for a call for help, which may have been made from a wearable.
-    pub(super) async fn hear_of_call(&mut self, member: &Member, HelpState { stage, by }: HelpState) {
+    pub(super) async fn handle_help_state(
+        &mut self,
+        member: &PairedClient,
+        HelpState { stage, by }: HelpState,
+    ) {
         let is_over = stage == HelpStage::OVER;
         let told = match &mut self.call {
             None if is_over => return,
@@ -174,17 +185,19 @@ impl Agent {
                 call.is_denied = true;
                 return;
             }
-            _ if is_over => Call::Over,
-            _ if stage == HelpStage::COMING => Call::Coming { by },
-            _ if stage == HelpStage::UNANSWERED => Call::Unanswered { phone: member.names.phone.clone() },
-            _ => Call::Heard,
+            _ if is_over => HelpCallStatus::Over,
+            _ if stage == HelpStage::COMING => HelpCallStatus::Coming { by },
+            _ if stage == HelpStage::UNANSWERED => {
+                HelpCallStatus::Unanswered { phone: member.names.phone.clone() }
+            }
+            _ => HelpCallStatus::Heard,
         };
         let before = self.call.take();
         if !is_over {
             let known = before.as_ref().map(|call| (call.said, call.before));
             let (said, before_then) = known.unwrap_or_else(|| (self.clock.now().mono, Duration::ZERO));
             let next = before.as_ref().and_then(|call| call.next);
-            self.call = Some(OwnCall {
+            self.call = Some(ActiveCall {
                 is_needed: true,
                 said,
                 before: before_then,
@@ -196,13 +209,13 @@ impl Agent {
         }
         let before = before.map(|call| call.told);
         if before.as_ref() != Some(&told) {
-            self.tell(AgentEvent::Help(told)).await;
+            self.emit(AgentEvent::Help(told)).await;
             self.store_call(member).await;
         }
     }
 }
 
-impl OwnCall {
+impl ActiveCall {
     /// Returns the wall-clock time at which the patient called for help.
     fn made(&self, now: Now) -> UnixMillis {
         let ago = u64::try_from(self.ago(now.mono).as_millis()).unwrap_or(u64::MAX);
@@ -215,18 +228,18 @@ impl OwnCall {
     }
 
     /// Returns the deadline after which the patient is warned that the clinic was not reached.
-    fn given_up(&self) -> Option<Monotonic> {
+    fn warning_deadline(&self) -> Option<Monotonic> {
         let wait = match (&self.told, self.next) {
-            (Call::NotReached { .. }, _) => return None,
-            (_, Some(_)) => ANSWER,
-            (Call::Coming { .. }, None) => COMING,
-            (Call::Heard | Call::Unanswered { .. }, None) => HEARD,
-            (Call::Sent | Call::Over, None) => CONNECTION,
+            (HelpCallStatus::NotReached { .. }, _) => return None,
+            (_, Some(_)) => CONFIRMATION_TIMEOUT,
+            (HelpCallStatus::Coming { .. }, None) => ACCEPTED_OFFLINE_TIMEOUT,
+            (HelpCallStatus::Heard | HelpCallStatus::Unanswered { .. }, None) => CONFIRMED_OFFLINE_TIMEOUT,
+            (HelpCallStatus::Sent | HelpCallStatus::Over, None) => CONNECTION_TIMEOUT,
         };
         Some(self.waits.filter(|_| self.is_needed)? + wait)
     }
 
     fn due(&self) -> Option<Monotonic> {
-        self.given_up().into_iter().chain(self.waits.and(self.next)).min()
+        self.warning_deadline().into_iter().chain(self.waits.and(self.next)).min()
     }
 }

@@ -11,7 +11,7 @@ use protocol::{
     time::{Monotonic, UnixMillis},
 };
 
-use crate::store::{self, KeptAlert, MEMORY};
+use crate::store::{self, ALERT_RETENTION, StoredAlert};
 
 /// An alert at least this old on arrival is marked as late.
 const LATE: Duration = Duration::from_secs(10);
@@ -27,7 +27,7 @@ pub(super) enum Verdict {
 
 #[derive(Debug)]
 struct Entry {
-    kept: KeptAlert,
+    kept: StoredAlert,
     /// Whether the alert's current state is saved on disk.
     stored: bool,
 }
@@ -43,7 +43,7 @@ pub(super) struct Inbox {
 impl Inbox {
     /// Builds the inbox from stored alerts. Read receipts for unexpired alerts are queued again, because they may not
     /// have been delivered.
-    pub(super) fn new(kept: Vec<KeptAlert>, now: UnixMillis) -> Self {
+    pub(super) fn new(kept: Vec<StoredAlert>, now: UnixMillis) -> Self {
         let mut inbox = Self::default();
         for kept in kept {
             if kept.stage == Stage::Acknowledged && kept.alert.expires() > now {
@@ -59,13 +59,13 @@ impl Inbox {
     /// Expiry applies only to broadcasts, which any holder of the group key could replay; an alert in the patient's own
     /// session cannot be replayed. If clock skew wrongly rejects a broadcast, the gateway gets no receipt and resends
     /// the alert directly.
-    pub(super) fn judge(&self, alert: &Alert, epoch: Option<Epoch>, now: UnixMillis) -> Verdict {
+    pub(super) fn classify(&self, alert: &Alert, epoch: Option<Epoch>, now: UnixMillis) -> Verdict {
         // Alerts are pruned by the timestamp in their ID, so check that too. Otherwise a pruned alert could be
         // accepted as new.
         let created = alert.created().min(store::created(alert.id()));
         if self.entries.contains_key(&alert.id()) {
             Verdict::Repeated
-        } else if created + MEMORY < now {
+        } else if created + ALERT_RETENTION < now {
             Verdict::Refused(NoReceipt::OLD)
         } else if epoch.is_some() && alert.expires() <= now {
             Verdict::Refused(NoReceipt::EXPIRED)
@@ -78,11 +78,11 @@ impl Inbox {
         age >= LATE
     }
 
-    pub(super) fn put(&mut self, kept: KeptAlert, stored: bool) {
+    pub(super) fn put(&mut self, kept: StoredAlert, stored: bool) {
         self.entries.insert(kept.alert.id(), Entry { kept, stored });
     }
 
-    pub(super) fn get(&self, id: AlertId) -> Option<&KeptAlert> {
+    pub(super) fn get(&self, id: AlertId) -> Option<&StoredAlert> {
         self.entries.get(&id).map(|entry| &entry.kept)
     }
 
@@ -91,12 +91,12 @@ impl Inbox {
     }
 
     /// Returns the alerts whose current state is not yet saved on disk.
-    pub(super) fn unstored(&self) -> Vec<KeptAlert> {
+    pub(super) fn unstored(&self) -> Vec<StoredAlert> {
         self.entries.values().filter(|entry| !entry.stored).map(|entry| entry.kept.clone()).collect()
     }
 
     /// Iterates over the alerts, oldest first.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &KeptAlert> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &StoredAlert> {
         self.entries.values().map(|entry| &entry.kept)
     }
 
@@ -105,16 +105,16 @@ impl Inbox {
     }
 
     /// Queues a read receipt for sending in this session or the next.
-    pub(super) fn owe(&mut self, id: AlertId) {
+    pub(super) fn queue_receipt(&mut self, id: AlertId) {
         self.unconfirmed.insert(id, None);
     }
 
     /// Returns the alerts whose read receipts are waiting to be sent.
-    pub(super) fn owed(&self) -> Vec<AlertId> {
+    pub(super) fn pending_receipts(&self) -> Vec<AlertId> {
         self.unconfirmed.iter().filter(|(_, said)| said.is_none()).map(|(id, _)| *id).collect()
     }
 
-    pub(super) fn said(&mut self, id: AlertId, now: Monotonic) {
+    pub(super) fn mark_sent(&mut self, id: AlertId, now: Monotonic) {
         if let Some(said) = self.unconfirmed.get_mut(&id) {
             *said = Some(now);
         }
@@ -123,19 +123,19 @@ impl Inbox {
     /// Treats old receipts as delivered when the gateway shows activity. The gateway drops a client after
     /// [`SILENCE_LIMIT`] of silence, so a receipt sent that long ago (plus a heartbeat and transit time) must have
     /// arrived.
-    pub(super) fn heard(&mut self, now: Monotonic) {
+    pub(super) fn confirm_delivered(&mut self, now: Monotonic) {
         let certain = SILENCE_LIMIT + HEARTBEAT_INTERVAL + HEARTBEAT_INTERVAL;
         self.unconfirmed.retain(|_, said| said.is_none_or(|said| now.since(said) < certain));
     }
 
     /// Queues all unconfirmed receipts again, because they may have been lost with the session.
-    pub(super) fn lost(&mut self) {
+    pub(super) fn requeue_unconfirmed(&mut self) {
         self.unconfirmed.values_mut().for_each(|said| *said = None);
     }
 
     /// Removes alerts that are too old to be accepted again.
-    pub(super) fn forget(&mut self, now: UnixMillis) {
-        self.entries.retain(|id, _| store::created(*id) + MEMORY >= now);
+    pub(super) fn prune(&mut self, now: UnixMillis) {
+        self.entries.retain(|id, _| store::created(*id) + ALERT_RETENTION >= now);
         let entries = &self.entries;
         self.unconfirmed.retain(|id, _| entries.contains_key(id));
     }
@@ -144,7 +144,7 @@ impl Inbox {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::tests::{NOW, alert, kept};
+    use crate::store::tests::{NOW, alert, stored_alert};
 
     const BROADCAST: Option<Epoch> = Some(Epoch { generation: 1, step: 1 });
 
@@ -152,11 +152,11 @@ mod tests {
     fn second_delivery_is_a_duplicate() {
         let mut inbox = Inbox::default();
         let alert = alert(NOW, 1, "Fire");
-        assert_eq!(inbox.judge(&alert, BROADCAST, NOW), Verdict::New);
-        inbox.put(kept(NOW, 1), true);
-        assert_eq!(inbox.judge(&alert, BROADCAST, NOW), Verdict::Repeated);
+        assert_eq!(inbox.classify(&alert, BROADCAST, NOW), Verdict::New);
+        inbox.put(stored_alert(NOW, 1), true);
+        assert_eq!(inbox.classify(&alert, BROADCAST, NOW), Verdict::Repeated);
         assert_eq!(
-            inbox.judge(&alert, BROADCAST, NOW + MEMORY),
+            inbox.classify(&alert, BROADCAST, NOW + ALERT_RETENTION),
             Verdict::Repeated,
             "a known alert is a duplicate even after it expires"
         );
@@ -167,10 +167,13 @@ mod tests {
         let inbox = Inbox::default();
         let alert = alert(NOW, 1, "Fire");
         let minute = Duration::from_secs(60);
-        assert_eq!(inbox.judge(&alert, BROADCAST, NOW + minute), Verdict::New);
-        assert_eq!(inbox.judge(&alert, BROADCAST, NOW + minute * 60), Verdict::Refused(NoReceipt::EXPIRED));
+        assert_eq!(inbox.classify(&alert, BROADCAST, NOW + minute), Verdict::New);
         assert_eq!(
-            inbox.judge(&alert, BROADCAST, NOW + MEMORY + minute),
+            inbox.classify(&alert, BROADCAST, NOW + minute * 60),
+            Verdict::Refused(NoReceipt::EXPIRED)
+        );
+        assert_eq!(
+            inbox.classify(&alert, BROADCAST, NOW + ALERT_RETENTION + minute),
             Verdict::Refused(NoReceipt::OLD),
             "an alert past the retention period is rejected regardless of its expiry"
         );
@@ -180,24 +183,24 @@ mod tests {
     fn direct_alert_is_accepted_after_expiry() {
         let mut inbox = Inbox::default();
         let alert = alert(NOW, 1, "Fire");
-        for later in [Duration::from_secs(25 * 3_600), MEMORY] {
-            assert_eq!(inbox.judge(&alert, None, NOW + later), Verdict::New, "{later:?}");
+        for later in [Duration::from_secs(25 * 3_600), ALERT_RETENTION] {
+            assert_eq!(inbox.classify(&alert, None, NOW + later), Verdict::New, "{later:?}");
         }
-        let forgotten = NOW + MEMORY + Duration::from_millis(1);
-        assert_eq!(inbox.judge(&alert, None, forgotten), Verdict::Refused(NoReceipt::OLD));
-        inbox.put(kept(NOW, 1), true);
-        assert_eq!(inbox.judge(&alert, None, NOW), Verdict::Repeated);
+        let forgotten = NOW + ALERT_RETENTION + Duration::from_millis(1);
+        assert_eq!(inbox.classify(&alert, None, forgotten), Verdict::Refused(NoReceipt::OLD));
+        inbox.put(stored_alert(NOW, 1), true);
+        assert_eq!(inbox.classify(&alert, None, NOW), Verdict::Repeated);
     }
 
     #[test]
     fn pruned_alert_is_never_accepted_as_new() {
         let mut inbox = Inbox::default();
-        inbox.put(kept(NOW, 1), true);
+        inbox.put(stored_alert(NOW, 1), true);
         let alert = alert(NOW, 1, "Fire");
-        for later in [MEMORY, MEMORY + Duration::from_millis(1)] {
-            inbox.forget(NOW + later);
+        for later in [ALERT_RETENTION, ALERT_RETENTION + Duration::from_millis(1)] {
+            inbox.prune(NOW + later);
             for epoch in [None, BROADCAST] {
-                assert_ne!(inbox.judge(&alert, epoch, NOW + later), Verdict::New, "{later:?}");
+                assert_ne!(inbox.classify(&alert, epoch, NOW + later), Verdict::New, "{later:?}");
             }
         }
     }
@@ -205,26 +208,29 @@ mod tests {
     #[test]
     fn read_receipt_is_resent_until_delivery_is_certain() {
         let mut inbox = Inbox::default();
-        inbox.put(kept(NOW, 1), true);
+        inbox.put(stored_alert(NOW, 1), true);
         let id = alert(NOW, 1, "Fire").id();
-        inbox.owe(id);
-        assert_eq!(inbox.owed(), [id]);
-        inbox.said(id, Monotonic(0));
-        assert!(inbox.owed().is_empty());
-        inbox.heard(Monotonic(5_000));
-        inbox.lost();
-        assert_eq!(inbox.owed(), [id], "the receipt must be resent after the session is lost");
-        inbox.said(id, Monotonic(10_000));
-        inbox.heard(Monotonic(40_000));
-        inbox.lost();
-        assert!(inbox.owed().is_empty());
+        inbox.queue_receipt(id);
+        assert_eq!(inbox.pending_receipts(), [id]);
+        inbox.mark_sent(id, Monotonic(0));
+        assert!(inbox.pending_receipts().is_empty());
+        inbox.confirm_delivered(Monotonic(5_000));
+        inbox.requeue_unconfirmed();
+        assert_eq!(inbox.pending_receipts(), [id], "the receipt must be resent after the session is lost");
+        inbox.mark_sent(id, Monotonic(10_000));
+        inbox.confirm_delivered(Monotonic(40_000));
+        inbox.requeue_unconfirmed();
+        assert!(inbox.pending_receipts().is_empty());
     }
 
     #[test]
     fn restart_resends_read_receipts_for_unexpired_alerts() {
-        let acknowledged = KeptAlert { stage: Stage::Acknowledged, ..kept(NOW, 1) };
+        let acknowledged = StoredAlert { stage: Stage::Acknowledged, ..stored_alert(NOW, 1) };
         let id = acknowledged.alert.id();
-        assert_eq!(Inbox::new(vec![acknowledged.clone(), kept(NOW, 2)], NOW).owed(), [id]);
-        assert!(Inbox::new(vec![acknowledged], NOW + MEMORY).owed().is_empty());
+        assert_eq!(
+            Inbox::new(vec![acknowledged.clone(), stored_alert(NOW, 2)], NOW).pending_receipts(),
+            [id]
+        );
+        assert!(Inbox::new(vec![acknowledged], NOW + ALERT_RETENTION).pending_receipts().is_empty());
     }
 }

@@ -2,10 +2,10 @@
 
 use protocol::credential::PinnedGateway;
 
-use super::Member;
+use super::PairedClient;
 use crate::store::Binding;
 
-impl Member {
+impl PairedClient {
     /// Stores the gateway's new keys and returns whether that succeeded. On failure the old keys stay valid, and the
     /// next session delivers the new keys again.
     pub(super) async fn adopt(&mut self, gateway: PinnedGateway) -> bool {

@@ -6,7 +6,7 @@ use host::{Clock, entropy::system_rng};
 use protocol::{
     credential::ClientKind,
     endpoint::client::{ClientEndpoint, Event},
-    handshake::{Terms, resume::Ticket},
+    handshake::{ClientOptions, resume::Ticket},
     time::ClockFlag,
 };
 
@@ -32,10 +32,10 @@ impl Login {
         clock: Clock,
     ) -> Result<Self, AgentError> {
         let Connection { stream, secured } = connection;
-        let terms = Terms {
+        let terms = ClientOptions {
             life: binding.life.clone(),
             abilities: abilities(),
-            ..Terms::of(ClientKind::Patient, secured.channel, ClockFlag::Unsynced)
+            ..ClientOptions::of(ClientKind::Patient, secured.channel, ClockFlag::Unsynced)
         };
         let (identity, gateway) = (Arc::clone(&binding.identity), binding.gateway.clone());
         let endpoint =

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use protocol::{alert::Stage, group::Epoch, own::Names, time::UnixMillis};
+use protocol::{alert::Stage, group::Epoch, patient_info::Names, time::UnixMillis};
 
-use super::{AlertNotice, DISK_LIMIT, inbox::Inbox};
-use crate::store::{Binding, KeptAlert, Store, StoreError};
+use super::{AlertNotice, DISK_TIMEOUT, inbox::Inbox};
+use crate::store::{Binding, Store, StoreError, StoredAlert};
 
 /// A paired client's credentials, storage and received alerts.
 #[derive(Debug)]
-pub(super) struct Member {
+pub(super) struct PairedClient {
     pub(super) store: Arc<Store>,
     pub(super) binding: Binding,
     pub(super) names: Names,
@@ -22,7 +22,7 @@ pub(super) struct Member {
     uses: Arc<()>,
 }
 
-impl Member {
+impl PairedClient {
     /// Loads a paired client's stored alerts and names.
     pub(super) fn open(store: Arc<Store>, binding: Binding, now: UnixMillis) -> Result<Self, StoreError> {
         let kept = store.alerts(&binding.alert_keys().cloned().collect::<Vec<_>>(), now)?;
@@ -48,7 +48,7 @@ impl Member {
             let _until_over = one;
             work(&store)
         };
-        let done = tokio::time::timeout(DISK_LIMIT, off_thread(work)).await;
+        let done = tokio::time::timeout(DISK_TIMEOUT, off_thread(work)).await;
         done.unwrap_or(Err(StoreError::Stalled))
     }
 
@@ -67,13 +67,13 @@ impl Member {
     }
 
     /// Stores the time of an unaccepted call for help, or deletes it if `called` is `None`.
-    pub(super) async fn keep_call(&self, called: Option<UnixMillis>) {
+    pub(super) async fn save_call(&self, called: Option<UnixMillis>) {
         if let Err(error) = self.with_store(move |store| store.keep_call(called)).await {
             tracing::warn!(%error, "cannot store the state of the call for help; it will be lost on restart");
         }
     }
 
-    pub(super) fn notice(&self, kept: &KeptAlert, now: UnixMillis, epoch: Option<Epoch>) -> AlertNotice {
+    pub(super) fn notice(&self, kept: &StoredAlert, now: UnixMillis, epoch: Option<Epoch>) -> AlertNotice {
         let alert = &kept.alert;
         let age = now.since(alert.created());
         AlertNotice {

@@ -9,21 +9,21 @@ use protocol::{
     endpoint::pairing::PairingEndpoint,
     error::{Fault, Refusal},
     id::{ClientId, DoctorId, PatientId},
-    life::Life,
+    incarnation::SignedIncarnation,
     pairing::{code::PairingCode, initiator::Candidate},
 };
 use provision::device::Action;
 
-use super::{Agent, AgentCommand, AgentError, AgentEvent, Halt, Member, off_thread};
+use super::{Agent, AgentCommand, AgentError, AgentEvent, Halt, PairedClient, off_thread};
 use crate::{
     link::{self, Connection},
-    store::{Binding, Place, Store, StoreError},
+    store::{Binding, Store, StoreError, StoreLocation},
     trust::Trust,
     wording,
 };
 
 /// Why a pairing attempt failed.
-enum Failed {
+enum PairingFailure {
     /// A temporary failure unrelated to the pairing code; retry automatically.
     Again(String),
     /// The pairing code was rejected. Includes the gateway's refusal, if it sent one.
@@ -39,13 +39,13 @@ fn same(typed: &str, id: &str) -> bool {
 }
 
 /// Returns the requested doctor ID if it differs from `doctor`.
-fn another_doctor<'a>(wanted: Option<&'a DoctorId>, doctor: &DoctorId) -> Option<&'a DoctorId> {
+fn mismatched_doctor<'a>(wanted: Option<&'a DoctorId>, doctor: &DoctorId) -> Option<&'a DoctorId> {
     wanted.filter(|wanted| !same(wanted.as_str(), doctor.as_str()))
 }
 
 impl Agent {
     /// Loads the stored identity or pairs a new one. After pairing, also returns the connection on which to log in.
-    pub(super) async fn identify(&mut self) -> Result<(Member, Option<Connection>), Halt> {
+    pub(super) async fn identify(&mut self) -> Result<(PairedClient, Option<Connection>), Halt> {
         let (place, id, pairing) = (self.place.clone(), self.config.id.clone(), self.config.code.is_some());
         let found = off_thread(move || {
             let store = place.find(id.as_ref(), pairing)?;
@@ -76,7 +76,7 @@ impl Agent {
         match (store, binding) {
             (Some(store), Some(binding)) if self.config.code.is_none() => {
                 let now = self.clock.now().wall;
-                Ok((off_thread(move || Member::open(store, binding, now)).await?, None))
+                Ok((off_thread(move || PairedClient::open(store, binding, now)).await?, None))
             }
             (store, binding) => Box::pin(self.pair(store, binding.as_ref(), None)).await,
         }
@@ -85,14 +85,14 @@ impl Agent {
     /// Rejects a stored identity that does not match the requested patient or doctor ID.
     fn check(&self, binding: &Binding, store: &Store) -> Result<(), AgentError> {
         let folder = store.path().display();
-        if let Some(id) = self.another_than(&binding.patient) {
+        if let Some(id) = self.mismatched_patient(&binding.patient) {
             let said = format!(
                 "{folder} belongs to {}, not to {id}. Leave --id out, or give another --data-dir.",
                 binding.patient
             );
             return Err(AgentError::Another(said));
         }
-        if let Some(wanted) = another_doctor(self.config.doctor.as_ref(), &binding.gateway.doctor) {
+        if let Some(wanted) = mismatched_doctor(self.config.doctor.as_ref(), &binding.gateway.doctor) {
             let said = format!(
                 "{} on this computer is paired with {}'s gateway, not with {wanted}'s. Check --doctor_id. To \
                  add a second clinic, pass --doctor_id once for each clinic, or use a separate --data-dir.",
@@ -104,7 +104,7 @@ impl Agent {
     }
 
     /// Returns the requested patient ID if it differs from `patient`.
-    fn another_than(&self, patient: &PatientId) -> Option<&PatientId> {
+    fn mismatched_patient(&self, patient: &PatientId) -> Option<&PatientId> {
         self.config.id.as_ref().filter(|id| !same(id.as_str(), patient.as_str()))
     }
 
@@ -113,7 +113,7 @@ impl Agent {
         mut store: Option<Arc<Store>>,
         earlier: Option<&Binding>,
         mut why: Option<String>,
-    ) -> Result<(Member, Option<Connection>), Halt> {
+    ) -> Result<(PairedClient, Option<Connection>), Halt> {
         let awaits_technician = self.shows_code;
         if self.config.code.is_some() || self.config.asks_for_code || awaits_technician {
             match &store {
@@ -125,11 +125,11 @@ impl Agent {
             }
         }
         let waits = self.config.asks_for_code || awaits_technician;
-        if let (None, Place::Folder(folder), true) = (&store, self.place.clone(), waits) {
+        if let (None, StoreLocation::Folder(folder), true) = (&store, self.place.clone(), waits) {
             store = Some(off_thread(move || Store::open(&folder)).await?.into());
         }
         if waits || (store.is_some() && self.config.code.is_none()) {
-            self.open_up(store.as_ref()).await?;
+            self.enable_provisioning(store.as_ref()).await?;
         }
         let mut code = self.config.code.take();
         let (identity, gateway, connection) = loop {
@@ -139,27 +139,35 @@ impl Agent {
             };
             let tried = match Box::pin(self.pair_once(given)).await {
                 // A server found by network discovery is untrusted, so its errors must not stop the client.
-                Err(Halt::Error(error)) if self.is_guessing() => Err(Failed::Again(error.to_string())),
+                Err(Halt::Error(error)) if self.uses_discovered_address() => {
+                    Err(PairingFailure::Again(error.to_string()))
+                }
                 tried => tried?,
             };
-            let may_be_elsewhere = self.is_guessing()
-                || matches!(tried, Err(Failed::Again(_) | Failed::Code(_, Some(Refusal::CodeUnknown))));
+            let may_be_elsewhere = self.uses_discovered_address()
+                || matches!(
+                    tried,
+                    Err(PairingFailure::Again(_) | PairingFailure::Code(_, Some(Refusal::CodeUnknown)))
+                );
             match tried {
                 Ok(granted) => break granted,
-                Err(_) if may_be_elsewhere && self.next_place().await? => code = Some(given),
-                Err(Failed::Again(reason)) => {
+                Err(_) if may_be_elsewhere && self.next_address().await? => code = Some(given),
+                Err(PairingFailure::Again(reason)) => {
                     code = Some(given);
                     let retry = self.backoff.wait(&mut system_rng());
-                    self.tell(AgentEvent::Waiting { reason, retry }).await;
+                    self.emit(AgentEvent::Waiting { reason, retry }).await;
                     self.unless_stopped(tokio::time::sleep(retry)).await?;
                 }
-                Err(Failed::Code(reason, refusal)) => {
+                Err(PairingFailure::Code(reason, refusal)) => {
                     // A patient may reuse the first-time command at every start. Its code is used up, so fall back to
                     // the existing pairing.
                     let is_spent = self.config.asks_for_code && refusal == Some(Refusal::CodeUnknown);
                     if let (Some(earlier), Some(store)) = (earlier, store.take_if(|_| is_spent)) {
                         let (binding, now) = (earlier.clone(), self.clock.now().wall);
-                        return Ok((off_thread(move || Member::open(store, binding, now)).await?, None));
+                        return Ok((
+                            off_thread(move || PairedClient::open(store, binding, now)).await?,
+                            None,
+                        ));
                     }
                     let reason = match earlier {
                         Some(earlier) => format!(
@@ -168,7 +176,7 @@ impl Agent {
                         ),
                         None => reason,
                     };
-                    self.tell_refusal(&reason, refusal).await;
+                    self.emit_refusal(&reason, refusal).await;
                     if !self.config.asks_for_code {
                         return Err(AgentError::Code(reason).into());
                     }
@@ -177,7 +185,7 @@ impl Agent {
             }
         };
         self.backoff.reset();
-        self.settle();
+        self.confirm_address();
         self.trial.give_up().await;
         self.provisioner.act(Action::Cancel).await.ok();
         let binding = self.binding_of(identity, gateway, &connection, store.as_deref(), earlier)?;
@@ -193,16 +201,16 @@ impl Agent {
                 return Err(AgentError::Another(said));
             }
             store.keep_binding(&binding)?;
-            Ok(Member::open(store, binding, now)?)
+            Ok(PairedClient::open(store, binding, now)?)
         })
         .await?;
-        self.tell_paired(&member).await;
+        self.emit_paired(&member).await;
         Ok((member, Some(connection)))
     }
 
-    pub(super) async fn tell_paired(&self, member: &Member) {
+    pub(super) async fn emit_paired(&self, member: &PairedClient) {
         let binding = &member.binding;
-        self.tell(AgentEvent::Paired {
+        self.emit(AgentEvent::Paired {
             patient: binding.patient.clone(),
             doctor: binding.gateway.doctor.clone(),
             gateway: binding.gateway.gateway,
@@ -212,13 +220,13 @@ impl Agent {
     }
 
     /// Makes one pairing attempt on a new connection. The outer error stops the agent.
-    async fn pair_once(&mut self, code: PairingCode) -> Result<Result<Granted, Failed>, Halt> {
-        self.tell(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
+    async fn pair_once(&mut self, code: PairingCode) -> Result<Result<Granted, PairingFailure>, Halt> {
+        self.emit(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
         let settings = self.link.clone();
         let dialled = self.unless_stopped(Box::pin(link::dial(&settings, Trust::Anyone))).await?;
         let Connection { stream, secured } = match dialled {
             Ok(connection) => connection,
-            Err(error) => return Ok(Err(Failed::Again(wording::sentence(&error.to_string())))),
+            Err(error) => return Ok(Err(PairingFailure::Again(wording::sentence(&error.to_string())))),
         };
         let mut rng = system_rng();
         let protocol = |fault: Fault| AgentError::Protocol(wording::sentence(&fault.to_string()));
@@ -234,13 +242,13 @@ impl Agent {
         let clock = self.clock;
         let outcome = match self.unless_stopped(Box::pin(drive::pair(stream, endpoint, clock))).await? {
             Ok((stream, outcome)) => outcome.map(|granted| (stream, granted.identity, granted.gateway)),
-            Err(error) => return Ok(Err(Failed::Again(super::connection_lost(&error)))),
+            Err(error) => return Ok(Err(PairingFailure::Again(super::connection_lost(&error)))),
         };
         match outcome {
             Ok((stream, identity, gateway)) => match &identity.id {
-                ClientId::Patient(patient) if self.another_than(patient).is_some() => {
+                ClientId::Patient(patient) if self.mismatched_patient(patient).is_some() => {
                     let said = wording::refusal(&Refusal::CodeForAnother, self.config.id.as_ref());
-                    Ok(Err(Failed::Code(said, Some(Refusal::CodeForAnother))))
+                    Ok(Err(PairingFailure::Code(said, Some(Refusal::CodeForAnother))))
                 }
                 _ => Ok(Ok((identity, gateway, Connection { stream, secured }))),
             },
@@ -250,13 +258,13 @@ impl Agent {
                 let said = format!(
                     "The server at {address} does not know this code. Check the address and the code."
                 );
-                Ok(Err(Failed::Code(said, None)))
+                Ok(Err(PairingFailure::Code(said, None)))
             }
-            Err(fault) => Ok(Err(Failed::Again(wording::sentence(&fault.to_string())))),
+            Err(fault) => Ok(Err(PairingFailure::Again(wording::sentence(&fault.to_string())))),
         }
     }
 
-    fn refused(&self, refused: &Refusal) -> Result<Failed, Halt> {
+    fn refused(&self, refused: &Refusal) -> Result<PairingFailure, Halt> {
         let said = wording::refusal(refused, self.config.id.as_ref());
         match refused {
             Refusal::Version { .. }
@@ -268,12 +276,12 @@ impl Agent {
             | Refusal::Storage
             | Refusal::Clock { .. }
             | Refusal::Token
-            | Refusal::OldCopy { .. } => Ok(Failed::Again(said)),
+            | Refusal::OldCopy { .. } => Ok(PairingFailure::Again(said)),
             Refusal::NotPaired
             | Refusal::CodeUnknown
             | Refusal::CodeWrong { .. }
             | Refusal::CodeForAnother
-            | Refusal::PairedElsewhere { .. } => Ok(Failed::Code(said, Some(refused.clone()))),
+            | Refusal::PairedElsewhere { .. } => Ok(PairingFailure::Code(said, Some(refused.clone()))),
         }
     }
 
@@ -291,7 +299,7 @@ impl Agent {
                 "The gateway paired this computer as a wearable instead of a patient app.".to_owned(),
             ));
         };
-        if let Some(wanted) = another_doctor(self.config.doctor.as_ref(), &gateway.doctor) {
+        if let Some(wanted) = mismatched_doctor(self.config.doctor.as_ref(), &gateway.doctor) {
             return Err(AgentError::Another(format!(
                 "The gateway at {} belongs to {}, not to {wanted}. Nothing was stored. Check --doctor_id and the address, \
                  then ask the clinic for a new code.",
@@ -317,7 +325,7 @@ impl Agent {
             identity: identity.into(),
             gateway,
             former: Vec::new(),
-            life: Life::default(),
+            life: SignedIncarnation::default(),
             paired: self.clock.now().wall,
             certified: None,
         })
@@ -327,26 +335,26 @@ impl Agent {
     /// computer.
     async fn ask_for_code(&mut self, why: Option<String>, waits: bool) -> Result<PairingCode, Halt> {
         if !waits {
-            self.unless_stopped(self.trial.over()).await?;
+            self.unless_stopped(self.trial.wait_idle()).await?;
         }
         if !waits && !self.trial.is_open() {
             let said = wording::not_paired_yet(self.config.id.as_ref(), self.config.doctor.as_ref());
             return Err(AgentError::NotPaired(said).into());
         }
-        self.tell(AgentEvent::CodeWanted { why }).await;
+        self.emit(AgentEvent::CodeWanted { why }).await;
         loop {
             let command = tokio::select! {
                 command = self.commands.recv() => command,
                 passed = self.trial.passed() => return Err(Halt::Provisioned(passed)),
                 () = tokio::time::sleep(self.link.patience) => {
-                    self.trial.again();
+                    self.trial.retry();
                     continue;
                 }
             };
             match command {
                 Some(AgentCommand::Code(code)) => return Ok(code),
                 Some(AgentCommand::Stop) | None => return Err(Halt::Asked),
-                Some(AgentCommand::Talk(wish)) => self.wish(wish).await,
+                Some(AgentCommand::Talk(wish)) => self.submit_conversation_action(wish).await,
                 Some(
                     AgentCommand::Acknowledge(_)
                     | AgentCommand::Help(_)
@@ -366,7 +374,7 @@ impl Agent {
                 passed = self.trial.passed() => return Err(Halt::Provisioned(passed)),
                 command = self.commands.recv() => match command {
                     Some(AgentCommand::Stop) | None => return Err(Halt::Asked),
-                    Some(AgentCommand::Talk(wish)) => self.wish(wish).await,
+                    Some(AgentCommand::Talk(wish)) => self.submit_conversation_action(wish).await,
                     Some(_) => {}
                 },
             }

@@ -7,11 +7,16 @@ use protocol::{
     message::FromClient,
 };
 
-use super::{Agent, Link, Member};
+use super::{Agent, Link, PairedClient};
 use crate::store::{Binding, Store};
 
 impl Agent {
-    pub(super) async fn answer(&self, member: &Member, link: &mut Link, probe: &Alert) -> Result<(), Fault> {
+    pub(super) async fn answer_probe(
+        &self,
+        member: &PairedClient,
+        link: &mut Link,
+        probe: &Alert,
+    ) -> Result<(), Fault> {
         // A test broadcast (high priority) also checks that the disk is writable.
         let keeps = member.stores
             && (probe.priority() < Priority::High || member.with_store(Store::writable).await.is_ok());

@@ -6,27 +6,28 @@ use std::{mem, sync::Arc, time::Duration};
 use crypto::identity::SigningKey;
 use host::entropy::system_rng;
 use protocol::{
-    credential::ClientKind, endpoint::client::Event, id::ClientId, message::FromClient, own::Names,
+    credential::ClientKind, endpoint::client::Event, id::ClientId, message::FromClient, patient_info::Names,
     time::UnixMillis,
 };
 use provision::{
     certificate::signing_request,
     configuration::server_url,
-    device::{Action, Standing},
-    message::{Answer, Order, decode, encode},
+    device::{Action, ActiveConfiguration},
+    message::{ProvisionCommand, ProvisionResponse, decode, encode},
 };
 
 use super::{
-    Agent, AgentError, AgentEvent, Halt, Link, Meanwhile, Member, Places, off_thread, trial::Pending,
+    Agent, AgentError, AgentEvent, DiscoveryState, Halt, Interruptible, Link, PairedClient,
+    credential_trial::PendingCredentials, off_thread,
 };
 use crate::{
     provisioning,
-    store::{Binding, Certified, Place, Store},
+    store::{Binding, ClientCertificate, Store, StoreLocation},
     wording,
 };
 
 /// How long to wait for the gateway to close the session after the client confirms a factory reset.
-const LAST_WORD: Duration = Duration::from_secs(2);
+const ERASE_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The progress of a certificate renewal. It can be discarded with the session, because the old certificate stays valid
 /// until the client confirms the new one.
@@ -34,16 +35,16 @@ pub(super) enum Renewal {
     None,
     Requested(Arc<SigningKey>),
     /// The new certificate and its serial number, received but not yet stored.
-    Issued(Certified, [u8; 16]),
+    Issued(ClientCertificate, [u8; 16]),
 }
 
 impl Agent {
     /// Opens the control socket for technicians, resumes interrupted provisioning, and starts provisioning if the
     /// command line requests it.
-    pub(super) async fn open_up(&mut self, store: Option<&Arc<Store>>) -> Result<(), Halt> {
+    pub(super) async fn enable_provisioning(&mut self, store: Option<&Arc<Store>>) -> Result<(), Halt> {
         match (&mut self.control, store, &self.place) {
             (Some(control), Some(store), _) => control.serve_in(store),
-            (Some(control), None, Place::Home { home, .. }) => {
+            (Some(control), None, StoreLocation::Home { home, .. }) => {
                 control.serve_below(home, self.config.id.as_ref());
             }
             _ => {}
@@ -56,7 +57,7 @@ impl Agent {
         let is_first = mem::replace(&mut self.trial.held, store.cloned()).is_none();
         if let Some(store) = store.filter(|_| is_first).cloned()
             && let Some(pending) =
-                off_thread(move || Some(Pending { binding: store.pending()?, store })).await
+                off_thread(move || Some(PendingCredentials { binding: store.pending()?, store })).await
         {
             self.trial.resume(pending, !shows_code);
         }
@@ -64,59 +65,66 @@ impl Agent {
     }
 
     /// Reports the current patient ID, gateway address and certificate to the provisioner.
-    pub(super) fn stand(&self, binding: &Binding) {
-        let server_url = server_url(ClientKind::Patient, self.places.said(&self.link));
+    pub(super) fn publish_configuration(&self, binding: &Binding) {
+        let server_url = server_url(ClientKind::Patient, self.places.usual_address(&self.link));
         self.provisioner.belongs_to(ClientId::Patient(binding.patient.clone()));
         self.provisioner.stand(Some(match &binding.certified {
-            Some(certified) => Standing { server_url, ..Standing::from(&certified.configuration) },
-            None => Standing { server_url, expires: None, timestamp: UnixMillis(0) },
+            Some(certified) => {
+                ActiveConfiguration { server_url, ..ActiveConfiguration::from(&certified.configuration) }
+            }
+            None => ActiveConfiguration { server_url, expires: None, timestamp: UnixMillis(0) },
         }));
     }
 
     /// Replaces the old credentials with pending ones that have logged in successfully.
-    pub(super) async fn go_over(&mut self, Pending { store, binding }: Pending) -> Result<Member, Halt> {
+    pub(super) async fn activate_credentials(
+        &mut self,
+        PendingCredentials { store, binding }: PendingCredentials,
+    ) -> Result<PairedClient, Halt> {
         let now = self.clock.now().wall;
         self.trial.held = Some(Arc::clone(&store));
-        let member = off_thread(move || Member::open(store, binding, now)).await?;
+        let member = off_thread(move || PairedClient::open(store, binding, now)).await?;
         if let Err(error) = member.with_store(Store::promote).await {
             tracing::warn!(%error, "cannot replace the stored keys; the old keys may remain until the next start");
         }
-        self.open_up(Some(&member.store)).await?;
-        if let Some(Certified { configuration, .. }) = &member.binding.certified {
-            (self.link.gateway, self.places) = (configuration.address().to_owned(), Places::default());
+        self.enable_provisioning(Some(&member.store)).await?;
+        if let Some(ClientCertificate { configuration, .. }) = &member.binding.certified {
+            (self.link.gateway, self.places) =
+                (configuration.address().to_owned(), DiscoveryState::default());
             self.provisioner.passed(configuration);
         }
-        self.tell_paired(&member).await;
-        self.tell(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
+        self.emit_paired(&member).await;
+        self.emit(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
         Ok(member)
     }
 
     /// Tries any pending credentials before reporting that the old ones were rejected, because the gateway may already
     /// have switched to them.
-    pub(super) async fn try_pending(&mut self, member: &mut Member) -> Result<(), Halt> {
+    pub(super) async fn try_pending(&mut self, member: &mut PairedClient) -> Result<(), Halt> {
         if self.trial.is_open() {
-            self.trial.again();
-            self.lose_call();
-            self.tell(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
-            if let Meanwhile::Left = self.meanwhile(member, self.trial.over(), false).await? {
-                self.leave_unheard(member).await?;
-                self.stay_out(member).await?;
+            self.trial.retry();
+            self.mark_call_unconfirmed();
+            self.emit(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
+            if let Interruptible::Left = self.run_interruptible(member, self.trial.wait_idle(), false).await?
+            {
+                self.leave_without_session(member).await?;
+                self.stay_offline(member).await?;
             }
         }
         Ok(())
     }
 
-    pub(super) async fn obey(
+    pub(super) async fn handle_provision_command(
         &mut self,
-        member: &mut Member,
+        member: &mut PairedClient,
         link: &mut Link,
         renewal: &mut Renewal,
         order: &[u8],
     ) -> Result<(), Halt> {
         match (decode(order), &member.binding.certified, &*renewal) {
-            (Some(Order::Show), ..) if !self.provisioner.view().provisioning_state.is_ready() => {
+            (Some(ProvisionCommand::Show), ..) if !self.provisioner.view().provisioning_state.is_ready() => {
                 if let Err(stop) = provisioning::act(&self.provisioner, Action::Start).await {
-                    self.tell_refusal(
+                    self.emit_refusal(
                         &format!("The clinic requested a set-up code, but it cannot be shown: {stop}."),
                         None,
                     )
@@ -124,24 +132,30 @@ impl Agent {
                 }
             }
             // Ignore the error if no provisioning is in progress.
-            (Some(Order::Cancel), ..) => drop(provisioning::act(&self.provisioner, Action::Cancel).await),
-            (Some(Order::Erase), ..) => return Err(self.erase(member, link).await.into()),
-            (Some(Order::Renew), Some(_), _) => {
+            (Some(ProvisionCommand::Cancel), ..) => {
+                drop(provisioning::act(&self.provisioner, Action::Cancel).await)
+            }
+            (Some(ProvisionCommand::Erase), ..) => return Err(self.erase(member, link).await.into()),
+            (Some(ProvisionCommand::Renew), Some(_), _) => {
                 // Reuse the key if renewal is requested twice, because the gateway may certify either signing request.
                 let key = match &*renewal {
                     Renewal::Requested(key) => Arc::clone(key),
                     _ => Arc::new(SigningKey::generate(&mut system_rng())),
                 };
                 if let Ok(request) = signing_request(&key) {
-                    say(link, &Answer::SigningRequest(request));
+                    send_reply(link, &ProvisionResponse::SigningRequest(request));
                     *renewal = Renewal::Requested(key);
                 }
             }
-            (Some(order @ (Order::Certificate(_) | Order::Authority(..))), Some(old), _) => {
+            (
+                Some(order @ (ProvisionCommand::Certificate(_) | ProvisionCommand::Authority(..))),
+                Some(old),
+                _,
+            ) => {
                 let key = Arc::clone(if let Renewal::Requested(key) = &*renewal { key } else { &old.key });
                 match old.configuration.renewed(order, &key.verifying_key()) {
                     Ok((configuration, issued)) => {
-                        *renewal = Renewal::Issued(Certified { configuration, key }, issued.serial);
+                        *renewal = Renewal::Issued(ClientCertificate { configuration, key }, issued.serial);
                     }
                     Err(error) => {
                         tracing::warn!(%error, "certificate renewal failed; keeping the old certificate")
@@ -156,21 +170,21 @@ impl Agent {
 
     /// Stores the renewed key and certificate atomically, and only then confirms them so that the gateway revokes the
     /// old ones.
-    pub(super) async fn install(&self, member: &mut Member, link: &mut Link, renewal: &mut Renewal) {
+    pub(super) async fn install(&self, member: &mut PairedClient, link: &mut Link, renewal: &mut Renewal) {
         let (Renewal::Issued(certified, serial), false) = (&*renewal, member.is_stalled()) else { return };
         let renewed = Binding { certified: Some(certified.clone()), ..member.binding.clone() };
         let kept = renewed.clone();
         if let Err(error) = member.with_store(move |store| store.update_binding(&kept)).await {
             return tracing::warn!(%error, "cannot store the new certificate; will retry");
         }
-        say(link, &Answer::Installed(*serial));
-        self.stand(&renewed);
+        send_reply(link, &ProvisionResponse::Installed(*serial));
+        self.publish_configuration(&renewed);
         (member.binding, *renewal) = (renewed, Renewal::None);
     }
 
     /// Erases this client's data before confirming, so that a power cut cannot leave data that the clinic believes
     /// erased.
-    async fn erase(&mut self, member: &Member, link: &mut Link) -> AgentError {
+    async fn erase(&mut self, member: &PairedClient, link: &mut Link) -> AgentError {
         self.trial.give_up().await;
         // Stop the conversation worker first, so that it writes nothing after the erase.
         self.talk.close().await;
@@ -178,21 +192,21 @@ impl Agent {
         if let Err(error) = off_thread(move || store.erase()).await {
             return error.into();
         }
-        say(link, &Answer::Erasing);
+        send_reply(link, &ProvisionResponse::Erasing);
         let heard = async {
             while !matches!(link.next_event().await, Err(_) | Ok(Event::Disconnected(_) | Event::Closed(_))) {
             }
         };
-        tokio::time::timeout(LAST_WORD, heard).await.ok();
+        tokio::time::timeout(ERASE_CLOSE_TIMEOUT, heard).await.ok();
         self.provisioner.stand(None);
         let (patient, doctor) = (member.binding.patient.clone(), member.binding.gateway.doctor.clone());
-        self.tell(AgentEvent::Identified { patient, doctor, kept: Vec::new() }).await;
-        self.tell(AgentEvent::Names(Names { patient: String::new(), ..member.names.clone() })).await;
+        self.emit(AgentEvent::Identified { patient, doctor, kept: Vec::new() }).await;
+        self.emit(AgentEvent::Names(Names { patient: String::new(), ..member.names.clone() })).await;
         AgentError::Revoked(wording::ERASED.to_owned())
     }
 }
 
-fn say(link: &mut Link, answer: &Answer) {
+fn send_reply(link: &mut Link, answer: &ProvisionResponse) {
     // Only log the failure: a session that cannot send closes automatically.
     if let Err(fault) = link.say(&FromClient::Provision(&encode(answer))) {
         tracing::warn!(%fault, "cannot reply to the gateway's provisioning command");

@@ -5,26 +5,26 @@ use std::sync::Arc;
 
 use audit::{
     wire::{self, Request},
-    witness::{Heard, Witness},
+    witness::{ReplyOutcome, Witness},
 };
 use crypto::identity::VerifyingKey;
 use host::Clock;
 use protocol::consult::Private;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Report, Standing, Verdict};
+use super::{AuditStatus, Report, Verdict};
 use crate::{
     agent::AgentEvent,
-    conversation::scribe::Output,
+    conversation::worker::Output,
     store::{Binding, Store},
 };
 
 /// Capacity of the audit task's queue. A dropped message is recovered by repeating the request.
-const ORDERS: usize = 64;
+const COMMAND_CAPACITY: usize = 64;
 /// Gateway heartbeats without an audit response before the request is resent. The next constant is the timeout: one
 /// minute, counted across sessions.
-const AGAIN: u32 = 2;
-const PATIENCE: u32 = 12;
+const RETRY_HEARTBEATS: u32 = 2;
+const TIMEOUT_HEARTBEATS: u32 = 12;
 
 const NO_SESSION: &str = "there is no connection to your clinic (the window of `patient` says why)";
 const TOO_OLD: &str = "your clinic's system does not support checking the access log";
@@ -32,7 +32,7 @@ const SILENT: &str = "your clinic's computer does not answer";
 
 /// An input to the audit task.
 #[derive(Debug)]
-pub(crate) enum Order {
+pub(crate) enum AuditorCommand {
     /// A session started. The flag is true if the gateway accepts AUDIT messages.
     Begin(bool),
     /// The body of a received AUDIT message, and the currently pinned key to verify it with.
@@ -47,18 +47,18 @@ pub(crate) enum Order {
 
 /// A handle to the audit task. The default handle is not connected to a task.
 #[derive(Debug)]
-pub(crate) struct Line {
-    orders: mpsc::Sender<Order>,
+pub(crate) struct AuditorHandle {
+    orders: mpsc::Sender<AuditorCommand>,
     is_begun: bool,
 }
 
-impl Default for Line {
+impl Default for AuditorHandle {
     fn default() -> Self {
         Self { orders: mpsc::channel(1).0, is_begun: false }
     }
 }
 
-impl Line {
+impl AuditorHandle {
     /// Spawns the audit task, which stops when this handle is dropped.
     pub(crate) fn open(
         store: Arc<Store>,
@@ -66,18 +66,18 @@ impl Line {
         clock: Clock,
         output: mpsc::Sender<Output>,
     ) -> Self {
-        let (orders, mut taken) = mpsc::channel(ORDERS);
+        let (orders, mut taken) = mpsc::channel(COMMAND_CAPACITY);
         tokio::spawn(async move {
             let (kept, whose) = (Arc::clone(&store), binding.clone());
             let Ok(memory) = tokio::task::spawn_blocking(move || kept.audit(&whose)).await else { return };
             let witness = Witness::new(binding.gateway.gateway, memory);
             let (takes, waited, waiting) = (None, 0, Vec::new());
             let mut auditor = Auditor { store, binding, clock, output, witness, takes, waited, waiting };
-            if auditor.standing().verdict != Verdict::Proved {
-                auditor.tell().await;
+            if auditor.status().verdict != Verdict::Proved {
+                auditor.emit_status().await;
             }
             while let Some(order) = taken.recv().await {
-                auditor.obey(order).await;
+                auditor.handle_command(order).await;
             }
         });
         Self { orders, is_begun: false }
@@ -87,24 +87,24 @@ impl Line {
     /// event, and always before its first heartbeat.
     pub(crate) fn follow(&mut self, takes: bool, is_heartbeat: bool) {
         if self.is_begun && is_heartbeat {
-            self.order(Order::Tick);
+            self.try_send(AuditorCommand::Tick);
         } else if !self.is_begun && (takes || is_heartbeat) {
-            self.is_begun = self.order(Order::Begin(takes));
+            self.is_begun = self.try_send(AuditorCommand::Begin(takes));
         }
     }
 
     pub(crate) fn lost(&mut self) {
         self.is_begun = false;
-        self.order(Order::Lost);
+        self.try_send(AuditorCommand::Lost);
     }
 
     /// Queues a command for the audit task and returns whether it fitted.
-    pub(crate) fn order(&self, order: Order) -> bool {
+    pub(crate) fn try_send(&self, order: AuditorCommand) -> bool {
         self.orders.try_send(order).is_ok()
     }
 
     /// Returns a weak sender, which does not keep the audit task alive.
-    pub(crate) fn shared(&self) -> mpsc::WeakSender<Order> {
+    pub(crate) fn shared(&self) -> mpsc::WeakSender<AuditorCommand> {
         self.orders.downgrade()
     }
 }
@@ -123,60 +123,61 @@ struct Auditor {
 }
 
 impl Auditor {
-    async fn obey(&mut self, order: Order) {
+    async fn handle_command(&mut self, order: AuditorCommand) {
         match order {
-            Order::Begin(true) => {
+            AuditorCommand::Begin(true) => {
                 self.takes = Some(true);
                 self.witness.begin(!self.waiting.is_empty());
-                self.show().await;
-                self.ask().await;
+                self.send_evidence().await;
+                self.request_proof().await;
             }
-            Order::Begin(false) => {
-                (self.takes, self.waited) = (Some(false), PATIENCE);
+            AuditorCommand::Begin(false) => {
+                (self.takes, self.waited) = (Some(false), TIMEOUT_HEARTBEATS);
                 self.give_up(TOO_OLD).await;
             }
-            Order::Heard(body, key) => {
+            AuditorCommand::Heard(body, key) => {
                 let now = self.clock.now().wall;
-                match wire::decode(&body).map_or(Heard::Nothing, |reply| self.witness.hear(reply, &key, now))
+                match wire::decode(&body)
+                    .map_or(ReplyOutcome::Nothing, |reply| self.witness.hear(reply, &key, now))
                 {
-                    Heard::Nothing => return,
-                    Heard::More => self.waited = 0,
-                    Heard::Break => {
+                    ReplyOutcome::Nothing => return,
+                    ReplyOutcome::More => self.waited = 0,
+                    ReplyOutcome::Break => {
                         self.waited = 0;
-                        self.keep().await;
-                        self.show().await;
-                        self.tell().await;
+                        self.save().await;
+                        self.send_evidence().await;
+                        self.emit_status().await;
                     }
-                    Heard::Done => {
+                    ReplyOutcome::Done => {
                         self.waited = 0;
-                        self.keep().await;
-                        self.tell().await;
+                        self.save().await;
+                        self.emit_status().await;
                         self.report(None);
                     }
                 }
-                self.ask().await;
+                self.request_proof().await;
             }
-            Order::Tick if self.takes == Some(true) && self.witness.question().is_some() => {
+            AuditorCommand::Tick if self.takes == Some(true) && self.witness.question().is_some() => {
                 self.waited = self.waited.saturating_add(1);
-                if self.waited.is_multiple_of(PATIENCE) {
+                if self.waited.is_multiple_of(TIMEOUT_HEARTBEATS) {
                     self.give_up(SILENT).await;
                 }
-                if self.waited.is_multiple_of(AGAIN) {
-                    self.ask().await;
+                if self.waited.is_multiple_of(RETRY_HEARTBEATS) {
+                    self.request_proof().await;
                 }
             }
-            Order::Tick => {}
-            Order::Lost => {
+            AuditorCommand::Tick => {}
+            AuditorCommand::Lost => {
                 self.takes = None;
                 self.report(Some(NO_SESSION));
             }
-            Order::Report(to) => {
+            AuditorCommand::Report(to) => {
                 self.waiting.retain(|waiting| !waiting.is_closed());
                 self.waiting.push(to);
                 match self.takes {
                     Some(true) => {
                         self.witness.begin(true);
-                        self.ask().await;
+                        self.request_proof().await;
                     }
                     Some(false) => self.report(Some(TOO_OLD)),
                     None => self.report(Some(NO_SESSION)),
@@ -187,21 +188,21 @@ impl Auditor {
 
     /// Whether a proof is overdue. None is expected from a gateway that has never sent a signed tree head.
     fn is_unproved(&self) -> bool {
-        self.waited >= PATIENCE && self.witness.memory().head.is_some()
+        self.waited >= TIMEOUT_HEARTBEATS && self.witness.memory().head.is_some()
     }
 
-    fn standing(&self) -> Standing {
+    fn status(&self) -> AuditStatus {
         let memory = self.witness.memory();
         let mut named: Vec<u64> = memory.findings.iter().map(|finding| finding.n).collect();
         named.sort_unstable();
         named.dedup();
         let verdict = Verdict::of(memory, self.is_unproved(), Some(self.clock.now().wall));
-        Standing { verdict, size: memory.head.as_ref().map_or(0, |head| head.size), named }
+        AuditStatus { verdict, size: memory.head.as_ref().map_or(0, |head| head.size), named }
     }
 
     async fn give_up(&mut self, why: &str) {
         if self.is_unproved() {
-            self.tell().await;
+            self.emit_status().await;
         }
         self.report(Some(why));
     }
@@ -220,7 +221,7 @@ impl Auditor {
         }
     }
 
-    async fn keep(&self) {
+    async fn save(&self) {
         let (store, binding, memory) =
             (Arc::clone(&self.store), self.binding.clone(), self.witness.memory().clone());
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.keep_audit(&binding, memory)).await
@@ -229,24 +230,24 @@ impl Auditor {
         }
     }
 
-    async fn show(&self) {
+    async fn send_evidence(&self) {
         for request in self.witness.evidence().collect::<Vec<_>>() {
-            self.say(&request).await;
+            self.send_request(&request).await;
         }
     }
 
-    async fn ask(&self) {
+    async fn request_proof(&self) {
         if let Some(request) = self.witness.question() {
-            self.say(&request).await;
+            self.send_request(&request).await;
         }
     }
 
-    async fn say(&self, request: &Request) {
+    async fn send_request(&self, request: &Request) {
         self.output.send(Output::Audit(wire::encode(request))).await.ok();
     }
 
-    async fn tell(&self) {
-        self.output.send(Output::Tell(AgentEvent::Audit(self.standing()))).await.ok();
+    async fn emit_status(&self) {
+        self.output.send(Output::Tell(AgentEvent::Audit(self.status()))).await.ok();
     }
 }
 
@@ -259,7 +260,7 @@ mod tests {
     use super::*;
     use crate::store::tests::binding;
 
-    async fn told(heard: &mut mpsc::Receiver<Output>) -> Verdict {
+    async fn next_verdict(heard: &mut mpsc::Receiver<Output>) -> Verdict {
         loop {
             if let Output::Tell(AgentEvent::Audit(standing)) = heard.recv().await.unwrap() {
                 return standing.verdict;
@@ -274,12 +275,12 @@ mod tests {
         let (binding, key) = (binding("P001", "D001"), SigningKey::from_secret(&Secret::new([1; 32])));
         let head = Head::new(binding.gateway.gateway, UnixMillis(0), 1, [7; 32], UnixMillis(9)).signed(&key);
         let (output, mut heard) = mpsc::channel(1_000);
-        let mut line = Line::open(store, binding, Clock::start(), output);
-        let prove = |line: &Line, since| {
+        let mut line = AuditorHandle::open(store, binding, Clock::start(), output);
+        let prove = |line: &AuditorHandle, since| {
             let page =
                 Reply::Page { after: since, size: 1, archived: 0, entries: Vec::new(), has_more: false };
             for reply in [Reply::Head { since, head: head.clone(), proof: Vec::new() }, page] {
-                line.order(Order::Heard(wire::encode(&reply), key.verifying_key()));
+                line.try_send(AuditorCommand::Heard(wire::encode(&reply), key.verifying_key()));
             }
         };
         // A gateway that has never supported AUDIT is not reported as unproved.
@@ -287,19 +288,19 @@ mod tests {
         line.lost();
         line.follow(true, false);
         prove(&line, 0);
-        assert_eq!(told(&mut heard).await, Verdict::Proved);
+        assert_eq!(next_verdict(&mut heard).await, Verdict::Proved);
         for takes in [true, false] {
             // Ending sessions early does not reset the proof timeout.
-            for _ in 0..if takes { PATIENCE } else { 1 } {
+            for _ in 0..if takes { TIMEOUT_HEARTBEATS } else { 1 } {
                 line.lost();
                 line.follow(takes, false);
                 line.follow(takes, true);
             }
-            assert_eq!(told(&mut heard).await, Verdict::Unproved);
+            assert_eq!(next_verdict(&mut heard).await, Verdict::Unproved);
             line.lost();
             line.follow(true, false);
             prove(&line, 1);
-            assert_eq!(told(&mut heard).await, Verdict::Proved);
+            assert_eq!(next_verdict(&mut heard).await, Verdict::Proved);
         }
     }
 }

@@ -12,12 +12,12 @@ use protocol::{
 use ratatui::{Terminal, backend::TestBackend};
 
 use super::{
-    Opening,
+    InitialState,
     state::Screen,
     view::{Palette, draw},
 };
 use crate::{
-    agent::{AgentEvent, AlertNotice, Ending},
+    agent::{AgentEvent, AlertNotice, StopReason},
     wording::refusal as refusal_in_words,
 };
 
@@ -56,7 +56,7 @@ pub(super) fn message(number: u8, text: &str) -> AlertNotice {
 
 /// Builds a screen in its initial state, before any event.
 pub(super) fn screen() -> Screen {
-    let opening = Opening {
+    let opening = InitialState {
         patient: None,
         doctor: Some("D001".parse().unwrap()),
         gateway: "127.0.0.1:7300".to_owned(),
@@ -73,31 +73,31 @@ pub(super) fn connected() -> Screen {
         AgentEvent::Session { session, resumed: false, protected: true },
         AgentEvent::Group(Epoch { generation: 7, step: 2 }),
     ] {
-        screen.see(&event, NOW);
+        screen.apply_event(&event, NOW);
     }
     screen
 }
 
 /// Simulates the agent stopping with an error.
-pub(super) fn stop(screen: &mut Screen, ending: Ending, message: &str) {
-    screen.see(&AgentEvent::Ends(ending), NOW);
-    screen.see(&AgentEvent::Stopped { message: message.to_owned() }, NOW);
+pub(super) fn stop(screen: &mut Screen, ending: StopReason, message: &str) {
+    screen.apply_event(&AgentEvent::Ends(ending), NOW);
+    screen.apply_event(&AgentEvent::Stopped { message: message.to_owned() }, NOW);
 }
 
 /// Simulates the events of a gateway refusal and returns its message.
 pub(super) fn refuse(screen: &mut Screen, refusal: Refusal) -> String {
     let reason = refusal_in_words(&refusal, Some(&"P001".parse().unwrap()));
-    screen.see(&AgentEvent::GatewayRefused(refusal), NOW);
-    screen.see(&AgentEvent::Refused { reason: reason.clone() }, NOW);
+    screen.apply_event(&AgentEvent::GatewayRefused(refusal), NOW);
+    screen.apply_event(&AgentEvent::Refused { reason: reason.clone() }, NOW);
     reason
 }
 
 /// Renders the screen to text and records which content was displayed.
-pub(super) fn look(screen: &mut Screen, (width, height): (u16, u16), now: Now) -> String {
+pub(super) fn render_text(screen: &mut Screen, (width, height): (u16, u16), now: Now) -> String {
     let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
     let mut shown = None;
     terminal.draw(|frame| shown = Some(draw(frame, screen, Palette::Colours, now))).unwrap();
-    screen.saw(shown.unwrap());
+    screen.record_render(shown.unwrap());
     let cells = terminal.backend().buffer().content();
     let rows =
         cells.chunks(width.max(1).into()).map(|row| row.iter().map(|cell| cell.symbol()).collect::<String>());

@@ -19,7 +19,7 @@ impl Message {
     }
 
     /// Whether this is an unread emergency alert, which sounds until the patient confirms it.
-    pub(super) fn is_pressing(&self) -> bool {
+    pub(super) fn is_unread_emergency(&self) -> bool {
         self.is_emergency() && self.is_new()
     }
 
@@ -68,25 +68,25 @@ impl Messages {
     }
 
     /// Returns the unread emergency alerts, oldest first.
-    pub(super) fn pressing(&self) -> impl Iterator<Item = &Message> {
-        self.0.iter().filter(|message| message.is_pressing())
+    pub(super) fn unread_emergencies(&self) -> impl Iterator<Item = &Message> {
+        self.0.iter().filter(|message| message.is_unread_emergency())
     }
 
     /// Whether a message fills the screen until confirmed. Emergency alerts do, and so do their cancellations, because
     /// the patient may be acting on the alert.
     pub(super) fn takes_screen(&self, message: &Message) -> bool {
         let called_off = message.notice.cancels.and_then(|id| self.get(id));
-        message.is_pressing() || message.is_new() && called_off.is_some_and(Message::is_emergency)
+        message.is_unread_emergency() || message.is_new() && called_off.is_some_and(Message::is_emergency)
     }
 
     /// Returns the next message to show full-screen, with emergencies before cancellations.
     pub(super) fn next(&self) -> Option<&Message> {
-        self.pressing().next().or_else(|| self.0.iter().find(|message| self.takes_screen(message)))
+        self.unread_emergencies().next().or_else(|| self.0.iter().find(|message| self.takes_screen(message)))
     }
 
     /// Returns a cancelled alert (if it was received) and its cancellation, given the ID of either. They are shown and
     /// confirmed together, so that the patient knows which alert was cancelled.
-    pub(super) fn call_off(&self, id: AlertId) -> Option<(Option<&Message>, &Message)> {
+    pub(super) fn cancellation(&self, id: AlertId) -> Option<(Option<&Message>, &Message)> {
         let calls_off = |message: &&Message| {
             message.notice.cancels.is_some_and(|called_off| called_off == id || message.notice.id == id)
         };
@@ -95,8 +95,8 @@ impl Messages {
     }
 
     /// Returns the messages displayed when `id` is opened: the alert and any cancellation of it.
-    pub(super) fn together(&self, id: AlertId) -> impl Iterator<Item = &Message> {
-        let (message, by) = match self.call_off(id) {
+    pub(super) fn with_cancellation(&self, id: AlertId) -> impl Iterator<Item = &Message> {
+        let (message, by) = match self.cancellation(id) {
             Some((called_off, by)) => (called_off, Some(by)),
             None => (self.get(id), None),
         };
@@ -134,10 +134,10 @@ mod tests {
         messages.add(&AlertNotice { cancels: Some(id(1)), ..notice(3, "False alarm") }, NOW);
         messages.add(&AlertNotice { cancels: Some(id(9)), ..notice(4, "Called off") }, NOW);
         for either in [1, 3] {
-            let (called_off, by) = messages.call_off(id(either)).unwrap();
+            let (called_off, by) = messages.cancellation(id(either)).unwrap();
             assert_eq!((called_off.unwrap().notice.id, by.notice.id), (id(1), id(3)));
         }
-        assert!(messages.call_off(id(2)).is_none());
-        assert!(messages.call_off(id(4)).unwrap().0.is_none(), "the cancelled alert was never received");
+        assert!(messages.cancellation(id(2)).is_none());
+        assert!(messages.cancellation(id(4)).unwrap().0.is_none(), "the cancelled alert was never received");
     }
 }

@@ -5,15 +5,15 @@ use protocol::time::Now;
 use provision::{certificate::Status, state::State, view::View};
 
 use super::{
-    input::Act,
-    reading::{DARK, Page, Reading},
-    state::{Screen, Standing},
+    input::UiAction,
+    reading::{DISPLAY_SLEEP_AFTER, Page, Reading},
+    state::{ConnectionState, Screen},
 };
 
 impl Screen {
     /// Updates the provisioning status. `has_page` is true in the full-screen interface, where the provisioning page
     /// can open.
-    pub(super) fn see_setup(&mut self, view: View, has_page: bool, now: Now) {
+    pub(super) fn update_setup(&mut self, view: View, has_page: bool, now: Now) {
         let state = view.provisioning_state;
         let before = self.setup.as_ref().map(|before| before.provisioning_state);
         if before != Some(state) {
@@ -27,11 +27,11 @@ impl Screen {
         // patient's messages.
         let is_left = state == State::Error
             && view.is_provisioned
-            && now.mono.since(self.setup_since.max(self.pressed)) >= DARK;
+            && now.mono.since(self.setup_since.max(self.pressed)) >= DISPLAY_SLEEP_AFTER;
         self.setup = Some(view).filter(|_| !self.is_stopped());
         match self.reading.page {
             Page::Setup if ends || is_left || self.is_stopped() => {
-                self.reading = Reading::came(Page::Home, now);
+                self.reading = Reading::opened_automatically(Page::Home, now);
             }
             Page::Home if begins && has_page && self.call.is_none() => self.open(Page::Setup, now),
             _ => {}
@@ -39,9 +39,11 @@ impl Screen {
     }
 
     /// Returns the action for a key on the provisioning page, if the current state offers one.
-    pub(super) fn setup_button(&self, key: char) -> Option<Act> {
+    pub(super) fn setup_button(&self, key: char) -> Option<UiAction> {
         let mut buttons = self.setup.as_ref()?.buttons().into_iter();
-        buttons.find(|(own, ..)| own.eq_ignore_ascii_case(&key)).map(|(.., action)| Act::Provision(action))
+        buttons
+            .find(|(own, ..)| own.eq_ignore_ascii_case(&key))
+            .map(|(.., action)| UiAction::Provision(action))
     }
 
     /// Returns the one-line provisioning hint for other pages, if any.
@@ -50,7 +52,7 @@ impl Screen {
         if view.provisioning_state.is_ready() {
             return Some("There is a code for your clinic's technician.");
         }
-        (self.standing == Standing::Connected && view.certificate_status == Status::None)
+        (self.standing == ConnectionState::Connected && view.certificate_status == Status::None)
             .then_some("Only for your clinic's technician: this computer's setup.")
     }
 }
@@ -64,7 +66,7 @@ mod tests {
     use crate::{
         agent::{AgentCommand, AgentEvent},
         console::{
-            fixtures::{NOW, connected, later, look, notice},
+            fixtures::{NOW, connected, later, notice, render_text},
             input,
         },
     };
@@ -85,49 +87,53 @@ mod tests {
 
     fn at(state: State) -> Screen {
         let mut screen = connected();
-        screen.see_setup(view(state), true, NOW);
+        screen.update_setup(view(state), true, NOW);
         screen
     }
 
-    fn press(screen: &mut Screen, key: char) -> Act {
+    fn press(screen: &mut Screen, key: char) -> UiAction {
         input::press(screen, KeyCode::Char(key).into(), NOW)
     }
 
     #[test]
     fn emergency_takes_precedence_over_setup_code() {
         let mut screen = at(State::Reprovisioning);
-        assert!(look(&mut screen, (80, 24), NOW).contains("ABC-DEF-GH2, 8:45 remaining"));
-        screen.see(&AgentEvent::Alert(notice(1, "Fire")), NOW);
+        assert!(render_text(&mut screen, (80, 24), NOW).contains("ABC-DEF-GH2, 8:45 remaining"));
+        screen.apply_event(&AgentEvent::Alert(notice(1, "Fire")), NOW);
         for state in [State::Provisioned, State::Reprovisioning] {
-            screen.see_setup(view(state), true, NOW);
+            screen.update_setup(view(state), true, NOW);
             press(&mut screen, 'p');
-            assert!(screen.is_pressed() && !look(&mut screen, (80, 24), NOW).contains("ABC"));
+            assert!(screen.awaits_confirmation() && !render_text(&mut screen, (80, 24), NOW).contains("ABC"));
         }
     }
 
     #[test]
     fn setup_page_accepts_current_buttons_and_help_key() {
         let mut screen = at(State::Reprovisioning);
-        assert!(matches!(press(&mut screen, 's'), Act::Nothing));
-        assert!(matches!(press(&mut screen, 'r'), Act::Provision(Action::Regenerate)));
-        assert!(matches!(press(&mut screen, 'c'), Act::Provision(Action::Cancel)));
-        assert!(matches!(press(&mut screen, 'h'), Act::Tell(AgentCommand::Help(true))));
+        assert!(matches!(press(&mut screen, 's'), UiAction::Nothing));
+        assert!(matches!(press(&mut screen, 'r'), UiAction::Provision(Action::Regenerate)));
+        assert!(matches!(press(&mut screen, 'c'), UiAction::Provision(Action::Cancel)));
+        assert!(matches!(press(&mut screen, 'h'), UiAction::Tell(AgentCommand::Help(true))));
     }
 
     #[test]
     fn missing_certificate_shows_silent_jargon_free_hint() {
         let mut screen = at(State::Provisioned);
-        let said = look(&mut screen, (80, 24), NOW);
+        let said = render_text(&mut screen, (80, 24), NOW);
         assert!(said.contains("Only for") && !said.contains("ertificate") && screen.rings(NOW).is_none());
-        screen.see_setup(View { certificate_status: Status::Valid, ..view(State::Provisioned) }, true, NOW);
-        assert!(!look(&mut screen, (80, 24), NOW).contains("Only for"));
+        screen.update_setup(
+            View { certificate_status: Status::Valid, ..view(State::Provisioned) },
+            true,
+            NOW,
+        );
+        assert!(!render_text(&mut screen, (80, 24), NOW).contains("Only for"));
     }
 
     #[test]
     fn unattended_setup_error_returns_to_home_page() {
         let mut screen = at(State::Reprovisioning);
         for (time, page) in [(600_000, Page::Setup), (720_000, Page::Home)] {
-            screen.see_setup(view(State::Error), true, later(time));
+            screen.update_setup(view(State::Error), true, later(time));
             assert_eq!(screen.reading.page, page);
         }
     }

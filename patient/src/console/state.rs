@@ -6,21 +6,21 @@ use protocol::{
     alert::Priority,
     error::Refusal,
     id::AlertId,
-    own::{Names, OwnVitals},
+    patient_info::{Names, OwnVitals},
     time::{Monotonic, Now, UnixMillis},
 };
 use provision::view::View;
 
 use super::{
-    Opening,
+    InitialState,
+    chat::{ChatState, Mode},
     messages::{Message, Messages},
-    reading::{DARK, Page, Reading},
-    several::Summary,
-    talk::{Mode, Talk},
-    trouble,
+    multi_clinic::Summary,
+    problems,
+    reading::{DISPLAY_SLEEP_AFTER, Page, Reading},
 };
 use crate::{
-    agent::{AgentEvent, AlertNotice, Call, Ending},
+    agent::{AgentEvent, AlertNotice, HelpCallStatus, StopReason},
     audit::Verdict,
     wording,
 };
@@ -28,20 +28,20 @@ use crate::{
 /// Maximum number of entries in the on-screen event log.
 const LOG: usize = 50;
 /// For this long after a key press, a new message does not change the list selection.
-const USED: Duration = Duration::from_secs(20);
+const SELECTION_HOLD: Duration = Duration::from_secs(20);
 /// How long a hint stays on screen.
 const HINT: Duration = Duration::from_secs(5);
 /// Interval at which an emergency alert sounds until the patient confirms it.
-const RING: Duration = Duration::from_secs(10);
+const RING_INTERVAL: Duration = Duration::from_secs(10);
 /// Time offline after which the patient is warned that monitoring may have stopped. Shorter outages make no sound.
-const UNSEEN: Duration = Duration::from_secs(120);
+const UNMONITORED_AFTER: Duration = Duration::from_secs(120);
 /// Interval at which the monitoring-lost warning sounds until a key is pressed. It is long because the patient may be
 /// asleep.
-const RARELY: Duration = Duration::from_secs(3_600);
+const UNMONITORED_RING_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// The state of the connection to the gateway.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum ConnectionState {
     /// The user is entering a pairing code.
     Asking {
         typed: String,
@@ -63,20 +63,20 @@ pub(super) enum Standing {
     },
     Stopped {
         message: String,
-        end: Ending,
+        end: StopReason,
     },
 }
 
 /// An action that stops emergency alerts and therefore needs confirmation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Question {
+pub(super) enum ConfirmPrompt {
     Close,
     Leave,
 }
 
-impl Question {
+impl ConfirmPrompt {
     /// Returns the confirmation prompt, including the consequences of answering yes.
-    pub(super) fn said(self, call: Option<&Call>) -> String {
+    pub(super) fn prompt_text(self, call: Option<&HelpCallStatus>) -> String {
         let said = match self {
             Self::Close => {
                 "Close this app? This computer will get no messages or emergency alerts until you start the app again."
@@ -85,7 +85,7 @@ impl Question {
                 "Pause messages? This computer will get no messages or emergency alerts until you press r."
             }
         };
-        let is_unheard = matches!(call, Some(Call::Sent | Call::NotReached { .. }));
+        let is_unheard = matches!(call, Some(HelpCallStatus::Sent | HelpCallStatus::NotReached { .. }));
         if is_unheard { format!("YOUR CALL FOR HELP HAS NOT ARRIVED. {said}") } else { said.into() }
     }
 }
@@ -107,10 +107,10 @@ pub(super) struct Screen {
     /// When the connection to the gateway was lost.
     lost: Option<Monotonic>,
     /// The patient's active call for help, if any.
-    pub(super) call: Option<Call>,
+    pub(super) call: Option<HelpCallStatus>,
     /// When the call for help was reported as undelivered or unanswered.
     pub(super) unheard: Option<Monotonic>,
-    pub(super) standing: Standing,
+    pub(super) standing: ConnectionState,
     /// When the current connection state began.
     pub(super) since: UnixMillis,
     /// The gateway's latest refusal, which is shown even while connected.
@@ -122,7 +122,7 @@ pub(super) struct Screen {
     pub(super) session: Option<String>,
     pub(super) epoch: Option<String>,
     pub(super) messages: Messages,
-    pub(super) talk: Talk,
+    pub(super) talk: ChatState,
     /// Summaries of all the patient's clinics, including this one; empty if there is only one.
     pub(super) clinics: Vec<Summary>,
     /// A warning about paired clinics that this run does not connect to.
@@ -132,9 +132,9 @@ pub(super) struct Screen {
     /// The event log for the details page, oldest first.
     pub(super) log: VecDeque<(UnixMillis, String)>,
     pub(super) reading: Reading,
-    pub(super) question: Option<Question>,
+    pub(super) question: Option<ConfirmPrompt>,
     /// Why the agent stopped; meaningful only after it has.
-    ending: Ending,
+    ending: StopReason,
     chosen: Option<AlertId>,
     hint: Option<(String, Monotonic)>,
     pub(super) bell: bool,
@@ -147,7 +147,7 @@ pub(super) struct Screen {
 }
 
 impl Screen {
-    pub(super) fn new(opening: Opening, now: Now) -> Self {
+    pub(super) fn new(opening: InitialState, now: Now) -> Self {
         Self {
             asked_for: opening.patient.map(|id| id.to_string()),
             patient: None,
@@ -159,7 +159,7 @@ impl Screen {
             lost: None,
             call: None,
             unheard: None,
-            standing: Standing::Connecting,
+            standing: ConnectionState::Connecting,
             since: now.wall,
             refused: None,
             tried: None,
@@ -167,14 +167,14 @@ impl Screen {
             session: None,
             epoch: None,
             messages: Messages::default(),
-            talk: Talk::default(),
+            talk: ChatState::default(),
             clinics: Vec::new(),
             left_out: None,
             audit: Verdict::Proved,
             log: VecDeque::new(),
-            reading: Reading::wanted(Page::Home, now),
+            reading: Reading::opened_by_user(Page::Home, now),
             question: None,
-            ending: Ending::Misused,
+            ending: StopReason::Misused,
             chosen: None,
             hint: None,
             bell: false,
@@ -186,16 +186,16 @@ impl Screen {
     }
 
     /// Updates the screen state from an agent event.
-    pub(super) fn see(&mut self, event: &AgentEvent, now: Now) {
+    pub(super) fn apply_event(&mut self, event: &AgentEvent, now: Now) {
         match event {
             AgentEvent::CodeWanted { why } => {
-                let refused = self.refused.take().map(|refusal| trouble::refused(&refusal));
+                let refused = self.refused.take().map(|refusal| problems::refusal_message(&refusal));
                 let why = why.as_ref().map(|why| refused.unwrap_or_else(|| why.clone()));
                 let why = match (why, self.tried.take()) {
                     (Some(why), Some(tried)) => Some(format!("You typed {tried}. {why}")),
                     (why, _) => why,
                 };
-                self.stand(Standing::Asking { typed: String::new(), why }, now);
+                self.set_connection_state(ConnectionState::Asking { typed: String::new(), why }, now);
             }
             AgentEvent::Identified { patient, doctor, kept } => {
                 self.patient = Some(patient.to_string());
@@ -204,10 +204,10 @@ impl Screen {
                 self.talk.forget();
                 self.audit = Verdict::Proved;
                 if matches!(self.reading.page, Page::Message(_)) && self.open_message().is_none() {
-                    self.reading = Reading::came(Page::Home, now);
+                    self.reading = Reading::opened_automatically(Page::Home, now);
                 }
                 self.bell = self.messages.next().is_some();
-                self.press_for_attention(now);
+                self.open_next_urgent(now);
             }
             AgentEvent::Names(names) => self.names = names.clone(),
             AgentEvent::OwnVitals(vitals) => {
@@ -215,60 +215,60 @@ impl Screen {
                 self.own = Some((vitals.clone(), now.mono));
             }
             AgentEvent::Worn(is_worn) => self.is_watched = *is_worn,
-            AgentEvent::Help(call) => self.hear_of_call(call, now),
+            AgentEvent::Help(call) => self.update_call_status(call, now),
             AgentEvent::Connecting { gateway } => {
                 self.gateway.clone_from(gateway);
                 match &mut self.standing {
-                    Standing::Waiting { retry_at, .. } => *retry_at = None,
-                    _ => self.stand(Standing::Connecting, now),
+                    ConnectionState::Waiting { retry_at, .. } => *retry_at = None,
+                    _ => self.set_connection_state(ConnectionState::Connecting, now),
                 }
             }
             AgentEvent::Paired { patient, doctor, folder, .. } => {
                 self.patient = Some(patient.to_string());
-                self.note(now, format!("Paired as {patient} of {doctor}. Keys: {}", folder.display()));
+                self.log_event(now, format!("Paired as {patient} of {doctor}. Keys: {}", folder.display()));
             }
             AgentEvent::Session { session, resumed, protected } => {
                 let how = if *resumed { "Session resumed" } else { "Logged in" };
-                self.note(now, how);
+                self.log_event(now, how);
                 let safety = if *protected { "post-quantum" } else { "NOT post-quantum" };
                 self.session = Some(format!("{session}, TLS {safety}"));
                 self.lost = None;
-                self.stand(Standing::Connected, now);
+                self.set_connection_state(ConnectionState::Connected, now);
             }
             AgentEvent::Group(epoch) => {
                 self.epoch = Some(epoch.to_string());
-                self.note(now, format!("Ready to decrypt emergency alerts, key epoch {epoch}"));
+                self.log_event(now, format!("Ready to decrypt emergency alerts, key epoch {epoch}"));
             }
-            AgentEvent::Alert(alert) => self.see_alert(alert, now),
-            AgentEvent::AlertRefused { reason } => self.note(now, reason.clone()),
+            AgentEvent::Alert(alert) => self.apply_alert(alert, now),
+            AgentEvent::AlertRefused { reason } => self.log_event(now, reason.clone()),
             AgentEvent::GatewayRefused(refusal) => self.refused = Some(refusal.clone()),
-            AgentEvent::Refused { reason } => self.note(now, reason.clone()),
+            AgentEvent::Refused { reason } => self.log_event(now, reason.clone()),
             AgentEvent::Storage { fault } => {
                 let again = "This computer can store messages again.";
-                self.note(now, fault.as_deref().unwrap_or(again));
+                self.log_event(now, fault.as_deref().unwrap_or(again));
                 if fault.is_none() {
-                    self.say(again, now);
+                    self.show_hint(again, now);
                 }
                 self.stores = fault.is_none();
             }
             AgentEvent::Acknowledged(id) => {
                 self.messages.confirm(*id, now);
-                self.press_for_attention(now);
+                self.open_next_urgent(now);
             }
-            AgentEvent::Receipt { stage, .. } => self.note(now, format!("Receipt sent: {stage}")),
+            AgentEvent::Receipt { stage, .. } => self.log_event(now, format!("Receipt sent: {stage}")),
             AgentEvent::Disconnected { reason, stays_out } => {
-                self.note(now, format!("Disconnected: {reason}"));
+                self.log_event(now, format!("Disconnected: {reason}"));
                 self.disconnect(now);
                 self.refused = None;
                 if *stays_out {
-                    self.stand(Standing::Out { reason: reason.clone() }, now);
+                    self.set_connection_state(ConnectionState::Out { reason: reason.clone() }, now);
                 }
             }
             AgentEvent::Waiting { reason, retry } => self.wait(reason, *retry, now),
-            AgentEvent::Conversation(conversation) => self.bell |= self.talk.see(conversation),
+            AgentEvent::Conversation(conversation) => self.bell |= self.talk.apply_update(conversation),
             AgentEvent::FileRefused => self.talk.file_refused = Some(self.talk.answers + 1),
             AgentEvent::MessagesLost { reason } => self.talk.losses.push(reason.clone()),
-            AgentEvent::LeftOut(doctors) => self.left_out = Some(wording::left_out(doctors)),
+            AgentEvent::LeftOut(doctors) => self.left_out = Some(wording::skipped_clinics(doctors)),
             AgentEvent::Audit(standing) => self.audit = standing.verdict,
             AgentEvent::MessageKept => self.talk.answer(None),
             AgentEvent::MessageRefused { reason } => self.talk.answer(Some(reason.clone())),
@@ -276,26 +276,32 @@ impl Screen {
             AgentEvent::Converses(converses) => self.talk.is_deaf = !converses,
             AgentEvent::Ends(ending) => self.ending = *ending,
             AgentEvent::Stopped { message } => {
-                self.note(now, message.clone());
+                self.log_event(now, message.clone());
                 self.disconnect(now);
                 self.refused = None;
-                self.stand(Standing::Stopped { message: message.clone(), end: self.ending }, now);
+                self.set_connection_state(
+                    ConnectionState::Stopped { message: message.clone(), end: self.ending },
+                    now,
+                );
                 if self.call.is_some() {
-                    self.hear_of_call(&Call::NotReached { phone: self.names.phone.clone() }, now);
+                    self.update_call_status(
+                        &HelpCallStatus::NotReached { phone: self.names.phone.clone() },
+                        now,
+                    );
                 }
             }
         }
     }
 
-    fn see_alert(&mut self, alert: &AlertNotice, now: Now) {
+    fn apply_alert(&mut self, alert: &AlertNotice, now: Now) {
         if alert.repeated {
-            return self.note(now, "Duplicate message received");
+            return self.log_event(now, "Duplicate message received");
         }
-        self.note(now, "Message received");
+        self.log_event(now, "Message received");
         if self.reading.page == Page::Home {
             // Keep the selection if the user is active and may be about to press Enter. Otherwise select the new
             // message.
-            let is_used = now.mono.since(self.pressed) < USED;
+            let is_used = now.mono.since(self.pressed) < SELECTION_HOLD;
             self.chosen = self.chosen().filter(|_| is_used);
         }
         self.messages.add(alert, now);
@@ -303,9 +309,9 @@ impl Screen {
         self.bell |= !alert.cancelled;
         if alert.cancels.is_some_and(|id| self.reading.page == Page::Message(id)) {
             // Reopen the alert, so that the patient reading it sees at once that it is cancelled.
-            self.reading = Reading::came(self.reading.page, now);
+            self.reading = Reading::opened_automatically(self.reading.page, now);
         }
-        self.press_for_attention(now);
+        self.open_next_urgent(now);
     }
 
     fn wait(&mut self, reason: &str, retry: Duration, now: Now) {
@@ -317,13 +323,16 @@ impl Screen {
             self.lost = Some(now.mono);
         }
         // Refusals and disconnects have already been logged by their own events.
-        if refusal.is_none() && self.standing != Standing::Connected {
-            self.note(now, reason);
+        if refusal.is_none() && self.standing != ConnectionState::Connected {
+            self.log_event(now, reason);
         }
         let since = self.since;
-        let goes_on = matches!(self.standing, Standing::Waiting { .. } | Standing::Connecting);
+        let goes_on = matches!(self.standing, ConnectionState::Waiting { .. } | ConnectionState::Connecting);
         let retry_at = Some(now.mono + retry);
-        self.stand(Standing::Waiting { reason: reason.to_owned(), refusal, retry_at }, now);
+        self.set_connection_state(
+            ConnectionState::Waiting { reason: reason.to_owned(), refusal, retry_at },
+            now,
+        );
         if goes_on {
             self.since = since;
         }
@@ -334,7 +343,7 @@ impl Screen {
         (self.session, self.epoch, self.own) = (None, None, None);
     }
 
-    fn stand(&mut self, standing: Standing, now: Now) {
+    fn set_connection_state(&mut self, standing: ConnectionState, now: Now) {
         self.since = now.wall;
         self.standing = standing;
         self.hint = None;
@@ -342,7 +351,7 @@ impl Screen {
 
     /// Appends to the event log. An entry that starts like the previous one replaces it, so that retries do not fill
     /// the log.
-    pub(super) fn note(&mut self, now: Now, text: impl Into<String>) {
+    pub(super) fn log_event(&mut self, now: Now, text: impl Into<String>) {
         const ALIKE: usize = 24;
         let text = text.into();
         let is_like =
@@ -357,19 +366,19 @@ impl Screen {
     }
 
     /// Opens the next full-screen alert, unless an earlier alert or cancellation still awaits confirmation.
-    fn press_for_attention(&mut self, now: Now) {
+    fn open_next_urgent(&mut self, now: Now) {
         let next = self.messages.next().map(|message| message.notice.id);
-        if let Some(next) = next.filter(|_| !self.is_pressed()) {
-            self.reading = Reading::came(Page::Message(next), now);
+        if let Some(next) = next.filter(|_| !self.awaits_confirmation()) {
+            self.reading = Reading::opened_automatically(Page::Message(next), now);
             self.question = None;
         }
     }
 
     /// Whether a full-screen alert is awaiting the patient's confirmation.
-    pub(super) fn is_pressed(&self) -> bool {
+    pub(super) fn awaits_confirmation(&self) -> bool {
         let Page::Message(open) = self.reading.page else { return false };
         self.reading.came_by_itself
-            && self.messages.together(open).any(|message| self.messages.takes_screen(message))
+            && self.messages.with_cancellation(open).any(|message| self.messages.takes_screen(message))
     }
 
     /// The message that is open.
@@ -382,15 +391,15 @@ impl Screen {
 
     /// Opens the page that the user requested, unless an emergency alert is waiting.
     pub(super) fn open(&mut self, page: Page, now: Now) {
-        self.reading = Reading::wanted(page, now);
+        self.reading = Reading::opened_by_user(page, now);
         self.offer_new();
-        self.press_for_attention(now);
+        self.open_next_urgent(now);
     }
 
     /// Whether letter keys currently enter text (a pairing code or a message) instead of acting as shortcuts.
     pub(super) fn is_typing(&self) -> bool {
         match self.reading.page {
-            Page::Home => matches!(self.standing, Standing::Asking { .. }),
+            Page::Home => matches!(self.standing, ConnectionState::Asking { .. }),
             Page::Talk => self.question.is_none() && !matches!(self.talk.mode, Mode::Withdraw(_)),
             _ => false,
         }
@@ -399,7 +408,7 @@ impl Screen {
     /// Records a key press and returns whether it may only have woken the display. If so, the reading timer restarts
     /// and the caller should ignore the key.
     pub(super) fn wakes(&mut self, now: Now) -> bool {
-        let was_dark = now.mono.since(self.pressed) >= DARK;
+        let was_dark = now.mono.since(self.pressed) >= DISPLAY_SLEEP_AFTER;
         self.pressed = now.mono;
         // Never discard a key during text entry: a pairing code may be dictated slowly, and typed letters are
         // harmless.
@@ -407,7 +416,7 @@ impl Screen {
             return false;
         }
         if self.reading.page == Page::Home {
-            self.reading = Reading::came(Page::Home, now);
+            self.reading = Reading::opened_automatically(Page::Home, now);
             self.offer_new();
         }
         self.reading.begin_again(now);
@@ -421,7 +430,7 @@ impl Screen {
         if !self.reading.is_read() {
             return;
         }
-        let unread = self.messages.together(id).filter(|message| !message.notice.acknowledged);
+        let unread = self.messages.with_cancellation(id).filter(|message| !message.notice.acknowledged);
         for id in unread.map(|message| message.notice.id).collect::<Vec<_>>() {
             if !tell(id) {
                 return;
@@ -431,17 +440,17 @@ impl Screen {
         if self.reading.came_by_itself {
             // Treat the home page as opened automatically, so that a key still held down does not open another
             // message.
-            self.reading = Reading::came(Page::Home, now);
+            self.reading = Reading::opened_automatically(Page::Home, now);
             self.offer_new();
         }
-        self.press_for_attention(now);
+        self.open_next_urgent(now);
     }
 
     /// Opens the oldest unread message automatically, for screen reader users in plain mode.
-    pub(super) fn take_up(&mut self, now: Now) {
+    pub(super) fn open_oldest_unread(&mut self, now: Now) {
         let new = self.messages.newest_first().filter(|message| message.is_new()).last();
         if let Some(new) = new.filter(|_| self.reading.page == Page::Home) {
-            self.reading = Reading::came(Page::Message(new.notice.id), now);
+            self.reading = Reading::opened_automatically(Page::Message(new.notice.id), now);
         }
     }
 
@@ -468,7 +477,7 @@ impl Screen {
     }
 
     /// Shows a hint for a few seconds, or until the next key press or state change.
-    pub(super) fn say(&mut self, hint: impl Into<String>, now: Now) {
+    pub(super) fn show_hint(&mut self, hint: impl Into<String>, now: Now) {
         self.hint = Some((hint.into(), now.mono));
     }
 
@@ -486,38 +495,40 @@ impl Screen {
     }
 
     /// Returns when the monitoring-lost warning became due, or `None` if it does not apply.
-    fn unseen(&self, now: Now) -> Option<Monotonic> {
-        let is_lost = matches!(self.standing, Standing::Waiting { refusal: None, .. });
-        let since = self.lost.filter(|_| is_lost && self.is_watched)? + UNSEEN;
+    fn unmonitored_since(&self, now: Now) -> Option<Monotonic> {
+        let is_lost = matches!(self.standing, ConnectionState::Waiting { refusal: None, .. });
+        let since = self.lost.filter(|_| is_lost && self.is_watched)? + UNMONITORED_AFTER;
         Some(since).filter(|since| now.mono >= *since)
     }
 
-    pub(super) fn is_unseen(&self, now: Now) -> bool {
-        self.unseen(now).is_some()
+    pub(super) fn is_unmonitored(&self, now: Now) -> bool {
+        self.unmonitored_since(now).is_some()
     }
 
     /// Returns the priority of the sound to play now, if any. A message or cancellation sounds once, an unconfirmed
     /// emergency repeatedly, and lost monitoring hourly.
     pub(super) fn rings(&mut self, now: Now) -> Option<Priority> {
         let quiet = now.mono.since(self.rung);
-        let is_emergency = self.messages.pressing().next().is_some();
-        let is_unseen = self
-            .unseen(now)
-            .is_some_and(|since| self.rung < since || (self.pressed < since && quiet >= RARELY));
+        let is_emergency = self.messages.unread_emergencies().next().is_some();
+        let is_unseen = self.unmonitored_since(now).is_some_and(|since| {
+            self.rung < since || (self.pressed < since && quiet >= UNMONITORED_RING_INTERVAL)
+        });
         // Any key silences the failed-call sound so that the patient can telephone. It repeats only during a call,
         // because the web page otherwise has no button to stop it.
-        let again = self.call.is_some() && quiet >= RING;
+        let again = self.call.is_some() && quiet >= RING_INTERVAL;
         let is_unheard =
             self.unheard.is_some_and(|since| self.rung < since || (self.pressed < since && again));
-        let is_due =
-            std::mem::take(&mut self.bell) || is_unseen || is_unheard || (is_emergency && quiet >= RING);
+        let is_due = std::mem::take(&mut self.bell)
+            || is_unseen
+            || is_unheard
+            || (is_emergency && quiet >= RING_INTERVAL);
         if !is_due {
             return None;
         }
         self.rung = now.mono;
         if is_unseen && self.reading.is_read() {
             // Return to the home page, so that anyone responding to the sound sees its cause.
-            self.reading = Reading::came(Page::Home, now);
+            self.reading = Reading::opened_automatically(Page::Home, now);
         }
         Some(match (is_emergency || is_unheard, is_unseen) {
             (true, _) => Priority::High,
@@ -527,37 +538,37 @@ impl Screen {
     }
 
     pub(super) const fn is_stopped(&self) -> bool {
-        matches!(self.standing, Standing::Stopped { .. })
+        matches!(self.standing, ConnectionState::Stopped { .. })
     }
 
     /// Whether the clinic has revoked this computer's access, as at discharge, either during this run or earlier.
-    pub(super) const fn is_shut_out(&self) -> bool {
+    pub(super) const fn is_revoked(&self) -> bool {
         matches!(
             self.standing,
-            Standing::Stopped { end: Ending::Revoked, .. }
-                | Standing::Waiting { refusal: Some(Refusal::NotPaired), .. }
+            ConnectionState::Stopped { end: StopReason::Revoked, .. }
+                | ConnectionState::Waiting { refusal: Some(Refusal::NotPaired), .. }
         )
     }
 
     /// Whether the client is disconnected and the user can trigger a reconnection.
-    pub(super) const fn can_return(&self) -> bool {
-        matches!(self.standing, Standing::Out { .. } | Standing::Waiting { .. })
+    pub(super) const fn can_reconnect(&self) -> bool {
+        matches!(self.standing, ConnectionState::Out { .. } | ConnectionState::Waiting { .. })
     }
 
     /// Returns the lines of the key help, omitting keys that cannot work after this computer's access is revoked.
     pub(super) fn offered<'a>(&self, keys: &'a str) -> Vec<&'a str> {
         let works = |line: &&str| match line.split([' ', ',', ':']).next() {
             Some("h" | "x") => self.can_call(),
-            Some("r" | "1") => self.can_return(),
+            Some("r" | "1") => self.can_reconnect(),
             Some("w" | "f" | "t") => false,
             _ => true,
         };
-        keys.lines().filter(|line| !self.is_shut_out() || works(line)).collect()
+        keys.lines().filter(|line| !self.is_revoked() || works(line)).collect()
     }
 
     /// Whether closing the app would make the patient miss messages, because it is connected or will reconnect
     /// automatically.
     pub(super) const fn loses_by_closing(&self) -> bool {
-        self.has_line() && !self.is_shut_out() && !matches!(self.standing, Standing::Out { .. })
+        self.has_active_agent() && !self.is_revoked() && !matches!(self.standing, ConnectionState::Out { .. })
     }
 }

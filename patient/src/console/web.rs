@@ -1,7 +1,7 @@
 //! Serves the patient's interface as a large-type page for this computer's browser. It shares its state and logic with
 //! the terminal interface. The URL contains a random secret, so other websites cannot reach it.
 
-mod talk;
+mod chat;
 
 use std::{
     convert::Infallible,
@@ -38,33 +38,33 @@ use tokio::{
 };
 
 use super::{
+    chat::conversation_action,
+    formatting::device,
     help,
-    input::Act,
+    input::UiAction,
     messages::Message,
-    state::{Screen, Standing},
-    talk::wish,
-    trouble::{aside, clinic, limits, trouble},
-    view::said,
-    words::device,
+    problems::{active_warnings, clinic, connection_problem, info_notice},
+    state::{ConnectionState, Screen},
+    view::title_and_text,
 };
 use crate::{
     agent::AgentCommand,
-    conversation::{Draft, Enclosure, Wish},
+    conversation::{ConversationAction, Draft, LocalAttachment},
     wording::moment,
 };
 
 /// Maximum body size of an action request from the page, in bytes.
-const LONGEST: usize = 4_096;
+const MAX_ACTION_BYTES: usize = 4_096;
 /// Maximum request size for a message with its attachment. The margin lets a slightly oversized file be rejected later
 /// with a readable error.
-const LARGEST: usize = MAX_FILE as usize + (1 << 20);
+const MAX_UPLOAD_BYTES: usize = MAX_FILE as usize + (1 << 20);
 /// Maximum number of alerts listed on the page.
 const MESSAGES: usize = 50;
 
 /// An action that the patient takes on the browser page.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "say", rename_all = "snake_case", deny_unknown_fields)]
-pub(super) enum Said {
+pub(super) enum PageAction {
     /// Calls for help, or cancels the call.
     Help {
         needed: bool,
@@ -106,12 +106,12 @@ pub(super) enum Said {
 /// The browser front end and its local HTTP server.
 pub(super) struct Web {
     url: String,
-    signpost: Option<Signpost>,
+    signpost: Option<RedirectFile>,
     /// The last alert that was printed to the terminal because no browser page was open.
     printed: Option<AlertId>,
     stands: watch::Sender<String>,
-    files: watch::Sender<Vec<(String, Enclosure)>>,
-    said: mpsc::Receiver<Said>,
+    files: watch::Sender<Vec<(String, LocalAttachment)>>,
+    said: mpsc::Receiver<PageAction>,
     serving: JoinHandle<()>,
 }
 
@@ -123,9 +123,9 @@ impl Drop for Web {
 
 /// An owner-only HTML file that redirects to the page. It keeps the secret URL out of the browser's command line, which
 /// other users can read.
-struct Signpost(PathBuf);
+struct RedirectFile(PathBuf);
 
-impl Signpost {
+impl RedirectFile {
     fn to(url: &str) -> io::Result<Self> {
         let own = env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|folder| folder.is_dir());
         let path =
@@ -140,20 +140,20 @@ impl Signpost {
     }
 }
 
-impl Drop for Signpost {
+impl Drop for RedirectFile {
     fn drop(&mut self) {
         fs::remove_file(&self.0).ok();
     }
 }
 
-struct Door {
+struct ServerState {
     stands: watch::Receiver<String>,
-    files: watch::Receiver<Vec<(String, Enclosure)>>,
-    said: mpsc::Sender<Said>,
+    files: watch::Receiver<Vec<(String, LocalAttachment)>>,
+    said: mpsc::Sender<PageAction>,
 }
 
-impl Door {
-    fn pass(&self, said: Said) -> StatusCode {
+impl ServerState {
+    fn pass(&self, said: PageAction) -> StatusCode {
         self.said.try_send(said).map_or(StatusCode::SERVICE_UNAVAILABLE, |()| StatusCode::NO_CONTENT)
     }
 }
@@ -169,7 +169,7 @@ impl Web {
         let (stands, standing) = watch::channel(String::new());
         let (say, said) = mpsc::channel(16);
         let (files, offered) = watch::channel(Vec::new());
-        let door = Arc::new(Door { stands: standing, files: offered, said: say });
+        let door = Arc::new(ServerState { stands: standing, files: offered, said: say });
         let file = |kind: &'static str, text: &'static str| {
             get(async move || {
                 (
@@ -184,11 +184,11 @@ impl Web {
             .route(&at("page.js"), file("text/javascript", include_str!("page/page.js")))
             .route(&at("talk.js"), file("text/javascript", include_str!("page/talk.js")))
             .route(&at("page.css"), file("text/css", include_str!("page/page.css")))
-            .route(&at("stands"), get(follow))
-            .route(&at("say"), post(say_it))
-            .layer(DefaultBodyLimit::max(LONGEST))
-            .route(&at("write"), post(talk::write).layer(DefaultBodyLimit::max(LARGEST)))
-            .route(&at("file/{id}"), get(talk::file))
+            .route(&at("stands"), get(stream_state))
+            .route(&at("say"), post(post_action))
+            .layer(DefaultBodyLimit::max(MAX_ACTION_BYTES))
+            .route(&at("write"), post(chat::write).layer(DefaultBodyLimit::max(MAX_UPLOAD_BYTES)))
+            .route(&at("file/{id}"), get(chat::file))
             .with_state(door);
         let serving = tokio::spawn(async move {
             axum::serve(listener, routes).await.ok();
@@ -197,37 +197,37 @@ impl Web {
             "Your messages are on this page: {url}\nLeave this program open; it rings when there is a message."
         ))?;
         let web =
-            Self { signpost: Signpost::to(&url).ok(), url, printed: None, stands, files, said, serving };
+            Self { signpost: RedirectFile::to(&url).ok(), url, printed: None, stands, files, said, serving };
         web.show();
         Ok(web)
     }
 
     /// Opens the page in the browser. Without a desktop, the user must open the printed URL.
     fn show(&self) {
-        let Some(Signpost(path)) = &self.signpost else { return };
+        let Some(RedirectFile(path)) = &self.signpost else { return };
         let mut opener = Command::new("xdg-open");
         opener.arg(path).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         opener.spawn().ok();
     }
 
-    pub(super) async fn next(&mut self) -> Option<Said> {
+    pub(super) async fn next(&mut self) -> Option<PageAction> {
         self.said.recv().await
     }
 
     /// Pushes state changes to the page. If no page is open, prints an emergency alert to the terminal and reopens the
     /// browser.
-    pub(super) fn tell(&mut self, screen: &Screen, now: Now) -> io::Result<()> {
+    pub(super) fn publish(&mut self, screen: &Screen, now: Now) -> io::Result<()> {
         let pressing = screen.messages.next();
         // The server itself holds one receiver, so any further receiver is an open page.
         let is_open = self.stands.receiver_count() > 1;
         if let Some(message) = pressing.filter(|next| !is_open && self.printed != Some(next.notice.id)) {
             self.printed = Some(message.notice.id);
-            let (title, text) = said(screen, message, now);
+            let (title, text) = title_and_text(screen, message, now);
             print(&format!("{title}\n{text}\nRead it on your page: {}", self.url))?;
             self.show();
         }
-        self.files.send_replace(talk::files(screen));
-        let stands = stands(screen, now).to_string();
+        self.files.send_replace(chat::files(screen));
+        let stands = page_state(screen, now).to_string();
         self.stands.send_if_modified(|before| {
             let is_new = *before != stands;
             *before = stands;
@@ -237,7 +237,9 @@ impl Web {
     }
 }
 
-async fn follow(State(door): State<Arc<Door>>) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
+async fn stream_state(
+    State(door): State<Arc<ServerState>>,
+) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
     let mut stands = door.stands.clone();
     stands.mark_changed();
     let told = stream::unfold(stands, async |mut stands| {
@@ -248,29 +250,34 @@ async fn follow(State(door): State<Arc<Door>>) -> Sse<impl Stream<Item = Result<
     Sse::new(told).keep_alive(KeepAlive::default())
 }
 
-async fn say_it(State(door): State<Arc<Door>>, Json(said): Json<Said>) -> impl IntoResponse {
+async fn post_action(
+    State(door): State<Arc<ServerState>>,
+    Json(said): Json<PageAction>,
+) -> impl IntoResponse {
     door.pass(said)
 }
 
 /// Builds the JSON state that the page renders.
-fn stands(screen: &Screen, now: Now) -> Value {
+fn page_state(screen: &Screen, now: Now) -> Value {
     let id = screen.patient.clone().or_else(|| screen.asked_for.clone()).unwrap_or_default();
     let asks = match &screen.standing {
-        Standing::Asking { why, .. } => Some(why.clone().unwrap_or_default()),
+        ConnectionState::Asking { why, .. } => Some(why.clone().unwrap_or_default()),
         _ => None,
     };
     let stood = match &screen.standing {
-        Standing::Connected => screen.named("You are connected to your clinic."),
-        Standing::Asking { .. } => String::new(),
-        _ => trouble(screen, now)
-            .map_or_else(|| screen.named("Connecting to your clinic .."), |trouble| without_keys(&trouble)),
+        ConnectionState::Connected => screen.with_clinic_name("You are connected to your clinic."),
+        ConnectionState::Asking { .. } => String::new(),
+        _ => connection_problem(screen, now).map_or_else(
+            || screen.with_clinic_name("Connecting to your clinic .."),
+            |trouble| without_keys(&trouble),
+        ),
     };
     let call = screen.call.as_ref().map(|call| {
-        let [short, _] = help::in_short(call);
-        json!({ "short": short, "full": help::in_full(screen).as_deref().map(without_keys) })
+        let [short, _] = help::status_headline(call);
+        json!({ "short": short, "full": help::status_text(screen).as_deref().map(without_keys) })
     });
     let told = |message: &Message| {
-        let (title, text) = said(screen, message, now);
+        let (title, text) = title_and_text(screen, message, now);
         let notice = &message.notice;
         json!({
             "id": notice.id.to_string(), "title": title, "text": text, "is_new": message.is_new(),
@@ -290,11 +297,11 @@ fn stands(screen: &Screen, now: Now) -> Value {
         json!({ "name": clinic.name, "stands": clinic.stands, "is_notable": clinic.is_notable, "is_shown": clinic.is_shown })
     });
     json!({
-        "clinics": clinics.collect::<Vec<_>>(), "talk": screen.patient.as_ref().map(|_| talk::stands(screen, now)),
+        "clinics": clinics.collect::<Vec<_>>(), "talk": screen.patient.as_ref().map(|_| chat::conversation_state(screen, now)),
         "name": name, "clinic": clinic(screen), "phone": screen.names.phone,
         "stands": stood, "asks_for_code": asks,
-        "can_call": screen.can_call(), "can_return": screen.can_return(), "aside": aside(screen),
-        "limits": limits(screen).collect::<Vec<_>>(), "call": call, "hint": screen.hint(now),
+        "can_call": screen.can_call(), "can_return": screen.can_reconnect(), "aside": info_notice(screen),
+        "limits": active_warnings(screen).collect::<Vec<_>>(), "call": call, "hint": screen.hint(now),
         "device": device(screen, now).map(|(stands, values)| json!({ "stands": stands, "values": values })),
         "pressing": screen.messages.next().map(told), "setup": setup,
         "messages": screen.messages.newest_first().take(MESSAGES).map(told).collect::<Vec<_>>(),
@@ -308,28 +315,34 @@ fn without_keys(said: &str) -> String {
 }
 
 /// Applies an action from the page to the screen state and returns any work for the main loop.
-pub(super) fn take(screen: &mut Screen, said: Said, now: Now) -> Act {
+pub(super) fn handle_action(screen: &mut Screen, said: PageAction, now: Now) -> UiAction {
     screen.wakes(now);
     screen.forget_hint();
     match said {
-        Said::Help { needed: true } => screen.call_for_help(now),
-        Said::Help { needed: false } => screen.end_call(now),
-        Said::Clinic { at } => Act::Turn(at),
-        Said::Seen { message } => message.parse().map_or(Act::Nothing, |id| wish(Wish::Read(vec![id]))),
-        Said::Withdraw { message } => message.parse().map_or(Act::Nothing, |id| wish(Wish::Withdraw(id))),
-        Said::Older {} => wish(Wish::Older),
-        Said::Write { clinic, draft } => Act::Write(clinic, draft),
-        Said::Return {} => Act::Tell(AgentCommand::Return),
-        Said::Setup { key } => screen.setup_button(key).unwrap_or(Act::Nothing),
-        Said::Read { alert } => match alert.parse::<AlertId>() {
-            Ok(alert) if screen.messages.get(alert).is_some() => Act::Tell(AgentCommand::Acknowledge(alert)),
-            _ => Act::Nothing,
+        PageAction::Help { needed: true } => screen.call_for_help(now),
+        PageAction::Help { needed: false } => screen.end_call(now),
+        PageAction::Clinic { at } => UiAction::Turn(at),
+        PageAction::Seen { message } => message
+            .parse()
+            .map_or(UiAction::Nothing, |id| conversation_action(ConversationAction::Read(vec![id]))),
+        PageAction::Withdraw { message } => message
+            .parse()
+            .map_or(UiAction::Nothing, |id| conversation_action(ConversationAction::Withdraw(id))),
+        PageAction::Older {} => conversation_action(ConversationAction::Older),
+        PageAction::Write { clinic, draft } => UiAction::Write(clinic, draft),
+        PageAction::Return {} => UiAction::Tell(AgentCommand::Return),
+        PageAction::Setup { key } => screen.setup_button(key).unwrap_or(UiAction::Nothing),
+        PageAction::Read { alert } => match alert.parse::<AlertId>() {
+            Ok(alert) if screen.messages.get(alert).is_some() => {
+                UiAction::Tell(AgentCommand::Acknowledge(alert))
+            }
+            _ => UiAction::Nothing,
         },
-        Said::Code { code } => match code.parse::<Invitation>() {
-            Ok(invitation) => Act::Tell(AgentCommand::Code(invitation.code)),
+        PageAction::Code { code } => match code.parse::<Invitation>() {
+            Ok(invitation) => UiAction::Tell(AgentCommand::Code(invitation.code)),
             Err(why) => {
-                screen.say(crate::wording::sentence(&why), now);
-                Act::Nothing
+                screen.show_hint(crate::wording::sentence(&why), now);
+                UiAction::Nothing
             }
         },
     }
@@ -341,24 +354,24 @@ mod tests {
 
     use super::*;
     use crate::{
-        agent::{AgentEvent, Call, Ending},
+        agent::{AgentEvent, HelpCallStatus, StopReason},
         console::fixtures::{NOW, connected, stop},
     };
 
     #[test]
     fn discharged_page_has_no_call_or_unusable_buttons() {
         let mut screen = connected();
-        screen.see(&AgentEvent::Help(Call::Heard), NOW);
-        assert_eq!(stands(&screen, NOW)["can_call"], true);
-        stop(&mut screen, Ending::Revoked, "Off.");
-        let page = stands(&screen, NOW);
+        screen.apply_event(&AgentEvent::Help(HelpCallStatus::Heard), NOW);
+        assert_eq!(page_state(&screen, NOW)["can_call"], true);
+        stop(&mut screen, StopReason::Revoked, "Off.");
+        let page = page_state(&screen, NOW);
         assert_eq!(json!([page["call"], page["can_call"], page["can_return"]]), json!([null, false, false]));
         assert!(page["stands"].as_str().unwrap().contains("no longer monitors you"), "{page}");
     }
 
     #[test]
     fn redirect_file_is_private_and_deleted_on_drop() {
-        let signpost = Signpost::to("http://127.0.0.1:1/secret/").unwrap();
+        let signpost = RedirectFile::to("http://127.0.0.1:1/secret/").unwrap();
         let path = signpost.0.clone();
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         assert!(fs::read_to_string(&path).unwrap().contains("url=http://127.0.0.1:1/secret/"));

@@ -32,11 +32,11 @@ impl Files {
     pub(super) fn of(store: &Path, Parties { gateway, patient, computer }: &Parties) -> Self {
         let parties = [&gateway.to_bytes()[..], patient.as_str().as_bytes(), &computer.to_bytes()];
         let store = std::path::absolute(store).unwrap_or_else(|_| store.to_owned());
-        Self { folder: store.join(format!("{FOLDER}{}", mark(&parties))) }
+        Self { folder: store.join(format!("{FOLDER}{}", short_hash(&parties))) }
     }
 
     /// Returns the conversation directories of earlier pairings, and marks them so that each is returned only once.
-    pub(super) fn newly_left(&self) -> Vec<PathBuf> {
+    pub(super) fn newly_abandoned(&self) -> Vec<PathBuf> {
         let beside = fs::read_dir(self.folder.with_file_name("")).into_iter().flatten().flatten();
         let named =
             beside.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(FOLDER.as_bytes()));
@@ -47,16 +47,16 @@ impl Files {
     }
 
     pub(super) fn path(&self, id: MessageId, file: &Attachment) -> PathBuf {
-        self.folder.join(format!("{}-{}", mark(&[id.as_bytes()]), file.file_name()))
+        self.folder.join(format!("{}-{}", short_hash(&[id.as_bytes()]), file.file_name()))
     }
 
     fn part(&self, id: MessageId) -> PathBuf {
-        self.folder.join(format!("{}.part", mark(&[id.as_bytes()])))
+        self.folder.join(format!("{}.part", short_hash(&[id.as_bytes()])))
     }
 
     /// Returns how many bytes of an attachment are stored. A partial file counts only whole chunks and never the final
     /// one, whose arrival triggers verification.
-    pub(super) fn held(&self, id: MessageId, file: &Attachment) -> u32 {
+    pub(super) fn stored_bytes(&self, id: MessageId, file: &Attachment) -> u32 {
         let length = |path: PathBuf| path.metadata().ok().and_then(|found| u32::try_from(found.len()).ok());
         if length(self.path(id, file)) == Some(file.size()) {
             return file.size();
@@ -65,7 +65,7 @@ impl Files {
     }
 
     /// Stores a copy of an outgoing attachment, because the original may change or be deleted before it is uploaded.
-    pub(super) fn keep(&self, id: MessageId, file: &Attachment, bytes: &[u8]) -> io::Result<()> {
+    pub(super) fn store_outgoing(&self, id: MessageId, file: &Attachment, bytes: &[u8]) -> io::Result<()> {
         let part = open_private(&self.part(id))?;
         part.write_all_at(bytes, 0)?;
         self.finish(&part, id, file)
@@ -105,7 +105,7 @@ impl Files {
         if ids.is_empty() {
             return;
         }
-        let marks: Vec<_> = ids.iter().map(|id| mark(&[id.as_bytes()])).collect();
+        let marks: Vec<_> = ids.iter().map(|id| short_hash(&[id.as_bytes()])).collect();
         for entry in fs::read_dir(&self.folder).into_iter().flatten().flatten() {
             let name = entry.file_name();
             if marks.iter().any(|mark| name.as_encoded_bytes().starts_with(mark.as_bytes()))
@@ -118,7 +118,7 @@ impl Files {
 }
 
 /// Returns a hash short enough for a readable file name.
-fn mark(parts: &[&[u8]]) -> String {
+fn short_hash(parts: &[&[u8]]) -> String {
     hex::encode(sha256("conversation file", parts)).chars().take(12).collect()
 }
 

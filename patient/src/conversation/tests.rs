@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use super::{
     files::Files,
     log::Log,
-    scribe::{Desk, Order, Output},
+    worker::{Output, WorkerCommand, WorkerContext},
     *,
 };
 use crate::{
@@ -21,12 +21,12 @@ use crate::{
 };
 
 /// Runs a conversation worker on these actions and returns the events that it emits.
-fn told(store: &Arc<Store>, binding: &Binding, wishes: Vec<Wish>) -> Vec<AgentEvent> {
+fn run_worker(store: &Arc<Store>, binding: &Binding, wishes: Vec<ConversationAction>) -> Vec<AgentEvent> {
     let ((orders, taken), (output, mut said)) = (mpsc::channel(16), mpsc::channel(64));
-    wishes.into_iter().for_each(|wish| orders.try_send(Order::Wish(wish)).unwrap());
+    wishes.into_iter().for_each(|wish| orders.try_send(WorkerCommand::Wish(wish)).unwrap());
     drop(orders);
     let (store, binding) = (Arc::clone(store), binding.clone());
-    Desk { store, binding, clock: Clock::start(), reads_all: false, output }.work(taken);
+    WorkerContext { store, binding, clock: Clock::start(), reads_all: false, output }.work(taken);
     let events = std::iter::from_fn(|| said.try_recv().ok());
     events.filter_map(|output| if let Output::Tell(event) = output { Some(event) } else { None }).collect()
 }
@@ -40,9 +40,9 @@ fn paired() -> (tempfile::TempDir, Arc<Store>, Binding, Parties) {
     (parent, store, binding, parties)
 }
 
-fn say() -> Wish {
+fn send_action() -> ConversationAction {
     let file = Some(Source::Bytes("a.txt".into(), Private(b"a".to_vec())));
-    Wish::Say(Draft { text: "a".into(), file })
+    ConversationAction::Say(Draft { text: "a".into(), file })
 }
 
 #[test]
@@ -55,19 +55,22 @@ fn long_history_is_loaded_in_batches_from_newest() {
     };
     let mut log = Log::open(&Files::of(store.path(), &parties).folder, drop).unwrap();
     log.append(&(1..=10_000).map(record).collect::<Vec<_>>()).unwrap();
-    let told = told(&store, &binding, vec![Wish::Older]);
+    let told = run_worker(&store, &binding, vec![ConversationAction::Older]);
     let [AgentEvent::Conversation(first), AgentEvent::Conversation(more)] = &*told else {
         panic!("{told:?}")
     };
-    assert_eq!((first.shown.len(), first.older, first.changed.len()), (AT_ONCE, 10_000 - AT_ONCE, 0));
-    assert_eq!((first.shown[AT_ONCE - 1].text(), more.shown.len()), (Some("10000"), 2 * AT_ONCE));
+    assert_eq!(
+        (first.shown.len(), first.older, first.changed.len()),
+        (MESSAGE_BATCH, 10_000 - MESSAGE_BATCH, 0)
+    );
+    assert_eq!((first.shown[MESSAGE_BATCH - 1].text(), more.shown.len()), (Some("10000"), 2 * MESSAGE_BATCH));
 }
 
 #[test]
 fn unreadable_log_is_reported_and_not_overwritten() {
     let (_parent, store, binding, parties) = paired();
     std::fs::create_dir_all(Files::of(store.path(), &parties).folder.join("log")).unwrap();
-    let told = told(&store, &binding, vec![say()]);
+    let told = run_worker(&store, &binding, vec![send_action()]);
     assert!(
         matches!(&*told, [AgentEvent::ConversationFault(Some(_)), AgentEvent::MessageRefused { .. }]),
         "{told:?}"
@@ -77,7 +80,7 @@ fn unreadable_log_is_reported_and_not_overwritten() {
 #[test]
 fn factory_reset_erases_messages_and_attachments() {
     let (_parent, store, binding, parties) = paired();
-    told(&store, &binding, vec![say()]);
+    run_worker(&store, &binding, vec![send_action()]);
     let folder = Files::of(store.path(), &parties).folder;
     assert_eq!(folder.read_dir().unwrap().count(), 2);
     store.erase().unwrap();
@@ -91,20 +94,20 @@ fn losses(told: &[AgentEvent]) -> usize {
 #[test]
 fn corrupt_log_is_reported_and_backed_up() {
     let (_parent, store, binding, parties) = paired();
-    told(&store, &binding, vec![say(), say()]);
+    run_worker(&store, &binding, vec![send_action(), send_action()]);
     let folder = Files::of(store.path(), &parties).folder;
     let mut bytes = std::fs::read(folder.join("log")).unwrap();
     bytes[1] ^= 0x40;
     std::fs::write(folder.join("log"), &bytes).unwrap();
-    assert_eq!(losses(&told(&store, &binding, vec![say()])), 1);
+    assert_eq!(losses(&run_worker(&store, &binding, vec![send_action()])), 1);
     assert!(folder.read_dir().unwrap().any(|entry| std::fs::read(entry.unwrap().path()).unwrap() == bytes));
-    assert_eq!(losses(&told(&store, &binding, Vec::new())), 0);
+    assert_eq!(losses(&run_worker(&store, &binding, Vec::new())), 0);
 }
 
 #[test]
 fn unsent_messages_are_reported_once_after_new_pairing() {
     let (_parent, store, before, _) = paired();
-    told(&store, &before, vec![say()]);
+    run_worker(&store, &before, vec![send_action()]);
     let after = binding("P001", "D001");
-    assert_eq!([(); 2].map(|()| losses(&told(&store, &after, Vec::new()))), [1, 0]);
+    assert_eq!([(); 2].map(|()| losses(&run_worker(&store, &after, Vec::new()))), [1, 0]);
 }

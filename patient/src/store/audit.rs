@@ -1,6 +1,6 @@
 //! Stores the verification state of the clinic's journal (`audit.json`). Each new pairing starts with an empty state.
 
-use audit::witness::Memory;
+use audit::witness::WitnessState;
 use protocol::{id::PatientId, time::UnixMillis};
 use serde::{Deserialize, Serialize};
 
@@ -11,15 +11,15 @@ pub(super) const AUDIT: &str = "audit.json";
 pub(super) const EARLIER: &str = "audit-earlier.json";
 
 #[derive(Serialize, Deserialize)]
-struct KeptAudit {
+struct AuditFile {
     gateway: String,
     patient: PatientId,
     paired: UnixMillis,
-    memory: Memory,
+    memory: WitnessState,
 }
 
-impl KeptAudit {
-    fn of(binding: &Binding, memory: Memory) -> Self {
+impl AuditFile {
+    fn of(binding: &Binding, memory: WitnessState) -> Self {
         let (gateway, patient) = (binding.gateway.gateway.to_string(), binding.patient.clone());
         Self { gateway, patient, paired: binding.paired, memory }
     }
@@ -28,9 +28,9 @@ impl KeptAudit {
 impl Store {
     /// Loads the audit state of the current pairing.
     #[must_use]
-    pub fn audit(&self, binding: &Binding) -> Memory {
-        let new = KeptAudit::of(binding, Memory::default());
-        match self.read::<KeptAudit>(AUDIT) {
+    pub fn audit(&self, binding: &Binding) -> WitnessState {
+        let new = AuditFile::of(binding, WitnessState::default());
+        match self.read::<AuditFile>(AUDIT) {
             Ok(Some(kept))
                 if (&kept.gateway, &kept.patient, kept.paired)
                     == (&new.gateway, &new.patient, new.paired) =>
@@ -51,10 +51,10 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError`].
-    pub fn keep_audit(&self, binding: &Binding, memory: Memory) -> Result<(), StoreError> {
+    pub fn keep_audit(&self, binding: &Binding, memory: WitnessState) -> Result<(), StoreError> {
         let _alone = self.keys.lock();
         if self.path().join(IDENTITY).exists() {
-            self.write(AUDIT, &KeptAudit::of(binding, memory))
+            self.write(AUDIT, &AuditFile::of(binding, memory))
         } else {
             Ok(())
         }

@@ -14,13 +14,13 @@ use protocol::{handshake::resume::Ticket, id::PatientId, time::UnixMillis};
 use provision::configuration::Configuration;
 
 use super::{
-    ADDRESS, Binding, CALL, IDENTITY, KeptBinding, KeptTicket, NAMES, PENDING, PROGRAM, Store, StoreError,
-    TICKET, WORN,
+    ADDRESS, Binding, CALL, IDENTITY, IdentityFile, NAMES, PENDING, PROGRAM, Store, StoreError, TICKET,
+    TicketFile, WORN,
 };
 
 /// The TLS client certificate and key of a provisioned computer.
 #[derive(Debug, Clone)]
-pub struct Certified {
+pub struct ClientCertificate {
     pub configuration: Configuration,
     /// The certificate's private key, generated on this computer.
     pub key: Arc<SigningKey>,
@@ -34,7 +34,7 @@ impl Binding {
 }
 
 /// Finds the data directory of the most recently interrupted first-time provisioning.
-pub(super) fn cut_off(home: &Path, wanted: Option<&PatientId>) -> Option<PathBuf> {
+pub(super) fn find_interrupted(home: &Path, wanted: Option<&PatientId>) -> Option<PathBuf> {
     let mut ids = datadir::existing(home, PROGRAM);
     ids.retain(|id| wanted.is_none_or(|wanted| id.eq_ignore_ascii_case(wanted.as_str())));
     let folders = ids.iter().map(|id| home.join(format!("{PROGRAM}-{id}")));
@@ -46,16 +46,16 @@ pub(super) fn cut_off(home: &Path, wanted: Option<&PatientId>) -> Option<PathBuf
 impl Store {
     /// Loads the pending credentials. Unreadable ones are ignored, so that the current credentials keep working.
     pub(crate) fn pending(&self) -> Option<Binding> {
-        let kept = self.read::<KeptBinding>(PENDING);
+        let kept = self.read::<IdentityFile>(PENDING);
         kept.inspect_err(|error| tracing::warn!(%error, "ignoring an unreadable pending configuration"))
             .ok()??
             .restore()
             .ok()
     }
 
-    pub(crate) fn keep_pending(&self, binding: &Binding) -> Result<(), StoreError> {
+    pub(crate) fn save_pending(&self, binding: &Binding) -> Result<(), StoreError> {
         let _alone = self.keys.lock();
-        self.write_as(PENDING, &KeptBinding::of(binding), true)
+        self.write_as(PENDING, &IdentityFile::of(binding), true)
     }
 
     pub(crate) fn drop_pending(&self) -> Result<(), StoreError> {
@@ -74,8 +74,8 @@ impl Store {
         Ok(moved.map_err(|source| DataDirError::Io { action: "write", path, source })?)
     }
 
-    pub(crate) fn keep_sealed_ticket(&self, ticket: &Ticket, expires: UnixMillis) -> Result<(), StoreError> {
-        self.write_as(TICKET, &KeptTicket::of(ticket, expires), true)
+    pub(crate) fn save_sealed_ticket(&self, ticket: &Ticket, expires: UnixMillis) -> Result<(), StoreError> {
+        self.write_as(TICKET, &TicketFile::of(ticket, expires), true)
     }
 
     /// Deletes this client's files and leaves other files alone. The identity is deleted last, so that the gateway can

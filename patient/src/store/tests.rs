@@ -32,8 +32,8 @@ pub(crate) fn alert(created: UnixMillis, number: u8, text: &str) -> Alert {
     draft.sign(&gateway_key()).unwrap()
 }
 
-pub(crate) fn kept(created: UnixMillis, number: u8) -> KeptAlert {
-    KeptAlert { alert: alert(created, number, "Fire"), seen: created, stage: Stage::Decrypted, read: None }
+pub(crate) fn stored_alert(created: UnixMillis, number: u8) -> StoredAlert {
+    StoredAlert { alert: alert(created, number, "Fire"), seen: created, stage: Stage::Decrypted, read: None }
 }
 
 pub(crate) fn binding(patient: &str, doctor: &str) -> Binding {
@@ -56,7 +56,7 @@ pub(crate) fn binding(patient: &str, doctor: &str) -> Binding {
         identity: Arc::new(identity),
         gateway,
         former: Vec::new(),
-        life: Life::default(),
+        life: SignedIncarnation::default(),
         paired: NOW,
         certified: None,
     }
@@ -93,13 +93,13 @@ fn incarnation_is_stored_until_next_pairing() {
     let store = Store::open(&path).unwrap();
     let paired = binding("P001", "D001");
     store.keep_binding(&paired).unwrap();
-    store.keep_ticket(&ticket(), NOW + MEMORY).unwrap();
-    let life = Life::sign(NOW, &gateway_key());
+    store.keep_ticket(&ticket(), NOW + ALERT_RETENTION).unwrap();
+    let life = SignedIncarnation::sign(NOW, &gateway_key());
     store.update_binding(&Binding { life: life.clone(), ..paired.clone() }).unwrap();
     assert_eq!(store.binding().unwrap().unwrap().life, life);
     assert!(path.join(TICKET).exists());
     store.keep_binding(&paired).unwrap();
-    assert_eq!(store.binding().unwrap().unwrap().life, Life::default());
+    assert_eq!(store.binding().unwrap().unwrap().life, SignedIncarnation::default());
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn ticket_from_incompatible_client_is_ignored() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
     for (ours, another) in [("1516", "15"), ("psk", "key")] {
-        store.keep_ticket(&ticket(), NOW + MEMORY).unwrap();
+        store.keep_ticket(&ticket(), NOW + ALERT_RETENTION).unwrap();
         let kept = fs::read_to_string(path.join(TICKET)).unwrap();
         assert!(kept.contains(ours), "{kept}");
         fs::write(path.join(TICKET), kept.replace(ours, another)).unwrap();
@@ -134,7 +134,7 @@ fn ticket_from_incompatible_client_is_ignored() {
 fn new_binding_deletes_old_ticket() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
-    store.keep_ticket(&ticket(), NOW + MEMORY).unwrap();
+    store.keep_ticket(&ticket(), NOW + ALERT_RETENTION).unwrap();
     store.keep_binding(&binding("P001", "D001")).unwrap();
     assert!(store.take_ticket(NOW).is_none());
 }
@@ -156,9 +156,9 @@ fn interrupted_write_preserves_old_file() {
 fn alerts_are_retained_for_thirty_days() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
-    let mut newer = kept(NOW, 2);
+    let mut newer = stored_alert(NOW, 2);
     store.keep_alert(&newer).unwrap();
-    store.keep_alert(&kept(UnixMillis(NOW.0 - 1_000), 1)).unwrap();
+    store.keep_alert(&stored_alert(UnixMillis(NOW.0 - 1_000), 1)).unwrap();
     newer.stage = Stage::Acknowledged;
     store.keep_alert(&newer).unwrap();
     let key = [gateway_key().verifying_key()];
@@ -166,7 +166,11 @@ fn alerts_are_retained_for_thirty_days() {
     let stages: Vec<_> = found.iter().map(|kept| kept.stage).collect();
     assert_eq!(stages, [Stage::Decrypted, Stage::Acknowledged]);
     assert_eq!(found[1].alert, newer.alert);
-    assert_eq!(store.alerts(&key, NOW + MEMORY).unwrap().len(), 1, "the older alert is past retention");
+    assert_eq!(
+        store.alerts(&key, NOW + ALERT_RETENTION).unwrap().len(),
+        1,
+        "the older alert is past retention"
+    );
     assert_eq!(store.alerts(&key, NOW).unwrap().len(), 1, "the older alert was deleted from disk");
     let other = identity::SigningKey::from_secret(&Secret::new([6; 32])).verifying_key();
     assert!(store.alerts(&[other], NOW).unwrap().is_empty(), "alerts signed by another gateway are skipped");
@@ -186,7 +190,7 @@ fn unsupported_or_damaged_files_are_reported() {
 #[test]
 fn debug_output_hides_secrets() {
     let binding = binding("P001", "D001");
-    let said = format!("{binding:?} {:?}", KeptBinding::of(&binding));
+    let said = format!("{binding:?} {:?}", IdentityFile::of(&binding));
     let identity = &binding.identity;
     let receipts = identity.receipts.as_ref().unwrap().to_secret();
     for secret in [identity.login.to_secret().expose().as_slice(), receipts.expose().as_slice()] {
@@ -198,7 +202,7 @@ fn debug_output_hides_secrets() {
 #[test]
 fn sole_identity_is_found_and_unknown_id_is_rejected() {
     let parent = tempfile::tempdir().unwrap();
-    let place = |create| Place::Home { home: parent.path().to_owned(), create };
+    let place = |create| StoreLocation::Home { home: parent.path().to_owned(), create };
     let id = |text: &str| text.parse::<PatientId>().unwrap();
     assert!(place(false).find(None, false).unwrap().is_none());
     place(false).open(&id("P001")).unwrap().keep_binding(&binding("P001", "D001")).unwrap();
@@ -238,7 +242,7 @@ fn names_are_stored_privately_until_next_pairing() {
 #[test]
 fn id_lookup_ignores_case_but_prefers_exact_match() {
     let parent = tempfile::tempdir().unwrap();
-    let place = Place::Home { home: parent.path().to_owned(), create: false };
+    let place = StoreLocation::Home { home: parent.path().to_owned(), create: false };
     let id = |text: &str| text.parse::<PatientId>().unwrap();
     let found =
         |text: &str| place.find(Some(&id(text)), false).unwrap().unwrap().binding().unwrap().unwrap().patient;
@@ -259,9 +263,10 @@ fn id_lookup_ignores_case_but_prefers_exact_match() {
 fn bad_alert_file_does_not_prevent_start() {
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
-    let file = |created, number| path.join(format!("alert-{}.json", kept(created, number).alert.id()));
+    let file =
+        |created, number| path.join(format!("alert-{}.json", stored_alert(created, number).alert.id()));
     for number in 1..=3 {
-        store.keep_alert(&kept(NOW, number)).unwrap();
+        store.keep_alert(&stored_alert(NOW, number)).unwrap();
     }
     fs::set_permissions(file(NOW, 1), fs::Permissions::from_mode(0o644)).unwrap();
     fs::write(file(NOW, 2), b"{").unwrap();
@@ -273,7 +278,7 @@ fn bad_alert_file_does_not_prevent_start() {
     let store = Store::open(&path).unwrap();
     let found = store.alerts(&[gateway_key().verifying_key()], NOW).unwrap();
     assert_eq!(found.iter().map(|kept| kept.alert.sequence()).collect::<Vec<_>>(), [3]);
-    store.keep_alert(&kept(NOW, 1)).unwrap();
+    store.keep_alert(&stored_alert(NOW, 1)).unwrap();
     assert_eq!(
         store.alerts(&[gateway_key().verifying_key()], NOW).unwrap().len(),
         2,
@@ -297,7 +302,7 @@ fn stored_read_time_is_compatible_with_released_clients() {
     }
     let (_parent, path) = folder();
     let store = Store::open(&path).unwrap();
-    let read = KeptAlert { stage: Stage::Acknowledged, read: Some(NOW), ..kept(NOW, 1) };
+    let read = StoredAlert { stage: Stage::Acknowledged, read: Some(NOW), ..stored_alert(NOW, 1) };
     store.keep_alert(&read).unwrap();
     let found = || store.alerts(&[gateway_key().verifying_key()], NOW).unwrap().remove(0);
     assert_eq!(found().read, Some(NOW));

@@ -8,16 +8,16 @@ async fn redelivered_alert_is_marked_duplicate_and_gets_receipt() {
     let (_parent, folder) = folder();
     let mut patient = Patient::paired(&ward, &folder).await;
     // Drop the client's receipts in transit.
-    ward.deaf(true);
+    ward.drop_client_data(true);
     let id = ward.raise("Fire", None).await;
     patient.next_alert().await;
     assert!(folder.join(format!("alert-{id}.json")).exists());
-    patient.tell(AgentCommand::Acknowledge(id)).await;
+    patient.send_command(AgentCommand::Acknowledge(id)).await;
     patient.next("kept", |event| matches!(event, AgentEvent::Acknowledged(_)).then_some(())).await;
     patient.stop().await;
     assert_eq!(ward.stage(id).await, None);
 
-    ward.deaf(false);
+    ward.drop_client_data(false);
     let mut again = Patient::start(config(None), &folder, ward.address);
     let alert = again.next_alert().await;
     assert!(alert.repeated && alert.acknowledged && alert.epoch.is_none());
@@ -38,13 +38,13 @@ async fn offline_acknowledgement_is_sent_after_next_login() {
     let id = ward.raise("Fire", None).await;
     patient.next_alert().await;
     ward.until_receipt(id, Stage::Decrypted).await;
-    ward.deaf(true);
+    ward.drop_client_data(true);
     ward.cut();
     patient.next_disconnect().await;
-    patient.tell(AgentCommand::Acknowledge(id)).await;
+    patient.send_command(AgentCommand::Acknowledge(id)).await;
     patient.next("kept", |event| matches!(event, AgentEvent::Acknowledged(_)).then_some(())).await;
     assert_eq!(ward.stage(id).await, Some(Stage::Decrypted));
-    ward.deaf(false);
+    ward.drop_client_data(false);
     ward.cut();
     ward.until_receipt(id, Stage::Acknowledged).await;
     patient.stop().await;
@@ -58,12 +58,12 @@ async fn lost_acknowledgement_is_resent() {
     let id = ward.raise("Fire", None).await;
     patient.next_alert().await;
     ward.until_receipt(id, Stage::Decrypted).await;
-    ward.deaf(true);
+    ward.drop_client_data(true);
     let heard = ward.heard.load(Ordering::SeqCst);
-    patient.tell(AgentCommand::Acknowledge(id)).await;
+    patient.send_command(AgentCommand::Acknowledge(id)).await;
     ward.until("the client to send the receipt", async |_| ward.heard.load(Ordering::SeqCst) > heard).await;
     ward.cut();
-    ward.deaf(false);
+    ward.drop_client_data(false);
     ward.until_receipt(id, Stage::Acknowledged).await;
     patient.stop().await;
 }
@@ -85,7 +85,7 @@ async fn unstored_alert_is_shown_but_gets_no_receipt() {
     };
     ward.until("the reason for the missing receipt", is_told).await;
     assert_eq!(ward.stage(id).await, None);
-    patient.tell(AgentCommand::Acknowledge(id)).await;
+    patient.send_command(AgentCommand::Acknowledge(id)).await;
     patient
         .next("the acknowledgement", |event| matches!(event, AgentEvent::Acknowledged(_)).then_some(()))
         .await;
@@ -107,7 +107,7 @@ async fn disk_recovery_stores_pending_alerts_and_sends_receipts() {
     fs::rename(&folder, &away).unwrap();
     let id = ward.raise("Fire", None).await;
     patient.next_alert().await;
-    patient.tell(AgentCommand::Acknowledge(id)).await;
+    patient.send_command(AgentCommand::Acknowledge(id)).await;
     patient.next("read", |event| matches!(event, AgentEvent::Acknowledged(_)).then_some(())).await;
     fs::rename(&away, &folder).unwrap();
     let again = |event: &AgentEvent| matches!(event, AgentEvent::Storage { fault: None }).then_some(());

@@ -31,7 +31,7 @@ use gateway::{
     proof::{Fingerprint, Verdict, verify},
     store::{Store, identity::StoredIdentity},
     ward::{
-        alarms::{Condition, Times},
+        alarms::{Condition, EscalationTimes},
         alerts::AlertRequest,
         pairing::{Invitation, OFFER_LIFETIME},
         view::{AlertKind, DrillView},
@@ -39,23 +39,23 @@ use gateway::{
 };
 use host::{
     Clock,
-    clock::{Machine, TimeSource},
+    clock::{SystemTimeSource, TimeSource},
     entropy::system_rng,
 };
 use patient::{
     agent::{Agent, AgentCommand, AgentConfig, AgentError, AgentEvent, AgentHandle},
     link::LinkSettings,
-    store::Place,
+    store::StoreLocation,
 };
 use protocol::{
     alert::Stage,
     credential::{ClientKind, GatewayIdentity, PinnedClient},
     endpoint::gateway::{Event, GatewayEndpoint, Next, Work},
     id::{AlertId, ClientId},
-    life::Life,
-    message::{Farewell, FromGateway},
-    own::{Names, OwnVitals},
+    incarnation::SignedIncarnation,
+    message::{DisconnectReason, FromGateway},
     pairing::code::PairingCode,
+    patient_info::{Names, OwnVitals},
     replay::ReplayCache,
     time::UnixMillis,
 };
@@ -77,7 +77,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 /// Timeout for every wait in these tests.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A TLS key and its self-signed certificate.
 pub(crate) struct TlsIdentity {
@@ -137,11 +137,11 @@ struct Skewed {
 
 impl TimeSource for Skewed {
     fn age(&self) -> Duration {
-        Machine.age()
+        SystemTimeSource.age()
     }
 
     fn wall(&self) -> UnixMillis {
-        UnixMillis(Machine.wall().0.saturating_add_signed(self.ahead_ms.load(Ordering::SeqCst)))
+        UnixMillis(SystemTimeSource.wall().0.saturating_add_signed(self.ahead_ms.load(Ordering::SeqCst)))
     }
 }
 
@@ -284,7 +284,7 @@ impl Ward {
                 tick.tick().await;
             }
         };
-        tokio::time::timeout(PATIENCE, reached)
+        tokio::time::timeout(WAIT_TIMEOUT, reached)
             .await
             .unwrap_or_else(|_| panic!("timed out waiting for {what}"));
     }
@@ -308,7 +308,7 @@ impl Ward {
     }
 
     /// Starts or stops discarding all data that clients send.
-    pub(crate) fn deaf(&self, deaf: bool) {
+    pub(crate) fn drop_client_data(&self, deaf: bool) {
         self.deaf.store(deaf, Ordering::SeqCst);
     }
 
@@ -342,7 +342,7 @@ impl Ward {
     }
 
     pub(crate) async fn drill(&self) -> DrillView {
-        self.context.ward.broadcasts().drill(PATIENCE, &By::program("a test")).await.unwrap()
+        self.context.ward.broadcasts().drill(WAIT_TIMEOUT, &By::program("a test")).await.unwrap()
     }
 
     /// Exports and verifies the delivery proof of an alert or test broadcast.
@@ -361,13 +361,13 @@ impl Ward {
     }
 
     /// Sets all escalation times to zero, so that alarms count as unanswered immediately.
-    pub(crate) async fn answer_at_once(&self) {
-        let times = Times { next_ms: 0, all_ms: 0, nobody_ms: 0, ..Times::default() };
+    pub(crate) async fn escalate_immediately(&self) {
+        let times = EscalationTimes { next_ms: 0, all_ms: 0, nobody_ms: 0, ..EscalationTimes::default() };
         self.context.ward.monitoring().set_alarm_times(times, &By::program("a test")).await.unwrap();
     }
 
     /// Accepts the active call for help as a staff member.
-    pub(crate) async fn take_call(&self) {
+    pub(crate) async fn accept_call(&self) {
         let ward = &self.context.ward;
         let call =
             ward.monitoring().alarms().into_iter().find(|alarm| alarm.condition == Condition::Help).unwrap();
@@ -384,8 +384,8 @@ impl Ward {
     }
 
     /// Signs an incarnation record, as a successor of this gateway started at `began` would.
-    pub(crate) fn life(&self, began: UnixMillis) -> Life {
-        Life::sign(began, &self.context.ward.identity().alerts)
+    pub(crate) fn incarnation(&self, began: UnixMillis) -> SignedIncarnation {
+        SignedIncarnation::sign(began, &self.context.ward.identity().alerts)
     }
 
     /// Returns the keys that the gateway has pinned for a patient's computer.
@@ -426,7 +426,7 @@ pub(crate) fn vitals() -> OwnVitals {
 
 /// Starts a stub gateway that logs P001 in, sends names and vital signs, and disconnects at once, using each of
 /// `reasons` in turn.
-pub(crate) async fn ending(ward: &Ward, reasons: &'static [Farewell]) -> SocketAddr {
+pub(crate) async fn disconnecting_gateway(ward: &Ward, reasons: &'static [DisconnectReason]) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (ward, acceptor) = (ward.clone(), ward.tls.acceptor());
@@ -509,7 +509,7 @@ impl Patient {
     pub(crate) fn start(config: AgentConfig, folder: &Path, address: SocketAddr) -> Self {
         let link =
             LinkSettings { patience: Duration::from_millis(20), ..LinkSettings::to(address.to_string()) };
-        let (handle, task) = Agent::start(config, Place::Folder(folder.to_owned()), link);
+        let (handle, task) = Agent::start(config, StoreLocation::Folder(folder.to_owned()), link);
         Self { handle, task, told: Vec::new() }
     }
 
@@ -536,7 +536,7 @@ impl Patient {
                 }
             }
         };
-        let found = tokio::time::timeout(PATIENCE, waiting).await.ok().flatten();
+        let found = tokio::time::timeout(WAIT_TIMEOUT, waiting).await.ok().flatten();
         found.unwrap_or_else(|| panic!("timed out waiting for {what}; received {:#?}", self.told))
     }
 
@@ -574,13 +574,13 @@ impl Patient {
         self.next("a disconnect", pick).await
     }
 
-    pub(crate) async fn tell(&self, command: AgentCommand) {
+    pub(crate) async fn send_command(&self, command: AgentCommand) {
         self.handle.commands.send(command).await.unwrap();
     }
 
     /// Stops the agent cleanly and returns its events.
     pub(crate) async fn stop(self) -> Vec<AgentEvent> {
-        self.tell(AgentCommand::Stop).await;
+        self.send_command(AgentCommand::Stop).await;
         let (told, ended) = self.end().await;
         ended.unwrap();
         told
@@ -594,7 +594,7 @@ impl Patient {
             }
             self.task.await.unwrap()
         };
-        let ended = tokio::time::timeout(PATIENCE, draining).await.expect("the agent never ended");
+        let ended = tokio::time::timeout(WAIT_TIMEOUT, draining).await.expect("the agent never ended");
         (self.told, ended)
     }
 }

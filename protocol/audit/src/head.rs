@@ -39,18 +39,18 @@ impl Head {
     /// Signs the tree head with `key`.
     #[must_use]
     pub fn signed(self, key: &SigningKey) -> Self {
-        Self { signature: key.sign(PURPOSE, &[&self.said()]).to_bytes(), ..self }
+        Self { signature: key.sign(PURPOSE, &[&self.signed_bytes()]).to_bytes(), ..self }
     }
 
     /// Whether the tree head has a valid signature from `key`.
     #[must_use]
     pub fn is_signed_by(&self, key: &VerifyingKey) -> bool {
         Signature::from_bytes(&self.signature)
-            .and_then(|signature| key.verify(PURPOSE, &[&self.said()], &signature))
+            .and_then(|signature| key.verify(PURPOSE, &[&self.signed_bytes()], &signature))
             .is_ok()
     }
 
-    fn said(&self) -> Vec<u8> {
+    fn signed_bytes(&self) -> Vec<u8> {
         let [life, size, time] = [self.life.0, self.size, self.time.0].map(u64::to_be_bytes);
         [&self.gateway[..], &life, &size, &self.root, &time].concat()
     }

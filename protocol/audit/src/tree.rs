@@ -10,11 +10,14 @@ use sha2::{Digest, Sha256};
 
 use crate::Head;
 
+#[doc(hidden)] // Released names.
+pub use self::MAX_LEAVES as MOST;
+
 /// A SHA-256 digest.
 pub type Hash = [u8; 32];
 
 /// The maximum number of leaves. Node indices would overflow in a larger tree.
-pub const MOST: u64 = 1 << 62;
+pub const MAX_LEAVES: u64 = 1 << 62;
 
 /// Storage for the root hashes of complete subtrees.
 pub trait Subtrees {
@@ -85,7 +88,7 @@ impl Frontier {
     #[must_use]
     pub fn from_bytes(size: u64, bytes: &[u8]) -> Option<Self> {
         let (peaks, rest) = bytes.as_chunks();
-        let fits = size < MOST && rest.is_empty() && peaks.len() == size.count_ones() as usize;
+        let fits = size < MAX_LEAVES && rest.is_empty() && peaks.len() == size.count_ones() as usize;
         fits.then(|| Self { size, peaks: peaks.to_vec() })
     }
 
@@ -104,7 +107,7 @@ impl Frontier {
     /// The tree's root hash.
     #[must_use]
     pub fn root(&self) -> Hash {
-        joined(&self.peaks)
+        root_of_peaks(&self.peaks)
     }
 
     /// Appends a leaf and returns the roots of the subtrees that it completes, like [`Subtrees::completed`].
@@ -144,7 +147,7 @@ pub fn continues(old: &Head, new: &Head, proof: &[u8]) -> bool {
 }
 
 const fn is_within(n: u64, size: u64) -> bool {
-    0 < n && n <= size && size <= MOST
+    0 < n && n <= size && size <= MAX_LEAVES
 }
 
 fn root_of(head: &Head) -> RootHash<Sha256> {
@@ -155,7 +158,7 @@ fn parent(left: &Hash, right: &Hash) -> Hash {
     Sha256::new_with_prefix([1]).chain_update(left).chain_update(right).finalize().into()
 }
 
-fn joined(peaks: &[Hash]) -> Hash {
+fn root_of_peaks(peaks: &[Hash]) -> Hash {
     let root = peaks.iter().rev().copied().reduce(|right, left| parent(&left, &right));
     root.unwrap_or_else(|| Sha256::digest([]).into())
 }
@@ -177,7 +180,7 @@ fn nodes<S: Subtrees + ?Sized>(tree: &S, nodes: &[u64], size: u64) -> Result<Vec
     for node in nodes {
         let width = 1 << node.trailing_ones();
         let after = (node + 1 - width) / 2;
-        bytes.extend(joined(&peaks(tree, after, size.min(after + width))?));
+        bytes.extend(root_of_peaks(&peaks(tree, after, size.min(after + width))?));
     }
     Ok(bytes)
 }
@@ -199,7 +202,7 @@ mod tests {
 
     use super::*;
 
-    fn grown(entries: impl Iterator<Item = Vec<u8>>) -> Vec<Vec<Hash>> {
+    fn build_tree(entries: impl Iterator<Item = Vec<u8>>) -> Vec<Vec<Hash>> {
         let (mut tree, mut frontier) = (Vec::new(), Frontier::default());
         for (n, entry) in (1..).zip(entries) {
             let hashes = tree.completed(n, leaf(&entry)).unwrap();
@@ -227,7 +230,7 @@ mod tests {
             "5051525354555657",
             "606162636465666768696a6b6c6d6e6f",
         ];
-        let tree = grown(entries.iter().map(|entry| hex::decode(entry).unwrap()));
+        let tree = build_tree(entries.iter().map(|entry| hex::decode(entry).unwrap()));
         for (size, root) in [
             (0, "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"),
             (1, "6e340b9cffb37a989ca544e6bb780a2c78901d3fb33738768511a30617afa01d"),
@@ -268,7 +271,7 @@ mod tests {
 
     #[test]
     fn proofs_verify_only_for_genuine_entries_and_roots() {
-        let tree = grown((1..=40).map(|n| vec![n]));
+        let tree = build_tree((1..=40).map(|n| vec![n]));
         let mut whole = MemoryBackedTree::<Sha256, Vec<u8>>::new();
         let mut heads = Vec::new();
         for size in 1..=40_u8 {
@@ -289,7 +292,7 @@ mod tests {
 
     #[test]
     fn proofs_for_impossible_tree_sizes_are_rejected() {
-        for size in [0, MOST + 1, u64::MAX] {
+        for size in [0, MAX_LEAVES + 1, u64::MAX] {
             let wild = head(size, [0; 32]);
             assert!(!includes(&wild, 1, b"", &[]) && !includes(&wild, 0, b"", &[]));
             assert!(!continues(&head(3, [0; 32]), &wild, &[]));

@@ -14,15 +14,21 @@ use crate::{
     wire::{Entry, Reply, Request, TEXT},
 };
 
+#[doc(hidden)] // Released names.
+pub use self::{
+    Inconsistency as Break, MAX_ROWS as MOST_ROWS, ReplyOutcome as Heard, RowChange as Fate,
+    WitnessState as Memory,
+};
+
 /// The maximum number of stored rows. The oldest are dropped first.
-pub const MOST_ROWS: usize = 10_000;
+pub const MAX_ROWS: usize = 10_000;
 /// The maximum number of stored findings.
-const MOST_FINDINGS: usize = 1_000;
-const MOST_BREAKS: usize = 50;
+const MAX_FINDINGS: usize = 1_000;
+const MAX_BREAKS: usize = 50;
 
 /// A consistency failure: two signed tree heads, of which the later does not extend the earlier.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Break {
+pub struct Inconsistency {
     /// The previously stored tree head.
     pub before: Head,
     /// The newly received tree head.
@@ -34,7 +40,7 @@ pub struct Break {
     pub found: UnixMillis,
 }
 
-impl Break {
+impl Inconsistency {
     /// Whether the gateway claims to have been restored from a backup between the two tree heads.
     #[must_use]
     pub fn is_restore(&self) -> bool {
@@ -45,7 +51,7 @@ impl Break {
 /// The way in which a journal row was altered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Fate {
+pub enum RowChange {
     /// The row's content has changed.
     Changed,
     /// The row is missing.
@@ -62,7 +68,7 @@ pub struct Finding {
     /// The row number.
     pub n: u64,
     /// How the row was altered.
-    pub fate: Fate,
+    pub fate: RowChange,
     /// The original row, if this client had seen it.
     pub was: Option<Row>,
     /// When the alteration was detected, by the client's clock.
@@ -71,7 +77,7 @@ pub struct Finding {
 
 /// The audit state that a patient client stores on disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Memory {
+pub struct WitnessState {
     /// The newest tree head. Its signature was verified on receipt.
     pub head: Option<Head>,
     /// Rows about the patient whose inclusion proofs have been verified.
@@ -81,7 +87,7 @@ pub struct Memory {
     /// The number of rows about the patient that were archived before this client saw them.
     pub archived: u64,
     /// Detected inconsistencies between tree heads, oldest first.
-    pub breaks: Vec<Break>,
+    pub breaks: Vec<Inconsistency>,
     /// Altered or missing rows, oldest first.
     pub findings: Vec<Finding>,
     /// All rows up to this number have been requested.
@@ -90,12 +96,14 @@ pub struct Memory {
     unchecked: Option<bool>,
 }
 
-impl Memory {
+impl WitnessState {
     /// When the journal was last found to be altered.
     #[must_use]
     pub fn altered(&self) -> Option<UnixMillis> {
         let breaks = self.breaks.iter().filter(|one| !one.is_restore()).map(|one| one.found);
-        breaks.chain(self.findings.iter().filter(|one| one.fate != Fate::Lost).map(|one| one.found)).max()
+        breaks
+            .chain(self.findings.iter().filter(|one| one.fate != RowChange::Lost).map(|one| one.found))
+            .max()
     }
 
     /// When the client last detected that a restore had removed rows from the journal.
@@ -104,10 +112,10 @@ impl Memory {
         self.breaks.iter().filter(|one| one.is_restore()).map(|one| one.found).max()
     }
 
-    fn find(&mut self, n: u64, fate: Fate, was: Option<Row>, found: UnixMillis) {
+    fn record_finding(&mut self, n: u64, fate: RowChange, was: Option<Row>, found: UnixMillis) {
         if !self.findings.iter().any(|one| (one.n, one.fate, &one.was) == (n, fate, &was)) {
-            keep(&mut self.findings, MOST_FINDINGS, Finding { n, fate, was, found }, |one| {
-                one.fate == Fate::Lost
+            push_bounded(&mut self.findings, MAX_FINDINGS, Finding { n, fate, was, found }, |one| {
+                one.fate == RowChange::Lost
             });
         }
     }
@@ -115,7 +123,7 @@ impl Memory {
 
 /// Appends to a bounded list. On overflow, drops an item that a restore explains, or else the previous newest item, so
 /// that a flood cannot evict the earliest evidence.
-fn keep<T>(all: &mut Vec<T>, most: usize, new: T, is_explained: fn(&T) -> bool) {
+fn push_bounded<T>(all: &mut Vec<T>, most: usize, new: T, is_explained: fn(&T) -> bool) {
     all.push(new);
     if all.len() > most {
         let gone = all.iter().position(is_explained).unwrap_or(most - 1);
@@ -125,7 +133,7 @@ fn keep<T>(all: &mut Vec<T>, most: usize, new: T, is_explained: fn(&T) -> bool) 
 
 /// The outcome of handling an audit reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Heard {
+pub enum ReplyOutcome {
     /// The reply was ignored because it was unexpected, invalid or not signed by the gateway.
     Nothing,
     /// The audit round continues: send the request from [`Witness::question`].
@@ -138,7 +146,7 @@ pub enum Heard {
 
 /// The rows received so far in an audit round.
 #[derive(Debug, Default)]
-struct Reading {
+struct RowScan {
     /// The row number after which the round started. `after` is the last row received.
     from: u64,
     after: u64,
@@ -155,27 +163,27 @@ struct Reading {
 enum Round {
     None,
     Head { is_whole: bool },
-    Rows(Reading),
+    Rows(RowScan),
 }
 
 /// The state machine that audits a gateway's journal against stored heads and rows.
 #[derive(Debug)]
 pub struct Witness {
     gateway: GatewayId,
-    memory: Memory,
+    memory: WitnessState,
     round: Round,
 }
 
 impl Witness {
     /// Creates a witness for `gateway` from its stored state.
     #[must_use]
-    pub const fn new(gateway: GatewayId, memory: Memory) -> Self {
+    pub const fn new(gateway: GatewayId, memory: WitnessState) -> Self {
         Self { gateway, memory, round: Round::None }
     }
 
     /// The audit state to store on disk.
     #[must_use]
-    pub const fn memory(&self) -> &Memory {
+    pub const fn memory(&self) -> &WitnessState {
         &self.memory
     }
 
@@ -204,14 +212,14 @@ impl Witness {
     }
 
     /// Handles an audit reply. `key` is the gateway's currently pinned alert key.
-    pub fn hear(&mut self, reply: Reply, key: &VerifyingKey, now: UnixMillis) -> Heard {
+    pub fn hear(&mut self, reply: Reply, key: &VerifyingKey, now: UnixMillis) -> ReplyOutcome {
         let asked = self.question();
         match reply {
             Reply::Head { since, head, proof } if asked == Some(Request::Prove { since }) => {
                 if head.gateway != *self.gateway.as_bytes() || !head.is_signed_by(key) {
-                    return Heard::Nothing;
+                    return ReplyOutcome::Nothing;
                 }
-                self.take_head(head, proof, now)
+                self.handle_head(head, proof, now)
             }
             Reply::Page { after, size, archived, entries, has_more }
                 if asked == Some(Request::Rows { after, size }) =>
@@ -219,27 +227,27 @@ impl Witness {
                 let numbers = || entries.iter().map(|entry| entry.n);
                 let is_in_order = [after].into_iter().chain(numbers()).is_sorted_by(|a, b| a < b);
                 if !is_in_order || numbers().any(|n| n > size) || has_more && entries.is_empty() {
-                    return Heard::Nothing;
+                    return ReplyOutcome::Nothing;
                 }
                 for entry in entries {
-                    self.take_entry(entry, archived, now);
+                    self.handle_entry(entry, archived, now);
                 }
-                if has_more { Heard::More } else { self.finish(size, now) }
+                if has_more { ReplyOutcome::More } else { self.finish(size, now) }
             }
-            _ => Heard::Nothing,
+            _ => ReplyOutcome::Nothing,
         }
     }
 
-    fn take_head(&mut self, head: Head, mut proof: Vec<u8>, found: UnixMillis) -> Heard {
+    fn handle_head(&mut self, head: Head, mut proof: Vec<u8>, found: UnixMillis) -> ReplyOutcome {
         let memory = &mut self.memory;
         let before = memory.head.replace(head.clone()).filter(|kept| !tree::continues(kept, &head, &proof));
-        let heard = if before.is_some() { Heard::Break } else { Heard::More };
+        let heard = if before.is_some() { ReplyOutcome::Break } else { ReplyOutcome::More };
         if let Some(before) = before {
             // A valid proof has at most 64 hashes.
             proof.truncate(64 * 32);
-            let new = Break { before, after: head, proof, found };
+            let new = Inconsistency { before, after: head, proof, found };
             memory.unchecked = Some(memory.unchecked.unwrap_or(true) && new.is_restore());
-            keep(&mut memory.breaks, MOST_BREAKS, new, Break::is_restore);
+            push_bounded(&mut memory.breaks, MAX_BREAKS, new, Inconsistency::is_restore);
         }
         let from = match self.round {
             _ if memory.unchecked.is_some() => 0,
@@ -247,11 +255,11 @@ impl Witness {
             _ => memory.asked,
         };
         let missed = memory.rows.iter().filter(|(n, _)| *n > from).cloned().collect();
-        self.round = Round::Rows(Reading { from, after: from, missed, ..Reading::default() });
+        self.round = Round::Rows(RowScan { from, after: from, missed, ..RowScan::default() });
         heard
     }
 
-    fn take_entry(&mut self, Entry { n, row, path }: Entry, archived: u64, now: UnixMillis) {
+    fn handle_entry(&mut self, Entry { n, row, path }: Entry, archived: u64, now: UnixMillis) {
         let (Round::Rows(reading), Some(head)) = (&mut self.round, &self.memory.head) else { return };
         reading.after = n;
         let is_proved = |row: &Row| {
@@ -259,8 +267,8 @@ impl Witness {
         };
         let fate = match &row {
             Some(row) if is_proved(row) => None,
-            Some(_) => Some(Fate::Changed),
-            None if n > archived => Some(Fate::Removed),
+            Some(_) => Some(RowChange::Changed),
+            None if n > archived => Some(RowChange::Removed),
             None => None,
         };
         // Even if the gateway sent a changed row or none, the proof may still confirm the client's stored copy.
@@ -270,35 +278,35 @@ impl Witness {
             reading.last_same = n;
         }
         if let Some(fate) = fate {
-            self.memory.find(n, fate, own.clone(), now);
+            self.memory.record_finding(n, fate, own.clone(), now);
         }
         match own.or_else(|| row.filter(|_| fate.is_none())) {
             Some(row) => drop(reading.proved.insert(n, row)),
             None => reading.archived += u64::from(fate.is_none()),
         }
-        if reading.proved.len() > MOST_ROWS {
+        if reading.proved.len() > MAX_ROWS {
             reading.forgotten = reading.proved.pop_first().map_or(0, |(n, _)| n);
         }
     }
 
-    fn finish(&mut self, size: u64, now: UnixMillis) -> Heard {
+    fn finish(&mut self, size: u64, now: UnixMillis) -> ReplyOutcome {
         let Round::Rows(reading) = std::mem::replace(&mut self.round, Round::None) else {
-            return Heard::Nothing;
+            return ReplyOutcome::Nothing;
         };
-        let Reading { from, proved, missed, last_same, archived, forgotten, .. } = reading;
+        let RowScan { from, proved, missed, last_same, archived, forgotten, .. } = reading;
         let memory = &mut self.memory;
         let is_restore = memory.unchecked.take() == Some(true);
         let salted: BTreeMap<_, _> = proved.iter().map(|(n, row)| (row.salt, *n)).collect();
         for (n, was) in missed {
             let fate = match salted.get(&was.salt) {
-                Some(now) if *now != n => Fate::Moved,
-                Some(_) => Fate::Changed,
+                Some(now) if *now != n => RowChange::Moved,
+                Some(_) => RowChange::Changed,
                 // A restore can lose rows only from the end of the journal.
-                None if is_restore && n > last_same => Fate::Lost,
-                None if proved.contains_key(&n) => Fate::Changed,
-                None => Fate::Removed,
+                None if is_restore && n > last_same => RowChange::Lost,
+                None if proved.contains_key(&n) => RowChange::Changed,
+                None => RowChange::Removed,
             };
-            memory.find(n, fate, Some(was), now);
+            memory.record_finding(n, fate, Some(was), now);
         }
         if from == 0 {
             (memory.archived, memory.forgotten) = (0, 0);
@@ -308,10 +316,10 @@ impl Witness {
         }
         memory.rows.retain(|(n, _)| *n <= from);
         memory.rows.extend(proved);
-        let dropped = memory.rows.drain(..memory.rows.len().saturating_sub(MOST_ROWS)).next_back();
+        let dropped = memory.rows.drain(..memory.rows.len().saturating_sub(MAX_ROWS)).next_back();
         memory.forgotten = memory.forgotten.max(forgotten).max(dropped.map_or(0, |(n, _)| n));
         memory.asked = size;
-        Heard::Done
+        ReplyOutcome::Done
     }
 }
 

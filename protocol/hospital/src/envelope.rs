@@ -103,7 +103,7 @@ impl Bed {
         format!("hospital/{}/ward/{}/patient/{}", self.hospital, self.ward, self.patient)
     }
 
-    fn holds(&self, fields: Map<String, Value>) -> Result<Vitals, Refusal> {
+    fn parse_vitals(&self, fields: Map<String, Value>) -> Result<Vitals, Refusal> {
         let vitals = Vitals::read(fields);
         if vitals.patient.as_ref().is_some_and(|patient| patient != self.patient.as_str()) {
             return Err(Refusal::Mismatch);
@@ -133,7 +133,7 @@ impl Sealed {
     /// [`Refusal::Mismatch`] if they name another patient.
     pub fn open(&self, key: &Key, bed: &Bed) -> Result<Vitals, Refusal> {
         let clear = key.open(&self.nonce, &self.ciphertext).ok_or(Refusal::AuthFailed)?;
-        bed.holds(json::parse(&clear).ok_or(Refusal::NoVitals)?)
+        bed.parse_vitals(json::parse(&clear).ok_or(Refusal::NoVitals)?)
     }
 }
 
@@ -155,7 +155,7 @@ pub struct Envelope {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Written {
+struct EnvelopeJson {
     device_id: Option<String>,
     hospital: Value,
     ward: Value,
@@ -173,7 +173,7 @@ impl Envelope {
     /// [`Refusal::Malformed`], [`Refusal::Mismatch`], [`Refusal::NoVitals`].
     pub fn read(payload: &[u8], bed: &Bed) -> Result<Self, Refusal> {
         let fitting = Some(payload).filter(|payload| payload.len() <= MAX_MESSAGE);
-        let written: Written = fitting.and_then(json::parse).ok_or(Refusal::Malformed)?;
+        let written: EnvelopeJson = fitting.and_then(json::parse).ok_or(Refusal::Malformed)?;
         let differs = |said: Value, topic: &str| json::id(said).is_some_and(|said| said != topic);
         if written.device_id.ok_or(Refusal::Malformed)? != bed.device.as_str()
             || differs(written.hospital, &bed.hospital)
@@ -188,7 +188,7 @@ impl Envelope {
             let nonce = bytes(written.nonce)?.try_into().map_err(|_| Refusal::Malformed)?;
             Content::Sealed(Sealed { nonce, ciphertext: bytes(written.ciphertext)? })
         } else {
-            Content::Plain(bed.holds(written.vitals.ok_or(Refusal::Malformed)?)?)
+            Content::Plain(bed.parse_vitals(written.vitals.ok_or(Refusal::Malformed)?)?)
         };
         let sent = written.timestamp_us.as_u64().map(|micros| UnixMillis(micros / 1_000));
         Ok(Self { content, sent: sent.filter(|sent| *sent >= crate::vitals::EARLIEST) })

@@ -13,6 +13,9 @@ use zeroize::Zeroizing;
 
 use crate::{Key, json};
 
+#[doc(hidden)] // Released names.
+pub use self::KeyFileError as BadKeys;
+
 /// The maximum size of a key file in bytes, enough for about 18,000 devices.
 pub const MAX_FILE: usize = 3 << 20;
 
@@ -40,7 +43,7 @@ pub type Keys = BTreeMap<WearableName, Entry>;
 
 /// The reason for rejecting a key file. Messages never include a key.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum BadKeys {
+pub enum KeyFileError {
     #[error(
         r#"line {0} does not match the format {{"hospital_1_patient_1": {{"key": "32 HEX DIGITS", "status": "active"}}}}"#
     )]
@@ -56,7 +59,7 @@ pub enum BadKeys {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Written {
+struct EntryJson {
     key: Zeroizing<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     created_at: Option<String>,
@@ -71,10 +74,10 @@ struct Written {
 }
 
 /// Reads a JSON object as a list of entries, because a map would silently overwrite a duplicate device.
-struct InOrder;
+struct EntryListVisitor;
 
-impl<'de> Visitor<'de> for InOrder {
-    type Value = Vec<(String, Written)>;
+impl<'de> Visitor<'de> for EntryListVisitor {
+    type Value = Vec<(String, EntryJson)>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("keys by device")
@@ -89,22 +92,22 @@ impl<'de> Visitor<'de> for InOrder {
 ///
 /// # Errors
 /// Returns the first error in the file.
-pub fn parse(text: &str) -> Result<Keys, BadKeys> {
+pub fn parse(text: &str) -> Result<Keys, KeyFileError> {
     let mut reader = serde_json::Deserializer::from_str(text.trim_start_matches('\u{feff}'));
-    let all = reader.deserialize_map(InOrder).and_then(|all| reader.end().map(|()| all));
+    let all = reader.deserialize_map(EntryListVisitor).and_then(|all| reader.end().map(|()| all));
     let mut keys = Keys::new();
-    for (number, (name, written)) in (1..).zip(all.map_err(|error| BadKeys::Form(error.line()))?) {
+    for (number, (name, written)) in (1..).zip(all.map_err(|error| KeyFileError::Form(error.line()))?) {
         if written.archived_at.is_some() {
             continue;
         }
-        let name: WearableName = name.trim().parse().map_err(|_| BadKeys::Id(number))?;
+        let name: WearableName = name.trim().parse().map_err(|_| KeyFileError::Id(number))?;
         let mut key = Zeroizing::new([0; 16]);
-        hex::decode_to_slice(written.key.trim(), &mut *key).map_err(|_| BadKeys::Key(name.clone()))?;
+        hex::decode_to_slice(written.key.trim(), &mut *key).map_err(|_| KeyFileError::Key(name.clone()))?;
         let is_active = match written.status.map(|status| status.trim().to_lowercase()).as_deref() {
             None => written.revoked_at.is_none(),
             Some("active") => true,
             Some("revoked") => false,
-            Some(_) => return Err(BadKeys::Status(name)),
+            Some(_) => return Err(KeyFileError::Status(name)),
         };
         let [created, rotated, revoked] =
             [written.created_at, written.rotated_at, written.revoked_at].map(|text| json::time(&text?));
@@ -112,7 +115,7 @@ pub fn parse(text: &str) -> Result<Keys, BadKeys> {
             .insert(name.clone(), Entry { key: Key::new(*key), is_active, created, rotated, revoked })
             .is_some()
         {
-            return Err(BadKeys::Twice(name));
+            return Err(KeyFileError::Twice(name));
         }
     }
     Ok(keys)
@@ -121,7 +124,7 @@ pub fn parse(text: &str) -> Result<Keys, BadKeys> {
 /// Serialises the keys as the text of a key file.
 #[must_use]
 pub fn write(keys: &Keys) -> Zeroizing<String> {
-    let written = |entry: &Entry| Written {
+    let written = |entry: &Entry| EntryJson {
         key: hex::encode(entry.key.expose()).into(),
         created_at: entry.created.map(json::time_text),
         status: Some(if entry.is_active { "active" } else { "revoked" }.into()),

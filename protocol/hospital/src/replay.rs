@@ -7,11 +7,14 @@ use protocol::time::UnixMillis;
 
 use crate::key::Nonce;
 
+#[doc(hidden)] // Released names.
+pub use self::{MAX_WINDOW_SIZE as MOST, WINDOW_SIZE as REMEMBERED};
+
 /// The normal size of the replay window: a delayed message is still accepted after this many newer ones.
-pub const REMEMBERED: usize = 64;
+pub const WINDOW_SIZE: usize = 64;
 /// The maximum size of the replay window. The window grows while a device's clock is ahead or stopped, so that
 /// correcting the clock does not lock the device out.
-pub const MOST: usize = 4_096;
+pub const MAX_WINDOW_SIZE: usize = 4_096;
 
 /// Identifies a message by its authenticated timestamp and its nonce.
 pub type Mark = (UnixMillis, Nonce);
@@ -50,7 +53,7 @@ impl Window {
         self.0.insert(self.0.partition_point(|known| *known < mark), mark);
         let latest = self.0.back().map_or(now, |(time, _)| now.min(*time));
         let past = self.0.partition_point(|(time, _)| *time < latest);
-        let spare = past.saturating_sub(REMEMBERED).max(self.0.len().saturating_sub(MOST));
+        let spare = past.saturating_sub(WINDOW_SIZE).max(self.0.len().saturating_sub(MAX_WINDOW_SIZE));
         self.0.drain(..spare).collect()
     }
 

@@ -7,8 +7,8 @@ use protocol::time::UnixMillis;
 use vitalward_hospital::{
     Bed, Envelope, Key, Refusal,
     envelope::Content,
-    keyfile::{self, BadKeys},
-    replay::{MOST, Mark, REMEMBERED, Window},
+    keyfile::{self, KeyFileError},
+    replay::{MAX_WINDOW_SIZE, Mark, WINDOW_SIZE, Window},
 };
 
 const COUNTING: [u8; 16] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
@@ -58,12 +58,12 @@ fn key_file_skips_archived_keys_and_errors_omit_secrets() {
     assert_eq!((keys.len(), keyfile::parse(&keyfile::write(&keys))), (1, Ok(keys)));
     let name = || "h_1".parse().unwrap();
     for (text, mistake) in [
-        (format!("{{\n\"h_1\": \"{SECRET}\"}}"), BadKeys::Form(2)),
-        (file.replace("5d", ""), BadKeys::Key(name())),
-        (file.replace("active", "lost"), BadKeys::Status(name())),
+        (format!("{{\n\"h_1\": \"{SECRET}\"}}"), KeyFileError::Form(2)),
+        (file.replace("5d", ""), KeyFileError::Key(name())),
+        (file.replace("active", "lost"), KeyFileError::Status(name())),
         (
             format!(r#"{{"h_1": {{"key": "{SECRET}"}}, "h_1": {{"key": "{SECRET}"}}}}"#),
-            BadKeys::Twice(name()),
+            KeyFileError::Twice(name()),
         ),
     ] {
         assert_eq!(keyfile::parse(&text), Err(mistake));
@@ -93,7 +93,10 @@ fn replay_window_stays_bounded_and_allows_reordering() {
     }
     assert!(right.is_new(&mark(year - 1_000, 1)));
     assert!(!right.is_new(&mark(year + 1, year)), "a reused nonce must be rejected");
-    assert_eq!((right.clone().into_marks().len(), ahead.into_marks().len()), (REMEMBERED + 1, MOST));
+    assert_eq!(
+        (right.clone().into_marks().len(), ahead.into_marks().len()),
+        (WINDOW_SIZE + 1, MAX_WINDOW_SIZE)
+    );
     right.forget_older(Duration::ZERO, UnixMillis(u64::MAX));
     assert_eq!(right.into_marks(), [mark(year, year)]);
 }

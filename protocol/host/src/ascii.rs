@@ -5,9 +5,12 @@ use std::{borrow::Cow, env, sync::LazyLock};
 
 use deunicode::deunicode_char;
 
+#[doc(hidden)] // Released names.
+pub use self::is_ascii_only as is_all_there_is;
+
 /// Whether the terminal supports only ASCII.
 #[must_use]
-pub fn is_all_there_is() -> bool {
+pub fn is_ascii_only() -> bool {
     static ANSWER: LazyLock<bool> = LazyLock::new(|| !shows_unicode(|name| env::var(name).ok()));
     *ANSWER
 }

@@ -8,12 +8,15 @@ use std::{
 use protocol::time::{Monotonic, Now, UnixMillis};
 use rustix::time::{ClockId, clock_gettime};
 
+#[doc(hidden)] // Released names.
+pub use self::SystemTimeSource as Machine;
+
 /// The clock for elapsed time. It keeps running during suspend, so that data ages correctly while the machine sleeps.
 #[cfg(any(target_os = "linux", target_os = "android"))]
-const AGES: ClockId = ClockId::Boottime;
+const ELAPSED_CLOCK: ClockId = ClockId::Boottime;
 /// The clock for elapsed time. Whether it runs during suspend depends on the system; on macOS it does.
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
-const AGES: ClockId = ClockId::Monotonic;
+const ELAPSED_CLOCK: ClockId = ClockId::Monotonic;
 
 /// Where a [`Clock`] reads the time: this machine, or a simulation.
 pub trait TimeSource: Debug + Sync {
@@ -25,11 +28,11 @@ pub trait TimeSource: Debug + Sync {
 
 /// The time source backed by the real system clocks.
 #[derive(Debug)]
-pub struct Machine;
+pub struct SystemTimeSource;
 
-impl TimeSource for Machine {
+impl TimeSource for SystemTimeSource {
     fn age(&self) -> Duration {
-        Duration::try_from(clock_gettime(AGES)).unwrap_or_default()
+        Duration::try_from(clock_gettime(ELAPSED_CLOCK)).unwrap_or_default()
     }
 
     #[expect(clippy::disallowed_methods, reason = "this is the only place that may read the system clock")]
@@ -50,7 +53,7 @@ impl Clock {
     /// Starts counting monotonic time.
     #[must_use]
     pub fn start() -> Self {
-        Self::start_by(&Machine)
+        Self::start_by(&SystemTimeSource)
     }
 
     /// Starts a clock that reads a custom time source, such as a simulation.

@@ -20,24 +20,27 @@ use tracing_subscriber::{
 };
 
 use crate::{
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
-    plain::Form,
+    plain::OutputMode,
 };
+
+#[doc(hidden)] // Released names.
+pub use self::{parse_args as typed, parse_args_from as typed_as};
 
 /// Parses the process's arguments.
 ///
 /// # Errors
 /// Returns the exit status after printing a usage error or the requested help.
-pub fn typed<A: Parser>() -> Result<A, ExitCode> {
-    typed_as(A::command(), std::env::args_os())
+pub fn parse_args<A: Parser>() -> Result<A, ExitCode> {
+    parse_args_from(A::command(), std::env::args_os())
 }
 
 /// Parses the given arguments with a customised command definition.
 ///
 /// # Errors
 /// Returns the exit status after printing a usage error or the requested help.
-pub fn typed_as<A: Parser>(
+pub fn parse_args_from<A: Parser>(
     mut command: Command,
     words: impl IntoIterator<Item = OsString>,
 ) -> Result<A, ExitCode> {
@@ -99,8 +102,8 @@ pub struct ClientFlags {
 impl ClientFlags {
     /// Returns the output mode: full-screen, plain text or JSON.
     #[must_use]
-    pub fn form(&self) -> Form {
-        Form::of(self.plain, self.headless)
+    pub fn form(&self) -> OutputMode {
+        OutputMode::of(self.plain, self.headless)
     }
 }
 
@@ -128,8 +131,8 @@ impl GivenCode {
     /// Returns the pairing code, reading it from `stdin` if requested.
     ///
     /// # Errors
-    /// [`Stop`] with [`Exit::Usage`] if the line is not a valid code.
-    pub fn read(self, stdin: &mut impl BufRead) -> Result<PairingCode, Stop> {
+    /// [`ExitError`] with [`Exit::Usage`] if the line is not a valid code.
+    pub fn read(self, stdin: &mut impl BufRead) -> Result<PairingCode, ExitError> {
         match self {
             Self::Code(code) => Ok(code),
             Self::FromStdin => read_code(stdin),
@@ -140,10 +143,10 @@ impl GivenCode {
 /// Reads a pairing code from one line of `input`.
 ///
 /// # Errors
-/// [`Stop`] with [`Exit::Usage`] if the line is not a valid code.
-pub fn read_code(input: &mut impl BufRead) -> Result<PairingCode, Stop> {
-    let line = file::read_line(input).map_err(|error| Stop::new(Exit::Usage, error.to_string()))?;
-    line.trim().parse().map_err(|error| Stop::new(Exit::Usage, format!("{error}")))
+/// [`ExitError`] with [`Exit::Usage`] if the line is not a valid code.
+pub fn read_code(input: &mut impl BufRead) -> Result<PairingCode, ExitError> {
+    let line = file::read_line(input).map_err(|error| ExitError::new(Exit::Usage, error.to_string()))?;
+    line.trim().parse().map_err(|error| ExitError::new(Exit::Usage, format!("{error}")))
 }
 
 /// Validates the syntax of a `HOST:PORT` address without resolving the host.
@@ -241,7 +244,7 @@ mod tests {
     fn pairing_code_is_read_from_first_line() {
         let code = GivenCode::FromStdin.read(&mut &b" abc-def-gh2 \nmore"[..]).unwrap();
         assert_eq!(code, "ABC-DEF-GH2".parse().unwrap());
-        assert_eq!(Stop::exit_of(&read_code(&mut &b""[..]).unwrap_err()), Exit::Usage);
+        assert_eq!(ExitError::exit_of(&read_code(&mut &b""[..]).unwrap_err()), Exit::Usage);
         assert!("ABC-DEF".parse::<GivenCode>().is_err());
     }
 

@@ -28,15 +28,18 @@ use tokio::{
 use crate::{
     datadir::advice,
     events::lines_lost,
-    exit::{Exit, Stop},
-    running,
+    exit::{Exit, ExitError},
+    instances,
 };
+
+#[doc(hidden)] // Released names.
+pub use self::{CONTROL_REPLY_TIMEOUT as ANSWER_LIMIT, ControlClient as Caller, ControlHandler as Desk};
 
 /// Maximum request size in bytes: enough for a hex-encoded firmware image plus overhead.
 const MAX_REQUEST: usize = 3 * 1024 * 1024;
 /// How long a command waits for a reply, on top of the operation's own duration. Replies normally take milliseconds, or
 /// seconds on a busy disk.
-pub const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+pub const CONTROL_REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A reply to a control request.
 #[derive(Serialize, Deserialize)]
@@ -70,7 +73,7 @@ impl fmt::Debug for Reply {
 pub type Filter<'a, E> = Box<dyn FnMut(E) -> Option<E> + Send + 'a>;
 
 /// Handles the requests that arrive on a program's control socket.
-pub trait Desk: Send + Sync + 'static {
+pub trait ControlHandler: Send + Sync + 'static {
     /// The type of the requests that the program accepts.
     type Request: DeserializeOwned + Send + Sync;
     /// The type of the events sent to subscribers.
@@ -86,7 +89,7 @@ pub trait Desk: Send + Sync + 'static {
         &self,
         _request: &Self::Request,
         _caller: &UCred,
-    ) -> impl Future<Output = Result<Filter<'_, Self::Event>, Stop>> + Send {
+    ) -> impl Future<Output = Result<Filter<'_, Self::Event>, ExitError>> + Send {
         async { Ok(Box::new(Some) as Filter<'_, Self::Event>) }
     }
 
@@ -103,7 +106,7 @@ pub trait Desk: Send + Sync + 'static {
         &self,
         request: Self::Request,
         caller: &UCred,
-    ) -> impl Future<Output = Result<Value, Stop>> + Send;
+    ) -> impl Future<Output = Result<Value, ExitError>> + Send;
 }
 
 /// Addresses the control socket through a descriptor of its data directory. This keeps the path within the socket limit
@@ -145,8 +148,8 @@ impl ControlSocket {
     /// is stale and is replaced.
     ///
     /// # Errors
-    /// A [`Stop`] naming the path.
-    pub fn bind(data_dir: &Path) -> Result<Self, Stop> {
+    /// A [`ExitError`] naming the path.
+    pub fn bind(data_dir: &Path) -> Result<Self, ExitError> {
         let bound = (|| {
             let socket = SocketPath::in_folder(data_dir)?;
             match fs::remove_file(socket.path()) {
@@ -161,21 +164,21 @@ impl ControlSocket {
             let advice = advice(data_dir);
             let message =
                 format!("cannot create the control socket in {}: {error}{advice}", data_dir.display());
-            Stop::new(Exit::Configuration, message)
+            ExitError::new(Exit::Configuration, message)
         })
     }
 
-    /// Makes the program discoverable by [`Caller::running`], regardless of its data directory.
+    /// Makes the program discoverable by [`ControlClient::instances`], regardless of its data directory.
     ///
     /// # Errors
     /// Fails if the discovery socket cannot be bound.
     pub fn announce(&mut self, program: &str, id: &str) -> io::Result<()> {
-        self.announced = Some(running::announce(program, id)?);
+        self.announced = Some(instances::announce(program, id)?);
         Ok(())
     }
 
     /// Serves control requests until this future is dropped.
-    pub async fn serve<D: Desk>(self, desk: Arc<D>) {
+    pub async fn serve<D: ControlHandler>(self, desk: Arc<D>) {
         let mut callers = JoinSet::new();
         let announced = async || match &self.announced {
             Some(listener) => listener.accept().await,
@@ -204,7 +207,7 @@ impl ControlSocket {
     }
 }
 
-async fn answer<D: Desk>(stream: UnixStream, own_uid: u32, desk: &D) -> io::Result<()> {
+async fn answer<D: ControlHandler>(stream: UnixStream, own_uid: u32, desk: &D) -> io::Result<()> {
     let caller = stream.peer_cred()?;
     let (reader, mut writer) = stream.into_split();
     if caller.uid() != own_uid && caller.uid() != 0 {
@@ -216,10 +219,10 @@ async fn answer<D: Desk>(stream: UnixStream, own_uid: u32, desk: &D) -> io::Resu
         let Some(line) = next_line(&mut reader).await? else { return Ok(()) };
         let request = match &line {
             Line::Whole(line) => serde_json::from_slice::<D::Request>(line)
-                .map_err(|error| Stop::new(Exit::Usage, format!("no request: {error}"))),
+                .map_err(|error| ExitError::new(Exit::Usage, format!("no request: {error}"))),
             Line::TooLong => {
                 let message = format!("request too large: a line may have at most {MAX_REQUEST} bytes");
-                Err(Stop::new(Exit::Usage, message))
+                Err(ExitError::new(Exit::Usage, message))
             }
         };
         let done = match request {
@@ -236,7 +239,7 @@ async fn answer<D: Desk>(stream: UnixStream, own_uid: u32, desk: &D) -> io::Resu
         };
         let reply = done.map_or_else(
             |stop| Reply::Refused {
-                exit: Stop::exit_of(&stop).code(),
+                exit: ExitError::exit_of(&stop).code(),
                 message: stop.to_string(),
                 code: stop.code().map(str::to_owned),
             },
@@ -308,13 +311,13 @@ async fn send_line(writer: &mut OwnedWriteHalf, mut bytes: Vec<u8>) -> io::Resul
 
 /// The client end of a control socket.
 #[derive(Debug)]
-pub struct Caller {
+pub struct ControlClient {
     program: &'static str,
     lines: Lines<BufReader<OwnedReadHalf>>,
     writer: OwnedWriteHalf,
 }
 
-impl Caller {
+impl ControlClient {
     /// Connects to the program that is using a data directory.
     ///
     /// # Errors
@@ -327,7 +330,7 @@ impl Caller {
     /// Connects to every [announced](ControlSocket::announce) instance of `program` on this machine, and returns each
     /// with its self-declared ID. Check the [peer](Self::peer) first, because any user can announce an instance.
     pub async fn running(program: &'static str) -> Vec<(String, Self)> {
-        let found = running::running(program).await.into_iter();
+        let found = instances::running(program).await.into_iter();
         found.map(|(id, stream)| (id, Self::new(program, stream))).collect()
     }
 
@@ -347,20 +350,20 @@ impl Caller {
     /// Sends a request and waits for the reply.
     ///
     /// # Errors
-    /// A [`Stop`] with the exit status from the program, or [`Exit::Unavailable`] if the connection was lost.
+    /// A [`ExitError`] with the exit status from the program, or [`Exit::Unavailable`] if the connection was lost.
     pub async fn request<T: DeserializeOwned>(
         &mut self,
         request: &(impl Serialize + Sync),
-    ) -> Result<T, Stop> {
+    ) -> Result<T, ExitError> {
         let program = self.program;
         let went_away = |error: io::Error| {
-            Stop::new(Exit::Unavailable, format!("lost the connection to the {program}: {error}"))
+            ExitError::new(Exit::Unavailable, format!("lost the connection to the {program}: {error}"))
         };
         self.send(request).await.map_err(went_away)?;
         let line = self.lines.next_line().await.map_err(went_away)?;
         let line = line.ok_or_else(|| went_away(io::ErrorKind::UnexpectedEof.into()))?;
         let misunderstood = |error: serde_json::Error| {
-            Stop::new(
+            ExitError::new(
                 Exit::Failed,
                 format!("the running {program} is a different version from this program: {error}"),
             )
@@ -368,7 +371,7 @@ impl Caller {
         match serde_json::from_str(&line).map_err(misunderstood)? {
             Reply::Done(value) => serde_json::from_value(value).map_err(misunderstood),
             Reply::Refused { exit, message, code } => {
-                let stop = Stop::new(Exit::from_code(exit), message);
+                let stop = ExitError::new(Exit::from_code(exit), message);
                 Err(match code {
                     Some(code) => stop.coded(code),
                     None => stop,
@@ -386,7 +389,7 @@ impl Caller {
         &mut self,
         limit: Duration,
         request: &(impl Serialize + Sync),
-    ) -> Result<T, Stop> {
+    ) -> Result<T, ExitError> {
         answered_within(self.program, limit, self.request(request)).await
     }
 
@@ -420,14 +423,14 @@ impl Caller {
 pub async fn answered_within<T>(
     program: &str,
     limit: Duration,
-    answer: impl Future<Output = Result<T, Stop>>,
-) -> Result<T, Stop> {
+    answer: impl Future<Output = Result<T, ExitError>>,
+) -> Result<T, ExitError> {
     timeout(limit, answer).await.unwrap_or_else(|_| {
         let message = format!(
             "the {program} is running but does not answer, and may still complete the request; try again, \
              and restart it if this continues"
         );
-        Err(Stop::new(Exit::Unavailable, message))
+        Err(ExitError::new(Exit::Unavailable, message))
     })
 }
 
@@ -444,7 +447,7 @@ mod tests {
     /// A test handler that echoes requests. Its subscribers start out having already missed events.
     struct Echo(broadcast::Sender<u32>);
 
-    impl Desk for Echo {
+    impl ControlHandler for Echo {
         type Request = Value;
         type Event = u32;
         const PROGRAM: &'static str = "echo";
@@ -459,7 +462,7 @@ mod tests {
             events
         }
 
-        async fn carry_out(&self, request: Value, _caller: &UCred) -> Result<Value, Stop> {
+        async fn carry_out(&self, request: Value, _caller: &UCred) -> Result<Value, ExitError> {
             Ok(request)
         }
     }
@@ -502,13 +505,13 @@ mod tests {
     async fn timeout_and_disconnect_give_different_errors() {
         let folder = tempfile::tempdir().unwrap();
         let socket = ControlSocket::bind(folder.path()).unwrap();
-        let mut caller = Caller::connect("echo", folder.path()).await.unwrap();
+        let mut caller = ControlClient::connect("echo", folder.path()).await.unwrap();
         let stuck = caller.request_within::<u32>(Duration::from_millis(1), &1).await.unwrap_err();
-        assert_eq!(Stop::exit_of(&stuck), Exit::Unavailable);
+        assert_eq!(ExitError::exit_of(&stuck), Exit::Unavailable);
         assert!(stuck.to_string().contains("does not answer"), "{stuck}");
         drop(socket);
         let gone = caller.request_within::<u32>(Duration::from_secs(60), &1).await.unwrap_err();
-        assert_eq!(Stop::exit_of(&gone), Exit::Unavailable);
+        assert_eq!(ExitError::exit_of(&gone), Exit::Unavailable);
         assert!(gone.to_string().contains("lost the connection"), "{gone}");
     }
 

@@ -12,7 +12,7 @@ use std::{
 
 use thiserror::Error;
 
-use crate::exit::{Exit, Stop};
+use crate::exit::{Exit, ExitError};
 
 /// Why a data directory cannot be used. The messages include a remedy.
 #[derive(Debug, Error)]
@@ -64,7 +64,7 @@ impl DataDirError {
     }
 }
 
-impl From<DataDirError> for Stop {
+impl From<DataDirError> for ExitError {
     fn from(error: DataDirError) -> Self {
         let why = error.source().map_or_else(String::new, |source| format!(": {source}"));
         Self::new(error.exit(), format!("{error}{why}"))
@@ -230,10 +230,10 @@ impl DataDir {
     )]
     fn locked(path: &Path, is_new: bool, lock: File) -> Result<Self, DataDirError> {
         /// Delay before retrying the lock, which another process may hold briefly just to check whether it is in use.
-        const MOMENT: Duration = Duration::from_millis(50);
+        const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
         let mut locked = lock.try_lock();
         if matches!(locked, Err(TryLockError::WouldBlock)) {
-            thread::sleep(MOMENT);
+            thread::sleep(LOCK_RETRY_DELAY);
             locked = lock.try_lock();
         }
         match locked {

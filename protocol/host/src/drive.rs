@@ -9,7 +9,7 @@ use protocol::{
         pairing::{Outcome, PairingEndpoint},
     },
     error::Fault,
-    message::{Farewell, FromClient},
+    message::{DisconnectReason, FromClient},
     opcode::Opcode,
     time::{Monotonic, Now},
 };
@@ -31,7 +31,7 @@ struct Pipe<S> {
 }
 
 /// The result of one I/O step of a [`Pipe`].
-enum Turn {
+enum IoStep {
     Read(usize),
     Wrote,
     TimedOut,
@@ -44,7 +44,7 @@ impl<S: AsyncRead + AsyncWrite> Pipe<S> {
     }
 
     /// Reads, writes pending output, or sleeps until `due`, whichever completes first.
-    async fn turn(&mut self, now: Now, due: Option<Monotonic>) -> io::Result<Turn> {
+    async fn turn(&mut self, now: Now, due: Option<Monotonic>) -> io::Result<IoStep> {
         let sleep = due.map_or(Duration::MAX, |due| due.since(now.mono));
         let Self { reader, writer, outgoing, unflushed, incoming } = self;
         let sends = *unflushed || !outgoing.is_empty();
@@ -56,13 +56,13 @@ impl<S: AsyncRead + AsyncWrite> Pipe<S> {
             sent = sending, if sends => {
                 *unflushed = !outgoing.is_empty();
                 outgoing.drain(..sent?);
-                Ok(Turn::Wrote)
+                Ok(IoStep::Wrote)
             }
             read = reader.read(&mut incoming[..]) => match read? {
                 0 => Err(io::ErrorKind::UnexpectedEof.into()),
-                count => Ok(Turn::Read(count)),
+                count => Ok(IoStep::Read(count)),
             },
-            () = tokio::time::sleep(sleep) => Ok(Turn::TimedOut),
+            () = tokio::time::sleep(sleep) => Ok(IoStep::TimedOut),
         }
     }
 
@@ -99,12 +99,12 @@ impl<S: AsyncRead + AsyncWrite> ClientLink<S> {
             }
             let now = self.clock.now();
             match self.pipe.turn(now, self.endpoint.poll_timeout()).await? {
-                Turn::Read(count) => {
+                IoStep::Read(count) => {
                     let bytes = self.pipe.incoming.get(..count).unwrap_or_default();
                     self.endpoint.handle_bytes(bytes, self.clock.now(), &mut system_rng());
                 }
-                Turn::Wrote => {}
-                Turn::TimedOut => self.endpoint.handle_timeout(self.clock.now()),
+                IoStep::Wrote => {}
+                IoStep::TimedOut => self.endpoint.handle_timeout(self.clock.now()),
             }
         }
     }
@@ -139,7 +139,7 @@ impl<S: AsyncRead + AsyncWrite> ClientLink<S> {
     ///
     /// # Errors
     /// Fails on an I/O error or timeout.
-    pub async fn close(mut self, farewell: Farewell) -> io::Result<()> {
+    pub async fn close(mut self, farewell: DisconnectReason) -> io::Result<()> {
         self.endpoint.disconnect(farewell, self.clock.now());
         self.collect();
         let closing = async {
@@ -168,12 +168,12 @@ pub async fn pair<S: AsyncRead + AsyncWrite + Unpin>(
             return Ok((pipe.reader.unsplit(pipe.writer), outcome));
         }
         match pipe.turn(clock.now(), endpoint.poll_timeout()).await? {
-            Turn::Read(count) => {
+            IoStep::Read(count) => {
                 let bytes = pipe.incoming.get(..count).unwrap_or_default();
                 endpoint.handle_bytes(bytes, clock.now(), &mut system_rng());
             }
-            Turn::Wrote => {}
-            Turn::TimedOut => endpoint.handle_timeout(clock.now()),
+            IoStep::Wrote => {}
+            IoStep::TimedOut => endpoint.handle_timeout(clock.now()),
         }
     }
 }

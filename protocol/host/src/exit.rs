@@ -9,6 +9,9 @@ use std::{
 
 use thiserror::Error;
 
+#[doc(hidden)] // Released names.
+pub use self::{ExitError as Stop, strip_os_error_codes as without_numbers};
+
 /// The exit status of a program or command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
@@ -62,22 +65,22 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// An error that carries an exit status. [`Stop::exit_of`] finds it anywhere in an error chain.
+/// An error that carries an exit status. [`ExitError::exit_of`] finds it anywhere in an error chain.
 #[derive(Debug, Clone, Error)]
-pub struct Stop {
+pub struct ExitError {
     exit: Exit,
     message: String,
     code: Option<Cow<'static, str>>,
     summary: Option<Box<str>>,
 }
 
-impl fmt::Display for Stop {
+impl fmt::Display for ExitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
     }
 }
 
-impl Stop {
+impl ExitError {
     /// Creates an error with an exit status and a message, which should include the remedy.
     #[must_use]
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
@@ -126,13 +129,13 @@ pub fn failed(program: &str, error: &(dyn std::error::Error + 'static)) -> ExitC
     let chain = std::iter::successors(Some(error), |error| error.source());
     let said = chain.map(ToString::to_string).collect::<Vec<_>>().join(": ");
     // If standard error is closed, the exit status still reports the failure.
-    writeln!(io::stderr(), "{program}: {}", without_numbers(&said)).ok();
-    Stop::exit_of(error).into()
+    writeln!(io::stderr(), "{program}: {}", strip_os_error_codes(&said)).ok();
+    ExitError::exit_of(error).into()
 }
 
 /// Removes "(os error N)" from a message, because the number adds nothing to the description.
 #[must_use]
-pub fn without_numbers(text: &str) -> String {
+pub fn strip_os_error_codes(text: &str) -> String {
     let mut parts = text.split(" (os error ");
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |said, part| said + part.split_once(')').map_or(part, |(_, rest)| rest))
@@ -141,11 +144,11 @@ pub fn without_numbers(text: &str) -> String {
 /// Checks the result of writing output. A broken pipe counts as success, because the reader chose to stop.
 ///
 /// # Errors
-/// A [`Stop`] for any other write failure, such as a full disk.
-pub fn written(output: io::Result<()>) -> Result<(), Stop> {
+/// A [`ExitError`] for any other write failure, such as a full disk.
+pub fn written(output: io::Result<()>) -> Result<(), ExitError> {
     match output {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(Stop::new(Exit::Failed, format!("the output could not be written: {error}")))
+            Err(ExitError::new(Exit::Failed, format!("the output could not be written: {error}")))
         }
         _ => Ok(()),
     }
@@ -157,7 +160,7 @@ mod tests {
 
     #[test]
     fn os_error_numbers_are_stripped() {
-        assert_eq!(without_numbers("Refused (os error 111); full (os error 28)."), "Refused; full.");
-        assert_eq!(without_numbers("No answer."), "No answer.");
+        assert_eq!(strip_os_error_codes("Refused (os error 111); full (os error 28)."), "Refused; full.");
+        assert_eq!(strip_os_error_codes("No answer."), "No answer.");
     }
 }

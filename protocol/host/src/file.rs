@@ -65,31 +65,31 @@ pub fn read_line(input: &mut impl BufRead) -> io::Result<String> {
 /// Fails with the number of the first line that cannot be decoded.
 pub fn text(bytes: &[u8]) -> io::Result<String> {
     match bytes {
-        [0xff, 0xfe, units @ ..] => wide(units, u16::from_le_bytes),
-        [0xfe, 0xff, units @ ..] => wide(units, u16::from_be_bytes),
+        [0xff, 0xfe, units @ ..] => decode_utf16(units, u16::from_le_bytes),
+        [0xfe, 0xff, units @ ..] => decode_utf16(units, u16::from_be_bytes),
         // Text contains no NUL, so a zero in the first two bytes indicates UTF-16 without a byte-order mark.
-        [0, _, ..] => wide(bytes, u16::from_be_bytes),
-        [_, 0, ..] => wide(bytes, u16::from_le_bytes),
+        [0, _, ..] => decode_utf16(bytes, u16::from_be_bytes),
+        [_, 0, ..] => decode_utf16(bytes, u16::from_le_bytes),
         _ => {
             let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
             let text = str::from_utf8(bytes).map_err(|error| {
                 let before = bytes.get(..error.valid_up_to()).unwrap_or_default();
                 not_text(1 + before.iter().filter(|byte| **byte == b'\n').count())
             })?;
-            Ok(with_plain_ends(text.chars(), bytes.len()))
+            Ok(normalise_line_endings(text.chars(), bytes.len()))
         }
     }
 }
 
-fn wide(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<String> {
+fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<String> {
     let (units, rest) = bytes.as_chunks::<2>();
     let chars = || char::decode_utf16(units.iter().copied().map(unit));
-    let text = with_plain_ends(chars().map_while(Result::ok), units.len() * 3);
+    let text = normalise_line_endings(chars().map_while(Result::ok), units.len() * 3);
     let is_whole = rest.is_empty() && chars().all(|c| c.is_ok());
     if is_whole { Ok(text) } else { Err(not_text(1 + text.matches('\n').count())) }
 }
 
-fn with_plain_ends(chars: impl Iterator<Item = char>, room: usize) -> String {
+fn normalise_line_endings(chars: impl Iterator<Item = char>, room: usize) -> String {
     let mut text = String::with_capacity(room);
     let mut after_return = false;
     for c in chars {

@@ -8,15 +8,15 @@ pub mod clock;
 pub mod command_line;
 pub mod control;
 pub mod datadir;
+pub mod discovery;
 pub mod drive;
 pub mod entropy;
 pub mod events;
 pub mod exit;
 pub mod file;
+mod instances;
 pub mod invitation;
-pub mod nearby;
 pub mod plain;
-mod running;
 pub mod service;
 pub mod signals;
 pub mod sound;
@@ -32,12 +32,15 @@ pub use clock::Clock;
 pub use entropy::SystemRng;
 pub use protocol::backoff::Backoff;
 
+#[doc(hidden)] // Released names.
+pub use self::{LocalBoxed as BoxedHere, discovery as nearby};
+
 /// A boxed future, returned by a library's public async functions to cut build time. An `async fn` and its callees are
 /// compiled again in every binary that awaits it; a boxed future is compiled once.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Like [`Boxed`], but not `Send`.
-pub type BoxedHere<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+pub type LocalBoxed<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// Locks a mutex, even if a thread panicked while holding it.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -14,15 +14,18 @@ use tokio::sync::mpsc;
 
 use crate::{
     ascii,
-    text::{columns, harmless, wrap},
+    text::{columns, sanitise_line, wrap},
 };
 
+#[doc(hidden)] // Released names.
+pub use self::{OutputMode as Form, TimestampedPrinter as Teller, printable as shown};
+
 /// Maximum length of an input line, in bytes.
-const LONGEST: u64 = 32_768;
+const MAX_LINE_BYTES: u64 = 32_768;
 
 /// A program's output mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub enum OutputMode {
     /// A full-screen terminal interface.
     Screen,
     /// Plain lines of text, suitable for screen readers.
@@ -31,7 +34,7 @@ pub enum Form {
     Json,
 }
 
-impl Form {
+impl OutputMode {
     /// Selects the output mode from `--plain` and `--headless`. The default is full-screen on a capable terminal, plain
     /// text on a dumb one, and JSON without one.
     #[must_use]
@@ -59,13 +62,9 @@ pub fn is_terminal() -> bool {
 /// Prepares untrusted text for standard output: removes control characters, and transliterates it on ASCII-only
 /// terminals.
 #[must_use]
-pub fn shown(text: &str) -> String {
-    let text = text.split('\n').map(harmless).collect::<Vec<_>>().join("\n");
-    if ascii::is_all_there_is() && io::stdout().is_terminal() {
-        ascii::text(&text).into_owned()
-    } else {
-        text
-    }
+pub fn printable(text: &str) -> String {
+    let text = text.split('\n').map(sanitise_line).collect::<Vec<_>>().join("\n");
+    if ascii::is_ascii_only() && io::stdout().is_terminal() { ascii::text(&text).into_owned() } else { text }
 }
 
 /// Returns the terminal width in columns, or `None` if output is redirected.
@@ -82,7 +81,7 @@ pub fn width() -> Option<usize> {
 /// # Errors
 /// Fails if writing to standard output fails.
 pub fn print(sentence: &str) -> io::Result<()> {
-    let sentence = shown(sentence);
+    let sentence = printable(sentence);
     let room = width().unwrap_or(usize::MAX);
     let mut out = io::stdout().lock();
     if columns(&sentence) <= room {
@@ -104,19 +103,19 @@ pub fn ring() {
 
 /// Prints messages with local timestamps, and a date line whenever the day changes.
 #[derive(Debug, Default)]
-pub struct Teller(Option<Date>);
+pub struct TimestampedPrinter(Option<Date>);
 
-impl Teller {
+impl TimestampedPrinter {
     /// Prints a message prefixed with the time `at`.
     ///
     /// # Errors
     /// Fails if writing to standard output fails.
     pub fn say(&mut self, at: UnixMillis, sentence: &str) -> io::Result<()> {
-        let Some(time) = local(at) else { return print(&harmless(sentence)) };
+        let Some(time) = local(at) else { return print(&sanitise_line(sentence)) };
         if self.0.replace(time.date()) != Some(time.date()) {
             print(&time.strftime("%A, %-d %B %Y").to_string())?;
         }
-        print(&format!("{}  {}", time.strftime("%H:%M:%S"), harmless(sentence)))
+        print(&format!("{}  {}", time.strftime("%H:%M:%S"), sanitise_line(sentence)))
     }
 }
 
@@ -166,7 +165,7 @@ fn read() -> mpsc::Receiver<String> {
         let mut input = io::stdin().lock();
         loop {
             let mut line = Vec::new();
-            let read = input.by_ref().take(LONGEST).read_until(b'\n', &mut line);
+            let read = input.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line);
             let typed = String::from_utf8_lossy(&line).trim().to_owned();
             if !read.is_ok_and(|count| count > 0) || sender.blocking_send(typed).is_err() {
                 return;
@@ -182,16 +181,16 @@ mod tests {
 
     #[test]
     fn output_mode_follows_flags_and_terminal_capability() {
-        let form = Form::choose;
-        assert_eq!(form(false, false, true, "xterm"), Form::Screen);
+        let form = OutputMode::choose;
+        assert_eq!(form(false, false, true, "xterm"), OutputMode::Screen);
         for term in ["", "dumb"] {
-            assert_eq!(form(false, false, true, term), Form::Plain);
-            assert_eq!(form(false, false, false, term), Form::Json);
-            assert_eq!(form(false, true, true, term), Form::Json);
+            assert_eq!(form(false, false, true, term), OutputMode::Plain);
+            assert_eq!(form(false, false, false, term), OutputMode::Json);
+            assert_eq!(form(false, true, true, term), OutputMode::Json);
         }
         assert_eq!(
             (form(true, false, true, "xterm"), form(true, false, false, "")),
-            (Form::Plain, Form::Plain)
+            (OutputMode::Plain, OutputMode::Plain)
         );
     }
 }

@@ -12,7 +12,7 @@ use std::{
 
 use rustix::process::{geteuid, getuid};
 
-use crate::exit::{Exit, Stop};
+use crate::exit::{Exit, ExitError};
 
 /// A directory that exists only if the machine runs systemd.
 const SYSTEMD: &str = "/run/systemd/system";
@@ -127,21 +127,21 @@ impl Service {
     /// Prepares a system service, or a user service if `user` is set.
     ///
     /// # Errors
-    /// A [`Stop`] with advice if run through sudo or if systemd is missing. `line` is the start command quoted in that
+    /// A [`ExitError`] with advice if run through sudo or if systemd is missing. `line` is the start command quoted in that
     /// advice.
-    pub fn new(name: String, user: bool, line: &str) -> Result<Self, Stop> {
+    pub fn new(name: String, user: bool, line: &str) -> Result<Self, ExitError> {
         if !Path::new(SYSTEMD).exists() {
             let said = format!(
                 "this machine has no systemd. Run this command at boot another way, for example with \"@reboot ..\" in crontab -e:\n  {line}"
             );
-            return Err(Stop::new(Exit::Unavailable, said).coded("no_systemd"));
+            return Err(ExitError::new(Exit::Unavailable, said).coded("no_systemd"));
         }
         let is_through_sudo =
             geteuid().is_root() && std::env::var_os("SUDO_USER").is_some_and(|who| who != "root");
         if is_through_sudo {
             let said = "run this command without sudo: the service runs as your user with your data, and you \
                 are asked for your password when needed";
-            return Err(Stop::new(Exit::Usage, said));
+            return Err(ExitError::new(Exit::Usage, said));
         }
         Ok(Self { name, scope: if user { Scope::User } else { Scope::Machine } })
     }
@@ -171,27 +171,27 @@ impl Service {
     /// Writes the unit file and enables it at boot. Does not restart a running instance.
     ///
     /// # Errors
-    /// A [`Stop`] describing the step that failed.
-    pub fn install(&self, unit: &Unit<'_>) -> Result<(), Stop> {
+    /// A [`ExitError`] describing the step that failed.
+    pub fn install(&self, unit: &Unit<'_>) -> Result<(), ExitError> {
         if let Some(other) = Self::installed(&self.name).filter(|other| other.scope != self.scope) {
             let whose = if other.scope == Scope::User { "a user" } else { "a system" };
             let said = format!("{} is already installed as {whose} service; uninstall it first", self.name);
-            return Err(Stop::new(Exit::Failed, said));
+            return Err(ExitError::new(Exit::Failed, said));
         }
         let is_plain = |word: &OsString| word.to_str().is_some_and(|word| !word.contains(char::is_control));
         if !unit.command.iter().all(is_plain) {
             let said = "the service's command contains unsupported characters; choose a directory without special characters";
-            return Err(Stop::new(Exit::Usage, said));
+            return Err(ExitError::new(Exit::Usage, said));
         }
         let file = self
             .file()
-            .ok_or_else(|| Stop::new(Exit::Configuration, "cannot find the home directory; set HOME"))?;
+            .ok_or_else(|| ExitError::new(Exit::Configuration, "cannot find the home directory; set HOME"))?;
         let text = unit.text(self.scope);
         if self.scope == Scope::User {
             let written =
                 file.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&file, text));
             written.map_err(|error| {
-                Stop::new(Exit::Failed, format!("cannot write {}: {error}", file.display()))
+                ExitError::new(Exit::Failed, format!("cannot write {}: {error}", file.display()))
             })?;
             // Without lingering, a user service would start at login and stop at logout.
             if let Err(stop) = run(Command::new("loginctl").arg("enable-linger"), "") {
@@ -207,13 +207,13 @@ impl Service {
     /// Stops the service and removes its unit file.
     ///
     /// # Errors
-    /// A [`Stop`] describing the step that failed.
-    pub fn uninstall(&self) -> Result<(), Stop> {
+    /// A [`ExitError`] describing the step that failed.
+    pub fn uninstall(&self) -> Result<(), ExitError> {
         self.systemctl(&["disable", "--now", &self.name])?;
         let Some(file) = self.file() else { return Ok(()) };
         match self.scope {
             Scope::User => fs::remove_file(&file).map_err(|error| {
-                Stop::new(Exit::Failed, format!("cannot delete {}: {error}", file.display()))
+                ExitError::new(Exit::Failed, format!("cannot delete {}: {error}", file.display()))
             })?,
             Scope::Machine => run(as_root("rm").arg(&file), "")?,
         }
@@ -223,8 +223,8 @@ impl Service {
     /// Starts the service, or restarts it if it is running.
     ///
     /// # Errors
-    /// A [`Stop`] if `systemctl` fails.
-    pub fn start(&self) -> Result<(), Stop> {
+    /// A [`ExitError`] if `systemctl` fails.
+    pub fn start(&self) -> Result<(), ExitError> {
         self.systemctl(&["restart", &self.name])
     }
 
@@ -244,7 +244,7 @@ impl Service {
         format!("journalctl {user}-u {}", self.name)
     }
 
-    fn systemctl(&self, words: &[&str]) -> Result<(), Stop> {
+    fn systemctl(&self, words: &[&str]) -> Result<(), ExitError> {
         match self.scope {
             Scope::User => run(Command::new("systemctl").arg("--user").args(words), ""),
             Scope::Machine => run(as_root("systemctl").args(words), ""),
@@ -263,10 +263,10 @@ fn as_root(program: &str) -> Command {
 }
 
 /// Runs a command to completion, passing `input` on its standard input.
-fn run(command: &mut Command, input: &str) -> Result<(), Stop> {
+fn run(command: &mut Command, input: &str) -> Result<(), ExitError> {
     let named = || format!("{command:?}").replace('"', "");
     let named = named();
-    let failed = |why: String| Stop::new(Exit::Failed, format!("{named}: {why}"));
+    let failed = |why: String| ExitError::new(Exit::Failed, format!("{named}: {why}"));
     let stdin = if input.is_empty() { Stdio::inherit() } else { Stdio::piped() };
     let mut child = command.stdin(stdin).spawn().map_err(|error| failed(error.to_string()))?;
     if let Some(mut stdin) = child.stdin.take() {

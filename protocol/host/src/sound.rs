@@ -25,9 +25,9 @@ use crate::plain::ring;
 /// Maximum number of sounds queued while waiting for the sound server.
 const QUEUE: usize = 16;
 /// Timeout for a response from the sound server.
-const ANSWER: Duration = Duration::from_secs(2);
+const SERVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Playback timeout, longer than any pattern, so that a stalled sound server cannot block the next sound.
-const LONGEST: Duration = Duration::from_secs(8);
+const PLAYBACK_TIMEOUT: Duration = Duration::from_secs(8);
 /// Audio sample rate, in samples per millisecond.
 const RATE: u16 = 48;
 
@@ -91,7 +91,7 @@ fn serve(server: &Server, mut asked: mpsc::Receiver<Priority>) {
         let mut next = asked.recv().await;
         while let Some(priority) = next {
             next = select! {
-                played = timeout(LONGEST, play(server, priority)) => {
+                played = timeout(PLAYBACK_TIMEOUT, play(server, priority)) => {
                     if let Ok(Err(error)) = played {
                         tracing::debug!(%error, "audio playback failed; only the terminal bell sounds");
                     }
@@ -118,8 +118,8 @@ async fn play(server: &Server, priority: Priority) -> Result<(), ClientError> {
     const NO_COOKIE: [u8; 256] = [0; 256];
     let cookie = fs::read(&server.cookie).unwrap_or_else(|_| NO_COOKIE.into());
     let socket = UnixStream::connect(&server.socket)?;
-    socket.set_read_timeout(Some(ANSWER))?;
-    socket.set_write_timeout(Some(ANSWER))?;
+    socket.set_read_timeout(Some(SERVER_TIMEOUT))?;
+    socket.set_write_timeout(Some(SERVER_TIMEOUT))?;
     let client = Client::new_unix(c"Vitalward", socket, Some(cookie))?;
     let format = SampleFormat::Float32Le;
     let params = PlaybackStreamParams {
@@ -166,9 +166,9 @@ impl Pattern {
     /// Computes one audio sample of a pulse, which fades in and out to avoid clicks.
     fn sample(&self, at: u16) -> f32 {
         /// Duration of the fade-in and fade-out, in milliseconds.
-        const SWELLING: u16 = 25;
-        let edge = at.min(self.pulse * RATE - at).min(SWELLING * RATE);
-        let loudness = f32::from(edge) / f32::from(SWELLING * RATE);
+        const FADE_MS: u16 = 25;
+        let edge = at.min(self.pulse * RATE - at).min(FADE_MS * RATE);
+        let loudness = f32::from(edge) / f32::from(FADE_MS * RATE);
         let turns = self.pitch * f32::from(at) / f32::from(RATE) / 1_000.0;
         let tone = |part: f32| (turns * part * std::f32::consts::TAU).sin() / part;
         // Scale the sum of the harmonics to stay below 1 and avoid clipping.
@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     /// A test sound server with a null sink, and a recorder of its output.
-    struct Room {
+    struct TestSoundServer {
         folder: TempDir,
         daemon: Child,
         recorder: Child,
@@ -197,7 +197,7 @@ mod tests {
     /// The recording's sample rate, in samples per millisecond.
     const RECORDED: usize = 8;
 
-    impl Room {
+    impl TestSoundServer {
         /// Starts the test sound server, or returns `None` if `pulseaudio` is not installed.
         fn start() -> Option<Self> {
             let folder = tempfile::tempdir().unwrap();
@@ -259,7 +259,7 @@ mod tests {
         }
     }
 
-    impl Drop for Room {
+    impl Drop for TestSoundServer {
         fn drop(&mut self) {
             for program in [&mut self.recorder, &mut self.daemon] {
                 program.kill().ok();
@@ -270,7 +270,7 @@ mod tests {
 
     #[test]
     fn pulse_count_matches_priority_and_higher_priority_wins() {
-        let Some(mut room) = Room::start() else {
+        let Some(mut room) = TestSoundServer::start() else {
             eprintln!("SKIP: alarm sounds were not tested; install pulseaudio");
             return;
         };

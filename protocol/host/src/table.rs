@@ -6,16 +6,19 @@ pub use csv::StringRecord;
 use csv::{ReaderBuilder, Trim, WriterBuilder};
 use thiserror::Error;
 
+#[doc(hidden)] // Released names.
+pub use self::TableError as BadTable;
+
 /// Maximum row length in bytes. It catches an unclosed quote, which would turn the rest of the file into one row.
 const MAX_ROW: usize = 1024;
 /// Maximum number of rows: enough for five hours of samples at 100 Hz.
-const MOST_ROWS: usize = 2_000_000;
+const MAX_ROWS: usize = 2_000_000;
 /// The number of leading rows searched for the header.
 const HEAD: usize = 20;
 
 /// An error parsing a table.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum BadTable {
+pub enum TableError {
     /// A required column is missing.
     #[error("has no column {0:?}")]
     NoColumn(&'static str),
@@ -43,8 +46,8 @@ impl Table {
     /// Parses text as a table, detecting its separator.
     ///
     /// # Errors
-    /// [`BadTable::Line`] for a row that is too long.
-    pub fn parse(text: &str) -> Result<Self, BadTable> {
+    /// [`TableError::Line`] for a row that is too long.
+    pub fn parse(text: &str) -> Result<Self, TableError> {
         let separator = separator(text);
         let mut reader = ReaderBuilder::new()
             .delimiter(separator)
@@ -55,7 +58,7 @@ impl Table {
             .from_reader(text.as_bytes());
         let (mut rows, mut row) = (Vec::new(), StringRecord::new());
         loop {
-            let read = reader.read_record(&mut row).map_err(|error| BadTable::None(error.to_string()))?;
+            let read = reader.read_record(&mut row).map_err(|error| TableError::None(error.to_string()))?;
             if !read {
                 return Ok(Self { rows });
             }
@@ -68,13 +71,13 @@ impl Table {
             let line = next.saturating_sub(ended + within).max(1);
             if row.as_slice().len() > MAX_ROW {
                 let what = format!("is longer than {MAX_ROW} bytes; is there a quote that is never closed?");
-                return Err(BadTable::Line { line, what });
+                return Err(TableError::Line { line, what });
             }
             if row.iter().all(str::is_empty) {
                 continue;
             }
-            if rows.len() == MOST_ROWS {
-                return Err(BadTable::Line { line, what: format!("exceeds the limit of {MOST_ROWS} rows") });
+            if rows.len() == MAX_ROWS {
+                return Err(TableError::Line { line, what: format!("exceeds the limit of {MAX_ROWS} rows") });
             }
             let row = if separator == b',' { row.clone() } else { row.iter().map(with_point).collect() };
             rows.push((line, row));
@@ -91,12 +94,12 @@ impl Table {
     /// column.
     ///
     /// # Errors
-    /// [`BadTable::NoColumn`].
-    pub fn head(&self, names: &[&'static str]) -> Result<(usize, Vec<usize>), BadTable> {
+    /// [`TableError::NoColumn`].
+    pub fn head(&self, names: &[&'static str]) -> Result<(usize, Vec<usize>), TableError> {
         let place = |row: &StringRecord, name: &'static str| {
-            row.iter().position(|cell| cell.eq_ignore_ascii_case(name)).ok_or(BadTable::NoColumn(name))
+            row.iter().position(|cell| cell.eq_ignore_ascii_case(name)).ok_or(TableError::NoColumn(name))
         };
-        let places = |row: &StringRecord| -> Result<Vec<usize>, BadTable> {
+        let places = |row: &StringRecord| -> Result<Vec<usize>, TableError> {
             names.iter().map(|name| place(row, name)).collect()
         };
         let mut head = self.rows.iter().take(HEAD).enumerate();
@@ -115,11 +118,11 @@ impl Table {
     /// Returns the line number and the named columns' cells for each row below the header.
     ///
     /// # Errors
-    /// [`BadTable::NoColumn`]; [`BadTable::Line`] for a row that has too few cells.
+    /// [`TableError::NoColumn`]; [`TableError::Line`] for a row that has too few cells.
     pub fn columns<const N: usize>(
         &self,
         names: [&'static str; N],
-    ) -> Result<Vec<(usize, [&str; N])>, BadTable> {
+    ) -> Result<Vec<(usize, [&str; N])>, TableError> {
         let (head, places) = self.head(&names)?;
         self.rows.iter().skip(head + 1).map(|(line, row)| Ok((*line, cells(*line, row, &places)?))).collect()
     }
@@ -127,8 +130,8 @@ impl Table {
     /// Like [`Self::columns`], but parses every cell as a number.
     ///
     /// # Errors
-    /// As [`Self::columns`], and [`BadTable::Line`] for a cell that is not a finite number.
-    pub fn numbers<const N: usize>(&self, names: [&'static str; N]) -> Result<Vec<[f64; N]>, BadTable> {
+    /// As [`Self::columns`], and [`TableError::Line`] for a cell that is not a finite number.
+    pub fn numbers<const N: usize>(&self, names: [&'static str; N]) -> Result<Vec<[f64; N]>, TableError> {
         let row = |(line, cells): (usize, [&str; N])| {
             let mut numbers = [0.0; N];
             for (number, cell) in numbers.iter_mut().zip(cells) {
@@ -144,10 +147,10 @@ fn cells<'a, const N: usize>(
     line: usize,
     row: &'a StringRecord,
     places: &[usize],
-) -> Result<[&'a str; N], BadTable> {
+) -> Result<[&'a str; N], TableError> {
     let mut cells = [""; N];
     for (cell, place) in cells.iter_mut().zip(places) {
-        let missing = || BadTable::Line { line, what: format!("has no field {}", place + 1) };
+        let missing = || TableError::Line { line, what: format!("has no field {}", place + 1) };
         *cell = row.get(*place).ok_or_else(missing)?;
     }
     Ok(cells)
@@ -169,9 +172,9 @@ pub fn row(cells: impl Iterator<Item = String>) -> String {
 /// Parses a cell as a finite number.
 ///
 /// # Errors
-/// [`BadTable::Line`].
-pub fn finite(line: usize, cell: &str) -> Result<f64, BadTable> {
-    number(cell).ok_or_else(|| BadTable::Line { line, what: format!("{cell:?} is not a number") })
+/// [`TableError::Line`].
+pub fn finite(line: usize, cell: &str) -> Result<f64, TableError> {
+    number(cell).ok_or_else(|| TableError::Line { line, what: format!("{cell:?} is not a number") })
 }
 
 /// Parses a cell as a finite number, or returns `None`.

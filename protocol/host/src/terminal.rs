@@ -22,6 +22,9 @@ use tokio::sync::mpsc;
 
 use crate::ascii;
 
+#[doc(hidden)] // Released names.
+pub use self::FullScreen as Page;
+
 /// Whether to use colours (<https://no-color.org>). Colour is never the only carrier of information.
 #[must_use]
 pub fn has_colours() -> bool {
@@ -44,12 +47,12 @@ pub enum Input {
 
 /// Keeps the terminal in raw mode and on the alternate screen until dropped.
 #[derive(Debug)]
-pub struct Page {
+pub struct FullScreen {
     terminal: DefaultTerminal,
     faults: Receiver<String>,
 }
 
-impl Page {
+impl FullScreen {
     /// Enters full-screen mode. A panic on this thread restores the terminal before it is printed. Panics on other
     /// threads are saved for [`Self::fault`], so that they do not corrupt the display.
     ///
@@ -87,7 +90,7 @@ impl Page {
     pub fn draw(&mut self, render: impl FnOnce(&mut Frame<'_>)) -> io::Result<()> {
         let drawn = self.terminal.draw(|frame| {
             render(frame);
-            if ascii::is_all_there_is() {
+            if ascii::is_ascii_only() {
                 for cell in &mut frame.buffer_mut().content {
                     cell.set_char(ascii::cell(cell.symbol()));
                 }
@@ -111,7 +114,7 @@ impl Page {
     }
 }
 
-impl Drop for Page {
+impl Drop for FullScreen {
     fn drop(&mut self) {
         // During a panic the hook has already restored the terminal. Doing so again would move the cursor over the
         // panic message.

@@ -3,8 +3,11 @@
 
 use ratatui::{style::Style, text::Span};
 
+#[doc(hidden)] // Released names.
+pub use self::{NO_BREAK_SPACE as KEPT_TOGETHER, sanitise_line as harmless, truncate_to_width as begin};
+
 /// A non-breaking space.
-pub const KEPT_TOGETHER: char = '\u{a0}';
+pub const NO_BREAK_SPACE: char = '\u{a0}';
 
 /// Wraps text to `width` columns, splitting only words longer than a row. A character wider than `width` gets its own
 /// row. Consecutive blank lines collapse into one to save scrolling.
@@ -12,7 +15,7 @@ pub const KEPT_TOGETHER: char = '\u{a0}';
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut rows: Vec<String> = Vec::new();
     for line in text.trim().lines() {
-        let line = harmless(line);
+        let line = sanitise_line(line);
         if line.trim().is_empty() && rows.last().is_some_and(String::is_empty) {
             continue;
         }
@@ -38,7 +41,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
         }
         rows.push(row.trim_end().to_owned());
     }
-    rows.into_iter().map(|row| row.replace(KEPT_TOGETHER, " ")).collect()
+    rows.into_iter().map(|row| row.replace(NO_BREAK_SPACE, " ")).collect()
 }
 
 /// Returns the display width of a text in terminal columns.
@@ -49,8 +52,8 @@ pub fn columns(text: &str) -> usize {
 
 /// Truncates text to one row of `width` columns (at least five), ending with ` ..` if it was shortened.
 #[must_use]
-pub fn begin(text: &str, width: usize) -> String {
-    let line = harmless(text).split_whitespace().collect::<Vec<_>>().join(" ");
+pub fn truncate_to_width(text: &str, width: usize) -> String {
+    let line = sanitise_line(text).split_whitespace().collect::<Vec<_>>().join(" ");
     if columns(&line) <= width {
         return line;
     }
@@ -61,7 +64,7 @@ pub fn begin(text: &str, width: usize) -> String {
 /// Sanitises text into one line that is safe for a terminal. Control characters become spaces. Bidirectional controls,
 /// which could make "on" read as "no", are removed; right-to-left letters are preserved.
 #[must_use]
-pub fn harmless(text: &str) -> String {
+pub fn sanitise_line(text: &str) -> String {
     // Unicode's bidirectional controls: <https://www.unicode.org/reports/tr9/#Directional_Formatting_Characters>
     let turns = |c: &char| matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     let ends_line = |c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}');
@@ -106,14 +109,19 @@ mod tests {
 
     #[test]
     fn only_long_text_is_truncated() {
-        assert_eq!(begin("Fire on floor 2.\nLeave by the west stairs.", 22), "Fire on floor 2. ..");
-        assert_eq!(begin("Fire on\nfloor 2.", 22), "Fire on floor 2.");
+        assert_eq!(
+            truncate_to_width("Fire on floor 2.\nLeave by the west stairs.", 22),
+            "Fire on floor 2. .."
+        );
+        assert_eq!(truncate_to_width("Fire on\nfloor 2.", 22), "Fire on floor 2.");
     }
 
     #[test]
     fn control_and_bidi_characters_are_removed() {
         let hostile = "on\u{202e}eriF\u{202c} \u{2067}\u{1b}[2J\u{9b}31m\u{7}\u{2029}\u{200f}x \u{5d0}";
-        for said in [wrap(hostile, 40).concat(), begin(hostile, 40), begin(hostile, 9)] {
+        for said in
+            [wrap(hostile, 40).concat(), truncate_to_width(hostile, 40), truncate_to_width(hostile, 9)]
+        {
             let is_harmful =
                 |c: char| c.is_control() || "\u{202e}\u{202c}\u{2067}\u{2029}\u{200f}".contains(c);
             assert!(said.starts_with("oneriF") && !said.contains(is_harmful), "{said:?}");

@@ -23,7 +23,7 @@ const MAX_TEXT: usize = 65_535;
 
 /// The unvalidated settings for connecting to a broker.
 #[derive(Debug, Clone, Default)]
-pub struct Login {
+pub struct BrokerSettings {
     /// The broker's URL: `mqtts://HOST[:PORT]` or `mqtt://HOST[:PORT]`.
     pub broker: String,
     /// The CA certificate file for verifying the broker. `None` uses the system's CA certificates.
@@ -36,7 +36,7 @@ pub struct Login {
 }
 
 /// A broker's validated address and loaded credentials.
-pub struct Access {
+pub struct BrokerAccess {
     /// The broker's URL, normalised to lower case with an explicit port.
     pub url: String,
     pub(crate) host: ServerName<'static>,
@@ -46,13 +46,13 @@ pub struct Access {
     pub password: Option<Zeroizing<String>>,
 }
 
-impl fmt::Debug for Access {
+impl fmt::Debug for BrokerAccess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Access({}, secrets hidden)", self.url)
     }
 }
 
-impl Access {
+impl BrokerAccess {
     /// Whether the connection to the broker is made without TLS.
     #[must_use]
     pub const fn is_plain(&self) -> bool {
@@ -60,12 +60,12 @@ impl Access {
     }
 }
 
-impl Login {
+impl BrokerSettings {
     /// Validates the settings and reads the current certificate and password files.
     ///
     /// # Errors
     /// Returns a message that names the setting to fix.
-    pub fn read(&self) -> Result<Access, String> {
+    pub fn read(&self) -> Result<BrokerAccess, String> {
         let Url { whole, is_plain, host, port } = Url::parse(&self.broker)
             .ok_or("broker must be a URL like \"mqtts://broker.clinic:8883\" or \"mqtt://127.0.0.1:1883\"")?;
         let is_no_name = |user: &String| user.len() > MAX_TEXT || user.contains(char::is_control);
@@ -87,7 +87,7 @@ impl Login {
         if let Some((_, mend)) = mistakes.into_iter().find(|(is_made, _)| *is_made) {
             return Err(mend.into());
         }
-        Ok(Access {
+        Ok(BrokerAccess {
             url: whole,
             host,
             port,

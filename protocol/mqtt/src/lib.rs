@@ -2,13 +2,16 @@
 //! acknowledged automatically: the caller decides when a message counts as delivered.
 
 mod access;
+mod error;
 mod link;
-mod trouble;
 
 pub use rumqttc::{LastWill, Publish, QoS, valid_filter};
 
 pub use self::{
-    access::{Access, Login},
+    access::{BrokerAccess, BrokerSettings},
+    error::BrokerError,
     link::{Delivery, Link},
-    trouble::Trouble,
 };
+
+#[doc(hidden)] // Released names.
+pub use self::{BrokerAccess as Access, BrokerError as Trouble, BrokerSettings as Login};

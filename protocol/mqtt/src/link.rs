@@ -15,36 +15,36 @@ use tokio::{
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-use crate::{Access, Login, Trouble};
+use crate::{BrokerAccess, BrokerError, BrokerSettings};
 
 /// The MQTT keep-alive interval in seconds. After 1.5 intervals of silence, the broker publishes the client's last
 /// will.
 const KEEP_ALIVE: u16 = 30;
 /// The idle time after which the client pings the broker.
-const QUIET: Duration = Duration::from_secs(10);
+const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// The timeout for a login or a confirmation from the broker.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// The batch size in bytes, small enough to send at 64 kbit/s within [`PATIENCE`].
-const ENOUGH: usize = 128 << 10;
+const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
+/// The batch size in bytes, small enough to send at 64 kbit/s within [`REPLY_TIMEOUT`].
+const BATCH_BYTES: usize = 128 << 10;
 /// The maximum length of an acknowledgement packet, in bytes.
 const MAX_ANSWER: usize = 16;
 /// The largest packet that is read in full, in bytes. Any topic and its packet ID fit within this size.
 const MAX_PACKET: usize = 66 << 10;
 
-trait Wire: AsyncRead + AsyncWrite + Unpin + Send + Debug {
+trait Transport: AsyncRead + AsyncWrite + Unpin + Send + Debug {
     /// Sends the TCP ACK immediately. A broker may hold further PUBACKs until the first is acknowledged, so a delayed
     /// ACK would add 40 ms per batch.
     fn acknowledge(&self);
 }
 
-impl Wire for TcpStream {
+impl Transport for TcpStream {
     fn acknowledge(&self) {
         #[cfg(target_os = "linux")]
         self.set_quickack(true).ok();
     }
 }
 
-impl Wire for TlsStream<TcpStream> {
+impl Transport for TlsStream<TcpStream> {
     fn acknowledge(&self) {
         self.get_ref().0.acknowledge();
     }
@@ -64,7 +64,7 @@ pub enum Delivery {
 /// A logged-in connection to an MQTT broker.
 #[derive(Debug)]
 pub struct Link {
-    wire: Box<dyn Wire>,
+    wire: Box<dyn Transport>,
     unsent: BytesMut,
     unread: BytesMut,
     /// The number of messages in the current batch that await a PUBACK.
@@ -85,8 +85,8 @@ impl Link {
     ///
     /// # Errors
     /// Fails if the settings are invalid, or the connection or login fails.
-    pub async fn open(login: &Login, id: &str, will: Option<LastWill>) -> Result<Self, Trouble> {
-        Self::call(login, Connect { last_will: will, ..Connect::new(id) }).await
+    pub async fn open(login: &BrokerSettings, id: &str, will: Option<LastWill>) -> Result<Self, BrokerError> {
+        Self::connect_with(login, Connect { last_will: will, ..Connect::new(id) }).await
     }
 
     /// Connects, logs in and subscribes. With [`Delivery::Queued`], the broker retains unacknowledged messages for `id`
@@ -95,21 +95,22 @@ impl Link {
     /// # Errors
     /// Fails if the settings are invalid, or the connection or login fails.
     pub async fn subscribe(
-        login: &Login,
+        login: &BrokerSettings,
         id: &str,
         filter: &str,
         delivery: Delivery,
-    ) -> Result<Self, Trouble> {
+    ) -> Result<Self, BrokerError> {
         let is_passing = delivery == Delivery::Passing;
-        let mut link = Self::call(login, Connect { clean_session: is_passing, ..Connect::new(id) }).await?;
+        let mut link =
+            Self::connect_with(login, Connect { clean_session: is_passing, ..Connect::new(id) }).await?;
         let qos = if is_passing { QoS::AtMostOnce } else { QoS::AtLeastOnce };
         link.send(&Packet::Subscribe(Subscribe { pkid: 1, ..Subscribe::new(filter, qos) })).await?;
         link.wanted = Some(qos);
         Ok(link)
     }
 
-    async fn call(login: &Login, mut connect: Connect) -> Result<Self, Trouble> {
-        let broker = &login.read().map_err(Trouble::Local)?;
+    async fn connect_with(login: &BrokerSettings, mut connect: Connect) -> Result<Self, BrokerError> {
+        let broker = &login.read().map_err(BrokerError::Local)?;
         connect.keep_alive = KEEP_ALIVE;
         if let Some(user) = &broker.user {
             match &broker.password {
@@ -117,18 +118,19 @@ impl Link {
                 None => connect.set_username(user),
             };
         }
-        match timeout(PATIENCE, Self::log_in(broker, connect)).await {
-            Ok(Err(Trouble::HungUp)) => Err(Trouble::NoWelcome),
+        match timeout(REPLY_TIMEOUT, Self::log_in(broker, connect)).await {
+            Ok(Err(BrokerError::HungUp)) => Err(BrokerError::NoWelcome),
             Ok(opened) => opened,
-            Err(_) => Err(Trouble::Silent),
+            Err(_) => Err(BrokerError::Silent),
         }
     }
 
-    async fn log_in(broker: &Access, connect: Connect) -> Result<Self, Trouble> {
-        let socket =
-            TcpStream::connect((&*broker.host.to_str(), broker.port)).await.map_err(Trouble::Unreachable)?;
+    async fn log_in(broker: &BrokerAccess, connect: Connect) -> Result<Self, BrokerError> {
+        let socket = TcpStream::connect((&*broker.host.to_str(), broker.port))
+            .await
+            .map_err(BrokerError::Unreachable)?;
         socket.set_nodelay(true)?;
-        let wire: Box<dyn Wire> = match &broker.tls {
+        let wire: Box<dyn Transport> = match &broker.tls {
             Some(tls) => {
                 Box::new(TlsConnector::from(Arc::clone(tls)).connect(broker.host.clone(), socket).await?)
             }
@@ -147,11 +149,13 @@ impl Link {
         };
         // Ignore a write error: the broker may have sent its reason before closing the connection.
         link.send(&Packet::Connect(connect)).await.ok();
-        let Packet::ConnAck(answer) = link.receive().await? else { return Err(Trouble::NoMqtt) };
+        let Packet::ConnAck(answer) = link.receive().await? else { return Err(BrokerError::NoMqtt) };
         match answer.code {
             ConnectReturnCode::Success => Ok(link),
-            ConnectReturnCode::BadUserNamePassword | ConnectReturnCode::NotAuthorized => Err(Trouble::Login),
-            other => Err(Trouble::Refused(other)),
+            ConnectReturnCode::BadUserNamePassword | ConnectReturnCode::NotAuthorized => {
+                Err(BrokerError::Login)
+            }
+            other => Err(BrokerError::Refused(other)),
         }
     }
 
@@ -163,26 +167,26 @@ impl Link {
             (message.qos, message.pkid) = (QoS::AtLeastOnce, self.numbered);
             message.retain = delivery == Delivery::Retained;
         }
-        self.gather(&Packet::Publish(message));
+        self.buffer_packet(&Packet::Publish(message));
     }
 
     /// Whether the batch of buffered messages is large enough to send.
     #[must_use]
     pub fn is_full(&self) -> bool {
-        self.unsent.len() >= ENOUGH
+        self.unsent.len() >= BATCH_BYTES
     }
 
     /// Sends the buffered messages and waits until the broker has received them.
     ///
     /// # Errors
     /// Fails if the connection is lost.
-    pub async fn confirm(&mut self) -> Result<(), Trouble> {
+    pub async fn confirm(&mut self) -> Result<(), BrokerError> {
         if self.unsent.is_empty() { Ok(()) } else { self.fence().await }
     }
 
     /// Sends a ping and waits for its response and all PUBACKs. The response proves that the broker has read every
     /// earlier packet.
-    async fn fence(&mut self) -> Result<(), Trouble> {
+    async fn fence(&mut self) -> Result<(), BrokerError> {
         let exchange = async {
             self.send(&Packet::PingReq).await?;
             let mut is_answered = false;
@@ -190,26 +194,26 @@ impl Link {
                 match self.receive().await? {
                     Packet::PingResp if !is_answered => is_answered = true,
                     Packet::PubAck(_) if self.numbered > 0 => self.numbered -= 1,
-                    _ => return Err(Trouble::NoMqtt),
+                    _ => return Err(BrokerError::NoMqtt),
                 }
             }
             self.confirmed = Instant::now();
             Ok(())
         };
-        timeout(PATIENCE, exchange).await.map_err(|_| Trouble::Silent)?
+        timeout(REPLY_TIMEOUT, exchange).await.map_err(|_| BrokerError::Silent)?
     }
 
     /// Awaits `wait` while keeping the connection alive and watching for disconnection.
     ///
     /// # Errors
     /// Fails if the connection is lost.
-    pub async fn during<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, Trouble> {
+    pub async fn during<T>(&mut self, wait: impl Future<Output = T>) -> Result<T, BrokerError> {
         let mut wait = pin!(wait);
         loop {
-            let due = self.confirmed + QUIET;
+            let due = self.confirmed + PING_INTERVAL;
             tokio::select! {
                 biased;
-                unasked = self.receive() => return unasked.and(Err(Trouble::NoMqtt)),
+                unasked = self.receive() => return unasked.and(Err(BrokerError::NoMqtt)),
                 () = sleep_until(due) => self.fence().await?,
                 done = &mut wait => return Ok(done),
             }
@@ -221,16 +225,16 @@ impl Link {
     ///
     /// # Errors
     /// Fails if the connection is lost or the subscription is rejected.
-    pub async fn next(&mut self) -> Result<Option<Publish>, Trouble> {
+    pub async fn next(&mut self) -> Result<Option<Publish>, BrokerError> {
         loop {
             let Some(packet) = self.buffered()? else {
-                if self.said.elapsed() >= QUIET {
+                if self.said.elapsed() >= PING_INTERVAL {
                     self.keep_alive().await?;
                 }
-                match timeout_at(self.said + QUIET, self.fill()).await {
+                match timeout_at(self.said + PING_INTERVAL, self.fill()).await {
                     Ok(filled) => filled?,
-                    Err(_) if self.asked.is_some_and(|asked| asked.elapsed() >= PATIENCE) => {
-                        return Err(Trouble::Silent);
+                    Err(_) if self.asked.is_some_and(|asked| asked.elapsed() >= REPLY_TIMEOUT) => {
+                        return Err(BrokerError::Silent);
                     }
                     Err(_) => {}
                 }
@@ -244,10 +248,10 @@ impl Link {
                     return if answer.return_codes == granted.as_slice() {
                         Ok(None)
                     } else {
-                        Err(Trouble::Subscription)
+                        Err(BrokerError::Subscription)
                     };
                 }
-                _ => return Err(Trouble::NoMqtt),
+                _ => return Err(BrokerError::NoMqtt),
             }
         }
     }
@@ -256,9 +260,12 @@ impl Link {
     ///
     /// # Errors
     /// Fails if the connection is lost.
-    pub async fn acknowledge(&mut self, messages: impl IntoIterator<Item = &Publish>) -> Result<(), Trouble> {
+    pub async fn acknowledge(
+        &mut self,
+        messages: impl IntoIterator<Item = &Publish>,
+    ) -> Result<(), BrokerError> {
         for message in messages.into_iter().filter(|message| message.qos == QoS::AtLeastOnce) {
-            self.gather(&Packet::PubAck(PubAck::new(message.pkid)));
+            self.buffer_packet(&Packet::PubAck(PubAck::new(message.pkid)));
         }
         self.flush().await
     }
@@ -267,7 +274,7 @@ impl Link {
     ///
     /// # Errors
     /// Fails if the connection is lost.
-    pub async fn keep_alive(&mut self) -> Result<(), Trouble> {
+    pub async fn keep_alive(&mut self) -> Result<(), BrokerError> {
         self.said = Instant::now();
         self.asked.get_or_insert(self.said);
         self.send(&Packet::PingReq).await
@@ -277,13 +284,13 @@ impl Link {
     ///
     /// # Errors
     /// Fails if the connection is lost.
-    pub async fn close(mut self) -> Result<(), Trouble> {
+    pub async fn close(mut self) -> Result<(), BrokerError> {
         self.confirm().await?;
         self.send(&Packet::Disconnect).await?;
         Ok(self.wire.shutdown().await?)
     }
 
-    fn gather(&mut self, packet: &Packet) {
+    fn buffer_packet(&mut self, packet: &Packet) {
         let before = self.unsent.len();
         // Topics consist of validated IDs and constants, so an encoding failure is a bug.
         if let Err(error) = packet.write(&mut self.unsent, usize::MAX) {
@@ -292,33 +299,33 @@ impl Link {
         }
     }
 
-    async fn send(&mut self, last: &Packet) -> Result<(), Trouble> {
-        self.gather(last);
+    async fn send(&mut self, last: &Packet) -> Result<(), BrokerError> {
+        self.buffer_packet(last);
         self.flush().await
     }
 
-    async fn flush(&mut self) -> Result<(), Trouble> {
+    async fn flush(&mut self) -> Result<(), BrokerError> {
         let written = async {
             self.wire.write_all_buf(&mut self.unsent).await?;
             self.wire.flush().await
         };
-        Ok(timeout(PATIENCE, written).await.map_err(|_| Trouble::Silent)??)
+        Ok(timeout(REPLY_TIMEOUT, written).await.map_err(|_| BrokerError::Silent)??)
     }
 
     /// Reads the next acknowledgement packet. This method is cancellation safe.
-    async fn receive(&mut self) -> Result<Packet, Trouble> {
+    async fn receive(&mut self) -> Result<Packet, BrokerError> {
         loop {
             match Packet::read(&mut self.unread, MAX_ANSWER) {
                 Err(mqttbytes::Error::InsufficientBytes(_)) => self.fill().await?,
-                read => return read.map_err(|_| Trouble::NoMqtt),
+                read => return read.map_err(|_| BrokerError::NoMqtt),
             }
         }
     }
 
-    async fn fill(&mut self) -> Result<(), Trouble> {
+    async fn fill(&mut self) -> Result<(), BrokerError> {
         self.unread.reserve(16 << 10);
         if self.wire.read_buf(&mut self.unread).await? == 0 {
-            return Err(Trouble::HungUp);
+            return Err(BrokerError::HungUp);
         }
         self.asked = None;
         self.wire.acknowledge();
@@ -327,7 +334,7 @@ impl Link {
 
     /// Parses the next packet in the read buffer. An oversized payload is skipped: disconnecting instead would make the
     /// broker resend it forever, blocking later messages.
-    fn buffered(&mut self) -> Result<Option<Packet>, Trouble> {
+    fn buffered(&mut self) -> Result<Option<Packet>, BrokerError> {
         let skipped = self.skipping.min(self.unread.len());
         self.unread.advance(skipped);
         self.skipping -= skipped;
@@ -337,11 +344,11 @@ impl Link {
                 let Some(beginning @ [kind, ..]) = self.unread.get(..MAX_PACKET) else { return Ok(None) };
                 let header = FixedHeader::new(*kind, if length < 1 << 21 { 3 } else { 4 }, length);
                 let message =
-                    Publish::read(header, beginning.to_vec().into()).map_err(|_| Trouble::NoMqtt)?;
+                    Publish::read(header, beginning.to_vec().into()).map_err(|_| BrokerError::NoMqtt)?;
                 self.skipping = header.frame_length();
                 Ok(Some(Packet::Publish(Publish { payload: Bytes::new(), ..message })))
             }
-            read => read.map(Some).map_err(|_| Trouble::NoMqtt),
+            read => read.map(Some).map_err(|_| BrokerError::NoMqtt),
         }
     }
 }

@@ -13,6 +13,9 @@ use zeroize::Zeroizing;
 
 use crate::{Block, record};
 
+#[doc(hidden)] // Released names.
+pub use self::KeyListError as BadKeys;
+
 /// The maximum size of a key file in bytes, enough for about 10,000 devices.
 pub const MAX_FILE: usize = 1 << 20;
 
@@ -72,7 +75,7 @@ impl Key {
     /// Whether this key decrypts `first` to the start of a record.
     #[must_use]
     pub fn opens(&self, first: &Block) -> bool {
-        record::begins(&self.decrypt(first, &self.iv))
+        record::starts_record(&self.decrypt(first, &self.iv))
     }
 
     /// A fingerprint of the key and the IV bytes that [`Self::opens`] depends on. Devices with the same fingerprint
@@ -107,7 +110,7 @@ const fn xor(one: &Block, other: &Block) -> Block {
 
 /// The reason for rejecting a key file. Messages quote only device IDs, never keys.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum BadKeys {
+pub enum KeyListError {
     /// A line is not a JSON object with `id`, `key` and `iv`.
     #[error(
         r#"line {0} must look like {{"id":"iot_med_dev_01", "key":"16 characters", "iv":"16 characters"}}"#
@@ -131,7 +134,7 @@ pub enum BadKeys {
 ///
 /// # Errors
 /// Fails at the first invalid line, or if there are no keys.
-pub fn parse_file(text: &str) -> Result<BTreeMap<WearableName, Key>, BadKeys> {
+pub fn parse_file(text: &str) -> Result<BTreeMap<WearableName, Key>, KeyListError> {
     #[derive(Deserialize)]
     struct Line {
         id: String,
@@ -143,12 +146,12 @@ pub fn parse_file(text: &str) -> Result<BTreeMap<WearableName, Key>, BadKeys> {
         if line.trim().is_empty() {
             continue;
         }
-        let Line { id, key, iv } = serde_json::from_str(line).map_err(|_| BadKeys::Line(n))?;
-        let key = Key::of_text(&Zeroizing::new(key), &iv).ok_or(BadKeys::Length(n))?;
-        let name: WearableName = id.trim().parse().map_err(|_| BadKeys::Id(n))?;
+        let Line { id, key, iv } = serde_json::from_str(line).map_err(|_| KeyListError::Line(n))?;
+        let key = Key::of_text(&Zeroizing::new(key), &iv).ok_or(KeyListError::Length(n))?;
+        let name: WearableName = id.trim().parse().map_err(|_| KeyListError::Id(n))?;
         if keys.insert(name.clone(), key.clone()).is_some_and(|earlier| earlier != key) {
-            return Err(BadKeys::Twice(n, name));
+            return Err(KeyListError::Twice(n, name));
         }
     }
-    if keys.is_empty() { Err(BadKeys::Empty) } else { Ok(keys) }
+    if keys.is_empty() { Err(KeyListError::Empty) } else { Ok(keys) }
 }

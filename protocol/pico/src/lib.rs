@@ -1,7 +1,7 @@
 //! Encodes and decodes the wire format of legacy Pico devices. This crate does no I/O and reads no clock.
 //!
 //! A device sends about 19 [`Record`]s per second over plain TCP and reads no replies. Records are encrypted under its
-//! [`Key`] but neither authenticated nor numbered, so the output of a [`Decoder`] may be forged. [`Replays`] offers
+//! [`Key`] but neither authenticated nor numbered, so the output of a [`Decoder`] may be forged. [`ReplayDetector`] offers
 //! best-effort replay detection.
 
 pub mod key;
@@ -14,9 +14,12 @@ use std::time::Duration;
 pub use self::{
     key::Key,
     record::Record,
-    replay::Replays,
+    replay::ReplayDetector,
     stream::{Decoder, Encoding},
 };
+
+#[doc(hidden)] // Released names.
+pub use self::ReplayDetector as Replays;
 
 /// The default TCP port to which legacy devices send.
 pub const PORT: u16 = 9_998;

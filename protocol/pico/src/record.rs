@@ -9,6 +9,9 @@ use thiserror::Error;
 
 use crate::Block;
 
+#[doc(hidden)] // Released names.
+pub use self::LegacyRecordError as BadRecord;
+
 /// The JSON field names in transmission order, with the quantity that each measures.
 pub const FIELDS: [(&str, KnownQuantity); 7] = [
     ("Temp", KnownQuantity::BODY_TEMPERATURE),
@@ -29,7 +32,7 @@ pub struct Record(pub [Decimal; 7]);
 
 /// The reason for rejecting a legacy device's record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum BadRecord {
+pub enum LegacyRecordError {
     /// A required field is missing.
     #[error("{0} is missing")]
     Missing(&'static str),
@@ -55,7 +58,7 @@ impl Record {
     ///
     /// # Errors
     /// Fails if the JSON is invalid, or a field is missing or not a decimal number.
-    pub fn parse(json: &[u8]) -> Result<Self, BadRecord> {
+    pub fn parse(json: &[u8]) -> Result<Self, LegacyRecordError> {
         #[derive(Deserialize)]
         #[expect(non_snake_case, reason = "field names match the wire format")]
         struct Texts<'a> {
@@ -67,12 +70,13 @@ impl Record {
             Acel_z: Option<&'a str>,
             TempMpu: Option<&'a str>,
         }
-        let sent: Texts<'_> = serde_json::from_slice(json).map_err(|_| BadRecord::NoJson)?;
+        let sent: Texts<'_> = serde_json::from_slice(json).map_err(|_| LegacyRecordError::NoJson)?;
         let texts =
             [sent.Temp, sent.TempMcu, sent.PulseSig, sent.Acel_x, sent.Acel_y, sent.Acel_z, sent.TempMpu];
         let mut values = [Decimal { mantissa: 0, exponent: 0 }; 7];
         for ((value, text), (name, _)) in values.iter_mut().zip(texts).zip(FIELDS) {
-            *value = decimal(text.ok_or(BadRecord::Missing(name))?).ok_or(BadRecord::NoNumber(name))?;
+            *value = decimal(text.ok_or(LegacyRecordError::Missing(name))?)
+                .ok_or(LegacyRecordError::NoNumber(name))?;
         }
         Ok(Self(values))
     }
@@ -102,7 +106,7 @@ impl Record {
 
 /// Whether a plaintext block starts a record. Any known field may come first, so a device that omits the first field is
 /// still recognised.
-pub(crate) fn begins(plain: &Block) -> bool {
+pub(crate) fn starts_record(plain: &Block) -> bool {
     let Some(rest) = plain.strip_prefix(b"{\"") else { return false };
     FIELDS
         .iter()

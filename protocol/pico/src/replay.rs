@@ -14,11 +14,11 @@ use crate::{Encoding, Record, SIMULATOR_CYCLE};
 /// The number of consecutive records compared as one run (1.7 s).
 const RUN: u64 = 32;
 /// The number of stored runs of records, covering about an hour.
-const REMEMBERED: usize = 2_200;
+const MAX_STORED_RUNS: usize = 2_200;
 
 /// Detects replays among one legacy device's recent records, across all its connections.
 #[derive(Debug, Default)]
-pub struct Replays {
+pub struct ReplayDetector {
     /// A rolling hash of the latest run of records. Each new record shifts out two bits of the earlier ones.
     run: u64,
     /// The total number of records received. `connected` is that number at the start of the current connection.
@@ -31,7 +31,7 @@ pub struct Replays {
     found_until: u64,
 }
 
-impl Replays {
+impl ReplayDetector {
     /// Marks the start of a new connection.
     pub const fn connect(&mut self) {
         (self.connected, self.found_until) = (self.count, 0);
@@ -58,7 +58,7 @@ impl Replays {
         let is_due = (self.count - self.connected).is_multiple_of(RUN);
         if is_due && self.known.insert(self.run, self.count).is_none() {
             self.oldest_first.push_back(self.run);
-            if self.oldest_first.len() > REMEMBERED {
+            if self.oldest_first.len() > MAX_STORED_RUNS {
                 self.oldest_first.pop_front().map(|oldest| self.known.remove(&oldest));
             }
         }

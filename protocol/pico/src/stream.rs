@@ -5,14 +5,14 @@
 
 use crate::{
     Block, Key, Record,
-    record::{self, BadRecord},
+    record::{self, LegacyRecordError},
 };
 
 /// The number of hexadecimal digits in a block.
 pub const DIGITS: usize = 32;
 /// The maximum length of a record's JSON, in bytes. Real devices send at most 144.
-const LONGEST: usize = 512;
-const FILL: u8 = b'&';
+const MAX_JSON_LEN: usize = 512;
+const PADDING: u8 = b'&';
 
 /// How the cipher blocks of a record are chained. The first block is identical in both modes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub enum Encoding {
 #[must_use]
 pub fn encode(json: &str, key: &Key, encoding: Encoding) -> String {
     let mut plain = json.as_bytes().to_vec();
-    plain.resize((plain.len() + 1).next_multiple_of(16), FILL);
+    plain.resize((plain.len() + 1).next_multiple_of(16), PADDING);
     let mut before = *key.iv();
     let blocks = plain.as_chunks().0.iter().map(|plain| {
         let block = key.encrypt(plain, &before);
@@ -48,10 +48,10 @@ pub fn first_block(digits: &[u8; DIGITS]) -> Option<Block> {
 }
 
 /// A decoded record and its encoding, or the reason for rejecting it.
-pub type Decoded = Result<(Record, Encoding), BadRecord>;
+pub type Decoded = Result<(Record, Encoding), LegacyRecordError>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum DecoderState {
     Within,
     /// A complete record has been returned. A padding block may follow.
     After,
@@ -71,14 +71,14 @@ pub struct Decoder {
     last: Block,
     encoding: Encoding,
     json: Vec<u8>,
-    place: Place,
+    place: DecoderState,
 }
 
 impl Decoder {
     /// Creates a decoder for the start of a stream.
     #[must_use]
     pub const fn new(key: Key) -> Self {
-        let (encoding, place) = (Encoding::Device, Place::After);
+        let (encoding, place) = (Encoding::Device, DecoderState::After);
         Self { key, digits: (0, 0), is_joined: false, last: [0; 16], encoding, json: Vec::new(), place }
     }
 
@@ -89,17 +89,17 @@ impl Decoder {
             if let Some(digit) = char::from(*byte).to_digit(16) {
                 self.digits = (self.digits.0 << 4 | u128::from(digit), self.digits.1 + 1);
                 if self.digits.1 == DIGITS {
-                    self.take_block(&mut decoded);
+                    self.decode_block(&mut decoded);
                 }
             } else if *byte == b'+' {
                 // Some digits were lost. The 32 digits before a `+` still form a block, which may start a record.
                 if self.digits.1 > 0 {
                     self.is_joined = false;
-                    self.take_block(&mut decoded);
+                    self.decode_block(&mut decoded);
                 }
                 self.is_joined = true;
             } else if !byte.is_ascii_whitespace() {
-                self.lose(BadRecord::Garbled, &mut decoded);
+                self.lose_sync(LegacyRecordError::Garbled, &mut decoded);
             }
         }
         decoded
@@ -108,24 +108,25 @@ impl Decoder {
     /// Whether ending the stream now would truncate a record.
     #[must_use]
     pub fn is_within_record(&self) -> bool {
-        self.place == Place::Within || (self.place == Place::After && !self.is_joined && self.digits.1 > 0)
+        self.place == DecoderState::Within
+            || (self.place == DecoderState::After && !self.is_joined && self.digits.1 > 0)
     }
 
-    fn take_block(&mut self, decoded: &mut Vec<Decoded>) {
+    fn decode_block(&mut self, decoded: &mut Vec<Decoded>) {
         let block = self.digits.0.to_be_bytes();
         let (is_joined, last) = (self.is_joined, self.last);
         (self.digits.1, self.is_joined, self.last) = (0, false, block);
         let alone = self.key.decrypt(&block, self.key.iv());
-        if record::begins(&alone) {
-            decoded.extend((self.place == Place::Within).then_some(Err(BadRecord::CutOff)));
-            self.place = Place::Within;
+        if record::starts_record(&alone) {
+            decoded.extend((self.place == DecoderState::Within).then_some(Err(LegacyRecordError::CutOff)));
+            self.place = DecoderState::Within;
             self.json.clear();
-            return self.take_text(&alone, decoded);
+            return self.append_plaintext(&alone, decoded);
         }
         if !is_joined {
-            return self.lose(BadRecord::Garbled, decoded);
+            return self.lose_sync(LegacyRecordError::Garbled, decoded);
         }
-        if self.place != Place::Within {
+        if self.place != DecoderState::Within {
             return;
         }
         let plain = |encoding| match encoding {
@@ -139,25 +140,25 @@ impl Decoder {
         match possible.map(|encoding| (encoding, plain(encoding))).find(|(_, plain)| is_text(plain)) {
             Some((encoding, plain)) => {
                 self.encoding = encoding;
-                self.take_text(&plain, decoded);
+                self.append_plaintext(&plain, decoded);
             }
-            None => self.lose(BadRecord::Garbled, decoded),
+            None => self.lose_sync(LegacyRecordError::Garbled, decoded),
         }
     }
 
-    fn take_text(&mut self, plain: &Block, decoded: &mut Vec<Decoded>) {
+    fn append_plaintext(&mut self, plain: &Block, decoded: &mut Vec<Decoded>) {
         self.json.extend(plain);
-        if plain.iter().rfind(|byte| **byte != FILL) == Some(&b'}') {
-            while self.json.pop_if(|byte| *byte == FILL).is_some() {}
+        if plain.iter().rfind(|byte| **byte != PADDING) == Some(&b'}') {
+            while self.json.pop_if(|byte| *byte == PADDING).is_some() {}
             decoded.push(Record::parse(&self.json).map(|record| (record, self.encoding)));
-            self.place = Place::After;
-        } else if self.json.len() >= LONGEST {
-            self.lose(BadRecord::CutOff, decoded);
+            self.place = DecoderState::After;
+        } else if self.json.len() >= MAX_JSON_LEN {
+            self.lose_sync(LegacyRecordError::CutOff, decoded);
         }
     }
 
-    fn lose(&mut self, why: BadRecord, decoded: &mut Vec<Decoded>) {
-        if std::mem::replace(&mut self.place, Place::Lost) != Place::Lost {
+    fn lose_sync(&mut self, why: LegacyRecordError, decoded: &mut Vec<Decoded>) {
+        if std::mem::replace(&mut self.place, DecoderState::Lost) != DecoderState::Lost {
             decoded.push(Err(why));
         }
     }

@@ -11,9 +11,9 @@ use std::path::Path;
 use proptest::prelude::*;
 use protocol::vitals::Decimal;
 use vitalward_pico::{
-    Decoder, Encoding, Key, Record, Replays,
-    key::{BadKeys, parse_file},
-    record::BadRecord,
+    Decoder, Encoding, Key, Record, ReplayDetector,
+    key::{KeyListError, parse_file},
+    record::LegacyRecordError,
     stream::{encode, first_block},
 };
 
@@ -68,7 +68,7 @@ fn captures_round_trip_byte_for_byte() {
         let again: String =
             records.iter().map(|(record, encoding)| encode(&record.json(), key, *encoding)).collect();
         assert_eq!(again.as_bytes(), capture);
-        let mut replays = Replays::default();
+        let mut replays = ReplayDetector::default();
         let mut flagged =
             || records.iter().filter(|(record, encoding)| replays.hear(record, *encoding)).count();
         assert_eq!(
@@ -109,13 +109,14 @@ fn truncated_record_fails_once_and_next_record_decodes() {
 fn invalid_record_reports_cause_and_decoding_continues() {
     let good = record(1).json();
     let no_numbers = ["nan", "inf", "", "-", "1e3", "36,6", "1.2.3", "99999999999", "0.0000000001"];
-    let no_numbers = no_numbers.map(|text| (good.replace("1.001", text), BadRecord::NoNumber("PulseSig")));
+    let no_numbers =
+        no_numbers.map(|text| (good.replace("1.001", text), LegacyRecordError::NoNumber("PulseSig")));
     let others = [
-        (good.replace(r#""Temp":"36.600","#, ""), BadRecord::Missing("Temp")),
-        (good.replace("Acel_y", "Other"), BadRecord::Missing("Acel_y")),
-        (good.replace("Acel_y", "Acel_x"), BadRecord::NoJson),
-        (good.replace("1.001", &"1".repeat(100_000)), BadRecord::CutOff),
-        ("hello".into(), BadRecord::Garbled),
+        (good.replace(r#""Temp":"36.600","#, ""), LegacyRecordError::Missing("Temp")),
+        (good.replace("Acel_y", "Other"), LegacyRecordError::Missing("Acel_y")),
+        (good.replace("Acel_y", "Acel_x"), LegacyRecordError::NoJson),
+        (good.replace("1.001", &"1".repeat(100_000)), LegacyRecordError::CutOff),
+        ("hello".into(), LegacyRecordError::Garbled),
     ];
     for (json, why) in no_numbers.into_iter().chain(others) {
         for encoding in ENCODINGS {
@@ -128,7 +129,7 @@ fn invalid_record_reports_cause_and_decoding_continues() {
 #[test]
 fn replay_is_detected_at_any_offset_and_ends_with_new_records() {
     for begin in 0..40 {
-        let mut replays = Replays::default();
+        let mut replays = ReplayDetector::default();
         let mut hear = |n| replays.hear(&record(n), Encoding::Device);
         assert!(!(0..1_000).any(&mut hear));
         assert!((begin..begin + 200).all(|n| hear(n) || n < begin + 63));
@@ -141,7 +142,7 @@ fn replay_is_detected_at_any_offset_and_ends_with_new_records() {
 fn repeating_cycle_is_allowed_only_for_simulators() {
     for (encoding, cycle) in [(Encoding::Device, 400), (Encoding::Simulator, 400), (Encoding::Simulator, 399)]
     {
-        let mut replays = Replays::default();
+        let mut replays = ReplayDetector::default();
         let is_found = (0..20_000).any(|n| replays.hear(&record(n % cycle), encoding));
         assert_eq!(is_found, encoding == Encoding::Device);
         replays.connect();
@@ -165,10 +166,10 @@ fn key_file_accepts_bom_and_crlf_and_names_invalid_line() {
     let keys = parse_file(&format!("\u{feff}{line} \r\n\r\n{line}")).unwrap();
     assert_eq!(format!("{keys:?}"), "{WearableName(a): Key(..)}");
     for (old, new, why) in [
-        ("}", "", BadKeys::Line(2)),
-        ("\"a\"", "\"a/#\"", BadKeys::Id(2)),
-        ("kT", "ä", BadKeys::Length(2)),
-        ("kT", "Tk", BadKeys::Twice(2, "a".parse().unwrap())),
+        ("}", "", KeyListError::Line(2)),
+        ("\"a\"", "\"a/#\"", KeyListError::Id(2)),
+        ("kT", "ä", KeyListError::Length(2)),
+        ("kT", "Tk", KeyListError::Twice(2, "a".parse().unwrap())),
     ] {
         assert_eq!(parse_file(&format!("{line}\n{}", line.replace(old, new))), Err(why));
     }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::{
     certificate::{Certificate, Root},
     failure::Failure,
-    message::{Order, encode},
+    message::{ProvisionCommand, encode},
     rfc3339,
 };
 
@@ -73,10 +73,14 @@ impl Configuration {
     /// # Errors
     /// [`Failure::Certificate`] unless the certificate is signed by the CA, belongs to the same pairing and certifies
     /// `key`.
-    pub fn renewed(&self, order: Order, key: &VerifyingKey) -> Result<(Self, Certificate), Failure> {
+    pub fn renewed(
+        &self,
+        order: ProvisionCommand,
+        key: &VerifyingKey,
+    ) -> Result<(Self, Certificate), Failure> {
         let next = match order {
-            Order::Certificate(client_certificate) => Self { client_certificate, ..self.clone() },
-            Order::Authority(ca_certificate, client_certificate) => {
+            ProvisionCommand::Certificate(client_certificate) => Self { client_certificate, ..self.clone() },
+            ProvisionCommand::Authority(ca_certificate, client_certificate) => {
                 Self { ca_certificate, client_certificate, ..self.clone() }
             }
             _ => return Err(Failure::Certificate),

@@ -10,7 +10,7 @@ use protocol::pairing::network::NetworkCredentials;
 use crate::qr::Qr;
 
 /// Side length of a QR code including its border, in millimetres.
-const SYMBOL: f64 = 20.0;
+const QR_SIDE_MM: f64 = 20.0;
 
 /// The content of a device label.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub struct Label<'a> {
     pub hardware: &'a str,
     /// Whether to mark the label SIMULATED.
     pub simulated: bool,
-    /// The hotspot credentials from [`crate::hotspot::Folder::make_label`].
+    /// The hotspot credentials from [`crate::hotspot::HotspotDir::make_label`].
     pub hotspot: &'a NetworkCredentials,
 }
 
@@ -49,8 +49,8 @@ impl Label<'_> {
                     text x="31" y="9.5" font-size="2.6" { (self.kind) }
                     @if self.simulated { text x="31" y="17.5" font-size="2.9" font-weight="bold" fill="#b00" { "SIMULATED" } }
                 }
-                text x="31" y="13" text-anchor="middle" font-size=(size(self.hardware, 20.0, 2.0)) { (self.hardware) }
-                text x="2.4" y="22.3" font-weight="bold" font-size=(size(self.serial, 32.0, 2.4)) { (self.serial) }
+                text x="31" y="13" text-anchor="middle" font-size=(font_size(self.hardware, 20.0, 2.0)) { (self.hardware) }
+                text x="2.4" y="22.3" font-weight="bold" font-size=(font_size(self.serial, 32.0, 2.4)) { (self.serial) }
                 text x="2.4" y="24.8" { (first) }
                 text x="2.4" y="27.3" { (second) }
                 g text-anchor="end" {
@@ -66,7 +66,7 @@ impl Label<'_> {
 
 fn code(text: &str, x: f64) -> Option<Markup> {
     let qr = Qr::for_paper(text)?;
-    let scale = SYMBOL / f64::from(u32::try_from(qr.side()).ok()?);
+    let scale = QR_SIDE_MM / f64::from(u32::try_from(qr.side()).ok()?);
     Some(html! {
         path d=(qr.svg_path()) transform=(format!("translate({x} 0.3) scale({scale:.5})")) shape-rendering="crispEdges" {}
     })
@@ -74,7 +74,7 @@ fn code(text: &str, x: f64) -> Option<Markup> {
 
 /// Returns the font size, up to `most`, at which `text` fits in `room` millimetres. A monospaced character is about 0.6
 /// times as wide as its font size.
-fn size(text: &str, room: f64, most: f64) -> String {
+fn font_size(text: &str, room: f64, most: f64) -> String {
     let letters = f64::from(u32::try_from(text.len()).unwrap_or(u32::MAX)).max(1.0);
     format!("{:.2}", most.min(room / (0.61 * letters)))
 }

@@ -11,8 +11,11 @@ use protocol::{
 };
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
+#[doc(hidden)] // Released names.
+pub use self::MAX_MANIFEST_BYTES as LONGEST;
+
 /// Maximum size of a manifest file in bytes.
-pub const LONGEST: usize = 4_096;
+pub const MAX_MANIFEST_BYTES: usize = 4_096;
 const FORMAT: u8 = 1;
 const PURPOSE: &str = "manifest";
 const NO_MANIFEST: &str = "is not a manifest; create one with wearable factory";

@@ -21,6 +21,9 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{configuration::SignedConfiguration, failure::Failure};
 
+#[doc(hidden)] // Released names.
+pub use self::{ProvisionCommand as Order, ProvisionResponse as Answer};
+
 /// Domain separator for the device's signature over the pairing transcript.
 pub(crate) const PROOF: &str = "provision request";
 
@@ -91,14 +94,14 @@ pub(crate) type Report = Result<(), Failure>;
 
 /// A provisioning command from the gateway to a connected device.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Order {
+pub enum ProvisionCommand {
     /// Show a pairing code while continuing normal operation.
     Show,
-    /// Erase the keys, configuration and all stored data, and reply with [`Answer::Erasing`].
+    /// Erase the keys, configuration and all stored data, and reply with [`ProvisionResponse::Erasing`].
     Erase,
-    /// Generate a new key and reply with [`Answer::SigningRequest`]. Sent only to a patient's computer.
+    /// Generate a new key and reply with [`ProvisionResponse::SigningRequest`]. Sent only to a patient's computer.
     Renew,
-    /// Replace the device certificate and reply with [`Answer::Installed`]. A wearable's certificate is for its login
+    /// Replace the device certificate and reply with [`ProvisionResponse::Installed`]. A wearable's certificate is for its login
     /// key.
     Certificate(Vec<u8>),
     /// Stop showing the pairing code, because the technician cancelled.
@@ -108,9 +111,9 @@ pub enum Order {
     Authority(Vec<u8>, Vec<u8>),
 }
 
-/// A device's response to an [`Order`].
+/// A device's response to an [`ProvisionCommand`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum ProvisionResponse {
     /// The device is erasing itself and will send nothing further.
     Erasing,
     /// A PKCS #10 certificate signing request for the new key.
@@ -132,11 +135,19 @@ mod tests {
             [0, 1, 0, 1, 3]
         );
         assert_eq!(
-            encode(&[Order::Show, Order::Erase, Order::Renew, Order::Certificate(vec![9])]),
+            encode(&[
+                ProvisionCommand::Show,
+                ProvisionCommand::Erase,
+                ProvisionCommand::Renew,
+                ProvisionCommand::Certificate(vec![9])
+            ]),
             [0, 1, 2, 3, 1, 9]
         );
-        assert_eq!(encode(&[Answer::Erasing, Answer::SigningRequest(vec![9])]), [0, 1, 1, 9]);
-        assert_eq!(encode(&Order::Authority(vec![8], vec![9])), [5, 1, 8, 1, 9]);
-        assert_eq!(decode::<Order>(&[0, 0]), None, "trailing bytes must be rejected");
+        assert_eq!(
+            encode(&[ProvisionResponse::Erasing, ProvisionResponse::SigningRequest(vec![9])]),
+            [0, 1, 1, 9]
+        );
+        assert_eq!(encode(&ProvisionCommand::Authority(vec![8], vec![9])), [5, 1, 8, 1, 9]);
+        assert_eq!(decode::<ProvisionCommand>(&[0, 0]), None, "trailing bytes must be rejected");
     }
 }

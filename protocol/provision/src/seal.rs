@@ -9,10 +9,13 @@ use rand_core::Rng;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
+#[doc(hidden)] // Released names.
+pub use self::MACHINE_ID_VARIABLE as SETTING;
+
 /// Environment variable naming a file that replaces the system's machine ID, such as a container secret or a TPM-backed
 /// credential.
-pub const SETTING: &str = "VITALWARD_MACHINE_ID";
-const SYSTEMS: [&str; 2] = ["/etc/machine-id", "/var/lib/dbus/machine-id"];
+pub const MACHINE_ID_VARIABLE: &str = "VITALWARD_MACHINE_ID";
+const MACHINE_ID_FILES: [&str; 2] = ["/etc/machine-id", "/var/lib/dbus/machine-id"];
 /// The prefix that identifies a sealed file.
 const MAGIC: &[u8] = b"vitalward sealed 1\n";
 
@@ -21,7 +24,7 @@ const MAGIC: &[u8] = b"vitalward sealed 1\n";
 pub enum SealError {
     /// No usable machine ID was found.
     #[error(
-        "this machine has no id to seal keys to; run systemd-machine-id-setup, or set {SETTING} to a file of 16 to 4096 random bytes"
+        "this machine has no id to seal keys to; run systemd-machine-id-setup, or set {MACHINE_ID_VARIABLE} to a file of 16 to 4096 random bytes"
     )]
     NoMachine,
     /// The file was sealed on another machine or is damaged.
@@ -41,8 +44,8 @@ impl MachineKey {
     /// # Errors
     /// [`SealError::NoMachine`].
     pub fn own() -> Result<Self, SealError> {
-        let files = std::env::var_os(SETTING)
-            .map_or_else(|| SYSTEMS.map(PathBuf::from).into(), |named| vec![named.into()]);
+        let files = std::env::var_os(MACHINE_ID_VARIABLE)
+            .map_or_else(|| MACHINE_ID_FILES.map(PathBuf::from).into(), |named| vec![named.into()]);
         files.iter().find_map(|path: &PathBuf| Self::read(path)).ok_or(SealError::NoMachine)
     }
 

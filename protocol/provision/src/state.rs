@@ -5,6 +5,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+#[doc(hidden)] // Released names.
+pub use self::{InvalidTransition as NotNow, StateMachine as Machine};
+
 /// The current stage of provisioning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
@@ -54,16 +57,16 @@ pub enum Input {
 /// Error for a transition that the current state does not allow. The state is unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("not possible now: provisioning is at \"{0}\"")]
-pub struct NotNow(pub State);
+pub struct InvalidTransition(pub State);
 
 /// The provisioning state machine, which allows only valid transitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Machine {
+pub struct StateMachine {
     state: State,
     is_provisioned: bool,
 }
 
-impl Machine {
+impl StateMachine {
     /// Creates an idle state machine.
     #[must_use]
     pub const fn at_rest(is_provisioned: bool) -> Self {
@@ -112,8 +115,8 @@ impl Machine {
     /// Performs the transition for `input`.
     ///
     /// # Errors
-    /// [`NotNow`] if the current state does not allow it.
-    pub const fn take(&mut self, input: Input) -> Result<(), NotNow> {
+    /// [`InvalidTransition`] if the current state does not allow it.
+    pub const fn take(&mut self, input: Input) -> Result<(), InvalidTransition> {
         use State::{
             Configuring, Error, NotProvisioned, Pairing, Provisioned, ReadyToPair, Reprovisioning, Validating,
         };
@@ -143,7 +146,7 @@ impl Machine {
                 self.is_provisioned = false;
                 NotProvisioned
             }
-            _ => return Err(NotNow(self.state)),
+            _ => return Err(InvalidTransition(self.state)),
         };
         Ok(())
     }
@@ -202,7 +205,7 @@ mod tests {
         {
             for (state, row) in table {
                 for (input, cell) in inputs.into_iter().zip(row.chars()) {
-                    let mut machine = Machine { state, is_provisioned };
+                    let mut machine = StateMachine { state, is_provisioned };
                     assert_eq!(machine.take(input).is_ok(), cell != '.', "{input:?} in {state}");
                     let to = [
                         state,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use crypto::identity::{Signature, VerifyingKey};
-use host::{entropy::system_rng, nearby};
+use host::{discovery, entropy::system_rng};
 use protocol::{
     VERSION,
     credential::LoginVerifyingKey,
@@ -29,17 +29,20 @@ use crate::{
     failure::Failure,
     message::{Call, Identity, PROOF, Report, Request, Verdict, decode, encode},
     token::Claims,
-    wire::{SealedWire, Wire, lost},
+    wire::{SealedWire, Wire, network_failure},
 };
 
+#[doc(hidden)] // Released names.
+pub use self::{AuthenticatedDevice as Applicant, PairingDetails as Shown};
+
 /// Timeout for connecting to a device on the local network.
-const DIAL_LIMIT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum time for a device's connection test, including all login attempts.
 pub const TEST_LIMIT: Duration = Duration::from_secs(45);
 
 /// The pairing details that a technician scanned or typed from a device.
 #[derive(Debug, Clone)]
-pub struct Shown {
+pub struct PairingDetails {
     /// The pairing code.
     pub code: PairingCode,
     /// The QR token's claims, if it was scanned. The device must then use the key in the token.
@@ -50,7 +53,7 @@ pub struct Shown {
 
 /// A device that has proved it knows the pairing code and holds its private keys.
 #[derive(Debug)]
-pub struct Applicant {
+pub struct AuthenticatedDevice {
     /// The pairing enrolment that awaits the gateway's grant.
     pub enrolment: Enrolment,
     /// The identity that the device claims.
@@ -70,12 +73,15 @@ pub struct Applicant {
 ///
 /// # Errors
 /// [`Failure`]. A failure that the device reports before proving the code is unauthenticated.
-pub async fn call(address: SocketAddr, shown: &Shown) -> Result<Applicant, Failure> {
-    if !nearby::can_be_dialled(address.ip()) {
+pub async fn call(address: SocketAddr, shown: &PairingDetails) -> Result<AuthenticatedDevice, Failure> {
+    if !discovery::can_be_dialled(address.ip()) {
         return Err(Failure::Network);
     }
-    let stream = timeout(DIAL_LIMIT, TcpStream::connect(address)).await.map_err(lost)?.map_err(lost)?;
-    let own_address = stream.local_addr().map_err(lost)?.ip();
+    let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address))
+        .await
+        .map_err(network_failure)?
+        .map_err(network_failure)?;
+    let own_address = stream.local_addr().map_err(network_failure)?.ip();
     let mut wire = Wire::new(stream);
     let scanned = shown.claims.as_ref().filter(|_| shown.is_fresh).map(|claims| claims.random);
     let call = Call { version: VERSION, selector: *shown.code.selector.as_bytes(), scanned };
@@ -84,11 +90,12 @@ pub async fn call(address: SocketAddr, shown: &Shown) -> Result<Applicant, Failu
     if start.opcode != Opcode::PairStart {
         return Err(decode(&start.body).unwrap_or(Failure::Network));
     }
-    let pairing = Pairing::parse_called(start.body).map_err(lost)?;
+    let pairing = Pairing::parse_called(start.body).map_err(network_failure)?;
     if pairing.selector() != shown.code.selector {
         return Err(Failure::CodeInvalid);
     }
-    let (pairing, reply) = pairing.answer(&shown.code.password, 0, &mut system_rng()).map_err(lost)?;
+    let (pairing, reply) =
+        pairing.answer(&shown.code.password, 0, &mut system_rng()).map_err(network_failure)?;
     wire.send(&reply).await?;
     let Ok(enrolment) = pairing.open(&wire.body_of(Opcode::PairEnrol).await?) else {
         // Read the pending frame first: closing a socket with unread data resets it, which could discard the error
@@ -112,10 +119,18 @@ pub async fn call(address: SocketAddr, shown: &Shown) -> Result<Applicant, Failu
     if !(holds_key && is_scanned && is_enrolled) {
         return Err(Failure::CodeInvalid);
     }
-    Ok(Applicant { enrolment, identity, key, age: Duration::from_millis(age_ms), latest, own_address, wire })
+    Ok(AuthenticatedDevice {
+        enrolment,
+        identity,
+        key,
+        age: Duration::from_millis(age_ms),
+        latest,
+        own_address,
+        wire,
+    })
 }
 
-impl Applicant {
+impl AuthenticatedDevice {
     /// Declines the device for now. Its pairing code stays valid.
     pub async fn refuse(mut self) {
         // If the refusal is lost, the device merely counts a failed attempt.

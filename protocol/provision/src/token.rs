@@ -14,9 +14,12 @@ use crate::{
     rfc3339,
 };
 
+#[doc(hidden)] // Released names.
+pub use self::MAX_QR_BYTES as LONGEST;
+
 const PURPOSE: &str = "provision token";
 /// Maximum length of a QR code's text in bytes.
-pub const LONGEST: usize = 2_048;
+pub const MAX_QR_BYTES: usize = 2_048;
 
 /// The signed content of a pairing token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,7 +96,7 @@ impl Scan {
     /// # Errors
     /// [`BadScan`].
     pub fn parse(text: &str) -> Result<Self, BadScan> {
-        let fields = (text.len() <= LONGEST).then(|| serde_json::from_str::<Fields>(text).ok());
+        let fields = (text.len() <= MAX_QR_BYTES).then(|| serde_json::from_str::<Fields>(text).ok());
         let fields = fields.flatten().ok_or(BadScan::Other)?;
         let scan = Self::of(&fields.device_id, &fields.pairing_code, &fields.pairing_token)?;
         let signed = scan.claims.fields(fields.pairing_code.clone(), fields.pairing_token.clone());
@@ -107,7 +110,7 @@ impl Scan {
     pub fn of(device_id: &str, code: &str, token: &str) -> Result<Self, BadScan> {
         let read = || {
             let code: PairingCode = code.parse().ok()?;
-            let token = STANDARD.decode(Some(token).filter(|token| token.len() <= LONGEST)?).ok()?;
+            let token = STANDARD.decode(Some(token).filter(|token| token.len() <= MAX_QR_BYTES)?).ok()?;
             let (signed, signature) = token.split_last_chunk::<64>()?;
             let claims: Claims = decode(signed)?;
             let (key, signature) =

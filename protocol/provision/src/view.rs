@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::{certificate::Status, device::Action, qr::Qr, state::State, token::Scan};
 
 /// Minimum width in columns of the text beside a QR code.
-const BESIDE: u16 = 32;
+const MIN_TEXT_WIDTH: u16 = 32;
 
 /// Formats a countdown, such as `8:45 remaining`.
 #[must_use]
@@ -117,8 +117,8 @@ impl View {
         Qr::for_screen(self.qr_code_data.as_deref()?)
     }
 
-    fn words(&self, width: u16, note: Option<String>) -> Text<'static> {
-        let kept = |text: String| text.replace(' ', &host::text::KEPT_TOGETHER.to_string());
+    fn wrapped_text(&self, width: u16, note: Option<String>) -> Text<'static> {
+        let kept = |text: String| text.replace(' ', &host::text::NO_BREAK_SPACE.to_string());
         let buttons: Vec<_> =
             self.buttons().iter().map(|(key, words, _)| kept(format!("[{key}] {words}"))).collect();
         let all = self.sentences().into_iter().chain(note).chain([buttons.join(" ")]).enumerate();
@@ -135,13 +135,13 @@ impl View {
 impl Widget for &View {
     fn render(self, area: Rect, buffer: &mut Buffer) {
         Clear.render(area, buffer);
-        let words = self.words(area.width, None);
+        let words = self.wrapped_text(area.width, None);
         let Some(qr) = self.qr() else { return words.render(area, buffer) };
         let cells = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
         let (width, height, above) = (cells(qr.side()), cells(qr.side().div_ceil(2)), cells(words.height()));
         let [for_words, for_code] = if area.width >= width && area.height >= height.saturating_add(above) {
             Layout::vertical([Constraint::Length(above), Constraint::Fill(1)]).areas(area)
-        } else if area.width >= width + BESIDE && area.height >= height {
+        } else if area.width >= width + MIN_TEXT_WIDTH && area.height >= height {
             let [left, right] =
                 Layout::horizontal([Constraint::Length(width + 2), Constraint::Fill(1)]).areas(area);
             [right, left]
@@ -151,9 +151,9 @@ impl Widget for &View {
             let note = format!(
                 "The QR code needs {columns} columns and {rows} lines: enlarge this window or reduce the font size. You can also type the pairing code."
             );
-            return self.words(area.width, Some(note)).render(area, buffer);
+            return self.wrapped_text(area.width, Some(note)).render(area, buffer);
         };
-        self.words(for_words.width, None).render(for_words, buffer);
+        self.wrapped_text(for_words.width, None).render(for_words, buffer);
         let code = qr.rows().collect::<Text<'_>>().style(Style::new().fg(Color::Black).bg(Color::White));
         code.render(Rect { width, height, ..for_code }, buffer);
     }

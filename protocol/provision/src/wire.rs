@@ -36,23 +36,26 @@ impl Wire {
     }
 
     pub(crate) async fn send(&mut self, frame: &[u8]) -> Result<(), Failure> {
-        timeout(LOGIN_LIMIT, self.stream.write_all(frame)).await.map_err(lost)?.map_err(lost)
+        timeout(LOGIN_LIMIT, self.stream.write_all(frame))
+            .await
+            .map_err(network_failure)?
+            .map_err(network_failure)
     }
 
     pub(crate) async fn next(&mut self) -> Result<Frame, Failure> {
         let next = async {
             loop {
-                if let Some(frame) = self.reader.next_frame().map_err(lost)? {
+                if let Some(frame) = self.reader.next_frame().map_err(network_failure)? {
                     return Ok(frame);
                 }
                 let mut bytes = Vec::with_capacity(MAX_BODY_BEFORE_LOGIN);
-                if self.stream.read_buf(&mut bytes).await.map_err(lost)? == 0 {
+                if self.stream.read_buf(&mut bytes).await.map_err(network_failure)? == 0 {
                     return Err(Failure::Network);
                 }
                 self.reader.push(&bytes);
             }
         };
-        timeout(self.patience, next).await.map_err(lost)?
+        timeout(self.patience, next).await.map_err(network_failure)?
     }
 
     /// Reads the next frame, which must have `opcode`, and returns its body. An ERROR frame means that the pairing
@@ -75,15 +78,15 @@ pub(crate) struct SealedWire {
 
 impl SealedWire {
     pub(crate) async fn send(&mut self, message: &(impl Serialize + Sync)) -> Result<(), Failure> {
-        self.wire.send(&self.channel.seal(&encode(message)).map_err(lost)?).await
+        self.wire.send(&self.channel.seal(&encode(message)).map_err(network_failure)?).await
     }
 
     pub(crate) async fn next<T: DeserializeOwned>(&mut self) -> Result<T, Failure> {
         let body = self.wire.body_of(Opcode::Provision).await?;
-        decode(&self.channel.open(&body).map_err(lost)?).ok_or(Failure::Network)
+        decode(&self.channel.open(&body).map_err(network_failure)?).ok_or(Failure::Network)
     }
 }
 
-pub(crate) fn lost<E>(_: E) -> Failure {
+pub(crate) fn network_failure<E>(_: E) -> Failure {
     Failure::Network
 }

@@ -19,12 +19,12 @@ use tokio::{net::TcpStream, sync::mpsc, task::JoinSet};
 use vitalward_provision::{
     certificate::{Authority, requested_key, signing_request},
     configuration::Configuration,
-    device::{Action, Flags, Provisioner, Push, Standing},
+    device::{Action, ActiveConfiguration, Flags, Provisioner, Push},
     failure::Failure,
     message::Identity,
     qr::Qr,
     state::State,
-    station::{Applicant, Configured, Shown, call},
+    station::{AuthenticatedDevice, Configured, PairingDetails, call},
     token::{BadScan, Claims, Scan},
 };
 
@@ -33,9 +33,9 @@ const ID: ClientId = ClientId::Wearable(DeviceId::from_bytes([7; 16]));
 const NOW: UnixMillis = UnixMillis(1_900_000_000_000);
 
 #[derive(Debug, Default)]
-struct Seconds(AtomicU64);
+struct ManualClock(AtomicU64);
 
-impl TimeSource for Seconds {
+impl TimeSource for ManualClock {
     fn age(&self) -> Duration {
         Duration::from_secs(self.0.load(Ordering::SeqCst))
     }
@@ -48,12 +48,12 @@ impl TimeSource for Seconds {
 struct Device {
     own: Provisioner,
     pushes: mpsc::Receiver<Push>,
-    time: &'static Seconds,
+    time: &'static ManualClock,
 }
 
 impl Device {
-    fn new(standing: Option<Standing>) -> Self {
-        let time = &*Box::leak(Box::<Seconds>::default());
+    fn new(standing: Option<ActiveConfiguration>) -> Self {
+        let time = &*Box::leak(Box::<ManualClock>::default());
         let identity = Identity { id: Some(ID), serial: "SN-1".parse().unwrap(), firmware: "1.2.3".into() };
         let flags = Flags { provision_listen: "127.0.0.1:0".parse().ok(), ..Flags::default() };
         let (own, pushes) =
@@ -72,9 +72,9 @@ impl Device {
         self
     }
 
-    fn scan(&self) -> Shown {
+    fn scan(&self) -> PairingDetails {
         let scan = Scan::parse(&self.own.view().qr_code_data.unwrap()).unwrap();
-        Shown { code: scan.code(), claims: Some(scan.claims().clone()), is_fresh: true }
+        PairingDetails { code: scan.code(), claims: Some(scan.claims().clone()), is_fresh: true }
     }
 
     /// Waits for the current exchange to finish and returns the device's state.
@@ -87,14 +87,14 @@ impl Device {
     }
 
     /// Checks whether the device accepts these pairing details. Success consumes no attempt.
-    async fn takes(&self, shown: &Shown) -> Result<(), Failure> {
+    async fn accepts(&self, shown: &PairingDetails) -> Result<(), Failure> {
         dial(shown).await?.refuse().await;
         self.settled().await;
         Ok(())
     }
 }
 
-async fn dial(shown: &Shown) -> Result<Applicant, Failure> {
+async fn dial(shown: &PairingDetails) -> Result<AuthenticatedDevice, Failure> {
     Box::pin(call(shown.claims.as_ref().unwrap().address, shown)).await
 }
 
@@ -116,7 +116,7 @@ enum Flaw {
     Expired,
 }
 
-async fn push(shown: &Shown, flaw: Flaw) -> Result<Configured, Failure> {
+async fn push(shown: &PairingDetails, flaw: Flaw) -> Result<Configured, Failure> {
     let applicant = dial(shown).await?;
     let doctor = if flaw == Flaw::Doctor { "D002" } else { "D001" };
     let gateway = GatewayIdentity::generate(doctor.parse().unwrap(), [0; 32], &mut system_rng());
@@ -147,9 +147,9 @@ async fn code_works_only_between_start_and_cancel() {
     let first = device.scan();
     device.own.act(Action::Regenerate).await.unwrap();
     let second = device.scan();
-    assert!(device.takes(&first).await.is_err() && device.takes(&second).await.is_ok());
+    assert!(device.accepts(&first).await.is_err() && device.accepts(&second).await.is_ok());
     assert_eq!(device.own.act(Action::Cancel).await.unwrap().provisioning_state, State::NotProvisioned);
-    assert!(device.takes(&second).await.is_err());
+    assert!(device.accepts(&second).await.is_err());
 }
 
 #[tokio::test]
@@ -184,8 +184,8 @@ async fn code_expires_after_ten_minutes() {
     let device = Device::showing().await;
     assert!(device.at(75).own.view().sentences()[0].ends_with("8:45 remaining"));
     let last = device.at(599).scan();
-    assert_eq!(device.takes(&last).await, Ok(()));
-    assert!(device.at(600).takes(&last).await.is_err());
+    assert_eq!(device.accepts(&last).await, Ok(()));
+    assert!(device.at(600).accepts(&last).await.is_err());
     let view = device.own.view();
     assert_eq!((view.pairing_code, view.error_message), (None, Some(Failure::CodeExpired.to_string())));
     assert_eq!(device.own.act(Action::Regenerate).await.unwrap().expiration_time, 600);
@@ -198,22 +198,23 @@ async fn qr_code_rotates_every_30_s_with_15_s_grace() {
     assert_eq!(device.at(29).scan().claims, first.claims);
     let second = device.at(30).scan();
     assert!(second.claims != first.claims && second.code == first.code);
-    assert_eq!(device.at(44).takes(&first).await, Ok(()));
-    assert_eq!(device.at(45).takes(&first).await, Err(Failure::CodeExpired));
-    assert_eq!(device.takes(&second).await, Ok(()));
+    assert_eq!(device.at(44).accepts(&first).await, Ok(()));
+    assert_eq!(device.at(45).accepts(&first).await, Err(Failure::CodeExpired));
+    assert_eq!(device.accepts(&second).await, Ok(()));
 }
 
 #[tokio::test]
 async fn three_wrong_guesses_invalidate_the_code() {
     let device = Device::showing().await;
     let right = device.scan();
-    let wrong = Shown { code: format!("{}-222-222", right.code.selector).parse().unwrap(), ..right.clone() };
+    let wrong =
+        PairingDetails { code: format!("{}-222-222", right.code.selector).parse().unwrap(), ..right.clone() };
     for state in [State::ReadyToPair, State::ReadyToPair, State::Error] {
-        assert_eq!(device.takes(&wrong).await, Err(Failure::CodeInvalid));
+        assert_eq!(device.accepts(&wrong).await, Err(Failure::CodeInvalid));
         assert_eq!(device.settled().await, state);
     }
     assert_eq!(device.own.view().error_message, Some(Failure::CodeInvalid.to_string()));
-    assert!(device.takes(&right).await.is_err());
+    assert!(device.accepts(&right).await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -236,8 +237,11 @@ async fn key_that_differs_from_scanned_key_is_rejected() {
     let middle = Device::showing().await;
     let own = middle.scan();
     let real = Claims { key: key().verifying_key().to_bytes(), ..own.claims.clone().unwrap() };
-    assert_eq!(middle.takes(&Shown { claims: Some(real), ..own.clone() }).await, Err(Failure::CodeInvalid));
-    assert_eq!(middle.takes(&own).await, Ok(()));
+    assert_eq!(
+        middle.accepts(&PairingDetails { claims: Some(real), ..own.clone() }).await,
+        Err(Failure::CodeInvalid)
+    );
+    assert_eq!(middle.accepts(&own).await, Ok(()));
 }
 
 #[tokio::test]
@@ -247,7 +251,7 @@ async fn invalid_configuration_is_rejected_and_old_one_kept() {
     let of_certificates =
         [Flaw::Authority, Flaw::Key, Flaw::Expired].map(|flaw| (flaw, Failure::Certificate));
     for (flaw, failure) in flaws.into_iter().chain(of_certificates) {
-        let device = Device::new(Some(Standing {
+        let device = Device::new(Some(ActiveConfiguration {
             server_url: "tcp://old:1".into(),
             expires: None,
             timestamp: UnixMillis(9),

@@ -8,14 +8,14 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Both, HIGHEST, MOST_BYTES, pack, unpack};
+use crate::{MAX_CURSOR, MAX_MESSAGE_BYTES, PerStream, pack, unpack};
 
 /// The maximum number of samples in a batch. A full batch of the longest samples and rows still fits in one message.
-pub const MOST_SAMPLES: usize = 250;
+pub const MAX_BATCH_SAMPLES: usize = 250;
 /// The maximum number of journal rows in a batch.
-pub const MOST_ROWS: usize = 100;
+pub const MAX_BATCH_ROWS: usize = 100;
 /// The maximum length of a journal row's JSON, in bytes.
-pub const MOST_TEXT: usize = 4_096;
+pub const MAX_ROW_BYTES: usize = 4_096;
 
 /// A gateway's samples and journal rows between two pairs of cursors. An empty batch reports how far the gateway
 /// believes it has sent.
@@ -27,16 +27,16 @@ pub struct Batch {
     pub life: u64,
     /// The incarnation from which this one was restored, and the cursors up to which they match, if known. Shared
     /// records that the central server already has need not be resent.
-    pub parent: Option<(u64, Both)>,
+    pub parent: Option<(u64, PerStream)>,
     /// A random number that changes whenever the gateway starts or rewinds. It lets the gateway rewind only once per
     /// gap, however many batches follow the gap.
     pub round: u32,
     /// When the batch was created, by the gateway's clock.
     pub made: UnixMillis,
-    pub after: Both,
-    pub until: Both,
+    pub after: PerStream,
+    pub until: PerStream,
     /// The approximate number of records in this range that the gateway deleted before it could send them.
-    pub gone: Both,
+    pub gone: PerStream,
     pub samples: Vec<Record>,
     pub rows: Vec<Row>,
 }
@@ -76,26 +76,26 @@ impl Batch {
     /// # Errors
     /// Fails if the message is malformed or exceeds a limit.
     pub fn decode(message: &[u8]) -> Result<Self, String> {
-        let plain = unpack(message, MOST_BYTES)?;
+        let plain = unpack(message, MAX_MESSAGE_BYTES)?;
         let Ok((batch, [])) = postcard::take_from_bytes::<Self>(&plain) else {
             return Err("the message is not a valid batch".into());
         };
         let Self { life, after, until, gone, samples, rows, .. } = &batch;
-        let highest = Both { samples: HIGHEST, journal: HIGHEST };
+        let highest = PerStream { samples: MAX_CURSOR, journal: MAX_CURSOR };
         let limits = [
-            (samples.len() <= MOST_SAMPLES && rows.len() <= MOST_ROWS, "has too many records"),
-            (*life <= HIGHEST && !until.passes(highest), "has an incarnation or cursor that is too high"),
+            (samples.len() <= MAX_BATCH_SAMPLES && rows.len() <= MAX_BATCH_ROWS, "has too many records"),
+            (*life <= MAX_CURSOR && !until.passes(highest), "has an incarnation or cursor that is too high"),
             (
                 !gone.passes(until.each(*after, u64::saturating_sub)),
                 "reports more deleted records than its range contains",
             ),
             (
-                grow(after.samples, samples.iter().map(|record| record.cursor), until.samples)
-                    && grow(after.journal, rows.iter().map(|row| row.n), until.journal),
+                is_ascending_within(after.samples, samples.iter().map(|record| record.cursor), until.samples)
+                    && is_ascending_within(after.journal, rows.iter().map(|row| row.n), until.journal),
                 "has record numbers that are out of order or out of range",
             ),
             (samples.iter().all(|record| fits(&record.sample)), "has an oversized sample"),
-            (rows.iter().all(|row| row.happening.len() <= MOST_TEXT), "has an oversized journal row"),
+            (rows.iter().all(|row| row.happening.len() <= MAX_ROW_BYTES), "has an oversized journal row"),
         ];
         match limits.into_iter().find(|(is_kept, _)| !is_kept) {
             Some((_, broken)) => Err(format!("a batch {broken}")),
@@ -104,7 +104,7 @@ impl Batch {
     }
 }
 
-fn grow(after: u64, mut numbers: impl Iterator<Item = u64>, until: u64) -> bool {
+fn is_ascending_within(after: u64, mut numbers: impl Iterator<Item = u64>, until: u64) -> bool {
     numbers.try_fold(after, |last, next| (next > last).then_some(next)).is_some_and(|last| last <= until)
 }
 
@@ -150,19 +150,19 @@ mod tests {
             dated: Some(late),
             sample: sample.clone(),
         };
-        let until = Both { samples: MOST_SAMPLES as u64, journal: MOST_ROWS as u64 };
+        let until = PerStream { samples: MAX_BATCH_SAMPLES as u64, journal: MAX_BATCH_ROWS as u64 };
         Batch {
             gateway: GatewayId::from_bytes([2; 16]),
             life: 0,
             parent: None,
             round: 1,
             made: late,
-            after: Both::default(),
+            after: PerStream::default(),
             until,
-            gone: Both::default(),
+            gone: PerStream::default(),
             samples: (1..=until.samples).map(record).collect(),
             rows: (1..=until.journal)
-                .map(|n| Row { n, time: late, happening: "x".repeat(MOST_TEXT) })
+                .map(|n| Row { n, time: late, happening: "x".repeat(MAX_ROW_BYTES) })
                 .collect(),
         }
     }

@@ -4,31 +4,39 @@
 //! | subject | message | delivery |
 //! |---|---|---|
 //! | `vitalward.from.NAME.records` | a [`Batch`] | stored and acknowledged by the NATS stream |
-//! | `vitalward.from.NAME.now` | a [`Picture`] | bypasses the stream, so a backlog cannot delay it |
-//! | `vitalward.to.NAME` | the server's [`Answer`] | also bypasses the stream |
+//! | `vitalward.from.NAME.now` | a [`ClinicSnapshot`] | bypasses the stream, so a backlog cannot delay it |
+//! | `vitalward.to.NAME` | the server's [`SnapshotReply`] | also bypasses the stream |
 
 mod batch;
 mod login;
-mod picture;
+mod snapshot;
 
 use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    batch::{Batch, MOST_ROWS, MOST_SAMPLES, MOST_TEXT, Record, Row},
-    login::Login,
-    picture::{Alarm, Answer, Bed, MOST_ALARMS, MOST_BEDS, Picture, Priority},
+    batch::{Batch, MAX_BATCH_ROWS, MAX_BATCH_SAMPLES, MAX_ROW_BYTES, Record, Row},
+    login::NatsSettings,
+    snapshot::{Alarm, Bed, ClinicSnapshot, MAX_SNAPSHOT_ALARMS, MAX_SNAPSHOT_BEDS, Priority, SnapshotReply},
+};
+
+#[doc(hidden)] // Released names.
+pub use self::{
+    ALL_SNAPSHOTS as ALL_PICTURES, ClinicSnapshot as Picture, MAX_BATCH_ROWS as MOST_ROWS,
+    MAX_BATCH_SAMPLES as MOST_SAMPLES, MAX_MESSAGE_BYTES as MOST_BYTES, MAX_ROW_BYTES as MOST_TEXT,
+    MAX_SNAPSHOT_ALARMS as MOST_ALARMS, MAX_SNAPSHOT_BEDS as MOST_BEDS, NatsSettings as Login,
+    PerStream as Both, SnapshotReply as Answer,
 };
 
 /// The NATS wildcard subject for all clinics' batches.
 pub const ALL_RECORDS: &str = "vitalward.from.*.records";
 /// The NATS wildcard subject for all clinics' ward snapshots.
-pub const ALL_PICTURES: &str = "vitalward.from.*.now";
+pub const ALL_SNAPSHOTS: &str = "vitalward.from.*.now";
 /// The maximum message size in bytes, which is the default limit of NATS.
-pub const MOST_BYTES: usize = 1 << 20;
+pub const MAX_MESSAGE_BYTES: usize = 1 << 20;
 /// The format version, sent as the first byte of every message.
-const FORM: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 
 /// A gateway's name at the central server. NATS permissions reserve each name's subjects for that gateway, so the
 /// subject identifies a message's sender.
@@ -57,7 +65,7 @@ impl Name {
     /// The NATS subject for this gateway's ward snapshots.
     #[must_use]
     pub fn pictures(&self) -> String {
-        ALL_PICTURES.replace('*', &self.0)
+        ALL_SNAPSHOTS.replace('*', &self.0)
     }
 
     /// The NATS subject for the central server's replies to this gateway's snapshots.
@@ -95,12 +103,12 @@ impl fmt::Display for Name {
 
 /// A cursor or count for each of a gateway's two streams: samples and journal.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Both {
+pub struct PerStream {
     pub samples: u64,
     pub journal: u64,
 }
 
-impl Both {
+impl PerStream {
     /// Combines two values by applying `with` to each stream separately.
     #[must_use]
     pub fn each(self, other: Self, with: fn(u64, u64) -> u64) -> Self {
@@ -116,16 +124,16 @@ impl Both {
 
 /// An upper bound for cursors and incarnations. No gateway reaches it, and it is safe for database sums and JSON
 /// numbers.
-const HIGHEST: u64 = 1 << 52;
+const MAX_CURSOR: u64 = 1 << 52;
 
 fn pack(plain: &[u8]) -> Result<Vec<u8>, String> {
     let packed = zstd::bulk::compress(plain, 1).map_err(|error| error.to_string())?;
-    Ok([&[FORM], packed.as_slice()].concat())
+    Ok([&[FORMAT_VERSION], packed.as_slice()].concat())
 }
 
 fn unpack(message: &[u8], limit: usize) -> Result<Vec<u8>, String> {
     match message.split_first() {
-        Some((&FORM, packed)) => zstd::bulk::decompress(packed, limit)
+        Some((&FORMAT_VERSION, packed)) => zstd::bulk::decompress(packed, limit)
             .map_err(|_| format!("a message is damaged, or has more than {limit} bytes")),
         _ => Err("a message has an unsupported format; if a gateway sent it, update central".into()),
     }
@@ -146,8 +154,8 @@ mod tests {
 
     #[test]
     fn decompression_bombs_and_unknown_formats_are_rejected() {
-        let bomb = pack(&vec![0; 8 * MOST_BYTES]).unwrap();
-        assert!(bomb.len() < 1_000 && unpack(&bomb, MOST_BYTES).unwrap_err().contains("more than"));
-        assert!(unpack(&[2, 0], MOST_BYTES).unwrap_err().contains("update central"));
+        let bomb = pack(&vec![0; 8 * MAX_MESSAGE_BYTES]).unwrap();
+        assert!(bomb.len() < 1_000 && unpack(&bomb, MAX_MESSAGE_BYTES).unwrap_err().contains("more than"));
+        assert!(unpack(&[2, 0], MAX_MESSAGE_BYTES).unwrap_err().contains("update central"));
     }
 }

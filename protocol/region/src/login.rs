@@ -5,11 +5,11 @@ use std::{path::PathBuf, time::Duration};
 use async_nats::{Client, ConnectErrorKind, ConnectOptions, ServerAddr, rustls::ClientConfig};
 
 /// The timeout for a response from NATS. A link that needs longer for a batch of about 20 KB is too slow for a ward.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The unvalidated settings for connecting to NATS.
 #[derive(Debug, Clone, Default)]
-pub struct Login {
+pub struct NatsSettings {
     /// The URL of each NATS server: `tls://HOST[:PORT]` or `nats://HOST[:PORT]`.
     pub nats: Vec<String>,
     pub allow_plain: bool,
@@ -20,7 +20,7 @@ pub struct Login {
     pub certificate_key: Option<PathBuf>,
 }
 
-impl Login {
+impl NatsSettings {
     /// Validates the settings and checks that their files can be read.
     ///
     /// # Errors
@@ -38,7 +38,7 @@ impl Login {
             return Err("certificate and certificate_key must be used together; set both".into());
         }
         let Self { ca, certificate, certificate_key, .. } = self.clone();
-        mqtt::Login { ca, certificate, certificate_key, ..mqtt::Login::default() }.tls()
+        mqtt::BrokerSettings { ca, certificate, certificate_key, ..mqtt::BrokerSettings::default() }.tls()
     }
 
     /// Connects to the first NATS server that responds.
@@ -53,9 +53,9 @@ impl Login {
         let mut options = ConnectOptions::new()
             .ignore_discovered_servers()
             .max_reconnects(servers.len())
-            .connection_timeout(PATIENCE)
-            .request_timeout(Some(PATIENCE))
-            .ping_interval(PATIENCE)
+            .connection_timeout(REPLY_TIMEOUT)
+            .request_timeout(Some(REPLY_TIMEOUT))
+            .ping_interval(REPLY_TIMEOUT)
             // Enough for one snapshot from each of more than 1,000 gateways.
             .subscription_capacity(2_048);
         if let Some(tls) = tls {

@@ -10,7 +10,7 @@ use thiserror::Error;
 /// The maximum attachment size, in bytes.
 pub const MAX_FILE: u32 = 20 << 20;
 /// File names are truncated to this many characters.
-const NAME: usize = 50;
+const MAX_NAME_CHARS: usize = 50;
 
 /// The allowed attachment types. Executables, archives and web pages are excluded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,7 +43,7 @@ impl FileKind {
     /// The file's MIME type.
     #[must_use]
     pub const fn media_type(self) -> &'static str {
-        self.facts().1
+        self.extension_and_media_type().1
     }
 
     /// Whether browsers can display this file type as an image.
@@ -58,7 +58,7 @@ impl FileKind {
         if matches!(self, Self::Pdf | Self::Text) { "document" } else { "picture" }
     }
 
-    const fn facts(self) -> (&'static str, &'static str) {
+    const fn extension_and_media_type(self) -> (&'static str, &'static str) {
         match self {
             Self::Jpeg => ("jpg", "image/jpeg"),
             Self::Png => ("png", "image/png"),
@@ -72,7 +72,7 @@ impl FileKind {
 
 /// Why a file cannot be attached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum BadFile {
+pub enum AttachmentError {
     /// The file is empty.
     #[error("the file is empty")]
     Empty,
@@ -105,28 +105,34 @@ impl Attachment {
     /// Builds attachment metadata from a file's name or path and its content.
     ///
     /// # Errors
-    /// [`BadFile`] if the file is empty, too large or of an unsupported type.
-    pub fn of(name: &str, bytes: &[u8]) -> Result<Self, BadFile> {
+    /// [`AttachmentError`] if the file is empty, too large or of an unsupported type.
+    pub fn of(name: &str, bytes: &[u8]) -> Result<Self, AttachmentError> {
         let size = Self::size_of(bytes.len() as u64)?;
         let name = name.rsplit(['/', '\\']).next().unwrap_or_default();
         let (name, ending) = name.rsplit_once('.').unwrap_or((name, ""));
         // Scripts and web pages are also valid text, so accept text only from `.txt` files.
         let is_meant = |kind: &FileKind| *kind != FileKind::Text || ending.eq_ignore_ascii_case("txt");
-        let kind = FileKind::of(bytes).filter(is_meant).ok_or(BadFile::Kind)?;
-        Ok(Self { name: name.chars().take(NAME).collect(), kind, size, hash: sha256("attachment", &[bytes]) })
+        let kind = FileKind::of(bytes).filter(is_meant).ok_or(AttachmentError::Kind)?;
+        Ok(Self {
+            name: name.chars().take(MAX_NAME_CHARS).collect(),
+            kind,
+            size,
+            hash: sha256("attachment", &[bytes]),
+        })
     }
 
     /// Checks that a file size is allowed, and returns it as a `u32`.
     ///
     /// # Errors
-    /// [`BadFile::Empty`], [`BadFile::Large`].
-    pub fn size_of(bytes: u64) -> Result<u32, BadFile> {
-        let size = u32::try_from(bytes).ok().filter(|size| *size <= MAX_FILE).ok_or(BadFile::Large)?;
-        if size == 0 { Err(BadFile::Empty) } else { Ok(size) }
+    /// [`AttachmentError::Empty`], [`AttachmentError::Large`].
+    pub fn size_of(bytes: u64) -> Result<u32, AttachmentError> {
+        let size =
+            u32::try_from(bytes).ok().filter(|size| *size <= MAX_FILE).ok_or(AttachmentError::Large)?;
+        if size == 0 { Err(AttachmentError::Empty) } else { Ok(size) }
     }
 
     pub(super) fn is_within_limits(&self) -> bool {
-        Self::size_of(self.size.into()).is_ok() && self.name.chars().count() <= NAME
+        Self::size_of(self.size.into()).is_ok() && self.name.chars().count() <= MAX_NAME_CHARS
     }
 
     /// Whether `bytes` match the attachment's declared size, hash and file type.
@@ -144,7 +150,7 @@ impl Attachment {
         let safe = |c: char| if c.is_alphanumeric() || c == '-' { c } else { '_' };
         let name: String = self.name.chars().map(safe).collect();
         let name = Some(name.trim_matches(['_', '-'])).filter(|name| !name.is_empty());
-        format!("{}.{}", name.unwrap_or_else(|| self.kind.said()), self.kind.facts().0)
+        format!("{}.{}", name.unwrap_or_else(|| self.kind.said()), self.kind.extension_and_media_type().0)
     }
 
     /// The attachment's file type.
@@ -193,10 +199,10 @@ mod tests {
             ("a.jpg", b"#!/bin/sh\n"),
             ("a.txt", b"\x1b[2J"),
         ] {
-            assert_eq!(Attachment::of(name, bytes), Err(BadFile::Kind), "{name}");
+            assert_eq!(Attachment::of(name, bytes), Err(AttachmentError::Kind), "{name}");
         }
-        assert_eq!(Attachment::of("a.txt", b""), Err(BadFile::Empty));
-        assert_eq!(Attachment::of("a.txt", &vec![b'a'; MAX_FILE as usize + 1]), Err(BadFile::Large));
+        assert_eq!(Attachment::of("a.txt", b""), Err(AttachmentError::Empty));
+        assert_eq!(Attachment::of("a.txt", &vec![b'a'; MAX_FILE as usize + 1]), Err(AttachmentError::Large));
     }
 
     #[test]

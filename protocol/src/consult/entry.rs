@@ -13,7 +13,7 @@ use crate::{
     codec,
     error::{Fault, Malformed},
     id::{MessageId, PatientId},
-    own::MAX_NAME,
+    patient_info::MAX_NAME,
     time::UnixMillis,
 };
 
@@ -217,7 +217,7 @@ mod tests {
         Parties { gateway, patient: patient.parse().unwrap(), computer }
     }
 
-    fn said(author: Author, text: &str, signer: u8) -> Result<UnverifiedEntry, Fault> {
+    fn signed_entry(author: Author, text: &str, signer: u8) -> Result<UnverifiedEntry, Fault> {
         let body = Body::Text { text: text.into(), attachment: None };
         let content = Content { id: MessageId::from_bytes([7; 16]), time: UnixMillis(1), author, body };
         let Parties { gateway, patient, .. } = parties(1, "P001");
@@ -228,11 +228,11 @@ mod tests {
     fn signature_binds_content_author_and_conversation() {
         let staff = || Author::Staff("A".into());
         for (author, signer, forger) in [(Author::Patient, 2, 1), (staff(), 1, 2)] {
-            let entry = said(author.clone(), "It itches", signer).unwrap();
+            let entry = signed_entry(author.clone(), "It itches", signer).unwrap();
             let verified = entry.verify(&parties(1, "P001")).unwrap();
             assert!(!format!("{entry:?}{verified:?}{:?}", verified.content().body).contains("itches"));
             assert!(entry.verify(&parties(1, "P002")).is_err() && entry.verify(&parties(3, "P001")).is_err());
-            assert!(said(author, "It itches", forger).unwrap().verify(&parties(1, "P001")).is_err());
+            assert!(signed_entry(author, "It itches", forger).unwrap().verify(&parties(1, "P001")).is_err());
             for at in 0..entry.0.len() {
                 let mut edited = entry.clone();
                 edited.0[at] ^= 1;
@@ -243,9 +243,9 @@ mod tests {
 
     #[test]
     fn blank_or_overlong_text_is_rejected() {
-        assert!(said(Author::Patient, &"a".repeat(MAX_TEXT), 2).is_ok());
+        assert!(signed_entry(Author::Patient, &"a".repeat(MAX_TEXT), 2).is_ok());
         for text in [" \n", &"a".repeat(MAX_TEXT + 1)] {
-            assert!(matches!(said(Author::Patient, text, 2), Err(Fault::PeerLimit(_))));
+            assert!(matches!(signed_entry(Author::Patient, text, 2), Err(Fault::PeerLimit(_))));
         }
     }
 }

@@ -11,8 +11,11 @@ mod thread;
 mod wire;
 
 pub use self::{
-    attachment::{Attachment, BadFile, FileKind, MAX_FILE},
+    attachment::{Attachment, AttachmentError, FileKind, MAX_FILE},
     entry::{Author, Body, Content, Entry, MAX_TEXT, Parties, UnverifiedEntry},
-    thread::{FileState, Heard, Line, Record, Status, Step, Thread},
+    thread::{FileState, Line, Record, ReplyAction, Status, Step, Thread},
     wire::{CHUNK, Chunk, Cursor, PAGE, Page, Private, Rejection, Reply, Request},
 };
+
+#[doc(hidden)] // Released names.
+pub use self::{AttachmentError as BadFile, ReplyAction as Heard};

@@ -109,7 +109,7 @@ pub enum Step {
 
 /// The data that the caller must store after a reply. If the write fails, call [`Thread::pause`].
 #[derive(Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum ReplyAction {
     /// Store these records atomically, then apply them.
     Records(Vec<Record>),
     /// Store this chunk, then call [`Thread::holds`]. After the last chunk, do so only if the file matches its
@@ -118,7 +118,7 @@ pub enum Heard {
 }
 
 /// An entry's sort key: the number assigned by the gateway, then the local arrival order for unnumbered entries.
-type Place = (u64, u64);
+type SortKey = (u64, u64);
 const UNNUMBERED: u64 = u64::MAX;
 
 /// Conversation state that is reset for each session.
@@ -142,12 +142,12 @@ pub struct Thread {
     /// The gateway's previous alert keys, needed to verify the patient's own older entries, whose signatures cover
     /// them.
     former: Vec<VerifyingKey>,
-    entries: BTreeMap<Place, Entry>,
-    places: BTreeMap<MessageId, Place>,
+    entries: BTreeMap<SortKey, Entry>,
+    places: BTreeMap<MessageId, SortKey>,
     turns: u64,
     cursor: Cursor,
     clinic_read: u64,
-    unread: BTreeMap<Place, MessageId>,
+    unread: BTreeMap<SortKey, MessageId>,
     /// The IDs of withdrawn messages, each with whether the patient withdrew it.
     withdrawn: BTreeSet<(MessageId, bool)>,
     rejected: BTreeMap<MessageId, Rejection>,
@@ -192,7 +192,9 @@ impl Thread {
     /// Applies a record that has already been stored on disk.
     pub fn apply(&mut self, Record(change): Record) {
         match change {
-            Change::Kept(bytes) => Entry::from_store(&bytes.0).into_iter().for_each(|entry| self.keep(entry)),
+            Change::Kept(bytes) => {
+                Entry::from_store(&bytes.0).into_iter().for_each(|entry| self.insert_entry(entry))
+            }
             Change::Numbered(id, number) => {
                 if let Some(entry) = self.places.get(&id).and_then(|place| self.entries.remove(place)) {
                     self.place(entry, number);
@@ -208,7 +210,7 @@ impl Thread {
                     .for_each(|entry| self.place(entry, UNNUMBERED));
             }
             Change::Read(id) => {
-                self.strike(id);
+                self.clear_unread(id);
                 self.session.has_news = true;
             }
             Change::ClinicRead(number) => self.clinic_read = number,
@@ -219,7 +221,7 @@ impl Thread {
         }
     }
 
-    fn keep(&mut self, entry: Entry) {
+    fn insert_entry(&mut self, entry: Entry) {
         let content = entry.content();
         if self.places.contains_key(&content.id) {
             return;
@@ -227,7 +229,7 @@ impl Thread {
         if let Body::Withdrawal(of) = content.body {
             self.withdrawn.insert((of, content.is_patients()));
             if !content.is_patients() {
-                self.strike(of);
+                self.clear_unread(of);
             }
         }
         let is_news = !content.is_patients()
@@ -242,7 +244,7 @@ impl Thread {
     }
 
     /// Marks a message as read, and returns whether it was unread.
-    fn strike(&mut self, id: MessageId) -> bool {
+    fn clear_unread(&mut self, id: MessageId) -> bool {
         self.places.get(&id).and_then(|place| self.unread.remove(place)).is_some()
     }
 
@@ -253,7 +255,7 @@ impl Thread {
     fn place(&mut self, entry: Entry, number: u64) {
         self.turns += 1;
         let (id, place) = (entry.content().id, (number, self.turns));
-        if self.strike(id) {
+        if self.clear_unread(id) {
             self.unread.insert(place, id);
         }
         self.places.insert(id, place);
@@ -389,18 +391,19 @@ impl Thread {
     }
 
     /// Returns an attachment's size, unless it is withdrawn or cannot be transferred in this session.
-    fn wanted(&self, id: MessageId) -> Option<u32> {
+    fn transferable_size(&self, id: MessageId) -> Option<u32> {
         self.attachment(id).filter(|_| !self.session.no_file.contains(&id)).map(Attachment::size)
     }
 
     fn upload(&self) -> Option<Step> {
-        let is_here = |id| self.wanted(id).is_some_and(|size| self.held.get(&id) == Some(&size));
+        let is_here = |id| self.transferable_size(id).is_some_and(|size| self.held.get(&id) == Some(&size));
         self.lacks.iter().find(|(id, _)| is_here(**id)).map(|(id, there)| Step::Upload(*id, *there))
     }
 
     fn download(&self) -> Option<Step> {
-        let is_due =
-            |id, held| self.wanted(id).is_some_and(|size| held < size) && !self.lacks.contains_key(&id);
+        let is_due = |id, held| {
+            self.transferable_size(id).is_some_and(|size| held < size) && !self.lacks.contains_key(&id)
+        };
         let (id, held) = self.held.iter().find(|(id, held)| is_due(**id, **held))?;
         Some(Step::Say(Request::Get(*id, *held)))
     }
@@ -409,7 +412,7 @@ impl Thread {
     ///
     /// # Errors
     /// Fails if the body is malformed or not signed for this conversation. The caller must then call [`Self::pause`].
-    pub fn hear(&mut self, body: &Private) -> Result<Heard, Fault> {
+    pub fn hear(&mut self, body: &Private) -> Result<ReplyAction, Fault> {
         let reply = codec::decode(&body.0).map_err(|_| Fault::PeerMalformed(Opcode::Consult))?;
         self.session.is_asking &= reply == Reply::News;
         let mut changes = Vec::new();
@@ -420,13 +423,13 @@ impl Thread {
                 changes.push(Change::Numbered(id, number));
             }
             Reply::News | Reply::Posted(..) => self.session.has_news = true,
-            Reply::Page(page) => changes = self.hear_page(page)?,
+            Reply::Page(page) => changes = self.handle_page(page)?,
             Reply::Stored(id, there) if self.attachment(id).is_some_and(|file| there < file.size()) => {
                 self.lacks.insert(id, there);
             }
             // Sync again, because a page lists only some of the attachments that the gateway lacks.
             Reply::Stored(..) => self.session.has_news = true,
-            Reply::Chunk(chunk) if self.is_next(&chunk) => return Ok(Heard::Chunk(chunk)),
+            Reply::Chunk(chunk) if self.is_next(&chunk) => return Ok(ReplyAction::Chunk(chunk)),
             Reply::Chunk(Chunk { message: id, .. }) | Reply::NoFile(id) => {
                 self.session.no_file.extend(self.places.contains_key(&id).then_some(id));
             }
@@ -440,7 +443,7 @@ impl Thread {
             Reply::Rejected(id, why) => changes.push(Change::Rejected(id, why)),
             Reply::Busy => self.pause(),
         }
-        Ok(Heard::Records(changes.into_iter().map(Record).collect()))
+        Ok(ReplyAction::Records(changes.into_iter().map(Record).collect()))
     }
 
     fn is_next(&self, Chunk { message, offset, bytes }: &Chunk) -> bool {
@@ -449,7 +452,7 @@ impl Thread {
             && rest.is_some_and(|rest| (1..=rest as usize).contains(&bytes.0.len()))
     }
 
-    fn hear_page(&mut self, page: Page) -> Result<Vec<Change>, Fault> {
+    fn handle_page(&mut self, page: Page) -> Result<Vec<Change>, Fault> {
         let mut changes = if page.is_rewound { vec![Change::Rewound] } else { Vec::new() };
         for (number, entry) in &page.entries {
             let of_then = |gateway: &VerifyingKey| {
@@ -500,7 +503,7 @@ mod tests {
             thread
                 .hear(&Private(codec::encode(&Reply::Page(page))))
                 .ok()
-                .map(|heard| heard != Heard::Records(Vec::new()))
+                .map(|heard| heard != ReplyAction::Records(Vec::new()))
         };
         assert_eq!(is_taken(Author::Patient, &old, &own), Some(true));
         assert_eq!(is_taken(Author::Patient, &own, &own), Some(false), "an unknown gateway key is skipped");

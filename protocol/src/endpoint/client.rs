@@ -16,16 +16,16 @@ use crate::{
     frame::{self, Frame},
     group::{Epoch, GroupMember},
     handshake::{
-        Established, Terms,
+        ClientOptions, Established,
         initiator::{AwaitConfirmation, AwaitReply},
         resume::{AwaitResumeReply, Ticket},
     },
     help::HelpState,
     id::{Seq, SessionId},
-    life::Life,
-    message::{Farewell, FromClient, Instruction, PATIENTS, ToClient},
+    incarnation::SignedIncarnation,
+    message::{DisconnectReason, FromClient, Instruction, SUPPORTS_PATIENTS, ToClient},
     opcode::Opcode,
-    own::{Names, OwnVitals},
+    patient_info::{Names, OwnVitals},
     session::Session,
     time::{Monotonic, Now, UnixMillis},
 };
@@ -81,21 +81,21 @@ pub enum Event {
     Consult(Private),
     /// An audit reply to pass to the witness in `vitalward-audit`.
     Audit(Private),
-    /// The gateway has a newer incarnation. Store it and pass it as [`Terms::life`] until the next pairing.
-    Life(Life),
+    /// The gateway has a newer incarnation. Store it and pass it as [`ClientOptions::incarnation`] until the next pairing.
+    Life(SignedIncarnation),
     /// The gateway's new, verified keys. Discard the ticket, pin these keys and log in again, because this session
     /// still uses the old ones.
     Keys(Box<PinnedGateway>),
     /// The gateway's time, from an authenticated heartbeat.
     GatewayTime(UnixMillis),
     /// The session ended normally, because the gateway closed it or it expired.
-    Disconnected(Farewell),
+    Disconnected(DisconnectReason),
     /// The connection was closed because of this error.
     Closed(Fault),
 }
 
 /// Whether a frame was authenticated as the gateway's, and so counts as a sign of life.
-enum Heard {
+enum FrameOrigin {
     Gateway,
     Anybody,
 }
@@ -126,7 +126,7 @@ impl State {
 pub struct ClientEndpoint {
     identity: Arc<ClientIdentity>,
     pinned: PinnedGateway,
-    terms: Terms,
+    terms: ClientOptions,
     link: Link,
     state: State,
     /// Whether the gateway's incarnation has been checked in this session.
@@ -144,7 +144,7 @@ impl ClientEndpoint {
         identity: Arc<ClientIdentity>,
         pinned: PinnedGateway,
         ticket: Option<Ticket>,
-        terms: Terms,
+        terms: ClientOptions,
         now: Now,
         rng: &mut (impl CryptoRng + ?Sized),
     ) -> Result<Self, Fault> {
@@ -185,8 +185,8 @@ impl ClientEndpoint {
                 Err(fault) => Err(fault.into()),
             };
             match handled {
-                Ok(Heard::Gateway) => self.link.heard(now),
-                Ok(Heard::Anybody) => {}
+                Ok(FrameOrigin::Gateway) => self.link.mark_alive(now),
+                Ok(FrameOrigin::Anybody) => {}
                 Err(fault) => self.close(fault),
             }
         }
@@ -197,17 +197,17 @@ impl ClientEndpoint {
         frame: &Frame,
         now: Now,
         rng: &mut (impl CryptoRng + ?Sized),
-    ) -> Result<Heard, Fault> {
+    ) -> Result<FrameOrigin, Fault> {
         let out_of_order = Fault::PeerOutOfOrder { opcode: frame.opcode, state: self.state.name() };
         match (core::mem::replace(&mut self.state, State::Closed), frame.opcode) {
             (established @ State::Established { .. }, opcode) => {
                 self.state = established;
                 return match (opcode, self.identity.id.kind()) {
-                    (Opcode::EncMsg | Opcode::Probe, ClientKind::Patient) if PATIENTS => {
+                    (Opcode::EncMsg | Opcode::Probe, ClientKind::Patient) if SUPPORTS_PATIENTS => {
                         Ok(self.handle_broadcast(opcode, &frame.body))
                     }
                     (Opcode::EncMsg | Opcode::Probe, _) => Err(out_of_order),
-                    _ => self.handle_record(frame, now).map(|()| Heard::Gateway),
+                    _ => self.handle_record(frame, now).map(|()| FrameOrigin::Gateway),
                 };
             }
             (State::Resuming(_), Opcode::Error) if refusal(frame) == Refusal::Token => {
@@ -229,7 +229,7 @@ impl ClientEndpoint {
             }
             _ => return Err(out_of_order),
         }
-        Ok(Heard::Gateway)
+        Ok(FrameOrigin::Gateway)
     }
 
     fn establish(&mut self, established: Established) {
@@ -251,18 +251,18 @@ impl ClientEndpoint {
         let Some(plaintext) = session.open(record, now)? else { return Ok(()) };
         // A gateway that has sent no LIFE by now predates incarnations, so it counts as never restored.
         if !matches!(record.opcode, Opcode::SessionToken | Opcode::Abilities | Opcode::Life) {
-            self.judge_life(Life::default(), now)?;
+            self.check_incarnation(SignedIncarnation::default(), now)?;
         }
         let State::Established { session, suite, group, resume } = &mut self.state else { return Ok(()) };
         let event = match ToClient::decode(record.opcode, &plaintext)? {
-            ToClient::Life(life) => return self.judge_life(life, now),
+            ToClient::Life(life) => return self.check_incarnation(life, now),
             ToClient::Keys(next) => Event::Keys(Box::new(next.verify(&self.pinned)?)),
             ToClient::Token(said) => Event::Ticket {
                 ticket: Ticket { token: said.token, suite: *suite, key: resume.duplicate() },
                 expires: said.expires,
             },
-            ToClient::GroupKey(key) if PATIENTS => Event::GroupKey(group.handle_key(&key)?),
-            ToClient::DirectMsg(alert) if PATIENTS => match alert.verify(&self.pinned.alerts)? {
+            ToClient::GroupKey(key) if SUPPORTS_PATIENTS => Event::GroupKey(group.handle_key(&key)?),
+            ToClient::DirectMsg(alert) if SUPPORTS_PATIENTS => match alert.verify(&self.pinned.alerts)? {
                 alert if alert.audience() == Audience::Drill => {
                     return Err(Fault::PeerLimit("a test broadcast must be sent as PROBE"));
                 }
@@ -281,12 +281,12 @@ impl ClientEndpoint {
                 session.peer = abilities;
                 return Ok(());
             }
-            ToClient::Notice(why) if PATIENTS => Event::Notice(why),
-            ToClient::Names(names) if PATIENTS => Event::Names(names),
-            ToClient::OwnVitals(vitals) if PATIENTS => Event::OwnVitals(vitals),
-            ToClient::HelpState(state) if PATIENTS => Event::HelpState(state),
-            ToClient::Consult(body) if PATIENTS => Event::Consult(body),
-            ToClient::Audit(body) if PATIENTS => Event::Audit(body),
+            ToClient::Notice(why) if SUPPORTS_PATIENTS => Event::Notice(why),
+            ToClient::Names(names) if SUPPORTS_PATIENTS => Event::Names(names),
+            ToClient::OwnVitals(vitals) if SUPPORTS_PATIENTS => Event::OwnVitals(vitals),
+            ToClient::HelpState(state) if SUPPORTS_PATIENTS => Event::HelpState(state),
+            ToClient::Consult(body) if SUPPORTS_PATIENTS => Event::Consult(body),
+            ToClient::Audit(body) if SUPPORTS_PATIENTS => Event::Audit(body),
             // Wearable builds never decode these patient-only messages.
             ToClient::GroupKey(_)
             | ToClient::DirectMsg(_)
@@ -308,7 +308,7 @@ impl ClientEndpoint {
 
     /// Compares the gateway's incarnation with the newest known one. If the gateway is superseded, notifies it and
     /// disconnects.
-    fn judge_life(&mut self, told: Life, now: Now) -> Result<(), Fault> {
+    fn check_incarnation(&mut self, told: SignedIncarnation, now: Now) -> Result<(), Fault> {
         if core::mem::replace(&mut self.has_told_life, true) {
             return Ok(());
         }
@@ -323,14 +323,14 @@ impl ClientEndpoint {
             Ordering::Less => {
                 let known = core::mem::take(&mut self.terms.life);
                 self.say(&FromClient::Life(&known), now)?;
-                self.disconnect(Farewell::Shutdown, now);
+                self.disconnect(DisconnectReason::Shutdown, now);
                 Err(Fault::DeniedOldCopy { since })
             }
         }
     }
 
-    fn handle_broadcast(&mut self, opcode: Opcode, body: &[u8]) -> Heard {
-        let State::Established { group, .. } = &mut self.state else { return Heard::Anybody };
+    fn handle_broadcast(&mut self, opcode: Opcode, body: &[u8]) -> FrameOrigin {
+        let State::Established { group, .. } = &mut self.state else { return FrameOrigin::Anybody };
         let gateway = &self.pinned.alerts;
         let audience = if opcode == Opcode::Probe { Audience::Drill } else { Audience::Ward };
         let believed = group.open_if(opcode, body, |bytes| {
@@ -343,11 +343,11 @@ impl ClientEndpoint {
             Ok(alert)
         });
         let (event, life) = match believed {
-            Ok((_, probe)) if opcode == Opcode::Probe => (Event::Probe(probe), Heard::Gateway),
+            Ok((_, probe)) if opcode == Opcode::Probe => (Event::Probe(probe), FrameOrigin::Gateway),
             // Ignore an invalid test broadcast; the gateway will notice the missing receipt.
-            Err(_) if opcode == Opcode::Probe => return Heard::Anybody,
-            Ok((epoch, alert)) => (Event::Alert { alert, epoch: Some(epoch) }, Heard::Gateway),
-            Err(fault) => (Event::AlertRefused(fault), Heard::Anybody),
+            Err(_) if opcode == Opcode::Probe => return FrameOrigin::Anybody,
+            Ok((epoch, alert)) => (Event::Alert { alert, epoch: Some(epoch) }, FrameOrigin::Gateway),
+            Err(fault) => (Event::AlertRefused(fault), FrameOrigin::Anybody),
         };
         self.events.push_back(event);
         life
@@ -394,7 +394,7 @@ impl ClientEndpoint {
     }
 
     /// Closes the session cleanly and sends the reason to the gateway.
-    pub fn disconnect(&mut self, farewell: Farewell, now: Now) {
+    pub fn disconnect(&mut self, farewell: DisconnectReason, now: Now) {
         let said = self.say(&FromClient::Disconnect(farewell), now);
         self.state = State::Closed;
         self.events.extend(said.err().map(Event::Closed));
@@ -437,8 +437,8 @@ impl ClientEndpoint {
                 if now.mono >= self.link.silence_due() {
                     self.close(Fault::PeerSilent(SILENCE_LIMIT));
                 } else if now.mono >= session.expires() {
-                    self.disconnect(Farewell::Spent, now);
-                    self.events.push_back(Event::Disconnected(Farewell::Spent));
+                    self.disconnect(DisconnectReason::Spent, now);
+                    self.events.push_back(Event::Disconnected(DisconnectReason::Spent));
                 } else if now.mono >= self.link.heartbeat_due()
                     && let Err(fault) = self.say(&FromClient::Heartbeat, now)
                 {

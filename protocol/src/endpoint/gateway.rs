@@ -10,6 +10,7 @@ use super::{HEARTBEAT_INTERVAL, LOGIN_LIMIT, Link, SILENCE_LIMIT};
 use crate::{
     ability::Abilities,
     alert::{NoReceipt, UnverifiedReceipt},
+    client_error::ClientProtocolError,
     codec,
     consult::{Private, Request},
     credential::ClientKind,
@@ -23,9 +24,8 @@ use crate::{
     },
     help::Help,
     id::AlertId,
-    life::Life,
-    message::{Farewell, FromGateway, ToGateway},
-    mistake::Mistake,
+    incarnation::SignedIncarnation,
+    message::{DisconnectReason, FromGateway, ToGateway},
     opcode::Opcode,
     pairing::responder::{AwaitEnrol, Enrolment, Pairing},
     session::Session,
@@ -94,11 +94,11 @@ pub enum Event {
     /// A wearable's newest sample, for display only. It is sent again later for storage.
     LiveSample(Sample),
     /// The client's claim that this gateway has a newer incarnation. The caller must verify it.
-    Life(Life),
+    Life(SignedIncarnation),
     /// The client's undecoded reply to a provisioning instruction.
     Provision(Vec<u8>),
     /// The client closed the session cleanly.
-    Disconnected(Farewell),
+    Disconnected(DisconnectReason),
     /// The connection failed with this error. Send any remaining output, then close it.
     Closed(Fault),
 }
@@ -172,7 +172,7 @@ impl GatewayEndpoint {
                     }
                 }
                 Ok(None) => return,
-                Err(fault) => return self.refuse(self.unframed(fault), now),
+                Err(fault) => return self.refuse(self.framing_fault(fault), now),
             }
         }
         // Bound the buffer, because a client may keep sending while the caller's work is pending.
@@ -181,10 +181,10 @@ impl GatewayEndpoint {
         }
     }
 
-    fn unframed(&self, fault: FrameError) -> Fault {
+    fn framing_fault(&self, fault: FrameError) -> Fault {
         match fault {
             FrameError::TooLong { length, .. } if length >> 16 == TLS && self.channel == Channel::Plain => {
-                Fault::Mistake(Mistake::Channel(
+                Fault::Mistake(ClientProtocolError::Channel(
                     "client speaks TLS; this is the wearables' port, which takes plain TCP",
                 ))
             }
@@ -201,7 +201,7 @@ impl GatewayEndpoint {
                 if let Some(plaintext) = opened? {
                     self.handle_message(ToGateway::decode(frame.opcode, &plaintext)?)?;
                 }
-                self.link.heard(now);
+                self.link.mark_alive(now);
                 return Ok(());
             }
             (State::AwaitFirst | State::AwaitHello, Opcode::Hello) => {
@@ -276,7 +276,7 @@ impl GatewayEndpoint {
         self.link.send(frame, now);
         self.told = now.mono;
         // Restart the timeout so that the gateway's processing time does not count against the client.
-        self.link.heard(now);
+        self.link.mark_alive(now);
         self.state = match next {
             Next::Proof(state) => State::AwaitProof(state),
             Next::Enrol(state) => State::AwaitEnrol(state),
@@ -300,7 +300,7 @@ impl GatewayEndpoint {
         }
         // Accept only HELLO from now on, so that one connection cannot try several tokens.
         if fault.refusal() == Some(Refusal::Token) && matches!(self.state, State::Working) {
-            self.link.heard(now);
+            self.link.mark_alive(now);
             self.state = State::AwaitHello;
             return self.read_frames(now);
         }
@@ -359,7 +359,7 @@ impl GatewayEndpoint {
     }
 
     /// Closes the session cleanly and sends the reason to the client.
-    pub fn disconnect(&mut self, farewell: Farewell, now: Now) {
+    pub fn disconnect(&mut self, farewell: DisconnectReason, now: Now) {
         let said = self.say(&FromGateway::Disconnect(farewell), now);
         self.state = State::Closed;
         self.events.extend(said.err().map(Event::Closed));
@@ -376,13 +376,13 @@ impl GatewayEndpoint {
 
     fn unfinished(&self) -> Option<Fault> {
         let (announced, came) = self.link.reader.unfinished()?;
-        Some(Fault::Mistake(Mistake::Unfinished { announced, came }))
+        Some(Fault::Mistake(ClientProtocolError::Unfinished { announced, came }))
     }
 
     /// Restarts the silence timeout after the caller paused reading, so that the pause does not count against the
     /// client.
     pub const fn excuse(&mut self, now: Now) {
-        self.link.heard(now);
+        self.link.mark_alive(now);
     }
 
     /// Whether a session is established.
@@ -434,7 +434,7 @@ impl GatewayEndpoint {
                     return self.refuse(Fault::PeerSilent(SILENCE_LIMIT), now);
                 }
                 if now.mono >= session.expires() {
-                    self.disconnect(Farewell::Spent, now);
+                    self.disconnect(DisconnectReason::Spent, now);
                     return self.events.push_back(Event::Closed(Fault::LocalSessionSpent));
                 }
                 if now.mono >= self.told + HEARTBEAT_INTERVAL {

@@ -44,7 +44,7 @@ impl Link {
     }
 
     /// Restarts the silence timeout. Only a complete, valid message counts as a sign of life.
-    const fn heard(&mut self, now: Now) {
+    const fn mark_alive(&mut self, now: Now) {
         self.last_heard = now.mono;
     }
 

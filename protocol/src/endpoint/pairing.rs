@@ -66,7 +66,7 @@ impl PairingEndpoint {
                 (_, Opcode::Error) => self.finish(Err(Fault::Refused(refusal(&frame)))),
                 (State::AwaitReply(state), Opcode::PairReply) => match state.handle_reply(&frame.body, rng) {
                     Ok((state, enrol)) => {
-                        self.link.heard(now);
+                        self.link.mark_alive(now);
                         self.link.send(frame::encode(Opcode::PairEnrol, &enrol), now);
                         self.state = State::AwaitGrant(state);
                     }

@@ -7,8 +7,8 @@ use crypto::verify_mac;
 use rand_core::CryptoRng;
 
 use super::{
-    ClientProof, Established, Extension, GatewayProof, HandshakeKeys, Hello, HelloReply, Terms, confirmation,
-    gateway_hint, open_only, seal_only, share::Offer, th2,
+    ClientOptions, ClientProof, Established, Extension, GatewayProof, HandshakeKeys, Hello, HelloReply,
+    confirmation, gateway_hint, open_only, seal_only, share::Offer, th2,
 };
 use crate::{
     VERSION, codec,
@@ -25,7 +25,7 @@ use crate::{
 pub struct AwaitReply {
     identity: Arc<ClientIdentity>,
     pinned: PinnedGateway,
-    terms: Terms,
+    terms: ClientOptions,
     offer: Offer,
     hello: Vec<u8>,
 }
@@ -38,11 +38,11 @@ impl AwaitReply {
     pub fn start(
         identity: Arc<ClientIdentity>,
         pinned: PinnedGateway,
-        terms: Terms,
+        terms: ClientOptions,
         now: Now,
         rng: &mut (impl CryptoRng + ?Sized),
     ) -> Result<(Self, Vec<u8>), Fault> {
-        if !terms.suit(identity.id.kind()) {
+        if !terms.is_valid_for(identity.id.kind()) {
             return Err(Fault::PeerSuite);
         }
         let offer = Offer::generate(&terms.suites, rng)?;

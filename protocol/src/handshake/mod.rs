@@ -34,11 +34,14 @@ use crate::{
     credential::{ClientKind, Suite},
     error::Fault,
     id::{ClientId, GatewayId, KeyId},
-    life::Life,
+    incarnation::SignedIncarnation,
     opcode::Opcode,
     session::{Session, SessionKeys},
     time::{ClockFlag, UnixMillis},
 };
+
+#[doc(hidden)] // Released names.
+pub use self::ClientOptions as Terms;
 
 /// The transport that carries the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,7 +84,7 @@ impl Channel {
 
 /// A client's connection options.
 #[derive(Debug, Clone)]
-pub struct Terms {
+pub struct ClientOptions {
     /// The cipher suites to offer, most preferred first. Gateways prefer suite 4 regardless of its position. A session
     /// with an unlisted suite is not resumed.
     pub suites: Vec<Suite>,
@@ -92,10 +95,10 @@ pub struct Terms {
     /// The optional messages that the client supports.
     pub abilities: Abilities,
     /// The newest gateway incarnation that the client knows. A gateway with an older one is superseded.
-    pub life: Life,
+    pub life: SignedIncarnation,
 }
 
-impl Terms {
+impl ClientOptions {
     /// Creates options that offer all of this build's suites for clients of `kind`.
     #[must_use]
     pub fn of(kind: ClientKind, channel: Channel, clock: ClockFlag) -> Self {
@@ -104,12 +107,12 @@ impl Terms {
             channel,
             clock,
             abilities: Abilities::of(kind),
-            life: Life::default(),
+            life: SignedIncarnation::default(),
         }
     }
 
     /// Whether the channel and suites are valid for a client of `kind`.
-    fn suit(&self, kind: ClientKind) -> bool {
+    fn is_valid_for(&self, kind: ClientKind) -> bool {
         let has = |suite| kind.suites().contains(suite);
         self.channel.admits(kind) && !self.suites.is_empty() && self.suites.iter().all(has)
     }
@@ -319,8 +322,8 @@ mod tests {
         LoginKey::from_secret(KIND, [seed; 32]).unwrap()
     }
 
-    fn terms() -> Terms {
-        Terms { suites: vec![SUITE], ..Terms::of(KIND, Channel::Plain, ClockFlag::Synced) }
+    fn terms() -> ClientOptions {
+        ClientOptions { suites: vec![SUITE], ..ClientOptions::of(KIND, Channel::Plain, ClockFlag::Synced) }
     }
 
     fn gateway() -> GatewayIdentity {

@@ -14,16 +14,16 @@ use crypto::{Prk, Secret, exchange, purpose, sha256, verify_mac};
 use rand_core::CryptoRng;
 use serde::{Deserialize, Serialize};
 
-use super::{Channel, Established, Terms, check_version};
+use super::{Channel, ClientOptions, Established, check_version};
 use crate::{
     VERSION,
     ability::Abilities,
+    client_error::ClientProtocolError,
     codec,
     credential::{ClientIdentity, ClientKind, Suite},
     error::Fault,
     frame,
     id::{ClientId, KeyId},
-    mistake::Mistake,
     opcode::Opcode,
     session::{Session, SessionKeys, Side},
     time::{ClockFlag, Now, UnixMillis},
@@ -99,11 +99,11 @@ impl AwaitResumeReply {
     pub fn start(
         identity: Arc<ClientIdentity>,
         ticket: Ticket,
-        terms: &Terms,
+        terms: &ClientOptions,
         now: Now,
         rng: &mut (impl CryptoRng + ?Sized),
     ) -> (Self, Vec<u8>) {
-        let Terms { channel, clock, .. } = *terms;
+        let ClientOptions { channel, clock, .. } = *terms;
         let share = exchange::Ephemeral::generate(rng);
         let mut nonce = [0; 32];
         rng.fill_bytes(&mut nonce);
@@ -183,7 +183,7 @@ impl Resumption {
     /// Verifies the client's MAC with the record stored under the token's hash.
     ///
     /// # Errors
-    /// [`Fault::DeniedToken`] for an unknown token, [`Mistake::ResumeMac`] for a wrong MAC. The client may then log in
+    /// [`Fault::DeniedToken`] for an unknown token, [`ClientProtocolError::ResumeMac`] for a wrong MAC. The client may then log in
     /// fully on the same connection.
     pub fn verify(self, record: Option<ResumeRecord>) -> Result<VerifiedResumption, Fault> {
         let record = record
@@ -191,7 +191,7 @@ impl Resumption {
             .ok_or(Fault::DeniedToken)?;
         let (said, mac) = self.body.split_last_chunk::<32>().ok_or(Fault::PeerMalformed(Opcode::Resume))?;
         verify_mac(&record.key, "resume c", &[said, &self.channel.binding().1], mac)
-            .map_err(|_| Fault::Mistake(Mistake::ResumeMac))?;
+            .map_err(|_| Fault::Mistake(ClientProtocolError::ResumeMac))?;
         Ok(VerifiedResumption { request: self, record })
     }
 }

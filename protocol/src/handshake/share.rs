@@ -9,9 +9,9 @@ use crypto::{InvalidShare, Prk, Secret, exchange, purpose::SharedSecret};
 use rand_core::CryptoRng;
 
 use crate::{
+    client_error::ClientProtocolError,
     credential::{ClientKind, Suite},
     error::Fault,
-    mistake::Mistake,
 };
 
 /// The length of an ffdhe3072 key share, in bytes.
@@ -111,7 +111,7 @@ pub(crate) fn answer(
         _ => X25519_LEN,
     };
     if share.len() != wanted {
-        return Err(Fault::Mistake(Mistake::Share { wanted, came: share.len() }));
+        return Err(Fault::Mistake(ClientProtocolError::Share { wanted, came: share.len() }));
     }
     #[cfg(feature = "elgamal")]
     if suite == Suite::Patient {

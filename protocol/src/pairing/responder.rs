@@ -14,20 +14,22 @@ use super::{
     sealed::SealedChannel,
 };
 use crate::{
+    client_error::ClientProtocolError,
     codec,
     credential::{ClientKind, GatewayIdentity, LoginVerifyingKey, PinnedClient},
     error::Fault,
     frame,
     handshake::{Channel, check_version},
     id::{ClientId, WearableName},
-    mistake::Mistake,
     opcode::Opcode,
 };
 
 const ONE_TIME_NONCE: [u8; 12] = [0; 12];
 /// The fault for an invalid PAKE message, which starts at byte 5, after the version, kind and selector.
-const NOT_PAKE: Fault = Fault::Mistake(Mistake::Field { opcode: Opcode::PairStart, field: "pake", at: 5 });
-const NO_MAC: Fault = Fault::Mistake(Mistake::Field { opcode: Opcode::PairEnrol, field: "mac", at: 0 });
+const NOT_PAKE: Fault =
+    Fault::Mistake(ClientProtocolError::Field { opcode: Opcode::PairStart, field: "pake", at: 5 });
+const NO_MAC: Fault =
+    Fault::Mistake(ClientProtocolError::Field { opcode: Opcode::PairEnrol, field: "mac", at: 0 });
 const INCOMPLETE: Fault = Fault::PeerLimit(
     "a wearable must enrol its id and one key; a patient client must enrol two signed keys and no wearable id",
 );

@@ -27,8 +27,8 @@ use crate::{
     },
     help::Help,
     id::{ClientId, GatewayId, PatientId, SessionId},
-    life::Life,
-    message::{Farewell, FromGateway, Instruction},
+    incarnation::SignedIncarnation,
+    message::{DisconnectReason, FromGateway, Instruction},
     opcode::Opcode,
     pairing::{
         code::{PairingCode, Password, Selector},
@@ -47,14 +47,14 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
 const TRIES_LEFT: u8 = 2;
 
 #[derive(Debug)]
-struct Line {
+struct Connection {
     endpoint: GatewayEndpoint,
     session: Option<(ClientId, SessionId)>,
 }
 
 /// A test gateway that serves several connections and records what it receives.
 #[derive(Debug)]
-pub struct GatewayEnd {
+pub struct ProtocolTestGateway {
     /// The gateway's identity and keys.
     pub identity: GatewayIdentity,
     /// The Wi-Fi credentials that wearables receive during pairing.
@@ -64,11 +64,11 @@ pub struct GatewayEnd {
     /// Simulates a full disk: samples are neither stored nor acknowledged.
     pub full: bool,
     /// The gateway's incarnation.
-    pub life: Life,
+    pub life: SignedIncarnation,
     /// Simulates a release that predates incarnations and never sends LIFE.
     pub is_of_before_lives: bool,
     /// Newer incarnations that clients have reported.
-    pub later_lives: Vec<Life>,
+    pub later_lives: Vec<SignedIncarnation>,
     /// The faults for which clients were refused or disconnected, in order.
     pub refusals: Vec<Fault>,
     /// The acknowledged sample batches, including duplicates.
@@ -91,11 +91,11 @@ pub struct GatewayEnd {
     tokens: BTreeMap<[u8; 32], ResumeRecord>,
     replay: ReplayCache,
     group: GroupOwner,
-    lines: BTreeMap<ConnId, Line>,
+    lines: BTreeMap<ConnId, Connection>,
     output: Vec<(ConnId, Option<Vec<u8>>)>,
 }
 
-impl GatewayEnd {
+impl ProtocolTestGateway {
     /// Creates a gateway with new keys and no enrolled clients.
     pub fn new(now: Now, rng: &mut ChaCha20Rng) -> Self {
         let identity = GatewayIdentity {
@@ -112,7 +112,7 @@ impl GatewayEnd {
             network: None,
             clients: BTreeMap::new(),
             full: false,
-            life: Life::default(),
+            life: SignedIncarnation::default(),
             is_of_before_lives: false,
             later_lives: Vec::new(),
             refusals: Vec::new(),
@@ -165,7 +165,7 @@ impl GatewayEnd {
     pub fn revoke(&mut self, client: &ClientId, now: Now) {
         self.clients.remove(client);
         while let Some(id) = self.connection_of(client) {
-            self.line(id).unwrap().endpoint.disconnect(Farewell::Revoked, now);
+            self.line(id).unwrap().endpoint.disconnect(DisconnectReason::Revoked, now);
             self.transmit(id);
             self.hang_up(id);
         }
@@ -173,7 +173,7 @@ impl GatewayEnd {
 
     /// Accepts a new connection on the port for clients of `kind`.
     pub fn accept(&mut self, id: ConnId, kind: ClientKind, channel: Channel, now: Now) {
-        let line = Line { endpoint: GatewayEndpoint::new(kind, channel, now), session: None };
+        let line = Connection { endpoint: GatewayEndpoint::new(kind, channel, now), session: None };
         self.lines.insert(id, line);
     }
 
@@ -198,7 +198,7 @@ impl GatewayEnd {
 
     /// Handles the heartbeats and timeouts that are due at `now`.
     pub fn handle_timeout(&mut self, now: Now, rng: &mut ChaCha20Rng) {
-        let is_due = |line: &Line| line.endpoint.poll_timeout().is_some_and(|due| due <= now.mono);
+        let is_due = |line: &Connection| line.endpoint.poll_timeout().is_some_and(|due| due <= now.mono);
         let due: Vec<ConnId> =
             self.lines.iter().filter(|(_, line)| is_due(line)).map(|(id, _)| *id).collect();
         for id in due {
@@ -209,7 +209,7 @@ impl GatewayEnd {
 
     /// Removes a connection whose transport was lost.
     pub fn connection_lost(&mut self, id: ConnId) {
-        if let Some(Line { session: Some((ClientId::Patient(patient), session)), .. }) =
+        if let Some(Connection { session: Some((ClientId::Patient(patient), session)), .. }) =
             self.lines.remove(&id)
         {
             self.group.remove(&patient, session);
@@ -227,7 +227,7 @@ impl GatewayEnd {
     /// Sends a message to a client. Returns `false` if the client has no session.
     pub fn tell(&mut self, client: &ClientId, message: &FromGateway<'_>, now: Now) -> bool {
         let Some(id) = self.connection_of(client) else { return false };
-        self.say(id, message, now);
+        self.send_on(id, message, now);
         true
     }
 
@@ -281,7 +281,7 @@ impl GatewayEnd {
         while let Some(event) = self.line(id).and_then(|line| line.endpoint.poll_event()) {
             match event {
                 Event::Work(work) => {
-                    if let Err(fault) = self.carry_out(id, work, now, rng) {
+                    if let Err(fault) = self.perform_work(id, work, now, rng) {
                         self.refusals.push(fault.clone());
                         self.line(id).unwrap().endpoint.refuse(fault, now);
                     }
@@ -290,7 +290,7 @@ impl GatewayEnd {
                 Event::Vitals(batch) => {
                     let last = batch.last();
                     self.batches.push(batch);
-                    last.into_iter().for_each(|last| self.say(id, &FromGateway::VitalsAck(last), now));
+                    last.into_iter().for_each(|last| self.send_on(id, &FromGateway::VitalsAck(last), now));
                 }
                 Event::Receipt(receipt) => match self.verify(id, receipt) {
                     Ok(receipt) => self.receipts.push(receipt),
@@ -316,7 +316,7 @@ impl GatewayEnd {
         self.transmit(id);
     }
 
-    fn carry_out(&mut self, id: ConnId, work: Work, now: Now, rng: &mut ChaCha20Rng) -> Result<(), Fault> {
+    fn perform_work(&mut self, id: ConnId, work: Work, now: Now, rng: &mut ChaCha20Rng) -> Result<(), Fault> {
         let (next, frame) = match work {
             Work::Login(login) if self.replay.contains(&login.fingerprint()) => {
                 return Err(Fault::DeniedReplay);
@@ -392,13 +392,13 @@ impl GatewayEnd {
         line.endpoint.welcome(token, now.wall + TOKEN_LIFETIME, now).unwrap();
         if !self.is_of_before_lives {
             let life = self.life.clone();
-            self.say(id, &FromGateway::Life(life), now);
+            self.send_on(id, &FromGateway::Life(life), now);
         }
         if let ClientId::Patient(patient) = &client {
             let rekeys = self.group.join(patient, session_id, wrap, now.mono, rng);
             self.distribute(&rekeys, now);
         }
-        notice.into_iter().for_each(|why| self.say(id, &FromGateway::Notice(why), now));
+        notice.into_iter().for_each(|why| self.send_on(id, &FromGateway::Notice(why), now));
     }
 
     fn verify(&self, id: ConnId, receipt: UnverifiedReceipt) -> Result<Receipt, Fault> {
@@ -417,7 +417,7 @@ impl GatewayEnd {
         self.connection_lost(id);
     }
 
-    fn say(&mut self, id: ConnId, message: &FromGateway<'_>, now: Now) {
+    fn send_on(&mut self, id: ConnId, message: &FromGateway<'_>, now: Now) {
         self.line(id).unwrap().endpoint.say(message, now).unwrap();
         self.transmit(id);
     }
@@ -428,13 +428,13 @@ impl GatewayEnd {
         }
     }
 
-    fn line(&mut self, id: ConnId) -> Option<&mut Line> {
+    fn line(&mut self, id: ConnId) -> Option<&mut Connection> {
         self.lines.get_mut(&id)
     }
 
     /// The client's newest connection that has an established session.
     fn connection_of(&self, client: &ClientId) -> Option<ConnId> {
-        let is_theirs = |line: &Line| line.session.as_ref().is_some_and(|(theirs, _)| theirs == client);
+        let is_theirs = |line: &Connection| line.session.as_ref().is_some_and(|(theirs, _)| theirs == client);
         self.lines.iter().rev().find(|(_, line)| is_theirs(line)).map(|(id, _)| *id)
     }
 }

@@ -5,7 +5,10 @@ mod gateway;
 pub mod ledger;
 pub mod wire;
 
-pub use self::gateway::GatewayEnd;
+pub use self::gateway::ProtocolTestGateway;
+
+#[doc(hidden)] // Released names.
+pub use self::ProtocolTestGateway as GatewayEnd;
 
 /// Wall-clock time at the start of every simulation.
 pub const WALL_START: u64 = 1_790_000_000_000;

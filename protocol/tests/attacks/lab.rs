@@ -24,7 +24,7 @@ use super::Switch;
 
 /// Optional defences, none of which the original laboratory protocol has.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Rules {
+pub(crate) struct Defences {
     /// The gateway answers with a hash of the session's secret, not with the secret.
     pub(crate) confirms: bool,
     /// The session key includes an ephemeral Diffie-Hellman secret.
@@ -59,7 +59,7 @@ pub(crate) struct Rules {
     pub(crate) frames: bool,
 }
 
-pub(crate) const EACH: [Switch<Rules>; 16] = [
+pub(crate) const ALL_DEFENCES: [Switch<Defences>; 16] = [
     ("confirms", |rules| rules.confirms = true),
     ("fresh shares", |rules| rules.fresh_shares = true),
     ("proves secret", |rules| rules.proves_secret = true),
@@ -159,7 +159,7 @@ impl PublicKey {
     }
 
     /// Applies the enabled defences to a received key. Returns the key to use, or `None` if it is rejected.
-    fn judged(&self, rules: Rules, pinned: Option<&Self>) -> Option<Self> {
+    fn validated(&self, rules: Defences, pinned: Option<&Self>) -> Option<Self> {
         let mut key = self.clone();
         if rules.pins_keys {
             key.y = pinned?.y.clone();
@@ -209,7 +209,7 @@ pub(crate) struct Answer {
 }
 
 impl Opening {
-    pub(crate) fn signed(&self, rules: Rules, challenge: &Hash) -> Hash {
+    pub(crate) fn signed(&self, rules: Defences, challenge: &Hash) -> Hash {
         let names = sha256("names", &[self.name.as_bytes(), &self.key.id()]);
         let secret = hash("secret", &[&self.secret.0, &self.secret.1]);
         let mut parts: Vec<&[u8]> = vec![&self.nonce, &secret];
@@ -232,7 +232,7 @@ pub(crate) fn proof(secret: &BigUint, name: Name) -> Hash {
 /// A patient client, run by either a patient or an attacker.
 #[derive(Debug)]
 pub(crate) struct Patient {
-    pub(crate) rules: Rules,
+    pub(crate) rules: Defences,
     pub(crate) name: Name,
     pub(crate) key: Key,
     pub(crate) gateway: PublicKey,
@@ -256,7 +256,7 @@ impl Patient {
 
     pub(crate) fn open(&mut self, greeting: &Greeting) -> Waiting {
         let rng = &mut self.rng;
-        let gateway = greeting.key.judged(self.rules, Some(&self.gateway)).unwrap();
+        let gateway = greeting.key.validated(self.rules, Some(&self.gateway)).unwrap();
         let (p, _, g) = group();
         let e = exponent(rng);
         let secret = g.modpow(&exponent(rng), &p);
@@ -277,7 +277,7 @@ impl Patient {
 
     /// Returns the session key if the reply comes from the gateway that sent the greeting.
     pub(crate) fn finish(&self, waiting: &Waiting, greeting: &Greeting, answer: &Answer) -> Option<Hash> {
-        let gateway = greeting.key.judged(self.rules, Some(&self.gateway))?;
+        let gateway = greeting.key.validated(self.rules, Some(&self.gateway))?;
         let confirmed = match &answer.secret {
             Ok(secret) => self.key.decrypt(secret) == waiting.secret,
             Err(confirmation) => *confirmation == hash("confirm", &[&waiting.secret]),
@@ -291,7 +291,7 @@ impl Patient {
 /// The laboratory protocol's gateway.
 #[derive(Debug)]
 pub(crate) struct Gateway {
-    pub(crate) rules: Rules,
+    pub(crate) rules: Defences,
     pub(crate) key: Key,
     pub(crate) sessions: BTreeMap<Connection, (Name, Hash)>,
     pub(crate) group_key: Hash,
@@ -303,7 +303,7 @@ pub(crate) struct Gateway {
 }
 
 impl Gateway {
-    pub(crate) fn new(rules: Rules) -> Self {
+    pub(crate) fn new(rules: Defences) -> Self {
         let mut rng = ChaCha20Rng::seed_from_u64(1);
         Self {
             rules,
@@ -350,7 +350,7 @@ impl Gateway {
     /// Handles a patient's login message (opcode 10). If it is valid, starts a session and returns the reply.
     pub(crate) fn open(&mut self, connection: Connection, opening: &Opening) -> Option<Answer> {
         let (challenge, e) = self.greeted.get(&connection)?.clone();
-        let key = opening.key.judged(self.rules, self.enrolled.get(opening.name))?;
+        let key = opening.key.validated(self.rules, self.enrolled.get(opening.name))?;
         let secret = self.key.decrypt(&opening.secret);
         let believed = NOW.abs_diff(opening.time) <= TOLERANCE
             && key.verifies(opening.signed(self.rules, &challenge), &opening.signature)
@@ -460,7 +460,7 @@ pub(crate) fn seal_broadcast(group_key: Hash, text: &str, signature: [u8; 64]) -
 
 /// Returns the text that a client with `group_key` would display, or `None` if it rejects the broadcast.
 pub(crate) fn read_broadcast(
-    rules: Rules,
+    rules: Defences,
     group_key: Hash,
     gateway: &identity::VerifyingKey,
     sealed: &[u8],
@@ -476,7 +476,7 @@ pub(crate) fn read_broadcast(
 /// The patient client's reader for a stream of (opcode, length, body) messages.
 #[derive(Debug)]
 pub(crate) struct Stream {
-    rules: Rules,
+    rules: Defences,
     buffer: Vec<u8>,
 }
 
@@ -485,7 +485,7 @@ pub(crate) fn message(opcode: u8, body: &[u8]) -> Vec<u8> {
 }
 
 impl Stream {
-    pub(crate) fn new(rules: Rules) -> Self {
+    pub(crate) fn new(rules: Defences) -> Self {
         Self { rules, buffer: Vec::new() }
     }
 

@@ -17,15 +17,15 @@ use vitalward_protocol::{
 use super::{
     common::*,
     lab::{
-        Disconnect, EACH, Gateway, Key, Patient, PublicKey, Rules, Stream, end_tag, exponent, group, message,
-        number, possession_of, read_broadcast, seal_broadcast,
+        ALL_DEFENCES, Defences, Disconnect, Gateway, Key, Patient, PublicKey, Stream, end_tag, exponent,
+        group, message, number, possession_of, read_broadcast, seal_broadcast,
     },
     stopped_by,
 };
 
 /// Models an implementation that pins each patient's public key y but accepts any p and g from the peer.
-fn pinned() -> Rules {
-    Rules { pins_keys: true, ..Rules::default() }
+fn pinned() -> Defences {
+    Defences { pins_keys: true, ..Defences::default() }
 }
 
 fn rng() -> ChaCha20Rng {
@@ -34,9 +34,9 @@ fn rng() -> ChaCha20Rng {
 
 #[test]
 fn lab_protocol_works_with_each_defence() {
-    let mut rules = Rules::default();
-    for (_, switch) in [("none", (|_| ()) as fn(&mut Rules))].into_iter().chain(EACH) {
-        let mut one = Rules::default();
+    let mut rules = Defences::default();
+    for (_, switch) in [("none", (|_| ()) as fn(&mut Defences))].into_iter().chain(ALL_DEFENCES) {
+        let mut one = Defences::default();
         switch(&mut one);
         switch(&mut rules);
         for rules in [one, rules] {
@@ -72,7 +72,10 @@ fn attack_5_decryption_oracle_breaks_lab_protocol() {
         let secret = thief.key.decrypt(&echo);
         recorded.opening.session(&recorded.answer, &secret, None) == recorded.session
     };
-    assert_eq!(stopped_by(&EACH, Rules::default(), works), ["confirms", "fresh shares", "proves secret"]);
+    assert_eq!(
+        stopped_by(&ALL_DEFENCES, Defences::default(), works),
+        ["confirms", "fresh shares", "proves secret"]
+    );
 }
 
 /// Vitalward's gateway cannot act as a decryption oracle. It combines a replayed key share with a new one, so only the
@@ -130,7 +133,7 @@ fn attack_6_impostor_is_stopped_by_pinned_keys() {
         let session = impostor.finish(&waiting, &greeting, &answer).unwrap();
         lab.sessions[&2] == ("P001", session)
     };
-    assert_eq!(stopped_by(&EACH, Rules::default(), works), ["pins keys"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, Defences::default(), works), ["pins keys"]);
 }
 
 /// The patient's name is not signed, so an attacker can replace it in transit.
@@ -145,7 +148,10 @@ fn attack_6_renamed_login_is_stopped_by_identity_binding() {
         opening.name = "P002";
         lab.open(1, &opening).is_some() && lab.sessions[&1].0 == "P002"
     };
-    assert_eq!(stopped_by(&EACH, Rules::default(), works), ["proves secret", "pins keys", "signs names"]);
+    assert_eq!(
+        stopped_by(&ALL_DEFENCES, Defences::default(), works),
+        ["proves secret", "pins keys", "signs names"]
+    );
 }
 
 #[test]
@@ -178,7 +184,7 @@ fn attack_7_login_replay_is_stopped_by_nonces() {
             lab.greet(2);
             lab.open(connection, &recorded.opening).is_some()
         };
-        assert_eq!(stopped_by(&EACH, Rules::default(), works), ["challenges", "remembers"]);
+        assert_eq!(stopped_by(&ALL_DEFENCES, Defences::default(), works), ["challenges", "remembers"]);
     }
 }
 
@@ -187,7 +193,7 @@ fn attack_7_replayed_hello_is_rejected() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 15);
-        let identity = clinic.enrolled(somebody(kind));
+        let identity = clinic.enrolled(client_of_kind(kind));
         let (_, frames) = clinic.recorded(&identity, None);
         let conn = clinic.open(kind);
         let (answers, closed) = clinic.send(conn, &frames[0].1);
@@ -202,7 +208,7 @@ fn attack_7_replayed_proof_is_rejected_in_every_state() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 16);
-        let identity = clinic.enrolled(somebody(kind));
+        let identity = clinic.enrolled(client_of_kind(kind));
         let (talk, frames) = clinic.recorded(&identity, None);
         let proof = &frames.iter().find(|(_, f)| opcode_of(f) == Opcode::KeyVerification).unwrap().1;
         // Replay the proof in the same session.
@@ -234,7 +240,7 @@ fn attack_8_member_forgery_is_stopped_by_signatures() {
         let forged = seal_broadcast(lab.group_key, text, own.to_bytes());
         read_broadcast(rules, lab.group_key, &lab.alert_key(), &forged).is_some()
     };
-    assert_eq!(stopped_by(&EACH, Rules::default(), works), ["signs broadcasts"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, Defences::default(), works), ["signs broadcasts"]);
 }
 
 #[test]
@@ -254,8 +260,8 @@ fn attack_8_constant_group_key_exposes_all_broadcasts() {
         lab.log_in(1, &mut newcomer);
         read_broadcast(rules, lab.group_key, &lab.alert_key(), &recorded).is_some()
     };
-    assert_eq!(stopped_by(&EACH, Rules::default(), after), ["changes group key"]);
-    assert_eq!(stopped_by(&EACH, Rules::default(), before), ["changes group key"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, Defences::default(), after), ["changes group key"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, Defences::default(), before), ["changes group key"]);
 }
 
 #[test]
@@ -272,7 +278,7 @@ fn attack_8_member_cannot_forge_a_broadcast() {
 
     // Re-encrypt a genuine private alert for the whole group.
     clinic.direct(&identity.id, "your result is bad");
-    clinic.run(&mut talk, honest);
+    clinic.run(&mut talk, pass_through);
     let private = (*talk.alerts().last().unwrap()).clone();
     assert_eq!(private.audience(), Audience::Selected);
     let frame = clinic.gateway.seal(&private, now, &mut rng);
@@ -288,24 +294,24 @@ fn attack_8_broadcasts_decrypt_only_during_membership() {
     let mut clinic = Clinic::new(47);
     let (stays, other) = (clinic.enrolled(patient("P001")), clinic.enrolled(patient("P002")));
     let mut member = clinic.session(&stays, None);
-    let opens = |clinic: &mut Clinic, talk: &mut Talk, frame: &[u8]| {
+    let opens = |clinic: &mut Clinic, talk: &mut TestClient, frame: &[u8]| {
         let before = talk.alerts().len();
         talk.endpoint.handle_bytes(frame, clinic.now, &mut clinic.rng);
         talk.alerts().len() > before
     };
     let before = clinic.broadcast("evacuate");
-    clinic.run(&mut member, honest);
+    clinic.run(&mut member, pass_through);
     let mut newcomer = clinic.session(&other, None);
     assert!(!opens(&mut clinic, &mut newcomer, &before));
     let during = clinic.broadcast("evacuate");
-    clinic.run(&mut member, honest);
+    clinic.run(&mut member, pass_through);
     assert!(opens(&mut clinic, &mut newcomer, &during));
 
     // The revoked client ignores the disconnect and keeps listening with its old group key.
     clinic.gateway.revoke(&other.id, clinic.now);
     let after = clinic.broadcast("evacuate");
     assert!(!opens(&mut clinic, &mut newcomer, &after));
-    clinic.run(&mut member, honest);
+    clinic.run(&mut member, pass_through);
     assert_eq!(member.alerts().len(), 3, "the remaining member receives every alert");
 }
 
@@ -321,8 +327,15 @@ fn attack_9_forged_disconnect_is_stopped_by_authentication() {
             lab.sessions.is_empty()
         }
     };
-    assert_eq!(stopped_by(&EACH, Rules::default(), ends_by(2)), ["authenticates end", "ends its own"]);
-    assert_eq!(stopped_by(&EACH, Rules::default(), ends_by(1)), ["authenticates end"], "injected in transit");
+    assert_eq!(
+        stopped_by(&ALL_DEFENCES, Defences::default(), ends_by(2)),
+        ["authenticates end", "ends its own"]
+    );
+    assert_eq!(
+        stopped_by(&ALL_DEFENCES, Defences::default(), ends_by(1)),
+        ["authenticates end"],
+        "injected in transit"
+    );
 }
 
 #[test]
@@ -332,7 +345,7 @@ fn attack_9_forged_disconnect_or_error_is_rejected() {
         for opcode in [Opcode::Disconnect, Opcode::Error] {
             for body in [&[0][..], &[1; 17], &[]] {
                 let mut clinic = Clinic::of(suite, 39);
-                let identity = clinic.enrolled(somebody(kind));
+                let identity = clinic.enrolled(client_of_kind(kind));
                 let mut talk = clinic.session(&identity, None);
                 let forged = frame::encode(opcode, body);
                 // Sent on another connection, the forged frame leaves the victim's session intact.
@@ -364,11 +377,14 @@ fn attack_10_message_loss_is_stopped_by_length_framing() {
     let together = [first.clone(), second.clone()].concat();
     let (cut, rest) = together.split_at(5);
     assert!(
-        !loses(vec![first.clone(), second.clone()])(Rules::default()),
+        !loses(vec![first.clone(), second.clone()])(Defences::default()),
         "one message per read loses nothing"
     );
-    assert_eq!(stopped_by(&EACH, Rules::default(), loses(vec![together.clone()])), ["frames"]);
-    assert_eq!(stopped_by(&EACH, Rules::default(), loses(vec![cut.to_vec(), rest.to_vec()])), ["frames"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, Defences::default(), loses(vec![together.clone()])), ["frames"]);
+    assert_eq!(
+        stopped_by(&ALL_DEFENCES, Defences::default(), loses(vec![cut.to_vec(), rest.to_vec()])),
+        ["frames"]
+    );
 }
 
 #[test]
@@ -411,8 +427,8 @@ fn attack_11_degenerate_parameters_allow_forgery() {
         let chosen = |key: &mut PublicKey| (key.p, key.g) = (&key.y - 1u32, BigUint::from(2u32));
         forged(rules, chosen, |key, h| (key.g.clone(), h))
     };
-    assert_eq!(stopped_by(&EACH, pinned(), one), ["fixes group", "validates group"]);
-    assert_eq!(stopped_by(&EACH, pinned(), modulus), ["fixes group", "validates group"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, pinned(), one), ["fixes group", "validates group"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, pinned(), modulus), ["fixes group", "validates group"]);
 }
 
 /// Choosing the generator g = y makes the private key 1. This passes every parameter check, so only fixed parameters
@@ -443,8 +459,8 @@ fn attack_11_chosen_generator_allows_impersonation() {
         let Some(answer) = impostor.open(1, &waiting.opening) else { return false };
         victim.finish(&waiting, &greeting, &answer) == Some(impostor.sessions[&1].1)
     };
-    assert_eq!(stopped_by(&EACH, pinned(), patient_forged), ["fixes group"]);
-    assert_eq!(stopped_by(&EACH, pinned(), gateway_forged), ["fixes group"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, pinned(), patient_forged), ["fixes group"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, pinned(), gateway_forged), ["fixes group"]);
 }
 
 /// Vitalward's messages have no field for the group parameters p and g. Parameters sent in an extension are ignored,
@@ -487,7 +503,10 @@ fn copied_public_key_is_stopped_by_identity_binding() {
         opening.name = "P002";
         lab.open(1, &opening).is_some() && lab.sessions[&1].0 == "P002"
     };
-    assert_eq!(stopped_by(&EACH, pinned(), works), ["proves secret", "signs names", "proves possession"]);
+    assert_eq!(
+        stopped_by(&ALL_DEFENCES, pinned(), works),
+        ["proves secret", "signs names", "proves possession"]
+    );
 }
 
 /// The attacker chooses a generator for her own key so that the victim's signature also verifies under it. She knows
@@ -510,7 +529,7 @@ fn chosen_generator_substitution_is_stopped_by_fixed_group() {
         opening.key = key.public;
         lab.open(1, &opening).is_some() && lab.sessions[&1].0 == "P002"
     };
-    assert_eq!(stopped_by(&EACH, pinned(), works), ["proves secret", "signs names", "fixes group"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, pinned(), works), ["proves secret", "signs names", "fixes group"]);
 }
 
 /// A login proof is encrypted with its connection's keys, so an attacker's proof fails on the victim's connection.
@@ -523,7 +542,7 @@ fn proof_from_another_connection_cannot_hijack_a_login() {
             ClientKind::Patient => patient("P002"),
             ClientKind::Wearable => wearable(2),
         });
-        let victim = clinic.enrolled(somebody(kind));
+        let victim = clinic.enrolled(client_of_kind(kind));
         let proof_of = |clinic: &mut Clinic, identity: &Arc<ClientIdentity>| {
             let mut talk = clinic.connect(identity, None);
             let mut proof = Vec::new();
@@ -559,7 +578,7 @@ fn neutral_key_is_stopped_by_key_validation() {
         }
         lab.log_in(1, &mut anybody).session == lab.sessions[&1].1
     };
-    assert_eq!(stopped_by(&EACH, pinned(), works), ["checks keys"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, pinned(), works), ["checks keys"]);
 
     let mut one = vec![0; 384];
     one[383] = 1;

@@ -18,7 +18,7 @@ use super::{
 };
 
 #[derive(Clone, Copy, Default)]
-struct Rules {
+struct Defences {
     /// The signatures cover the key shares as well as the nonces.
     covers_shares: bool,
     /// The signatures cover all other cleartext handshake fields.
@@ -39,7 +39,7 @@ struct Rules {
     waits: bool,
 }
 
-const EACH: [Switch<Rules>; 9] = [
+const EACH: [Switch<Defences>; 9] = [
     ("covers shares", |rules| rules.covers_shares = true),
     ("covers hello", |rules| rules.covers_hello = true),
     ("frames", |rules| rules.frames = true),
@@ -52,8 +52,8 @@ const EACH: [Switch<Rules>; 9] = [
 ];
 
 /// The baseline defence for signed Diffie-Hellman: signatures over the key shares.
-fn signed_shares() -> Rules {
-    Rules { covers_shares: true, ..Rules::default() }
+fn signed_shares() -> Defences {
+    Defences { covers_shares: true, ..Defences::default() }
 }
 
 const STRONG: u8 = 2;
@@ -86,13 +86,13 @@ fn modulus() -> BigUint {
 
 /// One peer's transcript hash and shared secret after a key exchange.
 struct Exchange {
-    rules: Rules,
+    rules: Defences,
     transcript: Hash,
     secret: Hash,
 }
 
 impl Exchange {
-    fn new(rules: Rules, hello: &Hello, reply: &Reply, e: &BigUint, theirs: &BigUint) -> Option<Self> {
+    fn new(rules: Defences, hello: &Hello, reply: &Reply, e: &BigUint, theirs: &BigUint) -> Option<Self> {
         let (p, one) = (modulus(), BigUint::from(1u32));
         if rules.ranges && !(*theirs > one && *theirs < &p - 1u32) {
             return None;
@@ -112,7 +112,7 @@ impl Exchange {
 
     /// Builds the proof that `name` sends to `peer`: its name, signature and MAC.
     fn prove(&self, name: Name, peer: Name, key: &identity::SigningKey) -> Vec<u8> {
-        let signature = key.sign("login", &[&self.transcript, &self.meant(peer)]).to_bytes();
+        let signature = key.sign("login", &[&self.transcript, &self.intended_peer(peer)]).to_bytes();
         let said = [&[name][..], &signature, &self.mac(name)].concat();
         if self.rules.seals { self.sealer().seal(&[name; 12], b"", &said).unwrap() } else { said }
     }
@@ -128,11 +128,11 @@ impl Exchange {
         let said = if self.rules.seals { opened? } else { proof.to_vec() };
         let (name, (signature, mac)) = (said[0], said[1..].split_at(64));
         let signature = identity::Signature::from_bytes(signature).unwrap();
-        keys.get(&name)?.verify("login", &[&self.transcript, &self.meant(peer)], &signature).ok()?;
+        keys.get(&name)?.verify("login", &[&self.transcript, &self.intended_peer(peer)], &signature).ok()?;
         (!self.rules.macs || mac == self.mac(name)).then_some(name)
     }
 
-    fn meant(&self, peer: Name) -> Vec<u8> {
+    fn intended_peer(&self, peer: Name) -> Vec<u8> {
         if self.rules.names_peer { vec![peer] } else { Vec::new() }
     }
 
@@ -153,13 +153,13 @@ struct Session {
 }
 
 /// The confirmation that the gateway sends after accepting the client's proof.
-fn last_word(session: &Session) -> Hash {
+fn confirmation_mac(session: &Session) -> Hash {
     public_mac(&session.secret, "confirm", &[])
 }
 
 /// A simplified login, with both peers' long-term keys and ephemeral secrets.
-struct Outline {
-    rules: Rules,
+struct ModelLogin {
+    rules: Defences,
     keys: BTreeMap<Name, identity::SigningKey>,
     hello: Hello,
     client: BigUint,
@@ -167,8 +167,8 @@ struct Outline {
     rng: ChaCha20Rng,
 }
 
-impl Outline {
-    fn new(rules: Rules) -> Self {
+impl ModelLogin {
+    fn new(rules: Defences) -> Self {
         let mut rng = ChaCha20Rng::seed_from_u64(5);
         let keys = [GATEWAY, PATIENT, OTHER].map(|name| (name, identity::SigningKey::generate(&mut rng)));
         let (client, gateway) = (exponent(&mut rng), exponent(&mut rng));
@@ -215,12 +215,12 @@ impl Outline {
     }
 
     /// Whether the client starts the session, given the gateway's confirmation `last` or its absence.
-    fn goes_on(&self, client: &Session, last: Option<Hash>) -> bool {
-        !self.rules.waits || last == Some(last_word(client))
+    fn client_continues(&self, client: &Session, last: Option<Hash>) -> bool {
+        !self.rules.waits || last == Some(confirmation_mac(client))
     }
 
     /// Runs a login while an attacker alters its cleartext messages. Returns both sessions if both peers accept it.
-    fn through(
+    fn run_tampered(
         mut self,
         alter_hello: impl FnOnce(&mut Hello),
         alter_reply: impl FnOnce(&mut Reply),
@@ -232,20 +232,20 @@ impl Outline {
         alter_reply(&mut reply);
         let (client, proof) = self.conclude(GATEWAY, &reply)?;
         let gateway = self.accept(&hello, &sent, &proof)?;
-        let last = last_word(&gateway);
-        self.goes_on(&client, Some(last)).then_some((client, gateway, reply))
+        let last = confirmation_mac(&gateway);
+        self.client_continues(&client, Some(last)).then_some((client, gateway, reply))
     }
 }
 
 #[test]
 fn model_login_works_with_each_defence() {
-    let mut all = Rules::default();
+    let mut all = Defences::default();
     for (_, switch) in EACH {
-        let mut one = Rules::default();
+        let mut one = Defences::default();
         switch(&mut one);
         switch(&mut all);
         for rules in [one, all] {
-            let (client, gateway, reply) = Outline::new(rules).through(|_| (), |_| ()).unwrap();
+            let (client, gateway, reply) = ModelLogin::new(rules).run_tampered(|_| (), |_| ()).unwrap();
             assert_eq!((client.peer, gateway.peer, reply.suite), (GATEWAY, PATIENT, STRONG));
             assert_eq!(client.secret, gateway.secret);
         }
@@ -256,8 +256,8 @@ fn model_login_works_with_each_defence() {
 #[test]
 fn downgrade_is_stopped_by_signing_the_suite_list() {
     let works = |rules| {
-        Outline::new(rules)
-            .through(|hello| hello.suites.retain(|suite| *suite == WEAK), |_| ())
+        ModelLogin::new(rules)
+            .run_tampered(|hello| hello.suites.retain(|suite| *suite == WEAK), |_| ())
             .is_some_and(|(.., reply)| reply.suite == WEAK)
     };
     assert_eq!(stopped_by(&EACH, signed_shares(), works), ["covers hello", "fixes suite"]);
@@ -270,7 +270,7 @@ fn downgrade_of_suites_is_rejected() {
         let other = if suite == Suite::Patient { Suite::Wearable } else { Suite::Patient };
         let [own, other] = [suite, other].map(Suite::number);
         let mut clinic = Clinic::of(suite, 50);
-        let identity = clinic.enrolled(somebody(kind));
+        let identity = clinic.enrolled(client_of_kind(kind));
         let at = frame::HEADER_LEN + 1;
         // Replace the suite list, which follows the version byte and consists of a length and one suite.
         for (list, fault) in [
@@ -309,7 +309,8 @@ fn downgrade_of_suites_is_rejected() {
 
 #[test]
 fn truncated_hello_is_stopped_by_signing_all_fields() {
-    let works = |rules| Outline::new(rules).through(|hello| hello.extension.clear(), |_| ()).is_some();
+    let works =
+        |rules| ModelLogin::new(rules).run_tampered(|hello| hello.extension.clear(), |_| ()).is_some();
     assert_eq!(stopped_by(&EACH, signed_shares(), works), ["covers hello"]);
 }
 
@@ -319,9 +320,9 @@ fn truncated_hello_is_stopped_by_signing_all_fields() {
 fn shifted_field_boundary_is_stopped_by_length_prefixes() {
     let works = |rules| {
         let moved = |hello: &mut Hello| hello.extension.insert(0, hello.suites.pop().unwrap());
-        Outline::new(rules).through(moved, |_| ()).is_some()
+        ModelLogin::new(rules).run_tampered(moved, |_| ()).is_some()
     };
-    let covered = Rules { covers_hello: true, ..signed_shares() };
+    let covered = Defences { covers_hello: true, ..signed_shares() };
     assert_eq!(stopped_by(&EACH, covered, works), ["frames"]);
 }
 
@@ -331,7 +332,7 @@ fn extended_or_truncated_hello_fails_the_login() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 51);
-        let identity = clinic.enrolled(somebody(kind));
+        let identity = clinic.enrolled(client_of_kind(kind));
         let lengthened = |body: &[u8]| [without_extensions(body), &[1, 9, 1, 0]].concat();
         let shortened = |body: &[u8]| body[..body.len() - 1].to_vec();
         for longer in [true, false] {
@@ -356,10 +357,10 @@ fn extended_or_truncated_hello_fails_the_login() {
 #[test]
 fn interrupted_login_is_detected_by_awaiting_confirmation() {
     let works = |rules| {
-        let mut outline = Outline::new(rules);
+        let mut outline = ModelLogin::new(rules);
         let reply = outline.answer(&outline.hello.clone()).unwrap();
         let (client, _) = outline.conclude(GATEWAY, &reply).unwrap();
-        outline.goes_on(&client, None)
+        outline.client_continues(&client, None)
     };
     assert_eq!(stopped_by(&EACH, signed_shares(), works), ["waits"]);
 }
@@ -370,7 +371,7 @@ fn interrupted_login_never_establishes_a_client_session() {
         let kind = suite.kind();
         for last in 0..4 {
             let mut clinic = Clinic::of(suite, 57);
-            let identity = clinic.enrolled(somebody(kind));
+            let identity = clinic.enrolled(client_of_kind(kind));
             let mut talk = clinic.connect(&identity, None);
             let mut passed = 0;
             clinic.run(&mut talk, |_, frame| {
@@ -390,7 +391,7 @@ fn interrupted_login_never_establishes_a_client_session() {
 #[test]
 fn misbinding_of_client_is_stopped_by_mac_or_encryption() {
     let works = |rules| {
-        let mut outline = Outline::new(rules);
+        let mut outline = ModelLogin::new(rules);
         let hello = outline.hello.clone();
         let reply = outline.answer(&hello).unwrap();
         let Some((client, _)) = outline.conclude(GATEWAY, &reply) else { return false };
@@ -407,7 +408,7 @@ fn misbinding_of_client_is_stopped_by_mac_or_encryption() {
 #[test]
 fn misbinding_of_gateway_is_stopped_by_identity_binding() {
     let works = |rules| {
-        let mut outline = Outline::new(rules);
+        let mut outline = ModelLogin::new(rules);
         let hello = outline.hello.clone();
         let mut reply = outline.answer(&hello).unwrap();
         let guess = Exchange { secret: [0; 32], ..outline.at_gateway(&hello, &reply).unwrap() };
@@ -426,10 +427,10 @@ fn misbinding_by_a_relay_fails_the_login() {
     for suite in SUITES {
         let kind = suite.kind();
         let (mut good, mut bad) = (Clinic::of(suite, 52), Clinic::of(suite, 53));
-        let identity = good.enrolled(somebody(kind));
+        let identity = good.enrolled(client_of_kind(kind));
         bad.gateway.enrol(&identity);
         let conn = good.open(kind);
-        let mut talk = good.talk(&identity, None, conn, bad.pinned(kind), channel(kind), good.now);
+        let mut talk = good.connect_with(&identity, None, conn, bad.pinned(kind), channel(kind), good.now);
         let key_id = |clinic: &Clinic| *clinic.pinned(kind).login.key_id().as_bytes();
         let (mut asked, mut sent) = (false, 0);
         let (right, wrong) = (key_id(&good), key_id(&bad));
@@ -458,11 +459,11 @@ fn small_order_share_reveals_the_secret_if_unchecked() {
         let known = hash("secret", &[&(&share % modulus())]);
         let works = |rules| {
             let replaced = |theirs: &mut BigUint| *theirs = share.clone();
-            Outline::new(rules)
-                .through(|hello| replaced(&mut hello.share), |reply| replaced(&mut reply.share))
+            ModelLogin::new(rules)
+                .run_tampered(|hello| replaced(&mut hello.share), |reply| replaced(&mut reply.share))
                 .is_some_and(|(client, gateway, _)| client.secret == known && gateway.secret == known)
         };
-        assert_eq!(stopped_by(&EACH, Rules::default(), works), ["covers shares", "ranges"], "{name}");
+        assert_eq!(stopped_by(&EACH, Defences::default(), works), ["covers shares", "ranges"], "{name}");
     }
 }
 
@@ -484,7 +485,7 @@ fn small_order_or_out_of_range_share_is_rejected() {
         let kind = suite.kind();
         for share in shares {
             let mut clinic = Clinic::of(suite, 40);
-            let identity = clinic.enrolled(somebody(kind));
+            let identity = clinic.enrolled(client_of_kind(kind));
             let mut hello = clinic.connect(&identity, None).endpoint.poll_transmit().unwrap();
             hello[share_at(kind)].copy_from_slice(&share);
             let conn = clinic.open(kind);
@@ -521,7 +522,7 @@ impl Resumption {
         public_mac(&[7; 32], if self.names_role { role } else { "resume" }, nonces)
     }
 
-    fn believes(self, asked: &Hash, answered: &Hash, mac: &Hash) -> bool {
+    fn accepts(self, asked: &Hash, answered: &Hash, mac: &Hash) -> bool {
         let both: [&[u8]; 2] = [asked, answered];
         *mac == self.mac("resume g", if self.covers_both { &both } else { &both[1..] })
     }
@@ -532,7 +533,7 @@ impl Resumption {
 fn reflected_resumption_succeeds_with_symmetric_proofs() {
     let works = |rules: Resumption| {
         let asked = nonce(&mut ChaCha20Rng::seed_from_u64(6));
-        rules.believes(&asked, &asked, &rules.mac("resume c", &[&asked]))
+        rules.accepts(&asked, &asked, &rules.mac("resume c", &[&asked]))
     };
     assert_eq!(stopped_by(&Resumption::EACH, Resumption::default(), works), ["names role", "covers both"]);
 }
@@ -542,7 +543,7 @@ fn reflected_hello_or_resume_is_rejected_by_client() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 22);
-        let identity = clinic.enrolled(somebody(kind));
+        let identity = clinic.enrolled(client_of_kind(kind));
         let mut talk = clinic.connect(&identity, None);
         let hello = talk.endpoint.poll_transmit().unwrap();
         talk.endpoint.handle_bytes(&hello, clinic.now, &mut clinic.rng);
@@ -569,7 +570,7 @@ fn reflected_proof_is_rejected_by_gateway() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 54);
-        let identity = clinic.enrolled(somebody(kind));
+        let identity = clinic.enrolled(client_of_kind(kind));
         let mut talk = clinic.connect(&identity, None);
         let hello = talk.endpoint.poll_transmit().unwrap();
         let (answers, _) = clinic.send(talk.conn, &hello);

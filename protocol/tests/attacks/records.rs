@@ -11,7 +11,7 @@ use vitalward_protocol::{
 use super::{Switch, common::*, stopped_by};
 
 #[derive(Clone, Copy, Default)]
-struct Rules {
+struct Defences {
     /// Each direction has its own key.
     key_per_direction: bool,
     /// The receiver counts records and accepts only the next one, instead of trusting the number in the record.
@@ -20,7 +20,7 @@ struct Rules {
     says_goodbye: bool,
 }
 
-const EACH: [Switch<Rules>; 3] = [
+const ALL_DEFENCES: [Switch<Defences>; 3] = [
     ("key per direction", |rules| rules.key_per_direction = true),
     ("counts", |rules| rules.counts = true),
     ("says goodbye", |rules| rules.says_goodbye = true),
@@ -34,7 +34,7 @@ enum Side {
 
 /// One end of a session.
 struct End {
-    rules: Rules,
+    rules: Defences,
     side: Side,
     sent: u8,
     received: u8,
@@ -44,7 +44,7 @@ struct End {
 const GOODBYE: &[u8] = b"goodbye";
 
 impl End {
-    const fn new(rules: Rules, side: Side) -> Self {
+    const fn new(rules: Defences, side: Side) -> Self {
         Self { rules, side, sent: 0, received: 0, ended: false }
     }
 
@@ -73,13 +73,13 @@ impl End {
     }
 }
 
-fn ends(rules: Rules) -> (End, End) {
+fn ends(rules: Defences) -> (End, End) {
     (End::new(rules, Side::Client), End::new(rules, Side::Gateway))
 }
 
 #[test]
 fn model_session_works_with_all_defences() {
-    let rules = Rules { key_per_direction: true, counts: true, says_goodbye: true };
+    let rules = Defences { key_per_direction: true, counts: true, says_goodbye: true };
     let (mut client, mut gateway) = ends(rules);
     for text in [b"one".as_slice(), b"two", GOODBYE] {
         let record = client.seal(text);
@@ -97,7 +97,7 @@ fn record_reflection_is_stopped_by_a_key_per_direction() {
         let own = client.seal(b"72 bpm");
         client.open(&own).is_some()
     };
-    assert_eq!(stopped_by(&EACH, Rules::default(), works), ["key per direction"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, Defences::default(), works), ["key per direction"]);
 }
 
 #[test]
@@ -112,8 +112,8 @@ fn repeated_or_missing_record_is_detected_by_counting() {
         client.seal(b"30 bpm");
         gateway.open(&client.seal(b"72 bpm")).is_some()
     };
-    assert_eq!(stopped_by(&EACH, Rules::default(), repeated), ["counts"]);
-    assert_eq!(stopped_by(&EACH, Rules::default(), missing), ["counts"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, Defences::default(), repeated), ["counts"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, Defences::default(), missing), ["counts"]);
 }
 
 /// Without an authenticated disconnect, cutting the connection looks deliberate and raises no alarm.
@@ -124,7 +124,7 @@ fn cut_connection_is_detected_by_authenticated_disconnect() {
         gateway.connection_lost();
         gateway.ended
     };
-    assert_eq!(stopped_by(&EACH, Rules::default(), works), ["says goodbye"]);
+    assert_eq!(stopped_by(&ALL_DEFENCES, Defences::default(), works), ["says goodbye"]);
 }
 
 #[test]
@@ -132,8 +132,8 @@ fn reflected_repeated_or_missing_record_ends_the_session() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 55);
-        let identity = clinic.enrolled(somebody(kind));
-        let heartbeat = |clinic: &Clinic, talk: &mut Talk| {
+        let identity = clinic.enrolled(client_of_kind(kind));
+        let heartbeat = |clinic: &Clinic, talk: &mut TestClient| {
             talk.endpoint.say(&FromClient::Heartbeat, clinic.now).unwrap();
             talk.endpoint.poll_transmit().unwrap()
         };
@@ -172,9 +172,9 @@ fn cut_connection_is_not_a_clean_disconnect() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 56);
-        let identity = clinic.enrolled(somebody(kind));
+        let identity = clinic.enrolled(client_of_kind(kind));
         let mut talk = clinic.session(&identity, None);
-        clinic.pass(SILENCE_LIMIT);
+        clinic.advance_time(SILENCE_LIMIT);
         talk.endpoint.handle_timeout(clinic.now);
         assert_eq!(talk.fault(), Some(&Fault::PeerSilent(SILENCE_LIMIT)));
         assert!(!talk.events.iter().any(|event| matches!(event, Event::Disconnected(_))));

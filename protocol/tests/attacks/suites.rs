@@ -2,11 +2,11 @@
 
 use crypto::ml_kem;
 use vitalward_protocol::{
+    client_error::ClientProtocolError,
     credential::{ClientKind, Suite},
     error::Fault,
     frame::{self, HEADER_LEN},
-    handshake::Terms,
-    mistake::Mistake,
+    handshake::ClientOptions,
     opcode::Opcode,
     time::ClockFlag,
 };
@@ -73,7 +73,7 @@ impl Reply {
 }
 
 /// Runs a wearable's login while `hello` and `reply` alter its messages. Returns the client's and the gateway's faults.
-fn through(
+fn tampered_login(
     offered: &[Suite],
     mut hello: impl FnMut(&mut Hello),
     mut reply: impl FnMut(&mut Reply),
@@ -131,9 +131,9 @@ fn client_rejects_empty_or_wrong_kind_suite_list() {
     let mut clinic = Clinic::new(92);
     let identity = clinic.enrolled(wearable(1));
     for suites in [vec![], vec![Suite::Patient], vec![Suite::Wearable, Suite::Patient]] {
-        let terms = Terms {
+        let terms = ClientOptions {
             suites,
-            ..Terms::of(ClientKind::Wearable, channel(ClientKind::Wearable), ClockFlag::None)
+            ..ClientOptions::of(ClientKind::Wearable, channel(ClientKind::Wearable), ClockFlag::None)
         };
         let (pinned, now) = (clinic.pinned(ClientKind::Wearable), clinic.now);
         let tried = vitalward_protocol::endpoint::client::ClientEndpoint::connect(
@@ -152,7 +152,7 @@ fn client_rejects_empty_or_wrong_kind_suite_list() {
 fn gateway_ignores_unknown_suites() {
     // The gateway accepts unknown suites, which later versions may offer. Only the client fails, because its list was
     // altered in transit.
-    let (ended, refused) = through(&[Suite::Wearable], |hello| hello.suites = vec![9, 255, 2], |_| ());
+    let (ended, refused) = tampered_login(&[Suite::Wearable], |hello| hello.suites = vec![9, 255, 2], |_| ());
     assert_eq!((ended, refused), (Some(Fault::DeniedGateway), None));
 }
 
@@ -162,9 +162,9 @@ fn gateway_ignores_unknown_suites() {
 fn suite_4_cannot_be_removed_from_an_offer() {
     let strike = |hello: &mut Hello| hello.suites.retain(|suite| *suite != 4);
     // If the ML-KEM key is left in place, the share is too long for the remaining suites.
-    let (_, refused) = through(&ALL, strike, |_| ());
+    let (_, refused) = tampered_login(&ALL, strike, |_| ());
     assert!(
-        matches!(refused, Some(Fault::PeerLimit(_) | Fault::Mistake(Mistake::Share { .. }))),
+        matches!(refused, Some(Fault::PeerLimit(_) | Fault::Mistake(ClientProtocolError::Share { .. }))),
         "{refused:?}"
     );
     // If the ML-KEM key is also removed, the gateway selects suite 2, but the client detects the altered HELLO.
@@ -172,7 +172,7 @@ fn suite_4_cannot_be_removed_from_an_offer() {
         strike(hello);
         hello.share.truncate(POINT);
     };
-    let (ended, refused) = through(&ALL, cut, |reply| assert_eq!(reply.suite, 2));
+    let (ended, refused) = tampered_login(&ALL, cut, |reply| assert_eq!(reply.suite, 2));
     assert_eq!((ended, refused), (Some(Fault::DeniedGateway), None));
     // The login still fails if the attacker rewrites the reply to claim suite 4.
     for share in [POINT, REPLY_SHARE] {
@@ -180,7 +180,7 @@ fn suite_4_cannot_be_removed_from_an_offer() {
             reply.suite = 4;
             reply.share.resize(share, 7);
         };
-        let (ended, _) = through(&ALL, cut, claim);
+        let (ended, _) = tampered_login(&ALL, cut, claim);
         assert!(matches!(ended, Some(Fault::DeniedGateway | Fault::PeerLimit(_))), "{ended:?}");
     }
     // A client that offers only suite 4 never accepts another suite.
@@ -188,7 +188,7 @@ fn suite_4_cannot_be_removed_from_an_offer() {
         hello.suites = vec![2];
         hello.share.truncate(POINT);
     };
-    assert_eq!(through(&[Suite::Hybrid], replace, |_| ()).0, Some(Fault::PeerSuite));
+    assert_eq!(tampered_login(&[Suite::Hybrid], replace, |_| ()).0, Some(Fault::PeerSuite));
 }
 
 #[test]
@@ -199,12 +199,15 @@ fn selected_suite_cannot_be_altered() {
             reply.suite = suite;
             reply.share.truncate(POINT);
         };
-        assert_eq!(through(&ALL, |_| (), downgrade).0, Some(Fault::DeniedGateway));
+        assert_eq!(tampered_login(&ALL, |_| (), downgrade).0, Some(Fault::DeniedGateway));
     }
     let swap = |reply: &mut Reply| reply.suite = 5 - reply.suite;
     for offered in [[Suite::Wearable, Suite::Ascon], [Suite::Ascon, Suite::Wearable]] {
-        assert_eq!(through(&offered, |_| (), swap).0, Some(Fault::DeniedGateway));
-        assert_eq!(through(&offered, |hello| hello.suites.reverse(), |_| ()).0, Some(Fault::DeniedGateway));
+        assert_eq!(tampered_login(&offered, |_| (), swap).0, Some(Fault::DeniedGateway));
+        assert_eq!(
+            tampered_login(&offered, |hello| hello.suites.reverse(), |_| ()).0,
+            Some(Fault::DeniedGateway)
+        );
     }
 }
 
@@ -217,27 +220,27 @@ fn hybrid_share_substitution_fails_the_login() {
         assert_eq!(hello.share.len(), HELLO_SHARE);
         hello.share[POINT..].copy_from_slice(&theirs);
     };
-    assert_eq!(through(&ALL, swap, |_| ()), (Some(Fault::DeniedGateway), None));
+    assert_eq!(tampered_login(&ALL, swap, |_| ()), (Some(Fault::DeniedGateway), None));
     let (ciphertext, _) = ml_kem::encapsulate(&theirs, &mut rng).unwrap();
     let replace = |reply: &mut Reply| {
         assert_eq!((reply.suite, reply.share.len()), (4, REPLY_SHARE));
         reply.share[POINT..].copy_from_slice(&ciphertext);
     };
-    assert_eq!(through(&ALL, |_| (), replace).0, Some(Fault::DeniedGateway));
+    assert_eq!(tampered_login(&ALL, |_| (), replace).0, Some(Fault::DeniedGateway));
     // Add suite 4 to an offer that lacked it. The client must reject a suite that it did not offer.
     let add = |hello: &mut Hello| {
         hello.suites.push(4);
         hello.share.extend_from_slice(&theirs);
     };
-    assert_eq!(through(&[Suite::Wearable], add, |_| ()).0, Some(Fault::PeerSuite));
+    assert_eq!(tampered_login(&[Suite::Wearable], add, |_| ()).0, Some(Fault::PeerSuite));
 }
 
 #[test]
 fn invalid_or_wrong_length_shares_are_rejected() {
     let refused = |hello: &dyn Fn(&mut Hello)| {
-        let (_, refused) = through(&ALL, |said| hello(said), |_| ());
+        let (_, refused) = tampered_login(&ALL, |said| hello(said), |_| ());
         assert!(
-            matches!(refused, Some(Fault::PeerLimit(_) | Fault::Mistake(Mistake::Share { .. }))),
+            matches!(refused, Some(Fault::PeerLimit(_) | Fault::Mistake(ClientProtocolError::Share { .. }))),
             "{refused:?}"
         );
     };
@@ -249,7 +252,7 @@ fn invalid_or_wrong_length_shares_are_rejected() {
     // ML-KEM keys with coefficients of q or above are invalid (FIPS 203, 7.2).
     refused(&|hello| hello.share[POINT..].fill(0xff));
     let answered = |reply: &dyn Fn(&mut Reply)| {
-        let (ended, _) = through(&ALL, |_| (), |said| reply(said));
+        let (ended, _) = tampered_login(&ALL, |_| (), |said| reply(said));
         assert!(matches!(ended, Some(Fault::PeerLimit(_))), "{ended:?}");
     };
     answered(&|reply| reply.share.truncate(POINT));
@@ -286,6 +289,6 @@ fn ticket_with_altered_suite_cannot_decrypt_records() {
     ticket.suite = Suite::Ascon;
     clinic.suites = ALL.to_vec();
     let mut talk = clinic.connect(&identity, Some(ticket));
-    clinic.run(&mut talk, honest);
+    clinic.run(&mut talk, pass_through);
     assert!(matches!(talk.fault(), Some(Fault::PeerRecord(_))), "the first record must fail to decrypt");
 }

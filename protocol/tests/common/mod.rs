@@ -23,15 +23,15 @@ use vitalward_protocol::{
     error::{Fault, Refusal},
     firmware::Firmware,
     frame::{self, Frame, FrameReader, MAX_BODY},
-    handshake::{Channel, Terms, resume::Ticket},
+    handshake::{Channel, ClientOptions, resume::Ticket},
     id::{AlertId, BootId, ClientId, DeviceId, Seq},
-    life::Life,
+    incarnation::SignedIncarnation,
     message::{FromClient, FromGateway},
     opcode::Opcode,
     pairing::{code::PairingCode, initiator::Candidate},
     reading::{Measurement, Method, Reason},
     status::{DeviceStatus, LinkQuality},
-    testkit::{ConnId, GatewayEnd},
+    testkit::{ConnId, ProtocolTestGateway},
     time::{ClockFlag, Monotonic, Now, UnixMillis},
     vitals::{Decimal, KnownQuantity, Sample, SampleTime, VitalsBatch},
     waveform::{Packed, Signal, Waveform},
@@ -48,12 +48,12 @@ pub enum To {
 }
 
 /// Passes every frame through unchanged.
-pub fn honest(_: To, frame: Vec<u8>) -> Vec<u8> {
+pub fn pass_through(_: To, frame: Vec<u8>) -> Vec<u8> {
     frame
 }
 
 pub struct Clinic {
-    pub gateway: GatewayEnd,
+    pub gateway: ProtocolTestGateway,
     pub rng: ChaCha20Rng,
     pub now: Now,
     /// The cipher suites that clients offer, most preferred first.
@@ -61,12 +61,12 @@ pub struct Clinic {
     /// Whether clients behave like the first release and announce no optional messages.
     pub first_release: bool,
     /// The newest gateway incarnation that clients know.
-    pub known_life: Life,
+    pub known_life: SignedIncarnation,
     connections: u64,
 }
 
 /// A client endpoint and the events that it has produced.
-pub struct Talk {
+pub struct TestClient {
     pub endpoint: ClientEndpoint,
     pub conn: ConnId,
     pub events: Vec<Event>,
@@ -79,12 +79,12 @@ impl Clinic {
         let now = Now { wall: UnixMillis(1_790_000_000_000), mono: Monotonic(1_000_000) };
         let suites = vec![Suite::Patient, Suite::Hybrid, Suite::Wearable, Suite::Ascon];
         Self {
-            gateway: GatewayEnd::new(now, &mut rng),
+            gateway: ProtocolTestGateway::new(now, &mut rng),
             rng,
             now,
             suites,
             first_release: false,
-            known_life: Life::default(),
+            known_life: SignedIncarnation::default(),
             connections: 0,
         }
     }
@@ -94,10 +94,14 @@ impl Clinic {
         Self { suites: vec![suite], ..Self::new(seed) }
     }
 
-    pub fn terms(&self, kind: ClientKind, channel: Channel, clock: ClockFlag) -> Terms {
+    pub fn terms(&self, kind: ClientKind, channel: Channel, clock: ClockFlag) -> ClientOptions {
         let suites = self.suites.iter().copied().filter(|suite| suite.kind() == kind).collect();
-        let terms = Terms { suites, life: self.known_life.clone(), ..Terms::of(kind, channel, clock) };
-        if self.first_release { Terms { abilities: Abilities::default(), ..terms } } else { terms }
+        let terms = ClientOptions {
+            suites,
+            life: self.known_life.clone(),
+            ..ClientOptions::of(kind, channel, clock)
+        };
+        if self.first_release { ClientOptions { abilities: Abilities::default(), ..terms } } else { terms }
     }
 
     pub fn identity(&mut self, id: ClientId) -> Arc<ClientIdentity> {
@@ -113,7 +117,7 @@ impl Clinic {
         identity
     }
 
-    pub fn pass(&mut self, duration: Duration) {
+    pub fn advance_time(&mut self, duration: Duration) {
         self.now = later(self.now, duration);
     }
 
@@ -151,13 +155,13 @@ impl Clinic {
         (frames, closed)
     }
 
-    pub fn connect(&mut self, identity: &Arc<ClientIdentity>, ticket: Option<Ticket>) -> Talk {
+    pub fn connect(&mut self, identity: &Arc<ClientIdentity>, ticket: Option<Ticket>) -> TestClient {
         let kind = identity.id.kind();
         let conn = self.open(kind);
-        self.talk(identity, ticket, conn, self.pinned(kind), channel(kind), self.now)
+        self.connect_with(identity, ticket, conn, self.pinned(kind), channel(kind), self.now)
     }
 
-    pub fn talk(
+    pub fn connect_with(
         &mut self,
         identity: &Arc<ClientIdentity>,
         ticket: Option<Ticket>,
@@ -165,15 +169,15 @@ impl Clinic {
         pinned: PinnedGateway,
         channel: Channel,
         now: Now,
-    ) -> Talk {
+    ) -> TestClient {
         let identity = Arc::clone(identity);
         let terms = self.terms(identity.id.kind(), channel, ClockFlag::Synced);
         let endpoint = ClientEndpoint::connect(identity, pinned, ticket, terms, now, &mut self.rng).unwrap();
-        Talk { endpoint, conn, events: Vec::new(), closed_by_gateway: false }
+        TestClient { endpoint, conn, events: Vec::new(), closed_by_gateway: false }
     }
 
     /// Exchanges frames until both peers are idle, passing each frame through `wire`.
-    pub fn run(&mut self, talk: &mut Talk, mut wire: impl FnMut(To, Vec<u8>) -> Vec<u8>) {
+    pub fn run(&mut self, talk: &mut TestClient, mut wire: impl FnMut(To, Vec<u8>) -> Vec<u8>) {
         loop {
             talk.take_events();
             let outgoing: Vec<_> = std::iter::from_fn(|| talk.endpoint.poll_transmit()).collect();
@@ -196,9 +200,9 @@ impl Clinic {
     }
 
     /// Connects and logs in or resumes, without tampering.
-    pub fn session(&mut self, identity: &Arc<ClientIdentity>, ticket: Option<Ticket>) -> Talk {
+    pub fn session(&mut self, identity: &Arc<ClientIdentity>, ticket: Option<Ticket>) -> TestClient {
         let mut talk = self.connect(identity, ticket);
-        self.run(&mut talk, honest);
+        self.run(&mut talk, pass_through);
         talk
     }
 
@@ -207,7 +211,7 @@ impl Clinic {
         &mut self,
         identity: &Arc<ClientIdentity>,
         ticket: Option<Ticket>,
-    ) -> (Talk, Vec<(To, Vec<u8>)>) {
+    ) -> (TestClient, Vec<(To, Vec<u8>)>) {
         let mut talk = self.connect(identity, ticket);
         let mut frames = Vec::new();
         self.run(&mut talk, |to, frame| {
@@ -297,7 +301,7 @@ impl Clinic {
     }
 }
 
-impl Talk {
+impl TestClient {
     pub fn take_events(&mut self) {
         self.events.extend(std::iter::from_fn(|| self.endpoint.poll_event()));
     }
@@ -353,7 +357,7 @@ impl Talk {
 
 pub const SUITES: [Suite; 4] = [Suite::Patient, Suite::Wearable, Suite::Ascon, Suite::Hybrid];
 
-pub fn somebody(kind: ClientKind) -> ClientId {
+pub fn client_of_kind(kind: ClientKind) -> ClientId {
     match kind {
         ClientKind::Patient => patient("P001"),
         ClientKind::Wearable => wearable(1),

@@ -84,7 +84,7 @@ pub(super) fn pairing_scene(
     scene.value("pake identity A", &ids[0]);
     scene.value("pake identity B", &ids[1]);
     let (pake, message) =
-        Pake::start_a(&mut Again(client[0].clone()), code().password.expose(), &ids[0], &ids[1]);
+        Pake::start_a(&mut ReplayRng(client[0].clone()), code().password.expose(), &ids[0], &ids[1]);
     assert!(start.body().ends_with(&message));
     let key = pake.finish(sized(reply.body()).0).unwrap();
     scene.frame(start);
@@ -234,16 +234,16 @@ pub(super) fn login_scene(
     let (point, ciphertext) = share.split_at_checked(32).unwrap();
     let shared = match suite {
         Suite::Patient => {
-            let own = elgamal::kem::Ephemeral::generate(&mut Again(client[0].clone()));
+            let own = elgamal::kem::Ephemeral::generate(&mut ReplayRng(client[0].clone()));
             vec![own.agree(share).unwrap().expose().to_vec()]
         }
         Suite::Wearable | Suite::Ascon => {
-            let own = exchange::Ephemeral::generate(&mut Again(client[0].clone()));
+            let own = exchange::Ephemeral::generate(&mut ReplayRng(client[0].clone()));
             vec![own.agree(share).unwrap().expose().to_vec()]
         }
         Suite::Hybrid => {
-            let own = exchange::Ephemeral::generate(&mut Again(client[0].clone()));
-            let seed = ml_kem::Ephemeral::generate(&mut Again(client[1].clone()));
+            let own = exchange::Ephemeral::generate(&mut ReplayRng(client[0].clone()));
+            let seed = ml_kem::Ephemeral::generate(&mut ReplayRng(client[1].clone()));
             let secrets = [own.agree(point).unwrap(), seed.decapsulate(ciphertext).unwrap()];
             secrets.iter().map(|secret| secret.expose().to_vec()).collect()
         }
@@ -301,7 +301,7 @@ pub(super) fn resume_scene(
     let th = sha256("resume th", &[&[number], resume.body(), clear]);
     scene.value("resume th", &th);
     assert_eq!(*tag, crypto::mac(&psk(), "resume g", &[&th]));
-    let own = exchange::Ephemeral::generate(&mut Again(client[0].clone()));
+    let own = exchange::Ephemeral::generate(&mut ReplayRng(client[0].clone()));
     let shared = own.agree(&clear[32..64]).unwrap();
     scene.value("shared secret", shared.expose());
     let prk = Prk::extract(&th, &[ticket_key, shared.expose(), &exporter]);

@@ -23,7 +23,7 @@ pub(super) fn alert_of(identity: &GatewayIdentity) -> vitalward_protocol::alert:
 }
 
 /// Runs an audit in which a patient client with a one-row tree head requests the newest head, then the second row.
-pub(super) fn audited(studio: &mut Studio, session: &mut InSession) {
+pub(super) fn audited(studio: &mut Recorder, session: &mut InSession) {
     use audit::{Head, Row, tree::Frontier, wire};
     let row = |salt| Row { doctor: "D001".into(), time: START.wall, salt: [salt; 16], text: "{}".into() };
     let (identity, mut tree, leaves) =
@@ -39,24 +39,24 @@ pub(super) fn audited(studio: &mut Studio, session: &mut InSession) {
             wire::Reply::Page { after: 1, size: 2, archived: 0, entries, has_more: false },
         ),
     ] {
-        let events = studio.client_says(session, &FromClient::Audit(&wire::encode(&request)));
+        let events = studio.send_from_client(session, &FromClient::Audit(&wire::encode(&request)));
         assert!(
             matches!(&events[..], [gateway::Event::Audit(got)] if wire::decode(got).ok() == Some(request))
         );
-        let events = studio.gateway_says(session, &FromGateway::Audit(&wire::encode(&reply)));
+        let events = studio.send_from_gateway(session, &FromGateway::Audit(&wire::encode(&reply)));
         assert!(matches!(&events[..], [Event::Audit(got)] if wire::decode(got).ok() == Some(reply)));
     }
 }
 
 /// Sends a test broadcast and the patient's receipt for it.
-pub(super) fn probe(studio: &mut Studio, session: &mut InSession) {
+pub(super) fn probe(studio: &mut Recorder, session: &mut InSession) {
     let patient: PatientId = "P001".parse().unwrap();
     let (identity, key) = (gateway_identity(), gateway_identity().alerts.verifying_key());
     let mut owner =
-        GroupOwner::new(identity.gateway, START.wall.0, START.mono, &mut Again([0x25; 32].to_vec()));
+        GroupOwner::new(identity.gateway, START.wall.0, START.mono, &mut ReplayRng([0x25; 32].to_vec()));
     let wrap = session.wrap.take().unwrap();
-    let rekeys = owner.join(&patient, session.id, wrap, START.mono, &mut Again(Vec::new()));
-    studio.gateway_says(session, &FromGateway::GroupKey(&rekeys[0].key));
+    let rekeys = owner.join(&patient, session.id, wrap, START.mono, &mut ReplayRng(Vec::new()));
+    studio.send_from_gateway(session, &FromGateway::GroupKey(&rekeys[0].key));
     let draft = Draft {
         id: AlertId::new(START.wall, [0x24; 10]),
         sequence: 0,
@@ -68,11 +68,11 @@ pub(super) fn probe(studio: &mut Studio, session: &mut InSession) {
         text: "probe".into(),
     };
     let probe = draft.sign(&identity.alerts).unwrap();
-    let sealed = owner.seal(&probe, START.mono, &mut Again(Vec::new())).unwrap();
-    let events = studio.gateway_sends(session, sealed.frame);
+    let sealed = owner.seal(&probe, START.mono, &mut ReplayRng(Vec::new())).unwrap();
+    let events = studio.deliver_to_client(session, sealed.frame);
     assert!(matches!(&events[..], [Event::Probe(opened)] if *opened == probe));
     let answer = Receipt::sign(&probe, Stage::Decrypted, START.wall, &patient, &key, &receipt_key());
-    studio.client_says(session, &FromClient::Receipt(&answer));
+    studio.send_from_client(session, &FromClient::Receipt(&answer));
 }
 
 /// Adds the sent records and their independently decrypted plaintexts to a section of the vectors.
@@ -149,7 +149,7 @@ pub(super) fn play() -> Recording {
 
     // Record a patient's pairing and login, one alert and its receipt.
     let kind = ClientKind::Patient;
-    let mut studio = Studio::new(1);
+    let mut studio = Recorder::new(1);
     let (identity, gateway) = studio.pair(kind);
     add("patient pairing", pairing_scene(kind, studio.take()), &mut seen);
     let mut session = studio.log_in(&identity, gateway, &[Suite::Patient], None);
@@ -161,21 +161,25 @@ pub(super) fn play() -> Recording {
     let mut scene = Scene::default();
     let patient_id: PatientId = "P001".parse().unwrap();
     let token = [0x22; 16];
-    studio.gateway_says(&mut session, &FromGateway::Token(token, studio.now.wall + TOKEN_LIFETIME));
-    let mut owner =
-        GroupOwner::new(studio.identity.gateway, START.wall.0, START.mono, &mut Again([0x23; 32].to_vec()));
+    studio.send_from_gateway(&mut session, &FromGateway::Token(token, studio.now.wall + TOKEN_LIFETIME));
+    let mut owner = GroupOwner::new(
+        studio.identity.gateway,
+        START.wall.0,
+        START.mono,
+        &mut ReplayRng([0x23; 32].to_vec()),
+    );
     let wrap = session.wrap.take().unwrap();
-    let rekeys = owner.join(&patient_id, session.id, wrap, START.mono, &mut Again(Vec::new()));
-    studio.gateway_says(&mut session, &FromGateway::GroupKey(&rekeys[0].key));
+    let rekeys = owner.join(&patient_id, session.id, wrap, START.mono, &mut ReplayRng(Vec::new()));
+    studio.send_from_gateway(&mut session, &FromGateway::GroupKey(&rekeys[0].key));
     let alert = alert_of(&studio.identity);
-    let broadcast = owner.seal(&alert, START.mono, &mut Again(Vec::new())).unwrap();
-    let events = studio.gateway_sends(&mut session, broadcast.frame.clone());
+    let broadcast = owner.seal(&alert, START.mono, &mut ReplayRng(Vec::new())).unwrap();
+    let events = studio.deliver_to_client(&mut session, broadcast.frame.clone());
     assert!(matches!(&events[..], [Event::Alert { epoch: Some(_), .. }]));
     let alerts_key = studio.identity.alerts.verifying_key();
     let receipt =
         Receipt::sign(&alert, Stage::Decrypted, START.wall, &patient_id, &alerts_key, &receipt_key());
-    studio.client_says(&mut session, &FromClient::Receipt(&receipt));
-    studio.gateway_says(&mut session, &FromGateway::DirectMsg(&alert));
+    studio.send_from_client(&mut session, &FromClient::Receipt(&receipt));
+    studio.send_from_gateway(&mut session, &FromGateway::DirectMsg(&alert));
     scene.value("first group key of the generation", &[0x23; 32]);
     let epoch = [&START.wall.0.to_be_bytes()[..], &1_u32.to_be_bytes()].concat();
     let (generation, step) = epoch.split_at(8);
@@ -201,7 +205,7 @@ pub(super) fn play() -> Recording {
 
     // Record a wearable's pairing, login, three vitals batches, remaining opcodes and resumption.
     let kind = ClientKind::Wearable;
-    let mut studio = Studio::new(2);
+    let mut studio = Recorder::new(2);
     let (identity, gateway) = studio.pair(kind);
     add("wearable pairing", pairing_scene(kind, studio.take()), &mut seen);
     let mut session = studio.log_in(&identity, gateway, &[Suite::Wearable], None);
@@ -209,7 +213,7 @@ pub(super) fn play() -> Recording {
     add("wearable login", scene, &mut seen);
 
     let token = [0x32; 16];
-    studio.gateway_says(&mut session, &FromGateway::Token(token, studio.now.wall + TOKEN_LIFETIME));
+    studio.send_from_gateway(&mut session, &FromGateway::Token(token, studio.now.wall + TOKEN_LIFETIME));
     let update = FirmwareStatus {
         state: UpdateState::REFUSED,
         version: 2,
@@ -230,7 +234,7 @@ pub(super) fn play() -> Recording {
         },
         update: Some(update),
     };
-    studio.client_says(&mut session, &FromClient::Status(&status));
+    studio.send_from_client(&mut session, &FromClient::Status(&status));
     let settings = Settings::new(Interval::LIVE, Interval::LONGEST).unwrap();
     let ecg = WaveformRequest { signal: Signal::ECG, seconds: 10 };
     let offer = FirmwareOffer { image: 1, header: b"a signed header".to_vec(), length: 70_000 };
@@ -241,29 +245,29 @@ pub(super) fn play() -> Recording {
         Instruction::Offer(offer),
         Instruction::Chunk(chunk),
     ] {
-        let events = studio.gateway_says(&mut session, &FromGateway::Instruction(&instruction));
+        let events = studio.send_from_gateway(&mut session, &FromGateway::Instruction(&instruction));
         assert!(matches!(&events[..], [Event::Instruction(got)] if *got == instruction));
     }
     let wave = waveform(&[1_000, 1_001, 1_003, 1_002, 998, 990, 985, 983]);
-    let events = studio.client_says(&mut session, &FromClient::Waveform(&wave));
+    let events = studio.send_from_client(&mut session, &FromClient::Waveform(&wave));
     assert!(matches!(&events[..], [gateway::Event::Waveform(got)] if *got == wave));
     let piece = FirmwareRequest { image: 1, offset: 1_024, length: 1_024 };
-    studio.client_says(&mut session, &FromClient::FirmwareRequest(piece));
-    studio.client_says(&mut session, &FromClient::FirmwareStatus(update));
+    studio.send_from_client(&mut session, &FromClient::FirmwareRequest(piece));
+    studio.send_from_client(&mut session, &FromClient::FirmwareStatus(update));
     let mut previous = [0; 32];
     for seq in 1..=3 {
         let mut batch = batch(seq..=seq);
         batch.previous = previous;
         previous = batch.hash();
-        let events = studio.client_says(&mut session, &FromClient::Vitals(&batch));
+        let events = studio.send_from_client(&mut session, &FromClient::Vitals(&batch));
         assert!(matches!(&events[..], [gateway::Event::Vitals(got)] if *got == batch));
-        studio.gateway_says(&mut session, &FromGateway::VitalsAck(Seq(seq)));
+        studio.send_from_gateway(&mut session, &FromGateway::VitalsAck(Seq(seq)));
     }
-    studio.client_says(&mut session, &FromClient::Heartbeat);
-    studio.gateway_says(&mut session, &FromGateway::Heartbeat(studio.now.wall));
+    studio.send_from_client(&mut session, &FromClient::Heartbeat);
+    studio.send_from_gateway(&mut session, &FromGateway::Heartbeat(studio.now.wall));
     studio.now = later(studio.now, Duration::from_secs(3_600));
-    studio.client_says(&mut session, &FromClient::Heartbeat);
-    studio.gateway_says(&mut session, &FromGateway::Disconnect(Farewell::Shutdown));
+    studio.send_from_client(&mut session, &FromClient::Heartbeat);
+    studio.send_from_gateway(&mut session, &FromGateway::Disconnect(DisconnectReason::Shutdown));
     let mut scene = Scene::default();
     records(&mut scene, &studio.take().0, &mut from_client, &mut from_gateway, &mut seen);
     add(
@@ -293,11 +297,11 @@ pub(super) fn play() -> Recording {
 
     let gateway_takes =
         |opcodes: &[Opcode]| FromGateway::Abilities(Abilities::from_iter(opcodes.iter().copied()));
-    let life = Life::sign(START.wall, &gateway_identity().alerts);
+    let life = SignedIncarnation::sign(START.wall, &gateway_identity().alerts);
     // Record clients that announce optional messages, and each of those messages.
     for kind in [ClientKind::Patient, ClientKind::Wearable] {
         let suite = kind.suites()[0];
-        let mut studio = Studio::new(5 + u64::from(suite.number()));
+        let mut studio = Recorder::new(5 + u64::from(suite.number()));
         studio.abilities = Abilities::of(kind);
         let receipts = (kind == ClientKind::Patient).then(receipt_key);
         let identity = Arc::new(ClientIdentity { id: id_of(kind), login: client_login(kind), receipts });
@@ -308,15 +312,15 @@ pub(super) fn play() -> Recording {
         let (scene, _, mut from_client, mut from_gateway) = login_scene(suite, studio.take());
         add(&format!("{kind} login, with abilities"), scene, &mut seen);
         if kind == ClientKind::Patient {
-            studio.gateway_says(&mut session, &gateway_takes(&[Opcode::NoReceipt, Opcode::Help]));
-            let events = studio.gateway_says(&mut session, &FromGateway::Life(life.clone()));
+            studio.send_from_gateway(&mut session, &gateway_takes(&[Opcode::NoReceipt, Opcode::Help]));
+            let events = studio.send_from_gateway(&mut session, &FromGateway::Life(life.clone()));
             assert!(matches!(&events[..], [Event::Life(got)] if *got == life));
             let clock =
                 Fault::DeniedClock { client: UnixMillis(1), gateway: START.wall, tolerance: TOLERANCE };
-            studio.gateway_says(&mut session, &FromGateway::Notice(clock.refusal().unwrap()));
+            studio.send_from_gateway(&mut session, &FromGateway::Notice(clock.refusal().unwrap()));
             let names =
                 Names { clinic: "Clinic".into(), phone: "+49 30 1234".into(), patient: "Patient A".into() };
-            let events = studio.gateway_says(&mut session, &FromGateway::Names(&names));
+            let events = studio.send_from_gateway(&mut session, &FromGateway::Names(&names));
             assert!(matches!(&events[..], [Event::Names(got)] if *got == names));
             let vitals = OwnVitals {
                 age_ms: Some(2_000),
@@ -324,17 +328,17 @@ pub(super) fn play() -> Recording {
                 simulated: true,
                 quantities: batch(7..=7).samples[0].quantities.clone(),
             };
-            let events = studio.gateway_says(&mut session, &FromGateway::OwnVitals(&vitals));
+            let events = studio.send_from_gateway(&mut session, &FromGateway::OwnVitals(&vitals));
             assert!(matches!(&events[..], [Event::OwnVitals(got)] if *got == vitals));
             let alert = alert_of(&studio.identity).id();
-            studio.client_says(&mut session, &FromClient::NoReceipt(alert, NoReceipt::NOT_KEPT));
+            studio.send_from_client(&mut session, &FromClient::NoReceipt(alert, NoReceipt::NOT_KEPT));
             let help = Help { is_needed: true, ms_ago: 2_000 };
-            let events = studio.client_says(&mut session, &FromClient::Help(help));
+            let events = studio.send_from_client(&mut session, &FromClient::Help(help));
             assert!(matches!(&events[..], [gateway::Event::Help(got)] if *got == help));
             let state = HelpState { stage: HelpStage::COMING, by: "Ann".into() };
-            let events = studio.gateway_says(&mut session, &FromGateway::HelpState(&state));
+            let events = studio.send_from_gateway(&mut session, &FromGateway::HelpState(&state));
             assert!(matches!(&events[..], [Event::HelpState(got)] if *got == state));
-            studio.gateway_says(
+            studio.send_from_gateway(
                 &mut session,
                 &gateway_takes(&[Opcode::NoReceipt, Opcode::Help, Opcode::Consult, Opcode::Audit]),
             );
@@ -346,24 +350,25 @@ pub(super) fn play() -> Recording {
                 &receipt_key(),
             );
             let post = consult::Request::Post((&entry.unwrap()).into());
-            let events = studio.client_says(&mut session, &FromClient::Consult(&post));
+            let events = studio.send_from_client(&mut session, &FromClient::Consult(&post));
             assert!(matches!(&events[..], [gateway::Event::Consult(got)] if *got == post));
             let events =
-                studio.gateway_says(&mut session, &FromGateway::Consult(&consult::Reply::Posted(id, 1)));
+                studio.send_from_gateway(&mut session, &FromGateway::Consult(&consult::Reply::Posted(id, 1)));
             assert!(matches!(&events[..], [Event::Consult(_)]));
             audited(&mut studio, &mut session);
         } else {
-            studio.gateway_says(&mut session, &gateway_takes(&[Opcode::LiveSample, Opcode::Life]));
-            studio.gateway_says(&mut session, &FromGateway::Life(Life::default()));
-            let events = studio.client_says(&mut session, &FromClient::Life(&life));
+            studio.send_from_gateway(&mut session, &gateway_takes(&[Opcode::LiveSample, Opcode::Life]));
+            studio.send_from_gateway(&mut session, &FromGateway::Life(SignedIncarnation::default()));
+            let events = studio.send_from_client(&mut session, &FromClient::Life(&life));
             assert!(matches!(&events[..], [gateway::Event::Life(got)] if *got == life));
-            studio.client_says(&mut session, &FromClient::LiveSample(&batch(7..=7).samples[0]));
-            studio.gateway_says(&mut session, &FromGateway::Instruction(&Instruction::Clock(START.wall)));
+            studio.send_from_client(&mut session, &FromClient::LiveSample(&batch(7..=7).samples[0]));
+            studio
+                .send_from_gateway(&mut session, &FromGateway::Instruction(&Instruction::Clock(START.wall)));
             let present = gateway_identity();
             let login = LoginKey::from_secret(kind, [0x6b; 32]).unwrap().verifying_key();
             let next = PinnedGateway { login, ..present.pinned(kind) };
             let events =
-                studio.gateway_says(&mut session, &FromGateway::Keys(&NextKeys::sign(&present, &next)));
+                studio.send_from_gateway(&mut session, &FromGateway::Keys(&NextKeys::sign(&present, &next)));
             assert!(matches!(&events[..], [Event::Keys(got)] if **got == next));
         }
         let mut scene = Scene::default();
@@ -395,7 +400,7 @@ pub(super) fn play_suite(suite: Suite, offered: &[Suite]) -> Vec<Value> {
         scenes.push(json!({ "scene": title, "suite": number, "entries": scene.0 }));
     };
     let kind = ClientKind::Wearable;
-    let mut studio = Studio::new(u64::from(number));
+    let mut studio = Recorder::new(u64::from(number));
     let identity = Arc::new(ClientIdentity { id: id_of(kind), login: client_login(kind), receipts: None });
     studio.pinned =
         Some(PinnedClient { id: identity.id.clone(), login: identity.login.verifying_key(), receipts: None });
@@ -406,11 +411,11 @@ pub(super) fn play_suite(suite: Suite, offered: &[Suite]) -> Vec<Value> {
     add("login", scene);
 
     let token = [0x42; 16];
-    studio.gateway_says(&mut session, &FromGateway::Token(token, studio.now.wall + TOKEN_LIFETIME));
-    studio.client_says(&mut session, &FromClient::Vitals(&batch(1..=1)));
-    studio.gateway_says(&mut session, &FromGateway::VitalsAck(Seq(1)));
+    studio.send_from_gateway(&mut session, &FromGateway::Token(token, studio.now.wall + TOKEN_LIFETIME));
+    studio.send_from_client(&mut session, &FromClient::Vitals(&batch(1..=1)));
+    studio.send_from_gateway(&mut session, &FromGateway::VitalsAck(Seq(1)));
     studio.now = later(studio.now, Duration::from_secs(3_600));
-    studio.client_says(&mut session, &FromClient::Heartbeat);
+    studio.send_from_client(&mut session, &FromClient::Heartbeat);
     let mut scene = Scene::default();
     let sent = studio.take().0;
     records(&mut scene, &sent, &mut from_client, &mut from_gateway, &mut Frames::new());
@@ -428,7 +433,7 @@ pub(super) fn play_suite(suite: Suite, offered: &[Suite]) -> Vec<Value> {
     let mut resumed = studio.log_in(&identity, gateway, offered, Some((ticket, record)));
     let (mut scene, keys) = resume_scene(kind, &keys.resume, studio.take());
     assert_eq!(resumed.id.as_bytes(), &keys.session);
-    studio.client_says(&mut resumed, &FromClient::Heartbeat);
+    studio.send_from_client(&mut resumed, &FromClient::Heartbeat);
     let mut from_client = Records::new(Sealing::of(suite), keys.c2g, keys.session);
     let mut from_gateway = Records::new(Sealing::of(suite), keys.g2c, keys.session);
     let sent = studio.take().0;

@@ -57,7 +57,7 @@ const CASES: &[Case] = &[
 ];
 
 /// Messages that are tested intact, one byte too short and one byte too long.
-const CUT: &[(ClientKind, Opcode)] = &[
+const LENGTH_CASES: &[(ClientKind, Opcode)] = &[
     (WEARABLE, Opcode::SessionToken),
     (WEARABLE, Opcode::VitalsAck),
     (WEARABLE, Opcode::Settings),
@@ -83,8 +83,8 @@ fn golden_plaintext(opcode: Opcode) -> Vec<u8> {
 }
 
 /// Whether a client's session survives receiving this message from its gateway.
-fn is_taken(kind: ClientKind, opcode: Opcode, plaintext: &[u8]) -> bool {
-    let mut studio = Studio::new(20);
+fn is_accepted(kind: ClientKind, opcode: Opcode, plaintext: &[u8]) -> bool {
+    let mut studio = Recorder::new(20);
     let receipts = (kind == PATIENT).then(receipt_key);
     let identity = Arc::new(ClientIdentity { id: id_of(kind), login: client_login(kind), receipts });
     let login = identity.login.verifying_key();
@@ -94,11 +94,11 @@ fn is_taken(kind: ClientKind, opcode: Opcode, plaintext: &[u8]) -> bool {
     let mut session = studio.log_in(&identity, gateway, &[suite], None);
     session.gateway.say_bytes(opcode, plaintext, studio.now).unwrap();
     let record = session.gateway.poll_transmit().unwrap();
-    !studio.gateway_sends(&mut session, record).iter().any(|event| matches!(event, Event::Closed(_)))
+    !studio.deliver_to_client(&mut session, record).iter().any(|event| matches!(event, Event::Closed(_)))
 }
 
 fn messages() -> Vec<Value> {
-    let cut = CUT.iter().flat_map(|(kind, opcode)| -> [Case; 3] {
+    let cut = LENGTH_CASES.iter().flat_map(|(kind, opcode)| -> [Case; 3] {
         [
             (*kind, *opcode, |_| (), true, "as it should be"),
             (*kind, *opcode, |body| body.truncate(body.len() - 1), false, "its last byte is missing"),
@@ -108,7 +108,7 @@ fn messages() -> Vec<Value> {
     let said = cut.chain(CASES.iter().copied()).map(|(kind, opcode, change, goes_on, why)| {
         let mut plaintext = golden_plaintext(opcode);
         change(&mut plaintext);
-        assert_eq!(is_taken(kind, opcode, &plaintext), goes_on, "{opcode:?} to a {kind}: {why}");
+        assert_eq!(is_accepted(kind, opcode, &plaintext), goes_on, "{opcode:?} to a {kind}: {why}");
         json!({
             "to": kind.to_string(), "message": format!("{opcode:?}"), "opcode": opcode as u8,
             "plain": hex::encode(plaintext), "goes_on": goes_on, "why": why,
@@ -122,11 +122,11 @@ fn replies() -> Value {
     let identity =
         Arc::new(ClientIdentity { id: id_of(WEARABLE), login: client_login(WEARABLE), receipts: None });
     let greet = || {
-        let mut tape = Tape::new(40);
-        let terms = Terms {
+        let mut tape = RecordingRng::new(40);
+        let terms = ClientOptions {
             suites: vec![Suite::Wearable],
             abilities: Abilities::default(),
-            ..Terms::of(WEARABLE, Channel::Plain, ClockFlag::None)
+            ..ClientOptions::of(WEARABLE, Channel::Plain, ClockFlag::None)
         };
         let pinned = gateway_identity().pinned(WEARABLE);
         let client = ClientEndpoint::connect(Arc::clone(&identity), pinned, None, terms, START, &mut tape);
@@ -137,7 +137,7 @@ fn replies() -> Value {
     let (_, hello, tape) = greet();
     let answer = |named: &GatewayIdentity, signer: &LoginKey| {
         let login = Login::parse(hello[HEADER_LEN..].to_vec(), WEARABLE, Channel::Plain).unwrap();
-        login.answer_as(named, signer, START, &mut Tape::new(41)).unwrap().1
+        login.answer_as(named, signer, START, &mut RecordingRng::new(41)).unwrap().1
     };
     let ours = gateway_identity();
     let good = answer(&ours, &ours.wearable_login);

@@ -3,18 +3,18 @@
 use super::*;
 
 /// A random number generator that records all its output.
-pub(super) struct Tape {
+pub(super) struct RecordingRng {
     pub(super) source: ChaCha20Rng,
     pub(super) draws: Vec<Vec<u8>>,
 }
 
-impl Tape {
+impl RecordingRng {
     pub(super) fn new(seed: u64) -> Self {
         Self { source: ChaCha20Rng::seed_from_u64(seed), draws: Vec::new() }
     }
 }
 
-impl TryRng for Tape {
+impl TryRng for RecordingRng {
     type Error = Infallible;
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {
         let mut bytes = [0; 4];
@@ -31,12 +31,12 @@ impl TryRng for Tape {
     }
 }
 
-impl TryCryptoRng for Tape {}
+impl TryCryptoRng for RecordingRng {}
 
 /// A random number generator that replays one recorded value, so that a computation can be repeated.
-pub(super) struct Again(pub(super) Vec<u8>);
+pub(super) struct ReplayRng(pub(super) Vec<u8>);
 
-impl TryRng for Again {
+impl TryRng for ReplayRng {
     type Error = Infallible;
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {
         unreachable!("only byte strings are requested")
@@ -50,7 +50,7 @@ impl TryRng for Again {
     }
 }
 
-impl TryCryptoRng for Again {}
+impl TryCryptoRng for ReplayRng {}
 
 /// A recorded frame and its sender.
 pub(super) struct Sent {
@@ -64,10 +64,10 @@ impl Sent {
     }
 }
 
-pub(super) struct Studio {
+pub(super) struct Recorder {
     pub(super) identity: GatewayIdentity,
-    pub(super) gateway_tape: Tape,
-    pub(super) client_tape: Tape,
+    pub(super) gateway_tape: RecordingRng,
+    pub(super) client_tape: RecordingRng,
     pub(super) sent: Vec<Sent>,
     pub(super) pinned: Option<PinnedClient>,
     pub(super) now: Now,
@@ -134,12 +134,12 @@ pub(super) fn channel_of(kind: ClientKind) -> Channel {
     }
 }
 
-impl Studio {
+impl Recorder {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             identity: gateway_identity(),
-            gateway_tape: Tape::new(2 * seed),
-            client_tape: Tape::new(2 * seed + 1),
+            gateway_tape: RecordingRng::new(2 * seed),
+            client_tape: RecordingRng::new(2 * seed + 1),
             sent: Vec::new(),
             pinned: None,
             now: START,
@@ -199,12 +199,12 @@ impl Studio {
             Arc::clone(identity),
             self.identity.pinned(kind),
             ticket,
-            Terms {
+            ClientOptions {
                 suites: suites.to_vec(),
                 channel: channel_of(kind),
                 clock,
                 abilities: self.abilities.clone(),
-                life: Life::default(),
+                life: SignedIncarnation::default(),
             },
             self.now,
             &mut self.client_tape,
@@ -273,19 +273,23 @@ impl Studio {
         established
     }
 
-    pub(super) fn gateway_says(&mut self, session: &mut InSession, message: &FromGateway<'_>) -> Vec<Event> {
+    pub(super) fn send_from_gateway(
+        &mut self,
+        session: &mut InSession,
+        message: &FromGateway<'_>,
+    ) -> Vec<Event> {
         session.gateway.say(message, self.now).unwrap();
         let bytes = session.gateway.poll_transmit().unwrap();
-        self.gateway_sends(session, bytes)
+        self.deliver_to_client(session, bytes)
     }
 
-    pub(super) fn gateway_sends(&mut self, session: &mut InSession, bytes: Vec<u8>) -> Vec<Event> {
+    pub(super) fn deliver_to_client(&mut self, session: &mut InSession, bytes: Vec<u8>) -> Vec<Event> {
         session.client.handle_bytes(&bytes, self.now, &mut self.client_tape);
         self.sent.push(Sent { from: "gateway", bytes });
         std::iter::from_fn(|| session.client.poll_event()).collect()
     }
 
-    pub(super) fn client_says(
+    pub(super) fn send_from_client(
         &mut self,
         session: &mut InSession,
         message: &FromClient<'_>,

@@ -15,12 +15,12 @@ use super::common::*;
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers may panic")]
 /// Sends an optional message in each direction. Returns whether the device received CLOCK, and how many live samples
 /// the gateway has received.
-fn said(clinic: &mut Clinic, talk: &mut Talk) -> (bool, usize) {
+fn exchange_optional_messages(clinic: &mut Clinic, talk: &mut TestClient) -> (bool, usize) {
     let device = wearable(1);
     let clock = Instruction::Clock(clinic.now.wall);
     assert!(clinic.gateway.instruct(&device, &clock, clinic.now));
     talk.endpoint.say(&FromClient::LiveSample(&batch(1..=1).samples[0]), clinic.now).unwrap();
-    clinic.run(talk, honest);
+    clinic.run(talk, pass_through);
     assert!(talk.endpoint.is_established(), "optional messages must not end the session");
     let heard = talk.events.iter().any(|event| matches!(event, Event::Instruction(got) if *got == clock));
     (heard, clinic.gateway.live.len())
@@ -34,12 +34,16 @@ fn first_release_client_gets_no_newer_messages() {
         let identity = clinic.enrolled(wearable(1));
         let mut talk = clinic.session(&identity, None);
         let expected = if first_release { (false, 0) } else { (true, 1) };
-        assert_eq!(said(&mut clinic, &mut talk), expected);
+        assert_eq!(exchange_optional_messages(&mut clinic, &mut talk), expected);
         let ticket = talk.ticket();
         let mut resumed = clinic.session(&identity, Some(ticket));
         assert!(resumed.is_resumed());
         let expected = if first_release { (false, 0) } else { (true, 2) };
-        assert_eq!(said(&mut clinic, &mut resumed), expected, "abilities survive resumption");
+        assert_eq!(
+            exchange_optional_messages(&mut clinic, &mut resumed),
+            expected,
+            "abilities survive resumption"
+        );
     }
 }
 
@@ -56,7 +60,7 @@ fn help_messages_are_sent_only_to_peers_that_support_them() {
         talk.endpoint.say(&FromClient::Help(help), clinic.now).unwrap();
         let coming = HelpState { stage: HelpStage::COMING, by: "Ann".into() };
         assert!(clinic.gateway.tell(&patient, &FromGateway::HelpState(&coming), clinic.now));
-        clinic.run(&mut talk, honest);
+        clinic.run(&mut talk, pass_through);
         assert!(talk.endpoint.is_established());
         let heard = talk.events.iter().any(|event| matches!(event, Event::HelpState(got) if *got == coming));
         assert_eq!((heard, clinic.gateway.calls.len()), (!first_release, usize::from(!first_release)));

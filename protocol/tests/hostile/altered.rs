@@ -5,14 +5,19 @@ use vitalward_protocol::{
     endpoint::{LOGIN_LIMIT, client::Event},
     firmware::{FirmwareRequest, FirmwareStatus, UpdateState},
     frame,
-    message::{Farewell, FromClient},
+    message::{DisconnectReason, FromClient},
     opcode::Opcode,
 };
 
 use crate::common::*;
 
 /// Logs in with one bit flipped in byte `at` of the `nth` frame. Returns `None` if there is no such byte.
-fn login_with_a_flip(clinic: &mut Clinic, mut talk: Talk, nth: usize, at: usize) -> Option<(Talk, To)> {
+fn login_with_a_flip(
+    clinic: &mut Clinic,
+    mut talk: TestClient,
+    nth: usize,
+    at: usize,
+) -> Option<(TestClient, To)> {
     let (mut count, mut flipped) = (0, None);
     clinic.run(&mut talk, |to, mut frame| {
         if count == nth
@@ -29,9 +34,9 @@ fn login_with_a_flip(clinic: &mut Clinic, mut talk: Talk, nth: usize, at: usize)
 
 /// Asserts that a corrupted login leaves no session. If the gateway's final message was corrupted, its session may last
 /// until the silence timeout.
-fn assert_refused(clinic: &mut Clinic, mut talk: Talk, last_is_hit: bool, what: &str) {
+fn assert_refused(clinic: &mut Clinic, mut talk: TestClient, last_is_hit: bool, what: &str) {
     assert!(!talk.endpoint.is_established(), "{what}");
-    clinic.pass(LOGIN_LIMIT);
+    clinic.advance_time(LOGIN_LIMIT);
     talk.endpoint.handle_timeout(clinic.now);
     assert!(talk.fault().is_some(), "{what} left the client waiting for ever");
     if !last_is_hit {
@@ -53,7 +58,7 @@ fn flipped_bit_fails_a_login() {
         // Corrupt each login frame in turn: HELLO, `HELLO_REPLY` and both `KEY_VERIFICATION` messages.
         for nth in 0..4 {
             let mut clinic = Clinic::of(suite, 23);
-            let identity = clinic.enrolled(somebody(suite.kind()));
+            let identity = clinic.enrolled(client_of_kind(suite.kind()));
             for at in (0..5).chain((5..).step_by(stride)) {
                 let talk = clinic.connect(&identity, None);
                 let Some((talk, _)) = login_with_a_flip(&mut clinic, talk, nth, at) else { break };
@@ -70,7 +75,7 @@ fn flipped_bit_fails_a_resumption() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 24);
-        let identity = clinic.enrolled(somebody(kind));
+        let identity = clinic.enrolled(client_of_kind(kind));
         // Corrupt RESUME. Check only the gateway's first reply, because a client would fall back to a full login.
         let ticket = clinic.session(&identity, None).ticket();
         let resume = clinic.connect(&identity, Some(ticket)).endpoint.poll_transmit().unwrap();
@@ -107,7 +112,7 @@ fn flipped_bit_fails_a_pairing() {
     for (kind, stride) in [(ClientKind::Wearable, 1), (ClientKind::Patient, 67)] {
         for nth in 0..4 {
             let mut clinic = Clinic::new(26);
-            let id = somebody(kind);
+            let id = client_of_kind(kind);
             for at in (0..5).chain((5..).step_by(stride)) {
                 let mut rng = clinic.rng.clone();
                 let code = clinic.gateway.offer(id.clone(), &mut rng);
@@ -149,7 +154,7 @@ fn flipped_bit_in_a_record_ends_the_session() {
         FromClient::FirmwareRequest(request),
         FromClient::FirmwareStatus(update),
         FromClient::Heartbeat,
-        FromClient::Disconnect(Farewell::EndedByPatient),
+        FromClient::Disconnect(DisconnectReason::EndedByPatient),
     ];
     for message in &said {
         for at in 0.. {

@@ -20,7 +20,7 @@ fn invalid_frame_headers_are_rejected_in_every_state() {
         let kind = suite.kind();
         for (bytes, expected) in &bad {
             let mut clinic = Clinic::of(suite, 29);
-            let identity = clinic.enrolled(somebody(kind));
+            let identity = clinic.enrolled(client_of_kind(kind));
             let fresh = clinic.open(kind);
             let proving = clinic.open(kind);
             let hello = clinic.connect(&identity, None).endpoint.poll_transmit().unwrap();
@@ -60,7 +60,7 @@ fn truncated_hello_is_never_accepted() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 31);
-        let identity = clinic.enrolled(somebody(kind));
+        let identity = clinic.enrolled(client_of_kind(kind));
         let hello = clinic.connect(&identity, None).endpoint.poll_transmit().unwrap();
         let body = &hello[frame::HEADER_LEN..];
         for length in 0..body.len() {
@@ -79,7 +79,7 @@ fn login_succeeds_when_delivered_byte_by_byte() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 32);
-        let identity = clinic.enrolled(somebody(kind));
+        let identity = clinic.enrolled(client_of_kind(kind));
         let mut talk = clinic.connect(&identity, None);
         for _ in 0..4 {
             for byte in std::iter::from_fn(|| talk.endpoint.poll_transmit()).flatten().collect::<Vec<_>>() {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use vitalward_protocol::{
+    client_error::ClientProtocolError,
     credential::ClientKind,
     endpoint::{
         LOGIN_LIMIT,
@@ -12,8 +13,7 @@ use vitalward_protocol::{
     error::Fault,
     frame::MAX_BODY,
     handshake::Channel,
-    message::{Farewell, FromClient},
-    mistake::Mistake,
+    message::{DisconnectReason, FromClient},
     opcode::Opcode,
     session::MAX_SESSION_AGE,
     testkit::ConnId,
@@ -32,7 +32,7 @@ fn slow_or_silent_client_times_out_before_login() {
     let mut closed = false;
     for byte in &hello {
         closed |= clinic.send(slow, &[*byte]).1;
-        clinic.pass(Duration::from_secs(1));
+        clinic.advance_time(Duration::from_secs(1));
         let now = clinic.now;
         clinic.gateway.handle_timeout(now, &mut clinic.rng.clone());
         let (_, now_closed) = clinic.answers(slow);
@@ -43,8 +43,9 @@ fn slow_or_silent_client_times_out_before_login() {
     }
     assert!(closed && clinic.now.mono.since(opened) <= LOGIN_LIMIT);
     let refusals = &clinic.gateway.refusals;
-    let is_slow =
-        |fault: &Fault| matches!(fault, Fault::PeerSlow | Fault::Mistake(Mistake::Unfinished { .. }));
+    let is_slow = |fault: &Fault| {
+        matches!(fault, Fault::PeerSlow | Fault::Mistake(ClientProtocolError::Unfinished { .. }))
+    };
     assert!(refusals.len() > silent.len() && refusals.iter().all(is_slow));
 }
 
@@ -69,7 +70,7 @@ fn oversized_message_leaves_the_session_usable() {
     let identity = clinic.enrolled(wearable(1));
     let mut talk = clinic.session(&identity, None);
     // An hour later the next record would be preceded by a KEY_UPDATE.
-    clinic.pass(Duration::from_secs(3_600));
+    clinic.advance_time(Duration::from_secs(3_600));
     let mut large = batch(1..=64);
     for sample in &mut large.samples {
         sample.quantities = vec![sample.quantities[0].clone(); 200];
@@ -91,20 +92,22 @@ fn expired_session_ends_on_both_sides() {
         let mut talk = clinic.session(&identity, None);
         let begun = clinic.now.mono;
         while !talk.endpoint.is_closed() {
-            clinic.pass(Duration::from_secs(5));
+            clinic.advance_time(Duration::from_secs(5));
             let now = clinic.now;
             if client_looks {
                 talk.endpoint.handle_timeout(now);
             } else {
                 talk.endpoint.say(&FromClient::Heartbeat, now).unwrap();
-                clinic.run(&mut talk, honest);
+                clinic.run(&mut talk, pass_through);
             }
-            clinic.run(&mut talk, honest);
+            clinic.run(&mut talk, pass_through);
             clinic.gateway.handle_timeout(now, &mut clinic.rng.clone());
-            clinic.run(&mut talk, honest);
+            clinic.run(&mut talk, pass_through);
         }
         assert_eq!(clinic.now.mono.since(begun), MAX_SESSION_AGE);
-        assert!(talk.events.iter().any(|event| matches!(event, Event::Disconnected(Farewell::Spent))));
+        assert!(
+            talk.events.iter().any(|event| matches!(event, Event::Disconnected(DisconnectReason::Spent)))
+        );
         assert!(!clinic.has_session(&identity.id));
         if !client_looks {
             assert_eq!(clinic.last_refusal(), &Fault::LocalSessionSpent);

@@ -6,11 +6,11 @@ mod common;
 
 mod abilities;
 mod altered;
-mod entry;
+mod authentication;
+mod diagnostics;
 mod framing;
-mod lives;
+mod incarnations;
 mod load;
-mod mistakes;
 mod probes;
 mod replays;
 mod states;

@@ -55,7 +55,7 @@ fn test_broadcast_is_rejected_as_a_direct_message() {
     let mut talk = clinic.session(&identity, None);
     let probe = alert(&clinic, Audience::Drill);
     clinic.gateway.tell(&identity.id, &FromGateway::DirectMsg(&probe), clinic.now);
-    clinic.run(&mut talk, honest);
+    clinic.run(&mut talk, pass_through);
     assert!(talk.alerts().is_empty());
     assert!(matches!(talk.fault(), Some(Fault::PeerLimit(_))));
 }

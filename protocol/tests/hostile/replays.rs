@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use vitalward_protocol::{
-    credential::ClientIdentity, error::Fault, handshake::resume::Ticket, mistake::Mistake, opcode::Opcode,
+    client_error::ClientProtocolError, credential::ClientIdentity, error::Fault, handshake::resume::Ticket,
+    opcode::Opcode,
 };
 
 use crate::common::*;
@@ -13,7 +14,7 @@ fn replayed_token_is_rejected_but_full_login_is_allowed() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 18);
-        let identity = clinic.enrolled(somebody(kind));
+        let identity = clinic.enrolled(client_of_kind(kind));
         let ticket = clinic.session(&identity, None).ticket();
         let (talk, frames) = clinic.recorded(&identity, Some(ticket));
         assert!(talk.is_resumed());
@@ -40,7 +41,7 @@ fn forged_resumption_does_not_consume_the_token() {
     let ticket = clinic.session(&identity, None).ticket();
     let forged = Ticket { token: ticket.token, suite: ticket.suite, key: crypto::Secret::new([0; 32]) };
     assert!(!clinic.session(&clinic_impostor(&identity), Some(forged)).is_resumed());
-    assert_eq!(clinic.gateway.refusals[0], Fault::Mistake(Mistake::ResumeMac));
+    assert_eq!(clinic.gateway.refusals[0], Fault::Mistake(ClientProtocolError::ResumeMac));
     assert!(clinic.session(&identity, Some(ticket)).is_resumed());
 }
 

@@ -13,7 +13,7 @@ use vitalward_protocol::{
     frame,
     handshake::resume::Ticket,
     image::MAX_BODY,
-    message::{Farewell, FromClient, Instruction},
+    message::{DisconnectReason, FromClient, Instruction},
     opcode::Opcode,
     status::{Battery, DeviceStatus},
     testkit::ConnId,
@@ -32,7 +32,7 @@ fn opcode_in_the_wrong_state_closes_the_connection() {
     for suite in SUITES {
         let kind = suite.kind();
         let mut clinic = Clinic::of(suite, 34);
-        let id = somebody(kind);
+        let id = client_of_kind(kind);
         let identity = clinic.enrolled(id.clone());
         let hello = clinic.connect(&identity, None).endpoint.poll_transmit().unwrap();
         let mut rng = clinic.rng.clone();
@@ -154,8 +154,8 @@ fn gateway_rejects_wrong_kind_or_out_of_range_messages() {
     let refused = [
         (&someone, FromClient::Vitals(&batch)),
         (&someone, FromClient::Status(&good)),
-        (&someone, FromClient::Disconnect(Farewell::EndedByDoctor)),
-        (&someone, FromClient::Disconnect(Farewell::Revoked)),
+        (&someone, FromClient::Disconnect(DisconnectReason::EndedByDoctor)),
+        (&someone, FromClient::Disconnect(DisconnectReason::Revoked)),
         (&device, FromClient::Receipt(&receipt)),
         (&device, FromClient::Status(&long)),
         (&device, FromClient::Status(&escape)),
@@ -174,7 +174,7 @@ fn gateway_rejects_wrong_kind_or_out_of_range_messages() {
     for (identity, message) in refused {
         let mut talk = clinic.session(identity, None);
         talk.endpoint.say(&message, clinic.now).unwrap();
-        clinic.run(&mut talk, honest);
+        clinic.run(&mut talk, pass_through);
         assert!(talk.closed_by_gateway, "{message:?}");
         let fault = clinic.last_refusal();
         assert!(
@@ -186,12 +186,17 @@ fn gateway_rejects_wrong_kind_or_out_of_range_messages() {
 }
 
 /// Sends `body` from the gateway to a client of `kind`, and returns the resulting instruction or fault.
-fn told(clinic: &mut Clinic, kind: ClientKind, opcode: Opcode, body: &[u8]) -> Result<Instruction, Fault> {
-    let identity = clinic.enrolled(somebody(kind));
+fn deliver_instruction(
+    clinic: &mut Clinic,
+    kind: ClientKind,
+    opcode: Opcode,
+    body: &[u8],
+) -> Result<Instruction, Fault> {
+    let identity = clinic.enrolled(client_of_kind(kind));
     let mut talk = clinic.session(&identity, None);
     talk.events.clear();
     clinic.gateway.say_bytes(talk.conn, opcode, body, clinic.now);
-    clinic.run(&mut talk, honest);
+    clinic.run(&mut talk, pass_through);
     match talk.events.pop() {
         Some(Event::Instruction(instruction)) => Ok(instruction),
         Some(Event::Closed(fault)) => Err(fault),
@@ -216,9 +221,9 @@ fn client_rejects_wrong_kind_or_out_of_range_instructions() {
         (Opcode::FirmwareChunk, chunk(MAX_CHUNK.into())),
     ];
     for (opcode, body) in &good {
-        let obeyed = told(&mut clinic, ClientKind::Wearable, *opcode, body);
+        let obeyed = deliver_instruction(&mut clinic, ClientKind::Wearable, *opcode, body);
         assert!(obeyed.is_ok(), "{opcode:?}: {obeyed:?}");
-        let refused = told(&mut clinic, ClientKind::Patient, *opcode, body);
+        let refused = deliver_instruction(&mut clinic, ClientKind::Patient, *opcode, body);
         assert!(matches!(refused, Err(Fault::PeerOutOfOrder { .. })), "{opcode:?}: {refused:?}");
     }
     let bad = [
@@ -231,7 +236,7 @@ fn client_rejects_wrong_kind_or_out_of_range_instructions() {
         (Opcode::FirmwareChunk, chunk(usize::from(MAX_CHUNK) + 1)),
     ];
     for (opcode, body) in &bad {
-        let refused = told(&mut clinic, ClientKind::Wearable, *opcode, body);
+        let refused = deliver_instruction(&mut clinic, ClientKind::Wearable, *opcode, body);
         let expected = matches!(refused, Err(Fault::PeerLimit(_) | Fault::PeerMalformed(_)));
         assert!(expected, "{opcode:?}: {refused:?}");
     }
@@ -249,7 +254,7 @@ fn receipt_on_behalf_of_another_patient_is_rejected() {
     let for_another =
         Receipt::sign(&alert, Stage::Acknowledged, now.wall, &"P001".parse().unwrap(), &gateway, key);
     talk.endpoint.say(&FromClient::Receipt(&for_another), now).unwrap();
-    clinic.run(&mut talk, honest);
+    clinic.run(&mut talk, pass_through);
     assert_eq!(clinic.last_refusal(), &Fault::DeniedProof("signature of DEC_MSG"));
     assert!(clinic.gateway.receipts.is_empty());
 }

@@ -12,7 +12,7 @@ use wearable_core::{
 };
 
 /// A signal counts as interrupted after this long without samples.
-const SILENT: Duration = Duration::from_secs(3);
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the quantities derived from a signal. SpO2 is left to the caller, because it needs the sensor's calibration.
 const fn results(stream: Stream) -> &'static [Known] {
@@ -25,7 +25,7 @@ const fn results(stream: Stream) -> &'static [Known] {
 }
 
 /// Total number of quantities that can be derived from all signals.
-pub(crate) const MOST_RESULTS: usize =
+pub(crate) const MAX_RESULTS: usize =
     results(Stream::Ecg).len() + results(Stream::Ppg).len() + results(Stream::Acceleration).len();
 
 pub(crate) struct Analysis {
@@ -89,7 +89,7 @@ impl Analysis {
 
     /// Returns the current analysis results plus the caller's quantities, which override results with the same code.
     pub(crate) fn sample(&mut self, own: Vec<Quantity>, now: Monotonic) -> Vec<Quantity> {
-        for (stream, _) in self.streams.iter().filter(|(_, heard)| now.since(*heard) >= SILENT) {
+        for (stream, _) in self.streams.iter().filter(|(_, heard)| now.since(*heard) >= SIGNAL_TIMEOUT) {
             self.monitor.interrupt(*stream);
         }
         let none = Reason::NoSignal;

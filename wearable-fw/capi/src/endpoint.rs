@@ -27,7 +27,7 @@ use crate::{analysis::Analysis, report::Report};
 /// Page size of the caller's storage, in bytes.
 pub(crate) const PAGE: usize = 4096;
 /// Minimum number of storage pages: 2 for the configuration and 3 for each of the two sample queues.
-pub(crate) const LEAST_PAGES: u32 = 8;
+pub(crate) const MIN_PAGES: u32 = 8;
 
 /// Batch limits, chosen so that 2 KiB buffers are enough.
 const LIMITS: Limits = Limits { in_flight: 4, samples_per_batch: 32, batch_bytes: 2_048 };
@@ -163,7 +163,7 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
             self.device.handle_timeout(now);
         }
         let wish = self.device.poll_link(now);
-        (wish, self.device.poll_timeout().map(|due| due.0.saturating_sub(SHIFT)))
+        (wish, self.device.poll_timeout().map(|due| due.0.saturating_sub(CLOCK_OFFSET_MS)))
     }
 
     pub(crate) fn is_urgent(&self, quantities: &[Quantity], now_ms: u64) -> bool {
@@ -213,14 +213,14 @@ impl<F: Flash, R: CryptoRng> Endpoint<F, R> {
 }
 
 /// Offset added to the caller's clock, so that an emulated button hold can be backdated even at time 0.
-const SHIFT: u64 = millis(RESET_HOLD);
+const CLOCK_OFFSET_MS: u64 = millis(RESET_HOLD);
 
 const fn millis(duration: Duration) -> u64 {
     duration.as_secs() * 1_000
 }
 
 const fn time(now_ms: u64) -> Monotonic {
-    Monotonic(now_ms.saturating_add(SHIFT))
+    Monotonic(now_ms.saturating_add(CLOCK_OFFSET_MS))
 }
 
 /// Partitions the flash: two pages for the configuration, a quarter of the rest (at least three) for downsampled

@@ -35,7 +35,7 @@ pub use self::{
 };
 use crate::{
     analysis::Analysis,
-    endpoint::{Action, Endpoint, Identity, LEAST_PAGES, PAGE},
+    endpoint::{Action, Endpoint, Identity, MIN_PAGES, PAGE},
     report,
 };
 
@@ -71,7 +71,7 @@ pub const VW_LINK_HANG_UP: i32 = 2;
 /// Storage page size in bytes.
 pub const VW_PAGE: usize = PAGE;
 /// Minimum number of storage pages.
-pub const VW_LEAST_PAGES: u32 = LEAST_PAGES;
+pub const VW_LEAST_PAGES: u32 = MIN_PAGES;
 /// Maximum number of values in a sample.
 pub const VW_MOST_VALUES: usize = MAX_QUANTITIES;
 /// Size of an event's text buffer in bytes, including the NUL terminator.
@@ -187,7 +187,7 @@ pub unsafe extern "C" fn vw_device_act(
     };
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe {
-        guarded(device, |endpoint| {
+        with_endpoint(device, |endpoint| {
             endpoint.act(action, now_ms);
             VW_OK
         })
@@ -202,7 +202,7 @@ pub unsafe extern "C" fn vw_device_act(
 pub unsafe extern "C" fn vw_device_link(device: *mut VwDevice, up: u8, now_ms: u64) -> i32 {
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe {
-        guarded(device, |endpoint| {
+        with_endpoint(device, |endpoint| {
             endpoint.link(up != 0, now_ms);
             VW_OK
         })
@@ -220,14 +220,14 @@ pub unsafe extern "C" fn vw_device_receive(
     length: usize,
     now_ms: u64,
 ) -> i32 {
-    if (bytes.is_null() && length > 0) || length > MOST_BYTES {
+    if (bytes.is_null() && length > 0) || length > MAX_BUFFER_BYTES {
         return VW_E_ARGUMENT;
     }
     // SAFETY: `bytes` is non-null, and the caller guarantees `length` readable bytes.
     let bytes = if length == 0 { &[] } else { unsafe { slice::from_raw_parts(bytes, length) } };
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe {
-        guarded(device, |endpoint| {
+        with_endpoint(device, |endpoint| {
             endpoint.receive(bytes, now_ms);
             VW_OK
         })
@@ -246,7 +246,7 @@ pub unsafe extern "C" fn vw_device_send(
     capacity: usize,
     written: *mut usize,
 ) -> i32 {
-    if buffer.is_null() || capacity > MOST_BYTES || written.is_null() || !written.is_aligned() {
+    if buffer.is_null() || capacity > MAX_BUFFER_BYTES || written.is_null() || !written.is_aligned() {
         return VW_E_ARGUMENT;
     }
     // SAFETY: `written` is non-null and aligned, and the caller guarantees that it is writable.
@@ -260,7 +260,7 @@ pub unsafe extern "C" fn vw_device_send(
     let mut count = 0;
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
     let result = unsafe {
-        guarded(device, |endpoint| {
+        with_endpoint(device, |endpoint| {
             count = endpoint.send(buffer);
             VW_OK
         })
@@ -283,7 +283,7 @@ pub unsafe extern "C" fn vw_device_tick(device: *mut VwDevice, now_ms: u64, next
     let mut next = u64::MAX;
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
     let wish = unsafe {
-        guarded(device, |endpoint| {
+        with_endpoint(device, |endpoint| {
             let (wish, due) = endpoint.tick(now_ms);
             next = due.unwrap_or(u64::MAX);
             match wish {
@@ -327,7 +327,7 @@ pub unsafe extern "C" fn vw_device_urgent(
     // SAFETY: the caller guarantees `count` valid values whose strings are null or NUL-terminated.
     let Some(quantities) = (unsafe { read_values(values, count) }) else { return VW_E_ARGUMENT };
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
-    unsafe { guarded(device, |endpoint| endpoint.is_urgent(&quantities, now_ms).into()) }
+    unsafe { with_endpoint(device, |endpoint| endpoint.is_urgent(&quantities, now_ms).into()) }
 }
 
 /// Stores a sample until the gateway acknowledges it, and writes its sequence number to `*number`.
@@ -350,7 +350,7 @@ pub unsafe extern "C" fn vw_device_push(
     let mut kept = 0;
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
     let result = unsafe {
-        guarded(device, |endpoint| match endpoint.push(quantities, simulated != 0, now_ms) {
+        with_endpoint(device, |endpoint| match endpoint.push(quantities, simulated != 0, now_ms) {
             Ok(seq) => {
                 kept = seq;
                 VW_OK
@@ -385,7 +385,7 @@ pub unsafe extern "C" fn vw_device_event(device: *mut VwDevice, event: *mut VwEv
     let mut report = None;
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
     let result = unsafe {
-        guarded(device, |endpoint| {
+        with_endpoint(device, |endpoint| {
             report = endpoint.event();
             i32::from(report.is_some())
         })
@@ -411,7 +411,7 @@ pub unsafe extern "C" fn vw_device_free(device: *mut VwDevice) -> i32 {
         return VW_OK;
     }
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
-    let free = unsafe { living(device) };
+    let free = unsafe { checked_handle(device) };
     match free.map(|device| device.endpoint.try_lock()) {
         None => return VW_E_ARGUMENT,
         Some(Err(TryLockError::WouldBlock)) => return VW_E_BUSY,
@@ -425,13 +425,13 @@ pub unsafe extern "C" fn vw_device_free(device: *mut VwDevice) -> i32 {
 }
 
 /// Maximum buffer length. Anything larger is treated as a caller error.
-const MOST_BYTES: usize = 1 << 24;
+const MAX_BUFFER_BYTES: usize = 1 << 24;
 
 /// Dereferences a handle. Returns `None` if it is null, misaligned or lacks the magic number.
 ///
 /// # Safety
 /// `device` must be null or point to 8 readable bytes. If they hold the magic number, it must be a valid handle.
-unsafe fn living<'a>(device: *const VwDevice) -> Option<&'a VwDevice> {
+unsafe fn checked_handle<'a>(device: *const VwDevice) -> Option<&'a VwDevice> {
     // SAFETY: `device` is checked for null and alignment first, and only the magic number is read.
     let marked =
         !device.is_null() && device.is_aligned() && unsafe { (&raw const (*device).magic).read() } == MAGIC;
@@ -443,9 +443,12 @@ unsafe fn living<'a>(device: *const VwDevice) -> Option<&'a VwDevice> {
 ///
 /// # Safety
 /// `device` must be null or a valid handle.
-unsafe fn guarded(device: *mut VwDevice, work: impl FnOnce(&mut Endpoint<Storage, Random>) -> i32) -> i32 {
+unsafe fn with_endpoint(
+    device: *mut VwDevice,
+    work: impl FnOnce(&mut Endpoint<Storage, Random>) -> i32,
+) -> i32 {
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
-    let Some(device) = (unsafe { living(device) }) else { return VW_E_ARGUMENT };
+    let Some(device) = (unsafe { checked_handle(device) }) else { return VW_E_ARGUMENT };
     let worked = catch_unwind(AssertUnwindSafe(|| match device.endpoint.try_lock() {
         Ok(mut inner) => work(&mut inner.0),
         Err(TryLockError::WouldBlock) => VW_E_BUSY,
@@ -486,7 +489,7 @@ unsafe fn read_config(config: &VwConfig, strip_pages: u8) -> Option<(Identity, S
     let printable = firmware.len() <= 32 && firmware.chars().all(|c| c.is_ascii_graphic() || c == ' ');
     let VwStorage { context, pages, read, write, erase } = config.storage;
     let capacity = usize::try_from(pages).ok()?.checked_add(strip_pages.into())?.checked_mul(PAGE)?;
-    let fits = pages >= LEAST_PAGES && u32::try_from(capacity).is_ok();
+    let fits = pages >= MIN_PAGES && u32::try_from(capacity).is_ok();
     let identity = Identity {
         id: DeviceId::from_bytes(config.device_id),
         name: name.parse().ok()?,

@@ -13,7 +13,7 @@ use vitalward_device::ffi::*;
 const PAGES: u32 = 8;
 
 /// State shared with the test callbacks.
-struct World {
+struct CallbackState {
     bytes: Vec<u8>,
     random: u8,
     random_fails: bool,
@@ -23,7 +23,7 @@ struct World {
     answered: i32,
 }
 
-impl World {
+impl CallbackState {
     fn new() -> Box<Self> {
         Box::new(Self {
             bytes: vec![0xff; PAGES as usize * VW_PAGE],
@@ -37,25 +37,28 @@ impl World {
 }
 
 extern "C" fn read(context: *mut c_void, offset: u32, bytes: *mut u8, length: usize) -> c_int {
-    let (world, bytes) = unsafe { (&mut *context.cast::<World>(), slice::from_raw_parts_mut(bytes, length)) };
+    let (world, bytes) =
+        unsafe { (&mut *context.cast::<CallbackState>(), slice::from_raw_parts_mut(bytes, length)) };
     bytes.copy_from_slice(&world.bytes[offset as usize..][..length]);
     c_int::from(world.storage_fails)
 }
 
 extern "C" fn write(context: *mut c_void, offset: u32, bytes: *const u8, length: usize) -> c_int {
-    let (world, bytes) = unsafe { (&mut *context.cast::<World>(), slice::from_raw_parts(bytes, length)) };
+    let (world, bytes) =
+        unsafe { (&mut *context.cast::<CallbackState>(), slice::from_raw_parts(bytes, length)) };
     world.bytes[offset as usize..].iter_mut().zip(bytes).for_each(|(old, new)| *old &= new);
     c_int::from(world.storage_fails)
 }
 
 extern "C" fn erase(context: *mut c_void, offset: u32) -> c_int {
-    let world = unsafe { &mut *context.cast::<World>() };
+    let world = unsafe { &mut *context.cast::<CallbackState>() };
     world.bytes[offset as usize..][..VW_PAGE].fill(0xff);
     c_int::from(world.storage_fails)
 }
 
 extern "C" fn fill(context: *mut c_void, bytes: *mut u8, length: usize) -> c_int {
-    let (world, bytes) = unsafe { (&mut *context.cast::<World>(), slice::from_raw_parts_mut(bytes, length)) };
+    let (world, bytes) =
+        unsafe { (&mut *context.cast::<CallbackState>(), slice::from_raw_parts_mut(bytes, length)) };
     if !world.reenter.is_null() {
         world.answered = unsafe { vw_device_link(world.reenter, 0, 0) };
     }
@@ -66,7 +69,7 @@ extern "C" fn fill(context: *mut c_void, bytes: *mut u8, length: usize) -> c_int
     c_int::from(world.random_fails)
 }
 
-fn config(world: &mut World) -> VwConfig {
+fn config(world: &mut CallbackState) -> VwConfig {
     let context = std::ptr::from_mut(world).cast();
     VwConfig {
         size: size_of::<VwConfig>(),
@@ -87,7 +90,7 @@ fn config(world: &mut World) -> VwConfig {
     }
 }
 
-fn made(world: &mut World) -> *mut VwDevice {
+fn new_device(world: &mut CallbackState) -> *mut VwDevice {
     let mut device = null_mut();
     assert_eq!(unsafe { vw_device_new(&config(world), 0, &mut device) }, VW_OK);
     assert!(!device.is_null());
@@ -115,7 +118,7 @@ const VALUE: VwValue = VwValue {
 
 #[test]
 fn undeclared_signals_are_rejected() {
-    let mut world = World::new();
+    let mut world = CallbackState::new();
     let good = VwSignals { ecg_hz: 250, ppg_hz: 100, acceleration_hz: 0, strip_pages: 0, simulated: 1 };
     let (config, numbers) = (config(&mut world), [i32::MAX, i32::MIN, 0]);
     let mut device = std::ptr::dangling_mut();
@@ -138,7 +141,7 @@ fn undeclared_signals_are_rejected() {
         assert_eq!(vw_device_measure(device, null(), 1, 0), VW_E_ARGUMENT);
         assert_eq!(vw_device_measure(device, null(), 0, 0), VW_E_UNPAIRED);
         assert_eq!(vw_device_free(device), VW_OK);
-        let plain = made(&mut world);
+        let plain = new_device(&mut world);
         assert_eq!(
             [
                 signal(plain, VW_SIGNAL_ECG, 3),
@@ -153,7 +156,7 @@ fn undeclared_signals_are_rejected() {
 
 #[test]
 fn invalid_configuration_is_rejected() {
-    let mut world = World::new();
+    let mut world = CallbackState::new();
     let good = config(&mut world);
     let long = CString::new("x".repeat(33)).unwrap();
     let umlaut: &[u8] = b"\xff\xfe\0";
@@ -189,13 +192,13 @@ fn invalid_configuration_is_rejected() {
     assert_eq!(unsafe { vw_device_new(&good, 0, null_mut()) }, VW_E_ARGUMENT);
     let misaligned = (&raw const good).cast::<u8>().wrapping_add(1).cast();
     assert_eq!(unsafe { vw_device_new(misaligned, 0, &mut null_mut()) }, VW_E_ARGUMENT);
-    assert_eq!(unsafe { vw_device_free(made(&mut world)) }, VW_OK);
+    assert_eq!(unsafe { vw_device_free(new_device(&mut world)) }, VW_OK);
 }
 
 #[test]
 fn invalid_pointers_and_handles_have_no_effect() {
-    let mut world = World::new();
-    let device = made(&mut world);
+    let mut world = CallbackState::new();
+    let device = new_device(&mut world);
     let (mut number, mut size, mut buffer) = (0, 0, [0_u8; 16]);
     let mut event = VwEvent { number: 0, kind: 0, text: [0; VW_TEXT] };
     let mut garbage = [0_u64; 64];
@@ -251,8 +254,8 @@ fn invalid_pointers_and_handles_have_no_effect() {
 
 #[test]
 fn pairing_shows_a_code_and_starts_the_handshake() {
-    let mut world = World::new();
-    let device = made(&mut world);
+    let mut world = CallbackState::new();
+    let device = new_device(&mut world);
     let mut next = 0;
     assert_eq!(
         unsafe { vw_device_tick(device, 0, &mut next) },
@@ -293,8 +296,8 @@ fn configuration_of_wrong_size_is_not_read() {
 
 #[test]
 fn reset_retry_and_goodbye_actions_work() {
-    let mut world = World::new();
-    let device = made(&mut world);
+    let mut world = CallbackState::new();
+    let device = new_device(&mut world);
     let mut next = 0;
     assert_eq!(unsafe { vw_device_tick(device, 0, &mut next) }, VW_LINK_NOTHING);
     assert_eq!(next, u64::MAX, "no timer is pending");
@@ -317,8 +320,8 @@ fn reset_retry_and_goodbye_actions_work() {
 
 #[test]
 fn reentrant_call_returns_busy() {
-    let mut world = World::new();
-    let device = made(&mut world);
+    let mut world = CallbackState::new();
+    let device = new_device(&mut world);
     world.reenter = device;
     assert_eq!(unsafe { vw_device_act(device, VW_ACT_PAIR, null(), 0) }, VW_OK);
     assert_eq!(world.answered, VW_E_BUSY);
@@ -332,8 +335,8 @@ fn reentrant_call_returns_busy() {
 
 #[test]
 fn rng_failure_permanently_breaks_the_handle() {
-    let mut world = World::new();
-    let device = made(&mut world);
+    let mut world = CallbackState::new();
+    let device = new_device(&mut world);
     world.random_fails = true;
     assert_eq!(unsafe { vw_device_act(device, VW_ACT_PAIR, null(), 0) }, VW_E_BROKEN);
     world.random_fails = false;
@@ -349,7 +352,7 @@ fn rng_failure_permanently_breaks_the_handle() {
 
 #[test]
 fn storage_failure_is_reported() {
-    let mut world = World::new();
+    let mut world = CallbackState::new();
     world.storage_fails = true;
     let mut none = null_mut();
     assert_eq!(unsafe { vw_device_new(&config(&mut world), 0, &mut none) }, VW_E_STORAGE);
@@ -358,8 +361,8 @@ fn storage_failure_is_reported() {
 
 #[test]
 fn abnormal_values_are_urgent_at_any_exponent() {
-    let mut world = World::new();
-    let device = made(&mut world);
+    let mut world = CallbackState::new();
+    let device = new_device(&mut world);
     for (mantissa, exponent, urgent) in
         [(97, 0, 0), (9, 1, 0), (8_999, -2, 1), (i32::MAX, 9, 1), (i32::MIN, -9, 1)]
     {

@@ -22,7 +22,7 @@ pub const FLOOR_STEP: Duration = Duration::from_millis(FLOOR_STEP_MS);
 
 /// Tolerance for network delay. A gateway time that lags the device clock by less than this is ignored, so that sample
 /// timestamps do not go backwards.
-const LATE_MS: u64 = 2_000;
+const DELAY_TOLERANCE_MS: u64 = 2_000;
 
 /// The gateway's time was rejected because it is before the earliest time that the device accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -73,7 +73,7 @@ impl DeviceClock {
             return Err(BeforeFloor { said, floor: self.floor });
         }
         let started = said.0.saturating_sub(self.since_boot_ms(now));
-        if self.doubted || self.started.is_none_or(|own| own.0.wrapping_sub(started) >= LATE_MS) {
+        if self.doubted || self.started.is_none_or(|own| own.0.wrapping_sub(started) >= DELAY_TOLERANCE_MS) {
             self.started = Some(UnixMillis(started));
         }
         self.doubted = false;
@@ -172,7 +172,7 @@ mod tests {
 
     use super::*;
 
-    const TOLD: UnixMillis = UnixMillis(1_800_000_000_000);
+    const GATEWAY_TIME: UnixMillis = UnixMillis(1_800_000_000_000);
 
     #[test]
     fn wall_time_is_unknown_until_synchronised() {
@@ -181,16 +181,16 @@ mod tests {
         assert_eq!(clock.wall(Monotonic(9_000)), None);
         assert!(clock.learn(UnixMillis(1_000), Monotonic(9_000)).is_err(), "a time in 1970 is rejected");
         assert_eq!(clock.flag(), ClockFlag::None);
-        clock.learn(TOLD, Monotonic(9_000)).unwrap();
+        clock.learn(GATEWAY_TIME, Monotonic(9_000)).unwrap();
         assert_eq!(clock.flag(), ClockFlag::Synced);
-        assert_eq!(clock.wall(Monotonic(9_500)), Some(UnixMillis(TOLD.0 + 500)));
+        assert_eq!(clock.wall(Monotonic(9_500)), Some(UnixMillis(GATEWAY_TIME.0 + 500)));
         assert_eq!(clock.since_boot_ms(Monotonic(9_500)), 2_500);
     }
 
     #[test]
     fn time_before_stored_floor_is_rejected() {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
-        clock.learn(TOLD, Monotonic(0)).unwrap();
+        clock.learn(GATEWAY_TIME, Monotonic(0)).unwrap();
         let floor = clock.floor_to_keep(Monotonic(1)).unwrap();
         clock.keep_floor(floor);
         assert_eq!(clock.floor_to_keep(Monotonic(60_000)), None, "the floor is not rewritten at every login");
@@ -205,9 +205,9 @@ mod tests {
     #[test]
     fn large_backward_correction_clears_wall_time() {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
-        clock.learn(TOLD, Monotonic(0)).unwrap();
+        clock.learn(GATEWAY_TIME, Monotonic(0)).unwrap();
         clock.keep_floor(clock.floor_to_keep(Monotonic(1)).unwrap());
-        let corrected = UnixMillis(TOLD.0 - 2 * FLOOR_STEP_MS);
+        let corrected = UnixMillis(GATEWAY_TIME.0 - 2 * FLOOR_STEP_MS);
         clock.learn(corrected, Monotonic(5)).unwrap_err();
         assert_eq!((clock.flag(), clock.wall(Monotonic(6))), (ClockFlag::None, None));
         assert_eq!(clock.sample_time(6).wall, None, "samples must not use the wrong time");
@@ -219,9 +219,9 @@ mod tests {
     #[test]
     fn clock_follows_gateway_set_back_by_under_a_day() {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
-        clock.learn(TOLD, Monotonic(0)).unwrap();
+        clock.learn(GATEWAY_TIME, Monotonic(0)).unwrap();
         clock.keep_floor(clock.floor_to_keep(Monotonic(0)).unwrap());
-        for said in [TOLD.0 - 90_000, TOLD.0 + 3_600_000, TOLD.0 - 23 * 3_600_000] {
+        for said in [GATEWAY_TIME.0 - 90_000, GATEWAY_TIME.0 + 3_600_000, GATEWAY_TIME.0 - 23 * 3_600_000] {
             clock.learn(UnixMillis(said), Monotonic(5)).unwrap();
             assert_eq!(clock.wall(Monotonic(7)), Some(UnixMillis(said + 2)));
         }
@@ -230,13 +230,13 @@ mod tests {
     #[test]
     fn slow_login_reply_does_not_set_clock_back() {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
-        clock.learn(TOLD, Monotonic(0)).unwrap();
-        clock.learn(UnixMillis(TOLD.0 + 60_000), Monotonic(61_500)).unwrap();
-        assert_eq!(clock.wall(Monotonic(61_500)), Some(UnixMillis(TOLD.0 + 61_500)));
-        clock.learn(UnixMillis(TOLD.0 + 70_005), Monotonic(70_000)).unwrap();
+        clock.learn(GATEWAY_TIME, Monotonic(0)).unwrap();
+        clock.learn(UnixMillis(GATEWAY_TIME.0 + 60_000), Monotonic(61_500)).unwrap();
+        assert_eq!(clock.wall(Monotonic(61_500)), Some(UnixMillis(GATEWAY_TIME.0 + 61_500)));
+        clock.learn(UnixMillis(GATEWAY_TIME.0 + 70_005), Monotonic(70_000)).unwrap();
         assert_eq!(
             clock.wall(Monotonic(70_000)),
-            Some(UnixMillis(TOLD.0 + 70_005)),
+            Some(UnixMillis(GATEWAY_TIME.0 + 70_005)),
             "a faster reply is more accurate"
         );
     }
@@ -244,10 +244,10 @@ mod tests {
     #[test]
     fn rejected_clock_is_flagged_unsynced_but_unchanged() {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
-        clock.learn(TOLD, Monotonic(0)).unwrap();
+        clock.learn(GATEWAY_TIME, Monotonic(0)).unwrap();
         clock.doubt();
-        assert_eq!((clock.flag(), clock.wall(Monotonic(0))), (ClockFlag::None, Some(TOLD)));
-        clock.learn(TOLD, Monotonic(0)).unwrap();
+        assert_eq!((clock.flag(), clock.wall(Monotonic(0))), (ClockFlag::None, Some(GATEWAY_TIME)));
+        clock.learn(GATEWAY_TIME, Monotonic(0)).unwrap();
         assert_eq!(clock.flag(), ClockFlag::Synced);
     }
 

@@ -22,14 +22,17 @@ use zeroize::Zeroizing;
 
 use crate::flash::Flash;
 
+#[doc(hidden)] // Released names.
+pub use self::LoadedConfig as Found;
+
 const MAGIC: [u8; 4] = *b"VWC1";
-const HEAD: usize = 24;
+const HEADER_LEN: usize = 24;
 /// Header bytes authenticated as associated data. The nonce that follows is authenticated implicitly.
-const BOUND: usize = 12;
+const HEADER_AAD_LEN: usize = 12;
 /// Zero bytes appended before decoding, so that fields missing from an older record read as `None`, `false` or 0. Extra
 /// fields from newer firmware are ignored. A record therefore survives updates and rollbacks, **provided that fields
 /// are only ever appended**.
-const LATER_FIELDS: usize = 8;
+const DECODE_PADDING: usize = 8;
 const CRC: Crc<u32, NoTable> = Crc::<u32, NoTable>::new(&CRC_32_ISO_HDLC);
 
 /// An encoded record.
@@ -37,7 +40,7 @@ type Content = Zeroizing<Vec<u8>>;
 
 /// The result of loading the configuration from flash.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Found<T> {
+pub enum LoadedConfig<T> {
     /// The newest intact record.
     Record(T),
     /// Both slots are erased: a new device, or one after a factory reset.
@@ -46,7 +49,7 @@ pub enum Found<T> {
     Unreadable,
 }
 
-impl<T> Found<T> {
+impl<T> LoadedConfig<T> {
     /// The record, if there is one.
     pub fn record(self) -> Option<T> {
         match self {
@@ -95,14 +98,14 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
     /// Opens the store and loads the newest intact record.
     ///
     /// # Errors
-    /// [`ConfigError::Flash`] or [`ConfigError::Layout`]. A damaged record is reported through [`Found`], not as an
+    /// [`ConfigError::Flash`] or [`ConfigError::Layout`]. A damaged record is reported through [`LoadedConfig`], not as an
     /// error.
     pub fn open<F: Flash>(
         flash: &mut F,
         range: &Range<u32>,
         key: &Secret<StorageKey>,
         device: DeviceId,
-    ) -> Result<(Self, Found<T>), ConfigError> {
+    ) -> Result<(Self, LoadedConfig<T>), ConfigError> {
         let slot = range.end.saturating_sub(range.start) / 2;
         let page = u32::try_from(F::ERASE_SIZE).map_err(|_| ConfigError::Layout)?;
         if slot == 0 || !slot.is_multiple_of(page) || !range.start.is_multiple_of(page) {
@@ -119,45 +122,49 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
         let [first, second] = &store.slots;
         let records = [store.read(flash, first)?, store.read(flash, second)?];
         let [first, second] = records.each_ref().map(|record| match record {
-            Found::Record((version, _)) => Some(*version),
-            Found::Nothing | Found::Unreadable => None,
+            LoadedConfig::Record((version, _)) => Some(*version),
+            LoadedConfig::Nothing | LoadedConfig::Unreadable => None,
         });
         let newer = usize::from(second > first);
         // To save stack, decode only the newer record, and fall back to the older one if that fails.
         for index in [newer, 1 - newer] {
-            if let Some(Found::Record((version, content))) = records.get(index)
+            if let Some(LoadedConfig::Record((version, content))) = records.get(index)
                 && let Ok(record) = postcard::from_bytes(content)
             {
                 store.newest = Some((index, *version));
-                return Ok((store, Found::Record(record)));
+                return Ok((store, LoadedConfig::Record(record)));
             }
         }
-        let erased = records.iter().all(|record| matches!(record, Found::Nothing));
-        Ok((store, if erased { Found::Nothing } else { Found::Unreadable }))
+        let erased = records.iter().all(|record| matches!(record, LoadedConfig::Nothing));
+        Ok((store, if erased { LoadedConfig::Nothing } else { LoadedConfig::Unreadable }))
     }
 
-    fn read<F: Flash>(&self, flash: &mut F, slot: &Range<u32>) -> Result<Found<(u32, Content)>, ConfigError> {
-        let Some(bytes) = read_record(flash, slot)? else { return Ok(Found::Unreadable) };
+    fn read<F: Flash>(
+        &self,
+        flash: &mut F,
+        slot: &Range<u32>,
+    ) -> Result<LoadedConfig<(u32, Content)>, ConfigError> {
+        let Some(bytes) = read_record(flash, slot)? else { return Ok(LoadedConfig::Unreadable) };
         if bytes.is_empty() {
-            return Ok(Found::Nothing);
+            return Ok(LoadedConfig::Nothing);
         }
-        Ok(self.unseal(&bytes).map_or(Found::Unreadable, Found::Record))
+        Ok(self.unseal(&bytes).map_or(LoadedConfig::Unreadable, LoadedConfig::Record))
     }
 
     fn unseal(&self, record: &[u8]) -> Option<(u32, Content)> {
-        let (head, sealed) = record.split_first_chunk::<HEAD>()?;
-        let (bound, nonce) = head.split_first_chunk::<BOUND>()?;
+        let (head, sealed) = record.split_first_chunk::<HEADER_LEN>()?;
+        let (bound, nonce) = head.split_first_chunk::<HEADER_AAD_LEN>()?;
         let version = u32::from_le_bytes(*head.get(4..)?.first_chunk()?);
         let nonce: &[u8; 12] = nonce.first_chunk()?;
         let opened = self.key.open(nonce, &self.aad(bound), sealed).ok().map(Zeroizing::new)?;
         // Preallocate, because a reallocation would leave a copy of the secrets in freed memory.
-        let mut content = Zeroizing::new(Vec::with_capacity(opened.len() + LATER_FIELDS));
+        let mut content = Zeroizing::new(Vec::with_capacity(opened.len() + DECODE_PADDING));
         content.extend_from_slice(&opened);
-        content.resize(opened.len() + LATER_FIELDS, 0);
+        content.resize(opened.len() + DECODE_PADDING, 0);
         Some((version, content))
     }
 
-    fn aad(&self, bound: &[u8; BOUND]) -> Vec<u8> {
+    fn aad(&self, bound: &[u8; HEADER_AAD_LEN]) -> Vec<u8> {
         [bound.as_slice(), self.device.as_bytes()].concat()
     }
 
@@ -212,7 +219,7 @@ impl<T: Serialize + DeserializeOwned> ConfigStore<T> {
         let too_big = ConfigError::TooBig { needed: usize::MAX, slot: 0 };
         let content = postcard::to_extend(content, room).map(Zeroizing::new).map_err(|_| too_big)?;
         let length = u32::try_from(content.len() + crypto::aead::TAG_LEN).map_err(|_| too_big)?;
-        let mut bound = [0; BOUND];
+        let mut bound = [0; HEADER_AAD_LEN];
         for (to, from) in bound.chunks_exact_mut(4).zip([MAGIC, version.to_le_bytes(), length.to_le_bytes()])
         {
             to.copy_from_slice(&from);
@@ -254,7 +261,7 @@ fn read_record<F: Flash>(flash: &mut F, slot: &Range<u32>) -> Result<Option<Vec<
         flash.read(slot.start, &mut bytes)?;
         Ok(Some(bytes))
     };
-    let Some(head) = read(HEAD)? else { return Ok(None) };
+    let Some(head) = read(HEADER_LEN)? else { return Ok(None) };
     if head.iter().all(|byte| *byte == 0xff) {
         return Ok(Some(Vec::new()));
     }
@@ -263,7 +270,7 @@ fn read_record<F: Flash>(flash: &mut F, slot: &Range<u32>) -> Result<Option<Vec<
     let Some(length) = length.filter(|length| *magic == MAGIC && *length < slot.end - slot.start) else {
         return Ok(None);
     };
-    let end = HEAD + length as usize;
+    let end = HEADER_LEN + length as usize;
     let Some(mut record) = read(end + 4)? else { return Ok(None) };
     let crc = record.get(end..).and_then(|rest| rest.first_chunk()).map(|crc| u32::from_le_bytes(*crc));
     record.truncate(end);

@@ -10,9 +10,9 @@
 //! flash before they are sent, and a binding (the keys from a pairing) before it is used.
 
 mod binding;
+mod connection;
 mod controls;
 mod event;
-mod line;
 mod measuring;
 mod pairing;
 #[cfg(feature = "provisioning")]
@@ -45,36 +45,41 @@ use thiserror::Error;
 
 use self::{
     binding::Configuration,
+    connection::Connection,
     controls::{Controls, Gesture},
     event::Events,
-    line::Line,
     status::Status,
     strips::Strips,
     updates::Updates,
-    urgency::Rhythms,
+    urgency::RhythmTracker,
     waveforms::Waveforms,
     window::Window,
 };
 pub use self::{
-    controls::{HOLD, RESET_HOLD, RESET_QUESTION, TWICE},
+    connection::LinkWish,
+    controls::{DOUBLE_PRESS_WINDOW, HOLD, RESET_CONFIRM_TIMEOUT, RESET_HOLD},
     event::Event,
-    line::LinkWish,
     measuring::RecordError,
     pairing::VALIDATION_LIMIT,
     strips::StripSetup,
-    updates::{LEAST_CHARGE, TRIAL_LIMIT, UpdateSetup},
+    updates::{MIN_UPDATE_CHARGE, TRIAL_LIMIT, UpdateSetup},
     urgency::is_abnormal,
     waveforms::Track,
     window::{CODE_INTERVAL, TRIES, WINDOW},
 };
 use crate::{
     clock::{BUILD_FLOOR, DeviceClock},
-    config::{ConfigError, ConfigStore, Found},
+    config::{ConfigError, ConfigStore, LoadedConfig},
     flash::{Flash, Layout},
     mode::{Input, Link, Mode, Switch},
     proximity::Proximity,
     update::LayoutError,
     uplink::{Limits, Recovery, StoreError, Uplink},
+};
+
+#[doc(hidden)] // Released names.
+pub use self::{
+    DOUBLE_PRESS_WINDOW as TWICE, MIN_UPDATE_CHARGE as LEAST_CHARGE, RESET_CONFIRM_TIMEOUT as RESET_QUESTION,
 };
 
 /// The board's properties and the identity that its manufacturer assigned.
@@ -155,7 +160,7 @@ pub struct Device<F, P, R> {
     clock: DeviceClock,
     controls: Controls,
     status: Status,
-    rhythms: Rhythms,
+    rhythms: RhythmTracker,
     store: ConfigStore<Configuration>,
     strips: Strips,
     waveforms: Waveforms,
@@ -167,7 +172,7 @@ pub struct Device<F, P, R> {
     /// The session resumption ticket. It is held only in RAM, so a reboot requires a full login.
     ticket: Option<Ticket>,
     configuration: Configuration,
-    line: Line,
+    line: Connection,
     #[cfg(feature = "provisioning")]
     provisioning: provisioning::Provisioning,
 }
@@ -199,7 +204,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
         let (mut store, found) =
             ConfigStore::open(&mut flash, &setup.layout.config, &setup.storage_key, setup.id)?;
-        let configuration_damaged = matches!(found, Found::Unreadable);
+        let configuration_damaged = matches!(found, LoadedConfig::Unreadable);
         let mut configuration: Configuration = found.record().unwrap_or_default();
         let reserved = configuration.reserved.unwrap_or(Seq(0));
         let (mut uplink, samples) = Uplink::open(&mut flash, &setup.layout, setup.limits, reserved)?;
@@ -224,13 +229,13 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             uplink,
             controls: Controls::new(setup.switch),
             window: None,
-            line: Line::new(now),
+            line: Connection::new(now),
             ticket: None,
             outbox: VecDeque::new(),
             status: Status::default(),
             waveforms: Waveforms::new(&setup.tracks),
             strips: Strips::none(),
-            rhythms: Rhythms::START,
+            rhythms: RhythmTracker::START,
             updates,
             upload: None,
             sampled: None,
@@ -296,7 +301,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     }
 
     fn handle_short_press(&mut self, now: Monotonic) {
-        if self.window.is_some() { self.fail(refusal::WINDOW_OVER, now) } else { self.retry(now) }
+        if self.window.is_some() { self.abandon_pairing(refusal::WINDOW_OVER, now) } else { self.retry(now) }
     }
 
     fn open_window(&mut self, now: Monotonic) {
@@ -306,21 +311,21 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             return if already_open { self.show_code() } else { self.refuse(refusal::WORKING_SWITCH) };
         }
         if !self.proximity.is_near() {
-            return self.refuse(refusal::NOBODY_NEAR);
+            return self.refuse(refusal::NO_PROXIMITY);
         }
         if self.configuration.erasing && !self.erase() {
             return;
         }
-        self.part(now);
+        self.close_session(now);
         self.window = Some(Window::open(now, &mut self.rng));
-        self.change(input);
+        self.transition(input);
         self.line.try_at(now);
         self.show_code();
     }
 
     fn show_code(&mut self) {
         if let Some(window) = &self.window {
-            self.events.tell(Event::Code(window.own()));
+            self.events.emit(Event::Code(window.own()));
         }
     }
 
@@ -391,17 +396,17 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     // Helpers shared by the submodules.
 
     /// Applies the mode transition for `input`, if there is one, and emits an event.
-    fn change(&mut self, input: Input) {
+    fn transition(&mut self, input: Input) {
         if let Ok(to) = self.mode.next(input)
             && to != self.mode
         {
             let from = core::mem::replace(&mut self.mode, to);
-            self.events.tell(Event::Mode { from, to });
+            self.events.emit(Event::Mode { from, to });
         }
     }
 
     fn refuse(&mut self, why: &str) {
-        self.events.tell(Event::Refused(why.into()));
+        self.events.emit(Event::Refused(why.into()));
     }
 
     fn commit(&mut self) -> Result<(), ConfigError> {
@@ -414,8 +419,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     }
 
     /// Reports flash corruption and reopens the sample store, retaining all readable samples.
-    fn reopen(&mut self, error: StoreError) -> Result<(), StoreError> {
-        self.events.tell(Event::Storage(error.to_string()));
+    fn reopen_uplink(&mut self, error: StoreError) -> Result<(), StoreError> {
+        self.events.emit(Event::Storage(error.to_string()));
         let reserved = self.configuration.reserved.unwrap_or(Seq(0));
         (self.uplink, _) = Uplink::open(&mut self.flash, &self.setup.layout, self.setup.limits, reserved)?;
         Ok(())
@@ -426,7 +431,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     fn try_commit(&mut self) -> bool {
         let committed = self.commit();
         if let Err(error) = &committed {
-            self.events.tell(Event::Storage(error.to_string()));
+            self.events.emit(Event::Storage(error.to_string()));
         }
         committed.is_ok()
     }

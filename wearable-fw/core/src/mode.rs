@@ -13,6 +13,9 @@ use core::fmt;
 
 use thiserror::Error;
 
+#[doc(hidden)] // Released names.
+pub use self::InvalidTransition as NoSuchEdge;
+
 /// Position of the slide switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Switch {
@@ -80,7 +83,7 @@ pub enum Input {
 /// The input is not valid in the current mode, which stays unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("{input:?} is not possible in {mode}")]
-pub struct NoSuchEdge {
+pub struct InvalidTransition {
     /// The current mode.
     pub mode: Mode,
     /// The rejected input.
@@ -147,10 +150,10 @@ impl Mode {
     /// Returns the mode that follows `input`.
     ///
     /// # Errors
-    /// [`NoSuchEdge`] if [`EDGES`] has no such transition.
-    pub fn next(self, input: Input) -> Result<Self, NoSuchEdge> {
+    /// [`InvalidTransition`] if [`EDGES`] has no such transition.
+    pub fn next(self, input: Input) -> Result<Self, InvalidTransition> {
         let edge = EDGES.iter().find(|(from, on, _)| *from == self && *on == input);
-        edge.map(|(_, _, to)| *to).ok_or(NoSuchEdge { mode: self, input })
+        edge.map(|(_, _, to)| *to).ok_or(InvalidTransition { mode: self, input })
     }
 }
 
@@ -230,7 +233,7 @@ mod tests {
                     Ok(to) => assert_eq!(letter(to), cell, "{mode} on {input:?}"),
                     Err(refused) => {
                         assert_eq!(cell, '.', "{mode} on {input:?}");
-                        assert_eq!(refused, NoSuchEdge { mode: *mode, input: *input });
+                        assert_eq!(refused, InvalidTransition { mode: *mode, input: *input });
                     }
                 }
             }

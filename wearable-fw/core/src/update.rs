@@ -47,7 +47,7 @@ pub use self::{
     boot::{Boot, boot},
     updater::{Updater, factory},
 };
-use self::{record::Record, slot::Area};
+use self::{record::BootRecord, slot::SlotRegion};
 
 /// Boots allowed for an unconfirmed image before it is rolled back.
 pub const ATTEMPTS: u8 = 3;
@@ -86,7 +86,7 @@ pub struct Layout {
 }
 
 impl Layout {
-    fn of(&self, slot: Slot) -> &Range<u32> {
+    fn slot_range(&self, slot: Slot) -> &Range<u32> {
         let [a, b] = &self.slots;
         match slot {
             Slot::A => a,
@@ -111,7 +111,7 @@ impl Layout {
                 return Err(LayoutError::Ranges);
             }
         }
-        if [Slot::A, Slot::B].into_iter().any(|slot| Area::new::<F>(self, slot).room() == 0) {
+        if [Slot::A, Slot::B].into_iter().any(|slot| SlotRegion::new::<F>(self, slot).max_body_len() == 0) {
             return Err(LayoutError::Ranges);
         }
         Ok(())
@@ -143,7 +143,7 @@ pub struct Trust {
 }
 
 impl Trust {
-    fn judge(&self, header: &Header) -> Result<(), Refusal> {
+    fn verify_header(&self, header: &Header) -> Result<(), Refusal> {
         header.verify(&self.maker)?;
         if header.hardware() == self.hardware { Ok(()) } else { Err(Refusal::OTHER_HARDWARE) }
     }

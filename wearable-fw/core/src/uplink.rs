@@ -25,10 +25,10 @@ use thiserror::Error;
 
 pub(crate) use self::item::{decode_sample, encode_sample};
 use self::{
-    front::Front,
-    gap::Lost,
-    item::{Item, Mark, Marks},
-    queue::{Pushed, Queue, Then},
+    front::OldestItem,
+    gap::GapBuilder,
+    item::{Checkpoint, Checkpoints, Item},
+    queue::{PushOutcome, Queue, VisitAction},
     thinning::Thinning,
 };
 pub use self::{gap::Gap, recovery::Recovery};
@@ -118,8 +118,8 @@ pub struct Uplink {
     samples: Queue,
     thinned: Queue,
     thinning: Thinning,
-    mark: Mark,
-    written: Marks,
+    mark: Checkpoint,
+    written: Checkpoints,
     /// The number of unacknowledged samples in flash.
     waiting: u64,
     /// The highest sequence number included in a batch.
@@ -128,7 +128,7 @@ pub struct Uplink {
     /// The number of in-flight batches already sent on the current connection.
     sent: usize,
     /// Samples that could not be decoded beyond their sequence number.
-    unreadable: Lost,
+    unreadable: GapBuilder,
 }
 
 impl Uplink {
@@ -144,12 +144,12 @@ impl Uplink {
         if item.len() > self.samples.longest::<F>().min(self.thinned.longest::<F>()) {
             return Err(StoreError::TooBig);
         }
-        let mut lost = Lost::default();
+        let mut lost = GapBuilder::default();
         let page = match self.samples.push(flash, &item)? {
-            Pushed::On(page) => page,
-            Pushed::Full(page) => {
+            PushOutcome::On(page) => page,
+            PushOutcome::Full(page) => {
                 self.thin(flash, page, &mut lost)?;
-                let Pushed::On(page) = self.samples.push(flash, &item)? else {
+                let PushOutcome::On(page) = self.samples.push(flash, &item)? else {
                     return Err(StoreError::Damaged);
                 };
                 page
@@ -163,38 +163,48 @@ impl Uplink {
     }
 
     /// If `page` is the main queue's oldest page, frees it by downsampling its samples into the thinned queue.
-    fn thin<F: Flash>(&mut self, flash: &mut F, page: usize, lost: &mut Lost) -> Result<(), StoreError> {
-        while let Some(front) = Front::of(&mut self.samples, flash, page)? {
+    fn thin<F: Flash>(
+        &mut self,
+        flash: &mut F,
+        page: usize,
+        lost: &mut GapBuilder,
+    ) -> Result<(), StoreError> {
+        while let Some(front) = OldestItem::of(&mut self.samples, flash, page)? {
             match front {
-                Front::Sample(seq, sample) if self.counts(seq) => match sample {
-                    Some(sample) if self.thinning.keeps(&sample) => {
-                        let page = self.keep(flash, &encode_sample(&sample), lost)?;
+                OldestItem::Sample(seq, sample) if self.is_pending(seq) => match sample {
+                    Some(sample) if self.thinning.should_retain(&sample) => {
+                        let page = self.push_thinned(flash, &encode_sample(&sample), lost)?;
                         // Update the state before anything else can fail, so that the sample is not copied twice.
                         self.thinning = Thinning::after(seq, Some(&sample));
                         self.drop_page(flash, page, lost)?;
                     }
-                    _ => self.lose(seq, lost),
+                    _ => self.record_loss(seq, lost),
                 },
-                Front::Mark(mark) if !self.written.outdates(mark) => {
-                    let copy = self.next_mark();
-                    let page = self.keep(flash, &copy.encode(), lost)?;
-                    self.wrote(copy);
+                OldestItem::Mark(mark) if !self.written.outdates(mark) => {
+                    let copy = self.next_checkpoint();
+                    let page = self.push_thinned(flash, &copy.encode(), lost)?;
+                    self.record_checkpoint(copy);
                     self.drop_page(flash, page, lost)?;
                 }
-                Front::Sample(..) | Front::Mark(_) => {}
+                OldestItem::Sample(..) | OldestItem::Mark(_) => {}
             }
-            self.samples.take_out_front(flash)?;
+            self.samples.remove_front(flash)?;
         }
         Ok(())
     }
 
     /// Appends an item to the thinned queue and returns the next page, which the caller must free.
-    fn keep<F: Flash>(&mut self, flash: &mut F, item: &[u8], lost: &mut Lost) -> Result<usize, StoreError> {
+    fn push_thinned<F: Flash>(
+        &mut self,
+        flash: &mut F,
+        item: &[u8],
+        lost: &mut GapBuilder,
+    ) -> Result<usize, StoreError> {
         let page = match self.thinned.push(flash, item)? {
-            Pushed::On(page) => page,
-            Pushed::Full(page) => {
+            PushOutcome::On(page) => page,
+            PushOutcome::Full(page) => {
                 self.drop_page(flash, page, lost)?;
-                let Pushed::On(page) = self.thinned.push(flash, item)? else {
+                let PushOutcome::On(page) = self.thinned.push(flash, item)? else {
                     return Err(StoreError::Damaged);
                 };
                 page
@@ -204,29 +214,34 @@ impl Uplink {
     }
 
     /// If `page` is the thinned queue's oldest page, frees it and counts its samples as lost.
-    fn drop_page<F: Flash>(&mut self, flash: &mut F, page: usize, lost: &mut Lost) -> Result<(), StoreError> {
-        while let Some(front) = Front::of(&mut self.thinned, flash, page)? {
+    fn drop_page<F: Flash>(
+        &mut self,
+        flash: &mut F,
+        page: usize,
+        lost: &mut GapBuilder,
+    ) -> Result<(), StoreError> {
+        while let Some(front) = OldestItem::of(&mut self.thinned, flash, page)? {
             match front {
-                Front::Sample(seq, _) if seq > self.mark.acknowledged => self.lose(seq, lost),
-                Front::Mark(mark) if !self.written.outdates(mark) => {
-                    let copy = self.next_mark();
-                    if let Pushed::On(_) = self.thinned.push(flash, &copy.encode())? {
-                        self.wrote(copy);
+                OldestItem::Sample(seq, _) if seq > self.mark.acknowledged => self.record_loss(seq, lost),
+                OldestItem::Mark(mark) if !self.written.outdates(mark) => {
+                    let copy = self.next_checkpoint();
+                    if let PushOutcome::On(_) = self.thinned.push(flash, &copy.encode())? {
+                        self.record_checkpoint(copy);
                     }
                 }
-                Front::Sample(..) | Front::Mark(_) => {}
+                OldestItem::Sample(..) | OldestItem::Mark(_) => {}
             }
-            self.thinned.take_out_front(flash)?;
+            self.thinned.remove_front(flash)?;
         }
         Ok(())
     }
 
     /// Whether a sample in the main queue has been neither acknowledged nor downsampled.
-    fn counts(&self, seq: Seq) -> bool {
+    fn is_pending(&self, seq: Seq) -> bool {
         seq > self.mark.acknowledged.max(self.thinning.kept())
     }
 
-    fn lose(&mut self, seq: Seq, lost: &mut Lost) {
+    fn record_loss(&mut self, seq: Seq, lost: &mut GapBuilder) {
         self.waiting = self.waiting.saturating_sub(1);
         lost.add(seq, seq);
     }
@@ -245,23 +260,23 @@ impl Uplink {
         let deleted = self.count(flash, seq)?;
         let whole = self.in_flight.iter().take_while(|batch| batch.last <= seq).count();
         let numbers = seq.0 - self.mark.acknowledged.0;
-        let mark = Mark {
+        let mark = Checkpoint {
             acknowledged: seq,
             lost: self.mark.lost.saturating_add(numbers.saturating_sub(deleted)),
             // Chain from the first acknowledged batch only: the gateway may have received the later samples in
             // different batches on another connection.
             previous: self.chain_before(whole.min(1)),
-            ..self.next_mark()
+            ..self.next_checkpoint()
         };
         let written = self.write(flash, mark)?;
         self.mark = mark;
         self.waiting = self.waiting.saturating_sub(deleted);
         self.in_flight.drain(..whole);
         self.sent = self.sent.saturating_sub(whole);
-        self.let_go(flash)?;
+        self.remove_acknowledged(flash)?;
         // If all pages were full, the checkpoint fits only now that samples have been deleted.
         if !written && self.write(flash, mark)? {
-            self.let_go(flash)?;
+            self.remove_acknowledged(flash)?;
         }
         Ok(Acknowledgement::Advanced { deleted })
     }
@@ -270,12 +285,12 @@ impl Uplink {
     fn count<F: Flash>(&mut self, flash: &mut F, last: Seq) -> Result<u64, StoreError> {
         let mut samples = 0;
         self.visit(flash, &mut |item| match item {
-            Item::Sample(stored) if stored.seq > last => Then::Stop,
+            Item::Sample(stored) if stored.seq > last => VisitAction::Stop,
             Item::Sample(_) => {
                 samples += 1;
-                Then::Keep
+                VisitAction::Keep
             }
-            Item::Mark(_) => Then::Keep,
+            Item::Mark(_) => VisitAction::Keep,
         })?;
         Ok(samples)
     }
@@ -285,13 +300,13 @@ impl Uplink {
     fn visit<F: Flash>(
         &mut self,
         flash: &mut F,
-        on: &mut dyn FnMut(Item<'_>) -> Then,
+        on: &mut dyn FnMut(Item<'_>) -> VisitAction,
     ) -> Result<(), StoreError> {
         let acknowledged = self.mark.acknowledged;
         let thinned = acknowledged.max(self.thinning.kept());
         for (queue, had) in [(&mut self.thinned, acknowledged), (&mut self.samples, thinned)] {
             queue.visit(flash, &mut |item, _| match &item {
-                Item::Sample(stored) if stored.seq <= had => Then::Keep,
+                Item::Sample(stored) if stored.seq <= had => VisitAction::Keep,
                 _ => on(item),
             })?;
         }
@@ -299,37 +314,37 @@ impl Uplink {
     }
 
     /// Returns a checkpoint of the current state with the next serial number.
-    const fn next_mark(&self) -> Mark {
-        Mark { serial: self.mark.serial.saturating_add(1), ..self.mark }
+    const fn next_checkpoint(&self) -> Checkpoint {
+        Checkpoint { serial: self.mark.serial.saturating_add(1), ..self.mark }
     }
 
     /// Appends a checkpoint to the main queue and returns whether it fitted.
-    fn write<F: Flash>(&mut self, flash: &mut F, mark: Mark) -> Result<bool, StoreError> {
+    fn write<F: Flash>(&mut self, flash: &mut F, mark: Checkpoint) -> Result<bool, StoreError> {
         let pushed = self.samples.push(flash, &mark.encode())?;
-        let written = matches!(pushed, Pushed::On(_));
+        let written = matches!(pushed, PushOutcome::On(_));
         if written {
-            self.wrote(mark);
+            self.record_checkpoint(mark);
         }
         Ok(written)
     }
 
-    fn wrote(&mut self, mark: Mark) {
+    fn record_checkpoint(&mut self, mark: Checkpoint) {
         self.mark.serial = mark.serial;
         self.written.add(mark);
     }
 
     /// Removes acknowledged samples and outdated checkpoints. The newest sample is removed only once a stored
     /// checkpoint records its sequence number.
-    fn let_go<F: Flash>(&mut self, flash: &mut F) -> Result<(), StoreError> {
+    fn remove_acknowledged<F: Flash>(&mut self, flash: &mut F) -> Result<(), StoreError> {
         let (mark, written) = (self.mark, self.written);
         let remembered = written.newest.is_some_and(|newest| newest.taken >= mark.taken);
         for queue in [&mut self.thinned, &mut self.samples] {
             queue.visit(flash, &mut |item, _| match item {
-                Item::Mark(mark) if written.outdates(mark) => Then::TakeOut,
-                Item::Mark(_) => Then::Keep,
-                Item::Sample(stored) if stored.seq > mark.acknowledged => Then::Stop,
-                Item::Sample(stored) if remembered || stored.seq < mark.taken => Then::TakeOut,
-                Item::Sample(_) => Then::Keep,
+                Item::Mark(mark) if written.outdates(mark) => VisitAction::TakeOut,
+                Item::Mark(_) => VisitAction::Keep,
+                Item::Sample(stored) if stored.seq > mark.acknowledged => VisitAction::Stop,
+                Item::Sample(stored) if remembered || stored.seq < mark.taken => VisitAction::TakeOut,
+                Item::Sample(_) => VisitAction::Keep,
             })?;
         }
         Ok(())
@@ -423,24 +438,24 @@ impl Uplink {
         let (mut samples, mut bytes, mut waiting, mut full) = (Vec::new(), 0, 0, false);
         let (mut unreadable, mut gone) = (core::mem::take(&mut self.unreadable), 0);
         let visited = self.visit(flash, &mut |item| {
-            let Item::Sample(stored) = item else { return Then::Keep };
+            let Item::Sample(stored) = item else { return VisitAction::Keep };
             waiting += 1;
             bytes += if stored.seq > after { stored.len() } else { 0 };
             full |= samples.len() >= most
                 || until.is_some_and(|until| stored.seq > until)
                 || (!samples.is_empty() && bytes > most_bytes && until.is_none());
             if full {
-                return Then::Stop;
+                return VisitAction::Stop;
             }
             if stored.seq > after {
                 let Some(sample) = stored.decode() else {
                     unreadable.add(stored.seq, stored.seq);
                     (gone, waiting) = (gone + 1, waiting - 1);
-                    return Then::TakeOut;
+                    return VisitAction::TakeOut;
                 };
                 samples.push(sample);
             }
-            Then::Keep
+            VisitAction::Keep
         });
         self.unreadable = unreadable;
         self.waiting = self.waiting.saturating_sub(gone);
@@ -463,8 +478,8 @@ impl Uplink {
     /// # Errors
     /// [`StoreError`]; erase again.
     pub fn erase<F: Flash>(&mut self, flash: &mut F) -> Result<(), StoreError> {
-        let Mark { serial, taken, .. } = self.next_mark();
-        self.mark = Mark { serial, acknowledged: taken, taken, ..Mark::START };
+        let Checkpoint { serial, taken, .. } = self.next_checkpoint();
+        self.mark = Checkpoint { serial, acknowledged: taken, taken, ..Checkpoint::START };
         self.waiting = 0;
         self.formed = taken;
         self.in_flight.clear();
@@ -472,12 +487,12 @@ impl Uplink {
         self.thinning = Thinning::START;
         // Erase the queues one at a time, so that one always holds the last sequence number.
         self.thinned.erase(flash)?;
-        let Pushed::On(_) = self.thinned.push(flash, &self.mark.encode())? else {
+        let PushOutcome::On(_) = self.thinned.push(flash, &self.mark.encode())? else {
             return Err(StoreError::Damaged);
         };
-        self.wrote(self.mark);
+        self.record_checkpoint(self.mark);
         self.samples.erase(flash)?;
-        self.write(flash, self.next_mark()).map(drop)
+        self.write(flash, self.next_checkpoint()).map(drop)
     }
 
     /// Starts a new batch hash chain for a different gateway. Stored samples are retained.
@@ -488,7 +503,7 @@ impl Uplink {
         self.in_flight.clear();
         self.sent = 0;
         self.mark.previous = [0; 32];
-        self.write(flash, self.next_mark()).map(drop)
+        self.write(flash, self.next_checkpoint()).map(drop)
     }
 
     /// Returns the sequence number for the next sample.

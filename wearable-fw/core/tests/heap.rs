@@ -20,10 +20,10 @@ thread_local! {
     static PEAK: Cell<usize> = const { Cell::new(0) };
 }
 
-struct Counting;
+struct CountingAllocator;
 
 // SAFETY: every call is passed on to the system's allocator unchanged.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, block: Block) -> *mut u8 {
         IN_USE.set(IN_USE.get().wrapping_add(block.size()));
         PEAK.set(PEAK.get().max(IN_USE.get()));
@@ -39,7 +39,7 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static COUNTING: Counting = Counting;
+static COUNTING: CountingAllocator = CountingAllocator;
 
 /// Runs `work` and returns its result and its peak additional heap usage in bytes.
 fn peak<T>(work: impl FnOnce() -> T) -> (T, usize) {

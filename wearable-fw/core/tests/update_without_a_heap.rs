@@ -12,7 +12,7 @@ use embedded_storage::nor_flash::{ErrorType, NorFlash, NorFlashErrorKind, ReadNo
 use protocol::image::{HEADER, Header};
 use wearable_core::update::{Layout, Slot, Trust, Updater, boot, factory};
 
-struct Counting;
+struct CountingAllocator;
 
 thread_local! {
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
@@ -20,7 +20,7 @@ thread_local! {
 
 // SAFETY: all calls are forwarded to the system allocator. Counting does not allocate, because the thread-local has a
 // constant initialiser and no destructor.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, block: Block) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
         // SAFETY: the caller upholds `GlobalAlloc`'s contract.
@@ -34,7 +34,7 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const PAGE: usize = 1024;
 

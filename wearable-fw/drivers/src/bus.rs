@@ -4,7 +4,7 @@ use embedded_hal_mock::eh1::i2c::{Mock, Transaction};
 use std::vec;
 
 /// Runs `act` on a mock bus and asserts that exactly the `expected` transactions occur.
-pub(crate) fn on<T>(expected: &[Transaction], act: impl FnOnce(Mock) -> T) -> T {
+pub(crate) fn with_mock<T>(expected: &[Transaction], act: impl FnOnce(Mock) -> T) -> T {
     let mut bus = Mock::new(expected);
     let done = act(bus.clone());
     bus.done();

@@ -36,14 +36,14 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub(crate) fn of_i2c(error: &impl i2c::Error) -> Self {
+    pub(crate) fn from_i2c(error: &impl i2c::Error) -> Self {
         match error.kind() {
             i2c::ErrorKind::NoAcknowledge(_) => Self::Absent,
             kind => Self::I2c(kind),
         }
     }
 
-    pub(crate) fn of_spi(error: &impl spi::Error) -> Self {
+    pub(crate) fn from_spi(error: &impl spi::Error) -> Self {
         Self::Spi(error.kind())
     }
 }

@@ -204,7 +204,7 @@ impl<S: SpiDevice> Max30003<S> {
     }
 
     fn transfer(&mut self, operations: &mut [Operation<'_, u8>]) -> Result<(), Fault> {
-        self.spi.transaction(operations).map_err(|error| Fault::of_spi(&error))
+        self.spi.transaction(operations).map_err(|error| Fault::from_spi(&error))
     }
 }
 

@@ -8,6 +8,9 @@ use embedded_hal::i2c::I2c;
 
 use crate::{Drained, Fault};
 
+#[doc(hidden)] // Released names.
+pub use self::LedCurrent as LampCurrent;
+
 /// The chip's fixed I2C address.
 pub const ADDRESS: u8 = 0x57;
 /// FIFO capacity in samples.
@@ -32,9 +35,9 @@ const SPO2_MODE: u8 = 0b011;
 const PULSE_411_US: u8 = 0b11;
 const TEMPERATURE_ENABLE: u8 = 1;
 /// Maximum polls of the reset bit, which normally clears within one transfer.
-const PATIENCE: usize = 8;
+const RESET_POLLS: usize = 8;
 const BYTES: usize = 6;
-const AT_ONCE: usize = 8;
+const SAMPLES_PER_READ: usize = 8;
 
 /// The sample rate (table `SpO2 Sample Rate Control`). Higher rates do not support 18-bit conversion in this mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -74,9 +77,9 @@ pub enum Range {
 
 /// LED drive current, in steps of 0.2 mA (table "LED Current Control").
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LampCurrent(u8);
+pub struct LedCurrent(u8);
 
-impl LampCurrent {
+impl LedCurrent {
     /// Rounds an LED current down to a multiple of 0.2 mA. Returns `None` if that exceeds 51.0 mA.
     #[must_use]
     pub const fn from_microampere(microampere: u32) -> Option<Self> {
@@ -94,15 +97,15 @@ pub struct Config {
     /// The ADC's full-scale range.
     pub range: Range,
     /// Drive current of the red LED (LED1).
-    pub red: LampCurrent,
+    pub red: LedCurrent,
     /// Drive current of the infrared LED (LED2).
-    pub infrared: LampCurrent,
+    pub infrared: LedCurrent,
 }
 
 impl Default for Config {
     /// Typical settings for a finger: 100 Hz, a range of 4096 nA and 7.2 mA per LED.
     fn default() -> Self {
-        let lamp = LampCurrent(0x24);
+        let lamp = LedCurrent(0x24);
         Self { rate: SampleRate::default(), range: Range::default(), red: lamp, infrared: lamp }
     }
 }
@@ -166,11 +169,11 @@ impl<I: I2c> Max30102<I> {
         let is_full = waiting == 0 && (lost & 0x1f > 0 || status & A_FULL != 0);
         let count = if is_full { DEPTH } else { waiting.into() };
         let (filled, _) = into.split_at_mut(count);
-        for samples in filled.chunks_mut(AT_ONCE) {
-            let mut bytes = [0; BYTES * AT_ONCE];
+        for samples in filled.chunks_mut(SAMPLES_PER_READ) {
+            let mut bytes = [0; BYTES * SAMPLES_PER_READ];
             let length = samples.len() * BYTES;
             let Some(bytes) = bytes.get_mut(..length) else { continue };
-            self.0.write_read(ADDRESS, &[FIFO_DATA], bytes).map_err(|error| Fault::of_i2c(&error))?;
+            self.0.write_read(ADDRESS, &[FIFO_DATA], bytes).map_err(|error| Fault::from_i2c(&error))?;
             for (sample, bytes) in samples.iter_mut().zip(bytes.as_chunks().0) {
                 *sample = light(*bytes);
             }
@@ -205,7 +208,7 @@ impl<I: I2c> Max30102<I> {
     }
 
     fn await_reset(&mut self) -> Result<(), Fault> {
-        for _ in 0..PATIENCE {
+        for _ in 0..RESET_POLLS {
             let [mode] = self.read(MODE_CONFIGURATION)?;
             if mode & RESET == 0 {
                 return Ok(());
@@ -215,13 +218,13 @@ impl<I: I2c> Max30102<I> {
     }
 
     fn write(&mut self, register: u8, value: u8) -> Result<(), Fault> {
-        self.0.write(ADDRESS, &[register, value]).map_err(|error| Fault::of_i2c(&error))
+        self.0.write(ADDRESS, &[register, value]).map_err(|error| Fault::from_i2c(&error))
     }
 
     /// Reads `N` consecutive registers.
     fn read<const N: usize>(&mut self, register: u8) -> Result<[u8; N], Fault> {
         let mut bytes = [0; N];
-        self.0.write_read(ADDRESS, &[register], &mut bytes).map_err(|error| Fault::of_i2c(&error))?;
+        self.0.write_read(ADDRESS, &[register], &mut bytes).map_err(|error| Fault::from_i2c(&error))?;
         Ok(bytes)
     }
 }
@@ -242,7 +245,7 @@ mod tests {
     use crate::bus;
 
     fn run<T>(expected: &[Transaction], act: impl FnOnce(&mut Max30102<Mock>) -> T) -> T {
-        bus::on(expected, |bus| act(&mut Max30102::new(bus)))
+        bus::with_mock(expected, |bus| act(&mut Max30102::new(bus)))
     }
 
     fn read(register: u8, bytes: &[u8]) -> Transaction {
@@ -278,8 +281,8 @@ mod tests {
         let config = Config {
             rate: SampleRate::Hz400,
             range: Range::Na16384,
-            red: LampCurrent::from_microampere(51_000).unwrap(),
-            infrared: LampCurrent::from_microampere(399).unwrap(),
+            red: LedCurrent::from_microampere(51_000).unwrap(),
+            infrared: LedCurrent::from_microampere(399).unwrap(),
         };
         let expected = [
             read(0xff, &[0x15]),
@@ -293,7 +296,7 @@ mod tests {
             write(0x09, 0x03),
         ];
         assert_eq!(run(&expected, |chip| chip.start(&config)), Ok(()));
-        assert_eq!(LampCurrent::from_microampere(51_200), None);
+        assert_eq!(LedCurrent::from_microampere(51_200), None);
     }
 
     #[test]

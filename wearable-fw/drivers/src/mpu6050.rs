@@ -8,12 +8,15 @@ use embedded_hal::i2c::I2c;
 
 use crate::{Drained, Fault};
 
+#[doc(hidden)] // Released names.
+pub use self::SAMPLES_PER_READ as AT_ONCE;
+
 /// The I2C address with AD0 low.
 pub const ADDRESS: u8 = 0x68;
 /// The I2C address with AD0 high.
 pub const ADDRESS_AD0_HIGH: u8 = 0x69;
 /// Maximum samples read per call of [`Mpu6050::drain`]. The FIFO holds 170.
-pub const AT_ONCE: usize = 32;
+pub const SAMPLES_PER_READ: usize = 32;
 
 const SAMPLE_RATE_DIVIDER: u8 = 0x19;
 const CONFIGURATION: u8 = 0x1a;
@@ -120,24 +123,24 @@ impl<I: I2c> Mpu6050<I> {
         self.reset_fifo()
     }
 
-    /// Reads up to [`AT_ONCE`] samples from the FIFO. If `into` is filled, more may be waiting.
+    /// Reads up to [`SAMPLES_PER_READ`] samples from the FIFO. If `into` is filled, more may be waiting.
     ///
     /// # Errors
     /// [`Fault`]. Samples already read are lost.
-    pub fn drain(&mut self, into: &mut [Counts; AT_ONCE]) -> Result<Drained, Fault> {
+    pub fn drain(&mut self, into: &mut [Counts; SAMPLES_PER_READ]) -> Result<Drained, Fault> {
         let [status] = self.read(INTERRUPT_STATUS)?;
         if status & FIFO_OVERFLOW != 0 {
             self.reset_fifo()?;
             return Ok(Drained { count: 0, lost: 1 });
         }
         let waiting = usize::from(u16::from_be_bytes(self.read(FIFO_COUNT)?)) / BYTES;
-        let count = waiting.min(AT_ONCE);
-        let mut bytes = [0; BYTES * AT_ONCE];
+        let count = waiting.min(SAMPLES_PER_READ);
+        let mut bytes = [0; BYTES * SAMPLES_PER_READ];
         let (bytes, _) = bytes.split_at_mut(count * BYTES);
         if count > 0 {
             self.i2c
                 .write_read(self.address, &[FIFO_READ_WRITE], bytes)
-                .map_err(|error| Fault::of_i2c(&error))?;
+                .map_err(|error| Fault::from_i2c(&error))?;
         }
         for (sample, [x1, x0, y1, y0, z1, z0]) in into.iter_mut().zip(bytes.as_chunks().0) {
             *sample = [[*x1, *x0], [*y1, *y0], [*z1, *z0]].map(i16::from_be_bytes);
@@ -170,13 +173,15 @@ impl<I: I2c> Mpu6050<I> {
     }
 
     fn write(&mut self, register: u8, value: u8) -> Result<(), Fault> {
-        self.i2c.write(self.address, &[register, value]).map_err(|error| Fault::of_i2c(&error))
+        self.i2c.write(self.address, &[register, value]).map_err(|error| Fault::from_i2c(&error))
     }
 
     /// Reads `N` consecutive registers.
     fn read<const N: usize>(&mut self, register: u8) -> Result<[u8; N], Fault> {
         let mut bytes = [0; N];
-        self.i2c.write_read(self.address, &[register], &mut bytes).map_err(|error| Fault::of_i2c(&error))?;
+        self.i2c
+            .write_read(self.address, &[register], &mut bytes)
+            .map_err(|error| Fault::from_i2c(&error))?;
         Ok(bytes)
     }
 }
@@ -191,7 +196,7 @@ mod tests {
     use crate::bus;
 
     fn run<T>(expected: &[Transaction], act: impl FnOnce(&mut Mpu6050<Mock>) -> T) -> T {
-        bus::on(expected, |bus| act(&mut Mpu6050::new(bus, ADDRESS)))
+        bus::with_mock(expected, |bus| act(&mut Mpu6050::new(bus, ADDRESS)))
     }
 
     fn read(register: u8, bytes: &[u8]) -> Transaction {
@@ -247,7 +252,7 @@ mod tests {
             read(0x72, &[0, 15]),
             read(0x74, &[0x40, 0x00, 0xc0, 0x00, 0xff, 0xff, 0x7f, 0xff, 0x80, 0x00, 0x00, 0x10]),
         ];
-        let mut counts = [[0; 3]; AT_ONCE];
+        let mut counts = [[0; 3]; SAMPLES_PER_READ];
         assert_eq!(run(&expected, |chip| chip.drain(&mut counts)), Ok(Drained { count: 2, lost: 0 }));
         assert_eq!(counts[..2], [[16_384, -16_384, -1], [32_767, -32_768, 16]]);
         let nothing = [read(0x3a, &[0x01]), read(0x72, &[0, 5])];
@@ -256,18 +261,18 @@ mod tests {
 
     #[test]
     fn long_fifo_is_drained_in_chunks() {
-        let expected = [read(0x3a, &[0x01]), read(0x72, &[3, 0xfc]), read(0x74, &[1; 6 * AT_ONCE])];
-        let mut counts = [[0; 3]; AT_ONCE];
+        let expected = [read(0x3a, &[0x01]), read(0x72, &[3, 0xfc]), read(0x74, &[1; 6 * SAMPLES_PER_READ])];
+        let mut counts = [[0; 3]; SAMPLES_PER_READ];
         let drained = run(&expected, |chip| chip.drain(&mut counts));
-        assert_eq!(drained, Ok(Drained { count: AT_ONCE, lost: 0 }));
-        assert_eq!(counts, [[0x0101; 3]; AT_ONCE]);
+        assert_eq!(drained, Ok(Drained { count: SAMPLES_PER_READ, lost: 0 }));
+        assert_eq!(counts, [[0x0101; 3]; SAMPLES_PER_READ]);
     }
 
     /// Registers 58 (FIFO_OFLOW_INT) and 116: a full FIFO loses its oldest bytes.
     #[test]
     fn overflow_discards_fifo_and_is_reported() {
         let expected = [read(0x3a, &[0x11]), write(0x6a, 0x04), write(0x6a, 0x40)];
-        let drained = run(&expected, |chip| chip.drain(&mut [[0; 3]; AT_ONCE]));
+        let drained = run(&expected, |chip| chip.drain(&mut [[0; 3]; SAMPLES_PER_READ]));
         assert_eq!(drained, Ok(Drained { count: 0, lost: 1 }));
     }
 

@@ -105,13 +105,13 @@ impl<I: I2c> Tmp10x<I> {
             Part::Tmp102 => &[CONFIGURATION, settings, TMP102_RATE],
             Part::Tmp105 => &[CONFIGURATION, settings],
         };
-        self.i2c.write(self.config.address, bytes).map_err(|error| Fault::of_i2c(&error))
+        self.i2c.write(self.config.address, bytes).map_err(|error| Fault::from_i2c(&error))
     }
 
     fn read<const N: usize>(&mut self, register: u8) -> Result<[u8; N], Fault> {
         let mut bytes = [0; N];
-        self.i2c.write(self.config.address, &[register]).map_err(|error| Fault::of_i2c(&error))?;
-        self.i2c.read(self.config.address, &mut bytes).map_err(|error| Fault::of_i2c(&error))?;
+        self.i2c.write(self.config.address, &[register]).map_err(|error| Fault::from_i2c(&error))?;
+        self.i2c.read(self.config.address, &mut bytes).map_err(|error| Fault::from_i2c(&error))?;
         Ok(bytes)
     }
 }
@@ -130,7 +130,7 @@ mod tests {
     const ONE: Config = Config { part: Part::Tmp105, address: 0x49, conversion: Conversion::OneShot };
 
     fn run<T>(config: Config, expected: &[Transaction], act: impl FnOnce(&mut Tmp10x<Mock>) -> T) -> T {
-        bus::on(expected, |bus| act(&mut Tmp10x::new(bus, config)))
+        bus::with_mock(expected, |bus| act(&mut Tmp10x::new(bus, config)))
     }
 
     /// Configuration bits R1 and R0 always read 1 on the TMP102 (SBOS397), and select 12 bits on the TMP105 (SBOS648).

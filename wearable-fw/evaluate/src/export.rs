@@ -12,7 +12,7 @@ use std::{
 };
 
 use super::{
-    play::{Played, Quantity, Value},
+    play::{Playback, Quantity, Value},
     record::{Collection, Record},
     score::{DESATURATION, Series, TrueBeats},
 };
@@ -43,7 +43,7 @@ impl Export {
     ///
     /// # Errors
     /// Fails if a file cannot be written.
-    pub fn add(&mut self, record: &Record, played: &Played) -> io::Result<()> {
+    pub fn add(&mut self, record: &Record, played: &Playback) -> io::Result<()> {
         let path = |suffix: &str| self.folder.join(format!("{}{suffix}", record.name));
         let detections = path(".csv");
         if let Some(folder) = detections.parent() {
@@ -109,7 +109,7 @@ const fn kind(quantity: Quantity, record: &Record) -> &'static str {
     }
 }
 
-fn rows(record: &Record, played: &Played) -> Vec<(&'static str, Value)> {
+fn rows(record: &Record, played: &Playback) -> Vec<(&'static str, Value)> {
     let beats = played.beats.iter().map(|beat| {
         ("beat", Value { time: beat.time, value: 1.0, quality: if beat.trusted { 100 } else { 0 } })
     });

@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 use super::{
     file::BadFile,
     play::Quantity,
-    report::{Answer, Figure, Scored, Speed},
+    report::{ClipResult, Figure, Scored, Speed},
     score::{Beats, Trend},
 };
 
@@ -79,9 +79,9 @@ fn record(record: &Scored) -> Value {
         "trends": trends,
         "episodes": scores.episodes,
         "answer": scores.answer.map(|answer| match answer {
-            Answer::Value(error) => json!({"spo2_error": error}),
-            Answer::Flagged => json!("flagged"),
-            Answer::Unanswered => json!("unanswered"),
+            ClipResult::Value(error) => json!({"spo2_error": error}),
+            ClipResult::Flagged => json!("flagged"),
+            ClipResult::Unanswered => json!("unanswered"),
         }),
         "contradicted_s": scores.contradicted_s,
         "said": said.collect::<Map<_, _>>(),

@@ -4,15 +4,15 @@
 //! the reference data ([`score`], using EC57's rules for beats). It reports the metrics next to the project's goals and
 //! the best open-source results ([`goals`]).
 //!
-//! The pipeline is [`record::find`] -> [`record::Found::read`] -> [`play::play`] -> [`report::Scores::of`] ->
+//! The pipeline is [`record::find`] -> [`record::RecordEntry::read`] -> [`play::play`] -> [`report::Scores::of`] ->
 //! [`report::figures`] -> [`table`] or [`json`]. [`export`] writes the detections for external scorers.
 
 pub mod cli;
 pub mod export;
 pub mod file;
+pub mod generated;
 pub mod goals;
 pub mod json;
-pub mod made;
 pub mod play;
 pub mod plot;
 pub mod record;
@@ -31,19 +31,22 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use host::exit::{Exit, Stop};
+use host::exit::{Exit, ExitError};
 
 use self::{
     export::Export,
     file::{BadFile, Fault},
     goals::Set,
-    play::Played,
-    plot::{Marks, Span},
-    record::{Collection, Found, Record},
+    play::Playback,
+    plot::{BeatCounts, Span},
+    record::{Collection, Record, RecordEntry},
     report::{Scored, Scores},
     rhythm::Rhythms,
     table::Colours,
 };
+
+#[doc(hidden)] // Released names.
+pub use self::generated as made;
 
 /// Selects the recordings to evaluate and the output to produce.
 #[derive(Debug, Clone, Default)]
@@ -81,11 +84,11 @@ struct Evaluation {
 /// Runs the evaluation, writing results to `out` and warnings to `complaints`.
 ///
 /// # Errors
-/// [`Stop`] if a directory cannot be read or written, the record selection is invalid, or an output is closed.
-pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write) -> Result<Exit, Stop> {
+/// [`ExitError`] if a directory cannot be read or written, the record selection is invalid, or an output is closed.
+pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write) -> Result<Exit, ExitError> {
     let root = options.recordings.as_deref();
-    let shipped = made::shipped()
-        .map_err(|error| Stop::new(Exit::Failed, format!("cannot load a shipped recording: {error}")))?;
+    let shipped = generated::shipped()
+        .map_err(|error| ExitError::new(Exit::Failed, format!("cannot load a shipped recording: {error}")))?;
     let export =
         options.detections.as_deref().map(|folder| Export::to(folder).map_err(|e| failed(folder, &e)));
     let mut evaluation = Evaluation { export: export.transpose()?, ..Evaluation::default() };
@@ -110,7 +113,10 @@ pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write)
         && rhythms.is_empty()
         && evaluation.refused.is_empty()
     {
-        return Err(Stop::new(Exit::Usage, format!("there is no record {wanted:?}; --records lists them")));
+        return Err(ExitError::new(
+            Exit::Usage,
+            format!("there is no record {wanted:?}; --records lists them"),
+        ));
     }
     let Evaluation { scored, refused, export, drawn } = evaluation;
     if let Some((export, folder)) = export.zip(options.detections.as_deref()) {
@@ -180,12 +186,12 @@ fn show(
     Ok(())
 }
 
-fn failed(path: &Path, error: &io::Error) -> Stop {
-    Stop::new(Exit::Failed, format!("{}: {error}", path.display()))
+fn failed(path: &Path, error: &io::Error) -> ExitError {
+    ExitError::new(Exit::Failed, format!("{}: {error}", path.display()))
 }
 
-fn closed(error: &io::Error) -> Stop {
-    Stop::new(Exit::Failed, format!("cannot write the result: {error}"))
+fn closed(error: &io::Error) -> ExitError {
+    ExitError::new(Exit::Failed, format!("cannot write the result: {error}"))
 }
 
 impl Options {
@@ -218,9 +224,9 @@ const fn sets_of(collection: Collection) -> &'static [Set] {
 
 impl Evaluation {
     /// Evaluates every record under `root`, noting invalid ones and continuing. Returns whether any record was found.
-    fn add_folder(&mut self, root: &Path, options: &Options) -> Result<bool, Stop> {
+    fn add_folder(&mut self, root: &Path, options: &Options) -> Result<bool, ExitError> {
         let (found, bad) =
-            record::find(root).map_err(|bad| Stop::new(Exit::Usage, format!("--recordings {bad}")))?;
+            record::find(root).map_err(|bad| ExitError::new(Exit::Usage, format!("--recordings {bad}")))?;
         let any = !found.is_empty() || !bad.is_empty();
         self.refused.extend(bad);
         for found in found {
@@ -229,7 +235,7 @@ impl Evaluation {
         Ok(any)
     }
 
-    fn add_found(&mut self, found: &Found, options: &Options) -> Result<(), Stop> {
+    fn add_found(&mut self, found: &RecordEntry, options: &Options) -> Result<(), ExitError> {
         let fallen = format!("{}.spo2", found.name);
         let direct = options.wants_set(sets_of(found.collection)) && options.wants(&found.name);
         let derived = found.collection == Collection::Camera
@@ -244,7 +250,7 @@ impl Evaluation {
                 if direct {
                     self.add(&record, options)?;
                 }
-                if derived && let Some(record) = made::desaturation(&record) {
+                if derived && let Some(record) = generated::desaturation(&record) {
                     self.add(&record, options)?;
                 }
             }
@@ -252,7 +258,7 @@ impl Evaluation {
         Ok(())
     }
 
-    fn add(&mut self, record: &Record, options: &Options) -> Result<(), Stop> {
+    fn add(&mut self, record: &Record, options: &Options) -> Result<(), ExitError> {
         let played = match play::play(record) {
             Ok(played) => played,
             Err(unsupported) => {
@@ -272,20 +278,23 @@ impl Evaluation {
     }
 
     /// Writes a record's plot. Fails if a second record matches, since it would overwrite the first plot.
-    fn draw(&mut self, record: &Record, played: &Played, path: &Path, span: Span) -> Result<(), Stop> {
+    fn draw(&mut self, record: &Record, played: &Playback, path: &Path, span: Span) -> Result<(), ExitError> {
         if self.drawn.is_some() {
             let several =
                 format!("more than one record matches, including {}; use --record FOLDER/NAME", record.name);
-            return Err(Stop::new(Exit::Usage, several));
+            return Err(ExitError::new(Exit::Usage, several));
         }
         if span.from >= played.seconds {
             let end = played.seconds;
-            return Err(Stop::new(Exit::Usage, format!("{} ends at {end:.1} s, before --from", record.name)));
+            return Err(ExitError::new(
+                Exit::Usage,
+                format!("{} ends at {end:.1} s, before --from", record.name),
+            ));
         }
         let seconds = span.seconds.min(played.seconds - span.from);
         let (picture, marks) = plot::draw(record, played, Span { seconds, ..span });
         fs::write(path, picture).map_err(|error| failed(path, &error))?;
-        let Marks { found, missed, invented } = marks;
+        let BeatCounts { found, missed, invented } = marks;
         let beats = match (&record.signals.ecg, &record.truth.beats) {
             (Some(_), Some(_)) => format!(": {found} beats found, {missed} missed, {invented} false"),
             (Some(_), None) => format!(": {found} beats"),

@@ -15,8 +15,11 @@ use super::{
     signals::{Channel, Signals},
 };
 
+#[doc(hidden)] // Released names.
+pub use self::{Playback as Played, TimedReadings as Moment};
+
 /// How long the last ECG value is held after the record ends. It exceeds the beat detector's delay.
-const AFTERWARDS_SECONDS: f64 = 3.0;
+const FLUSH_SECONDS: f64 = 3.0;
 
 /// A beat that the device reported.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -35,7 +38,7 @@ impl Beat {
 
 /// The firmware's readings at one point in time.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Moment {
+pub struct TimedReadings {
     /// Seconds of signal played so far.
     pub now: f64,
     /// All of the firmware's current readings.
@@ -44,12 +47,12 @@ pub struct Moment {
 
 /// The firmware's output for a whole record.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Played {
+pub struct Playback {
     /// Duration of the record in seconds.
     pub seconds: f64,
     pub beats: Vec<Beat>,
     /// The readings after each second and at the end of the record.
-    pub moments: Vec<Moment>,
+    pub moments: Vec<TimedReadings>,
 }
 
 /// A vital sign that is scored as a time series.
@@ -82,13 +85,13 @@ impl Quantity {
     ///
     /// # Errors
     /// The firmware's reason for having no reading.
-    pub fn of(self, moment: &Moment) -> Result<Value, Reason> {
+    pub fn of(self, moment: &TimedReadings) -> Result<Value, Reason> {
         fn value<T>(now: f64, reading: Reading<T>, tenths: impl Fn(T) -> u16) -> Result<Value, Reason> {
             let Measurement { value, quality, delay_ms, .. } = reading?;
             let time = now - f64::from(delay_ms) / 1000.0;
             Ok(Value { time, value: f64::from(tenths(value)) / 10.0, quality: quality.percent() })
         }
-        let Moment { now, readings } = *moment;
+        let TimedReadings { now, readings } = *moment;
         match self {
             Self::HeartRate => value(now, readings.heart_rate, |rate| rate.tenths()),
             Self::PulseRate => value(now, readings.pulse_rate, |rate| rate.tenths()),
@@ -98,7 +101,7 @@ impl Quantity {
     }
 }
 
-impl Played {
+impl Playback {
     /// Returns all readings of a quantity in time order.
     #[must_use]
     pub fn values(&self, quantity: Quantity) -> Vec<Value> {
@@ -207,7 +210,7 @@ fn rates(signals: &Signals) -> SampleRates {
 ///
 /// # Errors
 /// [`UnsupportedRate`] if the firmware does not support a channel's sample rate.
-pub fn play(record: &Record) -> Result<Played, UnsupportedRate> {
+pub fn play(record: &Record) -> Result<Playback, UnsupportedRate> {
     let signals = &record.signals;
     let mut monitor = Monitor::new(rates(signals), Calibration::V1)?;
     let mut ecg = Stream::of(signals.ecg.as_ref());
@@ -235,23 +238,23 @@ pub fn play(record: &Record) -> Result<Played, UnsupportedRate> {
                 impedance.take().into_iter().for_each(|sample| monitor.push_impedance(sample));
             }
         }
-        moments.push(Moment { now, readings: monitor.readings() });
+        moments.push(TimedReadings { now, readings: monitor.readings() });
         if now >= seconds {
             break;
         }
     }
     if let Some(channel) = &signals.ecg {
-        beats.extend(still_undecided(&mut monitor, channel).filter(|beat| beat.time <= seconds));
+        beats.extend(flush_pending_beats(&mut monitor, channel).filter(|beat| beat.time <= seconds));
     }
     beats.sort_by(|a, b| a.time.total_cmp(&b.time));
-    Ok(Played { seconds, beats, moments })
+    Ok(Playback { seconds, beats, moments })
 }
 
 /// Flushes the beats still pending at the end of a record by holding its last ECG value.
-fn still_undecided(monitor: &mut Monitor, ecg: &Channel<i32>) -> impl Iterator<Item = Beat> {
+fn flush_pending_beats(monitor: &mut Monitor, ecg: &Channel<i32>) -> impl Iterator<Item = Beat> {
     let (seconds, last) = (ecg.seconds(), ecg.samples.last().copied().unwrap_or(0));
     let times = (0_u32..).map(move |sample| seconds + f64::from(sample) / ecg.rate_hz);
-    let afterwards = times.take_while(move |time| *time < seconds + AFTERWARDS_SECONDS);
+    let afterwards = times.take_while(move |time| *time < seconds + FLUSH_SECONDS);
     afterwards.filter_map(move |now| Some(Beat::at(now, monitor.push_ecg(last)?, ecg.rate_hz)))
 }
 
@@ -294,7 +297,7 @@ mod tests {
 
     #[test]
     fn readings_are_taken_each_second_and_at_the_end() {
-        let seconds = |played: &Played| played.moments.iter().map(|moment| moment.now).collect::<Vec<_>>();
+        let seconds = |played: &Playback| played.moments.iter().map(|moment| moment.now).collect::<Vec<_>>();
         let part = Channel::new(100.0, std::iter::repeat_n([60_000, 90_000], 250));
         let played = play(&record(Signals { light: Some(part), ..Signals::default() })).unwrap();
         assert_eq!((seconds(&played), played.seconds), (vec![1.0, 2.0, 2.5], 2.5));

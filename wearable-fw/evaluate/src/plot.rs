@@ -4,7 +4,7 @@
 use wearable_core::dsp::Reason;
 
 use super::{
-    play::{Played, Quantity},
+    play::{Playback, Quantity},
     record::Record,
     report::snake_case,
     score::{Beats, Series},
@@ -12,6 +12,9 @@ use super::{
     svg::{Anchor, Svg},
     table,
 };
+
+#[doc(hidden)] // Released names.
+pub use self::BeatCounts as Marks;
 
 const WIDTH: f64 = 1600.0;
 const LEFT: f64 = 140.0;
@@ -48,7 +51,7 @@ impl Span {
 
 /// The numbers of beats marked in a plot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Marks {
+pub struct BeatCounts {
     /// Number of detected beats, excluding false detections.
     pub found: usize,
     /// Reference beats without a detection.
@@ -59,10 +62,11 @@ pub struct Marks {
 
 /// Plots part of a record. Returns the SVG and its beat counts.
 #[must_use]
-pub fn draw(record: &Record, played: &Played, span: Span) -> (String, Marks) {
+pub fn draw(record: &Record, played: &Playback, span: Span) -> (String, BeatCounts) {
     let panels = panels(record);
     let height = TOP + panels.iter().map(|panel| panel.height() + GAP).sum::<f64>() + FOOT;
-    let mut picture = Picture { svg: Svg::new(WIDTH, height), record, played, span, marks: Marks::default() };
+    let mut picture =
+        RecordPlot { svg: Svg::new(WIDTH, height), record, played, span, marks: BeatCounts::default() };
     let mut top = TOP;
     for panel in &panels {
         picture.panel(*panel, top);
@@ -161,15 +165,15 @@ impl Scale {
     }
 }
 
-struct Picture<'a> {
+struct RecordPlot<'a> {
     svg: Svg,
     record: &'a Record,
-    played: &'a Played,
+    played: &'a Playback,
     span: Span,
-    marks: Marks,
+    marks: BeatCounts,
 }
 
-impl Picture<'_> {
+impl RecordPlot<'_> {
     fn panel(&mut self, panel: Panel, top: f64) {
         let height = panel.height();
         let right = WIDTH - RIGHT;
@@ -410,7 +414,7 @@ impl Picture<'_> {
         };
         let svg = &mut self.svg;
         if self.record.signals.ecg.is_some() {
-            let Marks { found, missed, invented } = self.marks;
+            let BeatCounts { found, missed, invented } = self.marks;
             if self.record.truth.beats.is_some() {
                 next(svg, &format!("{found} beats found"), &|svg, at| svg.circle(at, 4.5, "hit"));
                 next(svg, &format!("{missed} missed"), &|svg, at| svg.circle(at, 5.5, "missed"));
@@ -442,16 +446,16 @@ mod tests {
         Record { name: "mitdb/<x>".into(), collection: Collection::Ecg, signals, truth }
     }
 
-    fn played(record: &Record) -> Played {
+    fn played(record: &Record) -> Playback {
         let beats = [10.5, 11.5, 12.9, 13.5].map(|time| Beat { time, trusted: time < 12.0 });
-        Played { beats: beats.to_vec(), ..crate::play::play(record).unwrap() }
+        Playback { beats: beats.to_vec(), ..crate::play::play(record).unwrap() }
     }
 
     #[test]
     fn plot_marks_and_counts_found_missed_and_false_beats() {
         let record = record();
         let (svg, marks) = draw(&record, &played(&record), Span { from: 10.0, seconds: 5.0 });
-        assert_eq!(marks, Marks { found: 3, missed: 2, invented: 1 });
+        assert_eq!(marks, BeatCounts { found: 3, missed: 2, invented: 1 });
         let count = |what: &str| svg.matches(what).count();
         // The legend adds one more of each marker.
         assert_eq!((count("class=\"hit\""), count("class=\"untrusted\"")), (3, 2));
@@ -473,10 +477,10 @@ mod tests {
     fn plot_handles_long_and_out_of_range_spans() {
         let mut record = record();
         record.signals.ecg = Some(Channel::new(500.0, (0..900_000).map(|sample| sample % 777)));
-        let played = Played { seconds: 1800.0, ..Played::default() };
+        let played = Playback { seconds: 1800.0, ..Playback::default() };
         let (svg, _) = draw(&record, &played, Span { from: 0.0, seconds: 1800.0 });
         assert!(svg.len() < 400_000, "{}", svg.len());
         let (svg, marks) = draw(&record, &played, Span { from: 5000.0, seconds: 20.0 });
-        assert!(svg.contains("points=\"\"") && marks == Marks::default());
+        assert!(svg.contains("points=\"\"") && marks == BeatCounts::default());
     }
 }

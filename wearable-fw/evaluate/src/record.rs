@@ -24,6 +24,9 @@ use super::{
     truth::{self, Truth},
 };
 
+#[doc(hidden)] // Released names.
+pub use self::RecordEntry as Found;
+
 /// Maximum number of files per directory, more than any supported data set has.
 const MAX_FILES: usize = 10_000;
 
@@ -94,7 +97,7 @@ pub struct Record {
 
 /// A record that has been located on disk but not yet read.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Found {
+pub struct RecordEntry {
     pub collection: Collection,
     /// The record's name, as `directory/name`.
     pub name: String,
@@ -105,7 +108,7 @@ pub struct Found {
 ///
 /// # Errors
 /// [`BadFile`] if `root` itself cannot be read.
-pub fn find(root: &Path) -> Result<(Vec<Found>, Vec<BadFile>), BadFile> {
+pub fn find(root: &Path) -> Result<(Vec<RecordEntry>, Vec<BadFile>), BadFile> {
     let (mut found, mut bad) = (Vec::new(), Vec::new());
     for folder in entries(root).map_err(|fault| fault.of(root))? {
         let name = plain_name(&folder);
@@ -125,7 +128,7 @@ pub fn find(root: &Path) -> Result<(Vec<Found>, Vec<BadFile>), BadFile> {
             match (name.as_deref(), plain_name(&path)) {
                 (Some(folder), Some(file)) => {
                     let stem = file.strip_suffix(collection.suffix()).unwrap_or(&file);
-                    found.push(Found { collection, name: format!("{folder}/{stem}"), path });
+                    found.push(RecordEntry { collection, name: format!("{folder}/{stem}"), path });
                 }
                 _ => bad.push(
                     Fault::Header(
@@ -159,7 +162,7 @@ fn plain_name(path: &Path) -> Option<String> {
     (plain && !name.starts_with('.')).then(|| name.to_owned())
 }
 
-impl Found {
+impl RecordEntry {
     /// Reads the record.
     ///
     /// # Errors
@@ -179,20 +182,22 @@ impl Found {
             Collection::Camera => {
                 let subject = self.stem().trim_end_matches("_left").trim_end_matches("_right").to_owned();
                 let reference = self.path.with_file_name(format!("{subject}.ref.csv"));
-                Ok((self.parse(signals::camera)?, optional(&reference, truth::oximeters)?))
+                Ok((self.parse(signals::camera)?, optional_truth(&reference, truth::oximeters)?))
             }
             Collection::Clips => {
                 let text = file::read_text(&self.path).map_err(|fault| fault.of(&self.path))?;
                 signals::clip(&text).map_err(|fault| fault.of(&self.path))
             }
-            Collection::Running => {
-                Ok((self.parse(signals::running)?, optional(&self.beside(".ref.csv"), truth::windows)?))
-            }
-            Collection::Breathing => {
-                Ok((self.parse(signals::breathing)?, optional(&self.beside(".breaths.csv"), truth::breaths)?))
-            }
+            Collection::Running => Ok((
+                self.parse(signals::running)?,
+                optional_truth(&self.sibling_path(".ref.csv"), truth::windows)?,
+            )),
+            Collection::Breathing => Ok((
+                self.parse(signals::breathing)?,
+                optional_truth(&self.sibling_path(".breaths.csv"), truth::breaths)?,
+            )),
             Collection::Alarm => {
-                let path = self.beside(".txt");
+                let path = self.sibling_path(".txt");
                 let text = file::read_text(&path).map_err(|fault| fault.of(&path))?;
                 let layout = Layout::parse(&text).map_err(|fault| fault.of(&path))?;
                 Ok((self.parse(|bytes| layout.signals(bytes))?, Truth::default()))
@@ -205,7 +210,7 @@ impl Found {
         self.name.split_once('/').map_or(&self.name, |(_, stem)| stem)
     }
 
-    fn beside(&self, suffix: &str) -> PathBuf {
+    fn sibling_path(&self, suffix: &str) -> PathBuf {
         self.path.with_file_name(format!("{}{suffix}", self.stem()))
     }
 
@@ -222,7 +227,7 @@ impl Found {
         let ecg =
             samples.and_then(|samples| channel(lead.rate_hz, samples)).map_err(|fault| fault.of(&data))?;
         let mut truth = self.true_beats()?;
-        let annotations = self.beside(".atr");
+        let annotations = self.sibling_path(".atr");
         if truth.beats.is_none() && annotations.exists() {
             let read = file::read(&annotations).and_then(|bytes| truth::annotated(&bytes, header.rate_hz));
             truth = read.map_err(|fault| fault.of(&annotations))?;
@@ -231,12 +236,12 @@ impl Found {
     }
 
     fn true_beats(&self) -> Result<Truth, BadFile> {
-        optional(&self.beside(".beats.csv"), truth::beats)
+        optional_truth(&self.sibling_path(".beats.csv"), truth::beats)
     }
 }
 
 /// Parses a reference file, or returns empty reference data if the file does not exist.
-fn optional(path: &Path, parse: impl FnOnce(&str) -> Result<Truth, Fault>) -> Result<Truth, BadFile> {
+fn optional_truth(path: &Path, parse: impl FnOnce(&str) -> Result<Truth, Fault>) -> Result<Truth, BadFile> {
     if !path.exists() {
         return Ok(Truth::default());
     }

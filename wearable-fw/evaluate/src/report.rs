@@ -8,17 +8,20 @@ use wearable_core::dsp::{Monitor, Reason, ecg::Ecg};
 
 use super::{
     goals::{Metric, Set},
-    play::{Played, Quantity},
+    play::{Playback, Quantity},
     record::{Collection, Record},
     score::{Beats, DESATURATION, Episodes, Trend, mean, percent},
 };
+
+#[doc(hidden)] // Released names.
+pub use self::ClipResult as Answer;
 
 /// Initial period excluded from trend scores while the firmware settles.
 const SETTLING_SECONDS: f64 = 30.0;
 
 /// The oxygen saturation result at the end of a short clip.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Answer {
+pub enum ClipResult {
     /// The firmware reported a value, which differs from the reference by this amount.
     Value(f64),
     /// The firmware withheld the value and gave a reason.
@@ -39,7 +42,7 @@ pub struct Scores {
     /// Desaturation detection scores.
     pub episodes: Option<Episodes>,
     /// The final saturation result, if the record is a short clip.
-    pub answer: Option<Answer>,
+    pub answer: Option<ClipResult>,
     /// Seconds with "no beat" from the ECG while the PPG had a pulse.
     pub contradicted_s: usize,
     /// Number of beats that the firmware reported.
@@ -55,7 +58,7 @@ pub struct Scores {
 impl Scores {
     /// Scores the firmware's output against the record's reference data.
     #[must_use]
-    pub fn of(record: &Record, played: &Played) -> Self {
+    pub fn of(record: &Record, played: &Playback) -> Self {
         let truth = &record.truth;
         let beats = |trusted: bool| {
             truth.beats.as_ref().map(|beats| Beats::score(&played.beat_times(trusted), beats))
@@ -83,10 +86,10 @@ impl Scores {
             trusted: beats(true),
             trends,
             episodes: episodes.flatten(),
-            answer: (record.collection == Collection::Clips).then(|| answer(record, played)).flatten(),
+            answer: (record.collection == Collection::Clips).then(|| clip_result(record, played)).flatten(),
             contradicted_s: contradicted(played),
             counted: played.beats.len(),
-            said: said(record, played),
+            said: reading_availability(record, played),
             mean_pulse: mean(played.values(Quantity::PulseRate).into_iter().map(|value| value.value)),
             seconds: played.seconds,
         }
@@ -109,23 +112,26 @@ impl Scores {
 }
 
 /// Classifies the saturation reading at the end of a clip.
-fn answer(record: &Record, played: &Played) -> Option<Answer> {
+fn clip_result(record: &Record, played: &Playback) -> Option<ClipResult> {
     let truth = record.truth.spo2.as_ref()?;
     Some(match played.moments.last().map(|moment| Quantity::Spo2.of(moment)) {
-        Some(Ok(value)) => Answer::Value(value.value - truth.points().first()?.1),
-        None | Some(Err(Reason::Settling | Reason::NoSignal)) => Answer::Unanswered,
-        Some(Err(_)) => Answer::Flagged,
+        Some(Ok(value)) => ClipResult::Value(value.value - truth.points().first()?.1),
+        None | Some(Err(Reason::Settling | Reason::NoSignal)) => ClipResult::Unanswered,
+        Some(Err(_)) => ClipResult::Flagged,
     })
 }
 
-fn contradicted(played: &Played) -> usize {
-    let beatless = |moment: &&super::play::Moment| {
+fn contradicted(played: &Playback) -> usize {
+    let beatless = |moment: &&super::play::TimedReadings| {
         Quantity::HeartRate.of(moment) == Err(Reason::NoBeat) && Quantity::PulseRate.of(moment).is_ok()
     };
     played.moments.iter().filter(beatless).count()
 }
 
-fn said(record: &Record, played: &Played) -> Vec<(Quantity, usize, BTreeMap<String, usize>)> {
+fn reading_availability(
+    record: &Record,
+    played: &Playback,
+) -> Vec<(Quantity, usize, BTreeMap<String, usize>)> {
     let signals = &record.signals;
     let breathes = signals.light.is_some() || signals.impedance.is_some();
     let present = [
@@ -307,14 +313,14 @@ fn noise_figures(records: &[&Scored]) -> [Figure; 3] {
 }
 
 fn clip_figures(records: &[&Scored]) -> [Figure; 2] {
-    let answers: Vec<Answer> = records.iter().filter_map(|record| record.scores.answer).collect();
+    let answers: Vec<ClipResult> = records.iter().filter_map(|record| record.scores.answer).collect();
     let values = answers.iter().filter_map(|answer| match answer {
-        Answer::Value(error) => Some(*error),
-        Answer::Flagged | Answer::Unanswered => None,
+        ClipResult::Value(error) => Some(*error),
+        ClipResult::Flagged | ClipResult::Unanswered => None,
     });
     let errors = Trend { errors: values.collect(), covered: 0, asked: 0 };
     let answered = percent(errors.errors.len(), answers.len());
-    let silent = answers.iter().filter(|answer| **answer == Answer::Unanswered).count();
+    let silent = answers.iter().filter(|answer| **answer == ClipResult::Unanswered).count();
     let judged = percent(answers.len() - silent, answers.len());
     [
         Figure::new(Metric::Spo2Arms, answers.len(), answered, errors.rmse()),

@@ -12,7 +12,7 @@ use super::{
 
 /// Placeholder saturation for single-wavelength recordings, in units of 0.1 %. It is a normal value and is never
 /// scored.
-const NO_SPO2: i32 = 970;
+const PLACEHOLDER_SPO2: i32 = 970;
 
 /// One signal, sampled at a constant rate.
 #[derive(Debug, Clone, PartialEq)]
@@ -109,7 +109,7 @@ pub(super) fn breathing(bytes: &[u8]) -> Result<Signals, Fault> {
 
 /// Converts a pulse waveform of arbitrary scale (higher means more blood) to red and infrared sensor counts.
 fn one_wavelength(pulse: impl Iterator<Item = f64> + Clone) -> Vec<[i32; 2]> {
-    absorbances(pulse).into_iter().map(|pulse| finger_counts(pulse, NO_SPO2, [0; 2])).collect()
+    absorbances(pulse).into_iter().map(|pulse| finger_counts(pulse, PLACEHOLDER_SPO2, [0; 2])).collect()
 }
 
 /// Normalises a pulse waveform to Q20 fixed-point absorbance with an RMS of 0.7 %, which gives a typical perfusion
@@ -294,7 +294,10 @@ mod tests {
             };
             assert!((0.012..0.030).contains(&swing(1)), "{scale}: {}", swing(1));
         }
-        assert_eq!(one_wavelength(std::iter::repeat_n(5.0, 3)), vec![finger_counts(0, NO_SPO2, [0; 2]); 3]);
+        assert_eq!(
+            one_wavelength(std::iter::repeat_n(5.0, 3)),
+            vec![finger_counts(0, PLACEHOLDER_SPO2, [0; 2]); 3]
+        );
     }
 
     proptest! {

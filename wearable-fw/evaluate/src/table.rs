@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use super::{
     goals::{Description, Goal, Set},
     play::Quantity,
-    report::{Answer, Figure, Scored},
+    report::{ClipResult, Figure, Scored},
     score::percent,
 };
 
@@ -135,9 +135,9 @@ fn details(record: &Scored, colours: Colours) -> String {
         ));
     }
     match scores.answer {
-        Some(Answer::Value(error)) => parts.push(format!("SpO2 {error:+.1}")),
-        Some(Answer::Flagged) => parts.push("SpO2 flagged".into()),
-        Some(Answer::Unanswered) => parts.push(colours.paint("33", "SpO2 unanswered")),
+        Some(ClipResult::Value(error)) => parts.push(format!("SpO2 {error:+.1}")),
+        Some(ClipResult::Flagged) => parts.push("SpO2 flagged".into()),
+        Some(ClipResult::Unanswered) => parts.push(colours.paint("33", "SpO2 unanswered")),
         None => {}
     }
     if !scores.is_scored() {

@@ -43,7 +43,7 @@ pub(super) fn beats(text: &str) -> Result<Truth, Fault> {
         last = time;
         marks.push((time, code.to_owned()));
     }
-    Ok(marked(&marks))
+    Ok(from_annotations(&marks))
 }
 
 /// Parses reference beats from WFDB annotations, whose times are sample numbers at `rate_hz`.
@@ -53,11 +53,11 @@ pub(super) fn annotated(bytes: &[u8], rate_hz: f64) -> Result<Truth, Fault> {
         .map(|(sample, code)| (sample as f64 / rate_hz, code.to_string()))
         .collect();
     marks.sort_by(|one, other| one.0.total_cmp(&other.0));
-    Ok(marked(&marks))
+    Ok(from_annotations(&marks))
 }
 
 /// Builds the reference beats and heart rate from annotations sorted by time.
-fn marked(marks: &[(f64, String)]) -> Truth {
+fn from_annotations(marks: &[(f64, String)]) -> Truth {
     let (mut truth, mut flutter) = (TrueBeats::default(), None);
     for (time, code) in marks {
         let time = *time;

@@ -48,7 +48,7 @@ fn record<'a>(document: &'a Value, name: &str) -> &'a Value {
 }
 
 /// Synthetic recordings in every supported format, at 75 beats and 15 breaths per minute.
-mod made {
+mod generated {
     use super::*;
 
     const SECONDS: f64 = 90.0;
@@ -167,7 +167,7 @@ mod made {
 
 #[test]
 fn every_kind_of_recording_is_played_and_scored() {
-    let root = made::folder();
+    let root = generated::folder();
     let (exit, document) = json(Options { recordings: Some(root.path().into()), ..Options::default() });
     assert_eq!((exit, &document["refused"]), (Exit::Done, &Value::Array(Vec::new())));
     let names: Vec<&str> = document["records"]
@@ -205,7 +205,7 @@ fn every_kind_of_recording_is_played_and_scored() {
 
 #[test]
 fn csv_dialects_give_the_same_result() {
-    let root = made::folder();
+    let root = generated::folder();
     let clip = fs::read_to_string(root.path().join("oxiwear_x/e1.csv")).unwrap();
     let (first, rows) = clip.split_once('\n').unwrap();
     let saved = [
@@ -243,8 +243,8 @@ fn csv_dialects_give_the_same_result() {
 #[test]
 fn multichannel_wfdb_record_is_scored_from_annotations() {
     let root = tempfile::tempdir().unwrap();
-    made::wfdb(&root.path().join("mitdb"), "packed");
-    made::annotated(&root.path().join("mitdb"), "words");
+    generated::wfdb(&root.path().join("mitdb"), "packed");
+    generated::annotated(&root.path().join("mitdb"), "words");
     let (exit, document) = json(Options { recordings: Some(root.path().into()), ..Options::default() });
     assert_eq!(exit, Exit::Done, "{}", document["refused"]);
     let found = |name: &str| record(&document, name)["beats"]["found"].as_u64().unwrap();
@@ -253,7 +253,7 @@ fn multichannel_wfdb_record_is_scored_from_annotations() {
 
 #[test]
 fn json_output_has_the_documented_keys() {
-    let root = made::folder();
+    let root = generated::folder();
     let (_, document) = json(Options { recordings: Some(root.path().into()), ..Options::default() });
     assert_eq!(document["format"], "vitalward-evaluation 1");
     assert_eq!(document["recordings"], root.path().to_str().unwrap());
@@ -291,17 +291,17 @@ fn json_output_has_the_documented_keys() {
 
 #[test]
 fn invalid_files_are_reported_and_skipped() {
-    let root = made::folder();
+    let root = generated::folder();
     let put = |file: &str, bytes: &[u8]| fs::write(root.path().join(file), bytes).unwrap();
     let data = fs::read(root.path().join("mitdb/a1.dat")).unwrap();
-    made::wfdb(&root.path().join("mitdb"), "cut");
+    generated::wfdb(&root.path().join("mitdb"), "cut");
     put("mitdb/cut.dat", &data[..data.len() - 1]);
-    made::wfdb(&root.path().join("mitdb"), "flipped");
+    generated::wfdb(&root.path().join("mitdb"), "flipped");
     put("mitdb/flipped.dat", &data.iter().map(|byte| byte ^ 1).collect::<Vec<_>>());
-    made::wfdb(&root.path().join("mitdb"), "nobytes");
+    generated::wfdb(&root.path().join("mitdb"), "nobytes");
     put("mitdb/nobytes.dat", b"");
     put("mitdb/escape.hea", b"escape 1 360 10\n../../../etc/passwd 212 200 12 0 0 0\n");
-    made::wfdb(&root.path().join("mitdb"), "nanbeats");
+    generated::wfdb(&root.path().join("mitdb"), "nanbeats");
     put("mitdb/nanbeats.beats.csv", b"sample,time_s,symbol\n1,NaN,N\n");
     put("nstdb/odd.i16", &[0; 721]);
     put("nstdb/empty.i16", b"");
@@ -373,7 +373,7 @@ fn missing_recordings_fall_back_to_shipped_excerpts() {
 
 #[test]
 fn table_fits_100_columns_and_is_readable_without_colour() {
-    let root = made::folder();
+    let root = generated::folder();
     let options =
         Options { recordings: Some(root.path().into()), each: true, colours: true, ..Options::default() };
     let coloured = run(&options).out;
@@ -388,7 +388,7 @@ fn table_fits_100_columns_and_is_readable_without_colour() {
 
 #[test]
 fn set_and_record_options_filter_the_evaluation() {
-    let root = made::folder();
+    let root = generated::folder();
     let recordings = Some(root.path().to_owned());
     let sets = vec![Set::Noise];
     let (_, document) = json(Options { recordings: recordings.clone(), sets, ..Options::default() });
@@ -405,7 +405,7 @@ fn set_and_record_options_filter_the_evaluation() {
 
 #[test]
 fn missed_goal_fails_only_with_check() {
-    let root = made::folder();
+    let root = generated::folder();
     // Replace the ECG with noise, leaving its reference beats in place.
     let noise =
         (0..32_400_u32).flat_map(|sample| ((sample.wrapping_mul(2_654_435_761) >> 20) as i16).to_le_bytes());
@@ -422,7 +422,7 @@ fn rhythm_cases_are_scored_and_failures_listed() {
     let root = tempfile::tempdir().unwrap();
     let folder = root.path().join("rhythms");
     for name in ["healthy", "arrest"] {
-        made::annotated(&folder.join("db"), name);
+        generated::annotated(&folder.join("db"), name);
     }
     let mut data = fs::read(folder.join("db/arrest.dat")).unwrap();
     data[50 * 360 * 4..].fill(0);
@@ -503,14 +503,14 @@ fn metrics_match_the_independent_scorer() {
     let manifest = fs::read_to_string(manifest).unwrap();
     for (asked, said) in manifest.lines().zip(String::from_utf8(output.stdout).unwrap().lines()) {
         let said: Value = serde_json::from_str(said).unwrap();
-        compared += agrees(asked, &said, &document, folder.path());
+        compared += assert_scores_match(asked, &said, &document, folder.path());
     }
     assert!(compared > 6, "only {compared} figures to compare");
     println!("{compared} figures agree with score.py");
 }
 
 /// Asserts that the metrics for one manifest line match those of `score.py`, and returns how many were compared.
-fn agrees(asked: &str, said: &Value, document: &Value, folder: &Path) -> usize {
+fn assert_scores_match(asked: &str, said: &Value, document: &Value, folder: &Path) -> usize {
     let fields: Vec<&str> = asked.split(',').collect();
     let folder = folder.canonicalize().unwrap();
     let file =

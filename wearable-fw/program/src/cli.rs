@@ -10,7 +10,7 @@ use evaluate::cli::EvaluateArgs;
 use host::{
     command_line::{ClientFlags, GivenCode, parse_address},
     datadir,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
 };
 use maker::{factory::FactoryArgs, firmware::FirmwareArgs};
 use protocol::{
@@ -20,7 +20,7 @@ use protocol::{
 use wearable::{
     agent::{DEFAULT_GATEWAY, DeviceConfig, Pairing, Speed},
     bedside::BedsideFlags,
-    ctl::{CtlArgs, FIRST, PressArgs},
+    ctl::{CtlArgs, DEFAULT_NAME, PressArgs},
     fleet::FleetArgs,
     identity::last_gateway,
     pico_box::{self, PicoFlags},
@@ -55,7 +55,7 @@ const TESTS: &str = "For tests";
 pub(crate) struct Args {
     /// A command to run instead of simulating a device
     #[command(subcommand)]
-    pub(crate) verb: Option<Verb>,
+    pub(crate) verb: Option<WearableCommand>,
 
     /// Protocol to use: pico simulates a legacy Pico device, ascon simulates MQTT monitors
     #[arg(long, value_name = "NAME", default_value = "vitalward")]
@@ -152,7 +152,7 @@ pub(crate) enum Protocol {
 
 /// The subcommands of `wearable`.
 #[derive(Debug, Clone, Subcommand)]
-pub(crate) enum Verb {
+pub(crate) enum WearableCommand {
     /// Control a running wearable or show its status
     Ctl(CtlArgs),
     /// Press the button of a running wearable
@@ -169,8 +169,8 @@ pub(crate) enum Verb {
     Factory(FactoryArgs),
 }
 
-fn numbered(number: usize) -> Result<WearableName, Stop> {
-    format!("W{number:03}").parse().map_err(|error| Stop::new(Exit::Usage, format!("{error}")))
+fn numbered(number: usize) -> Result<WearableName, ExitError> {
+    format!("W{number:03}").parse().map_err(|error| ExitError::new(Exit::Usage, format!("{error}")))
 }
 
 fn parse_suite(text: &str) -> Result<Suite, String> {
@@ -184,8 +184,8 @@ impl Args {
     /// Validates the options that depend on `--protocol`.
     ///
     /// # Errors
-    /// [`Stop`] with [`Exit::Usage`] for another protocol's flag or an invalid gateway address.
-    pub(crate) fn checked(mut self) -> Result<Self, Stop> {
+    /// [`ExitError`] with [`Exit::Usage`] for another protocol's flag or an invalid gateway address.
+    pub(crate) fn checked(mut self) -> Result<Self, ExitError> {
         use Protocol::{Ascon, Pico, Vitalward};
         // The environment variable applies to all programs, so it is not a usage error with other protocols.
         let listens = self.provisioning.provision_listen.is_some()
@@ -203,7 +203,7 @@ impl Args {
         {
             let of = if is_ascon { "vitalward or pico" } else { "pico or ascon" };
             let said = format!("--{flag} is for --protocol {of} only; leave it out, or choose one of these");
-            return Err(Stop::new(Exit::Usage, said));
+            return Err(ExitError::new(Exit::Usage, said));
         }
         let bedside = self.bedside.given();
         let flags = [
@@ -227,13 +227,13 @@ impl Args {
         {
             let said =
                 format!("--{flag} is for --protocol {of:?} only; leave it out, or choose that protocol");
-            return Err(Stop::new(Exit::Usage, said.to_lowercase()));
+            return Err(ExitError::new(Exit::Usage, said.to_lowercase()));
         }
         if let Some(address) = &mut self.gateway {
             if self.protocol == Pico && (!address.contains(':') || address.ends_with(']')) {
                 *address = format!("{address}:{}", pico::PORT);
             }
-            parse_address(address).map_err(|why| Stop::new(Exit::Usage, format!("--gateway {why}")))?;
+            parse_address(address).map_err(|why| ExitError::new(Exit::Usage, format!("--gateway {why}")))?;
         }
         Ok(self)
     }
@@ -242,7 +242,7 @@ impl Args {
     ///
     /// # Errors
     /// See [`Self::device`].
-    pub(crate) fn into_pico(mut self) -> Result<pico_box::Config, Stop> {
+    pub(crate) fn into_pico(mut self) -> Result<pico_box::Config, ExitError> {
         // `--keys` implies `--create`, because the key file already catches a mistyped name.
         self.flags.create |= self.pico.keys.is_some();
         let (name, data_dir) = self.device()?;
@@ -253,8 +253,8 @@ impl Args {
     /// Resolves the device's name and data directory.
     ///
     /// # Errors
-    /// [`Stop`] if the name is unknown or ambiguous among the stored wearables, or no data directory is available.
-    pub(crate) fn device(&self) -> Result<(WearableName, PathBuf), Stop> {
+    /// [`ExitError`] if the name is unknown or ambiguous among the stored wearables, or no data directory is available.
+    pub(crate) fn device(&self) -> Result<(WearableName, PathBuf), ExitError> {
         let given = self.flags.data_dir.as_deref();
         if let Some(name) = &self.name {
             return Ok((
@@ -280,15 +280,15 @@ impl Args {
                 .map(numbered)
                 .find(|name| name.as_ref().is_ok_and(|name| !datadir::is_in_use(&place(name))))
                 .unwrap_or_else(first)?,
-            [only] => only.parse().map_err(|error| Stop::new(Exit::Usage, format!("{error}")))?,
+            [only] => only.parse().map_err(|error| ExitError::new(Exit::Usage, format!("{error}")))?,
             [] => first()?,
-            several if several.iter().any(|kept| kept == FIRST) => first()?,
+            several if several.iter().any(|kept| kept == DEFAULT_NAME) => first()?,
             several => {
                 let said = format!(
                     "several wearables are stored here; choose one: --name {}",
                     several.join(" or --name ")
                 );
-                return Err(Stop::new(Exit::Usage, said));
+                return Err(ExitError::new(Exit::Usage, said));
             }
         };
         let folder = place(&name);
@@ -298,13 +298,13 @@ impl Args {
     /// Builds the wearable's configuration.
     ///
     /// # Errors
-    /// [`Stop`] with [`Exit::Usage`] for a recording that cannot be used.
+    /// [`ExitError`] with [`Exit::Usage`] for a recording that cannot be used.
     pub(crate) fn into_config(
         self,
         name: WearableName,
         data_dir: PathBuf,
         pairing: Option<Pairing>,
-    ) -> Result<DeviceConfig, Stop> {
+    ) -> Result<DeviceConfig, ExitError> {
         let hints = Hints { rate_hz: self.recording_rate, signal: self.recording_signal };
         let mut scenario = Scenario::load(&self.scenario)?;
         let recording =
@@ -333,9 +333,9 @@ impl Args {
 }
 
 /// Returns a recording's main signal, adds its second signal (ECG or pulse wave) to the scenario, and prints a summary.
-fn open_recording(path: &Path, hints: &Hints, scenario: &mut Scenario) -> Result<Recording, Stop> {
+fn open_recording(path: &Path, hints: &Hints, scenario: &mut Scenario) -> Result<Recording, ExitError> {
     let Record { main, companion, summary, .. } =
-        Record::open(path, hints).map_err(|bad| Stop::new(Exit::Usage, format!("--recording {bad}")))?;
+        Record::open(path, hints).map_err(|bad| ExitError::new(Exit::Usage, format!("--recording {bad}")))?;
     let is_in_scenario = scenario.recordings.iter().any(|other| other.kind() != main.kind());
     let other = match (main.kind(), is_in_scenario, companion) {
         (Kind::Ecg, true, _) => "; the scenario overrides the pulse wave",
@@ -420,13 +420,13 @@ mod tests {
         }
         let args = parse("wearable --recording /nonexistent.rec").unwrap();
         let refused = args.into_config("W001".parse().unwrap(), "x".into(), None).unwrap_err();
-        assert_eq!(Stop::exit_of(&refused), Exit::Usage);
+        assert_eq!(ExitError::exit_of(&refused), Exit::Usage);
         assert!(refused.to_string().contains("/nonexistent.rec: cannot be read"), "{refused}");
         let flood = parse("wearable --scenario flood")
             .unwrap()
             .into_config("W001".parse().unwrap(), "x".into(), None)
             .unwrap_err();
-        assert_eq!(Stop::exit_of(&flood), Exit::Usage);
+        assert_eq!(ExitError::exit_of(&flood), Exit::Usage);
         assert!(flood.to_string().contains("\"flood\"; choose from: normal, desaturation"), "{flood}");
     }
 }

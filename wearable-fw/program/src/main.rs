@@ -11,17 +11,17 @@ use std::{
 use anyhow::Context;
 use evaluate::cli::EvaluateArgs;
 use host::{
-    command_line::{log_to_stderr, typed},
+    command_line::{log_to_stderr, parse_args},
     events::EventLines,
-    exit::{Exit, Stop, written},
-    plain::Form,
+    exit::{Exit, ExitError, written},
+    plain::OutputMode,
     signals::Signals,
     terminal::has_colours,
 };
 use maker::{factory, firmware};
 use wearable::{
-    act::Act,
-    agent::{self, Device, DeviceError, Ended, Pairing, Speed},
+    act::SimCommand,
+    agent::{self, Device, DeviceError, Pairing, Speed, StopReason},
     bedside,
     ctl::{self, CtlArgs},
     fleet::{self, FleetArgs},
@@ -30,21 +30,25 @@ use wearable::{
     screen,
 };
 
-use self::cli::{Args, Protocol, Verb};
+use self::cli::{Args, Protocol, WearableCommand};
 
 fn main() -> ExitCode {
-    let args: Args = match typed() {
+    let args: Args = match parse_args() {
         Ok(args) => args,
         Err(exit) => return exit,
     };
     let ended = match args.verb {
-        Some(Verb::Evaluate(evaluate)) => run_evaluate(evaluate),
-        Some(Verb::Firmware(firmware)) => firmware::run(&firmware, &mut io::stdout()).map(|()| Exit::Done),
-        Some(Verb::Factory(factory)) => factory::run(&factory, &mut io::stdout()).map(|()| Exit::Done),
-        Some(Verb::Ctl(ctl)) => run_ctl(&ctl),
-        Some(Verb::Press(press)) => run_ctl(&press.into()),
-        Some(Verb::Scenarios) => list_scenarios(),
-        Some(Verb::Fleet(fleet)) => run_fleet(fleet),
+        Some(WearableCommand::Evaluate(evaluate)) => run_evaluate(evaluate),
+        Some(WearableCommand::Firmware(firmware)) => {
+            firmware::run(&firmware, &mut io::stdout()).map(|()| Exit::Done)
+        }
+        Some(WearableCommand::Factory(factory)) => {
+            factory::run(&factory, &mut io::stdout()).map(|()| Exit::Done)
+        }
+        Some(WearableCommand::Ctl(ctl)) => run_ctl(&ctl),
+        Some(WearableCommand::Press(press)) => run_ctl(&press.into()),
+        Some(WearableCommand::Scenarios) => list_scenarios(),
+        Some(WearableCommand::Fleet(fleet)) => run_fleet(fleet),
         None => run(args).map(|()| Exit::Done),
     };
     match ended {
@@ -88,7 +92,7 @@ fn run_fleet(args: FleetArgs) -> anyhow::Result<Exit> {
 fn run(args: Args) -> anyhow::Result<()> {
     let args = args.checked()?;
     let form = args.flags.form();
-    log_to_stderr(form == Form::Screen && args.protocol != Protocol::Ascon);
+    log_to_stderr(form == OutputMode::Screen && args.protocol != Protocol::Ascon);
     match args.protocol {
         Protocol::Vitalward => run_wearable(args, form),
         Protocol::Pico => run_pico(args.into_pico()?, form),
@@ -96,13 +100,13 @@ fn run(args: Args) -> anyhow::Result<()> {
     }
 }
 
-fn run_bedside(args: Args, form: Form) -> anyhow::Result<()> {
+fn run_bedside(args: Args, form: OutputMode) -> anyhow::Result<()> {
     let config = args.bedside.into_config(args.pico.keys, args.speed.unwrap_or(Speed::REAL), args.samples)?;
-    let lines = if form == Form::Json { EventLines::to_stdout() } else { EventLines::silent() };
+    let lines = if form == OutputMode::Json { EventLines::to_stdout() } else { EventLines::silent() };
     on_this_thread(bedside::run(&config, &lines))
 }
 
-fn run_pico(config: pico_box::Config, form: Form) -> anyhow::Result<()> {
+fn run_pico(config: pico_box::Config, form: OutputMode) -> anyhow::Result<()> {
     on_this_thread(async { screen::pico_box::show(pico_box::start(config)?, form).await })
 }
 
@@ -115,8 +119,8 @@ fn on_this_thread(device: impl Future<Output = anyhow::Result<()>>) -> anyhow::R
     ended
 }
 
-fn run_wearable(args: Args, form: Form) -> anyhow::Result<()> {
-    let (headless, tells_samples) = (form == Form::Json, args.tell_samples);
+fn run_wearable(args: Args, form: OutputMode) -> anyhow::Result<()> {
+    let (headless, tells_samples) = (form == OutputMode::Json, args.tell_samples);
     let (name, data_dir) = args.device()?;
     let pairing = match &args.pair {
         Some(given) => Some(Pairing::Enter(given.read(&mut io::stdin().lock())?)),
@@ -128,20 +132,21 @@ fn run_wearable(args: Args, form: Form) -> anyhow::Result<()> {
     let name = config.name.clone();
     let runtime = tokio::runtime::Runtime::new().context("cannot start")?;
     runtime.block_on(async {
-        let device = agent::start(config).map_err(explain)?;
+        let device = agent::start(config).map_err(to_exit_error)?;
         if headless {
             let lines = EventLines::to_stdout();
             lines.emit(&headless::started(&name, device.id, device.is_new));
-            follow(device, &lines, tells_samples).await
+            print_events(device, &lines, tells_samples).await
         } else {
-            let (Ended::Stopped | Ended::Delivered) = screen::show(device, form).await?.map_err(explain)?;
+            let (StopReason::Stopped | StopReason::Delivered) =
+                screen::show(device, form).await?.map_err(to_exit_error)?;
             Ok(())
         }
     })
 }
 
 /// Prints events as JSON lines until the device stops. A termination signal stops the device.
-async fn follow(mut device: Device, lines: &EventLines, tells_samples: bool) -> anyhow::Result<()> {
+async fn print_events(mut device: Device, lines: &EventLines, tells_samples: bool) -> anyhow::Result<()> {
     let mut signals = Signals::listen(false).context("cannot wait for signals")?;
     loop {
         tokio::select! {
@@ -152,17 +157,17 @@ async fn follow(mut device: Device, lines: &EventLines, tells_samples: bool) -> 
                 }
                 None => break,
             },
-            () = signals.next() => device.order(Act::Stop).await,
+            () = signals.next() => device.order(SimCommand::Stop).await,
         }
     }
-    let (Ended::Stopped | Ended::Delivered) =
-        device.task.await.context("the device failed")?.map_err(explain)?;
+    let (StopReason::Stopped | StopReason::Delivered) =
+        device.task.await.context("the device failed")?.map_err(to_exit_error)?;
     Ok(())
 }
 
 /// Converts a device error to a message that includes its causes, with the matching exit status.
-fn explain(error: DeviceError) -> anyhow::Error {
+fn to_exit_error(error: DeviceError) -> anyhow::Error {
     let exit = error.exit();
     let said = format!("{:#}", anyhow::Error::new(error));
-    Stop::new(exit, said).into()
+    ExitError::new(exit, said).into()
 }

@@ -10,8 +10,14 @@ use provision::device::Action;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+#[doc(hidden)] // Released names.
+pub use self::{
+    COMMAND_HELP as WORDS, NetworkFault as Wire, ParseCommandError as Unclear, SimCommand as Act,
+    UserInput as Person,
+};
+
 /// Help text that lists the simulator commands.
-pub const WORDS: &str = "\
+pub const COMMAND_HELP: &str = "\
 temperature +0.5 | -0.5 | 39.5 [over SECONDS] | usual [over SECONDS]   body temperature, C
 mcu +0.5 | -0.5            mpu +0.5 | -0.5            device temperatures, C
 x +0.1 | y -0.1 | z +0.1   acceleration, g
@@ -34,7 +40,7 @@ scenario NAME              retry                      finish | stop";
 /// A simulator command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub enum Act {
+pub enum SimCommand {
     /// Changes the simulated patient.
     Body(Body),
     /// Makes a sensor stop or resume responding.
@@ -54,9 +60,9 @@ pub enum Act {
         late: bool,
     },
     /// Simulates user input on the device.
-    Person(Person),
+    Person(UserInput),
     /// Changes the network between device and gateway.
-    Wire(Wire),
+    Wire(NetworkFault),
     /// Simulates a hardware event or fault.
     Board(Board),
     /// Starts another scenario.
@@ -142,7 +148,7 @@ pub enum Sensor {
 
 /// User input on the device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Person {
+pub enum UserInput {
     /// Holds the button for this many milliseconds.
     Press(u32),
     /// Double-presses the button, which calls for help.
@@ -160,7 +166,7 @@ pub enum Person {
 
 /// A simulated network condition between device and gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wire {
+pub enum NetworkFault {
     /// Connects the network, or cuts it without closing the session.
     Network(bool),
     /// Delays traffic in both directions by this many milliseconds.
@@ -203,14 +209,14 @@ impl Name {
 }
 
 impl FromStr for Name {
-    type Err = Unclear;
+    type Err = ParseCommandError;
 
-    fn from_str(text: &str) -> Result<Self, Unclear> {
+    fn from_str(text: &str) -> Result<Self, ParseCommandError> {
         let good = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
         if (1..=32).contains(&text.len()) && text.bytes().all(good) {
             Ok(Self(Cow::Owned(text.to_owned())))
         } else {
-            Err(Unclear(text.chars().take(80).collect()))
+            Err(ParseCommandError(text.chars().take(80).collect()))
         }
     }
 }
@@ -218,75 +224,81 @@ impl FromStr for Name {
 /// Error for text that is not a valid simulator command.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0:?} is not a valid command; `wearable ctl words` lists them")]
-pub struct Unclear(String);
+pub struct ParseCommandError(String);
 
-impl FromStr for Act {
-    type Err = Unclear;
+impl FromStr for SimCommand {
+    type Err = ParseCommandError;
 
-    fn from_str(text: &str) -> Result<Self, Unclear> {
+    fn from_str(text: &str) -> Result<Self, ParseCommandError> {
         let words: Vec<&str> = text.split_whitespace().take(6).collect();
-        parse(&words).ok_or_else(|| Unclear(text.chars().take(80).collect()))
+        parse(&words).ok_or_else(|| ParseCommandError(text.chars().take(80).collect()))
     }
 }
 
-impl TryFrom<String> for Act {
-    type Error = Unclear;
+impl TryFrom<String> for SimCommand {
+    type Error = ParseCommandError;
 
-    fn try_from(text: String) -> Result<Self, Unclear> {
+    fn try_from(text: String) -> Result<Self, ParseCommandError> {
         text.parse()
     }
 }
 
-fn parse(words: &[&str]) -> Option<Act> {
+fn parse(words: &[&str]) -> Option<SimCommand> {
     let (first, rest) = words.split_first()?;
     Some(match (*first, rest) {
-        ("temperature", how) => Act::Body(Body::Temperature(change(how, 2, 2_000..=4_500)?)),
-        ("mcu", how) => Act::Body(Body::Mcu(change(how, 2, -4_000..=12_500)?)),
-        ("mpu", how) => Act::Body(Body::Imu(change(how, 2, -4_000..=8_500)?)),
-        ("x", how) => Act::Body(Body::Acceleration(0, change(how, 3, -2_000..=2_000)?)),
-        ("y", how) => Act::Body(Body::Acceleration(1, change(how, 3, -2_000..=2_000)?)),
-        ("z", how) => Act::Body(Body::Acceleration(2, change(how, 3, -2_000..=2_000)?)),
-        ("spo2", how) => Act::Body(Body::Spo2(change(how, 1, 500..=1_000)?)),
-        ("heart-rate", how) => Act::Body(Body::HeartRate(change(how, 0, 50..=200)?)),
-        ("heart", ["af"]) => Act::Body(Body::Rhythm(Rhythm::AtrialFibrillation)),
-        ("heart", ["vt"]) => Act::Body(Body::Rhythm(Rhythm::VentricularTachycardia)),
-        ("heart", ["vf"]) => Act::Body(Body::Rhythm(Rhythm::VentricularFibrillation)),
-        ("heart", ["p-waves"]) => Act::Body(Body::Rhythm(Rhythm::PWavesOnly)),
-        ("heart", ["sinus", rate]) => Act::Body(Body::Rhythm(Rhythm::Sinus(number(rate, 0, 10..=200)?))),
-        ("heart", [what]) => Act::Body(Body::Heart(either(what, "beat", "stop")?)),
-        ("shake", [what]) => Act::Body(Body::Shake(on(what)?)),
-        ("finger", [what]) => Act::Body(Body::Finger(on(what)?)),
-        ("leads", [what]) => Act::Body(Body::Leads(on(what)?)),
-        ("nack", [sensor, what]) => Act::Nack { sensor: Sensor::named(sensor)?, on: on(what)? },
-        ("bus", [what]) => Act::Bus { stuck: either(what, "stuck", "free")? },
-        ("reads", [what]) => Act::Reads { late: either(what, "late", "prompt")? },
-        ("button", ["press"]) => Act::Person(Person::Press(PRESS_MS)),
-        ("button", ["twice"]) => Act::Person(Person::Twice),
-        ("button", ["hold"]) => Act::Person(Person::Press(HOLD_MS)),
-        ("button", ["hold", seconds]) => Act::Person(Person::Press(number(seconds, 3, 1..=60_000)?)),
+        ("temperature", how) => SimCommand::Body(Body::Temperature(change(how, 2, 2_000..=4_500)?)),
+        ("mcu", how) => SimCommand::Body(Body::Mcu(change(how, 2, -4_000..=12_500)?)),
+        ("mpu", how) => SimCommand::Body(Body::Imu(change(how, 2, -4_000..=8_500)?)),
+        ("x", how) => SimCommand::Body(Body::Acceleration(0, change(how, 3, -2_000..=2_000)?)),
+        ("y", how) => SimCommand::Body(Body::Acceleration(1, change(how, 3, -2_000..=2_000)?)),
+        ("z", how) => SimCommand::Body(Body::Acceleration(2, change(how, 3, -2_000..=2_000)?)),
+        ("spo2", how) => SimCommand::Body(Body::Spo2(change(how, 1, 500..=1_000)?)),
+        ("heart-rate", how) => SimCommand::Body(Body::HeartRate(change(how, 0, 50..=200)?)),
+        ("heart", ["af"]) => SimCommand::Body(Body::Rhythm(Rhythm::AtrialFibrillation)),
+        ("heart", ["vt"]) => SimCommand::Body(Body::Rhythm(Rhythm::VentricularTachycardia)),
+        ("heart", ["vf"]) => SimCommand::Body(Body::Rhythm(Rhythm::VentricularFibrillation)),
+        ("heart", ["p-waves"]) => SimCommand::Body(Body::Rhythm(Rhythm::PWavesOnly)),
+        ("heart", ["sinus", rate]) => {
+            SimCommand::Body(Body::Rhythm(Rhythm::Sinus(number(rate, 0, 10..=200)?)))
+        }
+        ("heart", [what]) => SimCommand::Body(Body::Heart(either(what, "beat", "stop")?)),
+        ("shake", [what]) => SimCommand::Body(Body::Shake(on(what)?)),
+        ("finger", [what]) => SimCommand::Body(Body::Finger(on(what)?)),
+        ("leads", [what]) => SimCommand::Body(Body::Leads(on(what)?)),
+        ("nack", [sensor, what]) => SimCommand::Nack { sensor: Sensor::named(sensor)?, on: on(what)? },
+        ("bus", [what]) => SimCommand::Bus { stuck: either(what, "stuck", "free")? },
+        ("reads", [what]) => SimCommand::Reads { late: either(what, "late", "prompt")? },
+        ("button", ["press"]) => SimCommand::Person(UserInput::Press(PRESS_MS)),
+        ("button", ["twice"]) => SimCommand::Person(UserInput::Twice),
+        ("button", ["hold"]) => SimCommand::Person(UserInput::Press(HOLD_MS)),
+        ("button", ["hold", seconds]) => {
+            SimCommand::Person(UserInput::Press(number(seconds, 3, 1..=60_000)?))
+        }
         ("slide", [what]) => {
-            Act::Person(Person::Slide { configuration: either(what, "configuration", "working")? })
+            SimCommand::Person(UserInput::Slide { configuration: either(what, "configuration", "working")? })
         }
-        ("code", [code]) => Act::Person(Person::Code(code.parse().ok()?)),
-        ("confirm", []) => Act::Person(Person::Confirm),
-        ("network", ["corrupt"]) => Act::Wire(Wire::Corrupt),
-        ("network", ["delay", millis]) => Act::Wire(Wire::Delay(number(millis, 0, 0..=60_000)?)),
-        ("network", [what]) => Act::Wire(Wire::Network(on(what)?)),
-        ("gateway", [what]) => Act::Wire(Wire::WrongGateway(either(what, "wrong", "right")?)),
-        ("flash", ["flip"]) => Act::Board(Board::Flip(None)),
-        ("flash", ["flip", bit]) => Act::Board(Board::Flip(Some(bit.parse().ok()?))),
-        ("power-cut", [write]) => Act::Board(Board::PowerCut(number(write, 0, 1..=1_000_000)?)),
-        ("clock", ["skew", seconds]) => Act::Board(Board::ClockSkew(number(seconds, 0, 1..=999_999)?)),
-        ("reboot", []) => Act::Board(Board::Reboot),
+        ("code", [code]) => SimCommand::Person(UserInput::Code(code.parse().ok()?)),
+        ("confirm", []) => SimCommand::Person(UserInput::Confirm),
+        ("network", ["corrupt"]) => SimCommand::Wire(NetworkFault::Corrupt),
+        ("network", ["delay", millis]) => {
+            SimCommand::Wire(NetworkFault::Delay(number(millis, 0, 0..=60_000)?))
+        }
+        ("network", [what]) => SimCommand::Wire(NetworkFault::Network(on(what)?)),
+        ("gateway", [what]) => SimCommand::Wire(NetworkFault::WrongGateway(either(what, "wrong", "right")?)),
+        ("flash", ["flip"]) => SimCommand::Board(Board::Flip(None)),
+        ("flash", ["flip", bit]) => SimCommand::Board(Board::Flip(Some(bit.parse().ok()?))),
+        ("power-cut", [write]) => SimCommand::Board(Board::PowerCut(number(write, 0, 1..=1_000_000)?)),
+        ("clock", ["skew", seconds]) => SimCommand::Board(Board::ClockSkew(number(seconds, 0, 1..=999_999)?)),
+        ("reboot", []) => SimCommand::Board(Board::Reboot),
         ("battery", [percent]) => {
-            Act::Board(Board::Battery(percent.parse().ok().filter(|percent| *percent <= 100)?))
+            SimCommand::Board(Board::Battery(percent.parse().ok().filter(|percent| *percent <= 100)?))
         }
-        ("scenario", [name]) => Act::Scenario(name.parse().ok()?),
-        ("hotspot", []) => Act::Hotspot,
-        ("provision", [action]) => Act::Provision(Action::from_str(action, false).ok()?),
-        ("retry", []) => Act::Retry,
-        ("finish", []) => Act::Finish,
-        ("stop", []) => Act::Stop,
+        ("scenario", [name]) => SimCommand::Scenario(name.parse().ok()?),
+        ("hotspot", []) => SimCommand::Hotspot,
+        ("provision", [action]) => SimCommand::Provision(Action::from_str(action, false).ok()?),
+        ("retry", []) => SimCommand::Retry,
+        ("finish", []) => SimCommand::Finish,
+        ("stop", []) => SimCommand::Stop,
         _ => return None,
     })
 }
@@ -365,9 +377,9 @@ fn decimal(size: i32, digits: usize) -> String {
     }
 }
 
-struct Worded(Change, usize);
+struct DisplayChange(Change, usize);
 
-impl fmt::Display for Worded {
+impl fmt::Display for DisplayChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(change, digits) = *self;
         let over = match change {
@@ -388,18 +400,18 @@ impl fmt::Display for Worded {
     }
 }
 
-impl fmt::Display for Act {
+impl fmt::Display for SimCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let on = |on: &bool| if *on { "on" } else { "off" };
         match self {
-            Self::Body(Body::Temperature(change)) => write!(f, "temperature {}", Worded(*change, 2)),
-            Self::Body(Body::Mcu(change)) => write!(f, "mcu {}", Worded(*change, 2)),
-            Self::Body(Body::Imu(change)) => write!(f, "mpu {}", Worded(*change, 2)),
+            Self::Body(Body::Temperature(change)) => write!(f, "temperature {}", DisplayChange(*change, 2)),
+            Self::Body(Body::Mcu(change)) => write!(f, "mcu {}", DisplayChange(*change, 2)),
+            Self::Body(Body::Imu(change)) => write!(f, "mpu {}", DisplayChange(*change, 2)),
             Self::Body(Body::Acceleration(axis, change)) => {
-                write!(f, "{} {}", ["x", "y", "z"].get(*axis).unwrap_or(&"z"), Worded(*change, 3))
+                write!(f, "{} {}", ["x", "y", "z"].get(*axis).unwrap_or(&"z"), DisplayChange(*change, 3))
             }
-            Self::Body(Body::Spo2(change)) => write!(f, "spo2 {}", Worded(*change, 1)),
-            Self::Body(Body::HeartRate(change)) => write!(f, "heart-rate {}", Worded(*change, 0)),
+            Self::Body(Body::Spo2(change)) => write!(f, "spo2 {}", DisplayChange(*change, 1)),
+            Self::Body(Body::HeartRate(change)) => write!(f, "heart-rate {}", DisplayChange(*change, 0)),
             Self::Body(Body::Heart(beats)) => write!(f, "heart {}", if *beats { "beat" } else { "stop" }),
             Self::Body(Body::Rhythm(Rhythm::AtrialFibrillation)) => f.write_str("heart af"),
             Self::Body(Body::Rhythm(Rhythm::VentricularTachycardia)) => f.write_str("heart vt"),
@@ -412,21 +424,21 @@ impl fmt::Display for Act {
             Self::Nack { sensor, on: mute } => write!(f, "nack {} {}", sensor.word(), on(mute)),
             Self::Bus { stuck } => write!(f, "bus {}", if *stuck { "stuck" } else { "free" }),
             Self::Reads { late } => write!(f, "reads {}", if *late { "late" } else { "prompt" }),
-            Self::Person(Person::Press(PRESS_MS)) => f.write_str("button press"),
-            Self::Person(Person::Twice) => f.write_str("button twice"),
-            Self::Person(Person::Press(millis)) => {
+            Self::Person(UserInput::Press(PRESS_MS)) => f.write_str("button press"),
+            Self::Person(UserInput::Twice) => f.write_str("button twice"),
+            Self::Person(UserInput::Press(millis)) => {
                 let millis = i32::try_from(*millis).unwrap_or(i32::MAX);
                 write!(f, "button hold {}", decimal(millis, 3))
             }
-            Self::Person(Person::Slide { configuration }) => {
+            Self::Person(UserInput::Slide { configuration }) => {
                 write!(f, "slide {}", if *configuration { "configuration" } else { "working" })
             }
-            Self::Person(Person::Code(code)) => write!(f, "code {code}"),
-            Self::Person(Person::Confirm) => f.write_str("confirm"),
-            Self::Wire(Wire::Network(plugged)) => write!(f, "network {}", on(plugged)),
-            Self::Wire(Wire::Delay(millis)) => write!(f, "network delay {millis}"),
-            Self::Wire(Wire::Corrupt) => f.write_str("network corrupt"),
-            Self::Wire(Wire::WrongGateway(wrong)) => {
+            Self::Person(UserInput::Code(code)) => write!(f, "code {code}"),
+            Self::Person(UserInput::Confirm) => f.write_str("confirm"),
+            Self::Wire(NetworkFault::Network(plugged)) => write!(f, "network {}", on(plugged)),
+            Self::Wire(NetworkFault::Delay(millis)) => write!(f, "network delay {millis}"),
+            Self::Wire(NetworkFault::Corrupt) => f.write_str("network corrupt"),
+            Self::Wire(NetworkFault::WrongGateway(wrong)) => {
                 write!(f, "gateway {}", if *wrong { "wrong" } else { "right" })
             }
             Self::Board(Board::Flip(None)) => f.write_str("flash flip"),
@@ -447,8 +459,8 @@ impl fmt::Display for Act {
     }
 }
 
-impl From<Act> for String {
-    fn from(act: Act) -> Self {
+impl From<SimCommand> for String {
+    fn from(act: SimCommand) -> Self {
         act.to_string()
     }
 }
@@ -462,37 +474,37 @@ mod tests {
     #[test]
     fn commands_round_trip_through_text() {
         let written = [
-            ("temperature +0.5", Act::Body(Body::Temperature(Change::By(50)))),
-            ("temperature 39.5 over 360", Act::Body(Body::Temperature(Change::To(3_950, 360)))),
-            ("mpu -0.5", Act::Body(Body::Imu(Change::By(-50)))),
-            ("y -0.1", Act::Body(Body::Acceleration(1, Change::By(-100)))),
-            ("spo2 usual over 60", Act::Body(Body::Spo2(Change::Usual(60)))),
-            ("heart-rate 150", Act::Body(Body::HeartRate(Change::To(150, 0)))),
-            ("heart stop", Act::Body(Body::Heart(false))),
-            ("heart vf", Act::Body(Body::Rhythm(Rhythm::VentricularFibrillation))),
-            ("heart sinus 24", Act::Body(Body::Rhythm(Rhythm::Sinus(24)))),
-            ("nack optical on", Act::Nack { sensor: Sensor::Optical, on: true }),
-            ("bus stuck", Act::Bus { stuck: true }),
-            ("reads prompt", Act::Reads { late: false }),
-            ("button press", Act::Person(Person::Press(200))),
-            ("button twice", Act::Person(Person::Twice)),
-            ("button hold 10.5", Act::Person(Person::Press(10_500))),
-            ("slide configuration", Act::Person(Person::Slide { configuration: true })),
-            ("code ABC-DEF-GH2", Act::Person(Person::Code("ABC-DEF-GH2".parse().unwrap()))),
-            ("network delay 250", Act::Wire(Wire::Delay(250))),
-            ("gateway wrong", Act::Wire(Wire::WrongGateway(true))),
-            ("flash flip 77", Act::Board(Board::Flip(Some(77)))),
-            ("power-cut 3", Act::Board(Board::PowerCut(3))),
-            ("clock skew 90", Act::Board(Board::ClockSkew(90))),
-            ("provision regenerate", Act::Provision(Action::Regenerate)),
-            ("battery 4", Act::Board(Board::Battery(4))),
-            ("scenario finger-off", Act::Scenario("finger-off".parse().unwrap())),
+            ("temperature +0.5", SimCommand::Body(Body::Temperature(Change::By(50)))),
+            ("temperature 39.5 over 360", SimCommand::Body(Body::Temperature(Change::To(3_950, 360)))),
+            ("mpu -0.5", SimCommand::Body(Body::Imu(Change::By(-50)))),
+            ("y -0.1", SimCommand::Body(Body::Acceleration(1, Change::By(-100)))),
+            ("spo2 usual over 60", SimCommand::Body(Body::Spo2(Change::Usual(60)))),
+            ("heart-rate 150", SimCommand::Body(Body::HeartRate(Change::To(150, 0)))),
+            ("heart stop", SimCommand::Body(Body::Heart(false))),
+            ("heart vf", SimCommand::Body(Body::Rhythm(Rhythm::VentricularFibrillation))),
+            ("heart sinus 24", SimCommand::Body(Body::Rhythm(Rhythm::Sinus(24)))),
+            ("nack optical on", SimCommand::Nack { sensor: Sensor::Optical, on: true }),
+            ("bus stuck", SimCommand::Bus { stuck: true }),
+            ("reads prompt", SimCommand::Reads { late: false }),
+            ("button press", SimCommand::Person(UserInput::Press(200))),
+            ("button twice", SimCommand::Person(UserInput::Twice)),
+            ("button hold 10.5", SimCommand::Person(UserInput::Press(10_500))),
+            ("slide configuration", SimCommand::Person(UserInput::Slide { configuration: true })),
+            ("code ABC-DEF-GH2", SimCommand::Person(UserInput::Code("ABC-DEF-GH2".parse().unwrap()))),
+            ("network delay 250", SimCommand::Wire(NetworkFault::Delay(250))),
+            ("gateway wrong", SimCommand::Wire(NetworkFault::WrongGateway(true))),
+            ("flash flip 77", SimCommand::Board(Board::Flip(Some(77)))),
+            ("power-cut 3", SimCommand::Board(Board::PowerCut(3))),
+            ("clock skew 90", SimCommand::Board(Board::ClockSkew(90))),
+            ("provision regenerate", SimCommand::Provision(Action::Regenerate)),
+            ("battery 4", SimCommand::Board(Board::Battery(4))),
+            ("scenario finger-off", SimCommand::Scenario("finger-off".parse().unwrap())),
         ];
         for (text, act) in written {
             assert_eq!(act.to_string(), text);
             assert_eq!(text.parse(), Ok(act));
         }
-        assert_eq!("button hold".parse::<Act>().unwrap().to_string(), "button hold 2.5");
+        assert_eq!("button hold".parse::<SimCommand>().unwrap().to_string(), "button hold 2.5");
     }
 
     #[test]
@@ -522,7 +534,7 @@ mod tests {
             "x 99999999999",
             "reboot now",
         ] {
-            assert!(text.parse::<Act>().is_err(), "{text}");
+            assert!(text.parse::<SimCommand>().is_err(), "{text}");
         }
     }
 
@@ -531,9 +543,9 @@ mod tests {
         for verb in
             ["temperature usual", "mcu +0.5", "x +0.1", "retry", "finish", "stop", "confirm", "flash flip"]
         {
-            assert!(verb.parse::<Act>().is_ok(), "{verb}");
+            assert!(verb.parse::<SimCommand>().is_ok(), "{verb}");
             let first = verb.split(' ').next().unwrap();
-            assert!(WORDS.contains(first), "{first}");
+            assert!(COMMAND_HELP.contains(first), "{first}");
         }
     }
 
@@ -542,8 +554,8 @@ mod tests {
         fn generated_commands_round_trip_without_panic(
             text in "(temperature|mcu|x|spo2|heart-rate|button hold|clock skew|battery|flash flip) [-+]?[0-9]{0,4}\\.?[0-9]{0,3}( over [0-9]{1,6})?"
         ) {
-            if let Ok(act) = text.parse::<Act>() {
-                prop_assert_eq!(act.to_string().parse::<Act>(), Ok(act));
+            if let Ok(act) = text.parse::<SimCommand>() {
+                prop_assert_eq!(act.to_string().parse::<SimCommand>(), Ok(act));
             }
         }
     }

@@ -10,8 +10,8 @@
 use std::sync::Arc;
 
 use host::{
-    control::Desk,
-    exit::{Exit, Stop},
+    control::ControlHandler,
+    exit::{Exit, ExitError},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -22,8 +22,8 @@ use tokio::{
 use wearable_core::mode::Switch;
 
 use crate::{
-    act::Act,
-    agent::{DeviceState, Order},
+    act::SimCommand,
+    agent::{CommandRequest, DeviceState},
 };
 
 /// A request on a wearable's control socket.
@@ -33,7 +33,7 @@ pub enum Request {
     /// Executes a command and responds when it completes.
     Do {
         /// The command, in the syntax of [`crate::act`].
-        what: Act,
+        what: SimCommand,
     },
     /// Returns the device's status.
     Status {},
@@ -64,15 +64,15 @@ impl Status for DeviceState {
 
 /// Handles control socket requests.
 #[derive(Debug)]
-pub(crate) struct Counter<S> {
-    orders: mpsc::WeakSender<Order>,
+pub(crate) struct RequestHandler<S> {
+    orders: mpsc::WeakSender<CommandRequest>,
     state: watch::Receiver<S>,
     lines: broadcast::Sender<Value>,
 }
 
-impl<S> Counter<S> {
+impl<S> RequestHandler<S> {
     pub(crate) fn new(
-        orders: mpsc::WeakSender<Order>,
+        orders: mpsc::WeakSender<CommandRequest>,
         state: watch::Receiver<S>,
         lines: broadcast::Sender<Value>,
     ) -> Arc<Self> {
@@ -80,7 +80,7 @@ impl<S> Counter<S> {
     }
 }
 
-impl<S: Status> Desk for Counter<S> {
+impl<S: Status> ControlHandler for RequestHandler<S> {
     type Request = Request;
     type Event = Value;
     const PROGRAM: &'static str = "wearable";
@@ -93,21 +93,21 @@ impl<S: Status> Desk for Counter<S> {
         self.lines.subscribe()
     }
 
-    async fn carry_out(&self, request: Request, _caller: &UCred) -> Result<Value, Stop> {
+    async fn carry_out(&self, request: Request, _caller: &UCred) -> Result<Value, ExitError> {
         let act = match request {
             Request::Do { what } => what,
             Request::Status {} => return Ok(self.state.borrow().status()),
             Request::Provisioning {} => return Ok(self.state.borrow().provisioning()),
             Request::Watch {} => return Ok(Value::Null),
         };
-        let ended = || Stop::new(Exit::Unavailable, "the wearable has stopped");
-        let stops = act == Act::Stop;
+        let ended = || ExitError::new(Exit::Unavailable, "the wearable has stopped");
+        let stops = act == SimCommand::Stop;
         let (done, outcome) = oneshot::channel();
         let orders = self.orders.upgrade().ok_or_else(ended)?;
-        orders.send(Order { act, done: Some(done) }).await.map_err(|_| ended())?;
+        orders.send(CommandRequest { act, done: Some(done) }).await.map_err(|_| ended())?;
         match outcome.await {
             Ok(Ok(())) => Ok(Value::Null),
-            Ok(Err(why)) => Err(Stop::new(Exit::Failed, why)),
+            Ok(Err(why)) => Err(ExitError::new(Exit::Failed, why)),
             Err(_) if stops => Ok(Value::Null),
             Err(_) => Err(ended()),
         }

@@ -5,18 +5,21 @@ use std::{io::Write, path::PathBuf, time::Duration};
 use anyhow::Context;
 use clap::Args as Arguments;
 use host::{
-    control::{ANSWER_LIMIT, Caller, answered_within},
+    control::{CONTROL_REPLY_TIMEOUT, ControlClient, answered_within},
     datadir,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
 };
 use protocol::id::WearableName;
 use provision::view::View;
 use serde_json::{Value, json};
 
 use crate::{
-    act::{self, Act, Person},
+    act::{self, SimCommand, UserInput},
     control::Request,
 };
+
+#[doc(hidden)] // Released names.
+pub use self::DEFAULT_NAME as FIRST;
 
 /// Selects a running wearable.
 #[derive(Debug, Clone, Arguments)]
@@ -34,16 +37,16 @@ impl Target {
     /// Returns the wearable's data directory.
     ///
     /// # Errors
-    /// [`Stop`] if it cannot be determined.
+    /// [`ExitError`] if it cannot be determined.
     #[deprecated(note = "use `host::datadir::resolve`")]
-    pub fn folder(&self) -> Result<PathBuf, Stop> {
-        let name = self.name.as_ref().map_or(FIRST, WearableName::as_str);
+    pub fn folder(&self) -> Result<PathBuf, ExitError> {
+        let name = self.name.as_ref().map_or(DEFAULT_NAME, WearableName::as_str);
         Ok(datadir::resolve("wearable", name, self.data_dir.as_deref(), false)?)
     }
 
     /// Connects to the selected wearable's control socket.
-    async fn connect(&self) -> Result<Caller, Stop> {
-        let usual = self.name.as_ref().map_or(FIRST, WearableName::as_str);
+    async fn connect(&self) -> Result<ControlClient, ExitError> {
+        let usual = self.name.as_ref().map_or(DEFAULT_NAME, WearableName::as_str);
         let (name, folder) = match &self.data_dir {
             Some(folder) => (usual.to_owned(), folder.clone()),
             None => {
@@ -51,40 +54,40 @@ impl Target {
                 let place = |name: &str| home.join(format!("wearable-{name}"));
                 let kept = datadir::existing(&home, "wearable");
                 let name = match &self.name {
-                    Some(name) => among(name.as_str(), &kept)?,
+                    Some(name) => require_known(name.as_str(), &kept)?,
                     None => {
                         let running = kept.iter().filter(|name| datadir::is_in_use(&place(name)));
-                        unnamed(&running.cloned().collect::<Vec<_>>(), &kept)?
+                        default_target(&running.cloned().collect::<Vec<_>>(), &kept)?
                     }
                 };
                 let folder = place(&name);
                 (name, folder)
             }
         };
-        Caller::connect("wearable", &folder).await.map_err(|_| {
+        ControlClient::connect("wearable", &folder).await.map_err(|_| {
             let said = format!("wearable {name} is not running here; start it with: wearable --name {name}");
-            Stop::new(Exit::Unavailable, said)
+            ExitError::new(Exit::Unavailable, said)
         })
     }
 }
 
 /// The name of the first wearable on a machine.
-pub const FIRST: &str = "W001";
+pub const DEFAULT_NAME: &str = "W001";
 
 /// Chooses the wearable to control when `--name` is omitted.
-fn unnamed(running: &[String], kept: &[String]) -> Result<String, Stop> {
+fn default_target(running: &[String], kept: &[String]) -> Result<String, ExitError> {
     match (running, kept) {
         // Scripts rely on W001 being the default whenever it exists, even if it is not running.
-        ([only], _) | ([], [only]) if !kept.iter().any(|name| name == FIRST) => Ok(only.clone()),
-        _ => among(FIRST, kept),
+        ([only], _) | ([], [only]) if !kept.iter().any(|name| name == DEFAULT_NAME) => Ok(only.clone()),
+        _ => require_known(DEFAULT_NAME, kept),
     }
 }
 
-fn among(name: &str, kept: &[String]) -> Result<String, Stop> {
+fn require_known(name: &str, kept: &[String]) -> Result<String, ExitError> {
     if kept.is_empty() || kept.iter().any(|kept| kept == name) {
         return Ok(name.to_owned());
     }
-    Err(Stop::new(
+    Err(ExitError::new(
         Exit::Usage,
         format!("there is no {name} here; choose a wearable with --name: {}", kept.join(", ")),
     ))
@@ -92,7 +95,7 @@ fn among(name: &str, kept: &[String]) -> Result<String, Stop> {
 
 /// Arguments of `wearable ctl`.
 #[derive(Debug, Clone, Arguments)]
-#[command(after_help = format!("WORDS:\n  status | watch | words\n{}", act::WORDS))]
+#[command(after_help = format!("WORDS:\n  status | watch | words\n{}", act::COMMAND_HELP))]
 pub struct CtlArgs {
     /// The wearable to control
     #[command(flatten)]
@@ -129,15 +132,16 @@ impl From<PressArgs> for CtlArgs {
 /// Runs a simulator command, `status`, `watch` or `words`.
 ///
 /// # Errors
-/// A [`Stop`] if the command is invalid, the wearable is not running, or it rejects the command.
+/// A [`ExitError`] if the command is invalid, the wearable is not running, or it rejects the command.
 pub async fn run(args: &CtlArgs, out: &mut (impl Write + Send)) -> anyhow::Result<()> {
     let request = match args.words.join(" ").as_str() {
-        "words" => return Ok(writeln!(out, "status | watch | words\n{}", act::WORDS)?),
+        "words" => return Ok(writeln!(out, "status | watch | words\n{}", act::COMMAND_HELP)?),
         "status" => Request::Status {},
         "watch" => Request::Watch {},
         words => {
-            let what: Act =
-                words.parse().map_err(|unclear: act::Unclear| Stop::new(Exit::Usage, unclear.to_string()))?;
+            let what: SimCommand = words.parse().map_err(|unclear: act::ParseCommandError| {
+                ExitError::new(Exit::Usage, unclear.to_string())
+            })?;
             Request::Do { what }
         }
     };
@@ -151,24 +155,34 @@ pub async fn run(args: &CtlArgs, out: &mut (impl Write + Send)) -> anyhow::Resul
             }
             return Ok(());
         }
-        Request::Do { what: Act::Person(Person::Press(millis)) } => Duration::from_millis(millis.into()),
+        Request::Do { what: SimCommand::Person(UserInput::Press(millis)) } => {
+            Duration::from_millis(millis.into())
+        }
         _ => Duration::ZERO,
     };
-    let answer = answered_within("wearable", ANSWER_LIMIT + takes, ask(&mut wearable, &request, args.json));
+    let answer = answered_within(
+        "wearable",
+        CONTROL_REPLY_TIMEOUT + takes,
+        send_request(&mut wearable, &request, args.json),
+    );
     Ok(out.write_all(answer.await?.as_bytes())?)
 }
 
 /// Sends a request and returns the text to print.
-async fn ask(wearable: &mut Caller, request: &Request, json: bool) -> Result<String, Stop> {
+async fn send_request(
+    wearable: &mut ControlClient,
+    request: &Request,
+    json: bool,
+) -> Result<String, ExitError> {
     if let Request::Status {} = request {
         let status: Value = wearable.request(request).await?;
         return Ok(if json { format!("{status}\n") } else { text(&status) });
     }
     let done = wearable.request::<()>(request).await;
-    if let Request::Do { what: Act::Stop } = request {
+    if let Request::Do { what: SimCommand::Stop } = request {
         // The wearable may exit before it replies. Either way, wait until it has closed the connection.
         return match done {
-            Err(refused) if Stop::exit_of(&refused) != Exit::Unavailable => Err(refused),
+            Err(refused) if ExitError::exit_of(&refused) != Exit::Unavailable => Err(refused),
             _ => {
                 while wearable.next_event::<Value>().await.is_some() {}
                 Ok(String::new())
@@ -176,7 +190,7 @@ async fn ask(wearable: &mut Caller, request: &Request, json: bool) -> Result<Str
         };
     }
     done?;
-    if let Request::Do { what: Act::Provision(_) } = request {
+    if let Request::Do { what: SimCommand::Provision(_) } = request {
         let view: View = wearable.request(&Request::Provisioning {}).await?;
         return Ok(if json { json!(view).to_string() } else { view.printed() } + "\n");
     }
@@ -233,11 +247,13 @@ mod tests {
     #[test]
     fn default_target_is_w001_or_the_only_running_device() {
         let all = ["SN-1", "SN-2", "W001"].map(String::from);
-        assert_eq!(unnamed(&all[1..2], &all).unwrap(), "W001");
-        assert_eq!(unnamed(&all[1..2], &all[..2]).unwrap(), "SN-2");
-        assert_eq!(unnamed(&[], &all[..1]).unwrap(), "SN-1");
-        assert_eq!(unnamed(&all, &all).unwrap(), "W001");
-        assert!(unnamed(&all[..2], &all[..2]).unwrap_err().to_string().ends_with("--name: SN-1, SN-2"));
+        assert_eq!(default_target(&all[1..2], &all).unwrap(), "W001");
+        assert_eq!(default_target(&all[1..2], &all[..2]).unwrap(), "SN-2");
+        assert_eq!(default_target(&[], &all[..1]).unwrap(), "SN-1");
+        assert_eq!(default_target(&all, &all).unwrap(), "W001");
+        assert!(
+            default_target(&all[..2], &all[..2]).unwrap_err().to_string().ends_with("--name: SN-1, SN-2")
+        );
     }
 
     #[tokio::test]

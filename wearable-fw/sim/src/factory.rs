@@ -13,7 +13,7 @@ use host::{
     clock::Clock,
     datadir::{self, DataDir},
     entropy::system_rng,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
 };
 use protocol::{
@@ -21,7 +21,7 @@ use protocol::{
     image::Header,
 };
 pub use provision::manifest::{Manifest, Serial};
-use provision::{hotspot::Folder, label::Label, manifest::LONGEST};
+use provision::{hotspot::HotspotDir, label::Label, manifest::MAX_MANIFEST_BYTES};
 use rand_core::Rng;
 use serde_json::json;
 
@@ -74,7 +74,7 @@ pub struct FactoryArgs {
     pub json: bool,
 }
 
-fn described(manifest: &Manifest) -> String {
+fn describe_manifest(manifest: &Manifest) -> String {
     let Manifest { serial, device, hardware, made, simulated } = manifest;
     let simulated = if *simulated { "SIMULATED " } else { "" };
     format!(
@@ -87,15 +87,15 @@ fn described(manifest: &Manifest) -> String {
 /// Creates a device or verifies a manifest, and prints the result.
 ///
 /// # Errors
-/// [`Stop`] if a file is unusable or the manifest is invalid.
+/// [`ExitError`] if a file is unusable or the manifest is invalid.
 pub fn run(args: &FactoryArgs, out: &mut impl Write) -> anyhow::Result<()> {
     let (manifest, places) = match (&args.check, &args.serial, &args.label) {
         (Some(path), ..) => (check(path, &args.key)?, "the manufacturer's signature is valid\n".into()),
         (None, Some(serial), Some(label)) => {
-            let Made { manifest, folder } = make(args, serial, label)?;
-            (manifest, places(args, serial, label, &folder))
+            let CreatedDevice { manifest, folder } = make(args, serial, label)?;
+            (manifest, output_summary(args, serial, label, &folder))
         }
-        _ => return Err(Stop::new(Exit::Usage, "give --serial and --label, or --check").into()),
+        _ => return Err(ExitError::new(Exit::Usage, "give --serial and --label, or --check").into()),
     };
     if args.json {
         let fields = json!({
@@ -106,13 +106,13 @@ pub fn run(args: &FactoryArgs, out: &mut impl Write) -> anyhow::Result<()> {
         });
         writeln!(out, "{fields}")?;
     } else {
-        write!(out, "{}\n{places}", described(&manifest))?;
+        write!(out, "{}\n{places}", describe_manifest(&manifest))?;
     }
     Ok(())
 }
 
 /// Lists the created files and the command that starts the device.
-fn places(args: &FactoryArgs, serial: &Serial, label: &Path, folder: &Path) -> String {
+fn output_summary(args: &FactoryArgs, serial: &Serial, label: &Path, folder: &Path) -> String {
     let label = format!("label     {}\n", label.display());
     let manifest =
         args.manifest.as_ref().map_or_else(String::new, |path| format!("manifest  {}\n", path.display()));
@@ -131,20 +131,20 @@ fn places(args: &FactoryArgs, serial: &Serial, label: &Path, folder: &Path) -> S
 }
 
 fn check(path: &Path, key: &Path) -> anyhow::Result<Manifest> {
-    let bytes = key::read_bounded(path, LONGEST)?;
+    let bytes = key::read_bounded(path, MAX_MANIFEST_BYTES)?;
     // Treat a binary file as empty, so that it is reported as an invalid manifest.
     let text = file::text(&bytes).unwrap_or_default();
     Manifest::verify(text.as_bytes(), &key::read_public(key)?)
-        .map_err(|why| Stop::new(Exit::Failed, format!("{} {why}", path.display())).into())
+        .map_err(|why| ExitError::new(Exit::Failed, format!("{} {why}", path.display())).into())
 }
 
 /// A newly created device.
-struct Made {
+struct CreatedDevice {
     manifest: Manifest,
     folder: PathBuf,
 }
 
-fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Result<Made> {
+fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Result<CreatedDevice> {
     let key = key::read_secret(&args.key)?;
     // Strip any trailing slash, or the staging directory would be created inside the target directory.
     let given = datadir::resolve("wearable", serial.as_str(), args.data_dir.as_deref(), true)?;
@@ -154,7 +154,7 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
             "{} does not end in a directory name; set --data-dir to the directory to create",
             given.display()
         );
-        return Err(Stop::new(Exit::Usage, said).into());
+        return Err(ExitError::new(Exit::Usage, said).into());
     }
     for path in args.manifest.iter().map(PathBuf::as_path).chain([label_path]) {
         if path.exists() {
@@ -164,10 +164,10 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
     if fs::read_dir(&folder).is_ok_and(|mut files| files.next().is_some()) {
         let said =
             format!("{} already contains a device; use another --serial or --data-dir", folder.display());
-        return Err(Stop::new(Exit::Usage, said).into());
+        return Err(ExitError::new(Exit::Usage, said).into());
     }
     // Build the device in a staging directory and rename that last, so that creation is atomic.
-    let dir = workbench(&folder)?;
+    let dir = staging_dir(&folder)?;
     let mut random = [0; 16];
     system_rng().fill_bytes(&mut random);
     let manifest = Manifest {
@@ -183,7 +183,7 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
         id: &manifest.device.to_string(),
         hardware: manifest.hardware.as_str(),
         simulated: manifest.simulated,
-        hotspot: &Folder::within(dir.path()).make_label(&mut system_rng())?,
+        hotspot: &HotspotDir::within(dir.path()).make_label(&mut system_rng())?,
     };
     let svg = label.svg().context("the label's text is too long")?;
     let signed = manifest.sign(&key)?;
@@ -191,10 +191,10 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
         install_program(&dir, &key, &args.hardware)?;
     }
     let storage: Secret<StorageKey> = Secret::generate(&mut system_rng());
-    dir.write(STORAGE_KEY, storage.expose()).map_err(Stop::from)?;
+    dir.write(STORAGE_KEY, storage.expose()).map_err(ExitError::from)?;
     let public = hex::encode(key.verifying_key().to_bytes());
-    dir.write(MAKER, format!("{public}\n").as_bytes()).map_err(Stop::from)?;
-    dir.write(DEVICE_ID, format!("{}\n", manifest.device).as_bytes()).map_err(Stop::from)?;
+    dir.write(MAKER, format!("{public}\n").as_bytes()).map_err(ExitError::from)?;
+    dir.write(DEVICE_ID, format!("{}\n", manifest.device).as_bytes()).map_err(ExitError::from)?;
     let papers = [(label_path, svg.as_bytes(), 0o600)];
     let mut papers =
         papers.into_iter().chain(args.manifest.as_deref().map(|path| (path, signed.as_slice(), 0o644)));
@@ -207,11 +207,11 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
         written.into_iter().for_each(|path| drop(fs::remove_file(path)));
         return Err(stop.into());
     }
-    Ok(Made { manifest, folder })
+    Ok(CreatedDevice { manifest, folder })
 }
 
 /// Opens the staging directory and removes leftovers from an interrupted run.
-fn workbench(folder: &Path) -> Result<DataDir, Stop> {
+fn staging_dir(folder: &Path) -> Result<DataDir, ExitError> {
     let mut name = folder.as_os_str().to_owned();
     name.push(".making");
     let dir = DataDir::open(Path::new(&name))?;
@@ -219,7 +219,7 @@ fn workbench(folder: &Path) -> Result<DataDir, Stop> {
         match fs::remove_file(dir.path().join(name)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 let said = format!("cannot clear {}: {error}", dir.path().display());
-                return Err(Stop::new(Exit::Configuration, said));
+                return Err(ExitError::new(Exit::Configuration, said));
             }
             _ => {}
         }
@@ -228,11 +228,14 @@ fn workbench(folder: &Path) -> Result<DataDir, Stop> {
 }
 
 /// Atomically moves the staging directory to its final path.
-fn place(workbench: &Path, folder: &Path) -> Result<(), Stop> {
+fn place(workbench: &Path, folder: &Path) -> Result<(), ExitError> {
     let parent =
         folder.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
     fs::rename(workbench, folder).and_then(|()| File::open(parent)?.sync_all()).map_err(|error| {
-        Stop::new(Exit::Configuration, format!("cannot place the device in {}: {error}", folder.display()))
+        ExitError::new(
+            Exit::Configuration,
+            format!("cannot place the device in {}: {error}", folder.display()),
+        )
     })
 }
 

@@ -6,7 +6,7 @@ use std::{io::Write, path::PathBuf};
 use clap::{Args as Arguments, Subcommand};
 use host::{
     entropy::system_rng,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
 };
 use protocol::{
     id::HardwareId,
@@ -15,6 +15,9 @@ use protocol::{
 use serde_json::{Value, json};
 
 use crate::maker as key;
+
+#[doc(hidden)] // Released names.
+pub use self::FirmwareCommand as FirmwareVerb;
 
 fn parse_version(text: &str) -> Result<u32, &'static str> {
     text.parse().ok().filter(|version| *version > 0).ok_or("a version is a whole number from 1, such as 7")
@@ -25,7 +28,7 @@ fn parse_version(text: &str) -> Result<u32, &'static str> {
 pub struct FirmwareArgs {
     /// The command to run
     #[command(subcommand)]
-    pub verb: FirmwareVerb,
+    pub verb: FirmwareCommand,
 
     /// Print the result as JSON
     #[arg(long, global = true)]
@@ -34,7 +37,7 @@ pub struct FirmwareArgs {
 
 /// The firmware subcommands.
 #[derive(Debug, Clone, Subcommand)]
-pub enum FirmwareVerb {
+pub enum FirmwareCommand {
     /// Generate a manufacturer key pair: keep FILE secret, and install FILE.pub on devices and gateways
     Keygen {
         /// Output file for the private key; must not exist
@@ -71,10 +74,10 @@ pub enum FirmwareVerb {
 /// Runs a firmware command and prints the result.
 ///
 /// # Errors
-/// [`Stop`] if a file is unusable or the image is invalid.
+/// [`ExitError`] if a file is unusable or the image is invalid.
 pub fn run(args: &FirmwareArgs, out: &mut impl Write) -> anyhow::Result<()> {
     let (fields, sentence) = match &args.verb {
-        FirmwareVerb::Keygen { out } => {
+        FirmwareCommand::Keygen { out } => {
             let (key, public) = key::generate(out, &mut system_rng())?;
             let (secret, public) = (out.display(), public.display());
             (
@@ -84,33 +87,33 @@ pub fn run(args: &FirmwareArgs, out: &mut impl Write) -> anyhow::Result<()> {
                 ),
             )
         }
-        FirmwareVerb::Sign { image, key, hardware, version, out } => {
+        FirmwareCommand::Sign { image, key, hardware, version, out } => {
             let key = key::read_secret(key)?;
             let body = key::read_bounded(image, HEADER + MAX_BODY as usize)?;
             if let Ok((signed, _)) = image::split(&body) {
-                let said = format!("{} is signed already: {}", image.display(), sentence_of(&signed));
-                return Err(Stop::new(Exit::Usage, said).into());
+                let said = format!("{} is signed already: {}", image.display(), describe_header(&signed));
+                return Err(ExitError::new(Exit::Usage, said).into());
             }
             if body.is_empty() {
-                return Err(Stop::new(Exit::Usage, format!("{} is empty", image.display())).into());
+                return Err(ExitError::new(Exit::Usage, format!("{} is empty", image.display())).into());
             }
             let header = Header::sign(&body, hardware, *version, &key)
-                .map_err(|refusal| Stop::new(Exit::Usage, format!("{} {refusal}", image.display())))?;
+                .map_err(|refusal| ExitError::new(Exit::Usage, format!("{} {refusal}", image.display())))?;
             key::create(out, &[header.bytes().as_slice(), &body].concat(), 0o644)?;
-            (fields_of(&header), format!("{}: {}", out.display(), sentence_of(&header)))
+            (fields_of(&header), format!("{}: {}", out.display(), describe_header(&header)))
         }
-        FirmwareVerb::Verify { file, key } => {
+        FirmwareCommand::Verify { file, key } => {
             let key = key::read_public(key)?;
             let bytes = key::read_bounded(file, HEADER + MAX_BODY as usize)?;
             match verified(&bytes, &key) {
                 Ok(header) => {
-                    (fields_of(&header), format!("{}: good, {}", file.display(), sentence_of(&header)))
+                    (fields_of(&header), format!("{}: good, {}", file.display(), describe_header(&header)))
                 }
                 Err(refusal) => {
                     if args.json {
                         writeln!(out, "{}", json!({ "refused": refusal.to_string(), "code": refusal.0 }))?;
                     }
-                    return Err(Stop::new(Exit::Failed, format!("{} {refusal}", file.display())).into());
+                    return Err(ExitError::new(Exit::Failed, format!("{} {refusal}", file.display())).into());
                 }
             }
         }
@@ -136,7 +139,7 @@ fn fields_of(header: &Header) -> Value {
     })
 }
 
-fn sentence_of(header: &Header) -> String {
+fn describe_header(header: &Header) -> String {
     format!(
         "version {} for {}, {} bytes, signed by maker {}",
         header.version(),

@@ -17,6 +17,9 @@ use embedded_storage::nor_flash::{
 };
 use thiserror::Error;
 
+#[doc(hidden)] // Released names.
+pub use self::FaultInjector as Trouble;
+
 /// Erase page size in bytes.
 pub const PAGE: u32 = 4_096;
 /// Read and write granularity in bytes.
@@ -62,14 +65,14 @@ pub struct FileFlash {
     file: Arc<File>,
     capacity: u32,
     durable: Durable,
-    trouble: Trouble,
+    trouble: FaultInjector,
     /// The file and size of a second flash chip, addressed after the first.
     second: Option<(PathBuf, u32)>,
 }
 
 /// Injects flash faults. It stays valid across device reboots.
 #[derive(Debug, Clone)]
-pub struct Trouble {
+pub struct FaultInjector {
     file: Arc<File>,
     capacity: u32,
     power: Arc<Mutex<Power>>,
@@ -105,15 +108,15 @@ impl FileFlash {
             _ => {}
         }
         let file = Arc::new(file);
-        let trouble = Trouble { file: Arc::clone(&file), capacity, power: Arc::default() };
+        let trouble = FaultInjector { file: Arc::clone(&file), capacity, power: Arc::default() };
         Ok(Self { file, capacity, durable, trouble, second: None })
     }
 
     /// Restores power and reopens the flash for a reboot.
     #[must_use]
-    pub fn power_on(trouble: &Trouble, durable: Durable) -> Self {
+    pub fn power_on(trouble: &FaultInjector, durable: Durable) -> Self {
         *trouble.power() = Power::default();
-        let Trouble { file, capacity, .. } = trouble;
+        let FaultInjector { file, capacity, .. } = trouble;
         Self { file: Arc::clone(file), capacity: *capacity, durable, trouble: trouble.clone(), second: None }
     }
 
@@ -136,7 +139,7 @@ impl FileFlash {
 
     /// Returns the fault injector for this flash.
     #[must_use]
-    pub fn trouble(&self) -> Trouble {
+    pub fn trouble(&self) -> FaultInjector {
         self.trouble.clone()
     }
 
@@ -171,7 +174,7 @@ impl FileFlash {
     }
 }
 
-impl Trouble {
+impl FaultInjector {
     fn power(&self) -> MutexGuard<'_, Power> {
         self.power.lock().unwrap_or_else(PoisonError::into_inner)
     }

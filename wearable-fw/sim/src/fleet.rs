@@ -17,7 +17,7 @@ use clap::Args as Arguments;
 use host::{
     command_line::parse_address,
     datadir::{self, DataDir},
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
     signals::Signals,
 };
@@ -32,12 +32,17 @@ use tokio::{
 use wearable_core::device::Event;
 
 use crate::{
-    act::Act,
-    agent::{self, Device, DeviceConfig, DeviceError, DeviceEvent, FlashSize, Order, Pairing, Speed},
+    act::SimCommand,
+    agent::{
+        self, CommandRequest, Device, DeviceConfig, DeviceError, DeviceEvent, FlashSize, Pairing, Speed,
+    },
     flash::Durable,
     headless,
     scenario::Scenario,
 };
+
+#[doc(hidden)] // Released names.
+pub use self::FleetStats as Tally;
 
 /// Maximum concurrent pairings. A pairing costs the gateway more than a login.
 const PAIRINGS: usize = 8;
@@ -48,7 +53,7 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(20);
 /// Interval between progress reports.
 const PROGRESS: Duration = Duration::from_secs(1);
 /// Maximum size of the pairing code list in bytes.
-const MOST_CODES: usize = 1 << 20;
+const MAX_CODES_BYTES: usize = 1 << 20;
 /// Upper limit of the acknowledgement latency histogram. Higher latencies are clamped to it.
 const SLOWEST_MS: usize = 60_000;
 /// Flash size per device: enough for hours of samples, yet small enough for a thousand devices.
@@ -105,13 +110,14 @@ impl FleetArgs {
     /// Builds the fleet's configuration.
     ///
     /// # Errors
-    /// [`Stop`] if the codes or scenario cannot be read, or no data directory is available.
-    pub fn into_config(self, stdin: &mut impl Read) -> Result<FleetConfig, Stop> {
+    /// [`ExitError`] if the codes or scenario cannot be read, or no data directory is available.
+    pub fn into_config(self, stdin: &mut impl Read) -> Result<FleetConfig, ExitError> {
         let codes = self.codes.map(|path| {
-            let wrong = |why: String| Stop::new(Exit::Usage, format!("--codes {}: {why}", path.display()));
+            let wrong =
+                |why: String| ExitError::new(Exit::Usage, format!("--codes {}: {why}", path.display()));
             let read = match path.to_str() {
-                Some("-") => file::read_from(stdin, MOST_CODES),
-                _ => file::read(&path, MOST_CODES),
+                Some("-") => file::read_from(stdin, MAX_CODES_BYTES),
+                _ => file::read(&path, MAX_CODES_BYTES),
             };
             let text = read.and_then(|bytes| file::text(&bytes)).map_err(|error| wrong(error.to_string()))?;
             let codes = read_codes(&text);
@@ -189,7 +195,7 @@ fn code_of(offer: &Value) -> Option<PairingCode> {
 
 /// Statistics of a fleet run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tally {
+pub struct FleetStats {
     /// Number of paired devices.
     pub paired: usize,
     pub sessions: u64,
@@ -206,7 +212,7 @@ pub struct Tally {
     pub trouble: Option<String>,
 }
 
-impl Default for Tally {
+impl Default for FleetStats {
     fn default() -> Self {
         Self {
             paired: 0,
@@ -221,7 +227,7 @@ impl Default for Tally {
     }
 }
 
-impl Tally {
+impl FleetStats {
     fn acknowledge(&mut self, after: Duration) {
         self.acknowledged += 1;
         let millis = usize::try_from(after.as_millis()).unwrap_or(SLOWEST_MS).min(SLOWEST_MS);
@@ -241,13 +247,13 @@ impl Tally {
         })
     }
 
-    fn complain(&mut self, why: String) {
+    fn record_error(&mut self, why: String) {
         self.trouble.get_or_insert(why);
     }
 }
 
 /// A device's event with the time it was received.
-struct Heard {
+struct FleetEvent {
     device: usize,
     at: Instant,
     event: DeviceEvent,
@@ -260,7 +266,7 @@ struct Heard {
 pub async fn run(
     config: FleetConfig,
     progress: &mut (impl Write + Send),
-) -> anyhow::Result<(Tally, Duration)> {
+) -> anyhow::Result<(FleetStats, Duration)> {
     let FleetConfig { count, gateway, codes, provision, folder, speed, scenario, seed, seconds } = config;
     let mut signals = Signals::listen(false).context("cannot wait for signals")?;
     // Lock the directory so that only one fleet uses it.
@@ -284,8 +290,8 @@ pub async fn run(
         starting.spawn(start(number, config, Arc::clone(&codes), Arc::clone(&permits), news.clone()));
     }
     drop(news);
-    let mut tally = Tally::default();
-    let mut members: Vec<mpsc::Sender<Order>> = Vec::with_capacity(count);
+    let mut tally = FleetStats::default();
+    let mut members: Vec<mpsc::Sender<CommandRequest>> = Vec::with_capacity(count);
     let mut waiting: Vec<VecDeque<(Seq, Instant)>> = vec![VecDeque::new(); count + 1];
     let began = Instant::now();
     let mut all_there: Option<Instant> = None;
@@ -303,7 +309,7 @@ pub async fn run(
                         if tally.trouble.is_none() {
                             writeln!(progress, "{why}").ok();
                         }
-                        tally.complain(why);
+                        tally.record_error(why);
                     }
                 }
                 tally.paired = members.len();
@@ -314,15 +320,15 @@ pub async fn run(
                     // Ignore write errors, because the reader may close the pipe once it has the codes.
                     writeln!(io::stdout(), "{}", headless::provisioning(view, Some(&name_of(news.device)))).ok();
                 }
-                _ => hear(&mut tally, &mut waiting, news),
+                _ => record_event(&mut tally, &mut waiting, news),
             },
             _ = tick.tick() => {
                 ticks += 1;
                 if is_terminal || ticks.is_multiple_of(10) {
-                    tell(progress, &tally, count, began.elapsed(), is_terminal);
+                    print_progress(progress, &tally, count, began.elapsed(), is_terminal);
                 }
             }
-            () = ended(end) => break all_there.unwrap_or(began),
+            () = wait_for_deadline(end) => break all_there.unwrap_or(began),
             () = signals.next() => break all_there.unwrap_or(began),
         }
         if all_there.is_some() && members.is_empty() {
@@ -332,18 +338,18 @@ pub async fn run(
     let ran = started.elapsed();
     starting.abort_all();
     // Stop sampling and let each device deliver its backlog, then stop any that remain.
-    for act in [Act::Finish, Act::Stop] {
+    for act in [SimCommand::Finish, SimCommand::Stop] {
         for orders in &members {
             orders.try_send(act.clone().into()).ok();
         }
         let draining = async {
             while let Some(news) = heard.recv().await {
-                hear(&mut tally, &mut waiting, news);
+                record_event(&mut tally, &mut waiting, news);
             }
         };
         timeout(DRAIN_LIMIT, draining).await.ok();
     }
-    tell(progress, &tally, count, began.elapsed(), false);
+    print_progress(progress, &tally, count, began.elapsed(), false);
     Ok((tally, ran))
 }
 
@@ -357,14 +363,14 @@ async fn start(
     config: DeviceConfig,
     codes: Arc<Mutex<VecDeque<PairingCode>>>,
     permits: Arc<Semaphore>,
-    news: mpsc::Sender<Heard>,
-) -> anyhow::Result<mpsc::Sender<Order>> {
+    news: mpsc::Sender<FleetEvent>,
+) -> anyhow::Result<mpsc::Sender<CommandRequest>> {
     let called = config.name.clone();
     let at_rest = Flags { provision: false, ..config.provision };
     match agent::start(DeviceConfig { provision: at_rest, ..config.clone() }) {
         Ok(device) => {
             let orders = device.orders.clone();
-            tokio::spawn(pass_on(number, device.events, news));
+            tokio::spawn(forward_events(number, device.events, news));
             return Ok(orders);
         }
         Err(DeviceError::Unpaired) => {}
@@ -390,16 +396,18 @@ async fn start(
 async fn until_paired(
     device: usize,
     config: DeviceConfig,
-    news: mpsc::Sender<Heard>,
-) -> anyhow::Result<mpsc::Sender<Order>> {
+    news: mpsc::Sender<FleetEvent>,
+) -> anyhow::Result<mpsc::Sender<CommandRequest>> {
     let Device { mut events, orders, task, .. } = agent::start(config)?;
     while let Some(event) = events.recv().await {
         match event {
             DeviceEvent::Device(Event::Bound { .. }) => {
-                tokio::spawn(pass_on(device, events, news));
+                tokio::spawn(forward_events(device, events, news));
                 return Ok(orders);
             }
-            DeviceEvent::Provisioning(_) => news.send(Heard { device, at: Instant::now(), event }).await?,
+            DeviceEvent::Provisioning(_) => {
+                news.send(FleetEvent { device, at: Instant::now(), event }).await?
+            }
             _ => {}
         }
     }
@@ -407,15 +415,23 @@ async fn until_paired(
     bail!("the device stopped before it was paired")
 }
 
-async fn pass_on(device: usize, mut events: mpsc::Receiver<DeviceEvent>, news: mpsc::Sender<Heard>) {
+async fn forward_events(
+    device: usize,
+    mut events: mpsc::Receiver<DeviceEvent>,
+    news: mpsc::Sender<FleetEvent>,
+) {
     while let Some(event) = events.recv().await {
-        if news.send(Heard { device, at: Instant::now(), event }).await.is_err() {
+        if news.send(FleetEvent { device, at: Instant::now(), event }).await.is_err() {
             return;
         }
     }
 }
 
-fn hear(tally: &mut Tally, waiting: &mut [VecDeque<(Seq, Instant)>], Heard { device, at, event }: Heard) {
+fn record_event(
+    tally: &mut FleetStats,
+    waiting: &mut [VecDeque<(Seq, Instant)>],
+    FleetEvent { device, at, event }: FleetEvent,
+) {
     let Some(waiting) = waiting.get_mut(device) else { return };
     match event {
         DeviceEvent::Taken(seq, _) => {
@@ -430,30 +446,30 @@ fn hear(tally: &mut Tally, waiting: &mut [VecDeque<(Seq, Instant)>], Heard { dev
         DeviceEvent::Device(Event::Session { .. }) => tally.sessions += 1,
         DeviceEvent::Device(Event::Disconnected(why)) => {
             tally.disconnected += 1;
-            tally.complain(why);
+            tally.record_error(why);
         }
-        DeviceEvent::Device(Event::Refused(why) | Event::Storage(why)) => tally.complain(why),
+        DeviceEvent::Device(Event::Refused(why) | Event::Storage(why)) => tally.record_error(why),
         DeviceEvent::Device(Event::Lost(gap)) => tally.lost += gap.samples,
         DeviceEvent::NotStored(why) => {
             tally.lost += 1;
-            tally.complain(why);
+            tally.record_error(why);
         }
         DeviceEvent::Missed(events) => {
-            tally.complain(format!("{events} device events were dropped because the queue was full"))
+            tally.record_error(format!("{events} device events were dropped because the queue was full"))
         }
         _ => {}
     }
 }
 
-async fn ended(at: Option<Instant>) {
+async fn wait_for_deadline(at: Option<Instant>) {
     match at {
         Some(at) => sleep_until(at).await,
         None => std::future::pending().await,
     }
 }
 
-fn tell(progress: &mut impl Write, tally: &Tally, count: usize, after: Duration, over: bool) {
-    let Tally { paired, taken, acknowledged, lost, .. } = tally;
+fn print_progress(progress: &mut impl Write, tally: &FleetStats, count: usize, after: Duration, over: bool) {
+    let FleetStats { paired, taken, acknowledged, lost, .. } = tally;
     let said = format!(
         "SIMULATED fleet, {:>4} s: {paired} of {count} paired, {taken} samples, {acknowledged} acknowledged, {lost} lost",
         after.as_secs()
@@ -465,8 +481,8 @@ fn tell(progress: &mut impl Write, tally: &Tally, count: usize, after: Duration,
 
 /// Formats the run's summary as text or JSON.
 #[must_use]
-pub fn summary(count: usize, tally: &Tally, ran: Duration, as_json: bool) -> String {
-    let Tally { paired, sessions, disconnected, taken, acknowledged, lost, trouble, .. } = tally;
+pub fn summary(count: usize, tally: &FleetStats, ran: Duration, as_json: bool) -> String {
+    let FleetStats { paired, sessions, disconnected, taken, acknowledged, lost, trouble, .. } = tally;
     let [p50, p95] = [50, 95].map(|percent| tally.percentile(percent));
     if as_json {
         let said = json!({
@@ -499,7 +515,7 @@ pub fn summary(count: usize, tally: &Tally, ran: Duration, as_json: bool) -> Str
 
 /// Returns the exit status: success only if every device paired and every sample was acknowledged.
 #[must_use]
-pub fn exit_of(count: usize, tally: &Tally) -> Exit {
+pub fn exit_of(count: usize, tally: &FleetStats) -> Exit {
     let all = tally.paired == count && tally.lost == 0 && tally.acknowledged >= tally.taken;
     if all { Exit::Done } else { Exit::InPart }
 }
@@ -531,7 +547,7 @@ mod tests {
 
     #[test]
     fn percentiles_cover_all_acknowledgements() {
-        let mut tally = Tally::default();
+        let mut tally = FleetStats::default();
         assert_eq!(tally.percentile(50), None);
         (1..=100).for_each(|millis| tally.acknowledge(Duration::from_millis(millis)));
         tally.acknowledge(Duration::from_secs(1_000));
@@ -543,11 +559,11 @@ mod tests {
 
     #[test]
     fn cumulative_acknowledgement_counts_each_sample_once() {
-        let (mut tally, mut waiting) = (Tally::default(), vec![VecDeque::new(); 2]);
+        let (mut tally, mut waiting) = (FleetStats::default(), vec![VecDeque::new(); 2]);
         let start = Instant::now();
         let mut heard = |at, event| {
             let at = start + Duration::from_millis(at);
-            hear(&mut tally, &mut waiting, Heard { device: 1, at, event });
+            record_event(&mut tally, &mut waiting, FleetEvent { device: 1, at, event });
         };
         for number in 1..=3 {
             heard(number, DeviceEvent::Taken(Seq(number), vec![]));

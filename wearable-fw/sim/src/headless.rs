@@ -22,12 +22,12 @@ pub fn started(name: &WearableName, id: DeviceId, is_new: bool) -> Value {
 pub fn lines(event: &DeviceEvent) -> Vec<Value> {
     match event {
         DeviceEvent::Device(event) => vec![line(event)],
-        DeviceEvent::Found(report) => found(report),
+        DeviceEvent::Found(report) => boot_report_lines(report),
         DeviceEvent::Booted { why, report } => {
             let boot = json!({
                 "event": "boot", "reason": why, "mode": report.mode.to_string(), "waiting": report.samples.waiting,
             });
-            std::iter::once(boot).chain(found(report)).collect()
+            std::iter::once(boot).chain(boot_report_lines(report)).collect()
         }
         DeviceEvent::Hotspot(view) => vec![json!(view)],
         // Samples are too frequent to print. The acknowledgement event carries their sequence number.
@@ -59,7 +59,7 @@ pub(crate) fn provisioning(view: &View, name: Option<&str>) -> Value {
     line
 }
 
-fn found(report: &BootReport) -> Vec<Value> {
+fn boot_report_lines(report: &BootReport) -> Vec<Value> {
     let Recovery { missing, skipped, .. } = &report.samples;
     let damaged = report
         .configuration_damaged

@@ -115,7 +115,7 @@ pub fn last_gateway(data_dir: &Path) -> Option<String> {
 }
 
 /// Saves the gateway address if it has changed.
-pub(crate) fn keep_gateway(dir: &DataDir, address: &str) {
+pub(crate) fn save_gateway(dir: &DataDir, address: &str) {
     if last_gateway(dir.path()).as_deref() != Some(address)
         && let Err(error) = dir.write(GATEWAY, format!("{address}\n").as_bytes())
     {

@@ -16,7 +16,6 @@
 pub mod act;
 pub mod agent;
 pub mod bedside;
-mod cable;
 pub mod chips;
 pub mod control;
 pub mod ctl;
@@ -34,3 +33,4 @@ pub mod recording;
 pub mod sampling;
 pub mod scenario;
 pub mod screen;
+mod transport;

@@ -15,7 +15,7 @@ use crypto::{
     identity::{SigningKey, VerifyingKey},
 };
 use host::{
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
 };
 use rand_core::CryptoRng;
@@ -28,8 +28,8 @@ const SECRET: &str = "secret ";
 /// Generates a key pair and writes both files. Returns the public key and its path.
 ///
 /// # Errors
-/// [`Stop`] if one of the files exists, or cannot be written.
-pub fn generate(path: &Path, rng: &mut impl CryptoRng) -> Result<(VerifyingKey, PathBuf), Stop> {
+/// [`ExitError`] if one of the files exists, or cannot be written.
+pub fn generate(path: &Path, rng: &mut impl CryptoRng) -> Result<(VerifyingKey, PathBuf), ExitError> {
     let public_path = public_path(path);
     if public_path.exists() {
         return Err(exists(&public_path));
@@ -50,23 +50,23 @@ pub fn generate(path: &Path, rng: &mut impl CryptoRng) -> Result<(VerifyingKey, 
 /// Reads a private key.
 ///
 /// # Errors
-/// [`Stop`] if the file is missing, accessible to other users, or not a private key.
-pub fn read_secret(path: &Path) -> Result<SigningKey, Stop> {
+/// [`ExitError`] if the file is missing, accessible to other users, or not a private key.
+pub fn read_secret(path: &Path) -> Result<SigningKey, ExitError> {
     let text = Zeroizing::new(read_text(path)?);
     if parse_maker(text.as_bytes()).is_some() {
         let public = path.display().to_string();
         let secret = public.strip_suffix(".pub").unwrap_or("the private key");
-        return Err(Stop::new(Exit::Usage, format!("{public} is the public key; sign with {secret}")));
+        return Err(ExitError::new(Exit::Usage, format!("{public} is the public key; sign with {secret}")));
     }
     let mode = fs::metadata(path)
-        .map_err(|error| cannot("check the permissions of", path, &error))?
+        .map_err(|error| io_error("check the permissions of", path, &error))?
         .permissions()
         .mode()
         & 0o777;
     if mode & 0o077 != 0 {
         let path = path.display();
         let said = format!("{path} can be read by others (mode {mode:o}); run: chmod go-rwx {path}");
-        return Err(Stop::new(Exit::Configuration, said));
+        return Err(ExitError::new(Exit::Configuration, said));
     }
     let digits = text.trim().strip_prefix(SECRET);
     let mut seed = Zeroizing::new([0; 32]);
@@ -78,24 +78,24 @@ pub fn read_secret(path: &Path) -> Result<SigningKey, Stop> {
                 "{} is not a manufacturer's private key; create one with wearable firmware keygen --out KEY",
                 path.display()
             );
-            Stop::new(Exit::Usage, said)
+            ExitError::new(Exit::Usage, said)
         })
 }
 
 /// Reads a public key.
 ///
 /// # Errors
-/// [`Stop`] if the file is missing or is not a public key.
-pub fn read_public(path: &Path) -> Result<VerifyingKey, Stop> {
+/// [`ExitError`] if the file is missing or is not a public key.
+pub fn read_public(path: &Path) -> Result<VerifyingKey, ExitError> {
     let text = Zeroizing::new(read_text(path)?);
     if text.starts_with(SECRET) {
         let said = format!("{0} is a private key; use the public key, {0}.pub", path.display());
-        return Err(Stop::new(Exit::Usage, said));
+        return Err(ExitError::new(Exit::Usage, said));
     }
     parse_maker(text.as_bytes()).ok_or_else(|| {
         let said =
             format!("{} is not a public key (64 hex digits); use the manufacturer's KEY.pub", path.display());
-        Stop::new(Exit::Usage, said)
+        ExitError::new(Exit::Usage, said)
     })
 }
 
@@ -109,36 +109,36 @@ pub fn parse_public(text: &[u8]) -> Option<VerifyingKey> {
 /// Reads a file of at most `limit` bytes.
 ///
 /// # Errors
-/// [`Stop`] if it cannot be read or is longer.
-pub fn read_bounded(path: &Path, limit: usize) -> Result<Vec<u8>, Stop> {
+/// [`ExitError`] if it cannot be read or is longer.
+pub fn read_bounded(path: &Path, limit: usize) -> Result<Vec<u8>, ExitError> {
     file::read(path, limit).map_err(|error| match error.kind() {
         io::ErrorKind::FileTooLarge => {
-            Stop::new(Exit::Usage, format!("{} is {error}; is it the right file?", path.display()))
+            ExitError::new(Exit::Usage, format!("{} is {error}; is it the right file?", path.display()))
         }
-        _ => cannot("read", path, &error),
+        _ => io_error("read", path, &error),
     })
 }
 
 /// Writes a file that must not exist yet.
 ///
 /// # Errors
-/// [`Stop`] if the file exists or cannot be written. A partly written file is removed.
-pub fn create(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Stop> {
+/// [`ExitError`] if the file exists or cannot be written. A partly written file is removed.
+pub fn create(path: &Path, bytes: &[u8], mode: u32) -> Result<(), ExitError> {
     let opened = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
     let mut file = opened.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => exists(path),
-        _ => cannot("write", path, &error),
+        _ => io_error("write", path, &error),
     })?;
     file.write_all(bytes).and_then(|()| file.sync_all()).map_err(|error| {
         // Do not leave a partly written file behind.
         fs::remove_file(path).ok();
-        cannot("write", path, &error)
+        io_error("write", path, &error)
     })
 }
 
-fn read_text(path: &Path) -> Result<String, Stop> {
+fn read_text(path: &Path) -> Result<String, ExitError> {
     let bytes = Zeroizing::new(read_bounded(path, 256)?);
-    file::text(&bytes).map_err(|error| cannot("read", path, &error))
+    file::text(&bytes).map_err(|error| io_error("read", path, &error))
 }
 
 fn public_path(path: &Path) -> PathBuf {
@@ -148,14 +148,14 @@ fn public_path(path: &Path) -> PathBuf {
 }
 
 /// Returns the error for an output file that already exists.
-pub(crate) fn exists(path: &Path) -> Stop {
+pub(crate) fn exists(path: &Path) -> ExitError {
     let said = format!(
         "{} exists and will not be overwritten; choose another name, or move the file",
         path.display()
     );
-    Stop::new(Exit::Usage, said)
+    ExitError::new(Exit::Usage, said)
 }
 
-fn cannot(what: &str, path: &Path, error: &io::Error) -> Stop {
-    Stop::new(Exit::Usage, format!("cannot {what} {}: {error}", path.display()))
+fn io_error(what: &str, path: &Path, error: &io::Error) -> ExitError {
+    ExitError::new(Exit::Usage, format!("cannot {what} {}: {error}", path.display()))
 }

@@ -1,7 +1,7 @@
 //! The simulated patient: replays recordings and applies a scenario, one second at a time.
 
 use crate::{
-    act::{Act, Body},
+    act::{Body, SimCommand},
     recording::{Contact, Recording, Recordings, Replay, ReplayError, ReplayOptions, Signals},
     scenario::Scenario,
 };
@@ -10,7 +10,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq)]
 pub struct Second {
     /// Scenario commands for the device or network that are due at the start of this second.
-    pub acts: Vec<Act>,
+    pub acts: Vec<SimCommand>,
     /// The raw signals at the sensors.
     pub signals: Signals,
 }
@@ -91,7 +91,7 @@ impl Patient {
         let mut acts = Vec::new();
         for act in self.scenario.due(self.replay.second()) {
             match act {
-                Act::Body(body) => self.replay.act(body),
+                SimCommand::Body(body) => self.replay.act(body),
                 other => acts.push(other),
             }
         }

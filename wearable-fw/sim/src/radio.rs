@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 
 use host::Clock;
 use protocol::pairing::network::NetworkCredentials;
-use provision::hotspot::{Folder, Hotspot, View};
+use provision::hotspot::{Hotspot, HotspotDir, View};
 use wearable_core::device::Event;
 
 pub(crate) struct Radio {
     pub(crate) hotspot: Hotspot,
-    folder: Folder,
+    folder: HotspotDir,
     granted: Option<NetworkCredentials>,
     /// The Wi-Fi credentials from the last successful pairing.
     bound: Option<NetworkCredentials>,
@@ -25,7 +25,12 @@ impl Radio {
         tell: impl Fn(&View) + Send + Sync + 'static,
     ) -> Self {
         let hotspot = Hotspot::start(data_dir, program, granted.cloned(), Clock::start(), tell);
-        Self { hotspot, folder: Folder::within(data_dir), granted: granted.cloned(), bound: granted.cloned() }
+        Self {
+            hotspot,
+            folder: HotspotDir::within(data_dir),
+            granted: granted.cloned(),
+            bound: granted.cloned(),
+        }
     }
 
     /// Presses the Wi-Fi setup button without interrupting sampling. The outcome is reported as an event.
@@ -33,15 +38,15 @@ impl Radio {
         self.folder.label().map(|_| drop(self.hotspot.press())).map_err(|why| why.to_string())
     }
 
-    pub(crate) fn follow(&mut self, granted: Option<&NetworkCredentials>) {
+    pub(crate) fn set_granted(&mut self, granted: Option<&NetworkCredentials>) {
         if self.granted.as_ref() != granted {
             self.granted = granted.cloned();
             self.hotspot.grant(granted.cloned());
         }
     }
 
-    pub(crate) fn hear(&mut self, event: &Event, granted: Option<&NetworkCredentials>) {
-        self.follow(granted);
+    pub(crate) fn handle_event(&mut self, event: &Event, granted: Option<&NetworkCredentials>) {
+        self.set_granted(granted);
         // Keep the user-entered network if pairing supplied the same credentials as before, because the pairing
         // succeeded over that network.
         let is_another =

@@ -6,8 +6,8 @@ use std::mem;
 use wearable_core::dsp::Readings;
 
 use crate::{
-    act::{Act, Body},
-    chips::{Bench, Faults, Sensed},
+    act::{Body, SimCommand},
+    chips::{Faults, Sensed, SensorRig},
     patient::{Patient, Second},
     recording::{ACCELERATION_HZ, ReplayError},
     scenario::Scenario,
@@ -34,9 +34,9 @@ impl Step {
 #[derive(Clone, Debug)]
 pub struct Wearer {
     patient: Patient,
-    bench: Bench,
+    bench: SensorRig,
     /// Device and network commands that fell due during warm-up and have not been executed yet.
-    before: Vec<Act>,
+    before: Vec<SimCommand>,
 }
 
 impl Wearer {
@@ -47,11 +47,11 @@ impl Wearer {
     pub fn new(patient: Patient) -> Result<Self, ReplayError> {
         let bench = bench(&patient)?;
         let mut wearer = Self { patient, bench, before: Vec::new() };
-        wearer.settle();
+        wearer.warm_up();
         Ok(wearer)
     }
 
-    fn settle(&mut self) {
+    fn warm_up(&mut self) {
         let mut before = Vec::new();
         for _ in 0..self.patient.unsettled() {
             for act in self.next_second().0 {
@@ -75,7 +75,7 @@ impl Wearer {
     pub fn set_scenario(&mut self, scenario: Scenario) -> Result<(), ReplayError> {
         self.patient.set_scenario(scenario)?;
         self.restart()?;
-        self.settle();
+        self.warm_up();
         Ok(())
     }
 
@@ -101,16 +101,16 @@ impl Wearer {
     }
 
     /// Simulates one second. Returns the scenario's due device and network commands, and the measurements.
-    pub fn next_second(&mut self) -> (Vec<Act>, Step) {
+    pub fn next_second(&mut self) -> (Vec<SimCommand>, Step) {
         let Second { acts, signals } = self.patient.next_second();
         let acts = mem::take(&mut self.before).into_iter().chain(acts).collect();
         (acts, Step { second: signals.second, sensed: self.bench.next_second(&signals) })
     }
 }
 
-fn bench(patient: &Patient) -> Result<Bench, ReplayError> {
+fn bench(patient: &Patient) -> Result<SensorRig, ReplayError> {
     let [ecg_hz, ppg_hz] = patient.rates_hz();
-    Ok(Bench::new(ecg_hz, ppg_hz, ACCELERATION_HZ)?)
+    Ok(SensorRig::new(ecg_hz, ppg_hz, ACCELERATION_HZ)?)
 }
 
 #[cfg(test)]

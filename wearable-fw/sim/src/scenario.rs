@@ -9,14 +9,14 @@ use std::{
 };
 
 use host::{
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
 };
 use serde::Deserialize;
 use thiserror::Error;
 
 use crate::{
-    act::{Act, Name},
+    act::{Name, SimCommand},
     recording::{BadFile, Hints, Kind, Recording},
 };
 
@@ -71,7 +71,7 @@ pub enum ScenarioError {
     Recording(#[from] BadFile),
 }
 
-impl From<ScenarioError> for Stop {
+impl From<ScenarioError> for ExitError {
     /// Reports the error as a usage error of `--scenario`.
     fn from(error: ScenarioError) -> Self {
         let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
@@ -89,7 +89,7 @@ struct Event {
     #[serde(default)]
     every: Option<u32>,
     #[serde(rename = "do")]
-    act: Act,
+    act: SimCommand,
 }
 
 impl Event {
@@ -230,7 +230,7 @@ impl Scenario {
         if timeline.iter().any(|event| event.every == Some(0)) || length == Some(0) {
             return Err(wrong("`every` and `length` must be 1 or more".into()));
         }
-        if timeline.iter().any(|event| event.act == Act::Stop) {
+        if timeline.iter().any(|event| event.act == SimCommand::Stop) {
             return Err(wrong(
                 "a timeline cannot stop the program; \"finish\" ends it when everything is acknowledged"
                     .into(),
@@ -253,7 +253,7 @@ impl Scenario {
     }
 
     /// Returns the commands due at the start of `second`, in file order.
-    pub fn due(&self, second: u32) -> impl Iterator<Item = Act> {
+    pub fn due(&self, second: u32) -> impl Iterator<Item = SimCommand> {
         self.timeline.iter().filter(move |event| event.is_due(second)).map(|event| event.act.clone())
     }
 }

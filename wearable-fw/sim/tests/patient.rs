@@ -24,7 +24,7 @@ fn patient(seed: u64, scenario: &str, start: Option<u32>, seconds: usize) -> Vec
 }
 
 /// Returns the true SpO2 for each second, in units of 0.1 %.
-fn put_in(seed: u64, scenario: &str, seconds: usize) -> Vec<i32> {
+fn true_spo2(seed: u64, scenario: &str, seconds: usize) -> Vec<i32> {
     let scenario = Scenario::load(scenario).unwrap();
     let mut patient = Patient::new(None, scenario, Some(seed)).unwrap();
     std::iter::repeat_with(|| patient.next_second().signals.true_spo2).take(seconds).collect()
@@ -133,7 +133,7 @@ fn default_patients_stay_in_range_over_several_loops() {
 fn measured_spo2_matches_simulated_spo2() {
     for seed in 0..5 {
         let steps = patient(seed, "normal", None, 200);
-        let truth = put_in(seed, "normal", 1);
+        let truth = true_spo2(seed, "normal", 1);
         let values: Vec<i32> = steps.iter().filter_map(spo2).collect();
         assert!(values.len() >= 60, "seed {seed}: {} of 200 s", values.len());
         assert!(values.iter().all(|value| (value - truth[0]).abs() <= 20), "seed {seed}: {values:?}");
@@ -144,7 +144,7 @@ fn measured_spo2_matches_simulated_spo2() {
 fn desaturation_and_recovery_are_tracked() {
     for seed in 0..5 {
         let steps = patient(seed, "desaturation", None, 300);
-        let truth = put_in(seed, "desaturation", 300);
+        let truth = true_spo2(seed, "desaturation", 300);
         // SpO2 is measured over the last 10 s, during which the true value falls by 0.2 % per second.
         for step in &steps {
             let Some(value) = spo2(step) else { continue };

@@ -3,7 +3,7 @@
 
 use protocol::rhythm::Rhythm;
 use wearable::{
-    act::Act,
+    act::SimCommand,
     patient::Patient,
     recording::{Hints, Recording},
     sampling::{Step, Wearer},
@@ -18,9 +18,9 @@ fn play(ecg: Option<Recording>, scenario: &str, seed: u64, seconds: usize) -> Ve
         let (acts, step) = wearer.next_second();
         for act in acts {
             match act {
-                Act::Nack { sensor, on } => wearer.faults().nack(sensor, on),
-                Act::Bus { stuck } => wearer.faults().stuck = stuck,
-                Act::Reads { late } => wearer.faults().late = late,
+                SimCommand::Nack { sensor, on } => wearer.faults().nack(sensor, on),
+                SimCommand::Bus { stuck } => wearer.faults().stuck = stuck,
+                SimCommand::Reads { late } => wearer.faults().late = late,
                 _ => {}
             }
         }

@@ -8,7 +8,7 @@ use protocol::{
     vitals::{Sample, SampleTime},
 };
 use wearable::{
-    act::Act,
+    act::SimCommand,
     flash::{Durable, FileFlash, PAGE},
     patient::Patient,
     sampling::Wearer,
@@ -69,7 +69,7 @@ fn batches(seed: u64) -> Vec<Vec<u8>> {
     for second in 0..100 {
         let (acts, step) = wearer.next_second();
         for act in acts {
-            let Act::Nack { sensor, on } = act else { panic!("{act}") };
+            let SimCommand::Nack { sensor, on } = act else { panic!("{act}") };
             wearer.faults().nack(sensor, on);
         }
         let taken = SampleTime { since_boot_ms: 1_000 * second, wall: None };

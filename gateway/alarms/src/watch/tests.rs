@@ -21,7 +21,11 @@ fn sample(quantities: &[(KnownQuantity, Result<i32, Reason>)]) -> Sample {
 }
 
 /// Feeds one heart rate a second, starting at second `from`, and returns the alarm priority after each.
-fn hear(watch: &mut Watch, from: u64, rates: impl IntoIterator<Item = i32>) -> Vec<Option<Priority>> {
+fn feed_rates(
+    watch: &mut SignEvaluator,
+    from: u64,
+    rates: impl IntoIterator<Item = i32>,
+) -> Vec<Option<Priority>> {
     let rates = rates.into_iter().enumerate();
     let heard = rates.map(|(second, rate)| {
         let at = Monotonic((from + u64::try_from(second).unwrap()) * 1_000);
@@ -37,45 +41,45 @@ fn hear(watch: &mut Watch, from: u64, rates: impl IntoIterator<Item = i32>) -> V
 
 #[test]
 fn single_value_neither_raises_nor_ends_an_alarm() {
-    let mut watch = Watch::default();
-    assert_eq!(hear(&mut watch, 0, [70, 130, 70, 45, 70, 200, 70]), [None; 7]);
-    let mut watch = Watch::default();
-    let held = hear(&mut watch, 10, [130; 12]);
+    let mut watch = SignEvaluator::default();
+    assert_eq!(feed_rates(&mut watch, 0, [70, 130, 70, 45, 70, 200, 70]), [None; 7]);
+    let mut watch = SignEvaluator::default();
+    let held = feed_rates(&mut watch, 10, [130; 12]);
     assert_eq!(held.iter().position(Option::is_some), Some(10), "after 10 s");
     assert_eq!(held[10], Some(Priority::Medium));
     assert_eq!(
-        hear(&mut watch, 22, [100, 130, 118, 118, 118, 118, 118, 118, 118]),
+        feed_rates(&mut watch, 22, [100, 130, 118, 118, 118, 118, 118, 118, 118]),
         [Some(Priority::Medium); 9]
     );
-    let back = hear(&mut watch, 40, [100; 7]);
+    let back = feed_rates(&mut watch, 40, [100; 7]);
     assert_eq!(back.iter().position(Option::is_none), Some(5), "after 5 s");
 }
 
 #[test]
 fn extreme_value_alarms_sooner_and_stays_high_priority() {
-    let mut watch = Watch::default();
-    let far = hear(&mut watch, 0, [170; 7]);
+    let mut watch = SignEvaluator::default();
+    let far = feed_rates(&mut watch, 0, [170; 7]);
     assert_eq!(far[4..], [None, Some(Priority::High), Some(Priority::High)]);
-    assert_eq!(hear(&mut watch, 7, [130; 20]), [Some(Priority::High); 20]);
+    assert_eq!(feed_rates(&mut watch, 7, [130; 20]), [Some(Priority::High); 20]);
 }
 
 #[test]
 fn alarm_delay_depends_on_distance_from_limit() {
-    let mut watch = Watch::default();
-    let barely = hear(&mut watch, 0, [125; 62]);
+    let mut watch = SignEvaluator::default();
+    let barely = feed_rates(&mut watch, 0, [125; 62]);
     assert_eq!(barely.iter().position(Option::is_some), Some(60), "after 60 s");
-    let mut watch = Watch::default();
+    let mut watch = SignEvaluator::default();
     let rates = [[124; 12], [126; 12]].concat();
-    assert_eq!(hear(&mut watch, 0, rates).iter().position(Option::is_some), Some(22), "10 s of 126");
-    let mut watch = Watch::default();
-    let far = hear(&mut watch, 0, [[124; 30], [151; 30]].concat());
+    assert_eq!(feed_rates(&mut watch, 0, rates).iter().position(Option::is_some), Some(22), "10 s of 126");
+    let mut watch = SignEvaluator::default();
+    let far = feed_rates(&mut watch, 0, [[124; 30], [151; 30]].concat());
     assert_eq!(far.iter().position(|alarm| *alarm == Some(Priority::High)), Some(35), "5 s of 151");
 }
 
 #[test]
 fn value_near_the_opposite_limit_ends_the_alarm() {
     let own = [(Sign::SpO2, "88..100".parse().unwrap())].into();
-    let mut watch = Watch::new(Limits { own, ..Limits::default() });
+    let mut watch = SignEvaluator::new(Limits { own, ..Limits::default() });
     let mut hear = |from: u64, percent: i32| {
         for second in from..from + 12 {
             let sample = sample(&[(KnownQuantity::SPO2, Ok(percent))]);
@@ -89,27 +93,27 @@ fn value_near_the_opposite_limit_ends_the_alarm() {
 
 #[test]
 fn five_minute_interval_alarms_on_second_value() {
-    let mut watch = Watch::default();
-    assert_eq!(hear(&mut watch, 0, [130]), [None]);
-    assert_eq!(hear(&mut watch, 300, [130]), [Some(Priority::Medium)]);
-    let mut watch = Watch::default();
-    hear(&mut watch, 0, [70, 70, 70, 130]);
-    assert_eq!(hear(&mut watch, 3_600, [130]), [None], "readings an hour apart are unrelated");
+    let mut watch = SignEvaluator::default();
+    assert_eq!(feed_rates(&mut watch, 0, [130]), [None]);
+    assert_eq!(feed_rates(&mut watch, 300, [130]), [Some(Priority::Medium)]);
+    let mut watch = SignEvaluator::default();
+    feed_rates(&mut watch, 0, [70, 70, 70, 130]);
+    assert_eq!(feed_rates(&mut watch, 3_600, [130]), [None], "readings an hour apart are unrelated");
 }
 
 #[test]
 fn impossible_values_raise_only_a_technical_alarm() {
-    let mut watch = Watch::default();
-    assert_eq!(hear(&mut watch, 0, [900; 62]), [None; 62]);
+    let mut watch = SignEvaluator::default();
+    assert_eq!(feed_rates(&mut watch, 0, [900; 62]), [None; 62]);
     assert_eq!(watch.implausible(Sign::HeartRate).unwrap().priority, Priority::Low);
-    hear(&mut watch, 62, [70]);
+    feed_rates(&mut watch, 62, [70]);
     assert_eq!(watch.implausible(Sign::HeartRate), None);
 }
 
 #[test]
 fn temperature_without_body_contact_is_ignored() {
     let hear = |heart, expected: bool| {
-        let mut watch = Watch::default();
+        let mut watch = SignEvaluator::default();
         for second in 0..20 {
             let said = [(KnownQuantity::HEART_RATE, heart), (KnownQuantity::BODY_TEMPERATURE, Ok(25))];
             watch.hear(DEVICE, &sample(&said), Monotonic(second * 1_000), LIMIT);
@@ -123,7 +127,7 @@ fn temperature_without_body_contact_is_ignored() {
 #[test]
 fn skin_temperature_alarms_only_when_high() {
     for (tenths, expected) in [(394, true), (310, false), (370, false)] {
-        let mut watch = Watch::default();
+        let mut watch = SignEvaluator::default();
         for second in 0..20 {
             let skin = KnownQuantity::SKIN_TEMPERATURE.measured(tenths, -1);
             let heart = sample(&[(KnownQuantity::HEART_RATE, Ok(70))]);
@@ -138,7 +142,7 @@ fn skin_temperature_alarms_only_when_high() {
 
 #[test]
 fn pulse_replaces_a_missing_heart_rate() {
-    let mut watch = Watch::default();
+    let mut watch = SignEvaluator::default();
     for second in 0..20 {
         let said = [(KnownQuantity::HEART_RATE, Err(Reason::LEAD_OFF)), (KnownQuantity::PULSE_RATE, Ok(130))];
         watch.hear(DEVICE, &sample(&said), Monotonic(second * 1_000), LIMIT);
@@ -151,11 +155,12 @@ fn pulse_replaces_a_missing_heart_rate() {
 
 #[test]
 fn silent_device_is_ignored_when_another_measures() {
-    let mut watch = Watch::default();
+    let mut watch = SignEvaluator::default();
     let other = DeviceId::from_bytes([2; 16]);
-    hear(&mut watch, 0, [130; 12]);
-    let high =
-        |watch: &Watch, second: u64| watch.beyond(Sign::HeartRate, Side::High, Monotonic(second * 1_000));
+    feed_rates(&mut watch, 0, [130; 12]);
+    let high = |watch: &SignEvaluator, second: u64| {
+        watch.beyond(Sign::HeartRate, Side::High, Monotonic(second * 1_000))
+    };
     assert!(high(&watch, 600).is_some(), "no other device has a newer value");
     let well = sample(&[(KnownQuantity::HEART_RATE, Ok(70))]);
     watch.hear(other, &well, Monotonic(20_000), LIMIT);

@@ -2,34 +2,36 @@
 
 use std::time::Duration;
 
-use alarms::{Reminders, Sign, Times};
+use alarms::{EscalationTimes, Reminders, Sign};
 use gateway_model::{
     actor::Actor,
-    journal::Shown,
+    journal::ViewedData,
     request::{Handle, operations as op},
     time::millis,
     view,
 };
-use gateway_ward::answering::AlarmError;
+use gateway_ward::alarm_responses::AlarmError;
 use protocol::time::UnixMillis;
 
 use super::Reply;
-use crate::{Api, MOST_ROWS};
+use crate::{Api, MAX_LISTED_ROWS};
 
 impl Handle<op::Alarms> for Api {
     async fn handle(&self, op: op::Alarms, by: &Actor) -> Reply<Vec<view::AlarmView>> {
         let op::Alarms { past, patient } = op;
         if past.is_none() && patient.is_none() {
             self.ward.monitoring().check_all();
-            return Ok(self.seen(by, self.ward.monitoring().alarms(), |alarm| alarm.patient.as_deref()));
+            return Ok(
+                self.filter_visible(by, self.ward.monitoring().alarms(), |alarm| alarm.patient.as_deref())
+            );
         }
-        let patient = self.named_if_any(patient).await?;
-        let past = past.unwrap_or(MOST_ROWS).min(MOST_ROWS);
+        let patient = self.resolve_optional_patient(patient).await?;
+        let past = past.unwrap_or(MAX_LISTED_ROWS).min(MAX_LISTED_ROWS);
         let past = match patient {
             Some(_) => self.ward.monitoring().past_alarms(patient, past).await,
             None => self.ward.records().visible_alarms(past, |patient| self.sees(by, patient.as_str())).await,
         };
-        Ok(self.seen(by, past?, |alarm| alarm.patient.as_deref()))
+        Ok(self.filter_visible(by, past?, |alarm| alarm.patient.as_deref()))
     }
 }
 
@@ -37,7 +39,7 @@ impl Handle<op::Alarm> for Api {
     async fn handle(&self, op::Alarm { alarm }: op::Alarm, by: &Actor) -> Reply<view::EpisodeView> {
         let episode = self.ward.monitoring().alarm(alarm).await?;
         episode.alarm.patient.iter().try_for_each(|patient| self.must_see(by, patient))?;
-        self.has_shown(episode.alarm.patient.clone().map(|id| (Shown::Alarms, Some(id))), by).await;
+        self.audit_read(episode.alarm.patient.clone().map(|id| (ViewedData::Alarms, Some(id))), by).await;
         Ok(episode)
     }
 }
@@ -63,7 +65,7 @@ impl Handle<op::Silence> for Api {
 
 impl Handle<op::Limits> for Api {
     async fn handle(&self, op: op::Limits, by: &Actor) -> Reply<view::LimitsView> {
-        let patient = self.named(&op.patient).await?;
+        let patient = self.resolve_patient(&op.patient).await?;
         let own = op.own.unwrap_or_default();
         Ok(view::LimitsView::new(&self.ward.monitoring().limit(&patient, op.profile, own, by).await?))
     }
@@ -75,22 +77,23 @@ impl Handle<op::PreviewLimits> for Api {
         for (sign, range) in &own {
             range.map_or(Ok(()), |range| range.check(*sign)).map_err(AlarmError::from)?;
         }
-        let current = self.ward.monitoring().limit(&self.named(&patient).await?, None, [].into(), by).await;
+        let current =
+            self.ward.monitoring().limit(&self.resolve_patient(&patient).await?, None, [].into(), by).await;
         Ok(view::LimitsView::new(&current?.changed(profile, &own)))
     }
 }
 
 impl Handle<op::Rehearse> for Api {
-    async fn handle(&self, op: op::Rehearse, by: &Actor) -> Reply<Vec<view::RehearsalView>> {
+    async fn handle(&self, op: op::Rehearse, by: &Actor) -> Reply<Vec<view::BacktestView>> {
         let mut whose = Vec::with_capacity(op.patients.len());
         for patient in op.patients {
-            let patient = self.named(&patient).await?;
+            let patient = self.resolve_patient(&patient).await?;
             self.must_see(by, patient.as_str())?;
             whose.push(patient);
         }
         let mut all =
             self.ward.monitoring().rehearse(whose, UnixMillis(op.since_ms), op.profile, &op.own).await?;
-        all.retain(|one| self.shows(&one.patient, Shown::Vitals, by));
+        all.retain(|one| self.check_and_audit_read(&one.patient, ViewedData::Vitals, by));
         Ok(all)
     }
 }
@@ -98,12 +101,15 @@ impl Handle<op::Rehearse> for Api {
 impl Handle<op::Shifts> for Api {
     async fn handle(&self, _: op::Shifts, by: &Actor) -> Reply<view::ShiftsView> {
         let shifts = self.ward.records().shifts().await?;
-        Ok(view::ShiftsView { beds: self.seen(by, shifts.beds, |bed| Some(&bed.patient)), ..shifts })
+        Ok(view::ShiftsView {
+            beds: self.filter_visible(by, shifts.beds, |bed| Some(&bed.patient)),
+            ..shifts
+        })
     }
 }
 
 impl Handle<op::AlarmTimes> for Api {
-    async fn handle(&self, op::AlarmTimes { times }: op::AlarmTimes, by: &Actor) -> Reply<Times> {
+    async fn handle(&self, op::AlarmTimes { times }: op::AlarmTimes, by: &Actor) -> Reply<EscalationTimes> {
         let Some(times) = times else { return Ok(self.ward.monitoring().alarm_times()) };
         Ok(self.ward.monitoring().set_alarm_times(times, by).await?)
     }
@@ -118,6 +124,6 @@ impl Handle<op::AlarmReminders> for Api {
 
 impl Handle<op::Unmonitor> for Api {
     async fn handle(&self, op::Unmonitor { patient, sign }: op::Unmonitor, by: &Actor) -> Reply<Vec<Sign>> {
-        Ok(self.ward.monitoring().unmonitor(&self.named(&patient).await?, sign, by).await?)
+        Ok(self.ward.monitoring().unmonitor(&self.resolve_patient(&patient).await?, sign, by).await?)
     }
 }

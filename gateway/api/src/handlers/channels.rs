@@ -6,19 +6,19 @@ use gateway_model::{
     event::rfc3339,
     hours::Hours,
     journal::{ChannelStep, JournalEvent},
-    permission::{Permission, Whose},
+    permission::{DutyRelation, Permission},
     request::{Handle, operations as op},
     view::{AddedChannel, ChannelKind, ChannelTest, ChannelView, HoursKind, HoursView},
 };
 use gateway_store::staff::{Member, key};
-use gateway_ward::{called, staff::StaffError};
-use host::exit::Stop;
+use gateway_ward::{personal_channel_name, staff::StaffError};
+use host::exit::ExitError;
 use tokio::sync::oneshot;
 
 use super::Reply;
 use crate::{
     Api,
-    channels::{CODE_LIFE, drawn},
+    channels::{CHAT_CODE_LIFETIME, random_letters},
 };
 
 impl Handle<op::Channels> for Api {
@@ -39,14 +39,14 @@ impl Handle<op::AddChannel> for Api {
             (ChannelKind::Telegram, _) => {
                 return Err(usage("Telegram is linked with a sign-in code; omit the address"));
             }
-            (ChannelKind::Ntfy, None) => Some(format!("vitalward-{}", drawn::<24>().to_lowercase())),
+            (ChannelKind::Ntfy, None) => Some(format!("vitalward-{}", random_letters::<24>().to_lowercase())),
             (ChannelKind::Ntfy, Some(topic)) if is_topic(&topic) => Some(topic),
             (ChannelKind::Ntfy, _) => {
                 return Err(usage(
                     "an ntfy topic has up to 64 letters, digits, - and _; omit it to generate a random one",
                 ));
             }
-            (ChannelKind::Mail, Some(mailbox)) if is_mailbox(&mailbox) => Some(mailbox),
+            (ChannelKind::Mail, Some(mailbox)) if is_email_address(&mailbox) => Some(mailbox),
             (ChannelKind::Mail, _) => {
                 return Err(usage("enter one email address, such as ann@clinic.example"));
             }
@@ -73,13 +73,13 @@ impl Handle<op::AddChannel> for Api {
         }
         let now = self.ward.now();
         let offered = JournalEvent::Channel {
-            channel: called(who, kind),
+            channel: personal_channel_name(who, kind),
             step: ChannelStep::Offered { by: by.clone() },
         };
-        self.ward.note_now(offered).await?;
+        self.ward.commit_event(offered).await?;
         let code = self.chats.issue_code(&member, names, now.mono);
         added.link = self.chats.bot_name.get().map(|bot| format!("https://t.me/{bot}?start={code}"));
-        Ok(AddedChannel { code: Some(code), expires: Some(rfc3339(now.wall + CODE_LIFE)), ..added })
+        Ok(AddedChannel { code: Some(code), expires: Some(rfc3339(now.wall + CHAT_CODE_LIFETIME)), ..added })
     }
 }
 
@@ -88,7 +88,7 @@ impl Handle<op::RemoveChannel> for Api {
         let who = editable_member(self, &name, by)?.name;
         let had_code = kind == ChannelKind::Telegram && self.chats.revoke_code(&who);
         if self.ward.notifications().remove_contact(&who, kind, by).await? || had_code {
-            return Ok(called(&who, kind));
+            return Ok(personal_channel_name(&who, kind));
         }
         Err(ErrorCode::Unknown
             .error(format!("{who} has no {kind} channel; gateway channel list shows all channels")))
@@ -111,8 +111,8 @@ impl Handle<op::TestChannel> for Api {
         let mut tests = Vec::new();
         for view in views {
             match &view.who {
-                Some(who) if !is_for(by, who) => return Err(not_theirs(who)),
-                None if !by.role().may(Permission::Maintain, Whose::Other) => {
+                Some(who) if !may_manage_channels(by, who) => return Err(channel_denied(who)),
+                None if !by.role().may(Permission::Maintain, DutyRelation::Other) => {
                     return Err(ErrorCode::NotAllowed.error(
                         "not done: only a doctor, technician or administrator may test a notification server",
                     ));
@@ -129,7 +129,7 @@ impl Handle<op::TestChannel> for Api {
             let answered = answered.await.unwrap_or_else(|_| Err(busy()));
             let (confirmed, channel) = (answered.is_ok(), view.channel);
             let step = ChannelStep::Tested { confirmed, by: by.clone() };
-            self.ward.happened(JournalEvent::Channel { channel: channel.clone(), step });
+            self.ward.log_event(JournalEvent::Channel { channel: channel.clone(), step });
             let after_ms = gateway_ward::elapsed_ms(self.ward.now().mono, began);
             let answer = answered.unwrap_or_else(|why| why);
             tests.push(ChannelTest { channel, confirmed, answer, after_ms });
@@ -158,13 +158,13 @@ impl Handle<op::QuietHours> for Api {
 }
 
 fn channels(api: &Api, by: &Actor) -> Vec<ChannelView> {
-    api.ward.notifications().channels(|name| is_for(by, name))
+    api.ward.notifications().channels(|name| may_manage_channels(by, name))
 }
 
 /// The named member, if the caller may change their channels and quiet hours.
 fn editable_member(api: &Api, name: &str, by: &Actor) -> Reply<Member> {
     let member = api.ward.personnel().member(name).ok_or_else(|| StaffError::Unknown(name.into()))?;
-    if is_for(by, &member.name) { Ok(member) } else { Err(not_theirs(&member.name)) }
+    if may_manage_channels(by, &member.name) { Ok(member) } else { Err(channel_denied(&member.name)) }
 }
 
 async fn set_hours(
@@ -182,11 +182,11 @@ async fn set_hours(
 
 /// Whether the caller may manage this member's channels. A phone accepts alarms in the member's name, so only the
 /// member and users who manage staff may.
-fn is_for(by: &Actor, name: &str) -> bool {
-    by.is_member() && by.to_string() == name || by.role().may(Permission::Staff, Whose::Other)
+fn may_manage_channels(by: &Actor, name: &str) -> bool {
+    by.is_member() && by.to_string() == name || by.role().may(Permission::Staff, DutyRelation::Other)
 }
 
-fn not_theirs(name: &str) -> Stop {
+fn channel_denied(name: &str) -> ExitError {
     ErrorCode::NotAllowed
         .error(format!("not done: this may only be done by {name} (--as {name:?}) or an administrator"))
 }
@@ -196,7 +196,7 @@ fn is_topic(typed: &str) -> bool {
 }
 
 /// Validates an email address. Stricter than the standard, to exclude characters that are special in a header.
-fn is_mailbox(typed: &str) -> bool {
+fn is_email_address(typed: &str) -> bool {
     let is_plain = |part: &str, more: &str| {
         part.split('.').all(|word| {
             !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || more.contains(c))

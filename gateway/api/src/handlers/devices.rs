@@ -4,13 +4,13 @@ use std::{collections::BTreeMap, time::Duration};
 
 use gateway_model::{
     actor::Actor,
-    errors::{no_code, usage},
+    errors::{invalid_code_error, usage},
     request::{Handle, operations as op},
     view,
 };
 use gateway_ward::{
     legacy::LegacyError,
-    pairing::{Invitation, LONGEST_OFFER, OFFER_LIFETIME},
+    pairing::{Invitation, MAX_OFFER_LIFETIME, OFFER_LIFETIME},
 };
 use protocol::{
     cadence::{Interval, Settings},
@@ -20,7 +20,7 @@ use protocol::{
 use zeroize::Zeroizing;
 
 use super::Reply;
-use crate::{Api, maker_key};
+use crate::{Api, parse_manufacturer_key};
 
 impl Handle<op::Wearables> for Api {
     async fn handle(&self, _: op::Wearables, _: &Actor) -> Reply<Vec<view::WearableView>> {
@@ -46,7 +46,7 @@ impl Handle<op::Offers> for Api {
         let mut offers = self.ward.pairing().offers().await?;
         offers.retain(|offer| self.may_pair(by, &offer.patient));
         if let Some(patient) = patient {
-            let patient = self.named(&patient).await?;
+            let patient = self.resolve_patient(&patient).await?;
             offers.retain(|offer| offer.patient == patient.as_str());
         }
         Ok(offers)
@@ -63,15 +63,15 @@ impl Handle<op::Pair> for Api {
     async fn handle(&self, op: op::Pair, by: &Actor) -> Reply<view::OfferView> {
         let op::Pair { kind, patient, replace, code, network, valid_ms } = op;
         let lifetime = valid_ms.map_or(OFFER_LIFETIME, Duration::from_millis);
-        if lifetime > LONGEST_OFFER {
+        if lifetime > MAX_OFFER_LIFETIME {
             return Err(usage("a pairing code can be valid for at most 7 days"));
         }
         let network = network.map(|(ssid, passphrase)| NetworkCredentials::new(ssid, passphrase.into()));
         let invitation = Invitation {
             kind: kind.parse().map_err(usage)?,
-            patient: self.named(&patient).await?,
+            patient: self.resolve_patient(&patient).await?,
             replaces: replace,
-            code: code.map(|code| code.parse::<PairingCode>()).transpose().map_err(no_code)?,
+            code: code.map(|code| code.parse::<PairingCode>()).transpose().map_err(invalid_code_error)?,
             network: network.transpose().map_err(usage)?,
             lifetime,
             by: by.clone(),
@@ -82,7 +82,7 @@ impl Handle<op::Pair> for Api {
 
 impl Handle<op::CancelOffer> for Api {
     async fn handle(&self, op::CancelOffer { code }: op::CancelOffer, by: &Actor) -> Reply<bool> {
-        let code: PairingCode = code.parse().map_err(no_code)?;
+        let code: PairingCode = code.parse().map_err(invalid_code_error)?;
         Ok(self.ward.pairing().cancel_offer(code.selector, by).await?)
     }
 }
@@ -128,7 +128,7 @@ impl Handle<op::Waveform> for Api {
 impl Handle<op::PublishFirmware> for Api {
     async fn handle(&self, op: op::PublishFirmware, by: &Actor) -> Reply<view::ImageView> {
         let file = hex::decode(op.image).map_err(usage)?;
-        let key = op.key.map(|key| maker_key(&key)).transpose()?;
+        let key = op.key.map(|key| parse_manufacturer_key(&key)).transpose()?;
         Ok(self.ward.updates().publish_firmware(&file, key.as_ref(), &op.only, by).await?)
     }
 }
@@ -160,7 +160,7 @@ impl Handle<op::LegacyImport> for Api {
 
 impl Handle<op::LegacyAssign> for Api {
     async fn handle(&self, op: op::LegacyAssign, by: &Actor) -> Reply<view::LegacyDeviceView> {
-        let patient = self.named(&op.patient).await?;
+        let patient = self.resolve_patient(&op.patient).await?;
         Ok(self.ward.legacy().assign_legacy(&op.name, &patient, by).await?)
     }
 }

@@ -11,19 +11,19 @@ use gateway_model::{
 use gateway_reports::record::Part;
 use gateway_store::StoreError;
 use gateway_ward::{
-    export::{Export, Wanted},
+    export::{Export, ExportScope},
     pairing::PeopleError,
 };
-use host::{exit::Stop, lock};
+use host::{exit::ExitError, lock};
 use protocol::time::UnixMillis;
 
 use super::{Reply, records::convert};
 use crate::Api;
 
 /// Maximum number of exports in progress. The oldest is dropped, which clears abandoned ones.
-const EXPORTS: usize = 32;
+const MAX_EXPORTS: usize = 32;
 /// How long an erasure waits for the record to be removed from the backup too.
-const BACKUP: Duration = Duration::from_secs(20);
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The position of each export in progress. It is held in the gateway, so that a client cannot fetch part of an export
 /// that was never journalled.
@@ -38,13 +38,13 @@ struct ActiveExports {
 
 impl Exports {
     /// Stores an unfinished export, and adds the cursor for its next part to `part`.
-    fn go_on(&self, export: Export, by: &Actor, mut part: Part) -> Part {
+    fn save_cursor(&self, export: Export, by: &Actor, mut part: Part) -> Part {
         if !export.is_over() {
             let ActiveExports { last, all } = &mut *lock(&self.0);
             *last += 1;
             all.insert(*last, (by.clone(), export));
             part.export = Some(*last);
-            if all.len() > EXPORTS {
+            if all.len() > MAX_EXPORTS {
                 all.pop_first();
             }
         }
@@ -53,57 +53,57 @@ impl Exports {
 }
 
 /// Explains why an export failed on a full disk, since users do not expect a read to need disk space.
-fn not_begun(error: PeopleError) -> Stop {
+fn export_start_error(error: PeopleError) -> ExitError {
     match &error {
         PeopleError::Store(cause @ (StoreError::Full | StoreError::Reserved)) => {
             let said = format!("not done: an export must be recorded in the journal first, and {cause}");
             ErrorCode::Storage.error(said)
         }
-        _ => Stop::from(error),
+        _ => ExitError::from(error),
     }
 }
 
 impl Handle<op::Export> for Api {
     async fn handle(&self, op: op::Export, by: &Actor) -> Reply<ExportPart> {
-        let patient = self.named(&op.patient).await?;
+        let patient = self.resolve_patient(&op.patient).await?;
         let span = UnixMillis(op.since_ms.unwrap_or(0))..UnixMillis(op.until_ms.unwrap_or(u64::MAX));
         if span.is_empty() {
             return Err(usage("--until must be later than --since"));
         }
-        let conversation = self.may(by, &patient).conversation;
-        let wanted = Wanted { patient, span, conversation, files: op.files };
-        let (export, part) = self.ward.records().export(wanted, by).await.map_err(not_begun)?;
-        convert(&self.exports.go_on(export, by, part))
+        let conversation = self.patient_access(by, &patient).conversation;
+        let wanted = ExportScope { patient, span, conversation, files: op.files };
+        let (export, part) = self.ward.records().export(wanted, by).await.map_err(export_start_error)?;
+        convert(&self.exports.save_cursor(export, by, part))
     }
 }
 
 impl Handle<op::ExportMore> for Api {
     async fn handle(&self, op: op::ExportMore, by: &Actor) -> Reply<ExportPart> {
-        let patient = self.named(&op.patient).await?;
-        let may_read = self.may(by, &patient).conversation;
+        let patient = self.resolve_patient(&op.patient).await?;
+        let may_read = self.patient_access(by, &patient).conversation;
         let is_theirs = |_: &u64, (whose, Export { wanted, .. }): &mut (Actor, Export)| {
-            whose.is_person_of(by) && wanted.patient == patient && (may_read || !wanted.conversation)
+            whose.is_same_person(by) && wanted.patient == patient && (may_read || !wanted.conversation)
         };
         let found = lock(&self.exports.0).all.extract_if(op.export..=op.export, is_theirs).next();
         let Some((_, (_, mut export))) = found else {
             return Err(ErrorCode::Unknown.error("this export cannot be continued; start it again"));
         };
         let part = self.ward.records().export_more(&mut export).await.map_err(PeopleError::from)?;
-        convert(&self.exports.go_on(export, by, part))
+        convert(&self.exports.save_cursor(export, by, part))
     }
 }
 
 impl Handle<op::Erase> for Api {
     async fn handle(&self, op: op::Erase, by: &Actor) -> Reply<ErasureView> {
-        let patient = self.named(&op.patient).await?;
+        let patient = self.resolve_patient(&op.patient).await?;
         if !op.confirmed {
             let view = self.ward.records().erasure(&patient).await?;
             return Ok(ErasureView { name: view.name.filter(|_| self.sees(by, patient.as_str())), ..view });
         }
         let amounts = self.ward.records().erase(&patient, by).await?;
-        self.backup.learn_erased().await;
+        self.backup.load_erased().await;
         if let Ok(copy) = self.backup.ask() {
-            self.backup.wait(copy, BACKUP).await;
+            self.backup.wait(copy, BACKUP_TIMEOUT).await;
         }
         Ok(ErasureView { amounts, ..self.ward.records().erasure(&patient).await? })
     }
@@ -146,7 +146,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let api = api(folder.path()).await;
         ask(&api, "a", json!({"verb": "admit", "person": {"name": "Ann"}})).await.unwrap();
-        api.ward.monitoring().take_help(&"P001".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
+        api.ward.monitoring().handle_help(&"P001".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
         let discharge = ask(&api, "a", json!({"verb": "discharge", "patient": "P001"}));
         assert_eq!(discharge.await, Err("alarm_open".into()));
         // Bypass the API's check, as if the call for help had arrived during the discharge.

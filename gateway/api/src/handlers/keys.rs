@@ -12,7 +12,7 @@ use gateway_model::{
     view,
     view::{KeyFile, OwnKeyView, RotationView},
 };
-use gateway_ward::hospital::{GRACE, KeyChange, KeyError};
+use gateway_ward::mqtt_monitors::{GRACE, KeyChange, KeyError};
 use hospital::{keyfile, keyfile::Keys};
 use zeroize::Zeroizing;
 
@@ -62,7 +62,7 @@ impl Handle<op::KeysExport> for Api {
 
 impl Handle<op::KeysAssign> for Api {
     async fn handle(&self, op: op::KeysAssign, by: &Actor) -> Reply<Vec<view::KeyView>> {
-        let patient = self.named(&op.patient).await?;
+        let patient = self.resolve_patient(&op.patient).await?;
         Ok(self.ward.mqtt().assign_device(&op.device, &patient, by).await?)
     }
 }
@@ -73,7 +73,7 @@ impl Handle<op::OwnKeys> for Api {
         let read = self.ward.store().read(|view| Ok((view.backup()?, view.own_keys()?)));
         let (backup, kept) = read.await?;
         let recovery_made = backup.map(|backup| backup.key_made).filter(|made| made.0 > 0).map(rfc3339);
-        let authority = self.served().borrow().authority.clone();
+        let authority = self.web_listener().borrow().authority.clone();
         let noted = |name, note: &str| {
             let made = kept.iter().rfind(|key| key.name.as_str() == name).and_then(|key| key.made);
             OwnKeyView { made: made.map(rfc3339), note: Some(note.into()), ..OwnKeyView::named(name) }
@@ -115,8 +115,8 @@ impl Handle<op::RotateOwnKeys> for Api {
             not_backed_up = Some("--without-backup skipped the wait".into());
         }
         if names.contains(&KeyName::Web) {
-            self.served().send_modify(|served| served.authority.clear());
-            let mut served = self.served().subscribe();
+            self.web_listener().send_modify(|served| served.authority.clear());
+            let mut served = self.web_listener().subscribe();
             let is_shown = served.wait_for(|served| served.listen.is_none() || !served.authority.is_empty());
             tokio::time::timeout(LONGEST_WAIT, is_shown).await.ok();
         }

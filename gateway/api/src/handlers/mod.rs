@@ -12,4 +12,4 @@ mod records;
 mod staff;
 mod system;
 
-type Reply<T> = Result<T, host::exit::Stop>;
+type Reply<T> = Result<T, host::exit::ExitError>;

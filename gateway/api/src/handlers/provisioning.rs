@@ -4,22 +4,22 @@ use gateway_ingest::station::Target;
 use gateway_model::{
     actor::Actor,
     arguments::Assignment,
-    errors::{ErrorCode, no_code, usage},
+    errors::{ErrorCode, invalid_code_error, usage},
     exit,
     request::{Handle, operations as op},
     settings::Profile,
     view,
 };
-use gateway_ward::provisioning::Plan;
+use gateway_ward::provisioning::ProvisioningPlan;
 use protocol::pairing::network::NetworkCredentials;
 use provision::{
     manifest::Manifest,
-    station::Shown,
+    station::PairingDetails,
     token::{BadScan, Scan},
 };
 
 use super::Reply;
-use crate::{Api, maker_key};
+use crate::{Api, parse_manufacturer_key};
 
 impl Handle<op::Devices> for Api {
     async fn handle(&self, _: op::Devices, _: &Actor) -> Reply<Vec<view::DeviceView>> {
@@ -41,20 +41,21 @@ impl Handle<op::ProvisionStart> for Api {
 
 impl Handle<op::ProvisionScan> for Api {
     async fn handle(&self, op: op::ProvisionScan, by: &Actor) -> Reply<view::JobView> {
-        provision(self, scanned(self, Scan::parse(&op.text), by)?, op.start, by).await
+        provision(self, target_from_scan(self, Scan::parse(&op.text), by)?, op.start, by).await
     }
 }
 
 impl Handle<op::ProvisionPair> for Api {
     async fn handle(&self, op: op::ProvisionPair, by: &Actor) -> Reply<view::JobView> {
-        let target = scanned(self, Scan::of(&op.device_id, &op.pairing_code, &op.pairing_token), by)?;
+        let target =
+            target_from_scan(self, Scan::of(&op.device_id, &op.pairing_code, &op.pairing_token), by)?;
         provision(self, target, Some(Assignment::default()), by).await
     }
 }
 
 impl Handle<op::ProvisionEnter> for Api {
     async fn handle(&self, op: op::ProvisionEnter, by: &Actor) -> Reply<view::JobView> {
-        provision(self, typed(&op.code, op.address.as_deref(), op.serial)?, op.start, by).await
+        provision(self, target_from_code(&op.code, op.address.as_deref(), op.serial)?, op.start, by).await
     }
 }
 
@@ -105,7 +106,7 @@ impl Handle<op::ImportManifest> for Api {
     async fn handle(&self, op: op::ImportManifest, by: &Actor) -> Reply<view::ManifestView> {
         let file = op.manifest.as_bytes();
         let refused = |why| usage(format!("the file {why}"));
-        let given = op.key.map(|key| maker_key(&key)).transpose()?;
+        let given = op.key.map(|key| parse_manufacturer_key(&key)).transpose()?;
         let verified = given.is_some();
         let maker = given.map_or_else(|| Manifest::claimed_maker(file), Ok).map_err(refused)?;
         let manifest = Manifest::verify(file, &maker).map_err(refused)?;
@@ -125,13 +126,13 @@ impl Handle<op::RotateCertificate> for Api {
     }
 }
 
-async fn plan(api: &Api, Assignment { patient, network }: Assignment) -> Reply<Plan> {
+async fn plan(api: &Api, Assignment { patient, network }: Assignment) -> Reply<ProvisioningPlan> {
     let patient = match patient {
         Some(typed) => Some(api.ward.provisioning().patient_to_provision(&typed).await?),
         None => None,
     };
     let network = network.map(|(ssid, passphrase)| NetworkCredentials::new(ssid, passphrase.into()));
-    Ok(Plan { patient, network: network.transpose().map_err(usage)?, replaces: None })
+    Ok(ProvisioningPlan { patient, network: network.transpose().map_err(usage)?, replaces: None })
 }
 
 async fn provision(api: &Api, target: Target, start: Option<Assignment>, by: &Actor) -> Reply<view::JobView> {
@@ -142,7 +143,7 @@ async fn provision(api: &Api, target: Target, start: Option<Assignment>, by: &Ac
     Ok(api.station.provision(target, plan, by).await?)
 }
 
-fn scanned(api: &Api, scan: Result<Scan, BadScan>, by: &Actor) -> Reply<Target> {
+fn target_from_scan(api: &Api, scan: Result<Scan, BadScan>, by: &Actor) -> Reply<Target> {
     match scan {
         Ok(scan) => Ok(scan.into()),
         Err(BadScan::Forged) => Err(api.station.forged(by).into()),
@@ -150,11 +151,12 @@ fn scanned(api: &Api, scan: Result<Scan, BadScan>, by: &Actor) -> Reply<Target> 
     }
 }
 
-fn typed(code: &str, address: Option<&str>, serial: Option<String>) -> Reply<Target> {
+fn target_from_code(code: &str, address: Option<&str>, serial: Option<String>) -> Reply<Target> {
     if let Ok(Target { shown, address, .. }) = Scan::parse(code).map(Target::from) {
-        return Ok(Target { shown: Shown { is_fresh: false, ..shown }, address, serial });
+        return Ok(Target { shown: PairingDetails { is_fresh: false, ..shown }, address, serial });
     }
-    let shown = Shown { code: code.parse().map_err(no_code)?, claims: None, is_fresh: false };
+    let shown =
+        PairingDetails { code: code.parse().map_err(invalid_code_error)?, claims: None, is_fresh: false };
     let address = address.map(str::parse).transpose();
     let address = address.map_err(|_| usage("a device's address looks like 192.0.2.7:40123"))?;
     Ok(Target { shown, address, serial })

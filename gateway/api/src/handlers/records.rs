@@ -12,11 +12,11 @@ use gateway_model::{
     view::{AuditMatches, AuditPage, FhirPage, HeadView},
 };
 use gateway_ward::audit::ArchiveError;
-use host::exit::Stop;
+use host::exit::ExitError;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::Reply;
-use crate::{Api, LONGEST_WAIT, MAX_READER, MOST_ROWS, value};
+use crate::{Api, LONGEST_WAIT, MAX_LISTED_ROWS, MAX_READER, value};
 
 impl Handle<op::Fhir> for Api {
     async fn handle(&self, op::Fhir { kind, patient, parameters }: op::Fhir, by: &Actor) -> Reply<FhirPage> {
@@ -38,15 +38,15 @@ impl Handle<op::Holds> for Api {
 
 impl Handle<op::Hold> for Api {
     async fn handle(&self, op::Hold { patient, held }: op::Hold, by: &Actor) -> Reply<Vec<view::HoldView>> {
-        Ok(self.ward.maintenance().hold(&self.named(&patient).await?, held, by).await?)
+        Ok(self.ward.maintenance().hold(&self.resolve_patient(&patient).await?, held, by).await?)
     }
 }
 
 impl Handle<op::Journal> for Api {
     async fn handle(&self, op::Journal { last }: op::Journal, _: &Actor) -> Reply<Vec<view::EntryView>> {
-        if last > MOST_ROWS {
+        if last > MAX_LISTED_ROWS {
             return Err(usage(format!(
-                "at most {MOST_ROWS} rows can be listed at once; follow the journal to read all: gateway follow --reader NAME --after 0 --once"
+                "at most {MAX_LISTED_ROWS} rows can be listed at once; follow the journal to read all: gateway follow --reader NAME --after 0 --once"
             )));
         }
         Ok(self.ward.audit().journal(last).await?)
@@ -92,7 +92,7 @@ impl Handle<op::AuditArchive> for Api {
             .map_err(|_| usage("the root hash must have 64 hexadecimal digits"))?;
         self.ward.audit().archive(last, hash, even_unread, by).await.map_err(|error| {
             let code = match error {
-                ArchiveError::Store(error) => return Stop::from(error),
+                ArchiveError::Store(error) => return ExitError::from(error),
                 ArchiveError::Another => ErrorCode::AnotherJournal,
                 ArchiveError::Unread(_) => ErrorCode::Unread,
             };

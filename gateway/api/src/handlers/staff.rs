@@ -11,7 +11,7 @@ use gateway_model::{
     view,
     view::{MemberView, TokenView},
 };
-use host::exit::Stop;
+use host::exit::ExitError;
 use tokio::task::spawn_blocking;
 
 use super::Reply;
@@ -26,7 +26,7 @@ impl Handle<op::Staff> for Api {
 impl Handle<op::AddStaff> for Api {
     async fn handle(&self, op: op::AddStaff, by: &Actor) -> Reply<MemberView> {
         let role = op.role.parse().map_err(usage)?;
-        let (hash, pin) = hashed(op.pin).await?;
+        let (hash, pin) = hash_or_generate_pin(op.pin).await?;
         let member = self.ward.personnel().add_member(&op.name, role, hash, op.again, by).await?;
         Ok(MemberView { pin, ..member })
     }
@@ -40,16 +40,16 @@ impl Handle<op::RemoveStaff> for Api {
 
 impl Handle<op::ChangePin> for Api {
     async fn handle(&self, op::ChangePin { name, pin }: op::ChangePin, by: &Actor) -> Reply<MemberView> {
-        let (hash, pin) = hashed(pin).await?;
+        let (hash, pin) = hash_or_generate_pin(pin).await?;
         let member = self.ward.personnel().change_pin(&name, hash, by).await?;
-        self.tries.lock().await.forgive(&member.name);
+        self.tries.lock().await.reset(&member.name);
         Ok(MemberView { pin, ..member })
     }
 }
 
 impl Handle<op::Duty> for Api {
     async fn handle(&self, op::Duty { name, on, patient }: op::Duty, by: &Actor) -> Reply<view::DutyView> {
-        let patient = self.named_if_any(patient).await?;
+        let patient = self.resolve_optional_patient(patient).await?;
         Ok(self.ward.personnel().set_duty(&name, on, patient, by).await?)
     }
 }
@@ -63,7 +63,7 @@ impl Handle<op::Tokens> for Api {
 impl Handle<op::CreateToken> for Api {
     async fn handle(&self, op: op::CreateToken, by: &Actor) -> Reply<TokenView> {
         let (role, valid) = (Role::of_token(&op.role).map_err(usage)?, Duration::from_millis(op.valid_ms));
-        let (token, hash) = if role == Role::Scorer { self.new_scorer(valid)? } else { new_token() };
+        let (token, hash) = if role == Role::Scorer { self.new_scorer_token(valid)? } else { new_token() };
         let view = self.ward.personnel().create_token(hash, role, valid, op.label, by).await?;
         Ok(TokenView { token: Some(token), ..view })
     }
@@ -77,21 +77,27 @@ impl Handle<op::RevokeToken> for Api {
 
 impl Handle<op::Access> for Api {
     async fn handle(&self, _: op::Access, by: &Actor) -> Reply<Vec<view::AccessView>> {
-        Ok(self.ward.grants().access_list().into_iter().map(|one| self.told(by, one)).collect::<Vec<_>>())
+        Ok(self
+            .ward
+            .grants()
+            .access_list()
+            .into_iter()
+            .map(|one| self.redact_patient_name(by, one))
+            .collect::<Vec<_>>())
     }
 }
 
 impl Handle<op::GrantAccess> for Api {
     async fn handle(&self, op: op::GrantAccess, by: &Actor) -> Reply<view::AccessView> {
-        let patient = self.named(&op.patient).await?;
-        Ok(self.told(by, self.ward.grants().grant(&op.name, &patient, true, by).await?))
+        let patient = self.resolve_patient(&op.patient).await?;
+        Ok(self.redact_patient_name(by, self.ward.grants().grant(&op.name, &patient, true, by).await?))
     }
 }
 
 impl Handle<op::RevokeAccess> for Api {
     async fn handle(&self, op: op::RevokeAccess, by: &Actor) -> Reply<view::AccessView> {
-        let patient = self.named(&op.patient).await?;
-        Ok(self.told(by, self.ward.grants().grant(&op.name, &patient, false, by).await?))
+        let patient = self.resolve_patient(&op.patient).await?;
+        Ok(self.redact_patient_name(by, self.ward.grants().grant(&op.name, &patient, false, by).await?))
     }
 }
 
@@ -101,19 +107,23 @@ impl Handle<op::OpenAccess> for Api {
         op::OpenAccess { patient }: op::OpenAccess,
         by: &Actor,
     ) -> Reply<view::AccessView> {
-        let patient = self.named(&patient).await?;
-        Ok(self.told(by, self.ward.grants().open_access(&patient, by).await?))
+        let patient = self.resolve_patient(&patient).await?;
+        Ok(self.redact_patient_name(by, self.ward.grants().open_access(&patient, by).await?))
     }
 }
 
 impl Handle<op::EmergencyAccess> for Api {
     async fn handle(&self, op: op::EmergencyAccess, by: &Actor) -> Reply<view::AccessView> {
-        Ok(self.ward.grants().take_emergency_access(&self.named(&op.patient).await?, &op.reason, by).await?)
+        Ok(self
+            .ward
+            .grants()
+            .take_emergency_access(&self.resolve_patient(&op.patient).await?, &op.reason, by)
+            .await?)
     }
 }
 
 /// Hashes the given PIN, or a random one if none is given. A generated PIN is returned too.
-async fn hashed(typed: Option<String>) -> Result<(Hash, Option<String>), Stop> {
+async fn hash_or_generate_pin(typed: Option<String>) -> Result<(Hash, Option<String>), ExitError> {
     let pin = match &typed {
         Some(typed) => typed.parse().map_err(usage)?,
         None => Pin::made_up(),

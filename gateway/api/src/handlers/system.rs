@@ -12,10 +12,10 @@ use gateway_model::{
 use tokio::time::timeout;
 
 use super::Reply;
-use crate::{Api, LONGEST_WAIT, Served};
+use crate::{Api, LONGEST_WAIT, WebListenerState};
 
 /// How long to wait for the web server to change its listening address.
-const OPENING: Duration = Duration::from_secs(5);
+const REBIND_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Handle<op::Status> for Api {
     async fn handle(&self, _: op::Status, _: &Actor) -> Reply<view::Status> {
@@ -64,8 +64,8 @@ impl Handle<op::BackUp> for Api {
 }
 
 impl Handle<op::Second> for Api {
-    async fn handle(&self, _: op::Second, _: &Actor) -> Reply<Option<view::SecondView>> {
-        Ok(self.ward.second_view())
+    async fn handle(&self, _: op::Second, _: &Actor) -> Reply<Option<view::ReplicaView>> {
+        Ok(self.ward.replica_view())
     }
 }
 
@@ -76,7 +76,7 @@ impl Handle<op::ReplacedSince> for Api {
 }
 
 impl Handle<op::AddSecond> for Api {
-    async fn handle(&self, op: op::AddSecond, by: &Actor) -> Reply<Option<view::SecondView>> {
+    async fn handle(&self, op: op::AddSecond, by: &Actor) -> Reply<Option<view::ReplicaView>> {
         gateway_replication::add(&self.ward, &self.primary, &op.address, &op.code, by).await
     }
 }
@@ -100,27 +100,28 @@ impl Handle<op::ForgetRecoveryKey> for Api {
 }
 
 impl Handle<op::Web> for Api {
-    async fn handle(&self, op::Web { link, network }: op::Web, by: &Actor) -> Reply<view::PagesView> {
+    async fn handle(&self, op::Web { link, network }: op::Web, by: &Actor) -> Reply<view::WebInterfaceView> {
         let off = || {
             ErrorCode::WebOff.error("the web interface is off; start the gateway with --web 127.0.0.1:8443")
         };
-        self.served().borrow().listen.ok_or_else(off)?;
+        self.web_listener().borrow().listen.ok_or_else(off)?;
         if let Some(network) = network {
             self.ward.admissions().let_network_in(network, by).await?;
-            let mut served = self.served().subscribe();
-            self.served().send_modify(|served| served.wants_network = network);
-            let is_done =
-                |served: &Served| served.listen.is_some_and(|listen| listen.ip().is_loopback() != network);
-            if timeout(OPENING, served.wait_for(is_done)).await.is_err() {
+            let mut served = self.web_listener().subscribe();
+            self.web_listener().send_modify(|served| served.wants_network = network);
+            let is_done = |served: &WebListenerState| {
+                served.listen.is_some_and(|listen| listen.ip().is_loopback() != network)
+            };
+            if timeout(REBIND_TIMEOUT, served.wait_for(is_done)).await.is_err() {
                 let said = "the web interface's address did not change; see the gateway's log for the cause";
                 return Err(ErrorCode::WebAddress.error(said));
             }
         }
-        let served = self.served().borrow().clone();
+        let served = self.web_listener().borrow().clone();
         let url = served.url().ok_or_else(off)?;
         let link = link.then(|| self.browsers.make_link(&by.to_string(), self.ward.now().mono));
         let reached = served.listen.and_then(|listen| self.facts.reached_at(listen, false));
-        Ok(view::PagesView {
+        Ok(view::WebInterfaceView {
             link: link.map(|link| format!("{url}/#{link}")),
             network: reached.filter(|_| served.wants_network).map(|reached| format!("https://{reached}")),
             authority: gateway_model::certificate::fingerprint(&served.authority),

@@ -16,7 +16,7 @@ use axum::{
 };
 use host::{
     Clock,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
 };
 use hyper::server::conn::http1;
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
@@ -34,18 +34,18 @@ use crate::{
     Shared, database,
     settings::secret,
     status::{self, ClinicStatus},
-    writer::STANDS_BY,
+    writer::WRITER_LOCK_HELD,
 };
 
 /// Minimum token length, long enough to resist guessing without a rate limit.
-const SHORTEST_TOKEN: usize = 24;
+const MIN_TOKEN_LEN: usize = 24;
 const COOKIE: &str = "vitalward-central";
 const SESSION: Duration = Duration::from_secs(12 * 3_600);
 /// Maximum concurrent connections. Each serves one request within a timeout.
 const CONNECTIONS: usize = 256;
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for reading a page's data from the database.
-const READING: Duration = Duration::from_secs(4);
+const DATABASE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Static files. The stylesheet and icon are shared with the gateway's web interface.
 const FILES: [(&str, &str, &str); 4] = [
@@ -65,7 +65,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
     (header::CACHE_CONTROL, "no-store"),
 ];
 
-pub(crate) struct Pages {
+pub(crate) struct WebServer {
     pub(crate) address: SocketAddr,
     listener: TcpListener,
     site: Arc<Site>,
@@ -78,18 +78,18 @@ struct Site {
     db: Mutex<Option<tokio_postgres::Client>>,
 }
 
-impl Pages {
-    pub(crate) async fn open(shared: &Arc<Shared>, clock: Clock) -> Result<Option<Self>, Stop> {
+impl WebServer {
+    pub(crate) async fn open(shared: &Arc<Shared>, clock: Clock) -> Result<Option<Self>, ExitError> {
         let Some((address, token_file)) = &shared.settings.web else { return Ok(None) };
         let token = secret("token_file", token_file).and_then(|token| match token.len() {
-            SHORTEST_TOKEN.. => Ok(token),
-            _ => Err(format!("token_file needs {SHORTEST_TOKEN} random characters or more")),
+            MIN_TOKEN_LEN.. => Ok(token),
+            _ => Err(format!("token_file needs {MIN_TOKEN_LEN} random characters or more")),
         });
         let token = token.map_err(|why| {
-            Stop::new(Exit::Configuration, format!("{why}; make one: openssl rand -hex 16"))
+            ExitError::new(Exit::Configuration, format!("{why}; make one: openssl rand -hex 16"))
         })?;
         let taken = |error| {
-            Stop::new(
+            ExitError::new(
                 Exit::Unavailable,
                 format!("cannot listen on {address}: {error}; set web to another port"),
             )
@@ -104,7 +104,7 @@ impl Pages {
             .route("/", get(region))
             .route("/clinic/{name}", get(clinic))
             .route_layer(from_fn_with_state(Arc::clone(&self.site), guard))
-            .route("/enter", post(enter))
+            .route("/enter", post(sign_in))
             .route(
                 "/leave",
                 post(async |State(site): State<Arc<Site>>| with_cookie(&site, "", Duration::ZERO)),
@@ -129,7 +129,7 @@ impl Pages {
             let served =
                 http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
             tokio::spawn(async move {
-                timeout(PATIENCE, served).await.ok();
+                timeout(REQUEST_TIMEOUT, served).await.ok();
                 drop(place);
             });
         }
@@ -138,27 +138,28 @@ impl Pages {
 
 impl Site {
     fn is_token(&self, shown: &str) -> bool {
-        same(shown, &self.token)
+        constant_time_eq(shown, &self.token)
     }
 
     /// Returns a session cookie value that is valid until `until`. It is stateless, so it survives a restart and is
     /// invalidated by changing the token.
-    fn pass(&self, until: u64) -> String {
+    fn session_cookie(&self, until: u64) -> String {
         format!(
             "{until}.{}",
             hex::encode(crypto::sha256("central pass", &[self.token.as_bytes(), &until.to_be_bytes()]))
         )
     }
 
-    fn lets_in(&self, headers: &HeaderMap) -> bool {
+    fn is_authorised(&self, headers: &HeaderMap) -> bool {
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let mut passes = text(header::COOKIE)
             .split(';')
             .filter_map(|one| one.trim().strip_prefix(COOKIE)?.strip_prefix('='));
         let holds = |pass: &str| {
             let until = pass.split_once('.').and_then(|(until, _)| until.parse().ok());
-            until
-                .is_some_and(|until| until > self.clock.now().wall.0 / 1_000 && same(pass, &self.pass(until)))
+            until.is_some_and(|until| {
+                until > self.clock.now().wall.0 / 1_000 && constant_time_eq(pass, &self.session_cookie(until))
+            })
         };
         passes.any(holds)
             || text(header::AUTHORIZATION).strip_prefix("Bearer ").is_some_and(|token| self.is_token(token))
@@ -176,9 +177,10 @@ impl Site {
             *kept = Some(db);
             anyhow::Ok(clinics)
         };
-        let read = timeout(READING, Box::pin(read)).await.context("PostgreSQL is not responding").flatten();
-        let mut troubles: Vec<String> = self.shared.troubles().values().flatten().cloned().collect();
-        troubles.retain(|trouble| trouble != STANDS_BY);
+        let read =
+            timeout(DATABASE_TIMEOUT, Box::pin(read)).await.context("PostgreSQL is not responding").flatten();
+        let mut troubles: Vec<String> = self.shared.task_errors().values().flatten().cloned().collect();
+        troubles.retain(|trouble| trouble != WRITER_LOCK_HELD);
         let (code, main) = match read.map(|clinics| draw(&clinics)) {
             Ok(Some(main)) => (StatusCode::OK, main),
             Ok(None) => (StatusCode::NOT_FOUND, pages::unknown()),
@@ -188,30 +190,34 @@ impl Site {
             }
         };
         troubles.dedup();
-        (code, Html(pages::inside(&troubles, &main))).into_response()
+        (code, Html(pages::signed_in_page(&troubles, &main))).into_response()
     }
 }
 
-fn same(shown: &str, right: &str) -> bool {
+fn constant_time_eq(shown: &str, right: &str) -> bool {
     let [shown, right] = [shown, right].map(|text| crypto::sha256("central compare", &[text.as_bytes()]));
     shown.ct_eq(&right).into()
 }
 
 async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
-    if site.lets_in(request.headers()) {
+    if site.is_authorised(request.headers()) {
         return next.run(request).await;
     }
-    (StatusCode::UNAUTHORIZED, Html(pages::door(false))).into_response()
+    (StatusCode::UNAUTHORIZED, Html(pages::sign_in_page(false))).into_response()
 }
 
-async fn enter(State(site): State<Arc<Site>>, form: Bytes) -> Response {
+async fn sign_in(State(site): State<Arc<Site>>, form: Bytes) -> Response {
     if form_urlencoded::parse(&form)
         .find(|(key, _)| key == "token")
         .is_some_and(|(_, token)| site.is_token(token.trim()))
     {
-        return with_cookie(&site, &site.pass(site.clock.now().wall.0 / 1_000 + SESSION.as_secs()), SESSION);
+        return with_cookie(
+            &site,
+            &site.session_cookie(site.clock.now().wall.0 / 1_000 + SESSION.as_secs()),
+            SESSION,
+        );
     }
-    (StatusCode::UNAUTHORIZED, Html(pages::door(true))).into_response()
+    (StatusCode::UNAUTHORIZED, Html(pages::sign_in_page(true))).into_response()
 }
 
 fn with_cookie(site: &Site, pass: &str, lasts: Duration) -> Response {
@@ -228,6 +234,8 @@ async fn region(State(site): State<Arc<Site>>) -> Response {
 async fn clinic(State(site): State<Arc<Site>>, Path(name): Path<String>) -> Response {
     match name.parse() {
         Ok(name) => site.show(Some(&name), |clinics| clinics.first().map(pages::clinic)).await,
-        Err(_) => (StatusCode::NOT_FOUND, Html(pages::inside(&[], &pages::unknown()))).into_response(),
+        Err(_) => {
+            (StatusCode::NOT_FOUND, Html(pages::signed_in_page(&[], &pages::unknown()))).into_response()
+        }
     }
 }

@@ -8,7 +8,7 @@ use crate::status::{ClinicStatus, age, short};
 /// The CSS class and label of each vital sign on a bed tile.
 const SIGNS: [(&str, &str); 4] = [("hr", "HR"), ("spo2", "SpO₂"), ("resp", "RESP"), ("temp", "TEMP")];
 /// Maximum alarms listed on a page.
-const MOST_ALARMS: usize = 200;
+const MAX_LISTED_ALARMS: usize = 200;
 
 fn page(is_live: bool, body: &Markup) -> String {
     let page = html! {
@@ -29,7 +29,7 @@ fn page(is_live: bool, body: &Markup) -> String {
     page.into_string()
 }
 
-pub(super) fn door(was_wrong: bool) -> String {
+pub(super) fn sign_in_page(was_wrong: bool) -> String {
     let body = html! {
         main.enter {
             h1 { "The region" }
@@ -47,7 +47,7 @@ pub(super) fn door(was_wrong: bool) -> String {
     page(false, &body)
 }
 
-pub(super) fn inside(troubles: &[String], main: &Markup) -> String {
+pub(super) fn signed_in_page(troubles: &[String], main: &Markup) -> String {
     let body = html! {
         div.above {
             header {
@@ -83,8 +83,8 @@ pub(super) fn region(clinics: &[ClinicStatus]) -> Markup {
                 thead { tr { th { "Clinic" } th { "Last contact" } th { "Backlog" } th { "Patients" } th { "Alarms" } th { "Warnings" } } }
                 tbody { @for clinic in in_order { tr {
                     td { (link(clinic)) " " span.quiet { (clinic.title.as_deref().unwrap_or_default()) } }
-                    td data-head="Last contact" { (heard(clinic)) }
-                    td data-head="Backlog" { (clinic.lacks()) }
+                    td data-head="Last contact" { (contact_indicator(clinic)) }
+                    td data-head="Backlog" { (clinic.backlog()) }
                     td data-head="Patients" { @if clinic.silent { "--" } @else { (clinic.patients) } }
                     td data-head="Alarms" { @if clinic.silent { "--" } @else { (clinic.open_alarms) } }
                     td { @for worry in &clinic.worries { p.warning { (worry) } } }
@@ -98,8 +98,8 @@ pub(super) fn clinic(clinic: &ClinicStatus) -> Markup {
     html! {
         div.title {
             h1 { (clinic.title.as_deref().unwrap_or(&clinic.clinic)) }
-            span { "last contact: " (heard(clinic)) }
-            span.quiet { "backlog: " (clinic.lacks()) }
+            span { "last contact: " (contact_indicator(clinic)) }
+            span.quiet { "backlog: " (clinic.backlog()) }
         }
         @for worry in &clinic.worries { p.warning { (worry) } }
         ul.wall { @for one in &clinic.beds { (bed(clinic, one)) } }
@@ -114,8 +114,8 @@ fn link(clinic: &ClinicStatus) -> Markup {
     html! { a href={ "/clinic/" (clinic.clinic) } { (clinic.clinic) } @if clinic.simulated { " " span.badge { "SIMULATED" } } }
 }
 
-fn heard(clinic: &ClinicStatus) -> Markup {
-    html! { span.lamp.severe[clinic.silent] data-state=[(!clinic.silent).then_some("connected")] { (clinic.heard()) } }
+fn contact_indicator(clinic: &ClinicStatus) -> Markup {
+    html! { span.lamp.severe[clinic.silent] data-state=[(!clinic.silent).then_some("connected")] { (clinic.last_contact()) } }
 }
 
 /// Renders the open alarms. A silent clinic's alarms stay in the list, marked as last known.
@@ -123,7 +123,7 @@ fn alarms(clinics: &[ClinicStatus]) -> Markup {
     let mut all: Vec<_> =
         clinics.iter().flat_map(|clinic| clinic.alarms.iter().map(move |alarm| (clinic, alarm))).collect();
     all.sort_by_key(|(_, alarm)| (alarm.priority, alarm.owner.is_some(), std::cmp::Reverse(alarm.for_ms)));
-    all.truncate(MOST_ALARMS);
+    all.truncate(MAX_LISTED_ALARMS);
     let open = clinics.iter().fold(0_usize, |sum, clinic| sum.saturating_add(clinic.open_alarms));
     let silent = clinics.iter().filter(|clinic| clinic.silent).count();
     html! {
@@ -141,7 +141,7 @@ fn alarms(clinics: &[ClinicStatus]) -> Markup {
                     td data-head="Duration" { (age(alarm.for_ms)) }
                     td data-head="Responder" {
                         (short(alarm.with.as_deref().unwrap_or("not assigned")))
-                        @if clinic.silent { " " span.warning { "(last known: " (clinic.heard()) ")" } }
+                        @if clinic.silent { " " span.warning { "(last known: " (clinic.last_contact()) ")" } }
                     }
                 } } }
             } }

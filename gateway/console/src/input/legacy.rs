@@ -4,16 +4,17 @@ use crossterm::event::{KeyCode, KeyEvent};
 use gateway_model::text::Tone;
 use protocol::time::Now;
 
-use super::{Act, PAGE, hint, moved, show};
+use super::{KeyOutcome, PAGE, hint, moved, show};
 use crate::{
-    screen::{LegacyDevice, Purpose, Question, Screen},
+    screen::{Confirmation, LegacyDevice, Purpose, Screen},
     state::State,
 };
 
 /// Opens the legacy device list, unassigned devices first. The list is not refreshed, so a new device cannot shift the
 /// selection.
 pub(super) fn open(state: &mut State, now: Now) {
-    let waiting = state.nobodys().iter().map(|name| LegacyDevice { name: name.clone(), patient: None });
+    let waiting =
+        state.unassigned_devices().iter().map(|name| LegacyDevice { name: name.clone(), patient: None });
     let worn = state.wearables.iter().filter(|wearable| wearable.origin.is_some());
     let worn = worn.filter_map(|worn| {
         Some(LegacyDevice { name: worn.name.clone()?, patient: Some(worn.patient.clone()) })
@@ -21,9 +22,13 @@ pub(super) fn open(state: &mut State, now: Now) {
     let mut devices: Vec<LegacyDevice> = waiting.chain(worn).collect();
     devices.sort_by_cached_key(|device| (device.patient.is_some(), device.name.clone()));
     if devices.is_empty() {
-        state.say(Tone::Plain, "No legacy device is sending data. To pair another device, press n.", now);
+        state.show_notice(
+            Tone::Plain,
+            "No legacy device is sending data. To pair another device, press n.",
+            now,
+        );
     } else {
-        state.over(Screen::OldDevices { devices, chosen: 0 });
+        state.open_screen(Screen::OldDevices { devices, chosen: 0 });
     }
 }
 
@@ -34,14 +39,14 @@ pub(super) fn choose(
     chosen: usize,
     key: KeyEvent,
     now: Now,
-) -> Act {
+) -> KeyOutcome {
     let next = match devices.get(chosen).filter(|_| key.code == KeyCode::Enter).cloned() {
         None => None,
         Some(_) if state.patients.is_empty() => {
             return hint(state, "There are no patients: press n to admit one.", now);
         }
         Some(LegacyDevice { name: device, patient: Some(patient) }) => {
-            Some(Screen::ask(Question::TakeOff { device, patient }))
+            Some(Screen::ask(Confirmation::TakeOff { device, patient }))
         }
         // Preselect no patient, so that a stray Enter cannot assign the device to the wrong one.
         Some(LegacyDevice { name: device, patient: None }) => {

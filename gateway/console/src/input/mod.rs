@@ -3,11 +3,11 @@
 //! Outside text fields, a letter has the same meaning everywhere. Esc goes back one step. Actions that affect other
 //! people are confirmed with `y`.
 
-mod answer;
+mod alarm_keys;
+mod confirmation;
+mod conversation_keys;
+mod dialogs;
 mod legacy;
-mod question;
-mod steps;
-mod talk;
 
 use std::time::Duration;
 
@@ -24,34 +24,34 @@ use protocol::{
 };
 
 pub(crate) use self::{
-    question::{placed, whom, wording},
-    steps::{choices, matching},
+    confirmation::{name_with_room, recipients_label, wording},
+    dialogs::{choices, matching},
 };
 use crate::{
-    ask::Ask,
+    conversations::Prompt,
     field::Field,
-    screen::{Draft, Menu, Purpose, Question, Screen, Span},
+    requests::ConsoleRequest,
+    screen::{Confirmation, Draft, Menu, Purpose, Screen, Span},
     state::State,
-    talk::Prompt,
     waves::Waves,
 };
 
 /// Number of lines that Page Up and Page Down scroll.
 const PAGE: usize = 10;
 /// The "connection lost" page ignores keys for this long, as they were probably meant for the previous screen.
-const UNREAD: Duration = Duration::from_secs(1);
+const OUTAGE_KEY_DELAY: Duration = Duration::from_secs(1);
 
 /// Maximum gap between key presses for digits typed after a name to count as a PIN.
 const PIN_PAUSE: Duration = Duration::from_secs(3);
 
 /// Keys that arrive closer together than this are treated as pasted text.
-const BY_HAND: Duration = Duration::from_millis(20);
+const PASTE_THRESHOLD: Duration = Duration::from_millis(20);
 
 /// The outcome of a key press.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Act {
+pub(crate) enum KeyOutcome {
     Nothing,
-    Ask(Ask),
+    Ask(ConsoleRequest),
     /// Reloads the list of refused connections.
     Refresh,
     /// Closes the console.
@@ -68,24 +68,28 @@ pub(crate) fn is_pasted(state: &State, key: KeyEvent, before: Option<Monotonic>,
         }
         _ => false,
     };
-    matters && before.is_some_and(|before| now.since(before) < BY_HAND)
+    matters && before.is_some_and(|before| now.since(before) < PASTE_THRESHOLD)
 }
 
 /// Handles a key press.
-pub(crate) fn press(state: &mut State, key: KeyEvent, now: Now) -> Act {
+pub(crate) fn press(state: &mut State, key: KeyEvent, now: Now) -> KeyOutcome {
     // Typing text does not mute the outage sound, because the user may not have seen the warning.
     state.desk.press(now.mono);
-    state.was_loud = !state.is_typing() && state.bell.is_loud();
+    state.was_loud = !state.is_typing() && state.bell.is_outage_sounding();
     if !state.is_typing() {
-        state.bell.quiet(now.mono);
+        state.bell.mute(now.mono);
     }
     if let Some(since) = state.gone {
         let leaves = matches!(key.code, KeyCode::Esc | KeyCode::Enter) || is_letter(key, 'q');
-        return if leaves && now.mono.since(since) >= UNREAD { Act::Close } else { Act::Nothing };
+        return if leaves && now.mono.since(since) >= OUTAGE_KEY_DELAY {
+            KeyOutcome::Close
+        } else {
+            KeyOutcome::Nothing
+        };
     }
     state.notice = None;
     if key.modifiers.contains(KeyModifiers::CONTROL) && matches!(key.code, KeyCode::Char('c' | 'd')) {
-        return Act::Close;
+        return KeyOutcome::Close;
     }
     // Swallow a PIN typed out of habit: digits are also shortcuts, and `2` would start an emergency broadcast.
     let follows_name = state.needless_pin.take().is_some_and(|last| now.mono.since(last) < PIN_PAUSE);
@@ -97,33 +101,33 @@ pub(crate) fn press(state: &mut State, key: KeyEvent, now: Now) -> Act {
         && let Some(to) = moved(Some(*first), usize::MAX, key.code, PAGE)
     {
         *first = to;
-        return Act::Nothing;
+        return KeyOutcome::Nothing;
     }
-    let Some(screen) = state.screens.pop() else { return anywhere(state, key, now) };
+    let Some(screen) = state.screens.pop() else { return handle_global_key(state, key, now) };
     match screen {
-        Screen::Bed { patient, span } => within_bed(state, patient, span, key, now),
-        Screen::Messages { chosen } => within_messages(state, chosen, key, now),
+        Screen::Bed { patient, span } => handle_bed_key(state, patient, span, key, now),
+        Screen::Messages { chosen } => handle_messages_key(state, chosen, key, now),
         Screen::Receipts { message, .. } if is_letter(key, 'c') => {
             state.screens.push(Screen::Receipts { message: message.clone(), first: 0 });
-            call_off(state, &message, now)
+            confirm_cancellation(state, &message, now)
         }
         Screen::Receipts { .. }
         | Screen::Computers { .. }
         | Screen::Refusals { .. }
         | Screen::Shifts { .. }
-        | Screen::Help { .. } => within_list(state, screen, key, now),
+        | Screen::Help { .. } => handle_list_key(state, screen, key, now),
         Screen::Offered { code } => match key.code {
             // Hide the pairing code without cancelling it, as it may be being entered right now.
-            KeyCode::Esc | KeyCode::Enter => Act::Nothing,
-            KeyCode::Char('x' | 'X') => confirm(state, Question::TakeBack { code }),
+            KeyCode::Esc | KeyCode::Enter => KeyOutcome::Nothing,
+            KeyCode::Char('x' | 'X') => confirm(state, Confirmation::TakeBack { code }),
             _ => {
                 state.screens.push(Screen::Offered { code });
                 hint(state, "Esc hides the pairing code, which stays valid; x cancels it.", now)
             }
         },
-        Screen::Talk(open) => talk::within(state, open, key, now),
-        Screen::Ask { question, .. } => question::decide(state, question, key, now),
-        step => steps::within(state, step, key, now),
+        Screen::Talk(open) => conversation_keys::handle_key(state, open, key, now),
+        Screen::Ask { question, .. } => confirmation::decide(state, question, key, now),
+        step => dialogs::handle_key(state, step, key, now),
     }
 }
 
@@ -140,25 +144,25 @@ pub(crate) fn paste(state: &mut State, text: &str, now: Now) {
 }
 
 /// Shows a hint in the footer, and takes no further action.
-fn hint(state: &mut State, text: impl Into<String>, now: Now) -> Act {
-    state.say(Tone::Plain, text, now);
-    Act::Nothing
+fn hint(state: &mut State, text: impl Into<String>, now: Now) -> KeyOutcome {
+    state.show_notice(Tone::Plain, text, now);
+    KeyOutcome::Nothing
 }
 
 /// Shows a warning in the footer, and takes no further action.
-fn warn(state: &mut State, text: impl Into<String>, now: Now) -> Act {
-    state.say(Tone::Warning, text, now);
-    Act::Nothing
+fn warn(state: &mut State, text: impl Into<String>, now: Now) -> KeyOutcome {
+    state.show_notice(Tone::Warning, text, now);
+    KeyOutcome::Nothing
 }
 
 /// Opens screens, with the last one on top.
-fn show(state: &mut State, screens: impl IntoIterator<Item = Screen>) -> Act {
+fn show(state: &mut State, screens: impl IntoIterator<Item = Screen>) -> KeyOutcome {
     state.screens.extend(screens);
-    Act::Nothing
+    KeyOutcome::Nothing
 }
 
 /// Opens a yes-or-no confirmation dialog.
-fn confirm(state: &mut State, question: Question) -> Act {
+fn confirm(state: &mut State, question: Confirmation) -> KeyOutcome {
     show(state, [Screen::ask(question)])
 }
 
@@ -167,81 +171,81 @@ fn is_letter(key: KeyEvent, letter: char) -> bool {
 }
 
 /// Handles the global shortcuts.
-fn anywhere(state: &mut State, key: KeyEvent, now: Now) -> Act {
+fn handle_global_key(state: &mut State, key: KeyEvent, now: Now) -> KeyOutcome {
     let KeyCode::Char(letter) = key.code else {
         if state.open_bed().is_none() {
-            within_ward(state, key.code, now);
+            handle_ward_key(state, key.code, now);
         }
-        return Act::Nothing;
+        return KeyOutcome::Nothing;
     };
     match letter.to_ascii_lowercase() {
         'm' | 'c' | 'e' | '2' | '/' if state.patients.is_empty() => {
-            state.say(Tone::Plain, "There are no patients: press n to admit one.", now);
+            state.show_notice(Tone::Plain, "There are no patients: press n to admit one.", now);
         }
         // Open the editor at once, addressed to the selected patient, so that a private message is not broadcast by
         // mistake.
         'm' => match state.chosen().map(|patient| vec![patient.id.clone()]) {
-            None => state.say(Tone::Plain, "No patient is selected: Esc goes back to the ward.", now),
+            None => state.show_notice(Tone::Plain, "No patient is selected: Esc goes back to the ward.", now),
             to => write(state, false, to),
         },
         // In the message lists, `c` cancels a broadcast instead.
         'c' if matches!(state.screens.last(), None | Some(Screen::Bed { .. })) => {
-            return talk::open(state, now);
+            return conversation_keys::open(state, now);
         }
         // An emergency defaults to all patients, even from an opened bed, so that a fire warning does not reach just
         // one.
         'e' | '2' => write(state, true, None),
-        'n' => state.over(Screen::Menu(Menu::New)),
+        'n' => state.open_screen(Screen::Menu(Menu::New)),
         'i' if let Some(patient) = state.chosen().filter(|patient| state.bed(patient, now).wants_name()) => {
-            state.over(steps::edit(state, &patient.id));
+            state.open_screen(dialogs::edit(state, &patient.id));
         }
         'g' => legacy::open(state, now),
-        '/' => state.over(steps::pick(state, Purpose::Find)),
-        '?' => state.over(Screen::Help { first: 0 }),
+        '/' => state.open_screen(dialogs::pick(state, Purpose::Find)),
+        '?' => state.open_screen(Screen::Help { first: 0 }),
         'l' => {
             let chosen = state.in_order(now).first().map(|message| message.alert.clone());
-            state.over(Screen::Messages { chosen });
+            state.open_screen(Screen::Messages { chosen });
         }
         'f' => {
-            state.over(Screen::Refusals { first: 0 });
-            return Act::Refresh;
+            state.open_screen(Screen::Refusals { first: 0 });
+            return KeyOutcome::Refresh;
         }
         'w' => {
-            state.over(Screen::Shifts { first: 0 });
-            return Act::Ask(Ask::call(op::Shifts {}));
+            state.open_screen(Screen::Shifts { first: 0 });
+            return KeyOutcome::Ask(ConsoleRequest::call(op::Shifts {}));
         }
         'h' => {
             let open = state.open_messages(now).next();
             match open.map(|message| message.alert.clone()) {
-                Some(message) => put_away(state, message, now),
-                None => state.say(Tone::Plain, "There is no message to hide.", now),
+                Some(message) => hide_broadcast(state, message, now),
+                None => state.show_notice(Tone::Plain, "There is no message to hide.", now),
             }
         }
         'x' => match state.offered.last().map(|offered| offered.offer.code.clone()) {
-            Some(code) => state.over(Screen::ask(Question::TakeBack { code })),
-            None => state.say(Tone::Plain, "There is no active pairing code.", now),
+            Some(code) => state.open_screen(Screen::ask(Confirmation::TakeBack { code })),
+            None => state.show_notice(Tone::Plain, "There is no active pairing code.", now),
         },
-        '1' => state.over(Screen::Computers { first: 0 }),
+        '1' => state.open_screen(Screen::Computers { first: 0 }),
         '3' if !state.patients.iter().any(|patient| patient.connected) => {
-            state.say(Tone::Plain, "No patient app is connected.", now);
+            state.show_notice(Tone::Plain, "No patient app is connected.", now);
         }
-        '3' => state.over(Screen::ask(Question::DisconnectAll)),
+        '3' => state.open_screen(Screen::ask(Confirmation::DisconnectAll)),
         'q' if state.was_loud => {
             let said = "Sound muted; the gateway is still not responding. Press q once more to close.";
-            state.say(Tone::Warning, said, now);
+            state.show_notice(Tone::Warning, said, now);
         }
-        'q' => return Act::Close,
-        '4' => state.over(Screen::ask(Question::Stop)),
-        letter @ ('a' | 'r' | 's') => return answer::answer(state, letter, now),
-        'b' => return answer::give_back(state, now),
-        'u' => return answer::sign_in(state, now),
-        _ => state.say(Tone::Plain, format!("{letter} does nothing here; ? shows all keys."), now),
+        'q' => return KeyOutcome::Close,
+        '4' => state.open_screen(Screen::ask(Confirmation::Stop)),
+        letter @ ('a' | 'r' | 's') => return alarm_keys::answer(state, letter, now),
+        'b' => return alarm_keys::hand_back_alarm(state, now),
+        'u' => return alarm_keys::sign_in(state, now),
+        _ => state.show_notice(Tone::Plain, format!("{letter} does nothing here; ? shows all keys."), now),
     }
-    Act::Nothing
+    KeyOutcome::Nothing
 }
 
 /// Handles the keys that select or open a bed. If a bed is open, the newly selected one replaces it.
-fn within_ward(state: &mut State, key: KeyCode, now: Now) {
+fn handle_ward_key(state: &mut State, key: KeyCode, now: Now) {
     let order = state.order();
     let chosen = state.chosen().map(|patient| patient.id.clone());
     if let Some(chosen) = chosen.as_ref().filter(|_| key == KeyCode::Enter) {
@@ -255,7 +259,7 @@ fn within_ward(state: &mut State, key: KeyCode, now: Now) {
         let worst = order.iter().map(rank).filter(|rank| !matches!(rank, Rank::Taken | Rank::Fine)).min();
         let round = || (at + 1..order.len()).chain(0..=at);
         // Prefer the bed with the most urgent unaccepted alarm.
-        let first = state.calls.untaken().next().and_then(|alarm| alarm.patient.as_ref());
+        let first = state.calls.unaccepted().next().and_then(|alarm| alarm.patient.as_ref());
         let first = first.filter(|first| Some(*first) != chosen.as_ref());
         let first = order.iter().position(|patient| Some(&patient.id) == first);
         let asks = |at: &usize| order.get(*at).is_some_and(|patient| patient.question_since.is_some());
@@ -265,7 +269,7 @@ fn within_ward(state: &mut State, key: KeyCode, now: Now) {
     };
     match to.and_then(|to| order.get(to)).map(|patient| patient.id.clone()) {
         Some(id) => state.choose(&id),
-        None if key == KeyCode::Tab => state.say(Tone::Plain, "No patient needs attention.", now),
+        None if key == KeyCode::Tab => state.show_notice(Tone::Plain, "No patient needs attention.", now),
         None => {}
     }
 }
@@ -277,9 +281,9 @@ fn open(state: &mut State, patient: &str) {
     state.screens = vec![Screen::Bed { patient: patient.to_owned(), span: Span::Hour }];
 }
 
-fn within_bed(state: &mut State, patient: String, span: Span, key: KeyEvent, now: Now) -> Act {
+fn handle_bed_key(state: &mut State, patient: String, span: Span, key: KeyEvent, now: Now) -> KeyOutcome {
     let span = match key.code {
-        KeyCode::Esc => return Act::Nothing,
+        KeyCode::Esc => return KeyOutcome::Nothing,
         KeyCode::Left => span.longer(),
         KeyCode::Right => span.shorter(),
         _ => span,
@@ -289,7 +293,7 @@ fn within_bed(state: &mut State, patient: String, span: Span, key: KeyEvent, now
     let (is_here, standby) = (view.is_some(), view.is_some_and(|patient| patient.standby_until.is_some()));
     match key.code {
         KeyCode::Left | KeyCode::Right => {}
-        KeyCode::Tab => within_ward(state, key.code, now),
+        KeyCode::Tab => handle_ward_key(state, key.code, now),
         KeyCode::Up | KeyCode::Down => {
             let next = match state.patients.iter().position(|bed| bed.id == patient) {
                 Some(at) => moved(Some(at), state.patients.len(), key.code, 1),
@@ -302,29 +306,33 @@ fn within_bed(state: &mut State, patient: String, span: Span, key: KeyEvent, now
             }
         }
         KeyCode::Char('t' | 'T' | 'd' | 'D' | 'i' | 'I' | 'o' | 'O' | 'z' | 'Z') if !is_here => {
-            state.say(Tone::Plain, "This patient has left the ward; Esc goes back.", now);
+            state.show_notice(Tone::Plain, "This patient has left the ward; Esc goes back.", now);
         }
-        KeyCode::Char('t' | 'T') if standby => state.screens.push(Screen::ask(Question::Watch { patient })),
+        KeyCode::Char('t' | 'T') if standby => {
+            state.screens.push(Screen::ask(Confirmation::Watch { patient }))
+        }
         KeyCode::Char('t' | 'T') => state.screens.push(Screen::Until { patient, field: Field::new(16) }),
-        KeyCode::Char('d' | 'D') => state.screens.push(Screen::ask(Question::Discharge { patient })),
-        KeyCode::Char('i' | 'I') => state.screens.push(steps::edit(state, &patient)),
-        KeyCode::Char('o' | 'O') => state.screens.push(steps::observe(state, &patient, now)),
-        KeyCode::Char('z' | 'Z') => return asked(state, Ask::LastObserved { patient }, now),
-        _ => return anywhere(state, key, now),
+        KeyCode::Char('d' | 'D') => state.screens.push(Screen::ask(Confirmation::Discharge { patient })),
+        KeyCode::Char('i' | 'I') => state.screens.push(dialogs::edit(state, &patient)),
+        KeyCode::Char('o' | 'O') => state.screens.push(dialogs::observe(state, &patient, now)),
+        KeyCode::Char('z' | 'Z') => {
+            return submit_request(state, ConsoleRequest::LastObserved { patient }, now);
+        }
+        _ => return handle_global_key(state, key, now),
     }
-    Act::Nothing
+    KeyOutcome::Nothing
 }
 
 /// Handles other keys in a list: Esc and Enter close it, and the rest are global shortcuts.
-fn within_list(state: &mut State, list: Screen, key: KeyEvent, now: Now) -> Act {
+fn handle_list_key(state: &mut State, list: Screen, key: KeyEvent, now: Now) -> KeyOutcome {
     if matches!(key.code, KeyCode::Esc | KeyCode::Enter) {
-        return Act::Nothing;
+        return KeyOutcome::Nothing;
     }
     state.screens.push(list);
-    anywhere(state, key, now)
+    handle_global_key(state, key, now)
 }
 
-fn within_messages(state: &mut State, chosen: Option<String>, key: KeyEvent, now: Now) -> Act {
+fn handle_messages_key(state: &mut State, chosen: Option<String>, key: KeyEvent, now: Now) -> KeyOutcome {
     let order: Vec<String> = state.in_order(now).iter().map(|message| message.alert.clone()).collect();
     let at = order.iter().position(|message| Some(message) == chosen.as_ref());
     let message = at.and(chosen);
@@ -338,52 +346,52 @@ fn within_messages(state: &mut State, chosen: Option<String>, key: KeyEvent, now
         }
         Some(message) if is_letter(key, 'c') => {
             state.screens.push(stay);
-            call_off(state, &message, now)
+            confirm_cancellation(state, &message, now)
         }
         Some(message) if is_letter(key, 'h') => {
             state.screens.push(stay);
             if state.put_away.remove(&message) {
-                state.say(Tone::Plain, "The message is shown on the ward screen again.", now);
+                state.show_notice(Tone::Plain, "The message is shown on the ward screen again.", now);
             } else {
-                put_away(state, message, now);
+                hide_broadcast(state, message, now);
             }
-            Act::Nothing
+            KeyOutcome::Nothing
         }
-        _ => within_list(state, stay, key, now),
+        _ => handle_list_key(state, stay, key, now),
     }
 }
 
 /// Hides a broadcast from the ward screen. An emergency that is still unread needs confirmation first.
-fn put_away(state: &mut State, message: String, now: Now) {
+fn hide_broadcast(state: &mut State, message: String, now: Now) {
     let Some(report) = state.message(&message) else { return };
     if state.is_of_emergency(report) && state.is_open(report, now.wall) {
-        state.screens.push(Screen::ask(Question::PutAway { message }));
+        state.screens.push(Screen::ask(Confirmation::PutAway { message }));
     } else {
         let said = format!("Message hidden; press l to find it: {}", state.title(report));
         state.put_away.insert(message);
-        state.say(Tone::Plain, said, now);
+        state.show_notice(Tone::Plain, said, now);
     }
 }
 
-fn call_off(state: &mut State, message: &str, now: Now) -> Act {
-    let Some(report) = state.message(message) else { return Act::Nothing };
-    match state.why_valid(report, now.wall) {
+fn confirm_cancellation(state: &mut State, message: &str, now: Now) -> KeyOutcome {
+    let Some(report) = state.message(message) else { return KeyOutcome::Nothing };
+    match state.why_not_cancellable(report, now.wall) {
         Some(why_not) => hint(state, why_not, now),
-        None => confirm(state, Question::CallOff { message: message.to_owned() }),
+        None => confirm(state, Confirmation::CallOff { message: message.to_owned() }),
     }
 }
 
 /// Opens the message editor.
 fn write(state: &mut State, is_emergency: bool, to: Option<Vec<String>>) {
     let draft = Draft { is_emergency, to, text: String::new() };
-    state.over(Screen::Write { draft, field: Field::new(MAX_ALERT_TEXT) });
+    state.open_screen(Screen::Write { draft, field: Field::new(MAX_ALERT_TEXT) });
 }
 
 /// Submits a request and closes its dialogs, asking for sign-in first if required. The input is saved, to be restored
 /// if the request fails.
-fn asked(state: &mut State, ask: Ask, now: Now) -> Act {
-    if ask.can_harm() && !state.calls.list.staff.is_empty() && state.desk.login(&ask).is_none() {
-        return answer::who(state, ask);
+fn submit_request(state: &mut State, ask: ConsoleRequest, now: Now) -> KeyOutcome {
+    if ask.requires_sign_in() && !state.calls.list.staff.is_empty() && state.desk.login(&ask).is_none() {
+        return alarm_keys::open_staff_picker(state, ask);
     }
     state.ends_gateway |= matches!(ask.request(), Some(Request::Stop {}));
     let (stay, done): (Vec<Screen>, Vec<Screen>) = std::mem::take(&mut state.screens)
@@ -400,9 +408,9 @@ fn asked(state: &mut State, ask: Ask, now: Now) -> Act {
                 | Screen::Prompt { what: Prompt::Reason, .. }
         )
     });
-    talk::begin(state, &ask);
+    conversation_keys::begin(state, &ask);
     state.wishes.begin(ask.clone(), typed, now.mono);
-    Act::Ask(ask)
+    KeyOutcome::Ask(ask)
 }
 
 /// The selected index in a list of `count` items after a navigation key; `None` for other keys. With no selection, it

@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use alarms::{Priority, Step};
-use gateway_model::{bed::Word, journal::JournalEvent};
+use gateway_model::{bed::BedLabel, journal::JournalEvent};
 use protocol::time::{Monotonic, Readable};
 
-use crate::{events::Entry, input::placed, state::State};
+use crate::{events::Entry, input::name_with_room, state::State};
 
 struct Announced {
     text: String,
@@ -26,14 +26,16 @@ impl Announcer {
         let (mut before, mut calls) = (std::mem::take(&mut self.0), Vec::new());
         for alarm in &state.calls.list.alarms {
             let patient = alarm.patient.as_deref().and_then(|id| state.patient(id));
-            let whose = patient.map_or_else(|| state.whereto(alarm).1, |patient| placed(state, patient));
+            let whose = patient
+                .map_or_else(|| state.alarm_location(alarm).1, |patient| name_with_room(state, patient));
             let (is_accepted, has_latch) = (alarm.owner.is_some(), alarm.course.latch.is_some());
             let known = before.remove(&alarm.alarm);
             let since = known.as_ref().map_or(now, |known| known.since);
             let unchanged =
                 known.filter(|known| known.has_latch == has_latch && (is_accepted || !known.is_accepted));
             let text = unchanged.map(|known| known.text).unwrap_or_else(|| {
-                let text = format!("{whose}: {}{}", Word::of(alarm, Duration::ZERO).brief(), alarm.whence());
+                let text =
+                    format!("{whose}: {}{}", BedLabel::of(alarm, Duration::ZERO).brief(), alarm.whence());
                 calls.push(match alarm.priority {
                     Priority::High => format!("HIGH ALARM: {text}"),
                     Priority::Medium => format!("MEDIUM ALARM: {text}"),
@@ -62,7 +64,7 @@ impl Announcer {
 mod tests {
     use alarms::{Condition, Latch};
     use gateway_model::{
-        fixtures::{START, need},
+        fixtures::{START, alarm_fixture},
         view::AlarmView,
     };
 
@@ -77,7 +79,7 @@ mod tests {
             let lines = announcer.news(&state, START.mono);
             lines.iter().map(|line| line.split([' ', ',']).next().unwrap().to_owned()).collect()
         };
-        let live = need(Condition::NoHeartbeat, "NO HEARTBEAT");
+        let live = alarm_fixture(Condition::NoHeartbeat, "NO HEARTBEAT");
         let mut late = AlarmView { alarm: 2, ..live.clone() };
         late.course.latch = Some(Latch::Late);
         assert_eq!(news(&[&late]), ["HIGH"]);

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn broadcast_shows_read_count_and_unread_recipients() {
-    let state = three();
+    let state = three_patients();
     let mut message = AlertReport { no_computer: vec!["P003".into()], ..report(2, &["P002"]) };
     assert_eq!(state.progress(&message, START.wall), "read by 1 of 3; 1 without app");
     let since = format!("not connected since {}", time::clock(START.wall));
@@ -23,16 +23,17 @@ fn broadcast_shows_read_count_and_unread_recipients() {
 #[test]
 fn message_can_go_to_all_one_or_several_patients() {
     let sent = |steps: &str| {
-        let mut state = three();
+        let mut state = three_patients();
         match keys(&mut state, steps) {
-            Act::Ask(ref ask)
+            KeyOutcome::Ask(ref ask)
                 if let Some(Request::Alert { message, to, text, cancels: None, .. }) = ask.request() =>
             {
                 (!message, to.clone(), text.clone())
             }
-            Act::Ask(Ask::Talk { patient, deed: Deed::Write { text, .. } }) => {
-                (false, Some(vec![patient]), format!("confidential: {text}"))
-            }
+            KeyOutcome::Ask(ConsoleRequest::Talk {
+                patient,
+                deed: ConversationAction::Write { text, .. },
+            }) => (false, Some(vec![patient]), format!("confidential: {text}")),
             other => panic!("{other:?}, {:?}", state.screens),
         }
     };
@@ -57,10 +58,10 @@ fn message_can_go_to_all_one_or_several_patients() {
 
 #[test]
 fn send_confirmation_names_unreachable_patients() {
-    let mut state = three();
+    let mut state = three_patients();
     let off = PatientView { connected: false, ..named("P002", "Ben Carr", "2") };
     let patients = state.patients.iter().cloned().map(|bed| if bed.id == "P002" { off.clone() } else { bed });
-    state.see(picture(patients.collect(), Vec::new()), START);
+    state.apply_event(snapshot_event(patients.collect(), Vec::new()), START);
     keys(&mut state, "eFire\n");
     let (title, text) = question(&state);
     assert_eq!(title, "Send this EMERGENCY to all 3 patients? y/N");
@@ -74,13 +75,16 @@ fn send_confirmation_names_unreachable_patients() {
 
 #[test]
 fn broadcast_is_cancelled_once_after_confirmation() {
-    let mut state = three();
+    let mut state = three_patients();
     state.messages = vec![report(2, &["P002"])];
     keys(&mut state, "lc");
     assert!(question(&state).1.contains("Leave the building"));
     let told = "Called off: \"Leave the building\"".to_owned();
     assert!(question(&state).1.contains(&told));
-    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::call_off("alert-1".into(), told, LIFE)));
+    assert_eq!(
+        keys(&mut state, "y"),
+        KeyOutcome::Ask(ConsoleRequest::cancel_broadcast("alert-1".into(), told, DEFAULT_ALERT_LIFETIME))
+    );
     state.messages[0].cancelled_by = Some("alert-2".into());
     keys(&mut state, "lc");
     assert_eq!(notice(&state), "This message is already cancelled.");
@@ -88,7 +92,7 @@ fn broadcast_is_cancelled_once_after_confirmation() {
 
 #[test]
 fn hiding_an_unread_emergency_needs_confirmation() {
-    let mut state = three();
+    let mut state = three_patients();
     state.messages = vec![AlertReport { kind: AlertKind::Message, ..report(2, &["P002"]) }];
     assert_eq!(state.open_messages(START).count(), 1);
     keys(&mut state, "h");
@@ -106,17 +110,17 @@ fn hiding_an_unread_emergency_needs_confirmation() {
 }
 
 /// A list response with one broadcast for each id.
-fn listed(ids: &[&str]) -> Answer {
+fn listed(ids: &[&str]) -> ConsoleResponse {
     let message = |id: &&str| AlertReport { alert: (*id).into(), text: (*id).into(), ..report(2, &["P002"]) };
-    Answer::Listed(lists(ids.iter().map(message).collect(), START))
+    ConsoleResponse::Listed(lists(ids.iter().map(message).collect(), START))
 }
 
 #[test]
 fn new_broadcast_does_not_shift_the_selection() {
-    let mut state = three();
-    state.hear(listed(&["fire"]), START);
+    let mut state = three_patients();
+    state.apply_response(listed(&["fire"]), START);
     keys(&mut state, "l");
-    state.hear(listed(&["ice", "fire"]), START);
+    state.apply_response(listed(&["ice", "fire"]), START);
     keys(&mut state, "c");
     assert!(matches!(sent(keys(&mut state, "y")), Request::Alert { cancels: Some(id), .. } if id == "fire"));
     key(&mut state, KeyCode::Up);
@@ -125,7 +129,7 @@ fn new_broadcast_does_not_shift_the_selection() {
 
 #[test]
 fn discharged_recipients_are_left_out() {
-    let mut state = three();
+    let mut state = three_patients();
     keys(&mut state, "e\ts ");
     key(&mut state, KeyCode::Down);
     keys(&mut state, " \nFire");
@@ -133,34 +137,34 @@ fn discharged_recipients_are_left_out() {
         state.patients.iter().filter(|bed| bed.id != id).cloned().collect()
     };
     let patients = left(&state, "P002");
-    state.see(picture(patients, Vec::new()), START);
+    state.apply_event(snapshot_event(patients, Vec::new()), START);
     key(&mut state, KeyCode::Enter);
     let (title, text) = question(&state);
     assert_eq!(title, "Send this EMERGENCY to Cem Ak? y/N");
     assert!(text.contains("left out: Ben Carr (P002)"), "{text}");
     let to = Some(vec!["P003".to_owned()]);
     let fire = Draft { is_emergency: true, to, text: "Fire".into() };
-    assert_eq!(key(&mut state, KeyCode::Char('y')), Act::Ask(Ask::send(fire)));
+    assert_eq!(key(&mut state, KeyCode::Char('y')), KeyOutcome::Ask(ConsoleRequest::send(fire)));
     keys(&mut state, "/cem\nmTea\n");
     let patients = left(&state, "P003");
-    state.see(picture(patients, Vec::new()), START);
-    assert_eq!(key(&mut state, KeyCode::Char('y')), Act::Nothing);
+    state.apply_event(snapshot_event(patients, Vec::new()), START);
+    assert_eq!(key(&mut state, KeyCode::Char('y')), KeyOutcome::Nothing);
     assert!(notice(&state).starts_with("Not sent"), "{}", notice(&state));
 }
 
 #[test]
 fn broadcast_closes_when_its_last_recipient_is_discharged() {
-    let mut state = three();
+    let mut state = three_patients();
     state.messages = vec![AlertReport { acknowledged: 0, ..report(1, &["P002"]) }];
     assert_eq!(state.open_messages(START).count(), 1);
     let patients: Vec<PatientView> = state.patients.iter().filter(|bed| bed.id != "P002").cloned().collect();
-    state.see(picture(patients, Vec::new()), START);
+    state.apply_event(snapshot_event(patients, Vec::new()), START);
     assert_eq!(state.open_messages(START).count(), 0);
 }
 
 #[test]
 fn unread_emergency_cancellation_stays_listed() {
-    let mut state = three();
+    let mut state = three_patients();
     let fire = AlertReport { cancelled_by: Some("over".into()), ..report(2, &["P002"]) };
     let over = AlertReport { alert: "over".into(), cancels: Some("alert-1".into()), ..report(2, &["P002"]) };
     state.messages = vec![over, fire];
@@ -172,20 +176,27 @@ fn unread_emergency_cancellation_stays_listed() {
 
 #[test]
 fn unread_emergency_sorts_before_newer_messages() {
-    let mut state = three();
+    let mut state = three_patients();
     let sent = |n: u64| AlertReport {
         alert: format!("m{n}"),
         created: rfc3339(UnixMillis(START.wall.0 - n * 60_000)),
         kind: if n == 55 { AlertKind::Emergency } else { AlertKind::Message },
         ..report(2, &["P002"])
     };
-    let further = state.hear(Answer::Listed(lists((0..50).map(sent).collect(), START)), START);
+    let further =
+        state.apply_response(ConsoleResponse::Listed(lists((0..50).map(sent).collect(), START)), START);
     assert_eq!(further, Some(200), "older broadcasts may still be valid");
-    assert_eq!(state.hear(Answer::Listed(lists((0..60).map(sent).collect(), START)), START), Some(240));
-    assert_eq!(state.hear(Answer::Listed(lists((0..60).map(sent).collect(), START)), START), None);
+    assert_eq!(
+        state.apply_response(ConsoleResponse::Listed(lists((0..60).map(sent).collect(), START)), START),
+        Some(240)
+    );
+    assert_eq!(
+        state.apply_response(ConsoleResponse::Listed(lists((0..60).map(sent).collect(), START)), START),
+        None
+    );
     assert_eq!(state.in_order(START)[0].alert, "m55");
     // A partial reload keeps the older broadcasts.
-    state.hear(Answer::Listed(lists((0..2).map(sent).collect(), START)), START);
+    state.apply_response(ConsoleResponse::Listed(lists((0..2).map(sent).collect(), START)), START);
     assert_eq!((state.in_order(START)[0].alert.as_str(), state.messages.len()), ("m55", 60));
 }
 
@@ -193,21 +204,24 @@ fn unread_emergency_sorts_before_newer_messages() {
 fn send_confirmation_distinguishes_duplicate_names() {
     let patients =
         vec![named("P001", "Anna Berg", "12"), named("P002", "Anna Berg", "2"), named("P003", "Cem Ak", "3")];
-    let mut state = state(picture(patients, Vec::new()));
+    let mut state = state(snapshot_event(patients, Vec::new()));
     keys(&mut state, "m\ts ");
     key(&mut state, KeyCode::Down);
     keys(&mut state, " \nTea\n");
     assert_eq!(question(&state).0, "Send this message to Anna Berg (P002, room 2) and Cem Ak? y/N");
-    state.see(picture(Vec::new(), Vec::new()), START);
+    state.apply_event(snapshot_event(Vec::new(), Vec::new()), START);
     assert_eq!(question(&state).0, "All recipients have left the ward");
 }
 
 #[test]
 fn messages_expire_after_a_week_and_emergencies_after_a_day() {
-    assert_eq!([life(true), life(false)], [LIFE, MESSAGE_LIFE]);
-    let mut state = three();
+    assert_eq!(
+        [broadcast_lifetime(true), broadcast_lifetime(false)],
+        [DEFAULT_ALERT_LIFETIME, DEFAULT_ANNOUNCEMENT_LIFETIME]
+    );
+    let mut state = three_patients();
     let off = PatientView { connected: false, ..named("P002", "Ben Carr", "2") };
-    state.see(picture(vec![off], Vec::new()), START);
+    state.apply_event(snapshot_event(vec![off], Vec::new()), START);
     for (steps, said) in
         [("m\taTea\n", "within 7 days"), ("mTea\n", "when it reconnects"), ("eFire\n", "within 24 h")]
     {
@@ -218,5 +232,5 @@ fn messages_expire_after_a_week_and_emergencies_after_a_day() {
     state.messages = vec![AlertReport { kind: AlertKind::Message, ..report(1, &["P002"]) }];
     state.screens.clear();
     let Request::Alert { cancels: Some(_), expires_ms, .. } = sent(keys(&mut state, "lcy")) else { panic!() };
-    assert_eq!(expires_ms, millis(MESSAGE_LIFE));
+    assert_eq!(expires_ms, millis(DEFAULT_ANNOUNCEMENT_LIFETIME));
 }

@@ -4,8 +4,8 @@ use super::*;
 
 #[test]
 fn admission_leads_to_pairing() {
-    let mut state = three();
-    assert_eq!(keys(&mut state, "np\n\n\n"), Act::Nothing);
+    let mut state = three_patients();
+    assert_eq!(keys(&mut state, "np\n\n\n"), KeyOutcome::Nothing);
     assert!(notice(&state).starts_with("Type at least a name"));
     let details = |name: Option<&str>, room: Option<&str>| Details {
         name: name.map(str::to_owned),
@@ -14,13 +14,16 @@ fn admission_leads_to_pairing() {
     };
     assert_eq!(
         keys(&mut state, " Dora Eng \n4\n\n"),
-        Act::Ask(Ask::call(op::Admit { patient: None, person: details(Some("Dora Eng"), Some("4")) }))
+        KeyOutcome::Ask(ConsoleRequest::call(op::Admit {
+            patient: None,
+            person: details(Some("Dora Eng"), Some("4"))
+        }))
     );
     let person = PersonView { id: "P004".into(), name: Some("Dora Eng".into()), ..PersonView::default() };
-    state.hear(Answer::Admitted(person), START);
+    state.apply_response(ConsoleResponse::Admitted(person), START);
     let pair = |kind, code: Option<&str>| {
         let code = code.map(str::to_owned);
-        Act::Ask(Ask::pair(kind, "P004".into(), false, code))
+        KeyOutcome::Ask(ConsoleRequest::pair(kind, "P004".into(), false, code))
     };
     assert_eq!(
         keys(&mut state, "d\n"),
@@ -37,27 +40,27 @@ fn admission_leads_to_pairing() {
 
 #[test]
 fn replacing_a_patient_app_needs_confirmation() {
-    let mut state = three();
+    let mut state = three_patients();
     keys(&mut state, "ncanna\nc");
     assert_eq!(question(&state).0, "Replace the patient app of Anna Berg? y/N");
-    let pair = Ask::pair("patient", "P001".into(), true, None);
-    assert_eq!(keys(&mut state, "y"), Act::Ask(pair));
+    let pair = ConsoleRequest::pair("patient", "P001".into(), true, None);
+    assert_eq!(keys(&mut state, "y"), KeyOutcome::Ask(pair));
 }
 
 #[test]
 fn rejected_form_is_restored() {
-    let mut state = three();
-    let Act::Ask(ask) = keys(&mut state, "npDora\n4\n\n") else { panic!("{:?}", state.screens) };
+    let mut state = three_patients();
+    let KeyOutcome::Ask(ask) = keys(&mut state, "npDora\n4\n\n") else { panic!("{:?}", state.screens) };
     assert!(state.screens.is_empty());
-    state.answered(&ask, Answer::Refused("room 4 is taken".into()), START);
+    state.answered(&ask, ConsoleResponse::Refused("room 4 is taken".into()), START);
     let Some(Screen::Form(form)) = state.screens.last() else { panic!("{:?}", state.screens) };
     assert_eq!((form.lines[0].field.text(), notice(&state)), ("Dora", "room 4 is taken"));
 }
 
 #[test]
 fn observations_are_validated_before_sending() {
-    let mut state = three();
-    assert_eq!(keys(&mut state, "\no120/80\nx\n"), Act::Nothing);
+    let mut state = three_patients();
+    assert_eq!(keys(&mut state, "\no120/80\nx\n"), KeyOutcome::Nothing);
     assert!(notice(&state).starts_with("Type A (alert)"), "{}", notice(&state));
     // The cursor is on the invalid field.
     key(&mut state, KeyCode::Backspace);
@@ -65,7 +68,7 @@ fn observations_are_validated_before_sending() {
     let observation = crate::observed::typed(&typed).unwrap();
     assert_eq!(
         keys(&mut state, "a\nno\n\n\n\n\n"),
-        Act::Ask(Ask::call(op::Observe { patient: "P002".into(), observation }))
+        KeyOutcome::Ask(ConsoleRequest::call(op::Observe { patient: "P002".into(), observation }))
     );
     // The form omits signs that a device is measuring.
     let mut state = ward();
@@ -80,10 +83,10 @@ fn observations_are_validated_before_sending() {
 
 #[test]
 fn unchanged_form_fields_are_not_sent() {
-    let mut state = three();
+    let mut state = three_patients();
     assert_eq!(
         keys(&mut state, "\ni\n3\n\n\n\n"),
-        Act::Ask(Ask::call(op::EditPatient {
+        KeyOutcome::Ask(ConsoleRequest::call(op::EditPatient {
             patient: "P002".into(),
             person: Details { room: Some("23".into()), ..Details::default() },
         }))
@@ -92,24 +95,27 @@ fn unchanged_form_fields_are_not_sent() {
 
 #[test]
 fn hidden_pairing_code_stays_valid_until_cancelled() {
-    let mut state = three();
-    let offered = || Answer::Offered { offer: offer("patient"), is_shown_here: true };
-    state.hear(offered(), START);
-    assert_eq!(key(&mut state, KeyCode::Esc), Act::Nothing);
+    let mut state = three_patients();
+    let offered = || ConsoleResponse::Offered { offer: offer("patient"), is_shown_here: true };
+    state.apply_response(offered(), START);
+    assert_eq!(key(&mut state, KeyCode::Esc), KeyOutcome::Nothing);
     assert!(state.screens.is_empty() && state.offered.len() == 1);
-    assert_eq!(keys(&mut state, "xn"), Act::Nothing);
-    assert_eq!(keys(&mut state, "xy"), Act::Ask(Ask::call(op::CancelOffer { code: "FYE-VGV-MVB".into() })));
-    state.hear(Answer::OfferCancelled { code: "FYE-VGV-MVB".into() }, START);
+    assert_eq!(keys(&mut state, "xn"), KeyOutcome::Nothing);
+    assert_eq!(
+        keys(&mut state, "xy"),
+        KeyOutcome::Ask(ConsoleRequest::call(op::CancelOffer { code: "FYE-VGV-MVB".into() }))
+    );
+    state.apply_response(ConsoleResponse::OfferCancelled { code: "FYE-VGV-MVB".into() }, START);
     assert_eq!(notice(&state), "The code FYE-VGV-MVB no longer works.");
-    state.hear(offered(), START);
+    state.apply_response(offered(), START);
     state.tick(after(600));
     assert!(state.offered.is_empty() && state.screens.is_empty() && notice(&state).contains("has expired"));
 }
 
 #[test]
 fn pairing_code_dialog_closes_after_pairing() {
-    let mut state = three();
-    state.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, START);
+    let mut state = three_patients();
+    state.apply_response(ConsoleResponse::Offered { offer: offer("patient"), is_shown_here: true }, START);
     let enrolled = |patient: &str| {
         WardEvent::Happened(JournalEvent::Pairing {
             step: Step::Enrolled { client: None, key: None, source: String::new() },
@@ -117,29 +123,29 @@ fn pairing_code_dialog_closes_after_pairing() {
             patient: patient.parse().unwrap(),
         })
     };
-    state.see(enrolled("P002"), START);
+    state.apply_event(enrolled("P002"), START);
     assert_eq!(state.offered.len(), 1, "a different patient was paired");
     assert_eq!(notice(&state), "The patient app of Ben Carr is connected now. To add a device: n, then c.");
-    state.see(enrolled("P001"), START);
+    state.apply_event(enrolled("P001"), START);
     assert!(state.offered.is_empty() && state.screens.is_empty());
     assert_eq!(notice(&state), "The patient app of Anna Berg is connected now.");
-    state.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, START);
-    state.hear(Answer::Listed(lists(Vec::new(), after(1))), after(1));
+    state.apply_response(ConsoleResponse::Offered { offer: offer("patient"), is_shown_here: true }, START);
+    state.apply_response(ConsoleResponse::Listed(lists(Vec::new(), after(1))), after(1));
     assert_eq!(
         (state.offered.len(), state.screens.len()),
         (0, 1),
         "the reload removed the code before the event arrived"
     );
-    state.see(enrolled("P001"), after(1));
+    state.apply_event(enrolled("P001"), after(1));
     assert!(state.screens.is_empty(), "a successfully used code must not be shown as invalid");
 }
 
 #[test]
 fn standby_and_discharge_need_confirmation() {
-    let mut state = three();
-    assert_eq!(keys(&mut state, "\ntsoon\n"), Act::Nothing);
+    let mut state = three_patients();
+    assert_eq!(keys(&mut state, "\ntsoon\n"), KeyOutcome::Nothing);
     key(&mut state, KeyCode::Esc);
-    assert_eq!(keys(&mut state, "t14\ny"), Act::Nothing);
+    assert_eq!(keys(&mut state, "t14\ny"), KeyOutcome::Nothing);
     key(&mut state, KeyCode::Enter);
     assert_eq!(notice(&state), "Type a time such as 14:30, or a duration: 2 h, 30 min.", "14y");
     key(&mut state, KeyCode::Backspace);
@@ -150,26 +156,32 @@ fn standby_and_discharge_need_confirmation() {
     let title = question(&state).0;
     assert!(title.starts_with("No alarms for Ben Carr until ") && title.ends_with(" (2 h)? y/N"), "{title}");
     let until_ms = Some(after(7_200).wall.0);
-    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::call(op::Standby { patient: "P002".into(), until_ms })));
+    assert_eq!(
+        keys(&mut state, "y"),
+        KeyOutcome::Ask(ConsoleRequest::call(op::Standby { patient: "P002".into(), until_ms }))
+    );
     keys(&mut state, "d");
     let (title, text) = question(&state);
     assert!(title == "Discharge Ben Carr? y/N" && text.contains("Monitoring ends"), "{title} {text}");
-    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::call(op::Discharge { patient: "P002".into() })));
+    assert_eq!(
+        keys(&mut state, "y"),
+        KeyOutcome::Ask(ConsoleRequest::call(op::Discharge { patient: "P002".into() }))
+    );
 }
 
 #[test]
 fn stale_list_does_not_remove_a_new_pairing_code() {
-    let mut state = three();
-    state.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, after(2));
-    state.hear(Answer::Listed(lists(Vec::new(), after(1))), after(3));
+    let mut state = three_patients();
+    state.apply_response(ConsoleResponse::Offered { offer: offer("patient"), is_shown_here: true }, after(2));
+    state.apply_response(ConsoleResponse::Listed(lists(Vec::new(), after(1))), after(3));
     assert_eq!(state.offered.len(), 1);
-    state.hear(Answer::Listed(lists(Vec::new(), after(3))), after(4));
+    state.apply_response(ConsoleResponse::Listed(lists(Vec::new(), after(3))), after(4));
     assert_eq!(state.offered.len(), 0, "it was used");
 }
 
 #[test]
 fn pairing_defaults_to_the_open_bed() {
-    let mut state = three();
+    let mut state = three_patients();
     keys(&mut state, "/cem\nnc\n");
     assert!(
         matches!(state.screens.last(), Some(Screen::Menu(Menu::Connect { patient })) if patient == "P003")
@@ -178,7 +190,7 @@ fn pairing_defaults_to_the_open_bed() {
 
 #[test]
 fn duplicate_admission_needs_confirmation() {
-    let mut state = three();
+    let mut state = three_patients();
     keys(&mut state, "npanna berg\n12\n\n");
     assert_eq!(question(&state).0, "Admit a second anna berg in room 12? y/N");
     assert!(matches!(sent(keys(&mut state, "y")), Request::Admit { .. }));
@@ -201,18 +213,18 @@ fn ending_monitoring_warns_of_active_alarms() {
 #[test]
 fn discharge_selects_the_neighbour_in_either_event_order() {
     for is_answer_first in [true, false] {
-        let mut state = three();
+        let mut state = three_patients();
         keys(&mut state, "/cem\nd");
         let left = state.patients.iter().filter(|bed| bed.id != "P003").cloned().collect();
         let discharged = Some(rfc3339(START.wall));
         let person = PersonView { id: "P003".into(), discharged, ..PersonView::default() };
-        let picture = picture(left, Vec::new());
+        let picture = snapshot_event(left, Vec::new());
         if is_answer_first {
-            state.hear(Answer::Changed(person), START);
-            state.see(picture, START);
+            state.apply_response(ConsoleResponse::Changed(person), START);
+            state.apply_event(picture, START);
         } else {
-            state.see(picture, START);
-            state.hear(Answer::Changed(person), START);
+            state.apply_event(picture, START);
+            state.apply_response(ConsoleResponse::Changed(person), START);
         }
         assert_eq!(state.chosen_on_ward(), Some("P001"));
     }
@@ -222,7 +234,10 @@ fn discharge_selects_the_neighbour_in_either_event_order() {
 fn discharge_confirmation_lists_outstanding_items() {
     let mut state = alarmed();
     let bed = &mut state.patients[2];
-    bed.needs.extend([need(Condition::NoPulse, "no pulse found"), need(Condition::Battery, "battery 9 %")]);
+    bed.needs.extend([
+        alarm_fixture(Condition::NoPulse, "no pulse found"),
+        alarm_fixture(Condition::Battery, "battery 9 %"),
+    ]);
     bed.question_since = Some(rfc3339(START.wall));
     bed.last_unread = Some(rfc3339(START.wall));
     state.messages = vec![AlertReport { no_computer: vec!["P001".into()], ..report(1, &[]) }];
@@ -244,14 +259,22 @@ fn discharge_confirmation_lists_outstanding_items() {
 
 #[test]
 fn the_last_observation_is_shown_before_it_is_withdrawn() {
-    let (mut state, patient) = (three(), "P002".to_owned());
-    assert_eq!(keys(&mut state, "\nz"), Act::Ask(Ask::LastObserved { patient: patient.clone() }));
+    let (mut state, patient) = (three_patients(), "P002".to_owned());
+    assert_eq!(
+        keys(&mut state, "\nz"),
+        KeyOutcome::Ask(ConsoleRequest::LastObserved { patient: patient.clone() })
+    );
     let last = serde_json::json!({
         "number": 7, "time": "2026-12-20T10:00:00Z", "by": "Ann", "observation": { "systolic": 70 }, "risk": "incomplete",
     });
-    let answer =
-        Answer::LastObserved { patient: patient.clone(), last: serde_json::from_value(last).unwrap() };
-    state.answered(&Ask::LastObserved { patient: patient.clone() }, answer, START);
+    let answer = ConsoleResponse::LastObserved {
+        patient: patient.clone(),
+        last: serde_json::from_value(last).unwrap(),
+    };
+    state.answered(&ConsoleRequest::LastObserved { patient: patient.clone() }, answer, START);
     assert!(format!("{:?}", state.screens).contains("Ann: blood pressure 70"));
-    assert_eq!(keys(&mut state, "y"), Act::Ask(Ask::call(op::WithdrawObservation { patient, number: 7 })));
+    assert_eq!(
+        keys(&mut state, "y"),
+        KeyOutcome::Ask(ConsoleRequest::call(op::WithdrawObservation { patient, number: 7 }))
+    );
 }

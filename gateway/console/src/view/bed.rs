@@ -1,7 +1,7 @@
 //! Draws the bed screen: large vital signs, live waveforms, trends and patient details.
 
 use gateway_model::{
-    bed::{Bed, ONLY_TEMPERATURE, Sign, Word, hospital::ABOUT_ANOMALY},
+    bed::{Bed, BedLabel, ONLY_TEMPERATURE, Sign, hospital::ABOUT_ANOMALY},
     event::rfc3339,
     news2::Part,
     text, time,
@@ -22,12 +22,11 @@ use ratatui::{
 };
 
 use super::{
-    Context,
-    below::{draw_happened, past, past_signs, titled},
-    chart,
+    Context, chart,
     fit::{Row, cells, cut, pad, shorten},
     glyphs, legacy,
     palette::{Palette, strong},
+    panels::{draw_event_log, titled, trend_lines, trend_signs},
     ward::fitting,
 };
 use crate::{screen, state::State};
@@ -35,7 +34,7 @@ use crate::{screen, state::State};
 /// Height of the alarm line and the large vital signs together.
 pub(super) const NUMBERS: u16 = 5;
 /// Minimum height of the event log: its title and one entry.
-const HAPPENED: u16 = 2;
+const MIN_LOG_HEIGHT: u16 = 2;
 
 /// Draws a patient's bed screen.
 pub(super) fn draw(
@@ -52,19 +51,19 @@ pub(super) fn draw(
     let bed = state.bed(view, now);
     let spare = area.height.saturating_sub(20);
     let height = if spare >= 10 { 2 } else { 1 };
-    let further = further(&bed, area.width.into());
+    let further = secondary_readings(&bed, area.width.into());
     let more = cells(further.len()).min(area.height.saturating_sub(NUMBERS));
     let worn = || state.wearables_of(patient);
     let has_no_signals = worn().all(|wearable| wearable.brokered);
     let (ecg, pulse) =
         if area.height < 16 || has_no_signals { (0, 0) } else { (4 + spare / 4, 2 + spare / 6) };
     // Give the lines that the trends do not need to the ECG.
-    let lines = u16::try_from(past_signs(state, patient, span).len()).unwrap_or(4) * height;
+    let lines = u16::try_from(trend_signs(state, patient, span).len()).unwrap_or(4) * height;
     let ecg = if ecg > 0 { ecg + 4 * height - lines } else { 0 };
     let width = if state.is_wide { area.width / 2 - 1 } else { area.width };
     let mut known = details(state, view, now, usize::from(width));
     // When space is short, contact details take priority over the fourth trend line.
-    let needed = cells(known.len()).min(4) + HAPPENED;
+    let needed = cells(known.len()).min(4) + MIN_LOG_HEIGHT;
     let left = area.height.saturating_sub(NUMBERS + more + ecg + pulse + 1 + lines);
     let is_tight = !state.is_wide && needed > left;
     let trend = 1 + if is_tight { lines.min(3) } else { lines };
@@ -83,36 +82,41 @@ pub(super) fn draw(
         .title(Line::from(" Left longer, Right shorter ").right_aligned());
     let inner = block.inner(trend);
     frame.render_widget(block, trend);
-    frame.render_widget(Paragraph::new(past(patient, span, inner, usize::from(height), cx)), inner);
+    frame.render_widget(Paragraph::new(trend_lines(patient, span, inner, usize::from(height), cx)), inner);
     let [beside, happened] = if state.is_wide {
         Layout::horizontal([Fill(1), Fill(1)]).spacing(2).areas(rest)
     } else {
-        shorten(&mut known, usize::from(rest.height.saturating_sub(HAPPENED)), "i: all", usize::from(width));
+        shorten(
+            &mut known,
+            usize::from(rest.height.saturating_sub(MIN_LOG_HEIGHT)),
+            "i: all",
+            usize::from(width),
+        );
         let lines = cells(known.len());
         Layout::vertical([Length(lines), Fill(1)]).areas(rest)
     };
     frame.render_widget(Paragraph::new(known), beside);
-    draw_happened(frame, happened, Some(patient), cx);
+    draw_event_log(frame, happened, Some(patient), cx);
 }
 
 /// The lines below the large vital signs: rhythm, monitoring notes, other readings and the anomaly score. Lines never
 /// break within a reading.
-fn further(bed: &Bed<'_>, width: usize) -> Vec<Line<'static>> {
+fn secondary_readings(bed: &Bed<'_>, width: usize) -> Vec<Line<'static>> {
     let mut lines: Vec<Line<'_>> = Vec::new();
     let rhythm = bed.rhythm().map(|rhythm| rhythm.to_string());
-    for value in rhythm.into_iter().chain(bed.notes()).chain(bed.further()) {
+    for value in rhythm.into_iter().chain(bed.notes()).chain(bed.extra_values()) {
         let value = Span::raw(format!("  {value} "));
         match lines.last_mut().filter(|line| line.width() + value.width() <= width) {
             Some(line) => line.push_span(value),
             None => lines.push(value.into()),
         }
     }
-    if bed.is_of_hospital() {
+    if bed.has_mqtt_monitor() {
         let score = bed.anomaly().map_or_else(
             || "no score: it needs all eleven values".into(),
             |score| format!("{score}: {ABOUT_ANOMALY}"),
         );
-        lines.extend(said("anomaly", &score, width));
+        lines.extend(labelled_lines("anomaly", &score, width));
     }
     lines
 }
@@ -122,7 +126,7 @@ fn further(bed: &Bed<'_>, width: usize) -> Vec<Line<'static>> {
 fn draw_signals(frame: &mut Frame<'_>, [ecg, pulse]: [Rect; 2], bed: &Bed<'_>, cx: Context<'_>) {
     let Context { state, palette, .. } = cx;
     let mut width = ecg.width;
-    if let Some(old) = state.old_device() {
+    if let Some(old) = state.viewed_legacy_device() {
         let is_alone = state.wearables_of(&bed.patient.id).all(WearableView::only_sends);
         width = if is_alone { 0 } else { width / 2 };
         let area = Rect::new(ecg.x + width, ecg.y, ecg.width - width, ecg.height + pulse.height);
@@ -138,14 +142,14 @@ fn draw_signals(frame: &mut Frame<'_>, [ecg, pulse]: [Rect; 2], bed: &Bed<'_>, c
 fn draw_words(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, cx: Context<'_>) {
     let style = bed.priority().map_or_else(Style::new, |priority| cx.palette.priority(priority));
     let (all, width) = (bed.words(cx.now.wall), usize::from(area.width).saturating_sub(2));
-    let words = all.iter().map(Word::whole).collect::<Vec<_>>().join("; ");
+    let words = all.iter().map(BedLabel::whole).collect::<Vec<_>>().join("; ");
     let words = if columns(&words) <= width { words } else { fitting(&all, width) };
     let words = match bed.origin().filter(|_| words.is_empty() && bed.has_only_temperature()) {
         // Name the insecure link here, because the waveform title that normally does so does not fit.
         Some(origin) if usize::from(area.width) < ONLY_TEMPERATURE.len() + 3 => {
             format!("only TEMP; {origin}")
         }
-        Some(_) => text::begin(ONLY_TEMPERATURE) + ".",
+        Some(_) => text::capitalise_first(ONLY_TEMPERATURE) + ".",
         None if words.is_empty() && bed.wants_name() => "No name yet: press i.".into(),
         None => words,
     };
@@ -195,7 +199,7 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
 
 /// The patient details panel: NEWS2, phone and date of birth, equipment, and notes.
 fn details(state: &State, patient: &PatientView, now: Now, width: usize) -> Vec<Line<'static>> {
-    let score = patient.news2.iter().flat_map(|score| said("NEWS2", &scored(score, now), width));
+    let score = patient.news2.iter().flat_map(|score| labelled_lines("NEWS2", &scored(score, now), width));
     let Some(person) = state.people.iter().find(|person| person.id == patient.id) else {
         return score.chain(equipment(state, patient, now, width)).collect();
     };
@@ -204,8 +208,8 @@ fn details(state: &State, patient: &PatientView, now: Now, width: usize) -> Vec<
         (Some(phone), None) => Some(("phone", phone.clone())),
         (None, born) => born.clone().map(|born| ("born", born)),
     };
-    let first = first.into_iter().flat_map(|(label, text)| said(label, &text, width));
-    let notes = person.notes.iter().flat_map(|notes| said("notes", notes, width));
+    let first = first.into_iter().flat_map(|(label, text)| labelled_lines(label, &text, width));
+    let notes = person.notes.iter().flat_map(|notes| labelled_lines("notes", notes, width));
     score.chain(first).chain(equipment(state, patient, now, width)).chain(notes).collect()
 }
 
@@ -243,7 +247,7 @@ pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: u
         let origin = wearable.origin.as_ref().map_or_else(String::new, |origin| format!(", {origin}"));
         let is_on = if wearable.connected { "on" } else { "OFF" };
         let text = format!("{name} {is_on}{}{battery}{origin}", since(&wearable.since, now));
-        lines.extend(said("device", &text, width));
+        lines.extend(labelled_lines("device", &text, width));
     }
     let since = since(&patient.since, now);
     let computer = match (patient.connected, patient.has_computer) {
@@ -252,11 +256,11 @@ pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: u
         (false, true) => format!("OFF{since}: gets no messages now"),
         (false, false) => "none: gets no messages".into(),
     };
-    lines.extend(said("app", &computer, width));
+    lines.extend(labelled_lines("app", &computer, width));
     lines
 }
 
-fn said(label: &str, text: &str, width: usize) -> Vec<Line<'static>> {
+fn labelled_lines(label: &str, text: &str, width: usize) -> Vec<Line<'static>> {
     Row::labelled(format!("  {} ", pad(label, 8)), text).lines(width)
 }
 

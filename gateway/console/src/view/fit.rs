@@ -1,6 +1,6 @@
 //! Truncates, pads and wraps text for the screen. `host::text` does the sanitising and word breaking.
 
-use host::text::{columns, harmless, wrap};
+use host::text::{columns, sanitise_line, wrap};
 use ratatui::{
     style::Style,
     text::{Line, Span},
@@ -14,7 +14,7 @@ const CURSOR: char = '\u{e000}';
 
 /// Truncates text to `width` columns with an ellipsis. It may cut within a word, because table columns are narrow.
 pub(super) fn cut(text: &str, width: usize) -> String {
-    let text = harmless(text);
+    let text = sanitise_line(text);
     if columns(&text) <= width {
         return text;
     }
@@ -26,7 +26,7 @@ pub(super) fn cut(text: &str, width: usize) -> String {
 
 /// Truncates a name. An id is abbreviated so that it keeps its distinguishing numbers: `hospital_2_patient_12` becomes
 /// `h_2_p_12`.
-pub(super) fn called(name: &str, width: usize) -> String {
+pub(super) fn truncate_name(name: &str, width: usize) -> String {
     if columns(name) <= width
         || name.contains(' ')
         || !name.contains('_')
@@ -37,12 +37,12 @@ pub(super) fn called(name: &str, width: usize) -> String {
     let words = name
         .split('_')
         .map(|word| word.get(..1).filter(|_| !word.contains(char::is_numeric)).unwrap_or(word));
-    ends(&words.collect::<Vec<_>>().join("_"), width)
+    truncate_middle(&words.collect::<Vec<_>>().join("_"), width)
 }
 
 /// Truncates text in the middle, because room names can differ at either end: `Intensive 12`, `3 window`.
-pub(super) fn ends(text: &str, width: usize) -> String {
-    let text = harmless(text);
+pub(super) fn truncate_middle(text: &str, width: usize) -> String {
+    let text = sanitise_line(text);
     if columns(&text) <= width {
         return text;
     }
@@ -177,7 +177,7 @@ mod tests {
         assert_eq!(cut("e\u{301}e\u{301}e\u{301}", 2), "e\u{301}…");
         assert_eq!([pad("漢字漢", 4), pad("a", 2)], ["漢… ", "a "]);
         assert_eq!(
-            [ends("Intensive 12", 6), ends("3 window", 7), ends("12", 5)],
+            [truncate_middle("Intensive 12", 6), truncate_middle("3 window", 7), truncate_middle("12", 5)],
             ["In… 12", "3 w…dow", "12"]
         );
     }

@@ -11,11 +11,10 @@ use ratatui::{
 };
 
 use super::{
-    Context,
-    below::titled,
-    chart,
+    Context, chart,
     fit::{Row, cells, pad},
-    window::{Room, dialog},
+    panels::titled,
+    window::{WindowArea, dialog},
 };
 use crate::{screen::LegacyDevice, state::State};
 
@@ -53,7 +52,7 @@ pub(super) fn sent(
 /// Draws the list of legacy devices and their assigned patients.
 pub(super) fn list(
     frame: &mut Frame<'_>,
-    room: Room,
+    room: WindowArea,
     state: &State,
     devices: &[LegacyDevice],
     chosen: usize,

@@ -13,9 +13,9 @@ use ratatui::{
 
 use super::{
     Context,
-    fit::{Row, cut, ends, pad},
+    fit::{Row, cut, pad, truncate_middle},
     palette::{marked, strong},
-    window::{Room, list},
+    window::{WindowArea, list},
 };
 use crate::{names, shifts, state::State};
 
@@ -67,7 +67,7 @@ const KEYS: [&[(&str, &str)]; 2] = [
 const NAME: usize = 28;
 
 /// Draws the list of keyboard shortcuts.
-pub(super) fn help(frame: &mut Frame<'_>, room: Room, first: usize) -> usize {
+pub(super) fn help(frame: &mut Frame<'_>, room: WindowArea, first: usize) -> usize {
     /// Width of the help screen's left column.
     const HALF: usize = 38;
     let row = |(key, said): &(&str, &str)| match *key {
@@ -88,11 +88,17 @@ pub(super) fn help(frame: &mut Frame<'_>, room: Room, first: usize) -> usize {
         both.collect()
     };
     // Help may cover the beds, so that all keys fit on one page.
-    list(frame, Room { free: room.whole, ..room }, "Keys", &rows, first)
+    list(frame, WindowArea { free: room.whole, ..room }, "Keys", &rows, first)
 }
 
 /// Draws the connection status of all patient apps.
-pub(super) fn computers(frame: &mut Frame<'_>, room: Room, state: &State, first: usize, now: Now) -> usize {
+pub(super) fn computers(
+    frame: &mut Frame<'_>,
+    room: WindowArea,
+    state: &State,
+    first: usize,
+    now: Now,
+) -> usize {
     if state.patients.is_empty() {
         let said = Row::plain("There are no patients: press n to admit one.");
         return list(frame, room, "Patient apps", &[said], 0);
@@ -115,7 +121,13 @@ pub(super) fn computers(frame: &mut Frame<'_>, room: Room, state: &State, first:
 }
 
 /// Draws the list of refused connections.
-pub(super) fn refusals(frame: &mut Frame<'_>, room: Room, state: &State, first: usize, now: Now) -> usize {
+pub(super) fn refusals(
+    frame: &mut Frame<'_>,
+    room: WindowArea,
+    state: &State,
+    first: usize,
+    now: Now,
+) -> usize {
     let row = |refusal: &RefusalView| {
         let client = if refusal.client.is_empty() { "unknown" } else { state.names.get(&refusal.client) };
         let before = vec![
@@ -134,7 +146,7 @@ pub(super) fn refusals(frame: &mut Frame<'_>, room: Room, state: &State, first: 
 }
 
 /// Draws the recent alarm statistics.
-pub(super) fn shifts(frame: &mut Frame<'_>, room: Room, state: &State, first: usize) -> usize {
+pub(super) fn shifts(frame: &mut Frame<'_>, room: WindowArea, state: &State, first: usize) -> usize {
     let rows: Vec<Row> = match &state.shifts {
         Some(view) => shifts::shifts(view).into_iter().map(Row::plain).collect(),
         None => vec![Row::plain("Loading alarm statistics ...")],
@@ -143,7 +155,12 @@ pub(super) fn shifts(frame: &mut Frame<'_>, room: Room, state: &State, first: us
 }
 
 /// Draws the list of broadcasts.
-pub(super) fn messages(frame: &mut Frame<'_>, room: Room, chosen: Option<&str>, cx: Context<'_>) -> usize {
+pub(super) fn messages(
+    frame: &mut Frame<'_>,
+    room: WindowArea,
+    chosen: Option<&str>,
+    cx: Context<'_>,
+) -> usize {
     let Context { state, palette, now } = cx;
     if state.messages.is_empty() {
         let said = Row::plain("No message was sent yet; press m to write one.");
@@ -176,7 +193,7 @@ pub(super) fn messages(frame: &mut Frame<'_>, room: Room, chosen: Option<&str>, 
 /// text.
 pub(super) fn receipts(
     frame: &mut Frame<'_>,
-    room: Room,
+    room: WindowArea,
     report: &AlertReport,
     first: usize,
     cx: Context<'_>,
@@ -199,7 +216,7 @@ pub(super) fn receipts(
         let phone = person.and_then(|person| person.phone.as_ref());
         let phone = phone.map_or_else(String::new, |phone| format!("; phone {phone}"));
         let before = vec![
-            Span::raw(format!("  {}  ", pad(&ends(at, place), place))),
+            Span::raw(format!("  {}  ", pad(&truncate_middle(at, place), place))),
             Span::styled(
                 format!("{}  ", pad(state.names.get(&patient.id), name)),
                 palette.warning().patch(strong()),

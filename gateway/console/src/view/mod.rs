@@ -1,18 +1,18 @@
 //! Renders a `State` into a frame, without side effects: the header, the alarm banner, the ward overview or an opened
 //! bed, any dialog, and the footer.
 
+mod banner;
 mod bed;
-mod below;
 mod chart;
+mod conversation_view;
 mod fit;
-mod foot;
+mod footer;
 mod glyphs;
 mod legacy;
-mod line;
 mod lists;
-mod over;
+mod overlays;
 mod palette;
-mod talk;
+mod panels;
 #[cfg(test)]
 mod tests;
 mod ward;
@@ -22,7 +22,7 @@ use std::ops::Range;
 
 use alarms::Priority;
 use gateway_model::{bed::Rank, text, time, view::PatientView};
-use host::text::harmless;
+use host::text::sanitise_line;
 use protocol::time::Now;
 use ratatui::{
     Frame,
@@ -38,7 +38,7 @@ pub(crate) use self::palette::Palette;
 use self::{
     fit::{cells, cut},
     palette::{marked, strong},
-    window::Room,
+    window::WindowArea,
 };
 use crate::{names, screen::Screen, state::State};
 
@@ -63,7 +63,7 @@ struct Context<'a> {
 pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: Now) -> Drawn {
     let area = frame.area();
     if state.gone.is_some() {
-        draw_gone(frame, area, state, now);
+        draw_connection_lost(frame, area, state, now);
         return Drawn::default();
     }
     let cx = Context { state, palette, now };
@@ -71,7 +71,7 @@ pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
     let [head, alarm, middle, foot] =
         Layout::vertical([Length(1), Length(1), Fill(1), Length(foot)]).areas(area);
     draw_head(frame, head, cx);
-    let has_keys = line::draw(frame, alarm, cx);
+    let has_keys = banner::draw(frame, alarm, cx);
     let mut drawn = Drawn { last: 0, beds: state.seen.clone() };
     // Windows open below the beds, or below the opened bed's vital signs, if they fit there.
     let [_, free] = if let Some(open) = state.open_bed() {
@@ -81,19 +81,19 @@ pub(crate) fn draw(frame: &mut Frame<'_>, state: &State, palette: Palette, now: 
         let [beds, below] = ward_areas(middle, state);
         drawn.beds = ward::draw(frame, beds, cx);
         if !state.is_small {
-            below::draw(frame, below, cx);
+            panels::draw(frame, below, cx);
         }
         [beds, below]
     };
     if let Some(screen) = state.screens.last() {
-        let room = Room { whole: middle, free };
+        let room = WindowArea { whole: middle, free };
         // Keep the conversation visible behind its dialogs.
-        if let Some(open) = state.talk().filter(|_| !matches!(screen, Screen::Talk(_))) {
-            talk::draw(frame, room, open, cx);
+        if let Some(open) = state.conversation().filter(|_| !matches!(screen, Screen::Talk(_))) {
+            conversation_view::draw(frame, room, open, cx);
         }
-        drawn.last = over::draw(frame, room, screen, cx);
+        drawn.last = overlays::draw(frame, room, screen, cx);
     }
-    foot::draw(frame, foot, has_keys, cx);
+    footer::draw(frame, foot, has_keys, cx);
     drawn
 }
 
@@ -105,18 +105,18 @@ fn ward_areas(area: Rect, state: &State) -> [Rect; 2] {
     Layout::vertical([Length(beds), Fill(1)]).areas(area)
 }
 
-fn draw_gone(frame: &mut Frame<'_>, area: Rect, state: &State, now: Now) {
+fn draw_connection_lost(frame: &mut Frame<'_>, area: Rect, state: &State, now: Now) {
     let command = state.status.as_ref().map_or_else(|| "gateway".into(), |status| status.start_command());
     // List unsent messages, so that the user does not assume they were delivered.
     let unsent = state.unsent().map(|text| format!("Perhaps NOT SENT: {}", text::quoted(text)));
-    let unsent = state.wishes.said(now.mono).into_iter().chain(unsent).take(3);
+    let unsent = state.wishes.status_text(now.mono).into_iter().chain(unsent).take(3);
     let unsent =
         unsent.map(|said| Line::styled(cut(&said, usize::from(area.width).saturating_sub(2)), strong()));
     let mut lines = vec![
         Line::styled("Lost the connection to the gateway.", strong()),
         Line::default(),
         Line::from("This console is NOT MONITORING patients. The gateway stopped or crashed."),
-        Line::from(crate::IF_LOST),
+        Line::from(crate::RESTORE_ADVICE),
         Line::from(format!("Start it again with: {command}")),
         Line::from("The console reconnects as soon as the gateway is running."),
         Line::default(),
@@ -138,22 +138,22 @@ fn draw_head(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     let open = state.open_bed().and_then(|(patient, _)| state.patient(patient));
     let (title, more) = match (open, &state.status) {
         (Some(patient), _) => {
-            let name = text::bare(patient);
+            let name = text::name_or_id(patient);
             let room = names::room(patient);
             let id = Some(patient.id.clone()).filter(|id| *id != name);
             (name, room.into_iter().chain(id).collect::<Vec<_>>().join("  "))
         }
         (None, Some(status)) => {
-            let clinic = status.clinic.name.as_deref().map(harmless);
+            let clinic = status.clinic.name.as_deref().map(sanitise_line);
             (clinic.unwrap_or_else(|| status.doctor.clone()), text::patients(state.patients.len()))
         }
         (None, None) => ("Vitalward".into(), String::new()),
     };
     let mut parts = Vec::new();
     if let Some(count) = state.calls.count() {
-        let worst = state.calls.untaken().next();
+        let worst = state.calls.unaccepted().next();
         let style =
-            worst.map_or_else(|| palette.priority(Priority::High), |worst| palette.ground(worst.priority));
+            worst.map_or_else(|| palette.priority(Priority::High), |worst| palette.highlight(worst.priority));
         parts.push(Span::styled(format!(" {count} "), style));
     }
     let count = state.patients.iter().filter(is_low).count();

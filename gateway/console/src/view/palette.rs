@@ -60,7 +60,7 @@ impl Palette {
     }
 
     /// The highlight for an unaccepted alarm. Low priority has no background colour.
-    pub(super) fn ground(self, priority: Priority) -> Style {
+    pub(super) fn highlight(self, priority: Priority) -> Style {
         match priority {
             Priority::High => self.severe_banner(),
             Priority::Medium => self.filled(Color::Black, Color::Yellow),

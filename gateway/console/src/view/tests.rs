@@ -1,18 +1,18 @@
 //! Rendering tests: the text that must be visible at each screen size.
 
 mod alarms;
-mod first_day;
+mod conversation_tests;
+mod first_use;
 mod hospital;
 mod legacy;
 mod messages;
-mod talk;
 
 use ::alarms::Condition;
 use gateway_model::{
     event::{SampleView, WardEvent, rfc3339},
     fixtures::{
-        START, WORN, after, ecg, measured, named, need, no_reading, offer, patient, picture, report, sample,
-        trend, wearable,
+        START, WORN, after, alarm_fixture, ecg, measured, named, no_reading, offer, patient, report, sample,
+        snapshot_event, trend, wearable,
     },
     journal::JournalEvent,
     news2::{Part, Risk},
@@ -21,7 +21,7 @@ use gateway_model::{
     text::Tone,
     view::{
         AlarmView, AlertKind, AlertReport, BackupView, BedCallsView, CallsView, ConditionCallsView,
-        News2View, PatientView, PersonView, ReachView, ShiftView, ShiftsView, Trend, Without,
+        News2View, NoVitalsReason, PatientView, PersonView, ReachView, ShiftView, ShiftsView, Trend,
     },
 };
 use protocol::reading::Reason;
@@ -29,9 +29,9 @@ use ratatui::{Terminal, backend::TestBackend, buffer::Buffer, style::Color};
 
 use super::*;
 use crate::{
-    ask::{Answer, Ask},
-    fixtures::{hear, key, keys, lists, sent, state, ward},
-    input::Act,
+    fixtures::{key, keys, lists, receive_sample, sent, state, ward},
+    input::KeyOutcome,
+    requests::{ConsoleRequest, ConsoleResponse},
     screen,
 };
 
@@ -78,16 +78,16 @@ fn beds(count: usize) -> State {
         match n {
             3 => PatientView {
                 needs: vec![
-                    need(Condition::NoHeartbeat, "NO HEARTBEAT"),
-                    need(Condition::Battery, "device battery 4 %"),
+                    alarm_fixture(Condition::NoHeartbeat, "NO HEARTBEAT"),
+                    alarm_fixture(Condition::Battery, "device battery 4 %"),
                 ],
                 ..bed
             },
-            5 => PatientView { needs: vec![need(Condition::Battery, "device battery 4 %")], ..bed },
+            5 => PatientView { needs: vec![alarm_fixture(Condition::Battery, "device battery 4 %")], ..bed },
             _ => bed,
         }
     };
-    let mut state = state(picture((1..=count).map(bed).collect(), vec![wearable("P001")]));
+    let mut state = state(snapshot_event((1..=count).map(bed).collect(), vec![wearable("P001")]));
     state.trends.take("P001".into(), screen::Span::Hour, Some(trend()), START);
     state
 }
@@ -175,13 +175,13 @@ fn events_do_not_move_bed_rows() {
         let mut beds = beds(12);
         let before = drawn(&mut beds, size, START);
         beds.messages = vec![report(3, &["P002"])];
-        beds.see(
+        beds.apply_event(
             WardEvent::Happened(JournalEvent::Storage { health: StoreHealth::Full, damaged: None }),
             START,
         );
-        beds.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, START);
+        beds.apply_response(ConsoleResponse::Offered { offer: offer("patient"), is_shown_here: true }, START);
         key(&mut beds, crossterm::event::KeyCode::Esc);
-        beds.say(Tone::Warning, "long ".repeat(40), START);
+        beds.show_notice(Tone::Warning, "long ".repeat(40), START);
         let after = drawn(&mut beds, size, after(8));
         assert_shows(&after, &["STORAGE IS FULL", "FYE-VGV-MVB 9:52"]);
         for name in ["Name 1 ", "Name 3 ", "Name 12 "] {
@@ -211,7 +211,7 @@ fn truncated_names_stay_distinguishable() {
         named("P004", "", ""),
         named("P005", "Al\u{1b}[31mA\u{7}", ""),
     ];
-    let mut ward = state(picture(patients, Vec::new()));
+    let mut ward = state(snapshot_event(patients, Vec::new()));
     for size in SIZES {
         let screen = drawn(&mut ward, size, START);
         assert_shows(&screen, &["… P001", "… P002", "漢", "P004"]);
@@ -226,7 +226,7 @@ fn stale_readings_are_hidden_without_turning_red() {
         let screen = drawn(&mut ward, size, after(20));
         assert!(screen.contains("--") && !screen.contains("72") && !screen.contains("36.8"), "{screen}");
     }
-    ward.hear(Answer::Listed(lists(Vec::new(), after(20))), after(20));
+    ward.apply_response(ConsoleResponse::Listed(lists(Vec::new(), after(20))), after(20));
     assert_shows(&drawn(&mut ward, (80, 24), after(20)), &["!   P001", "no data 20 s"]);
     assert!(!has_red(&mut ward, after(20)));
     assert!(has_red(&mut beds(3), START));
@@ -238,14 +238,14 @@ fn legend_explains_pulse_in_place_of_heart_rate() {
     assert!(!drawn(&mut ward, (80, 24), START).contains("* pulse"));
     let mut newer = sample(2, START);
     newer.quantities[0] = gateway_model::fixtures::quantity("pulse rate", "96", "/min");
-    hear(&mut ward, "P001", newer, START);
+    receive_sample(&mut ward, "P001", newer, START);
     assert_shows(&drawn(&mut ward, (80, 24), START), &[" 96*", "ALARMS / NOTES  ", "  * pulse"]);
 }
 
 #[test]
 fn simulated_label_appears_once_per_screen() {
     let mut simulated = ward();
-    hear(&mut simulated, "P001", SampleView { simulated: true, ..sample(2, START) }, START);
+    receive_sample(&mut simulated, "P001", SampleView { simulated: true, ..sample(2, START) }, START);
     for steps in ["", "\n"] {
         keys(&mut simulated, steps);
         for size in SIZES {
@@ -253,7 +253,7 @@ fn simulated_label_appears_once_per_screen() {
         }
     }
     simulated.screens.clear();
-    hear(&mut simulated, "P002", sample(3, START), START);
+    receive_sample(&mut simulated, "P002", sample(3, START), START);
     let mixed = drawn(&mut simulated, (80, 24), START);
     assert!(mixed.lines().nth(row(&mixed, "P001")).unwrap().contains("SIMULATED"), "{mixed}");
 }
@@ -272,7 +272,7 @@ fn bed_screen_shows_vitals_waveforms_and_details() {
         assert_shows(&screen, &["W001 on since", "battery 87 %", " app  ", "Event log", "Esc back"]);
     }
     let is_drawn = |screen: &str| screen.contains(|c| ('\u{2801}'..='\u{28ff}').contains(&c));
-    ward.see_signal(ecg(&WORN.to_string()), START);
+    ward.apply_waveform(ecg(&WORN.to_string()), START);
     let screen = drawn(&mut ward, (80, 24), START);
     assert!(is_drawn(&screen), "{screen}");
     // The waveform must expire even when no further events arrive.
@@ -291,7 +291,7 @@ fn asystole_is_drawn_flat_despite_noise() {
         let unit = unit.into();
         let mut ward = ward();
         keys(&mut ward, "\n");
-        ward.see_signal(
+        ward.apply_waveform(
             WardEvent::Waveform {
                 origin: None,
                 device,
@@ -323,7 +323,7 @@ fn bed_screen_explains_a_missing_reading() {
     let mut missing = ward();
     let mut newer = sample(2, START);
     newer.quantities[1] = no_reading("SpO2", Reason::FINGER_OFF);
-    hear(&mut missing, "P001", newer, START);
+    receive_sample(&mut missing, "P001", newer, START);
     keys(&mut missing, "\n");
     assert_shows(&drawn(&mut missing, (80, 24), START), &["finger off", "--"]);
 }
@@ -351,7 +351,7 @@ fn gateway_problems_are_displayed() {
 #[test]
 fn pairing_dialog_shows_code_command_and_expiry() {
     let mut pairing = ward();
-    pairing.hear(Answer::Offered { offer: offer("patient"), is_shown_here: true }, START);
+    pairing.apply_response(ConsoleResponse::Offered { offer: offer("patient"), is_shown_here: true }, START);
     assert_shows(
         &drawn(&mut pairing, (80, 24), after(61)),
         &["█▀▀▀▀ █   █ █▀▀▀▀", "patient --pair FYE-VGV-MVB", "8:59 min and 3 tries"],
@@ -392,7 +392,11 @@ fn rendering_survives_any_size_and_control_characters() {
     let mut alert = report(7, &["P001", "P002", "P003", "P004", "P005"]);
     alert.text = format!("{}\u{1b}[31m \u{7} {}", "Äöü 漢字 ".repeat(60), "x".repeat(300));
     beds.messages = vec![alert.clone(), alert];
-    beds.patients.push(PatientView { id: "p".repeat(32), without: Some(Without::Waiting), ..patient("P") });
+    beds.patients.push(PatientView {
+        id: "p".repeat(32),
+        without: Some(NoVitalsReason::Waiting),
+        ..patient("P")
+    });
     for steps in [
         "",
         "\n",
@@ -415,7 +419,7 @@ fn rendering_survives_any_size_and_control_characters() {
     ] {
         beds.screens.clear();
         keys(&mut beds, steps);
-        beds.say(Tone::Warning, "a notice", START);
+        beds.show_notice(Tone::Warning, "a notice", START);
         for width in [1, 40, 60, 110, 200] {
             for height in [0, 1, 2, 12, 16, 40] {
                 let screen = drawn(&mut beds, (width, height), after(3));
@@ -429,12 +433,12 @@ fn rendering_survives_any_size_and_control_characters() {
 fn simulated_label_does_not_hide_an_alarm() {
     let bed = |id: &str, simulated| PatientView {
         needs: vec![
-            need(Condition::NoHeartbeat, "NO HEARTBEAT"),
-            need(Condition::Battery, "device: battery 4 %"),
+            alarm_fixture(Condition::NoHeartbeat, "NO HEARTBEAT"),
+            alarm_fixture(Condition::Battery, "device: battery 4 %"),
         ],
         ..measured(named(id, &format!("Somebody {id}"), "12"), SampleView { simulated, ..sample(1, START) })
     };
-    let mut ward = state(picture(vec![bed("P001", true), bed("P002", false)], Vec::new()));
+    let mut ward = state(snapshot_event(vec![bed("P001", true), bed("P002", false)], Vec::new()));
     for size in [(80, 24), (120, 40)] {
         let screen = drawn(&mut ward, size, START);
         let line = screen.lines().nth(row(&screen, "P001 12")).unwrap();
@@ -457,15 +461,15 @@ fn long_names_and_rooms_do_not_truncate_alarms() {
         needs,
         ..measured(named(id, &format!("Maximiliana {id}"), &format!("Intensive care {id}")), sample(1, START))
     };
-    let heart = AlarmView { for_ms: 104_000, ..need(Condition::NoHeartbeat, "NO HEARTBEAT") };
-    let silent = AlarmView { for_ms: 600_000, ..need(Condition::NoData, "no data") };
-    let battery = need(Condition::Battery, "battery 9 %");
+    let heart = AlarmView { for_ms: 104_000, ..alarm_fixture(Condition::NoHeartbeat, "NO HEARTBEAT") };
+    let silent = AlarmView { for_ms: 600_000, ..alarm_fixture(Condition::NoData, "no data") };
+    let battery = alarm_fixture(Condition::Battery, "battery 9 %");
     let patients = vec![
         long("P001", vec![heart.clone(), battery.clone()]),
         long("P002", vec![heart.clone(), silent.clone()]),
         long("P003", vec![heart, silent, battery]),
     ];
-    let mut ward = state(picture(patients, Vec::new()));
+    let mut ward = state(snapshot_event(patients, Vec::new()));
     let alarm = "!!! Intensive care P001, M";
     let tight = ["NO HEARTBEAT; battery 9 %", "NO HEARTBEAT; no data ", "NO HEARTBEAT; no data;+1", alarm];
     assert_shows(&drawn(&mut ward, (80, 24), START), &tight);
@@ -479,7 +483,7 @@ fn ward_row_explains_a_missing_reading() {
     let mut missing = ward();
     let mut newer = sample(2, START);
     newer.quantities[1] = no_reading("SpO2", Reason::LOW_PERFUSION);
-    hear(&mut missing, "P001", newer, START);
+    receive_sample(&mut missing, "P001", newer, START);
     assert_shows(&drawn(&mut missing, (80, 24), START), &["SpO2: weak pulse"]);
     assert!(!has_red(&mut missing, START));
 }
@@ -494,7 +498,7 @@ fn known() -> State {
         notes: Some(format!("Allergic to penicillin.{}", " Walks slowly.".repeat(30))),
         ..PersonView::default()
     };
-    beds.hear(Answer::People(vec![person]), START);
+    beds.apply_response(ConsoleResponse::People(vec![person]), START);
     beds
 }
 
@@ -511,10 +515,10 @@ fn bed_screen_shows_phone_birth_date_and_notes() {
 #[test]
 fn long_names_do_not_hide_event_text() {
     let name = "Maximiliana Theodora von und zu Hohenstein-Sonderburg-Augustenburg the Younger";
-    let mut ward = state(picture(vec![named("P001", name, "1")], Vec::new()));
+    let mut ward = state(snapshot_event(vec![named("P001", name, "1")], Vec::new()));
     let heart = gateway_model::journal::Heart::Stopped;
     let stopped = JournalEvent::Heartbeat { patient: "P001".parse().unwrap(), heart };
-    ward.see(WardEvent::Happened(stopped), START);
+    ward.apply_event(WardEvent::Happened(stopped), START);
     for steps in ["", "\n"] {
         keys(&mut ward, steps);
         assert_shows(&drawn(&mut ward, (80, 24), START), &["Maximiliana", "HEARTBEAT LOST"]);
@@ -542,10 +546,10 @@ fn skin_temperature_and_reading_age_are_labelled() {
     let mut ward = ward();
     let mut skin = sample(2, START);
     skin.quantities[3].name = "skin temperature".into();
-    hear(&mut ward, "P001", skin, START);
+    receive_sample(&mut ward, "P001", skin, START);
     assert_shows(&drawn(&mut ward, (80, 24), START), &["RESP SKIN", "36.8 "]);
     assert_shows(&drawn(&mut ward, (80, 24), after(750)), &[" 12min "]);
-    hear(&mut ward, "P002", sample(3, START), START);
+    receive_sample(&mut ward, "P002", sample(3, START), START);
     assert_shows(&drawn(&mut ward, (80, 24), START), &["RESP TEMP", "36.8^", "36.8 ", "^ skin"]);
     keys(&mut ward, "\n");
     assert_shows(&drawn(&mut ward, (80, 24), START), &["SKIN °C"]);
@@ -555,7 +559,7 @@ fn skin_temperature_and_reading_age_are_labelled() {
 fn discharged_patients_bed_shows_no_action_keys() {
     let mut beds = beds(2);
     keys(&mut beds, "\n");
-    beds.see(picture(vec![patient("P002")], Vec::new()), START);
+    beds.apply_event(snapshot_event(vec![patient("P002")], Vec::new()), START);
     let screen = drawn(&mut beds, (80, 24), START);
     assert!(screen.contains("Esc back") && !screen.contains("m message"), "{screen}");
 }
@@ -566,7 +570,7 @@ fn a_stale_skin_temperature_keeps_its_label() {
     skin.quantities[3].name = "skin temperature".into();
     let mut bed = measured(patient("P001"), skin);
     bed.readings.iter_mut().for_each(|reading| reading.current = false);
-    let mut ward = state(picture(vec![bed], Vec::new()));
+    let mut ward = state(snapshot_event(vec![bed], Vec::new()));
     ward.trends.take("P001".into(), screen::Span::Hour, Some(trend()), START);
     assert_shows(&drawn(&mut ward, (120, 40), START), &["RESP SKIN", "\n  SKIN  "]);
     keys(&mut ward, "\n");

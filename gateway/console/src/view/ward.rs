@@ -4,9 +4,9 @@ use std::{collections::HashMap, ops::Range, time::Duration};
 
 use alarms::Priority;
 use gateway_model::{
-    bed::{Bed, Rank, Sign, Word},
+    bed::{Bed, BedLabel, Rank, Sign},
     text::priority_mark,
-    view::{PatientView, Without},
+    view::{NoVitalsReason, PatientView},
 };
 use host::text::columns;
 use protocol::vitals::KnownQuantity;
@@ -20,7 +20,7 @@ use ratatui::{
 
 use super::{
     Context, chart,
-    fit::{called, cut, ends, pad},
+    fit::{cut, pad, truncate_middle, truncate_name},
     palette::{marked, strong},
 };
 use crate::{
@@ -43,15 +43,15 @@ const INSECURE: [&str; 2] = ["  ~ insecure link", " ~insecure"];
 const SKIN: [&str; 2] = ["  ^ skin", " ^skin"];
 const SPOT: [&str; 2] = ["  @ spot reading", " @spot"];
 /// The heading of the alarm text column.
-const NEEDS: &str = "ALARMS / NOTES";
+const ALARMS_HEADING: &str = "ALARMS / NOTES";
 /// Minimum and maximum width reserved for alarm text before names and rooms are sized. It grows to fit each bed's most
 /// urgent alarm.
-const WORDS: (usize, usize) = (26, 34);
+const ALARM_TEXT_WIDTH: (usize, usize) = (26, 34);
 /// Width of the blood pressure column, including its mark.
 const PRESSURE: usize = 8;
 /// Minimum widths of alarm text and names when the blood pressure or anomaly column is shown: enough for
 /// `TEMP 39.5 > 38.5;+1` and `patient_12`.
-const BESIDE: (usize, usize) = (20, 10);
+const COMPACT_WIDTHS: (usize, usize) = (20, 10);
 
 /// The ward table's visible columns and their widths.
 #[derive(Default)]
@@ -93,16 +93,23 @@ impl Columns {
             ..Self::default()
         };
         let has_rooms = state.patients.iter().any(|patient| patient.room.is_some());
-        let free = usize::from(width).saturating_sub(BESIDE.0 + BESIDE.1 + if has_rooms { 5 } else { 0 });
+        let free = usize::from(width)
+            .saturating_sub(COMPACT_WIDTHS.0 + COMPACT_WIDTHS.1 + if has_rooms { 5 } else { 0 });
         found.has_pressure =
             !is_narrow && found.used() + PRESSURE <= free && beds().any(|bed| bed.has_pressure());
         found.has_anomaly =
-            !is_narrow && found.used() + SIGN <= free && beds().any(|bed| bed.is_of_hospital());
-        let least = if found.has_pressure || found.has_anomaly { BESIDE } else { (WORDS.0, 9) };
+            !is_narrow && found.used() + SIGN <= free && beds().any(|bed| bed.has_mqtt_monitor());
+        let least =
+            if found.has_pressure || found.has_anomaly { COMPACT_WIDTHS } else { (ALARM_TEXT_WIDTH.0, 9) };
         // Measure alarm text without its duration, so that the columns do not shift as time passes.
         let first = state.patients.iter().filter_map(|patient| patient.needs.first());
-        let words = first.map(|need| columns(&need.text)).max().unwrap_or_default().clamp(least.0, WORDS.1);
-        let words = if found.has_insecure { words.max(NEEDS.len() + INSECURE[0].len()) } else { words };
+        let words = first
+            .map(|need| columns(&need.text))
+            .max()
+            .unwrap_or_default()
+            .clamp(least.0, ALARM_TEXT_WIDTH.1);
+        let words =
+            if found.has_insecure { words.max(ALARMS_HEADING.len() + INSECURE[0].len()) } else { words };
         let left = usize::from(width).saturating_sub(found.used() + words);
         let rooms = state.patients.iter().filter_map(|patient| patient.room.as_deref());
         let room = rooms.map(columns).max().filter(|_| !is_narrow);
@@ -127,7 +134,7 @@ impl Columns {
 /// Each bed's label: the truncated patient name, plus the id if two labels would be identical.
 fn labels(beds: &[&PatientView], width: usize) -> Vec<String> {
     let shown: Vec<String> =
-        beds.iter().map(|patient| called(&gateway_model::text::bare(patient), width)).collect();
+        beds.iter().map(|patient| truncate_name(&gateway_model::text::name_or_id(patient), width)).collect();
     let mut count: HashMap<String, usize> = HashMap::new();
     for name in &shown {
         *count.entry(name.to_lowercase()).or_default() += 1;
@@ -135,7 +142,7 @@ fn labels(beds: &[&PatientView], width: usize) -> Vec<String> {
     let label = |(name, patient): (&String, &&PatientView)| {
         if count.get(&name.to_lowercase()).is_some_and(|count| *count > 1) {
             let room = width.saturating_sub(patient.id.len() + 1);
-            format!("{} {}", cut(&gateway_model::text::bare(patient), room), patient.id)
+            format!("{} {}", cut(&gateway_model::text::name_or_id(patient), room), patient.id)
         } else {
             name.clone()
         }
@@ -179,7 +186,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> Range<
         lines.insert(0, title(&columns, has_pulse, has_spot, area.width).style(palette.faint()));
     }
     if order.len() > room {
-        lines.push(elsewhere(&order, &seen, area.width, cx));
+        lines.push(page_indicator(&order, &seen, area.width, cx));
     }
     frame.render_widget(Paragraph::new(lines), area);
     seen
@@ -213,7 +220,7 @@ fn title(columns: &Columns, has_pulse: bool, has_spot: bool, width: u16) -> Line
     if columns.has_trend {
         said += &format!("{} BATTERY  ", pad("HR, LAST HOUR", TREND));
     }
-    said += NEEDS;
+    said += ALARMS_HEADING;
     let room = usize::from(width).saturating_sub(said.len());
     let marks = [
         (has_pulse, PULSE),
@@ -242,8 +249,8 @@ fn line(
     let style = priority.or(asks).map_or_else(Style::new, |priority| palette.priority(priority));
     // Only unaccepted medium and high alarms get a background colour.
     let ground = match bed.rank() {
-        Rank::High => palette.ground(Priority::High),
-        Rank::Medium => palette.ground(Priority::Medium),
+        Rank::High => palette.highlight(Priority::High),
+        Rank::Medium => palette.highlight(Priority::Medium),
         Rank::Taken | Rank::Low | Rank::Fine => style,
     };
     let mark = priority.map_or("", priority_mark);
@@ -258,7 +265,7 @@ fn line(
         Span::raw(" "),
     ];
     if columns.room > 0 {
-        let room = ends(bed.patient.room.as_deref().unwrap_or_default(), columns.room);
+        let room = truncate_middle(bed.patient.room.as_deref().unwrap_or_default(), columns.room);
         spans.push(Span::raw(format!("{} ", pad(&room, columns.room))));
     }
     for sign in columns.signs {
@@ -302,9 +309,9 @@ fn line(
     spans.push(Span::raw(rest));
     let used: usize = spans.iter().map(Span::width).sum();
     let (mut words, mut style) = (bed.words(now.wall), style);
-    let mut notes: Vec<Word> = bed.notes().iter().map(|note| Word::new(note, None)).collect();
-    let mut rhythm = bed.rhythm_note().map(|note| Word::new(&note, None));
-    if priority.or(asks).is_none() && bed.patient.without == Some(Without::SpotOnly) {
+    let mut notes: Vec<BedLabel> = bed.notes().iter().map(|note| BedLabel::new(note, None)).collect();
+    let mut rhythm = bed.rhythm_note().map(|note| BedLabel::new(&note, None));
+    if priority.or(asks).is_none() && bed.patient.without == Some(NoVitalsReason::SpotOnly) {
         // Put the spot readings first, as they are more useful than the label "spot readings only".
         words.splice(..0, notes.drain(..));
     } else if words.is_empty() {
@@ -315,7 +322,7 @@ fn line(
         let at = if bed.has_only_temperature() { words.len() } else { at };
         words.splice(at..at, rhythm.take());
         let nameless = if is_chosen { "no name yet: press i" } else { "no name yet" };
-        words.extend(bed.wants_name().then(|| Word::new(nameless, None)));
+        words.extend(bed.wants_name().then(|| BedLabel::new(nameless, None)));
     }
     notes.extend(rhythm);
     let room = usize::from(width).saturating_sub(used);
@@ -341,19 +348,19 @@ fn line(
 }
 
 /// The shortest form of an alarm with its owner, whose name is cut to `width` columns: `VF (Ann)`.
-fn with_owner(word: &Word, width: usize) -> String {
+fn with_owner(word: &BedLabel, width: usize) -> String {
     let owner = word.owner.as_deref().map(gateway_model::text::short_owner);
     owner.map_or_else(|| word.terse.clone(), |owner| format!("{} ({})", word.terse, cut(&owner, width)))
 }
 
-fn tersely<'a>(words: impl Iterator<Item = &'a Word>) -> String {
+fn tersely<'a>(words: impl Iterator<Item = &'a BedLabel>) -> String {
     words.map(|word| word.terse.as_str()).collect::<Vec<_>>().join("; ")
 }
 
 /// Fits a bed's alarms into `width` columns, most urgent first. Durations are dropped first, then trailing entries.
 /// Urgent alarms lose their values and owner before any is hidden, and hidden ones leave a count and priority mark:
 /// `2 more!!!` or `+2!!!`.
-pub(super) fn fitting(words: &[Word], width: usize) -> String {
+pub(super) fn fitting(words: &[BedLabel], width: usize) -> String {
     let hidden =
         |count: usize| words.iter().skip(count).filter_map(|word| word.calls).max().map_or("", priority_mark);
     let more = |count: usize| match words.len().saturating_sub(count) {
@@ -361,7 +368,7 @@ pub(super) fn fitting(words: &[Word], width: usize) -> String {
         more => [format!("; {more} more{}", hidden(count)), format!(";+{more}{}", hidden(count))],
     };
     let said = |count: usize, lasting: usize| {
-        let word = |(at, word): (usize, &Word)| if at < lasting { word.short() } else { word.brief() };
+        let word = |(at, word): (usize, &BedLabel)| if at < lasting { word.short() } else { word.brief() };
         words.iter().enumerate().take(count).map(word).collect::<Vec<_>>().join("; ")
     };
     let terse = |count: usize| {
@@ -377,13 +384,14 @@ pub(super) fn fitting(words: &[Word], width: usize) -> String {
     });
     let first = || {
         let more = if words.len() > 1 { format!(";+{}", words.len() - 1) } else { String::new() };
-        cut(&words.first().map_or_else(String::new, Word::least), width.saturating_sub(more.len())) + &more
+        cut(&words.first().map_or_else(String::new, BedLabel::least), width.saturating_sub(more.len()))
+            + &more
     };
     ways.into_iter().find(|said| columns(said) <= width).unwrap_or_else(first)
 }
 
 /// The page indicator: the range of visible beds, and the alarms of beds on other pages.
-fn elsewhere(order: &[&PatientView], seen: &Range<usize>, width: u16, cx: Context<'_>) -> Line<'static> {
+fn page_indicator(order: &[&PatientView], seen: &Range<usize>, width: u16, cx: Context<'_>) -> Line<'static> {
     let Context { state, palette, now } = cx;
     let hidden = order.iter().enumerate().filter(|(at, _)| !seen.contains(at)).map(|(_, patient)| patient);
     let of = |rank| hidden.clone().filter(move |patient| state.bed(patient, now).rank() == rank);
@@ -394,7 +402,7 @@ fn elsewhere(order: &[&PatientView], seen: &Range<usize>, width: u16, cx: Contex
         let room = usize::from(width).saturating_sub(45);
         let said = format!(" ALARM off screen (Tab): {} ", cut(&alarms.join(", "), room));
         let worst = if of(Rank::High).next().is_some() { Priority::High } else { Priority::Medium };
-        spans.push(Span::styled(said, palette.ground(worst)));
+        spans.push(Span::styled(said, palette.highlight(worst)));
     }
     match of(Rank::Low).count() {
         0 => {}

@@ -19,14 +19,14 @@ const LIST: u16 = 10;
 
 /// The screen areas available for windows.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Room {
+pub(super) struct WindowArea {
     /// The whole area between the header and the footer.
     pub(super) whole: Rect,
     /// The area in which a window covers no bed.
     pub(super) free: Rect,
 }
 
-impl Room {
+impl WindowArea {
     /// The maximum number of visible lines in a list window.
     pub(super) fn lines(self) -> usize {
         let height = if self.free.height >= LIST { self.free.height } else { self.whole.height };
@@ -49,14 +49,26 @@ impl Room {
 }
 
 /// Draws a full-width list window, and returns its maximum scroll offset.
-pub(super) fn list(frame: &mut Frame<'_>, room: Room, title: &str, rows: &[Row], first: usize) -> usize {
+pub(super) fn list(
+    frame: &mut Frame<'_>,
+    room: WindowArea,
+    title: &str,
+    rows: &[Row],
+    first: usize,
+) -> usize {
     let width = usize::from(room.whole.width.saturating_sub(4));
     let lines: Vec<Line<'_>> = rows.iter().flat_map(|row| row.lines(width)).collect();
     window(frame, room.for_list(lines.len()), title, lines, first, Padding::horizontal(1))
 }
 
 /// Draws a dialog sized to its content, and returns its maximum scroll offset.
-pub(super) fn dialog(frame: &mut Frame<'_>, room: Room, title: &str, said: &[Row], first: usize) -> usize {
+pub(super) fn dialog(
+    frame: &mut Frame<'_>,
+    room: WindowArea,
+    title: &str,
+    said: &[Row],
+    first: usize,
+) -> usize {
     let longest = said.iter().map(Row::width).max().unwrap_or_default().max(columns(title));
     let width = cells(longest + 4).clamp(44, 84).min(room.whole.width);
     let inner = usize::from(width.saturating_sub(4));

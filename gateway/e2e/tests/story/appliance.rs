@@ -12,11 +12,11 @@ use std::{
 
 use host::{Clock, clock::TimeSource, entropy::system_rng};
 use protocol::time::UnixMillis;
-use provision::hotspot::{Folder, Hotspot};
+use provision::hotspot::{Hotspot, HotspotDir};
 use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
 
-use crate::support::{Program, Spot, Ward, program::PATIENCE};
+use crate::support::{Program, TestHost, Ward, program::WAIT_TIMEOUT};
 
 #[derive(Clone)]
 struct Phone {
@@ -34,22 +34,22 @@ impl Phone {
         Self { own: [127, 0, 0, 1], page: host.parse().unwrap(), host, origin, cookie: String::new() }
     }
 
-    fn let_in(open: &Value, passphrase: &str) -> Self {
+    fn signed_in(open: &Value, passphrase: &str) -> Self {
         let phone = Self::at(open);
-        let answer = phone.sends(&[("label", passphrase)], 303, "set-cookie");
+        let answer = phone.request(&[("label", passphrase)], 303, "set-cookie");
         Self { cookie: between(&answer, "set-cookie: ", ";").into(), ..phone }
     }
 
     /// Posts `form`, or fetches the page if `form` is empty, and checks the response's status and text.
     #[track_caller]
-    fn sends(&self, form: &[(&str, &str)], status: u16, part: &str) -> String {
+    fn request(&self, form: &[(&str, &str)], status: u16, part: &str) -> String {
         let escaped = |text: &str| text.bytes().map(|byte| format!("%{byte:02x}")).collect::<String>();
         let body: String = form.iter().map(|(name, text)| format!("{name}={}&", escaped(text))).collect();
         let Self { own, page, host, origin, cookie } = self;
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
         socket.bind(&SocketAddr::from((*own, 0)).into()).unwrap();
         socket.connect(&(*page).into()).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         let (method, length) = (if form.is_empty() { "GET" } else { "POST" }, body.len());
         let head =
             format!("Host: {host}\r\nOrigin: {origin}\r\nCookie: {cookie}\r\nContent-Length: {length}");
@@ -61,16 +61,16 @@ impl Phone {
     }
 
     #[track_caller]
-    fn enters(&self, name: &str, passphrase: &str) {
-        let answer = self.sends(&[("name", name), ("passphrase", passphrase)], 202, "closes its hotspot");
+    fn submit_network(&self, name: &str, passphrase: &str) {
+        let answer = self.request(&[("name", name), ("passphrase", passphrase)], 202, "closes its hotspot");
         assert!(!answer.contains(passphrase));
     }
 
     /// Whether the setup page is closed. A connection reset counts: another test's child process can keep the listening
     /// socket open between fork and exec.
-    fn finds_nobody(&self) -> bool {
+    fn page_is_closed(&self) -> bool {
         let Ok(mut page) = TcpStream::connect(self.page) else { return true };
-        page.set_read_timeout(Some(PATIENCE)).unwrap();
+        page.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         let answer = page.write_all(b"GET / HTTP/1.1\r\n\r\n").and_then(|()| page.read(&mut [0]));
         answer.is_err_and(|error| matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe))
     }
@@ -88,26 +88,26 @@ fn joined(network: &str) -> Value {
     json!({"event": "hotspot", "state": "joined", "network": network})
 }
 
-fn private(file: &Path) -> String {
+fn read_private_file(file: &Path) -> String {
     assert_eq!(fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
     String::from_utf8_lossy(&fs::read(file).unwrap()).into()
 }
 
 fn passphrase_on(label: &Path) -> String {
-    between(&private(label), "id=\"passphrase\"", "<").split_once('>').unwrap().1.into()
+    between(&read_private_file(label), "id=\"passphrase\"", "<").split_once('>').unwrap().1.into()
 }
 
 fn passphrase_of(ward: &Ward) -> String {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("label.svg");
-    let said = ward.ask(&["label", file.to_str().unwrap()]);
+    let said = ward.cli_json(&["label", file.to_str().unwrap()]);
     let passphrase = passphrase_on(&file);
     assert!(!said.to_string().contains(&passphrase));
     passphrase
 }
 
 /// Counts the TCP ports on which a program is listening.
-fn ports(program: &Program) -> usize {
+fn listening_port_count(program: &Program) -> usize {
     let open = fs::read_dir(format!("/proc/{}/fd", program.id())).unwrap();
     let open: Vec<_> = open.filter_map(|file| fs::read_link(file.ok()?.path()).ok()).collect();
     let table = fs::read_to_string("/proc/net/tcp").unwrap();
@@ -120,34 +120,37 @@ fn ports(program: &Program) -> usize {
 #[test]
 fn appliance_joins_network_without_leaking_passphrases() {
     let mut ward =
-        Ward::launched(Spot::new(), &["env", "VITALWARD_LOG=trace"], &["--appliance", "--web", "off"]);
+        Ward::launched(TestHost::new(), &["env", "VITALWARD_LOG=trace"], &["--appliance", "--web", "off"]);
     let label = passphrase_of(&ward);
-    assert_eq!((ports(ward.gateway()), &ward.ask(&["hotspot"])["state"]), (2, &json!("waiting")));
-    let open = ward.ask(&["hotspot", "open"]);
-    assert_eq!(ports(ward.gateway()), 3);
-    let phone = Phone::let_in(&open, &label);
+    assert_eq!(
+        (listening_port_count(ward.gateway()), &ward.cli_json(&["hotspot"])["state"]),
+        (2, &json!("waiting"))
+    );
+    let open = ward.cli_json(&["hotspot", "open"]);
+    assert_eq!(listening_port_count(ward.gateway()), 3);
+    let phone = Phone::signed_in(&open, &label);
     let (name, secret) = ("ü".repeat(16), "p".repeat(63));
     for wrong in ["", "a\nb", &format!("{name}x")] {
-        phone.sends(&[("name", wrong), ("passphrase", &secret)], 422, "has 1 to 32 bytes");
+        phone.request(&[("name", wrong), ("passphrase", &secret)], 422, "has 1 to 32 bytes");
     }
     for wrong in ["", "1234567", "übermäßig", &"a".repeat(64)] {
-        let page = phone.sends(&[("name", "\"><b>"), ("passphrase", wrong)], 422, "has 8 to 63");
+        let page = phone.request(&[("name", "\"><b>"), ("passphrase", wrong)], 422, "has 8 to 63");
         assert!(page.contains("&quot;&gt;&lt;b&gt;"));
     }
-    phone.enters("nowhere", "12345678");
+    phone.submit_network("nowhere", "12345678");
     ward.gateway().wait_for("a failure", |line| line["state"] == "open" && line["error"].is_string());
-    let page = phone.sends(&[], 200, "was not found");
-    phone.enters(&name, &secret);
+    let page = phone.request(&[], 200, "was not found");
+    phone.submit_network(&name, &secret);
     ward.gateway().wait(&joined(&name));
-    assert!(phone.finds_nobody());
+    assert!(phone.page_is_closed());
 
-    let answers = ["status", "journal", "hotspot"].map(|verb| ward.verb(&[verb, "--json"]));
-    let kept = private(&ward.folder().join("hotspot/network"));
+    let answers = ["status", "journal", "hotspot"].map(|verb| ward.cli(&[verb, "--json"]));
+    let kept = read_private_file(&ward.folder().join("hotspot/network"));
     let all = format!("{open} {page} {answers:?} {kept} {:?}", ward.take_gateway().kill());
     assert!(!all.contains(&label) && !all.contains(&secret));
     ward.start();
     ward.gateway().wait(&joined(&name));
-    assert_eq!((ports(ward.gateway()), passphrase_of(&ward)), (2, label));
+    assert_eq!((listening_port_count(ward.gateway()), passphrase_of(&ward)), (2, label));
 }
 
 #[test]
@@ -155,23 +158,23 @@ fn setup_page_requires_label_one_phone_and_same_origin() {
     let ward = Ward::open_with(&["--appliance"]);
     let (label, others) = (passphrase_of(&ward), passphrase_of(&Ward::open_with(&["--appliance"])));
     let network = [("name", "Ward7"), ("passphrase", "correct horse")];
-    let stranger = Phone::at(&ward.ask(&["hotspot", "open"]));
-    stranger.sends(&[], 403, "SIMULATED");
-    stranger.sends(&network, 403, "not the label's");
-    stranger.sends(&[("label", &others)], 403, "not the label's");
-    stranger.sends(&[("label", "")], 403, "three times");
+    let stranger = Phone::at(&ward.cli_json(&["hotspot", "open"]));
+    stranger.request(&[], 403, "SIMULATED");
+    stranger.request(&network, 403, "not the label's");
+    stranger.request(&[("label", &others)], 403, "not the label's");
+    stranger.request(&[("label", "")], 403, "three times");
     ward.gateway().wait(&radio("waiting"));
-    assert!(stranger.finds_nobody());
+    assert!(stranger.page_is_closed());
 
-    let open = ward.ask(&["hotspot", "open"]);
-    let phone = Phone::let_in(&open, &label);
-    Phone::at(&open).sends(&[("label", &label)], 409, "Another phone");
+    let open = ward.cli_json(&["hotspot", "open"]);
+    let phone = Phone::signed_in(&open, &label);
+    Phone::at(&open).request(&[("label", &label)], 409, "Another phone");
     for origin in ["http://other.example", "null", ""] {
-        Phone { origin: origin.into(), ..phone.clone() }.sends(&network, 403, "another origin");
+        Phone { origin: origin.into(), ..phone.clone() }.request(&network, 403, "another origin");
     }
-    Phone { host: "other.example".into(), ..phone.clone() }.sends(&network, 303, &phone.origin);
-    assert_eq!(ward.ask(&["hotspot", "close"])["state"], "waiting");
-    assert!(phone.finds_nobody() && ward.gateway().all(&radio("joining")).is_empty());
+    Phone { host: "other.example".into(), ..phone.clone() }.request(&network, 303, &phone.origin);
+    assert_eq!(ward.cli_json(&["hotspot", "close"])["state"], "waiting");
+    assert!(phone.page_is_closed() && ward.gateway().all(&radio("joining")).is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -187,46 +190,46 @@ async fn hotspot_closes_after_ten_minutes_despite_more_presses() {
         }
     }
     static TIME: Seconds = Seconds(AtomicU64::new(0));
-    let spot = Spot::new();
-    let label = Folder::within(spot.path()).make_label(&mut system_rng()).unwrap();
+    let spot = TestHost::new();
+    let label = HotspotDir::within(spot.path()).make_label(&mut system_rng()).unwrap();
     let hotspot = Hotspot::start(spot.path(), None, None, Clock::start_by(&TIME), |_| {});
     assert_eq!(hotspot.press().await.ok(), None);
-    let phone = Phone::let_in(&json!(hotspot.view()), label.expose());
+    let phone = Phone::signed_in(&json!(hotspot.view()), label.expose());
     TIME.0.store(599, Ordering::SeqCst);
     assert_eq!(hotspot.press().await.ok(), None);
-    phone.sends(&[], 200, "closes in 1 min");
+    phone.request(&[], 200, "closes in 1 min");
     TIME.0.store(600, Ordering::SeqCst);
-    tokio::time::timeout(PATIENCE, hotspot.closed()).await.unwrap();
-    assert!(phone.finds_nobody() && hotspot.view().to_string().contains("ten minutes are over"));
+    tokio::time::timeout(WAIT_TIMEOUT, hotspot.closed()).await.unwrap();
+    assert!(phone.page_is_closed() && hotspot.view().to_string().contains("ten minutes are over"));
 }
 
 #[test]
 fn hotspot_and_label_require_appliance_mode() {
     let ward = Ward::open();
-    ward.verb(&["hotspot", "open"]).ended(1, &["--appliance"]);
-    ward.verb(&["label", ward.spot.path().join("l.svg").to_str().unwrap()]).ended(1, &["--appliance"]);
+    ward.cli(&["hotspot", "open"]).assert_exit(1, &["--appliance"]);
+    ward.cli(&["label", ward.spot.path().join("l.svg").to_str().unwrap()]).assert_exit(1, &["--appliance"]);
     assert!(!ward.folder().join("hotspot").exists());
 }
 
 #[test]
 fn hotspot_and_its_damaged_files_do_not_block_patients() {
     let mut ward = Ward::open_with(&["--appliance"]);
-    let phone = Phone::let_in(&ward.ask(&["hotspot", "open"]), &passphrase_of(&ward));
+    let phone = Phone::signed_in(&ward.cli_json(&["hotspot", "open"]), &passphrase_of(&ward));
     let _first = ward.pair("P001", &[]);
-    phone.enters("Ward7", "correct horse");
+    phone.submit_network("Ward7", "correct horse");
     ward.gateway().wait(&joined("Ward7"));
-    ward.verb(&["hotspot", "open"]).ended(64, &["Patients are connected", "--yes"]);
-    Phone::let_in(&ward.ask(&["hotspot", "open", "--yes"]), &passphrase_of(&ward))
-        .enters("nowhere", "12345678");
+    ward.cli(&["hotspot", "open"]).assert_exit(64, &["Patients are connected", "--yes"]);
+    Phone::signed_in(&ward.cli_json(&["hotspot", "open", "--yes"]), &passphrase_of(&ward))
+        .submit_network("nowhere", "12345678");
     ward.gateway().wait_for("a failure", |line| line["state"] == "open" && line["error"].is_string());
-    ward.ask(&["hotspot", "close"]);
+    ward.cli_json(&["hotspot", "close"]);
     ward.gateway().wait(&joined("Ward7"));
     for file in ["hotspot/label", "hotspot/network"] {
         fs::write(ward.folder().join(file), "nonsense").unwrap();
     }
     ward.crash_and_restart();
     assert!(ward.gateway().wait(&radio("waiting"))["error"].to_string().contains("enter the network again"));
-    ward.verb(&["hotspot", "open"]).ended(1, &["label is damaged"]);
+    ward.cli(&["hotspot", "open"]).assert_exit(1, &["label is damaged"]);
     ward.pair("P002", &[]);
 }
 
@@ -243,30 +246,30 @@ esac
 
 #[test]
 fn radio_program_gets_secrets_on_stdin_and_encoded_names() {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let program = spot.path().join("radio");
     let noted = |what: &str| fs::read_to_string(program.with_extension(what)).unwrap();
     fs::write(&program, RADIO).unwrap();
     fs::set_permissions(&program, fs::Permissions::from_mode(0o700)).unwrap();
     let mut ward = Ward::launched(spot, &[], &["--appliance", "--radio", program.to_str().unwrap()]);
-    let phone = Phone::at(&ward.ask(&["hotspot", "open"]));
+    let phone = Phone::at(&ward.cli_json(&["hotspot", "open"]));
     assert!(noted("open").contains("\nwpa=2\n") && noted("open").contains("\nmax_num_sta=1\n"));
-    assert!(!phone.sends(&[], 200, "Name of the").contains("SIMULATED"));
-    Phone { own: [127, 0, 0, 2], ..phone.clone() }.sends(&[], 409, "Another phone");
-    phone.enters("\"}#$", "quote\" # and $HOME");
+    assert!(!phone.request(&[], 200, "Name of the").contains("SIMULATED"));
+    Phone { own: [127, 0, 0, 2], ..phone.clone() }.request(&[], 409, "Another phone");
+    phone.submit_network("\"}#$", "quote\" # and $HOME");
     ward.gateway().wait_for("a failure", |line| line["state"] == "open" && line["error"].is_string());
     assert!(noted("join").contains("\nssid=227d2324\n") && !noted("join").contains(['"', '#', '$']));
-    phone.sends(&[], 200, "refused the passphrase");
-    phone.enters("IEEE", "password");
+    phone.request(&[], 200, "refused the passphrase");
+    phone.submit_network("IEEE", "password");
     ward.gateway().wait(&joined("IEEE"));
-    ward.ask(&["hotspot", "open"]);
+    ward.cli_json(&["hotspot", "open"]);
     ward.gateway().signal("TERM");
     assert!(!format!("{:?}", ward.take_gateway().end()).contains("psk"));
     assert_eq!(noted("calls"), "close open close join open close join open close ");
 
     fs::remove_file(&program).unwrap();
     ward.start();
-    ward.verb(&["hotspot", "open"]).ended(1, &["The radio failed"]);
+    ward.cli(&["hotspot", "open"]).assert_exit(1, &["The radio failed"]);
     ward.pair("P001", &[]);
 }
 
@@ -274,14 +277,14 @@ fn radio_program_gets_secrets_on_stdin_and_encoded_names() {
 fn wearable_joins_newest_network_until_factory_reset() {
     let ward = Ward::open();
     let [key, label] = ["maker", "label.svg"].map(|name| ward.spot.path().join(name).display().to_string());
-    let run = |line: &[&str]| ward.spot.run("wearable", line).ended(0, &[]);
+    let run = |line: &[&str]| ward.spot.run("wearable", line).assert_exit(0, &[]);
     run(&["firmware", "keygen", "--out", &key]);
     run(&["factory", "--serial", "SN-1", "--key", &key, "--label", &label]);
     let label = passphrase_on(Path::new(&label));
     let ctl = |words: &str| run(&["ctl", "--name", "SN-1", words]);
     let set_up = |wearable: &Program, name: &str| {
         ctl("hotspot");
-        Phone::let_in(&wearable.wait(&radio("open")), &label).enters(name, "correct horse");
+        Phone::signed_in(&wearable.wait(&radio("open")), &label).submit_network(name, "correct horse");
         wearable.wait(&joined(name));
     };
     let restarted = |wearable: Program, more: &[&str]| {
@@ -291,10 +294,10 @@ fn wearable_joins_newest_network_until_factory_reset() {
     };
     let wearable = ward.wearable("SN-1", &["--button"]);
     wearable.wait(&json!({"event": "started"}));
-    assert_eq!(ports(&wearable), 0);
+    assert_eq!(listening_port_count(&wearable), 0);
     set_up(&wearable, "Home");
 
-    ward.ask(&["patient", "add", "NAME", "--patient", "P001"]);
+    ward.cli_json(&["patient", "add", "NAME", "--patient", "P001"]);
     let code = ward.code(&["--wearable", "--patient", "P001", "--network", "Ward7", "--open-network"]);
     let wearable = restarted(wearable, &["--pair", &code]);
     wearable.wait(&json!({"event": "paired"}));

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use crate::{
     releases::{self, released},
-    restore::restoring,
-    support::{Program, Said, Spot, Ward, fits, ward::in_group},
+    restore::start_restore,
+    support::{Program, ProgramOutput, TestHost, Ward, json_includes, ward::wait_for_group_key},
     vitals::more_acknowledgements,
 };
 
@@ -19,44 +19,47 @@ use crate::{
 fn read_by_ann() -> (Ward, Program, u64) {
     let ward = Ward::open();
     let add = ward.spot.command("gateway", &["staff", "add", "Ann", "--role", "doctor", "--pin", "-"]);
-    Program::start(add, Some("4071\n")).end().ended(0, &[]);
+    Program::start(add, Some("4071\n")).end().assert_exit(0, &[]);
     let patient = ward.pair("P001", &[]);
     patient.wait(&json!({"event": "audit", "verdict": "proved"}));
-    ward.ask(&["patient", "add", "Somebody Else"]);
+    ward.cli_json(&["patient", "add", "Somebody Else"]);
     for id in ["P001", "p001", "P002"] {
         let read = ward.spot.command("gateway", &["vitals", id, "--as", "Ann", "--json"]);
-        Program::start(read, Some("4071\n")).end().ended(0, &[]);
+        Program::start(read, Some("4071\n")).end().assert_exit(0, &[]);
     }
-    ward.has_recorded(&json!({"event": "read", "patient": "P002"}));
-    let rows = ward.ask(&["audit", "list", "--patient", "P001", "--person", "Ann"]);
+    ward.wait_for_journal(&json!({"event": "read", "patient": "P002"}));
+    let rows = ward.cli_json(&["audit", "list", "--patient", "P001", "--person", "Ann"]);
     assert_eq!(rows.as_array().unwrap().len(), 1, "a repeated read must not add a row: {rows}");
-    let told = of_patient(&ward);
-    told.ended(0, &[]);
+    let told = patient_audit(&ward);
+    told.assert_exit(0, &[]);
     let own = &told.json()["rows"];
     assert!(
-        fits(&own[0], &json!({"n": rows[0]["n"], "who": "Ann (doctor)", "what": "read your vital signs"})),
+        json_includes(
+            &own[0],
+            &json!({"n": rows[0]["n"], "who": "Ann (doctor)", "what": "read your vital signs"})
+        ),
         "{own}"
     );
     assert!(!told.text().contains("P002"), "{told:?}");
     (ward, patient, rows[0]["n"].as_u64().unwrap())
 }
 
-fn of_patient(ward: &Ward) -> Said {
+fn patient_audit(ward: &Ward) -> ProgramOutput {
     ward.spot.run("patient", &["audit", "--id", "P001", "--json"])
 }
 
 /// Verifies a journal export on a machine without a gateway, as an auditor would.
-fn check_alone(file: &str, more: &[&str]) -> Said {
-    Spot::new().run("gateway", &[&["audit", "verify", file, "--json"], more].concat())
+fn verify_offline(file: &str, more: &[&str]) -> ProgramOutput {
+    TestHost::new().run("gateway", &[&["audit", "verify", file, "--json"], more].concat())
 }
 
 fn end(program: Program) {
     program.signal("TERM");
-    program.end().ended(0, &[]);
+    program.end().assert_exit(0, &[]);
 }
 
 /// Stops the gateway and uses its database key to replace Ann with Bob in journal row `n`.
-fn blame_bob(ward: &mut Ward, n: u64) -> Connection {
+fn tamper_with_row(ward: &mut Ward, n: u64) -> Connection {
     end(ward.take_gateway());
     let db = Connection::open(ward.folder().join("ward.db")).unwrap();
     let key = fs::read_to_string(ward.folder().join("database.key")).unwrap();
@@ -89,38 +92,38 @@ fn rebuild(db: &Connection) {
 }
 
 #[track_caller]
-fn verified(ward: &Ward, more: &[&str], code: i32) -> Value {
-    let said = ward.verb(&[&["audit", "verify", "--json"], more].concat());
-    said.ended(code, &[]);
+fn verify_findings(ward: &Ward, more: &[&str], code: i32) -> Value {
+    let said = ward.cli(&[&["audit", "verify", "--json"], more].concat());
+    said.assert_exit(code, &[]);
     said.json()["findings"].clone()
 }
 
 #[track_caller]
-fn assert_patient_names(ward: &Ward, n: u64) {
-    let told = of_patient(ward);
-    told.ended(1, &[]);
+fn assert_patient_detects_change(ward: &Ward, n: u64) {
+    let told = patient_audit(ward);
+    told.assert_exit(1, &[]);
     let findings = told.json()["findings"].as_array().unwrap();
     let wanted = json!({"n": n, "what": "changed", "was": {"who": "Ann (doctor)"}});
-    assert!(findings.len() == 1 && fits(&findings[0], &wanted), "{told:?}");
+    assert!(findings.len() == 1 && json_includes(&findings[0], &wanted), "{told:?}");
 }
 
 #[test]
 fn modified_row_is_detected_online_and_offline() {
     let (mut ward, patient, n) = read_by_ann();
-    assert_eq!(verified(&ward, &[], 0), json!([]));
+    assert_eq!(verify_findings(&ward, &[], 0), json!([]));
     end(patient);
-    of_patient(&ward).ended(0, &[]);
-    drop(blame_bob(&mut ward, n));
+    patient_audit(&ward).assert_exit(0, &[]);
+    drop(tamper_with_row(&mut ward, n));
     let changed = json!([{"what": "changed", "first": n, "last": n}]);
-    assert_eq!(verified(&ward, &[], 1), changed);
-    of_patient(&ward).ended(69, &[]);
+    assert_eq!(verify_findings(&ward, &[], 1), changed);
+    patient_audit(&ward).assert_exit(69, &[]);
     ward.start();
-    assert_eq!(verified(&ward, &[], 1), changed);
-    assert_patient_names(&ward, n);
+    assert_eq!(verify_findings(&ward, &[], 1), changed);
+    assert_patient_detects_change(&ward, n);
     let said = ward.spot.run("patient", &["audit"]).text();
     assert!(said.contains(&format!("Entry {n} was CHANGED")), "{said}");
     // The patient app shows the finding that `patient audit` stored.
-    let screen = Program::attended(ward.spot.command("patient", &["--plain"]));
+    let screen = Program::interactive(ward.spot.command("patient", &["--plain"]));
     screen.wait_for("the alarm", |line| line.as_str().is_some_and(|line| line.contains("WAS CHANGED")));
 }
 
@@ -128,10 +131,10 @@ fn modified_row_is_detected_online_and_offline() {
 fn rebuilt_journal_is_detected_at_next_login() {
     let (mut ward, patient, n) = read_by_ann();
     let kept = ward.spot.path().join("kept.jsonl").display().to_string();
-    ward.ask(&["audit", "export", "--out", &kept]);
-    rebuild(&blame_bob(&mut ward, n));
-    assert_eq!(verified(&ward, &[], 0), json!([]), "the rebuilt journal must be self-consistent");
-    let findings = verified(&ward, &["--against", &kept], 1);
+    ward.cli_json(&["audit", "export", "--out", &kept]);
+    rebuild(&tamper_with_row(&mut ward, n));
+    assert_eq!(verify_findings(&ward, &[], 0), json!([]), "the rebuilt journal must be self-consistent");
+    let findings = verify_findings(&ward, &["--against", &kept], 1);
     assert_eq!(
         (&findings[0], &findings[1]["what"]),
         (&json!({"what": "changed", "first": n, "last": n}), &json!("rebuilt"))
@@ -139,19 +142,19 @@ fn rebuilt_journal_is_detected_at_next_login() {
 
     ward.start();
     patient.wait(&json!({"event": "audit", "verdict": "altered", "named": [n]}));
-    assert_patient_names(&ward, n);
+    assert_patient_detects_change(&ward, n);
     ward.gateway().wait(&json!({"event": "audit", "step": "disputed", "patient": "P001", "restored": false}));
-    assert!(verified(&ward, &[], 1)[0]["witness"].as_str().unwrap().starts_with("P001's computer"));
+    assert!(verify_findings(&ward, &[], 1)[0]["witness"].as_str().unwrap().starts_with("P001's computer"));
     assert_eq!(ward.alert(&["Still heard"]).0, 0);
 
     // The dispute survives a restart of both programs and is journalled only once.
     end(patient);
     ward.crash_and_restart();
     let patient = ward.patient("P001", &[]);
-    in_group(&patient);
-    assert_patient_names(&ward, n);
-    assert!(ward.verb(&["status"]).text().contains("THE JOURNAL WAS REWRITTEN"));
-    assert_eq!(ward.verb(&["audit", "list", "--json"]).text().matches("disputed").count(), 1);
+    wait_for_group_key(&patient);
+    assert_patient_detects_change(&ward, n);
+    assert!(ward.cli(&["status"]).text().contains("THE JOURNAL WAS REWRITTEN"));
+    assert_eq!(ward.cli(&["audit", "list", "--json"]).text().matches("disputed").count(), 1);
 
     end(patient);
     let code = ward.code(&["--patient", "P001", "--replace"]);
@@ -164,26 +167,26 @@ fn restore_is_not_reported_as_tampering() {
     let (mut ward, patient, n) = read_by_ann();
     let [stick, kept] = ["stick", "kept.jsonl"].map(|name| ward.spot.path().join(name).display().to_string());
     fs::create_dir(&stick).unwrap();
-    ward.ask(&["backup", &stick]);
-    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
-    ward.ask(&["backup", "--now"]);
+    ward.cli_json(&["backup", &stick]);
+    let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    ward.cli_json(&["backup", "--now"]);
     // Unplug the backup drive, so that the backup lacks all later rows.
     let away = format!("{stick}-away");
     fs::rename(&stick, &away).unwrap();
-    ward.ask(&["limits", "P001"]);
-    ward.has_recorded(&json!({"event": "read", "what": "limits"}));
-    let last = of_patient(&ward).json()["rows"][1]["n"].clone();
-    ward.ask(&["audit", "export", "--out", &kept]);
+    ward.cli_json(&["limits", "P001"]);
+    ward.wait_for_journal(&json!({"event": "read", "what": "limits"}));
+    let last = patient_audit(&ward).json()["rows"][1]["n"].clone();
+    ward.cli_json(&["audit", "export", "--out", &kept]);
     ward.take_gateway().kill();
     fs::remove_dir_all(ward.folder()).unwrap();
     fs::rename(&away, &stick).unwrap();
-    restoring(&ward, &words, &[]).end().ended(0, &[]);
+    start_restore(&ward, &words, &[]).end().assert_exit(0, &[]);
     ward.start();
 
     patient.wait(&json!({"event": "audit", "verdict": "restored", "named": [last]}));
     assert!(patient.all(&json!({"verdict": "altered"})).is_empty());
-    let told = of_patient(&ward);
-    told.ended(3, &[]);
+    let told = patient_audit(&ward);
+    told.assert_exit(3, &[]);
     assert_eq!(
         (&told.json()["rows"][0]["n"], &told.json()["findings"][0]["what"]),
         (&json!(n), &json!("lost"))
@@ -191,26 +194,28 @@ fn restore_is_not_reported_as_tampering() {
     let printed = ward.spot.run("patient", &["audit", "--id", "P001"]).text();
     assert!(printed.contains("before then MAY BE MISSING"), "{printed}");
     ward.gateway().wait(&json!({"event": "audit", "step": "disputed", "restored": true}));
-    assert_eq!(ward.ask(&["status"])["audit_disputed"], Value::Null);
-    assert_eq!(verified(&ward, &[], 0), json!([]));
+    assert_eq!(ward.cli_json(&["status"])["audit_disputed"], Value::Null);
+    assert_eq!(verify_findings(&ward, &[], 0), json!([]));
     for verb in [["audit", "verify"], ["audit", "list"], ["journal", "--verify"]] {
-        assert!(ward.verb(&verb).text().contains("RESTORED from a copy"));
+        assert!(ward.cli(&verb).text().contains("RESTORED from a copy"));
     }
-    assert_eq!(verified(&ward, &["--against", &kept], 3)[0]["what"], "lost");
+    assert_eq!(verify_findings(&ward, &["--against", &kept], 3)[0]["what"], "lost");
     // Comparing two exports gives the same finding, once the journal has regrown past its former length.
-    let size = check_alone(&kept, &[]).json()["head"]["size"].as_u64().unwrap();
-    while ward.ask(&["audit", "list", "--last", "1"])[0]["n"].as_u64().unwrap() <= size {
-        ward.ask(&["patient", "add", "One More"]);
+    let size = verify_offline(&kept, &[]).json()["head"]["size"].as_u64().unwrap();
+    while ward.cli_json(&["audit", "list", "--last", "1"])[0]["n"].as_u64().unwrap() <= size {
+        ward.cli_json(&["patient", "add", "One More"]);
     }
     let since = format!("{kept}.since");
-    ward.ask(&["audit", "export", "--out", &since]);
-    assert_eq!(check_alone(&since, &[]).json()["restores"].as_array().unwrap().len(), 1);
+    ward.cli_json(&["audit", "export", "--out", &since]);
+    assert_eq!(verify_offline(&since, &[]).json()["restores"].as_array().unwrap().len(), 1);
     for verb in ["verify", "list"] {
-        assert!(Spot::new().run("gateway", &["audit", verb, &since]).text().contains("RESTORED from a copy"));
+        assert!(
+            TestHost::new().run("gateway", &["audit", verb, &since]).text().contains("RESTORED from a copy")
+        );
     }
-    let compared = check_alone(&since, &["--against", &kept]);
+    let compared = verify_offline(&since, &["--against", &kept]);
     assert_eq!((compared.code, &compared.json()["findings"][0]["what"]), (Some(3), &json!("lost")));
-    ward.ask(&[
+    ward.cli_json(&[
         "audit",
         "export",
         "--until",
@@ -221,7 +226,7 @@ fn restore_is_not_reported_as_tampering() {
         &format!("{kept}.all"),
     ]);
     assert_eq!(
-        verified(&ward, &["--against", &kept], 3)[0]["what"],
+        verify_findings(&ward, &["--against", &kept], 3)[0]["what"],
         "lost",
         "the finding must remain after the restore event is archived"
     );
@@ -235,29 +240,30 @@ fn archived_rows_remain_verifiable() {
     end(patient);
     let [early, file] =
         ["early.jsonl", "file.jsonl"].map(|name| ward.spot.path().join(name).display().to_string());
-    ward.verb(&["follow", "--reader", "slow", "--after", "1", "--once"]).ended(0, &[]);
-    ward.ask(&["clinic", "--name", "Clinic"]);
-    let read = ward.ask(&["audit", "list", "--patient", "P001", "--person", "ann"]);
-    let readings = ward.ask(&["audit", "list", "--patient", "P001", "--readings"]);
+    ward.cli(&["follow", "--reader", "slow", "--after", "1", "--once"]).assert_exit(0, &[]);
+    ward.cli_json(&["clinic", "--name", "Clinic"]);
+    let read = ward.cli_json(&["audit", "list", "--patient", "P001", "--person", "ann"]);
+    let readings = ward.cli_json(&["audit", "list", "--patient", "P001", "--readings"]);
     assert_eq!(readings, read, "--readings must omit admission and pairing");
     let bare = format!("{early}.head");
-    ward.ask(&["audit", "export", "--head-only", "--out", &bare]);
-    ward.ask(&["clinic", "--name", "Clinic West"]);
+    ward.cli_json(&["audit", "export", "--head-only", "--out", &bare]);
+    ward.cli_json(&["clinic", "--name", "Clinic West"]);
     let remove = ["audit", "export", "--until", "2999-01-01", "--remove", "--out"];
-    ward.verb(&[&remove[..], &[&early]].concat()).ended(1, &["slow", "--even-unread"]);
-    let told = ward.ask(&[&remove[..], &[&file, "--even-unread"]].concat());
+    ward.cli(&[&remove[..], &[&early]].concat()).assert_exit(1, &["slow", "--even-unread"]);
+    let told = ward.cli_json(&[&remove[..], &[&file, "--even-unread"]].concat());
     assert!(told["removed"] == true && told["head"]["size"].as_u64().unwrap() > n, "{told}");
-    assert_eq!(ward.ask(&["audit", "list", "--person", "Ann"]), json!([]));
+    assert_eq!(ward.cli_json(&["audit", "list", "--person", "Ann"]), json!([]));
     ward.crash_and_restart();
-    ward.verb(&["journal", "--verify"]).ended(0, &[]);
-    assert_eq!(ward.verb(&["follow", "--reader", "slow", "--once"]).lines[0]["step"], "archived");
-    assert_eq!(verified(&ward, &["--against", &file, "--against", &early], 0), json!([]));
-    let key = ward.ask(&["status"])["alert_key"].as_str().unwrap().to_owned();
-    let elsewhere = |key: &str| Spot::new().run("gateway", &["audit", "verify", &file, "--gateway-key", key]);
-    elsewhere(&key).ended(0, &[]);
-    elsewhere(&"0".repeat(32)).ended(1, &["NOT PROVED"]);
+    ward.cli(&["journal", "--verify"]).assert_exit(0, &[]);
+    assert_eq!(ward.cli(&["follow", "--reader", "slow", "--once"]).lines[0]["step"], "archived");
+    assert_eq!(verify_findings(&ward, &["--against", &file, "--against", &early], 0), json!([]));
+    let key = ward.cli_json(&["status"])["alert_key"].as_str().unwrap().to_owned();
+    let elsewhere =
+        |key: &str| TestHost::new().run("gateway", &["audit", "verify", &file, "--gateway-key", key]);
+    elsewhere(&key).assert_exit(0, &[]);
+    elsewhere(&"0".repeat(32)).assert_exit(1, &["NOT PROVED"]);
     // Listing the export offline gives the same rows as the gateway listed.
-    let listed = |more: &[&str]| Spot::new().run("gateway", &[&["audit", "list", &file], more].concat());
+    let listed = |more: &[&str]| TestHost::new().run("gateway", &[&["audit", "list", &file], more].concat());
     assert_eq!(read[0]["n"], n);
     assert_eq!(listed(&["--patient", "P001", "--person", "ann", "--json"]).json(), &read);
     assert!(listed(&["--patient", "P001"]).text().contains("Ann"));
@@ -271,15 +277,15 @@ fn archived_rows_remain_verifiable() {
     assert_eq!(listed(&["--patient", "P001", "--readings", "--json"]).json(), &readings);
     // An auditor can verify that each export continues the previous one, whether or not their rows overlap.
     let next = format!("{file}.next");
-    ward.ask(&["audit", "export", "--out", &next]);
-    check_alone(&file, &["--against", &early, "--against", &bare]).ended(0, &[]);
-    check_alone(&next, &["--against", &file]).ended(0, &[]);
-    check_alone(&next, &["--against", &bare]).ended(1, &["the rows in between"]);
-    check_alone(&file, &["--against", &next]).ended(1, &["the later file first"]);
+    ward.cli_json(&["audit", "export", "--out", &next]);
+    verify_offline(&file, &["--against", &early, "--against", &bare]).assert_exit(0, &[]);
+    verify_offline(&next, &["--against", &file]).assert_exit(0, &[]);
+    verify_offline(&next, &["--against", &bare]).assert_exit(1, &["the rows in between"]);
+    verify_offline(&file, &["--against", &next]).assert_exit(1, &["the later file first"]);
     fs::write(&file, fs::read_to_string(&file).unwrap().replace("Ann", "Bob")).unwrap();
-    listed(&[]).ended(1, &["NOT PROVED"]);
-    let told = of_patient(&ward);
-    told.ended(0, &[]);
+    listed(&[]).assert_exit(1, &["NOT PROVED"]);
+    let told = patient_audit(&ward);
+    told.assert_exit(0, &[]);
     assert_eq!(told.json()["rows"][0]["n"], n);
 }
 
@@ -289,13 +295,13 @@ fn patient_audit_shows_who_viewed_the_ecg() {
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &[]);
     more_acknowledgements(&wearable, 1);
-    ward.verb(&["waveform", "--wearable", "W1", "--signal", "ecg", "--seconds", "1"]);
-    ward.has_recorded(&json!({"event": "waveform_asked"}));
-    let told = of_patient(&ward);
+    ward.cli(&["waveform", "--wearable", "W1", "--signal", "ecg", "--seconds", "1"]);
+    ward.wait_for_journal(&json!({"event": "waveform_asked"}));
+    let told = patient_audit(&ward);
     assert_eq!(told.text().matches("watched your ECG").count(), 1, "{told:?}");
     // After discharge the access log stays readable, and the message gives discharge as a likely cause.
     end(patient);
-    ward.ask(&["patient", "discharge", "P001", "--yes"]);
+    ward.cli_json(&["patient", "discharge", "P001", "--yes"]);
     let told = ward.spot.run("patient", &["audit", "--id", "P001"]);
     assert!(told.text().contains("watched your ECG") && told.text().contains("discharge"), "{told:?}");
 }
@@ -305,13 +311,13 @@ fn verify_reports_export_signed_with_another_key() {
     let ward = Ward::open();
     let [first, second, third] =
         ["1", "2", "3"].map(|name| ward.spot.path().join(name).display().to_string());
-    ward.ask(&["audit", "export", "--out", &first]);
-    ward.ask(&["keys", "rotate", "alert", "--yes"]);
+    ward.cli_json(&["audit", "export", "--out", &first]);
+    ward.cli_json(&["keys", "rotate", "alert", "--yes"]);
     for file in [&second, &third] {
-        ward.ask(&["audit", "export", "--out", file]);
+        ward.cli_json(&["audit", "export", "--out", file]);
     }
     let against =
-        |earlier: &str| Spot::new().run("gateway", &["audit", "verify", &third, "--against", earlier]);
+        |earlier: &str| TestHost::new().run("gateway", &["audit", "verify", &third, "--against", earlier]);
     assert!(against(&first).text().contains(&format!("it continues {first}, signed by ANOTHER KEY")));
     assert!(against(&second).text().contains(&format!("it continues {second}\n")));
 }
@@ -324,18 +330,18 @@ fn released_client_and_journal_work_with_the_merkle_tree() {
         today.wait(&json!({"event": "audit", "verdict": "proved"}));
         end(today);
         let old = released(&ward, &release, "patient", &ward.patient_line("P001", &[]));
-        in_group(&old);
+        wait_for_group_key(&old);
         ward.alert(&["Old friends", "--to", "P001"]);
         old.wait(&json!({"event": "alert", "text": "Old friends"}));
         end(old);
-        of_patient(&ward).ended(0, &[]);
+        patient_audit(&ward).assert_exit(0, &[]);
         let file = ward.spot.path().join("all.jsonl").display().to_string();
-        ward.ask(&["audit", "export", "--until", "2999-01-01", "--remove", "--out", &file]);
+        ward.cli_json(&["audit", "export", "--until", "2999-01-01", "--remove", "--out", &file]);
         assert_eq!(
             fs::read_to_string(&file).unwrap().contains("audited"),
             release.ends_with(releases::FIRST)
         );
-        assert_eq!(verified(&ward, &["--against", &file], 0), json!([]));
-        ward.verb(&["journal", "--verify"]).ended(0, &[]);
+        assert_eq!(verify_findings(&ward, &["--against", &file], 0), json!([]));
+        ward.cli(&["journal", "--verify"]).assert_exit(0, &[]);
     }
 }

@@ -4,27 +4,27 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::support::{Spot, Ward, ward::in_group};
+use crate::support::{TestHost, Ward, ward::wait_for_group_key};
 
 /// The error that every client must report when it reaches the wrong gateway.
-const STRANGER: &str = "This is NOT the gateway that you paired with. Nothing was sent.";
+const WRONG_GATEWAY: &str = "This is NOT the gateway that you paired with. Nothing was sent.";
 
 #[test]
 fn wrong_doctor_id_is_refused_and_nothing_is_stored() {
     let ward = Ward::open();
     let code = ward.code(&["--patient", "P001"]);
-    let elsewhere = Spot::new();
+    let elsewhere = TestHost::new();
     let line = ["--id", "P001", "--doctor_id", "D002", "--gateway", &ward.patients, "--headless"];
     let said = elsewhere.run("patient", &[&line[..], &["--pair", &code]].concat());
-    said.ended(78, &["belongs to D001, not to D002. Nothing was stored."]);
+    said.assert_exit(78, &["belongs to D001, not to D002. Nothing was stored."]);
     assert!(!elsewhere.path().join("patient-P001/identity.json").exists());
-    assert_eq!(ward.ask(&["patients"]), json!([]), "a client that never logged in must not be paired");
+    assert_eq!(ward.cli_json(&["patients"]), json!([]), "a client that never logged in must not be paired");
 
     let patient = ward.pair("P001", &[]);
     patient.signal("TERM");
-    patient.end().ended(0, &[]);
+    patient.end().assert_exit(0, &[]);
     let said = ward.spot.run("patient", &line);
-    said.ended(
+    said.assert_exit(
         78,
         &["P001 on this computer is paired with D001's gateway, not with D002's. Check --doctor_id"],
     );
@@ -34,13 +34,13 @@ fn wrong_doctor_id_is_refused_and_nothing_is_stored() {
 fn unpaired_clients_explain_how_to_pair() {
     let ward = Ward::open();
     let said = ward.patient("P001", &[]).end();
-    said.ended(
+    said.assert_exit(
         78,
         &["This computer is not paired with D001's gateway", "gateway pair --patient P001", "--pair CODE"],
     );
     assert!(!ward.spot.path().join("patient-P001").exists(), "nothing is left behind");
     let said = ward.wearable("W1", &[]).end();
-    said.ended(78, &["not paired yet", "--pair CODE", "--show-code"]);
+    said.assert_exit(78, &["not paired yet", "--pair CODE", "--show-code"]);
 }
 
 #[test]
@@ -48,23 +48,23 @@ fn revoked_login_is_logged_and_explains_how_to_pair() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     patient.signal("TERM");
-    patient.end().ended(0, &[]);
-    ward.verb(&["revoke", "--patient", "P001"]).ended(0, &[]);
+    patient.end().assert_exit(0, &[]);
+    ward.cli(&["revoke", "--patient", "P001"]).assert_exit(0, &[]);
     let patient = ward.patient("P001", &[]);
     let refused = patient.wait_for("how to pair", |line| {
         line["event"] == "refused" && line["reason"].as_str().unwrap().contains("does not know this computer")
     });
     assert!(refused["reason"].as_str().unwrap().contains("gateway pair --patient P001"), "{refused}");
     ward.gateway().wait(&json!({"event": "refused", "client": "P001"}));
-    let refusals = ward.ask(&["refusals"]);
+    let refusals = ward.cli_json(&["refusals"]);
     let reasons: Vec<&str> =
         refusals.as_array().unwrap().iter().map(|r| r["reason"].as_str().unwrap()).collect();
     assert!(reasons.contains(&"no client of this id is enrolled"), "{refusals:#}");
-    assert!(ward.verb(&["refusals"]).text().contains("it was revoked"));
+    assert!(ward.cli(&["refusals"]).text().contains("it was revoked"));
     for field in ["time", "source", "client", "reason"] {
         assert!(refusals[0][field].is_string(), "{refusals:#}");
     }
-    assert_eq!(ward.ask(&["status"])["patients_connected"], 0);
+    assert_eq!(ward.cli_json(&["status"])["patients_connected"], 0);
 }
 
 #[test]
@@ -73,23 +73,23 @@ fn clients_send_nothing_to_an_impostor_gateway() {
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
     wearable.wait(&json!({"event": "acknowledged"}));
-    let own = ward.ask(&["status"]);
+    let own = ward.cli_json(&["status"]);
     ward.take_gateway().kill();
 
     // The impostor has the same doctor id and ports, but its own data directory and keys.
-    let stranger = Spot::new();
+    let stranger = TestHost::new();
     let line =
         ["--id", "D001", "--headless", "--listen", &ward.patients, "--wearable-listen", &ward.wearables];
     let gateway = stranger.start("gateway", &line);
     gateway.wait(&json!({"event": "listening"}));
     let refused = patient.wait(&json!({"event": "refused"}));
-    assert!(refused["reason"].as_str().unwrap().starts_with(STRANGER), "{refused}");
-    patient.end().ended(1, &[STRANGER]);
+    assert!(refused["reason"].as_str().unwrap().starts_with(WRONG_GATEWAY), "{refused}");
+    patient.end().assert_exit(1, &[WRONG_GATEWAY]);
     let refused = wearable.wait(&json!({"event": "refused"}));
-    assert!(refused["reason"].as_str().unwrap().starts_with(STRANGER), "{refused}");
+    assert!(refused["reason"].as_str().unwrap().starts_with(WRONG_GATEWAY), "{refused}");
     // An unauthenticated peer cannot make a wearable exit: it runs until it is stopped locally.
     wearable.signal("TERM");
-    wearable.end().ended(0, &[]);
+    wearable.end().assert_exit(0, &[]);
 
     let ask = |verb: &str| stranger.run("gateway", &[verb, "--json"]).json().clone();
     let status = ask("status");
@@ -103,10 +103,10 @@ fn clients_send_nothing_to_an_impostor_gateway() {
 
     // When the real gateway returns, no samples are missing.
     ward.start();
-    in_group(&ward.patient("P001", &[]));
+    wait_for_group_key(&ward.patient("P001", &[]));
     let wearable = ward.wearable("W1", &["--samples", "1"]);
     assert_eq!(wearable.end().code, Some(0), "the buffered samples must be delivered");
-    let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
+    let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
     crate::vitals::has_no_gap(&stored);
 }
 
@@ -115,64 +115,64 @@ fn revoked_patient_is_disconnected_and_gets_no_alerts() {
     let ward = Ward::open();
     let stays = ward.pair("P001", &[]);
     let goes = ward.pair("P002", &[]);
-    ward.verb(&["revoke", "--patient", "P002"]).ended(0, &[]);
+    ward.cli(&["revoke", "--patient", "P002"]).assert_exit(0, &[]);
     goes.wait(&json!({"event": "disconnected", "reason": "revoked"}));
     let (exit, report) = ward.alert(&["For those who belong here"]);
     assert_eq!((exit, &report["recipients"], &report["decrypted"]), (0, &json!(1), &json!(1)));
     stays.wait(&json!({"event": "alert", "text": "For those who belong here"}));
     let said = goes.end();
-    said.ended(78, &["The clinic has removed this computer's access", "gateway pair --patient P002"]);
+    said.assert_exit(78, &["The clinic has removed this computer's access", "gateway pair --patient P002"]);
     assert!(said.lines.iter().all(|line| line["event"] != "alert"), "{said:?}");
-    ward.verb(&["revoke", "--patient", "P002"]).ended(1, &["no patient called P002 is paired"]);
+    ward.cli(&["revoke", "--patient", "P002"]).assert_exit(1, &["no patient called P002 is paired"]);
 }
 
 #[test]
 fn revoked_wearable_exits_and_keeps_its_samples() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
-    ward.pair_wearable("Watch", "P001", &["--speed", "0", "--samples", "1"]).end().ended(0, &[]);
-    let copy = Spot::new();
+    ward.pair_wearable("Watch", "P001", &["--speed", "0", "--samples", "1"]).end().assert_exit(0, &[]);
+    let copy = TestHost::new();
     let from = ward.spot.path().join("wearable-Watch");
     assert!(Command::new("cp").arg("-a").arg(from).arg(copy.path()).status().unwrap().success());
     let wearable = ward.wearable("Watch", &["--speed", "10"]);
     wearable.wait(&json!({"event": "acknowledged"}));
-    ward.verb(&["revoke", "--wearable", "Watch", "--lost"]).ended(0, &[]);
-    let journal = ward.ask(&["journal"]);
+    ward.cli(&["revoke", "--wearable", "Watch", "--lost"]).assert_exit(0, &[]);
+    let journal = ward.cli_json(&["journal"]);
     assert!(journal.as_array().unwrap().iter().any(|row| row["lost"] == true), "{journal}");
-    wearable.end().ended(78, &["has revoked this wearable", "The samples taken so far are kept."]);
-    assert_eq!(ward.ask(&["wearables"]), json!([]));
-    ward.ask(&["patient", "add", "New", "--patient", "P777"]);
+    wearable.end().assert_exit(78, &["has revoked this wearable", "The samples taken so far are kept."]);
+    assert_eq!(ward.cli_json(&["wearables"]), json!([]));
+    ward.cli_json(&["patient", "add", "New", "--patient", "P777"]);
     for (list, said) in
         [("wearables", "without a device: P001, P777"), ("patients", "nothing is paired: P777")]
     {
-        let listed = ward.verb(&[list]).text();
+        let listed = ward.cli(&[list]).text();
         assert!(listed.contains(said), "{listed}");
     }
-    ward.wearable("Watch", &[]).end().ended(78, &["not paired yet"]);
+    ward.wearable("Watch", &[]).end().assert_exit(78, &["not paired yet"]);
     // A refusal outside a session is unauthenticated, so the wearable keeps running.
     let line = ["--name", "Watch", "--gateway", &ward.wearables, "--headless"];
     let copied = copy.start("wearable", &line);
     let refused = copied.wait(&json!({"event": "refused"}));
     assert!(refused["reason"].as_str().unwrap().contains("not paired (any more)"), "{refused}");
     copied.signal("TERM");
-    copied.end().ended(0, &[]);
+    copied.end().assert_exit(0, &[]);
 }
 
 #[test]
 fn only_one_client_can_use_an_identity() {
     let ward = Ward::open();
     let first = ward.pair("P001", &[]);
-    ward.patient("P001", &[]).end().ended(69, &["in use by another running program"]);
+    ward.patient("P001", &[]).end().assert_exit(69, &["in use by another running program"]);
 
     // A copy of the data directory has the same keys. Its login ends the first session, with an explanation.
-    let copy = Spot::new();
+    let copy = TestHost::new();
     let from = ward.spot.path().join("patient-P001");
     let copied = Command::new("cp").arg("-a").arg(from).arg(copy.path()).status().unwrap();
     assert!(copied.success());
     let second = ward.patient_at(&copy, "P001", &[]);
-    in_group(&second);
+    wait_for_group_key(&second);
     first.wait(&json!({"event": "disconnected"}));
-    first.end().ended(1, &["Another session of P001 was opened with the same keys"]);
+    first.end().assert_exit(1, &["Another session of P001 was opened with the same keys"]);
     let (exit, report) = ward.alert(&["To one only"]);
     assert_eq!((exit, &report["decrypted"]), (0, &json!(1)));
 }

@@ -6,7 +6,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use hospital::{Bed, Envelope, INPUTS, envelope::Content};
 use serde_json::{Value, json};
 
-use crate::support::{Program, Ward, mosquitto::installed, site::Site};
+use crate::support::{Program, Ward, mosquitto::installed, site::BrokerSetup};
 
 const CAPTURE: &str = "mosquitto_sub -h localhost -p PORT --cafile DIR/certs/ca.crt -t hospital/#";
 
@@ -18,15 +18,15 @@ fn names(object: &Value) -> String {
 
 /// Returns the values of the patient's newest sample.
 fn values(ward: &Ward, patient: &str) -> Vec<f64> {
-    let samples = ward.ask(&["vitals", patient, "--last", "1"]);
+    let samples = ward.cli_json(&["vitals", patient, "--last", "1"]);
     samples[0]["quantities"].as_array().unwrap().iter().filter_map(|one| one["value"].as_f64()).collect()
 }
 
 #[test]
 fn printed_commands_connect_15_monitors_with_encryption() {
-    let Some(site) = Site::open("") else { return };
+    let Some(site) = BrokerSetup::open("") else { return };
     let line = "wearable --protocol ascon --patients 15";
-    assert!(site.does("gateway broker setup DIR").text().contains(&format!("  {line}\n")));
+    assert!(site.run_ok("gateway broker setup DIR").text().contains(&format!("  {line}\n")));
     let capture = site.start(&format!("{CAPTURE} -v -C 30"));
     let devices = site.start(line);
     devices.wait(&json!({"event": "keys", "made": 15}));
@@ -36,7 +36,7 @@ fn printed_commands_connect_15_monitors_with_encryption() {
             &json!({"event": "vitals", "patient": format!("patient_{n}"), "sample": {"simulated": true}}),
         );
     }
-    let beds = ward.ask(&["patients"]);
+    let beds = ward.cli_json(&["patients"]);
     assert_eq!(beds.as_array().unwrap().iter().filter(|bed| bed["vitals_current"] == true).count(), 15);
     assert!(devices.wait(&json!({"event": "sent"}))["score"].is_number());
     assert_eq!(values(&ward, "patient_15").len(), INPUTS.len() + 2, "with the mean pressure and the score");
@@ -54,31 +54,31 @@ fn printed_commands_connect_15_monitors_with_encryption() {
     devices.signal("INT");
     devices
         .end()
-        .ended(0, &["encrypted | hospital_1_patient_1 | Score: ", "SIMULATED", "gateway keys import"]);
+        .assert_exit(0, &["encrypted | hospital_1_patient_1 | Score: ", "SIMULATED", "gateway keys import"]);
 }
 
 #[test]
 fn unencrypted_readings_require_development_profile() {
-    let Some(site) = Site::open("") else { return };
+    let Some(site) = BrokerSetup::open("") else { return };
     let devices = site.start("wearable --protocol ascon --unencrypted --speed 5");
     devices.wait(&json!({"event": "sent", "encrypted": false}));
-    site.ward(&["--profile", "development"]).has_stored("patient_1", 1);
+    site.ward(&["--profile", "development"]).wait_for_samples("patient_1", 1);
     for options in [&[][..], &["--profile", "production"]] {
         let ward = site.ward(options);
         ward.gateway().wait(&json!({"event": "dropped", "reason": "plain"}));
-        assert_eq!(ward.ask(&["patients"]), json!([]));
+        assert_eq!(ward.cli_json(&["patients"]), json!([]));
     }
 }
 
 #[test]
 fn deteriorate_flag_affects_only_the_chosen_patients() {
-    let Some(site) = Site::open("") else { return };
+    let Some(site) = BrokerSetup::open("") else { return };
     let line = "wearable --protocol ascon --patients 2 --deteriorate 1 --speed 200 --samples";
-    site.does(&format!("{line} 0"));
+    site.run_ok(&format!("{line} 0"));
     let ward = site.ward(&[]);
-    site.does(&format!("{line} 70"));
+    site.run_ok(&format!("{line} 70"));
     for (patient, is_ill) in [("patient_1", true), ("patient_2", false)] {
-        ward.has_stored(patient, 70);
+        ward.wait_for_samples(patient, 70);
         let now = values(&ward, patient);
         assert_eq!([now[0] > 120.0, now[1] < 90.0, now[2] < 90.0], [is_ill; 3], "{now:?}");
     }
@@ -86,11 +86,11 @@ fn deteriorate_flag_affects_only_the_chosen_patients() {
 
 #[test]
 fn monitor_survives_key_rotation_during_broker_outage() {
-    let Some(mut site) = Site::open("") else { return };
+    let Some(mut site) = BrokerSetup::open("") else { return };
     let ward = site.ward(&[]);
     site.key(&ward, "provision");
     let device = site.start("wearable --protocol ascon --speed 5");
-    ward.has_stored("patient_1", 1);
+    ward.wait_for_samples("patient_1", 1);
     site.stop_broker();
     device.wait(&json!({"event": "mqtt", "connected": false}));
     site.key(&ward, "rotate");
@@ -101,18 +101,18 @@ fn monitor_survives_key_rotation_during_broker_outage() {
     fs::write(site.file("device_keys.json"), "{").unwrap();
     device.wait(&json!({"event": "keys_unread"}));
     device.signal("INT");
-    ward.has_stored(
+    ward.wait_for_samples(
         "patient_1",
         device.wait(&json!({"event": "ended", "lost": 0}))["sent"].as_u64().unwrap(),
     );
-    assert_ne!(ward.ask(&["keys", "list"])[0]["uses_old_key"], true);
+    assert_ne!(ward.cli_json(&["keys", "list"])[0]["uses_old_key"], true);
     assert!(device.all(&json!({"encrypted": false})).is_empty());
-    site.run("wearable --protocol ascon").ended(78, &["device_keys.json: line 1"]);
+    site.run("wearable --protocol ascon").assert_exit(78, &["device_keys.json: line 1"]);
 }
 
 #[test]
 fn simulator_bounds_its_backlog_and_runs_10000_monitors() {
-    let Some(mut site) = installed().map(|_| Site::set_up("")) else { return };
+    let Some(mut site) = installed().map(|_| BrokerSetup::set_up("")) else { return };
     let devices = site.start("wearable --protocol ascon --patients 2 --speed 1000 --samples 301");
     devices.wait(&json!({"event": "backlog_full"}));
     site.start_broker();
@@ -123,7 +123,7 @@ fn simulator_bounds_its_backlog_and_runs_10000_monitors() {
 
 /// Starts `peer.py` in `role`. Returns `None` if its Python packages are missing.
 #[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
-fn peer(site: &Site, role: &str) -> Option<Program> {
+fn peer(site: &BrokerSetup, role: &str) -> Option<Program> {
     let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
     let imports = Command::new(&python).args(["-c", "import ascon, paho.mqtt.enums"]).output();
     if !imports.is_ok_and(|said| said.status.success()) {
@@ -141,12 +141,12 @@ fn peer(site: &Site, role: &str) -> Option<Program> {
 
 #[test]
 fn gateway_stores_readings_from_python_over_tls_1_2() {
-    let Some(site) = Site::open("") else { return };
+    let Some(site) = BrokerSetup::open("") else { return };
     let ward = site.ward(&[]);
     site.key(&ward, "provision");
     let Some(device) = peer(&site, "device") else { return };
-    device.end().ended(0, &[]);
-    ward.has_stored("patient_1", 3);
+    device.end().assert_exit(0, &[]);
+    ward.wait_for_samples("patient_1", 3);
     assert_eq!(
         values(&ward, "patient_1")[..11],
         [73.0, 97.0, 118.0, 79.0, 15.0, 37.0, 21.0, 36.9, 6.4, 1.2, 101.0]
@@ -155,10 +155,10 @@ fn gateway_stores_readings_from_python_over_tls_1_2() {
 
 #[test]
 fn python_decrypts_simulator_envelopes() {
-    let Some(site) = Site::open("") else { return };
+    let Some(site) = BrokerSetup::open("") else { return };
     let Some(backend) = peer(&site, "backend") else { return };
     backend.wait(&json!({"subscribed": "TLSv1.2"}));
-    site.does("wearable --protocol ascon --patients 3 --samples 1");
+    site.run_ok("wearable --protocol ascon --patients 3 --samples 1");
     for patient in ["patient_1", "patient_2", "patient_3"] {
         let got = backend.wait(&json!({
             "topic": format!("hospital/hospital_1/ward/ward_1/patient/{patient}"),

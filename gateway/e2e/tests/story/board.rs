@@ -16,7 +16,7 @@ use std::{
 use serde_json::{Value, json};
 
 use crate::{
-    support::{Program, Spot, Ward},
+    support::{Program, TestHost, Ward},
     vitals::{has_no_gap, numbers},
 };
 
@@ -33,7 +33,7 @@ struct Bench {
     qemu: OsString,
     /// Path of the application's ELF file.
     image: PathBuf,
-    place: Spot,
+    place: TestHost,
 }
 
 /// A running emulated board.
@@ -54,7 +54,7 @@ impl Bench {
             }
             given
         });
-        let bench = Self { qemu: qemu?, image: image?.into(), place: Spot::new() };
+        let bench = Self { qemu: qemu?, image: image?.into(), place: TestHost::new() };
         std::fs::write(bench.card(), vec![0xff; CARD_BYTES]).unwrap();
         for chip in [0, 1] {
             std::fs::write(bench.chip(chip), vec![0xff; EEPROM_BYTES]).unwrap();
@@ -100,12 +100,12 @@ impl Bench {
             command.args(["-drive", &drive, "-device", &chip]);
         }
         let console = Program::start(command, None);
-        console.wait_for("the test-only warning", |line| said(line).contains("TEST ONLY"));
+        console.wait_for("the test-only warning", |line| line_text(line).contains("TEST ONLY"));
         let hands = UnixStream::connect(&qmp).unwrap();
         let answers = BufReader::new(hands.try_clone().unwrap());
         let mut board = Board { console, hands, answers };
         board.answer("QMP");
-        board.ask("qmp_capabilities", &json!({}));
+        board.execute("qmp_capabilities", &json!({}));
         board
     }
 }
@@ -123,7 +123,7 @@ impl Board {
         }
     }
 
-    fn ask(&mut self, verb: &str, arguments: &Value) {
+    fn execute(&mut self, verb: &str, arguments: &Value) {
         let request = json!({"execute": verb, "arguments": arguments});
         self.hands.write_all(format!("{request}\n").as_bytes()).unwrap();
         self.answer("return");
@@ -132,7 +132,7 @@ impl Board {
     /// Presses or releases the button.
     fn button(&mut self, down: bool) {
         let key = json!({"type": "key", "data": {"down": down, "key": {"type": "qcode", "data": "ctrl"}}});
-        self.ask("input-send-event", &json!({"events": [key]}));
+        self.execute("input-send-event", &json!({"events": [key]}));
     }
 
     /// Holds the button long enough to open the pairing window.
@@ -140,46 +140,46 @@ impl Board {
         // In QEMU the button reads as pressed until its first release, which the firmware waits for.
         self.button(true);
         self.button(false);
-        self.says("button: released");
+        self.wait_for_line("button: released");
         self.button(true);
-        self.says("button: held");
+        self.wait_for_line("button: held");
         self.button(false);
-        self.says("button: released");
+        self.wait_for_line("button: released");
     }
 
     /// Pairs the board for P001, using the button and the code that the board prints.
     fn pair(&mut self, ward: &Ward) {
         self.hold_button();
-        let code = self.says("code: ");
-        ward.ask(&["pair", "--wearable", "--patient", "P001", "--code", &code]);
-        self.says("paired with D001");
+        let code = self.wait_for_line("code: ");
+        ward.cli_json(&["pair", "--wearable", "--patient", "P001", "--code", &code]);
+        self.wait_for_line("paired with D001");
     }
 
     /// Sets the thermometer's reading, in thousandths of a degree Celsius.
     fn set_temperature(&mut self, thousandths: i32) {
         let place = "/machine/peripheral/thermometer";
-        self.ask("qom-set", &json!({"path": place, "property": "temperature", "value": thousandths}));
+        self.execute("qom-set", &json!({"path": place, "property": "temperature", "value": thousandths}));
     }
 
     /// Waits for a console line that starts with `beginning` and returns the rest of the line.
     #[track_caller]
-    fn says(&self, beginning: &str) -> String {
-        let line = self.console.wait_for(beginning, |line| said(line).starts_with(beginning));
-        said(&line)[beginning.len()..].trim().to_owned()
+    fn wait_for_line(&self, beginning: &str) -> String {
+        let line = self.console.wait_for(beginning, |line| line_text(line).starts_with(beginning));
+        line_text(&line)[beginning.len()..].trim().to_owned()
     }
 
     /// Waits for `count` more sample acknowledgements.
     #[track_caller]
-    fn acknowledges(&self, count: usize) {
+    fn wait_for_acks(&self, count: usize) {
         for _ in 0..count {
-            self.says("acknowledged: ");
+            self.wait_for_line("acknowledged: ");
         }
     }
 
     /// Cuts the power and asserts that memory use stayed within budget.
     fn power_off(self) {
         let lines = self.console.kill().lines;
-        let memory = lines.iter().rev().find_map(|line| said(line).strip_prefix("memory: ")).unwrap();
+        let memory = lines.iter().rev().find_map(|line| line_text(line).strip_prefix("memory: ")).unwrap();
         println!("board: {memory}");
         let numbers: Vec<usize> =
             memory.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse().ok()).collect();
@@ -189,17 +189,17 @@ impl Board {
     }
 }
 
-fn said(line: &Value) -> &str {
+fn line_text(line: &Value) -> &str {
     line.as_str().unwrap_or_default()
 }
 
-fn waiting(line: &str) -> Option<u64> {
+fn unsent_count(line: &str) -> Option<u64> {
     line.strip_prefix("samples that wait: ")?.parse().ok()
 }
 
 /// Returns the named quantity from P001's newest sample.
 fn newest(ward: &Ward, name: &str) -> Value {
-    let vitals = ward.ask(&["vitals", "--patient", "P001", "--last", "1"]);
+    let vitals = ward.cli_json(&["vitals", "--patient", "P001", "--last", "1"]);
     assert_eq!(vitals[0]["simulated"], true, "{vitals}");
     let quantities = vitals[0]["quantities"].as_array().unwrap();
     quantities.iter().find(|quantity| quantity["name"] == name).unwrap_or_else(|| panic!("{vitals}")).clone()
@@ -211,33 +211,35 @@ fn board_pairs_measures_and_keeps_samples_over_power_loss() {
     let mut ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let mut board = bench.power_on(&bench.image, &ward.wearables);
-    board.says("start 1, ");
+    board.wait_for_line("start 1, ");
     board.set_temperature(37_000);
     board.pair(&ward);
-    assert_eq!(board.says("session with D001"), ", suite 3");
-    board.acknowledges(5);
+    assert_eq!(board.wait_for_line("session with D001"), ", suite 3");
+    board.wait_for_acks(5);
     assert_eq!(newest(&ward, "skin temperature")["value"], 37.0);
     let heart_rate = newest(&ward, "heart rate")["value"].as_f64().unwrap();
     assert!((110.0..130.0).contains(&heart_rate), "the recording has 121 bpm: {heart_rate}");
 
     board.set_temperature(39_500);
-    board.acknowledges(3);
+    board.wait_for_acks(3);
     assert_eq!(newest(&ward, "skin temperature")["value"], 39.5);
 
     // Stop the gateway so that samples queue up, then cut the board's power.
     ward.take_gateway().kill();
-    board.console.wait_for("samples that wait", |line| waiting(said(line)) >= Some(5));
+    board.console.wait_for("samples that wait", |line| unsent_count(line_text(line)) >= Some(5));
     board.power_off();
     let board = bench.power_on(&bench.image, &ward.wearables);
-    board.says("start 2, ");
-    let kept = board.console.wait_for("the number of stored samples", |line| waiting(said(line)).is_some());
-    let kept = waiting(said(&kept)).unwrap();
+    board.wait_for_line("start 2, ");
+    let kept = board
+        .console
+        .wait_for("the number of stored samples", |line| unsent_count(line_text(line)).is_some());
+    let kept = unsent_count(line_text(&kept)).unwrap();
     assert!(kept >= 5, "{kept}");
     ward.start();
     // The board reconnects without a button press and uploads its backlog first.
-    board.says("session with D001");
-    while board.says("acknowledged: ").parse::<u64>().unwrap() <= kept + 8 {}
-    let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
+    board.wait_for_line("session with D001");
+    while board.wait_for_line("acknowledged: ").parse::<u64>().unwrap() <= kept + 8 {}
+    let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
     has_no_gap(&stored);
     assert!(numbers(&stored).len() as u64 > kept + 8, "{stored}");
     board.power_off();

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::support::{Program, Spot, Ward, until, ward::in_group};
+use crate::support::{Program, TestHost, Ward, until, ward::wait_for_group_key};
 
 /// Returns the texts of the alerts that a patient client showed, excluding repeats.
 fn shown(patient: &Program) -> Vec<String> {
@@ -40,7 +40,7 @@ fn cancellation_reaches_only_the_original_recipients() {
     assert_eq!((exit, &cancelling["recipients"], &cancelling["cancels"]), (0, &json!(1), &json!(id)));
     first.wait(&json!({"event": "alert", "text": "False alarm", "cancels": id}));
     let earlier =
-        ward.ask(&["alerts"]).as_array().unwrap().iter().find(|a| a["alert"] == id).cloned().unwrap();
+        ward.cli_json(&["alerts"]).as_array().unwrap().iter().find(|a| a["alert"] == id).cloned().unwrap();
     assert_eq!(earlier["cancelled_by"], cancelling["alert"]);
     ward.alert(&["To all"]);
     second.wait(&alert_with("To all"));
@@ -49,8 +49,8 @@ fn cancellation_reaches_only_the_original_recipients() {
     ward.alert(&["--cancel", report["alert"].as_str().unwrap()]);
     second.wait(&alert_with("Called off: \"Gas\""));
     let nobody = "0190a3c2-0000-7000-8000-000000000000";
-    ward.verb(&["alert", "--cancel", nobody, "--yes"]).ended(1, &["there is no alert 0190a3c2"]);
-    ward.verb(&["alert", "--cancel", "yesterday", "--yes"]).ended(64, &["an alert's id looks like"]);
+    ward.cli(&["alert", "--cancel", nobody, "--yes"]).assert_exit(1, &["there is no alert 0190a3c2"]);
+    ward.cli(&["alert", "--cancel", "yesterday", "--yes"]).assert_exit(64, &["an alert's id looks like"]);
 }
 
 #[test]
@@ -67,14 +67,14 @@ fn offline_patient_receives_missed_alerts_unless_expired() {
     assert_eq!(exit, 3);
     present.wait(&alert_with("Gas"));
     let absent = ward.patient("P002", &["--acknowledge"]);
-    in_group(&absent);
+    wait_for_group_key(&absent);
     absent.wait(&alert_with("Water"));
     ward.gateway().wait(&json!({"event": "receipt", "patient": "P002", "stage": "acknowledged"}));
     let (exit, _) = ward.alert(&["Over"]);
     assert_eq!(exit, 0);
     absent.wait(&alert_with("Over"));
     assert_eq!(shown(&absent), ["Water", "Over"]);
-    let alerts = ward.ask(&["alerts"]);
+    let alerts = ward.cli_json(&["alerts"]);
     let water = &alerts[1];
     assert_eq!(
         (&water["text"], &water["decrypted"], &water["missing"]),
@@ -88,7 +88,7 @@ fn offline_patient_receives_100_missed_alerts() {
     ward.pair("P001", &[]).kill();
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P001"}));
     let count = 100;
-    crate::crowd::raise_alerts(&ward, (0..count).map(|n| (format!("Number {n}"), None)).collect());
+    crate::many_patients::raise_alerts(&ward, (0..count).map(|n| (format!("Number {n}"), None)).collect());
     let patient = ward.patient("P001", &[]);
     patient.wait_until("all alerts", |lines| {
         let shown = lines.iter().filter(|line| line["event"] == "alert" && line["repeated"] == false);
@@ -97,7 +97,7 @@ fn offline_patient_receives_100_missed_alerts() {
     assert_eq!(patient.all(&json!({"event": "session"})).len(), 1, "in one session");
     let (exit, _) = ward.alert(&["And now"]);
     assert_eq!(exit, 0);
-    let alerts = ward.ask(&["alerts", "--last", "200"]);
+    let alerts = ward.cli_json(&["alerts", "--last", "200"]);
     assert!(alerts.as_array().unwrap().iter().all(|alert| alert["decrypted"] == 1), "{alerts:#}");
 }
 
@@ -129,7 +129,7 @@ fn hung_client_delays_no_others_and_reconnects() {
     hung.signal("STOP");
     assert_eq!(ward.alert(&["Out, now", "--wait", "0ms"]).0, 3);
     // The other three patients receive the alert before the hung client times out.
-    let report = until("three receipts", || ward.ask(&["alerts"])[0].clone(), |it| it["decrypted"] == 3);
+    let report = until("three receipts", || ward.cli_json(&["alerts"])[0].clone(), |it| it["decrypted"] == 3);
     assert_eq!(report["recipients"], 4);
     assert_eq!(report["missing"], json!([{"patient": "P004", "reason": "connected, no receipt yet"}]));
     assert!(report["last_ms"].as_u64().unwrap() < 5_000, "{report:#}");
@@ -152,16 +152,16 @@ fn session_ended_by_doctor_cannot_be_resumed() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     // Simulate a stolen copy of the patient's data directory, including the session ticket.
-    let copy = Spot::new();
+    let copy = TestHost::new();
     let from = ward.spot.path().join("patient-P001");
     assert!(Command::new("cp").arg("-a").arg(from).arg(copy.path()).status().unwrap().success());
-    assert_eq!(ward.ask(&["disconnect-all"]), 1);
-    patient.end().ended(0, &[]);
+    assert_eq!(ward.cli_json(&["disconnect-all"]), 1);
+    patient.end().assert_exit(0, &[]);
     // The token is deleted with this journal row, which commits after the event line is printed.
-    ward.has_recorded(&json!({"event": "disconnected", "client": "P001"}));
+    ward.wait_for_journal(&json!({"event": "disconnected", "client": "P001"}));
     let returning = ward.patient_at(&copy, "P001", &[]);
     returning.wait(&json!({"event": "session", "resumed": false}));
-    let refusals = ward.ask(&["refusals"]).to_string();
+    let refusals = ward.cli_json(&["refusals"]).to_string();
     assert!(refusals.contains("session token unknown, used, expired or revoked"), "{refusals}");
 }
 
@@ -170,14 +170,14 @@ fn disconnect_all_ends_patient_but_not_wearable_sessions() {
     let ward = Ward::open();
     let patients = ["P001", "P002"].map(|id| ward.pair(id, &[]));
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "10"]);
-    assert_eq!(ward.ask(&["disconnect-all"]), 2);
+    assert_eq!(ward.cli_json(&["disconnect-all"]), 2);
     for patient in patients {
         patient.wait(&json!({"event": "disconnected", "reason": "ended by the doctor"}));
-        patient.end().ended(0, &[]);
+        patient.end().assert_exit(0, &[]);
     }
     crate::vitals::more_acknowledgements(&wearable, 3);
     assert!(wearable.all(&json!({"event": "disconnected"})).is_empty());
-    let status = ward.ask(&["status"]);
+    let status = ward.cli_json(&["status"]);
     assert_eq!((&status["patients_connected"], &status["wearables_connected"]), (&json!(0), &json!(1)));
     let (exit, report) = ward.alert(&["Is anybody there", "--wait", "0ms"]);
     assert_eq!((exit, &report["recipients"], &report["decrypted"]), (3, &json!(2), &json!(0)));

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    support::{Program, Said, Spot, Ward},
+    support::{Program, ProgramOutput, TestHost, Ward},
     vitals::{has_no_gap, numbers},
 };
 
@@ -14,7 +14,7 @@ fn ctl(ward: &Ward, name: &str, words: &str) {
     assert_eq!(said.code, Some(0), "{words}: {said:?}");
 }
 
-fn try_ctl(ward: &Ward, name: &str, words: &str) -> Said {
+fn try_ctl(ward: &Ward, name: &str, words: &str) -> ProgramOutput {
     let words: Vec<&str> = words.split(' ').collect();
     ward.spot.run("wearable", &[&["ctl", "--name", name], &words[..]].concat())
 }
@@ -33,7 +33,7 @@ fn unpaired(ward: &Ward, name: &str) -> Program {
 }
 
 fn vitals(ward: &Ward) -> Value {
-    ward.ask(&["vitals", "--patient", "P001", "--last", "100000"])
+    ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"])
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn holding_the_button_shows_a_working_pairing_code() {
     let code = wearable.wait(&json!({"event": "code"}))["code"].as_str().unwrap().to_owned();
     assert!(said.starts_with("done") && said.ends_with(&code), "{said}");
     assert_eq!(status(&ward, "W1")["code"], code);
-    ward.ask(&["pair", "--wearable", "--patient", "P001", "--code", &code]);
+    ward.cli_json(&["pair", "--wearable", "--patient", "P001", "--code", &code]);
     wearable.wait(&json!({"event": "mode", "from": "PairingOpen", "to": "Validating"}));
     wearable.wait(&json!({"event": "paired", "doctor": "D001"}));
     wearable.wait(&json!({"event": "acknowledged", "seq": 1}));
@@ -75,7 +75,7 @@ fn pairing_requires_an_open_window_on_both_sides() {
         line["reason"].as_str().is_some_and(|why| why.contains("no open pairing offer"))
     });
     assert_eq!(status(&ward, "W1")["mode"], "PairingOpen");
-    assert_eq!(ward.ask(&["wearables"]), json!([]));
+    assert_eq!(ward.cli_json(&["wearables"]), json!([]));
     // With a window open on both sides, pairing succeeds.
     ctl(&ward, "W1", &format!("code {code}"));
     wearable.wait(&json!({"event": "paired"}));
@@ -85,10 +85,10 @@ fn pairing_requires_an_open_window_on_both_sides() {
 fn pairing_with_a_replacement_gateway_loses_no_samples() {
     let mut ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
-    ward.pair_wearable("W1", "P001", &["--samples", "3", "--speed", "0"]).end().ended(0, &[]);
+    ward.pair_wearable("W1", "P001", &["--samples", "3", "--speed", "0"]).end().assert_exit(0, &[]);
     ward.take_gateway().kill();
     // Start a different gateway installation on the same addresses.
-    let elsewhere = Spot::new();
+    let elsewhere = TestHost::new();
     let folder = elsewhere.path().join("other").display().to_string();
     let line = ["--id", "D001", "--headless", "--data-dir", &folder, "--listen", &ward.patients];
     let other = elsewhere.start("gateway", &[&line[..], &["--wearable-listen", &ward.wearables]].concat());
@@ -105,7 +105,7 @@ fn pairing_with_a_replacement_gateway_loses_no_samples() {
     ctl(&ward, "W1", "slide configuration");
     ctl(&ward, "W1", "button hold 2.1");
     let code = wearable.wait(&json!({"event": "code"}))["code"].as_str().unwrap().to_owned();
-    there(&["pair", "--wearable", "--patient", "P001", "--code", &code]).ended(0, &[]);
+    there(&["pair", "--wearable", "--patient", "P001", "--code", &code]).assert_exit(0, &[]);
     wearable.wait(&json!({"event": "paired"}));
     wearable.wait(&json!({"event": "session"}));
     let taken = status(&ward, "W1")["taken"].as_u64().unwrap();
@@ -124,7 +124,7 @@ fn offline_samples_are_delivered_in_order() {
     // The network is off from second 60 to 180.
     let limits = ["--scenario", "offline", "--speed", "60", "--samples", "240"];
     let said = ward.pair_wearable("W1", "P001", &limits).end();
-    said.ended(0, &[]);
+    said.assert_exit(0, &[]);
     for words in ["network off", "network on"] {
         assert!(said.lines.iter().any(|line| line["what"] == words), "{said:?}");
     }
@@ -150,7 +150,7 @@ fn power_cuts_during_writes_lose_no_stored_samples() {
     wearable.wait(&json!({"event": "boot", "reason": "reboot"}));
     ctl(&ward, "W1", "finish");
     let said = wearable.end();
-    said.ended(0, &[]);
+    said.assert_exit(0, &[]);
     let mut stored = numbers(&vitals(&ward));
     assert!(
         stored.is_sorted_by(|newer, older| newer > older),
@@ -172,7 +172,7 @@ fn nineteen_samples_a_second_are_all_acknowledged() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let said = ward.pair_wearable("W1", "P001", &["--speed", "19", "--samples", "95"]).end();
-    said.ended(0, &[]);
+    said.assert_exit(0, &[]);
     assert!(
         said.lines.iter().all(|line| line["event"] != "gap" && line["event"] != "disconnected"),
         "{said:?}"
@@ -186,8 +186,8 @@ fn interval_settings_reach_the_wearable_and_survive_reboot() {
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--button"]);
     let _second = ward.pair_wearable("W2", "P001", &[]);
-    ward.verb(&["settings", "W1,W3", "--sample", "30s"]).ended(1, &["called W3"]);
-    let both = ward.ask(&["settings", "W1,W2", "--sample", "30s", "--upload", "60s", "--yes"]);
+    ward.cli(&["settings", "W1,W3", "--sample", "30s"]).assert_exit(1, &["called W3"]);
+    let both = ward.cli_json(&["settings", "W1,W2", "--sample", "30s", "--upload", "60s", "--yes"]);
     assert_eq!(both.as_array().unwrap().len(), 2);
     wearable.wait(&json!({"event": "settings", "sample_ms": 30_000, "upload_ms": 60_000}));
     ctl(&ward, "W1", "reboot");
@@ -218,20 +218,20 @@ fn ctl_stop_returns_after_the_wearable_has_stopped() {
     // The data directory is unlocked at once, and the stopped process exits with status 0.
     let again = ward.wearable("W1", &["--button"]);
     again.wait(&json!({"event": "session", "resumed": false}));
-    wearable.end().ended(0, &[]);
+    wearable.end().assert_exit(0, &[]);
     ctl(&ward, "W1", "network off");
     ctl(&ward, "W1", "stop");
-    again.end().ended(0, &[]);
+    again.end().assert_exit(0, &[]);
 }
 
 #[test]
 fn ctl_reports_invalid_commands_and_stopped_wearables() {
     let ward = Ward::open();
     let _wearable = unpaired(&ward, "W1");
-    try_ctl(&ward, "W1", "fly").ended(64, &["\"fly\" is not a valid command", "wearable ctl words"]);
-    try_ctl(&ward, "W1", "scenario flood").ended(1, &["choose from: normal, desaturation"]);
+    try_ctl(&ward, "W1", "fly").assert_exit(64, &["\"fly\" is not a valid command", "wearable ctl words"]);
+    try_ctl(&ward, "W1", "scenario flood").assert_exit(1, &["choose from: normal, desaturation"]);
     std::fs::create_dir(ward.spot.path().join("wearable-W9")).unwrap();
-    try_ctl(&ward, "W9", "status").ended(69, &["wearable W9 is not running here"]);
+    try_ctl(&ward, "W9", "status").assert_exit(69, &["wearable W9 is not running here"]);
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn fleet_pairs_once_and_delivers_all_samples() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let codes = ward.spot.path().join("codes");
-    let offers = ward.verb(&["pair", "--wearable", "--patient", "P001", "--count", "5", "--json"]).text();
+    let offers = ward.cli(&["pair", "--wearable", "--patient", "P001", "--count", "5", "--json"]).text();
     std::fs::write(&codes, offers).unwrap();
     let fleet = |count: &str, more: &[&str]| {
         let line = ["fleet", "--count", count, "--gateway", &ward.wearables, "--seconds", "2", "--json"];
@@ -248,7 +248,7 @@ fn fleet_pairs_once_and_delivers_all_samples() {
     let codes = codes.display().to_string();
     for more in [&["--codes", &codes][..], &[]] {
         let said = fleet("5", more);
-        said.ended(0, &[]);
+        said.assert_exit(0, &[]);
         let told = said.json();
         assert_eq!(
             (&told["paired"], &told["lost"], &told["waiting"]),
@@ -258,7 +258,7 @@ fn fleet_pairs_once_and_delivers_all_samples() {
         assert!(told["acknowledged"].as_u64() >= Some(5) && told["acknowledged"] == told["taken"], "{told}");
     }
     let told = fleet("6", &[]);
-    told.ended(3, &[]);
+    told.assert_exit(3, &[]);
     assert!(told.json()["trouble"].as_str().unwrap().contains("no code is left"), "{told:?}");
-    assert_eq!(ward.ask(&["wearables"]).as_array().unwrap().len(), 5);
+    assert_eq!(ward.cli_json(&["wearables"]).as_array().unwrap().len(), 5);
 }

@@ -12,8 +12,8 @@ use wearable::agent::Pairing;
 use crate::{
     conformance::check_device,
     support::{
-        Spot, Ward,
-        program::{built, until},
+        TestHost, Ward,
+        program::{cargo_build, until},
     },
     vitals::has_no_gap,
 };
@@ -23,7 +23,7 @@ static DEVICE: LazyLock<PathBuf> = LazyLock::new(|| {
     // The C library's features force a rebuild of these crates. Optimising them would take longer than the tests.
     let quickly = ["vitalward-protocol", "wearable-core"]
         .map(|package| format!("--config=profile.dev.package.{package}.opt-level=0"));
-    let folder = built(&["--package", "wearable-capi", "--lib", &quickly[0], &quickly[1]]);
+    let folder = cargo_build(&["--package", "wearable-capi", "--lib", &quickly[0], &quickly[1]]);
     let capi = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wearable-fw/capi");
     let program = folder.join("examples/c_device");
     let compiled = Command::new("gcc")
@@ -51,10 +51,10 @@ fn c_device_pairs_uploads_and_continues_after_restart() {
     let storage = storage.to_str().unwrap();
     let device = DEVICE.to_str().unwrap();
 
-    ward.spot.run(device, &[host, port, storage]).ended(1, &["it is not paired"]);
+    ward.spot.run(device, &[host, port, storage]).assert_exit(1, &["it is not paired"]);
     let code = ward.code(&["--wearable", "--patient", "P001"]);
     let said = ward.spot.run(device, &[host, port, storage, &code]);
-    said.ended(0, &[]);
+    said.assert_exit(0, &[]);
     for part in [
         "paired with D001",
         "logged in at D001",
@@ -63,7 +63,7 @@ fn c_device_pairs_uploads_and_continues_after_restart() {
     ] {
         assert!(said.text().contains(part), "{part}: {said:?}");
     }
-    let vitals = ward.ask(&["vitals", "--patient", "P001", "--last", "100"]);
+    let vitals = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100"]);
     assert_eq!(has_no_gap(&vitals), 10);
     assert!(vitals.as_array().unwrap().iter().all(|sample| sample["simulated"] == true), "{vitals}");
     assert!(
@@ -72,9 +72,9 @@ fn c_device_pairs_uploads_and_continues_after_restart() {
     );
 
     let said = ward.spot.run(device, &[host, port, storage]);
-    said.ended(0, &[]);
+    said.assert_exit(0, &[]);
     assert!(said.text().contains("up to number 20"), "{said:?}");
-    let vitals = ward.ask(&["vitals", "--patient", "P001", "--last", "100"]);
+    let vitals = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100"]);
     assert_eq!(has_no_gap(&vitals), 20, "sequence numbers must not be reused");
 }
 
@@ -87,7 +87,7 @@ fn c_device_flutter_raises_alarm_with_preceding_ecg() {
     let code = ward.code(&["--wearable", "--patient", "P001"]);
     let _device = ward.spot.start(device, &["--ecg", host, port, storage.to_str().unwrap(), &code]);
     let fibrillation = || {
-        let alarms = ward.ask(&["alarms"]);
+        let alarms = ward.cli_json(&["alarms"]);
         let found = alarms
             .as_array()?
             .iter()
@@ -97,7 +97,7 @@ fn c_device_flutter_raises_alarm_with_preceding_ecg() {
     let number = until("the alarm", fibrillation, Option::is_some).unwrap();
     let ecg = until(
         "the alarm's ECG strip",
-        || ward.ask(&["alarm", "show", &number])["ecg"].take(),
+        || ward.cli_json(&["alarm", "show", &number])["ecg"].take(),
         |ecg| !ecg.is_null(),
     );
     assert!(ecg["onset_s"].as_f64() > Some(5.0) && ecg["simulated"] == true, "{ecg}");
@@ -110,7 +110,7 @@ fn c_device_flutter_raises_alarm_with_preceding_ecg() {
 
 #[test]
 fn check_device_passes_c_example_and_stops_when_it_exits() {
-    let (device, spot) = (DEVICE.to_str().unwrap(), Spot::new());
+    let (device, spot) = (DEVICE.to_str().unwrap(), TestHost::new());
     let only = ["--only", "lost-ack,two-acks,future-ack,altered", "--only", "old-image", "--wait", "10s"];
     let (checking, gateway, code) = check_device(&only);
     let ((host, port), Pairing::Enter(code)) = (address(&gateway), code) else { unreachable!() };
@@ -121,7 +121,7 @@ fn check_device_passes_c_example_and_stops_when_it_exits() {
         assert_eq!(row["passed"], true, "{row}");
     }
     device.signal("TERM");
-    device.end().ended(0, &[]);
+    device.end().assert_exit(0, &[]);
     let said = checking.end();
     assert_eq!(said.code, Some(1), "{said:?}");
     assert!(said.lines.last().unwrap()["not_played"].as_u64() > Some(0), "{said:?}");

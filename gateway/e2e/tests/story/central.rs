@@ -2,24 +2,24 @@
 
 use std::{fs, path::Path};
 
-use central::measure::made_up;
+use central::measure::simulated_batch;
 use host::Clock;
-use region::{Both, Login, Row};
+use region::{NatsSettings, PerStream, Row};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::support::{
-    Program, SetClock, Spot, Ward,
-    program::PATIENCE,
+    AdjustableClock, Program, TestHost, Ward,
+    program::WAIT_TIMEOUT,
     region::{Clinic, Region, is_installed},
     until,
-    ward::in_group,
+    ward::wait_for_group_key,
 };
 
 const OF_SOUTH: &str = "SELECT count(*) FROM samples WHERE clinic = 'south' AND week <= now()";
 
 /// Returns a request's HTTP status and body. Cookies persist between calls.
-fn curl(spot: &Spot, url: &str, more: &[&str]) -> (u16, String) {
+fn curl(spot: &TestHost, url: &str, more: &[&str]) -> (u16, String) {
     let mut curl = spot.command(
         "curl",
         &["-s", "--noproxy", "*", "-m", "15", "-w", "%{http_code}", "-b", "jar", "-c", "jar"],
@@ -33,14 +33,14 @@ fn curl(spot: &Spot, url: &str, more: &[&str]) -> (u16, String) {
 /// Uses the `south` clinic's certificate to send invalid data directly to a central NATS node, bypassing its gateway.
 fn south_misbehaves(region: &Region, north: &Clinic) {
     let file = |name| Some(region.stage.settings_of("south").with_file_name(name));
-    let login = Login {
+    let login = NatsSettings {
         nats: vec![format!("tls://{}:{}", region.stage.address, region.stage.ports.clients[0])],
         allow_plain: false,
         ca: file("centre-ca.crt"),
         certificate: file("clinic.crt"),
         certificate_key: file("clinic.key"),
     };
-    let mut batch = made_up(0, 1, Clock::start().now().wall);
+    let mut batch = simulated_batch(0, 1, Clock::start().now().wall);
     batch.samples[0].sample.quantities[0].unit = "a\0b".into();
     batch.samples[0].sample.taken.wall = Some(protocol::time::UnixMillis(u64::MAX));
     let odd = batch.encode().unwrap();
@@ -50,17 +50,21 @@ fn south_misbehaves(region: &Region, north: &Clinic) {
     again.samples[0].received.0 -= 30 * 86_400_000;
     let again = again.encode().unwrap();
     // One sample for an erased patient, and one that is past retention.
-    let mut late = region::Batch { life: 2, ..made_up(0, 2, batch.made) };
+    let mut late = region::Batch { life: 2, ..simulated_batch(0, 2, batch.made) };
     late.samples[0].patient = "P009".parse().unwrap();
     late.samples[1].received.0 -= 400 * 86_400_000;
     late.samples[1].sample.taken.wall = None;
     let happening = json!({"event": "patient_erased", "patient": "P009"}).to_string();
     let rows = vec![Row { n: 1, time: batch.made, happening }];
-    let erasure = region::Batch { rows, until: Both { samples: 0, journal: 1 }, ..made_up(0, 0, batch.made) };
-    batch.until = Both { samples: 1, journal: 1 };
+    let erasure = region::Batch {
+        rows,
+        until: PerStream { samples: 0, journal: 1 },
+        ..simulated_batch(0, 0, batch.made)
+    };
+    batch.until = PerStream { samples: 1, journal: 1 };
     batch.rows.push(Row { n: 1, time: batch.made, happening: "[".repeat(4_000) });
     Runtime::new().unwrap().block_on(async {
-        let stranger = Login { certificate: None, certificate_key: None, ..login.clone() };
+        let stranger = NatsSettings { certificate: None, certificate_key: None, ..login.clone() };
         assert!(stranger.connect().await.is_err());
         let south = login.connect().await.unwrap();
         for subject in ["vitalward.from.north.records", "$JS.API.STREAM.INFO.VITALWARD"] {
@@ -80,25 +84,25 @@ fn south_misbehaves(region: &Region, north: &Clinic) {
     region
         .spot
         .run("central", &["status", "--config", stolen.to_str().unwrap()])
-        .ended(1, &["cannot connect to a PostgreSQL primary"]);
+        .assert_exit(1, &["cannot connect to a PostgreSQL primary"]);
 }
 
 #[test]
 fn central_shows_alarms_without_names_or_erased_patients() {
     let Some(region) = Region::open() else { return };
-    let mut north = region.north(Spot::new());
-    north.ward.ask(&["clinic", "--name", "<b>North</b>"]);
-    north.ward.ask(&["staff", "add", "Ann", "--role", "nurse"]);
-    north.ward.ask(&["duty", "Ann", "on"]);
+    let mut north = region.north(TestHost::new());
+    north.ward.cli_json(&["clinic", "--name", "<b>North</b>"]);
+    north.ward.cli_json(&["staff", "add", "Ann", "--role", "nurse"]);
+    north.ward.cli_json(&["duty", "Ann", "on"]);
     let mut patient = north.ward.patient_line("P001", &["--create", "--pair"]);
     let code = north.ward.code(&["--patient", "P001"]);
     patient.push(&code);
-    let mut patient = Program::attended(north.ward.spot.command("patient", &patient));
-    in_group(&patient);
+    let mut patient = Program::interactive(north.ward.spot.command("patient", &patient));
+    wait_for_group_key(&patient);
     assert_eq!(north.ward.alert(&["Quirinus, come in"]).0, 0);
-    patient.types("help");
+    patient.type_line("help");
     let alarm = north.ward.gateway().wait(&json!({"event": "alarm", "condition": "help", "who": "Ann"}));
-    north.ward.ask(&["alarm", "accept", &alarm["alarm"].to_string(), "--as", "Ann"]);
+    north.ward.cli_json(&["alarm", "accept", &alarm["alarm"].to_string(), "--as", "Ann"]);
 
     let web = region.central().wait(&json!({"event": "listening"}))["web"].as_str().unwrap().to_owned();
     let get = |path: &str, more: &[&str]| curl(&region.spot, &format!("{web}{path}"), more);
@@ -129,7 +133,7 @@ fn central_shows_alarms_without_names_or_erased_patients() {
         region.central().wait(&json!({"event": "note", "clinic": "south", "kind": kind}));
     }
     north.sends_while(|| {});
-    region.has_all_once(&north, "another clinic sends invalid data");
+    region.assert_received_once(&north, "another clinic sends invalid data");
     assert_eq!(
         region.stage.ask("SELECT clinic, refused FROM clinics ORDER BY 1").unwrap(),
         "north|0\nsouth|2"
@@ -143,8 +147,8 @@ fn central_shows_alarms_without_names_or_erased_patients() {
     });
     drop(another);
 
-    north.ward.ask(&["patient", "discharge", "P002", "--yes"]);
-    north.ward.ask(&["erase", "P002", "--yes"]);
+    north.ward.cli_json(&["patient", "discharge", "P002", "--yes"]);
+    north.ward.cli_json(&["erase", "P002", "--yes"]);
     region.central().wait(&json!({"event": "erased", "clinic": "north", "patient": "P002", "samples": 301}));
     let left = "SELECT (SELECT count(*) FROM samples WHERE patient = 'P002') + (SELECT count(happening) FROM journal WHERE patient = 'P002')";
     assert_eq!(region.number(left), 0);
@@ -155,15 +159,15 @@ fn central_shows_alarms_without_names_or_erased_patients() {
 #[test]
 fn wrong_clinic_clock_is_reported_and_loses_no_records() {
     let Some(mut region) = Region::open() else { return };
-    let [clinics, centres] = [SetClock::new(), SetClock::new()];
+    let [clinics, centres] = [AdjustableClock::new(), AdjustableClock::new()];
     centres.set(86_400, 0);
     region.spot = region.spot.with(&centres);
-    region.set("");
-    let mut north = region.north(Spot::new().with(&clinics));
+    region.restart_with("");
+    let mut north = region.north(TestHost::new().with(&clinics));
     for (days, said) in [(30, "d ahead of"), (-800, "d behind")] {
         clinics.set(days * 86_400, 0);
         north.sends_while(|| {});
-        region.has_all_once(&north, &format!("a clock is off by {days} days"));
+        region.assert_received_once(&north, &format!("a clock is off by {days} days"));
         let clinic: Value = north.until("the central server reports the clock offset", || {
             Some(region.status()["clinics"][0].clone())
                 .filter(|clinic| clinic["worries"].to_string().contains(said))
@@ -182,10 +186,10 @@ fn central_demo_runs_and_cleans_up() {
     if !is_installed() {
         return;
     }
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let demo = spot.start("central", &["demo"]);
     demo.wait_within(
-        3 * PATIENCE,
+        3 * WAIT_TIMEOUT,
         &json!("Two clinics send SIMULATED vitals; in each, one patient has a cardiac arrest after 20 s."),
     );
     let last_word = |begin: &str| {
@@ -203,7 +207,7 @@ fn central_demo_runs_and_cleans_up() {
     assert!(spot.run("central", &["status", "--config", &settings]).text().contains("of 3 nodes"));
 
     demo.signal("INT");
-    demo.end().ended(0, &[]);
+    demo.end().assert_exit(0, &[]);
     let folder = Path::new(&settings).parent().unwrap();
     let in_it = |process: &fs::DirEntry| {
         fs::read_link(process.path().join("cwd")).is_ok_and(|cwd| cwd.starts_with(folder))
@@ -213,7 +217,7 @@ fn central_demo_runs_and_cleans_up() {
 
 #[test]
 fn plaintext_nats_and_wildcard_clinic_names_are_refused() {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let file = spot.path().join("gateway.toml");
     for (settings, mend) in [
         ("clinic = 'north'\nnats = ['nats://127.0.0.1:1']", "use tls://"),
@@ -221,7 +225,7 @@ fn plaintext_nats_and_wildcard_clinic_names_are_refused() {
     ] {
         fs::write(&file, format!("[central]\n{settings}")).unwrap();
         spot.run("gateway", &["--id", "D001", "--headless", "--config", file.to_str().unwrap()])
-            .ended(78, &["[central]", mend]);
+            .assert_exit(78, &["[central]", mend]);
     }
-    spot.run("central", &["status", "--config", "missing.toml"]).ended(78, &["central demo"]);
+    spot.run("central", &["status", "--config", "missing.toml"]).assert_exit(78, &["central demo"]);
 }

@@ -7,9 +7,9 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
 use crate::support::{
-    Program, SetClock, Spot, Ward,
+    AdjustableClock, Program, TestHost, Ward,
+    mock_server::{MockRequest, MockServer},
     site::free_port,
-    stand_in::{Asked, StandIn},
     until,
 };
 
@@ -19,44 +19,44 @@ const NTFY_TOKEN: &str = "tk_simulated0token0of0a0story000";
 
 #[derive(Debug, Default)]
 struct Inbox {
-    taken: Vec<Asked>,
+    taken: Vec<MockRequest>,
     fails: Option<u16>,
 }
 
-fn take(server: &StandIn<Inbox>, asked: &Asked) -> (u16, Value) {
+fn handle_webhook(server: &MockServer<Inbox>, asked: &MockRequest) -> (u16, Value) {
     server.with(|inbox| {
         inbox.taken.extend((inbox.fails.is_none() && !asked.text.is_empty()).then(|| asked.clone()));
         (inbox.fails.unwrap_or(200), json!({}))
     })
 }
 
-fn settings(spot: &Spot, text: &str) -> String {
+fn settings(spot: &TestHost, text: &str) -> String {
     fs::write(spot.path().join("secret"), SECRET).unwrap();
     fs::write(spot.path().join("ward.toml"), text).unwrap();
     spot.path().join("ward.toml").display().to_string()
 }
 
-fn ward(spot: Spot, text: &str) -> Ward {
+fn ward(spot: TestHost, text: &str) -> Ward {
     let settings = settings(&spot, text);
     let ward = Ward::launched(spot, &["env", "TZ=UTC"], &["--config", &settings]);
-    ward.ask(&["staff", "add", "Ann", "--role", "nurse"]);
+    ward.cli_json(&["staff", "add", "Ann", "--role", "nurse"]);
     ward
 }
 
-fn wears(ward: &Ward) -> Program {
-    ward.ask(&["patient", "add", "Jörg Müßig", "--room", "12"]);
+fn admit_with_wearable(ward: &Ward) -> Program {
+    ward.cli_json(&["patient", "add", "Jörg Müßig", "--room", "12"]);
     ward.pair_wearable("W1", "P001", &["--button"])
 }
 
 /// Calls for help with the wearable's button and returns the alarm number.
-fn call(ward: &Ward) -> String {
-    ward.spot.run("wearable", &["ctl", "--name", "W1", "button", "twice"]).ended(0, &[]);
+fn call_for_help(ward: &Ward) -> String {
+    ward.spot.run("wearable", &["ctl", "--name", "W1", "button", "twice"]).assert_exit(0, &[]);
     ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}))["alarm"].to_string()
 }
 
 /// Starts an ntfy server that requires the token in `ntfy.token`, and returns it with its URL.
 #[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
-fn ntfy(spot: &Spot) -> Option<(Program, String)> {
+fn ntfy(spot: &TestHost) -> Option<(Program, String)> {
     if Command::new("ntfy").arg("--help").output().is_err() {
         eprintln!("SKIP: there is no ntfy on the path: micromamba create -p DIR -c conda-forge ntfy");
         return None;
@@ -76,7 +76,7 @@ fn ntfy(spot: &Spot) -> Option<(Program, String)> {
 }
 
 /// Subscribes to an ntfy topic, as a phone would.
-fn subscribe(spot: &Spot, url: &str, topic: &Value) -> Program {
+fn subscribe(spot: &TestHost, url: &str, topic: &Value) -> Program {
     let (bearer, stream) =
         (format!("Authorization: Bearer {NTFY_TOKEN}"), format!("{url}/{}/json", topic.as_str().unwrap()));
     let phone = spot.start("curl", &["-sN", "--retry", "9", "--retry-connrefused", "-H", &bearer, &stream]);
@@ -86,12 +86,12 @@ fn subscribe(spot: &Spot, url: &str, topic: &Value) -> Program {
 
 #[test]
 fn arrest_while_offline_reaches_ntfy_after_reconnect() {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let Some((_server, url)) = ntfy(&spot) else { return };
     let ward = ward(spot.clone(), &format!("[ntfy]\nserver = '{url}'\ntoken_file = 'ntfy.token'"));
-    ward.ask(&["duty", "Ann", "on"]);
-    let phone = subscribe(&spot, &url, &ward.ask(&["channel", "add", "Ann", "ntfy"])["address"]);
-    ward.ask(&["patient", "add", "Patient A"]);
+    ward.cli_json(&["duty", "Ann", "on"]);
+    let phone = subscribe(&spot, &url, &ward.cli_json(&["channel", "add", "Ann", "ntfy"])["address"]);
+    ward.cli_json(&["patient", "add", "Patient A"]);
     let ecg = concat!(env!("CARGO_MANIFEST_DIR"), "/../../wearable-fw/sim/recordings/mitdb-208.rec");
     let wearable = ward.pair_wearable("W1", "P001", &["--recording", ecg, "--tell-samples"]);
     // The wearable takes one sample a second.
@@ -99,42 +99,42 @@ fn arrest_while_offline_reaches_ntfy_after_reconnect() {
         [(8, "network", "off"), (1, "heart", "stop"), (20, "heart", "beat"), (30, "network", "on")]
     {
         (0..seconds).for_each(|_| drop(wearable.wait(&json!({"event": "taken"}))));
-        spot.run("wearable", &["ctl", "--name", "W1", part, action]).ended(0, &[]);
+        spot.run("wearable", &["ctl", "--name", "W1", part, action]).assert_exit(0, &[]);
     }
-    let stored = || ward.verb(&["vitals", "--patient", "P001", "--last", "200"]).text();
+    let stored = || ward.cli(&["vitals", "--patient", "P001", "--last", "200"]).text();
     until("the arrest is stored", stored, |rows| rows.contains("NO BEAT"));
 
     let is_report = |text: &str| text.contains("NO HEARTBEAT") && text.contains("reported late");
     let rung = phone.wait_for("the arrest", |line| line["title"].as_str().is_some_and(is_report));
     assert!(rung["priority"].as_u64() >= Some(4), "{rung}");
-    let alarms = ward.ask(&["alarms"]);
+    let alarms = ward.cli_json(&["alarms"]);
     let arrests = Vec::from_iter(
         alarms.as_array().unwrap().iter().filter(|alarm| alarm["condition"] == "no_heartbeat"),
     );
     let [arrest] = arrests[..] else { panic!("{alarms}") };
     assert!(arrest["state"] == "latched" && is_report(arrest["text"].as_str().unwrap()), "{arrest}");
     let file = spot.path().join("handover.html");
-    ward.verb(&["handover", "--out", file.to_str().unwrap()]).ended(0, &[]);
+    ward.cli(&["handover", "--out", file.to_str().unwrap()]).assert_exit(0, &[]);
     let page = fs::read_to_string(file).unwrap();
     assert!(page.split("<td>").skip(1).any(is_report), "{page}");
 }
 
 #[test]
 fn alarm_in_rota_gap_overrides_quiet_hours_and_repeats() {
-    let (spot, clock) = (Spot::new(), SetClock::new());
+    let (spot, clock) = (TestHost::new(), AdjustableClock::new());
     let Some((_server, url)) = ntfy(&spot) else { return };
     let ward = ward(spot.with(&clock), &format!("[ntfy]\nserver = '{url}'\ntoken_file = 'ntfy.token'"));
-    let phone = subscribe(&spot, &url, &ward.ask(&["channel", "add", "Ann", "ntfy"])["address"]);
+    let phone = subscribe(&spot, &url, &ward.cli_json(&["channel", "add", "Ann", "ntfy"])["address"]);
     let [from, to] = [4, 12].map(|ahead| (crate::support::telegram::now() / 3_600_000 + ahead) % 24);
-    ward.ask(&["quiet", "Ann", "0-24"]);
+    ward.cli_json(&["quiet", "Ann", "0-24"]);
     for command in [&["rota", "Ann", &format!("{from}:30-{to}:30")][..], &["rota"], &["status"]] {
-        let text = ward.verb(command).text();
+        let text = ward.cli(command).text();
         assert!(text.contains(&format!("no rota covers {to:02}:30-{from:02}:30")), "{text}");
     }
-    let _wearable = wears(&ward);
-    ward.ask(&["limits", "P001", "--hr", "45..80"]);
+    let _wearable = admit_with_wearable(&ward);
+    ward.cli_json(&["limits", "P001", "--hr", "45..80"]);
     phone.wait(&json!({"priority": 4}));
-    let alarm: u64 = call(&ward).parse().unwrap();
+    let alarm: u64 = call_for_help(&ward).parse().unwrap();
     let first = phone.wait(&json!({"priority": 5}));
     clock.set(121, 0);
     assert_eq!(phone.wait(&json!({"priority": 5}))["title"], first["title"]);
@@ -144,17 +144,17 @@ fn alarm_in_rota_gap_overrides_quiet_hours_and_repeats() {
 
 #[test]
 fn quiet_hours_suppress_ntfy_until_on_duty() {
-    let (spot, clock) = (Spot::new(), SetClock::new());
+    let (spot, clock) = (TestHost::new(), AdjustableClock::new());
     let Some((_server, url)) = ntfy(&spot) else { return };
     let ward = ward(spot.with(&clock), &format!("[ntfy]\nserver = '{url}'\ntoken_file = 'ntfy.token'"));
-    ward.ask(&["staff", "add", "Bob", "--role", "nurse"]);
-    ward.ask(&["duty", "Bob", "on"]);
-    ward.ask(&["alarm", "times", "--next", "1s"]);
-    ward.verb(&["channel", "add", "Ann", "mail", "ann@ward.invalid"]).ended(1, &["no [mail]"]);
-    let topic = ward.ask(&["channel", "add", "Ann", "ntfy", "--names"])["address"].clone();
+    ward.cli_json(&["staff", "add", "Bob", "--role", "nurse"]);
+    ward.cli_json(&["duty", "Bob", "on"]);
+    ward.cli_json(&["alarm", "times", "--next", "1s"]);
+    ward.cli(&["channel", "add", "Ann", "mail", "ann@ward.invalid"]).assert_exit(1, &["no [mail]"]);
+    let topic = ward.cli_json(&["channel", "add", "Ann", "ntfy", "--names"])["address"].clone();
     let phone = subscribe(&spot, &url, &topic);
     let message = json!({"event": "message"});
-    let token = ward.ask(&["token", "create", "--role", "nurse", "--expires", "1h"]);
+    let token = ward.cli_json(&["token", "create", "--role", "nurse", "--expires", "1h"]);
     for (verb, code) in [
         (&["channel", "list"][..], 0),
         (&["channel", "add", "Ann", "ntfy"], 1),
@@ -165,50 +165,50 @@ fn quiet_hours_suppress_ntfy_until_on_duty() {
         let said = Program::start(command, None).end();
         assert!(said.code == Some(code) && !said.text().contains(topic.as_str().unwrap()), "{said:?}");
     }
-    assert_eq!(ward.ask(&["quiet", "Ann", "0-24"])["now"], true);
-    let _wearable = wears(&ward);
-    ward.ask(&["limits", "P001", "--hr", "45..80"]);
+    assert_eq!(ward.cli_json(&["quiet", "Ann", "0-24"])["now"], true);
+    let _wearable = admit_with_wearable(&ward);
+    ward.cli_json(&["limits", "P001", "--hr", "45..80"]);
     let held = ward
         .gateway()
         .wait(&json!({"step": "not_told", "who": "Ann", "why": "quiet hours, and not on duty"}));
     assert!(phone.all(&message).is_empty());
 
     let hour = crate::support::telegram::now() / 3_600_000 % 24;
-    ward.ask(&["rota", "Ann", &format!("{hour}-{}", (hour + 2) % 24)]);
+    ward.cli_json(&["rota", "Ann", &format!("{hour}-{}", (hour + 2) % 24)]);
     let rung = phone.wait(&message);
     assert_eq!(rung["priority"], 4, "{rung}");
     assert!(rung["title"].as_str().unwrap().starts_with("!! room 12, Jörg Müßig: HR"), "{rung}");
-    ward.ask(&["alarm", "accept", &held["alarm"].to_string(), "--as", "Bob"]);
+    ward.cli_json(&["alarm", "accept", &held["alarm"].to_string(), "--as", "Bob"]);
     let settled = phone.wait(&json!({"priority": 2, "sequence_id": rung["sequence_id"].as_str().unwrap()}));
     assert!(settled["title"].as_str().unwrap().starts_with("Bob has it"), "{settled}");
     clock.set(2 * 3_600, 0);
     ward.gateway().wait(&json!({"event": "duty", "who": "Ann", "on": false, "by": {"person": "the rota"}}));
 
     // A high-priority alarm overrides quiet hours.
-    call(&ward);
+    call_for_help(&ward);
     assert!(phone.wait(&json!({"priority": 5}))["title"].as_str().unwrap().contains("CALL FOR HELP"));
 }
 
 #[test]
 fn webhook_gets_signed_events_in_order_after_an_outage() {
-    let hook = StandIn::start(take);
+    let hook = MockServer::start(handle_webhook);
     let text = format!(
         "[[webhook]]\nname = 'archive'\nurl = '{}/in?a=b'\nsecret_file = 'secret'\nevents = ['staff']",
         hook.url
     );
     hook.with(|inbox| inbox.fails = Some(307));
-    let mut ward = ward(Spot::new(), &text);
+    let mut ward = ward(TestHost::new(), &text);
     let down =
         ward.gateway().wait(&json!({"event": "channel", "channel": "webhook archive", "step": "down"}));
     assert!(down["trouble"].as_str().unwrap().contains("redirects are not followed"));
-    ward.ask(&["duty", "Ann", "on"]);
-    ward.ask(&["staff", "add", "Bob", "--role", "nurse"]);
+    ward.cli_json(&["duty", "Ann", "on"]);
+    ward.cli_json(&["staff", "add", "Bob", "--role", "nurse"]);
     ward.crash_and_restart();
-    ward.ask(&["staff", "add", "Cat", "--role", "nurse"]);
+    ward.cli_json(&["staff", "add", "Cat", "--role", "nurse"]);
     hook.with(|inbox| inbox.fails = None);
     let rows = hook.wait("three rows", |inbox| (inbox.taken.len() >= 3).then(|| inbox.taken.clone()));
     assert_eq!(Vec::from_iter(rows.iter().map(|row| &row.body["data"]["who"])), ["Ann", "Bob", "Cat"]);
-    for Asked { path, headers, text, .. } in rows {
+    for MockRequest { path, headers, text, .. } in rows {
         let signed = format!("{}.{}.{text}", headers["webhook-id"], headers["webhook-timestamp"]);
         let tag = hmac::sign(
             &hmac::Key::new(hmac::HMAC_SHA256, &STANDARD.decode(SECRET).unwrap()),
@@ -219,7 +219,7 @@ fn webhook_gets_signed_events_in_order_after_an_outage() {
             ("/in?a=b", &format!("v1,{}", STANDARD.encode(tag)))
         );
     }
-    assert_eq!(ward.ask(&["channel", "test", "archive"])[0]["answer"], "the server returned 200 OK");
+    assert_eq!(ward.cli_json(&["channel", "test", "archive"])[0]["answer"], "the server returned 200 OK");
 }
 
 #[test]
@@ -228,7 +228,8 @@ fn alarm_email_uses_starttls_and_a_password() {
     if !Command::new(&python).args(["-c", "import aiosmtpd"]).output().is_ok_and(|ran| ran.status.success()) {
         return eprintln!("SKIP: {python} cannot import aiosmtpd: pip install -r .ci/requirements.txt");
     }
-    let (spot, own) = (Spot::new(), rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
+    let (spot, own) =
+        (TestHost::new(), rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
     let [certificate, key] = ["ca.pem", "key.pem"].map(|name| spot.path().join(name).display().to_string());
     fs::write(&certificate, own.cert.pem()).unwrap();
     fs::write(&key, own.signing_key.serialize_pem()).unwrap();
@@ -236,12 +237,12 @@ fn alarm_email_uses_starttls_and_a_password() {
     let port = server.wait(&json!({}))["port"].clone();
     let more = "from = 'ward@ward.invalid'\nuser = 'ward'\npassword_file = 'secret'\nca = 'ca.pem'";
     let mut ward = ward(spot, &format!("[mail]\nserver = 'smtp+starttls://127.0.0.1:{port}'\n{more}"));
-    ward.verb(&["channel", "add", "Ann", "mail", "a@ward.invalid\r\nBcc: b@ward.invalid"])
-        .ended(64, &["one email address"]);
-    ward.ask(&["channel", "add", "Ann", "mail", "ann@ward.invalid", "--names"]);
-    assert_eq!(ward.ask(&["channel", "test", "Ann"])[0]["answer"], "the mail server says 250 queued");
+    ward.cli(&["channel", "add", "Ann", "mail", "a@ward.invalid\r\nBcc: b@ward.invalid"])
+        .assert_exit(64, &["one email address"]);
+    ward.cli_json(&["channel", "add", "Ann", "mail", "ann@ward.invalid", "--names"]);
+    assert_eq!(ward.cli_json(&["channel", "test", "Ann"])[0]["answer"], "the mail server says 250 queued");
     server.wait(&json!({"subject": "Test"}));
-    let (_wearable, alarm) = (wears(&ward), call(&ward));
+    let (_wearable, alarm) = (admit_with_wearable(&ward), call_for_help(&ward));
     let mail = server.wait(&json!({"rcpt": ["ann@ward.invalid"]}));
     assert!(
         mail["subject"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALL FOR HELP"),
@@ -251,7 +252,7 @@ fn alarm_email_uses_starttls_and_a_password() {
         !mail["text"].as_str().unwrap().contains("CALL FOR HELP"),
         "the body must not repeat the subject: {mail}"
     );
-    ward.ask(&["alarm", "accept", &alarm, "--as", "Ann"]);
+    ward.cli_json(&["alarm", "accept", &alarm, "--as", "Ann"]);
     println!("{mail}\n{}", server.wait(&json!({"in-reply-to": mail["message-id"]})));
     fs::write(ward.spot.path().join("secret"), "another").unwrap();
     ward.crash_and_restart();
@@ -261,7 +262,7 @@ fn alarm_email_uses_starttls_and_a_password() {
 
 #[test]
 fn invalid_channel_settings_are_refused_without_leaks() {
-    let (spot, server) = (Spot::new(), StandIn::start(take));
+    let (spot, server) = (TestHost::new(), MockServer::start(handle_webhook));
     let url = &server.url;
     for (text, said) in [
         (format!("[telegram]\napi = '{url}'\ntoken = '{SECRET}'"), "token_file"),
@@ -278,7 +279,7 @@ fn invalid_channel_settings_are_refused_without_leaks() {
         let line =
             ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
         let ended = spot.run("gateway", &[&line[..], &["--config", &settings(&spot, &text)]].concat());
-        ended.ended(78, &[said]);
+        ended.assert_exit(78, &[said]);
         assert!(!ended.err.contains(SECRET), "{ended:?}");
     }
 }

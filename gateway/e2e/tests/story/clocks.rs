@@ -3,20 +3,20 @@
 use serde_json::{Value, json};
 
 use crate::{
-    copies::{start, versions},
     releases,
-    support::{Program, SetClock, Spot, Ward, until, ward::in_group},
+    support::{AdjustableClock, Program, TestHost, Ward, until, ward::wait_for_group_key},
+    wearable_clones::{start, versions},
 };
 
 const HOUR: u64 = 3_600;
 
 /// Returns P001's entry from `gateway patients`.
 fn bed(ward: &Ward) -> Value {
-    ward.ask(&["patients"])[0].clone()
+    ward.cli_json(&["patients"])[0].clone()
 }
 
 /// Waits until the vitals of P001 are current.
-fn live(ward: &Ward, wearable: &Program) {
+fn wait_for_current_vitals(ward: &Ward, wearable: &Program) {
     while bed(ward)["vitals_current"] != true {
         wearable.wait(&json!({"event": "acknowledged"}));
     }
@@ -24,11 +24,11 @@ fn live(ward: &Ward, wearable: &Program) {
 
 #[test]
 fn resume_from_suspend_marks_vitals_stale_and_reconnects() {
-    let clock = SetClock::new();
-    let ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
+    let clock = AdjustableClock::new();
+    let ward = Ward::launched(TestHost::new().with(&clock), &[], &[]);
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &[]);
-    live(&ward, &wearable);
+    wait_for_current_vitals(&ward, &wearable);
     // Freeze the wearable, so that the first query after the suspend precedes any new sample.
     wearable.signal("STOP");
     clock.set(0, 8 * HOUR);
@@ -36,20 +36,20 @@ fn resume_from_suspend_marks_vitals_stale_and_reconnects() {
     assert_eq!(morning["vitals_current"], false, "{morning:#}");
     until(
         "the old session has timed out",
-        || ward.ask(&["status"]),
+        || ward.cli_json(&["status"]),
         |status| status["wearables_connected"] == 0,
     );
     wearable.signal("CONT");
     let (exit, report) = ward.alert(&["Good morning", "--wait", "60s"]);
     assert_eq!(exit, 0, "{report:#}");
     wearable.wait(&json!({"event": "session"}));
-    live(&ward, &wearable);
+    wait_for_current_vitals(&ward, &wearable);
 }
 
 #[test]
 fn alert_age_includes_time_in_suspend() {
-    let (ward, clock) = (Ward::open(), SetClock::new());
-    let computer = Spot::new().with(&clock);
+    let (ward, clock) = (Ward::open(), AdjustableClock::new());
+    let computer = TestHost::new().with(&clock);
     let patient = pair(&ward, &computer, "patient");
     patient.signal("STOP");
     ward.alert(&["Leave the building", "--wait", "0ms"]);
@@ -61,11 +61,11 @@ fn alert_age_includes_time_in_suspend() {
 
 #[test]
 fn vitals_recover_quickly_after_a_gateway_clock_change() {
-    let clock = SetClock::new();
-    let ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
+    let clock = AdjustableClock::new();
+    let ward = Ward::launched(TestHost::new().with(&clock), &[], &[]);
     let _patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &[]);
-    live(&ward, &wearable);
+    wait_for_current_vitals(&ward, &wearable);
     for by in [-90, 3_600, 0] {
         clock.set(by, 0);
         let is_told = |bed: Value| bed["clock_was_set"] == true;
@@ -95,16 +95,16 @@ fn programs() -> Vec<String> {
 }
 
 /// Pairs P001 on a computer, with one of [`programs`].
-fn pair(ward: &Ward, spot: &Spot, program: &str) -> Program {
+fn pair(ward: &Ward, spot: &TestHost, program: &str) -> Program {
     let code = ward.code(&["--patient", "P001"]);
     let patient = spot.start(program, &ward.patient_line("P001", &["--pair", &code, "--create"]));
-    in_group(&patient);
+    wait_for_group_key(&patient);
     patient
 }
 
 /// Asserts that the patient decrypts the original broadcast. A copy resent after a clock comparison has no epoch.
 #[track_caller]
-fn reads_the_first_sending(ward: &Ward, patient: &Program, program: &str) {
+fn assert_reads_original_broadcast(ward: &Ward, patient: &Program, program: &str) {
     let (exit, report) = ward.alert(&["Leave the building"]);
     assert_eq!((exit, &report["decrypted"]), (0, &json!(1)), "{program}: {report:#}");
     let alert = patient.wait(&json!({"event": "alert", "text": "Leave the building"}));
@@ -114,33 +114,33 @@ fn reads_the_first_sending(ward: &Ward, patient: &Program, program: &str) {
 #[test]
 fn alert_arrives_after_patient_clock_jumps_25_hours_ahead() {
     for program in programs() {
-        let (ward, clock) = (Ward::open(), SetClock::new());
-        let computer = Spot::new().with(&clock);
+        let (ward, clock) = (Ward::open(), AdjustableClock::new());
+        let computer = TestHost::new().with(&clock);
         let patient = pair(&ward, &computer, &program);
         clock.set(25 * 3_600, 0);
-        reads_the_first_sending(&ward, &patient, &program);
+        assert_reads_original_broadcast(&ward, &patient, &program);
     }
 }
 
 #[test]
 fn alert_arrives_after_gateway_clock_jumps_two_days_back() {
     for program in programs() {
-        let (clock, computer) = (SetClock::new(), Spot::new());
-        let ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
+        let (clock, computer) = (AdjustableClock::new(), TestHost::new());
+        let ward = Ward::launched(TestHost::new().with(&clock), &[], &[]);
         let patient = pair(&ward, &computer, &program);
         clock.set(-48 * 3_600, 0);
-        reads_the_first_sending(&ward, &patient, &program);
+        assert_reads_original_broadcast(&ward, &patient, &program);
     }
 }
 
 #[test]
 fn patient_with_wrong_clock_is_warned_and_gets_alerts() {
     for program in programs() {
-        let (ward, clock) = (Ward::open_with(&["--clock-tolerance", "20s"]), SetClock::new());
-        let computer = Spot::new().with(&clock);
+        let (ward, clock) = (Ward::open_with(&["--clock-tolerance", "20s"]), AdjustableClock::new());
+        let computer = TestHost::new().with(&clock);
         let patient = pair(&ward, &computer, &program);
         patient.signal("TERM");
-        patient.end().ended(0, &[]);
+        patient.end().assert_exit(0, &[]);
         for by in [90, -90] {
             clock.set(by, 0);
             let patient = computer.start(&program, &ward.patient_line("P001", &[]));
@@ -150,22 +150,22 @@ fn patient_with_wrong_clock_is_warned_and_gets_alerts() {
                 assert!(reason.contains(part), "{program}: {part:?} is not in {reason}");
             }
             assert!((85..=95).any(|off| reason.contains(&format!(" {off} s"))), "{reason}");
-            in_group(&patient);
+            wait_for_group_key(&patient);
             let ahead = bed(&ward)["clock_ahead_ms"].as_i64().unwrap_or_default();
             assert!((ahead / 1_000 - by).abs() < 5, "{program}: {ahead}");
             let (exit, report) = ward.alert(&["Leave the building"]);
             assert_eq!((exit, &report["decrypted"]), (0, &json!(1)), "{program}: {report:#}");
             patient.signal("TERM");
-            patient.end().ended(0, &[]);
+            patient.end().assert_exit(0, &[]);
         }
     }
 }
 
 #[test]
 fn gateway_with_wrong_clock_warns_and_delivers_alerts() {
-    let clock = SetClock::new();
-    let mut ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
-    let computer = Spot::new();
+    let clock = AdjustableClock::new();
+    let mut ward = Ward::launched(TestHost::new().with(&clock), &[], &[]);
+    let computer = TestHost::new();
     let patients: Vec<Program> = (1..=2)
         .map(|n| {
             let id = format!("P00{n}");
@@ -173,8 +173,8 @@ fn gateway_with_wrong_clock_warns_and_delivers_alerts() {
             computer.start("patient", &ward.patient_line(&id, &["--pair", &code, "--create"]))
         })
         .collect();
-    patients.iter().for_each(in_group);
-    assert_eq!(ward.ask(&["status"])["gateway_clock_ahead_ms"], Value::Null);
+    patients.iter().for_each(wait_for_group_key);
+    assert_eq!(ward.cli_json(&["status"])["gateway_clock_ahead_ms"], Value::Null);
     // Simulate a restart after a power cut, with no time server available.
     ward.take_gateway().kill();
     clock.set(-10_800, 0);
@@ -189,19 +189,19 @@ fn gateway_with_wrong_clock_warns_and_delivers_alerts() {
     let is_wrong = |said: &Value| {
         said["gateway_clock_ahead_ms"].as_i64().is_some_and(|ahead| (ahead + 10_800_000).abs() < 5_000)
     };
-    assert!(is_wrong(&report) && is_wrong(&ward.ask(&["status"])), "{report:#}");
+    assert!(is_wrong(&report) && is_wrong(&ward.cli_json(&["status"])), "{report:#}");
 }
 
 #[test]
 fn wearable_paired_under_a_fast_clock_recovers_its_time() {
     for version in versions() {
-        let clock = SetClock::new();
+        let clock = AdjustableClock::new();
         clock.set(172_800, 0);
-        let ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
+        let ward = Ward::launched(TestHost::new().with(&clock), &[], &[]);
         let _patient = ward.pair("P001", &[]);
         let code = ward.code(&["--wearable", "--patient", "P001"]);
         let wearable = start(&ward, version.as_deref(), &["--pair", &code, "--create"]);
-        live(&ward, &wearable);
+        wait_for_current_vitals(&ward, &wearable);
         clock.set(0, 0);
         let reckoned = |bed: &Value| !bed["last_vitals"]["time_by_gateway"].is_null();
         let wait_for = |is_so: &dyn Fn(&Value) -> bool| {
@@ -210,16 +210,16 @@ fn wearable_paired_under_a_fast_clock_recovers_its_time() {
             }
         };
         wait_for(&|bed| reckoned(bed) && bed["vitals_current"] == true);
-        assert_eq!(ward.ask(&["wearables"])[0]["has_no_time"], true);
-        let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "1"]);
+        assert_eq!(ward.cli_json(&["wearables"])[0]["has_no_time"], true);
+        let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "1"]);
         assert!(stored[0]["time_by_gateway"].is_string(), "{stored:#}");
         if version.is_some_and(|release| release.ends_with(releases::FIRST)) {
             let cure = "pair it again: gateway pair --wearable --patient P001";
-            ward.verb(&["set-clock", "--wearable", "W1"]).ended(1, &[cure]);
+            ward.cli(&["set-clock", "--wearable", "W1"]).assert_exit(1, &[cure]);
         } else {
-            ward.verb(&["set-clock"]).ended(0, &[]);
+            ward.cli(&["set-clock"]).assert_exit(0, &[]);
             wait_for(&|bed| !reckoned(bed) && bed["vitals_current"] == true);
-            assert_eq!(ward.ask(&["wearables"])[0]["has_no_time"], false);
+            assert_eq!(ward.cli_json(&["wearables"])[0]["has_no_time"], false);
         }
     }
 }

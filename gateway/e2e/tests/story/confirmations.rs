@@ -9,29 +9,29 @@ use crate::support::Ward;
 fn ward() -> (Ward, Zoned) {
     let ward = Ward::open();
     let now: Timestamp =
-        ward.ask(&["patient", "add", "Patient A"])["admitted"].as_str().unwrap().parse().unwrap();
+        ward.cli_json(&["patient", "add", "Patient A"])["admitted"].as_str().unwrap().parse().unwrap();
     (ward, now.to_zoned(TimeZone::system()))
 }
 
 #[test]
 fn risky_limits_are_set_with_a_warning() {
     let (ward, _) = ward();
-    ward.verb(&["news2", "P001", "--scale", "2"]).ended(0, &["--spo2 88..92"]);
-    ward.verb(&["limits", "P001", "--spo2", "58.."]).ended(0, &["SpO2 58..", "dangerous"]);
-    assert_eq!(ward.ask(&["limits", "P001"])["limits"]["sp_o2"]["range"], "58..");
-    assert_eq!(ward.verb(&["limits", "P001", "--hr", "45..130"]).err, "");
+    ward.cli(&["news2", "P001", "--scale", "2"]).assert_exit(0, &["--spo2 88..92"]);
+    ward.cli(&["limits", "P001", "--spo2", "58.."]).assert_exit(0, &["SpO2 58..", "dangerous"]);
+    assert_eq!(ward.cli_json(&["limits", "P001"])["limits"]["sp_o2"]["range"], "58..");
+    assert_eq!(ward.cli(&["limits", "P001", "--hr", "45..130"]).err, "");
 }
 
 #[test]
 fn a_time_of_day_that_has_just_passed_starts_no_standby() {
     let (ward, now) = ward();
     let [passed, distant] = [-2, 8].map(|hours| (&now + hours.hours()).strftime("%H:%M").to_string());
-    let standby = |flags: &[&str]| ward.verb(&[&["patient", "standby", "P001", "--until"], flags].concat());
+    let standby = |flags: &[&str]| ward.cli(&[&["patient", "standby", "P001", "--until"], flags].concat());
     let skipped = standby(&[&passed, "--json"]);
-    skipped.ended(0, &["standby NOT set"]);
+    skipped.assert_exit(0, &["standby NOT set"]);
     assert!(skipped.json()["standby_until"].is_null());
     assert!(standby(&[&passed, "--yes"]).text().contains("on standby"));
-    standby(&[&distant]).ended(0, &["many hours away"]);
+    standby(&[&distant]).assert_exit(0, &["many hours away"]);
     assert!(standby(&["24h"]).text().contains("(for 24 h)"));
 }
 
@@ -39,7 +39,7 @@ fn a_time_of_day_that_has_just_passed_starts_no_standby() {
 fn standby_revocation_and_discharge_name_an_unanswered_alarm() {
     let (ward, _) = ward();
     let _wearables = ["W1", "W2", "W3"].map(|name| ward.pair_wearable(name, "P001", &[]));
-    ward.ask(&["observe", "P001", "--bp", "60/30"]);
+    ward.cli_json(&["observe", "P001", "--bp", "60/30"]);
     ward.gateway().wait(&json!({"event": "alarm", "priority": "high"}));
     for command in [
         "patient unmonitor p001 etco2",
@@ -49,7 +49,7 @@ fn standby_revocation_and_discharge_name_an_unanswered_alarm() {
         "revoke W1",
         "patient discharge P001 --yes",
     ] {
-        ward.verb(&command.split(' ').collect::<Vec<_>>()).ended(0, &["ACTIVE ALARM", "stay latched"]);
+        ward.cli(&command.split(' ').collect::<Vec<_>>()).assert_exit(0, &["ACTIVE ALARM", "stay latched"]);
     }
 }
 
@@ -57,41 +57,41 @@ fn standby_revocation_and_discharge_name_an_unanswered_alarm() {
 fn child_is_admitted_with_a_warning_and_gets_no_news2() {
     let (ward, now) = ward();
     let born = format!("{}-01-01", now.year() - 3);
-    ward.verb(&["patient", "add", "Patient B", "--born", &born]).ended(0, &["limits are for adults"]);
-    ward.ask(&["observe", "P002", "--temp", "40.5"]);
-    let text = ward.verb(&["news2", "P002"]).text();
+    ward.cli(&["patient", "add", "Patient B", "--born", &born]).assert_exit(0, &["limits are for adults"]);
+    ward.cli_json(&["observe", "P002", "--temp", "40.5"]);
+    let text = ward.cli(&["news2", "P002"]).text();
     assert!(text.contains("40.5") && !text.contains("SCORE") && !text.contains("INCOMPLETE"), "{text}");
 }
 
 #[test]
 fn reminders_and_unmonitored_signs_need_no_confirmation() {
     let (ward, _) = ward();
-    let times = ward.ask(&["alarm", "times", "--remind-high", "2m", "--no-data", "1m"]);
+    let times = ward.cli_json(&["alarm", "times", "--remind-high", "2m", "--no-data", "1m"]);
     assert_eq!(
         ["remind_high_ms", "remind_medium_ms", "unwatched_ms"].map(|key| times[key].clone()),
         [120_000, 1_800_000, 60_000]
     );
-    assert_eq!(ward.ask(&["patient", "unmonitor", "P001", "spo2"]), json!(["sp_o2"]));
+    assert_eq!(ward.cli_json(&["patient", "unmonitor", "P001", "spo2"]), json!(["sp_o2"]));
 }
 
 #[test]
 fn alarm_lists_name_the_patient_and_report_truncation() {
     let (ward, _) = ward();
-    let observed = ward.verb(&["observe", "P001", "--hr", "0", "--resp", "0"]).text();
+    let observed = ward.cli(&["observe", "P001", "--hr", "0", "--resp", "0"]).text();
     assert!(
         observed.contains("HIGH priority: observed HR 0") && observed.contains("RESPOND NOW"),
         "{observed}"
     );
-    assert!(ward.verb(&["patients"]).text().contains("ALARM P001 Patient A: "));
-    let count = ward.ask(&["alarms", "--past", "99"]).as_array().unwrap().len();
+    assert!(ward.cli(&["patients"]).text().contains("ALARM P001 Patient A: "));
+    let count = ward.cli_json(&["alarms", "--past", "99"]).as_array().unwrap().len();
     for last in [count - 1, count] {
         let command = ["alarms", "--past", &last.to_string()];
-        let text = ward.verb(&command).text();
+        let text = ward.cli(&command).text();
         assert_eq!(
             (text.matches("(P001)").count(), text.contains("older alarms")),
             (last, last < count),
             "{text}"
         );
-        assert_eq!(ward.ask(&command).as_array().unwrap().len(), last);
+        assert_eq!(ward.cli_json(&command).as_array().unwrap().len(), last);
     }
 }

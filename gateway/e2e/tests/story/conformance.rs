@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use wearable::agent::{self, DeviceConfig, Pairing};
 
 use crate::support::{
-    Spot,
+    TestHost,
     program::{Program, path_of},
 };
 
@@ -24,12 +24,12 @@ pub(crate) fn check_device(more: &[&str]) -> (Program, String, Pairing) {
 fn simulated_wearable_passes_every_conformance_case() {
     let (checking, gateway, code) = check_device(&[]);
     // Only a device created by `wearable factory` accepts firmware images.
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let at = |name: &str| spot.path().join(name).to_str().unwrap().to_owned();
-    spot.run("wearable", &["firmware", "keygen", "--out", &at("maker")]).ended(0, &[]);
+    spot.run("wearable", &["firmware", "keygen", "--out", &at("maker")]).assert_exit(0, &[]);
     let line = ["factory", "--serial", "SN-1", "--key", &at("maker"), "--label", &at("label.svg")];
     let more = ["--data-dir", &at("wearable")];
-    spot.run("wearable", &[&line[..], &more].concat()).ended(0, &[]);
+    spot.run("wearable", &[&line[..], &more].concat()).assert_exit(0, &[]);
     let config = DeviceConfig {
         pairing: Some(code),
         // Shortened from the default of one minute.

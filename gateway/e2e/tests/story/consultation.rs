@@ -6,22 +6,22 @@ use serde_json::{Value, json};
 
 use crate::{
     releases::{self, released},
-    restore::restoring,
+    restore::start_restore,
     storage::{fill_while, namespace, on_a_small_disk, skipped},
-    support::{Program, Said, SetClock, Spot, Ward, ward::in_group},
+    support::{AdjustableClock, Program, ProgramOutput, TestHost, Ward, ward::wait_for_group_key},
 };
 
 const HOUR: u64 = 3_600;
 
 /// Starts a patient client that accepts commands on stdin, and waits for its login.
-pub(crate) fn at_home(ward: &Ward, id: &str, more: &[&str]) -> Program {
-    let patient = Program::attended(ward.spot.command("patient", &ward.patient_line(id, more)));
-    in_group(&patient);
+pub(crate) fn interactive_patient(ward: &Ward, id: &str, more: &[&str]) -> Program {
+    let patient = Program::interactive(ward.spot.command("patient", &ward.patient_line(id, more)));
+    wait_for_group_key(&patient);
     patient
 }
 
 pub(crate) fn newly_paired(ward: &Ward, id: &str) -> Program {
-    at_home(ward, id, &["--pair", &ward.code(&["--patient", id]), "--create"])
+    interactive_patient(ward, id, &["--pair", &ward.code(&["--patient", id]), "--create"])
 }
 
 /// Writes a file of noise with a JPEG signature, and returns its path and content.
@@ -40,9 +40,9 @@ fn received(patient: &Program, text: &str) -> Vec<u8> {
     fs::read(whole["attachment"]["path"].as_str().unwrap()).unwrap()
 }
 
-fn saved(ward: &Ward, said: impl FnOnce(&[&str]) -> Said, number: &str) -> Vec<u8> {
+fn saved(ward: &Ward, said: impl FnOnce(&[&str]) -> ProgramOutput, number: &str) -> Vec<u8> {
     let path = ward.spot.path().join(format!("saved-{number}"));
-    said(&["messages", "P001", "--save", number, "--out", path.to_str().unwrap()]).ended(0, &[]);
+    said(&["messages", "P001", "--save", number, "--out", path.to_str().unwrap()]).assert_exit(0, &[]);
     fs::read(path).unwrap()
 }
 
@@ -55,26 +55,26 @@ pub(crate) fn texts(conversation: &Value) -> Vec<&str> {
         .collect()
 }
 
-pub(crate) fn as_member(ward: &Ward, name: &str, verb: &[&str]) -> Said {
+pub(crate) fn as_member(ward: &Ward, name: &str, verb: &[&str]) -> ProgramOutput {
     Program::start(ward.spot.command("gateway", &[verb, &["--as", name, "--json"]].concat()), Some("4071\n"))
         .end()
 }
 
 #[test]
 fn journal_records_every_read_of_a_week_long_conversation() {
-    let clock = SetClock::new();
-    let ward = Ward::launched(Spot::new().with(&clock), &[], &[]);
+    let clock = AdjustableClock::new();
+    let ward = Ward::launched(TestHost::new().with(&clock), &[], &[]);
     let happens = |step: &str| ward.gateway().wait(&json!({"event": "consultation", "step": step}));
     for name in ["Night", "Day", "Other"] {
         let add = ward.spot.command("gateway", &["staff", "add", name, "--role", "doctor", "--pin", "-"]);
-        Program::start(add, Some("4071\n")).end().ended(0, &[]);
+        Program::start(add, Some("4071\n")).end().assert_exit(0, &[]);
     }
     let (mut patient, neighbour) = (newly_paired(&ward, "P001"), newly_paired(&ward, "P002"));
-    as_member(&ward, "Night", &["access", "grant", "Day", "P001"]).ended(0, &[]);
+    as_member(&ward, "Night", &["access", "grant", "Day", "P001"]).assert_exit(0, &[]);
 
     // Monday night: the patient sends a photo, and the night doctor replies.
     let (wound, photo) = picture(&ward, "wound.jpg", 3_000_000);
-    patient.types(&json!({"say": "Is this infected?", "attach": wound}).to_string());
+    patient.type_line(&json!({"say": "Is this infected?", "attach": wound}).to_string());
     happens("file_came");
     assert_eq!(as_member(&ward, "Night", &["messages"]).json()[0]["unread"], 1);
     assert_eq!(texts(as_member(&ward, "Night", &["messages", "P001"]).json()), ["Is this infected?"]);
@@ -82,13 +82,13 @@ fn journal_records_every_read_of_a_week_long_conversation() {
     patient.wait(&json!({"text": "Is this infected?", "state": "read"}));
     let (sheet, drawing) = picture(&ward, "care.jpg", 100_000);
     as_member(&ward, "Night", &["message", "No. Keep it dry.", "--to", "P001", "--attach", &sheet])
-        .ended(0, &[]);
+        .assert_exit(0, &[]);
     patient.wait(&json!({"text": "No. Keep it dry.", "by": "Night", "doctor": "D001"}));
     assert!(received(&patient, "No. Keep it dry.") == drawing);
-    patient.types(r#"{"read": true}"#);
+    patient.type_line(r#"{"read": true}"#);
     ward.gateway().wait(&json!({"event": "consultation", "step": "read", "by": null}));
     patient.signal("TERM");
-    patient.end().ended(0, &[]);
+    patient.end().assert_exit(0, &[]);
 
     // Wednesday: the day doctor writes while the patient is offline.
     clock.set(0, 36 * HOUR);
@@ -99,23 +99,23 @@ fn journal_records_every_read_of_a_week_long_conversation() {
         json!(["Night", "read", null])
     );
     for verb in [&["messages", "P001"][..], &["vitals", "P001"], &["access", "grant", "Other", "P001"]] {
-        as_member(&ward, "Other", verb).ended(1, &["Other has no access to P001"]);
+        as_member(&ward, "Other", verb).assert_exit(1, &["Other has no access to P001"]);
     }
     assert_eq!(as_member(&ward, "Other", &["patients"]).json().as_array().unwrap().len(), 1);
     for text in ["Meant for somebody else", "Come on Monday"] {
         assert_eq!(as_member(&ward, "Day", &["message", text, "--to", "P001"]).json()["state"], "waiting");
     }
-    as_member(&ward, "Day", &["messages", "P001", "--withdraw", "3"]).ended(0, &[]);
+    as_member(&ward, "Day", &["messages", "P001", "--withdraw", "3"]).assert_exit(0, &[]);
 
     // Friday: an unanswered question raises an alarm.
     clock.set(0, 90 * HOUR);
-    let mut patient = at_home(&ward, "P001", &[]);
+    let mut patient = interactive_patient(&ward, "P001", &[]);
     patient.wait(&json!({"text": "Come on Monday"}));
     patient.wait(&json!({"state": "withdrawn", "by": "Day"}));
-    patient.types(r#"{"say": "It bleeds a little"}"#);
+    patient.type_line(r#"{"say": "It bleeds a little"}"#);
     patient.wait(&json!({"text": "It bleeds a little", "state": "delivered"}));
     let handover = ward.spot.path().join("handover.html");
-    as_member(&ward, "Day", &["handover", "--html", handover.to_str().unwrap()]).ended(0, &[]);
+    as_member(&ward, "Day", &["handover", "--html", handover.to_str().unwrap()]).assert_exit(0, &[]);
     let handover = fs::read_to_string(handover).unwrap();
     assert!(handover.contains("Awaiting reply since") && !handover.contains("bleeds"));
     clock.set(0, 95 * HOUR);
@@ -125,18 +125,18 @@ fn journal_records_every_read_of_a_week_long_conversation() {
     // Sunday: a doctor outside the care team uses emergency access.
     clock.set(0, 140 * HOUR);
     as_member(&ward, "Other", &["access", "emergency", "P001", "--reason", "came in with a fever"])
-        .ended(0, &[]);
+        .assert_exit(0, &[]);
     assert_eq!(
         texts(as_member(&ward, "Other", &["messages", "P001", "--last", "2"]).json()),
         ["It bleeds a little", "came in with a fever"]
     );
-    as_member(&ward, "Other", &["messages", "P001", "--done"]).ended(0, &[]);
+    as_member(&ward, "Other", &["messages", "P001", "--done"]).assert_exit(0, &[]);
     ward.gateway().wait(&json!({"event": "alarm", "condition": "question", "step": "ended"}));
     patient.wait(&json!({"kind": "emergency_access", "by": "Other", "text": "came in with a fever"}));
     clock.set(0, 168 * HOUR);
-    as_member(&ward, "Other", &["messages", "P001"]).ended(1, &["has no access"]);
+    as_member(&ward, "Other", &["messages", "P001"]).assert_exit(1, &["has no access"]);
 
-    ward.has_recorded(&json!({"event": "access", "step": "emergency"}));
+    ward.wait_for_journal(&json!({"event": "access", "step": "emergency"}));
     let audit = ward.spot.start("gateway", &["follow", "--reader", "audit", "--after", "0"]);
     let seen = audit.wait_until("all refusals", |lines| {
         let is_of_staff = |line: &&Value| {
@@ -166,12 +166,12 @@ fn journal_records_every_read_of_a_week_long_conversation() {
         ["Other", "refused", null, "messages"],
     ]);
     assert_eq!(json!(seen), expected);
-    ward.verb(&["journal", "--verify"]).ended(0, &[]);
+    ward.cli(&["journal", "--verify"]).assert_exit(0, &[]);
     let elsewhere = json!([
         audit.all(&json!({})),
         ward.gateway().all(&json!({})),
         neighbour.all(&json!({})),
-        ward.ask(&["alerts"])
+        ward.cli_json(&["alerts"])
     ])
     .to_string();
     assert!(["infected", "wound", "dry", "bleeds"].iter().all(|word| !elsewhere.contains(word)));
@@ -186,42 +186,42 @@ fn messages_missing_from_backup_are_recovered_from_client() {
     let mut patient = newly_paired(&ward, "P001");
     let write = |ward: &Ward, patient: &Program, text: &str, size| {
         let (path, bytes) = picture(ward, "sent.jpg", size);
-        ward.ask(&["message", text, "--to", "P001", "--attach", &path]);
+        ward.cli_json(&["message", text, "--to", "P001", "--attach", &path]);
         assert!(received(patient, text) == bytes);
         bytes
     };
     let copied = write(&ward, &patient, "copied", 70_000);
-    ward.ask(&["backup", stick.to_str().unwrap()]);
-    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
-    assert_eq!(ward.ask(&["backup", "--now"])["trouble"], Value::Null);
+    ward.cli_json(&["backup", stick.to_str().unwrap()]);
+    let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    assert_eq!(ward.cli_json(&["backup", "--now"])["trouble"], Value::Null);
     let lost = write(&ward, &patient, "lost", 90_000);
-    patient.types(r#"{"say": "lost, too"}"#);
+    patient.type_line(r#"{"say": "lost, too"}"#);
     patient.wait(&json!({"text": "lost, too", "state": "delivered"}));
     patient.kill();
     ward.take_gateway().kill();
     fs::remove_dir_all(ward.folder()).unwrap();
 
-    restoring(&ward, &words, &[]).end().ended(0, &[]);
+    start_restore(&ward, &words, &[]).end().assert_exit(0, &[]);
     ward.start();
-    ward.ask(&["message", "meanwhile", "--to", "P001"]);
-    assert_eq!(texts(&ward.ask(&["messages", "P001"])), ["copied", "meanwhile"]);
-    assert!(saved(&ward, |verb| ward.verb(verb), "1") == copied);
-    let patient = at_home(&ward, "P001", &[]);
+    ward.cli_json(&["message", "meanwhile", "--to", "P001"]);
+    assert_eq!(texts(&ward.cli_json(&["messages", "P001"])), ["copied", "meanwhile"]);
+    assert!(saved(&ward, |verb| ward.cli(verb), "1") == copied);
+    let patient = interactive_patient(&ward, "P001", &[]);
     patient.wait(&json!({"text": "meanwhile"}));
     ward.gateway().wait(&json!({"event": "consultation", "step": "file_came", "is_good": true}));
-    let after = ward.ask(&["messages", "P001"]);
+    let after = ward.cli_json(&["messages", "P001"]);
     assert_eq!(texts(&after), ["copied", "meanwhile", "lost", "lost, too"]);
-    assert!(saved(&ward, |verb| ward.verb(verb), "3") == lost && after["question_since"].is_string());
+    assert!(saved(&ward, |verb| ward.cli(verb), "3") == lost && after["question_since"].is_string());
 }
 
 #[test]
 fn released_client_gets_each_message_once_as_a_notice() {
     for release in releases::named(releases::FIRST) {
         let ward = Ward::open();
-        ward.ask(&["patient", "add", "NAME"]);
+        ward.cli_json(&["patient", "add", "NAME"]);
         let code = ward.code(&["--patient", "P001"]);
         let (path, _) = picture(&ward, "a.jpg", 9);
-        ward.ask(&["message", "first", "--to", "P001"]);
+        ward.cli_json(&["message", "first", "--to", "P001"]);
         let old = released(
             &ward,
             &release,
@@ -229,23 +229,27 @@ fn released_client_gets_each_message_once_as_a_notice() {
             &ward.patient_line("P001", &["--pair", &code, "--create", "--acknowledge"]),
         );
         old.wait(&json!({"event": "alert", "text": "The clinic: first"}));
-        ward.verb(&["message", "second", "--to", "P001", "--attach", &path]).ended(0, &[]);
+        ward.cli(&["message", "second", "--to", "P001", "--attach", &path]).assert_exit(0, &[]);
         old.wait_for("the second message", |line| {
             line["text"].as_str().is_some_and(|text| text.contains("second\n(With a picture"))
         });
         ward.gateway().wait(&json!({"event": "consultation", "step": "read", "last": 2}));
-        let seen = ward.ask(&["messages", "P001"]);
+        let seen = ward.cli_json(&["messages", "P001"]);
         assert_eq!(
             json!([seen["computer"], seen["messages"][0]["as_notice"], seen["messages"][1]["state"]]),
             json!(["cannot_answer", true, "read"])
         );
-        assert!(ward.verb(&["messages", "P001"]).text().contains("cannot answer"));
-        assert_eq!(ward.ask(&["alerts"]), json!([]), "confidential messages must not be listed as alerts");
+        assert!(ward.cli(&["messages", "P001"]).text().contains("cannot answer"));
+        assert_eq!(
+            ward.cli_json(&["alerts"]),
+            json!([]),
+            "confidential messages must not be listed as alerts"
+        );
         old.signal("TERM");
         old.end();
 
-        let updated = at_home(&ward, "P001", &[]);
-        ward.ask(&["message", "third", "--to", "P001"]);
+        let updated = interactive_patient(&ward, "P001", &[]);
+        ward.cli_json(&["message", "third", "--to", "P001"]);
         assert_eq!(updated.wait(&json!({"event": "message"}))["text"], "third");
     }
 }
@@ -255,25 +259,25 @@ fn emergency_access_works_on_full_disk_and_notifies_later() {
     if namespace().is_none() {
         return skipped("an emergency access on a full disk");
     }
-    let Some(ward) = on_a_small_disk(Spot::new(), &[]) else { return };
+    let Some(ward) = on_a_small_disk(TestHost::new(), &[]) else { return };
     let folder = ward.seen_folder().display().to_string();
     let as_nurse = |verb: &[&str]| as_member(&ward, "Nurse", &[verb, &["--data-dir", &folder]].concat());
     let add = ["staff", "add", "Nurse", "--role", "nurse", "--pin", "-", "--data-dir", &folder];
-    Program::start(ward.spot.command("gateway", &add), Some("4071\n")).end().ended(0, &[]);
+    Program::start(ward.spot.command("gateway", &add), Some("4071\n")).end().assert_exit(0, &[]);
     let patient = newly_paired(&ward, "P001");
-    ward.ask(&["message", "before", "--to", "P001"]);
+    ward.cli_json(&["message", "before", "--to", "P001"]);
     for verb in ["grant", "revoke"] {
-        ward.ask(&["access", verb, "Nurse", "P001"]);
+        ward.cli_json(&["access", verb, "Nurse", "P001"]);
     }
     let (disk, filler) = (rustix::fs::statvfs(&folder).unwrap(), ward.seen_folder().join("half"));
     fs::write(filler, vec![7; usize::try_from(disk.f_bavail * disk.f_frsize * 2 / 3).unwrap()]).unwrap();
     let (small, _) = picture(&ward, "a.jpg", 9);
-    ward.verb(&["message", "--to", "P001", "--attach", &small])
-        .ended(1, &["too little disk space for attachments"]);
-    assert_eq!(ward.ask(&["status"])["storage"], "ok", "attachments must be refused before vitals are");
+    ward.cli(&["message", "--to", "P001", "--attach", &small])
+        .assert_exit(1, &["too little disk space for attachments"]);
+    assert_eq!(ward.cli_json(&["status"])["storage"], "ok", "attachments must be refused before vitals are");
 
-    let make_room = fill_while(&ward, || drop(ward.verb(&["message", &"x".repeat(3_000), "--to", "P001"])));
-    as_nurse(&["access", "emergency", "P001", "--reason", "found on the floor"]).ended(0, &[]);
+    let make_room = fill_while(&ward, || drop(ward.cli(&["message", &"x".repeat(3_000), "--to", "P001"])));
+    as_nurse(&["access", "emergency", "P001", "--reason", "found on the floor"]).assert_exit(0, &[]);
     assert_eq!(texts(as_nurse(&["messages", "P001"]).json())[0], "before");
     make_room();
     patient.wait(&json!({"kind": "emergency_access", "by": "Nurse"}));

@@ -7,15 +7,15 @@ use serde_json::{Value, json};
 use crate::{
     campaign::{
         Campaign,
-        account::{Account, Answer, Emergency},
-        judge::{Count, Record, judge},
+        evaluation::{Count, GatewayRecord, find_discrepancies},
+        history::{AlertOutcome, Emergency, ExpectedHistory},
         plan::KINDS,
     },
-    support::{Ward, ward::in_group},
+    support::{Ward, ward::wait_for_group_key},
 };
 
-fn counts(account: &Account, record: &Record) -> BTreeSet<Count> {
-    judge(account, record).iter().map(|finding| finding.count).collect()
+fn counts(account: &ExpectedHistory, record: &GatewayRecord) -> BTreeSet<Count> {
+    find_discrepancies(account, record).iter().map(|finding| finding.count).collect()
 }
 
 #[test]
@@ -34,12 +34,12 @@ fn no_kind_of_fault_loses_samples_or_alerts() {
 }
 
 /// Simulates measuring these samples and, if `is_stored`, storing and acknowledging them.
-fn measure(account: &mut Account, record: &mut Record, numbers: &[u64], is_stored: bool) {
+fn measure(account: &mut ExpectedHistory, record: &mut GatewayRecord, numbers: &[u64], is_stored: bool) {
     for seq in numbers {
         let value = account.wearables[0].samples.len().to_string();
-        account.wearables[0].hear(1, &json!({"event": "taken", "seq": seq, "values": [value]}));
+        account.wearables[0].record_event(1, &json!({"event": "taken", "seq": seq, "values": [value]}));
         if is_stored {
-            account.wearables[0].hear(1, &json!({"event": "acknowledged", "seq": seq}));
+            account.wearables[0].record_event(1, &json!({"event": "acknowledged", "seq": seq}));
             record.samples[0].push((*seq, value));
         }
     }
@@ -50,27 +50,27 @@ fn fire() -> Value {
 }
 
 /// A fault-free history of five samples and one alert. The backup and copies were made after the third sample.
-fn sound() -> (Account, Record) {
+fn fault_free_history() -> (ExpectedHistory, GatewayRecord) {
     let (mut account, mut record) = Default::default();
     measure(&mut account, &mut record, &[1, 2, 3], true);
-    account.is_backed_up();
-    account.wearables[0].is_copied();
+    account.record_backup();
+    account.wearables[0].record_copy();
     measure(&mut account, &mut record, &[4, 5], true);
     account.emergencies.insert("Fire".into(), Emergency::raised(1));
-    account.emergencies.get_mut("Fire").unwrap().answer = Answer::Recorded;
-    account.patients.iter_mut().for_each(|patient| patient.hear(1, &fire()));
+    account.emergencies.get_mut("Fire").unwrap().answer = AlertOutcome::Recorded;
+    account.patients.iter_mut().for_each(|patient| patient.record_event(1, &fire()));
     (account, record)
 }
 
 #[track_caller]
-fn rises(wanted: &[Count], tamper: impl FnOnce(&mut Account, &mut Record)) {
-    let (mut account, mut record) = sound();
+fn assert_counts(wanted: &[Count], tamper: impl FnOnce(&mut ExpectedHistory, &mut GatewayRecord)) {
+    let (mut account, mut record) = fault_free_history();
     tamper(&mut account, &mut record);
     assert_eq!(counts(&account, &record), wanted.iter().copied().collect());
 }
 
 /// Removes a sample from the gateway's record, optionally adding a gap event to the journal.
-fn lose(record: &mut Record, seq: u64, is_told: bool) {
+fn lose(record: &mut GatewayRecord, seq: u64, is_told: bool) {
     record.samples[0].retain(|(stored, _)| *stored != seq);
     let gap = json!({"event": "gap", "patient": "P001", "first": seq, "last": seq});
     record.journal.extend(is_told.then_some(gap));
@@ -78,24 +78,24 @@ fn lose(record: &mut Record, seq: u64, is_told: bool) {
 
 #[test]
 fn each_failure_count_detects_its_discrepancy() {
-    rises(&[], |_, _| ());
-    rises(&[Count::SamplesLost], |_, record| lose(record, 2, true));
-    rises(&[Count::SamplesLost, Count::SamplesUntold], |_, record| lose(record, 2, false));
-    rises(&[Count::SamplesDoubled], |_, record| record.samples[0].extend_from_within(..1));
-    rises(&[Count::SamplesDisordered], |_, record| record.samples[0].swap(1, 2));
-    rises(&[Count::SamplesAltered], |_, record| record.samples[0].push((6, "made up".into())));
-    rises(&[Count::SamplesGivenUp], |account, record| {
-        account.wearables[0].hear(1, &json!({"event": "gap", "first": 2, "last": 2, "lost": 1}));
+    assert_counts(&[], |_, _| ());
+    assert_counts(&[Count::SamplesLost], |_, record| lose(record, 2, true));
+    assert_counts(&[Count::SamplesLost, Count::SamplesUntold], |_, record| lose(record, 2, false));
+    assert_counts(&[Count::SamplesDoubled], |_, record| record.samples[0].extend_from_within(..1));
+    assert_counts(&[Count::SamplesDisordered], |_, record| record.samples[0].swap(1, 2));
+    assert_counts(&[Count::SamplesAltered], |_, record| record.samples[0].push((6, "made up".into())));
+    assert_counts(&[Count::SamplesGivenUp], |account, record| {
+        account.wearables[0].record_event(1, &json!({"event": "gap", "first": 2, "last": 2, "lost": 1}));
         lose(record, 2, true);
     });
-    rises(&[Count::AlertsShownTwice], |account, _| account.patients[0].hear(2, &fire()));
-    rises(&[Count::AlertsNeverShown], |account, _| account.patients[1].shown.clear());
+    assert_counts(&[Count::AlertsShownTwice], |account, _| account.patients[0].record_event(2, &fire()));
+    assert_counts(&[Count::AlertsNeverShown], |account, _| account.patients[1].shown.clear());
 }
 
 #[test]
 fn faults_excuse_only_unavoidable_and_reported_losses() {
-    let restored = |account: &mut Account, record: &mut Record| {
-        account.gateway_is_restored(&record.samples);
+    let restored = |account: &mut ExpectedHistory, record: &mut GatewayRecord| {
+        account.record_gateway_restore(&record.samples);
         record.journal.push(json!({"event": "restored", "reaches": "2026-01-01T00:00:00Z"}));
     };
     for (seq, is_told, wanted) in [
@@ -103,22 +103,22 @@ fn faults_excuse_only_unavoidable_and_reported_losses() {
         (4, false, &[Count::SamplesAfterBackup, Count::SamplesUntold]),
         (3, true, &[Count::SamplesLost]),
     ] {
-        rises(wanted, |account, record| {
+        assert_counts(wanted, |account, record| {
             restored(account, record);
             lose(record, seq, is_told);
         });
     }
-    rises(&[Count::SamplesLost, Count::SamplesUntold], |account, record| {
+    assert_counts(&[Count::SamplesLost, Count::SamplesUntold], |account, record| {
         measure(account, record, &[6], false);
         restored(account, record);
     });
     // A restore does not excuse a sample that was already lost.
-    rises(&[Count::SamplesLost], |account, record| {
+    assert_counts(&[Count::SamplesLost], |account, record| {
         lose(record, 4, true);
         restored(account, record);
     });
-    rises(&[Count::SamplesAfterBackup], |account, record| {
-        account.wearables[0].is_set_back(2);
+    assert_counts(&[Count::SamplesAfterBackup], |account, record| {
+        account.wearables[0].record_rollback(2);
         measure(account, record, &[4], true);
         restored(account, record);
         record.samples[0].pop();
@@ -127,37 +127,38 @@ fn faults_excuse_only_unavoidable_and_reported_losses() {
         (2, &[Count::SamplesOnReplacedFlash][..]),
         (1, &[Count::SamplesOnReplacedFlash, Count::SamplesUntold]),
     ] {
-        rises(wanted, |account, record| {
+        assert_counts(wanted, |account, record| {
             measure(account, record, &[6], false);
-            account.wearables[0].is_set_back(2);
+            account.wearables[0].record_rollback(2);
             record.renumbered[0].push(said);
         });
     }
-    rises(&[Count::SamplesWithoutTrace], |account, record| {
-        account.wearables[0].is_copied();
+    assert_counts(&[Count::SamplesWithoutTrace], |account, record| {
+        account.wearables[0].record_copy();
         measure(account, record, &[6], false);
-        account.wearables[0].is_set_back(2);
+        account.wearables[0].record_rollback(2);
     });
-    rises(&[Count::AlertsAfterBackup], |account, record| {
+    assert_counts(&[Count::AlertsAfterBackup], |account, record| {
         restored(account, record);
         account.patients[1].shown.clear();
     });
-    for (answer, wanted) in
-        [(Answer::NotRecorded, Count::AlertsUnrecorded), (Answer::Recorded, Count::AlertsNeverShown)]
-    {
-        rises(&[wanted], |account, _| {
+    for (answer, wanted) in [
+        (AlertOutcome::NotRecorded, Count::AlertsUnrecorded),
+        (AlertOutcome::Recorded, Count::AlertsNeverShown),
+    ] {
+        assert_counts(&[wanted], |account, _| {
             account.emergencies.get_mut("Fire").unwrap().answer = answer;
-            account.gateway_is_killed();
+            account.record_gateway_kill();
             account.patients[1].shown.clear();
         });
     }
     for (is_set_back, wanted) in [(true, Count::AlertsForgotten), (false, Count::AlertsShownTwice)] {
-        rises(&[wanted], |account, _| {
-            account.patients[0].is_killed();
+        assert_counts(&[wanted], |account, _| {
+            account.patients[0].record_kill();
             if is_set_back {
-                account.patients[0].is_set_back();
+                account.patients[0].record_rollback();
             }
-            account.patients[0].hear(2, &fire());
+            account.patients[0].record_event(2, &fire());
         });
     }
 }
@@ -172,7 +173,7 @@ fn unread_alert_is_reported_after_a_client_crash() {
     patient.kill();
     let patient = ward.patient("P001", &[]);
     patient.wait(&json!({"event": "unread", "alert": report["alert"], "text": "Leave the building"}));
-    in_group(&patient);
+    wait_for_group_key(&patient);
     assert!(patient.all(&json!({"event": "alert"})).is_empty());
 }
 
@@ -181,7 +182,7 @@ fn unread_alert_is_resent_to_a_rolled_back_client() {
     let ward = Ward::open();
     let [own, copy] = ["patient-P001", "copy"].map(|name| ward.spot.path().join(name).display().to_string());
     ward.pair("P001", &[]).kill();
-    ward.spot.run("cp", &["-a", &own, &copy]).ended(0, &[]);
+    ward.spot.run("cp", &["-a", &own, &copy]).assert_exit(0, &[]);
     let reader = ward.patient("P001", &["--acknowledge"]);
     assert_eq!(ward.alert(&["Read", "--wait", "60s"]).0, 0);
     ward.gateway().wait(&json!({"event": "receipt", "stage": "acknowledged"}));

@@ -18,8 +18,8 @@ use host::datadir::DataDir;
 use serde_json::json;
 
 use crate::{
-    restore::restoring,
-    support::{Disk, Program, Said, Ward, program::path_of},
+    restore::start_restore,
+    support::{Disk, Program, ProgramOutput, Ward, program::path_of},
 };
 
 const PASSPHRASE: &str = "five words drawn by chance, and then more of them than a PIN has room for";
@@ -37,17 +37,17 @@ impl Clinic {
         let mut ward = Ward::open_with(&["--web", "off"]);
         let stick = ward.spot.path().join("stick");
         fs::create_dir(&stick).unwrap();
-        ward.ask(&["patient", "add", "Ada Quokka"]);
-        let recovery_key = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
-        ward.ask(&["backup", stick.to_str().unwrap()]);
+        ward.cli_json(&["patient", "add", "Ada Quokka"]);
+        let recovery_key = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+        ward.cli_json(&["backup", stick.to_str().unwrap()]);
         ward.gateway().signal("TERM");
-        ward.take_gateway().end().ended(0, &[]);
+        ward.take_gateway().end().assert_exit(0, &[]);
         let clinic = Self { ward, recovery_key };
-        clinic.put("words", PASSPHRASE);
+        clinic.write_secret("words", PASSPHRASE);
         clinic
     }
 
-    fn put(&self, name: &str, secret: &str) {
+    fn write_secret(&self, name: &str, secret: &str) {
         let path = self.ward.spot.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, format!("{secret}\n")).unwrap();
@@ -65,86 +65,89 @@ impl Clinic {
     }
 
     #[track_caller]
-    fn run(&self, line: &str) -> Said {
+    fn run(&self, line: &str) -> ProgramOutput {
         self.start(line).end()
     }
 
     /// Starts the gateway with `line`, checks its patient and reported key protection, and returns its journal.
     #[track_caller]
-    fn serves(&self, line: &str, protection: &str) -> String {
+    fn assert_starts(&self, line: &str, protection: &str) -> String {
         let gateway = self.start(&format!("{line} --headless {START}"));
         gateway.wait(&json!({"event": "listening"}));
-        assert_eq!(self.ward.ask(&["status"])["key_protection"], protection);
-        assert!(self.ward.verb(&["patient", "list"]).text().contains("Ada Quokka"));
-        let journal = self.ward.verb(&["journal"]).text();
+        assert_eq!(self.ward.cli_json(&["status"])["key_protection"], protection);
+        assert!(self.ward.cli(&["patient", "list"]).text().contains("Ada Quokka"));
+        let journal = self.ward.cli(&["journal"]).text();
         gateway.signal("TERM");
-        gateway.end().ended(0, &[]);
+        gateway.end().assert_exit(0, &[]);
         journal
     }
 
     #[track_caller]
-    fn refuses(&self, line: &str, parts: &[&str]) {
-        self.run(&format!("{line} --headless {START}")).ended(78, parts);
+    fn assert_start_fails(&self, line: &str, parts: &[&str]) {
+        self.run(&format!("{line} --headless {START}")).assert_exit(78, parts);
     }
 
     /// Rotates the database key and asserts that the previous sealed key file no longer opens the database.
     #[track_caller]
-    fn rotates(&self, before: &str, after: &str) {
+    fn assert_rotates(&self, before: &str, after: &str) {
         let sealed = self.ward.folder().join("database.key.sealed");
         let old = fs::read(&sealed).unwrap();
-        self.run(&format!("{before} gateway rotate-database-key --id D001 {after}")).ended(0, &[]);
+        self.run(&format!("{before} gateway rotate-database-key --id D001 {after}")).assert_exit(0, &[]);
         let new = fs::read(&sealed).unwrap();
         fs::write(&sealed, old).unwrap();
         self.run(&format!("{before} gateway rotate-database-key --id D001 {after}"))
-            .ended(78, &["does not open"]);
+            .assert_exit(78, &["does not open"]);
         fs::write(&sealed, new).unwrap();
     }
 
     /// Restores the backup with the recovery key, which is the remedy for a lost secret.
-    fn is_restored(&self) {
+    fn restore_from_backup(&self) {
         fs::rename(self.ward.folder(), self.ward.spot.path().join("away")).unwrap();
-        restoring(&self.ward, &self.recovery_key, &[]).end().ended(0, &[]);
-        self.serves("gateway", "key file beside the database (does not protect a stolen data folder)");
+        start_restore(&self.ward, &self.recovery_key, &[]).end().assert_exit(0, &[]);
+        self.assert_starts("gateway", "key file beside the database (does not protect a stolen data folder)");
     }
 }
 
 #[test]
 fn passphrase_is_required_to_start_but_not_to_restore() {
     let clinic = Clinic::new();
-    clinic.put("short", "clinic");
-    clinic.put("other", "five words drawn by choice");
+    clinic.write_secret("short", "clinic");
+    clinic.write_secret("other", "five words drawn by choice");
     let protect = |more: &str| clinic.run(&format!("gateway database-key passphrase --id D001 {more}"));
-    protect("").ended(64, &["--new-secret-file FILE"]);
-    protect("--new-secret-file short").ended(78, &["at least 12 characters"]);
+    protect("").assert_exit(64, &["--new-secret-file FILE"]);
+    protect("--new-secret-file short").assert_exit(78, &["at least 12 characters"]);
     assert_eq!(protect("--new-secret-file words --json").json(), &json!({"key_protection": "passphrase"}));
     assert!(!clinic.ward.folder().join("database.key").exists());
 
-    clinic.refuses("gateway", &["needs its passphrase", "--secret-file", "vitalward-database-passphrase"]);
-    clinic.refuses("gateway --secret-file other", &["wrong passphrase", "gateway restore"]);
-    clinic.rotates("", "--secret-file words");
-    clinic.put("service/vitalward-database-passphrase", PASSPHRASE);
-    let journal = clinic.serves("CREDENTIALS_DIRECTORY=service gateway", "passphrase");
+    clinic.assert_start_fails(
+        "gateway",
+        &["needs its passphrase", "--secret-file", "vitalward-database-passphrase"],
+    );
+    clinic.assert_start_fails("gateway --secret-file other", &["wrong passphrase", "gateway restore"]);
+    clinic.assert_rotates("", "--secret-file words");
+    clinic.write_secret("service/vitalward-database-passphrase", PASSPHRASE);
+    let journal = clinic.assert_starts("CREDENTIALS_DIRECTORY=service gateway", "passphrase");
     assert!(
         journal.contains("database key protection: passphrase") && !journal.contains("interrupted"),
         "{journal}"
     );
     assert_eq!(journal.matches("the database has a new key").count(), 2, "{journal}");
 
-    protect("--secret-file words --new-secret-file other").ended(0, &[]);
-    clinic.refuses("gateway --secret-file words", &["wrong passphrase"]);
-    clinic.serves("gateway --secret-file other", "passphrase");
+    protect("--secret-file words --new-secret-file other").assert_exit(0, &[]);
+    clinic.assert_start_fails("gateway --secret-file words", &["wrong passphrase"]);
+    clinic.assert_starts("gateway --secret-file other", "passphrase");
     fs::set_permissions(clinic.ward.spot.path().join("other"), Permissions::from_mode(0o644)).unwrap();
-    clinic.refuses("gateway --secret-file other", &["can be read by others", "chmod"]);
-    clinic.is_restored();
+    clinic.assert_start_fails("gateway --secret-file other", &["can be read by others", "chmod"]);
+    clinic.restore_from_backup();
 }
 
 /// A gateway command running in a pseudo-terminal.
-struct Window {
+struct PtyCommand {
     script: Child,
     shown: String,
 }
 
-impl Window {
+impl PtyCommand {
     fn open(clinic: &Clinic, arguments: &str) -> Self {
         let line = format!("exec {} {arguments}", path_of("gateway").display());
         let mut script = clinic.ward.spot.command("timeout", &["90", "script", "-qec", &line, "/dev/null"]);
@@ -178,13 +181,13 @@ impl Window {
 #[test]
 fn typed_passphrase_stays_hidden_from_screen_and_proc() {
     let clinic = Clinic::new();
-    let mut window = Window::open(&clinic, "database-key passphrase --id D001");
+    let mut window = PtyCommand::open(&clinic, "database-key passphrase --id D001");
     window.answers("New passphrase: ", PASSPHRASE);
     window.answers("Once more: ", PASSPHRASE);
     window.shows("Done.");
     assert!(window.script.wait().unwrap().success() && !window.shown.contains("five"), "{}", window.shown);
 
-    let mut window = Window::open(&clinic, &format!("--plain {START}"));
+    let mut window = PtyCommand::open(&clinic, &format!("--plain {START}"));
     window.answers("Passphrase of the database: ", &PASSPHRASE[..64]);
     window.shows("Wrong passphrase or PIN; try again.");
     window.answers("Passphrase of the database: ", PASSPHRASE);
@@ -197,7 +200,7 @@ fn typed_passphrase_stays_hidden_from_screen_and_proc() {
         .clone();
     let seen =
         ["cmdline", "environ"].map(|file| fs::read(format!("/proc/{}/{file}", status["pid"])).unwrap());
-    clinic.run("gateway stop --yes").ended(0, &[]);
+    clinic.run("gateway stop --yes").assert_exit(0, &[]);
     clinic.run(&format!("kill {}", window.script.id()));
     window.script.stdout.take().unwrap().read_to_string(&mut window.shown).ok();
     window.script.wait().unwrap();
@@ -212,28 +215,28 @@ fn credential_survives_key_rotation_and_can_be_replaced() {
     let (key, service) = (clinic.ward.folder().join("database.key"), "CREDENTIALS_DIRECTORY=service");
     // Start with the layout of earlier releases, in which the credential is the database key itself.
     let first = fs::read_to_string(&key).unwrap();
-    clinic.put("service/vitalward-database-key", &first);
+    clinic.write_secret("service/vitalward-database-key", &first);
     fs::remove_file(&key).unwrap();
-    clinic.serves(&format!("{service} gateway"), "systemd credential");
-    clinic.run("gateway rotate-database-key --id D001").ended(64, &["--secret-file FILE"]);
+    clinic.assert_starts(&format!("{service} gateway"), "systemd credential");
+    clinic.run("gateway rotate-database-key --id D001").assert_exit(64, &["--secret-file FILE"]);
     clinic
         .run("gateway rotate-database-key --id D001 --secret-file service/vitalward-database-key")
-        .ended(0, &[]);
-    clinic.rotates(service, "");
-    clinic.serves(&format!("{service} gateway"), "systemd credential");
-    clinic.refuses("gateway", &["systemd credential vitalward-database-key"]);
+        .assert_exit(0, &[]);
+    clinic.assert_rotates(service, "");
+    clinic.assert_starts(&format!("{service} gateway"), "systemd credential");
+    clinic.assert_start_fails("gateway", &["systemd credential vitalward-database-key"]);
 
     let protect = |file: &str| {
         clinic.run(&format!("{service} gateway database-key credential --id D001 --new-secret-file {file}"))
     };
-    protect("words").ended(78, &["64 hexadecimal digits"]);
-    clinic.put("next/vitalward-database-key", &"7".repeat(64));
-    protect("next/vitalward-database-key").ended(0, &[]);
-    clinic.refuses(&format!("{service} gateway"), &["wrong credential"]);
-    clinic.serves("CREDENTIALS_DIRECTORY=next gateway", "systemd credential");
-    clinic.run("CREDENTIALS_DIRECTORY=next gateway database-key file --id D001").ended(0, &[]);
+    protect("words").assert_exit(78, &["64 hexadecimal digits"]);
+    clinic.write_secret("next/vitalward-database-key", &"7".repeat(64));
+    protect("next/vitalward-database-key").assert_exit(0, &[]);
+    clinic.assert_start_fails(&format!("{service} gateway"), &["wrong credential"]);
+    clinic.assert_starts("CREDENTIALS_DIRECTORY=next gateway", "systemd credential");
+    clinic.run("CREDENTIALS_DIRECTORY=next gateway database-key file --id D001").assert_exit(0, &[]);
     assert_ne!(fs::read_to_string(&key).unwrap(), first);
-    clinic.serves("gateway", "key file beside the database (does not protect a stolen data folder)");
+    clinic.assert_starts("gateway", "key file beside the database (does not protect a stolen data folder)");
 }
 
 #[test]
@@ -249,34 +252,38 @@ fn token_and_pin_are_required_to_start_but_not_to_restore() {
         fs::create_dir(&tokens).unwrap();
         clinic
             .run("softhsm2-util --init-token --free --label ward --so-pin 87654321 --pin 4071")
-            .ended(0, &[]);
+            .assert_exit(0, &[]);
     };
-    clinic.put("softhsm.conf", &format!("directories.tokendir = {}", tokens.display()));
-    clinic.put("pin", "4071");
+    clinic.write_secret("softhsm.conf", &format!("directories.tokendir = {}", tokens.display()));
+    clinic.write_secret("pin", "4071");
     new_token();
     let protect = |more: &str| clinic.run(&format!("gateway database-key pkcs11 --id D001 {more}"));
-    protect("--module none.so --token ward --new-secret-file pin").ended(78, &["no PKCS#11 module"]);
-    clinic.put("open.so", "");
+    protect("--module none.so --token ward --new-secret-file pin").assert_exit(78, &["no PKCS#11 module"]);
+    clinic.write_secret("open.so", "");
     fs::set_permissions(clinic.ward.spot.path().join("open.so"), Permissions::from_mode(0o666)).unwrap();
-    protect("--module open.so --token ward --new-secret-file pin").ended(78, &["others can change"]);
+    protect("--module open.so --token ward --new-secret-file pin").assert_exit(78, &["others can change"]);
     protect(&format!("--module {SOFTHSM} --token other --new-secret-file pin"))
-        .ended(78, &["no token \"other\""]);
-    protect(&format!("--module {SOFTHSM} --token ward --new-secret-file words")).ended(78, &["wrong PIN"]);
+        .assert_exit(78, &["no token \"other\""]);
+    protect(&format!("--module {SOFTHSM} --token ward --new-secret-file words"))
+        .assert_exit(78, &["wrong PIN"]);
     assert!(clinic.ward.folder().join("database.key").exists(), "nothing is changed");
-    protect(&format!("--module {SOFTHSM} --token ward --new-secret-file pin")).ended(0, &[]);
+    protect(&format!("--module {SOFTHSM} --token ward --new-secret-file pin")).assert_exit(0, &[]);
     assert!(!clinic.ward.folder().join("database.key").exists());
 
-    clinic.refuses("gateway", &["the PIN of its token", "vitalward-database-pin"]);
-    clinic.refuses("gateway --secret-file words", &["wrong PIN"]);
-    clinic.rotates("", "--secret-file pin");
-    clinic.put("service/vitalward-database-pin", "4071");
-    let journal = clinic.serves("CREDENTIALS_DIRECTORY=service gateway", "PKCS#11 token");
+    clinic.assert_start_fails("gateway", &["the PIN of its token", "vitalward-database-pin"]);
+    clinic.assert_start_fails("gateway --secret-file words", &["wrong PIN"]);
+    clinic.assert_rotates("", "--secret-file pin");
+    clinic.write_secret("service/vitalward-database-pin", "4071");
+    let journal = clinic.assert_starts("CREDENTIALS_DIRECTORY=service gateway", "PKCS#11 token");
     assert!(journal.contains("database key protection: PKCS#11 token"), "{journal}");
 
     // A different token with the same label and PIN must not unlock the database.
     new_token();
-    clinic.refuses("gateway --secret-file pin", &["has no key \"vitalward-D001\"", "gateway restore"]);
-    clinic.is_restored();
+    clinic.assert_start_fails(
+        "gateway --secret-file pin",
+        &["has no key \"vitalward-D001\"", "gateway restore"],
+    );
+    clinic.restore_from_backup();
 }
 
 #[test]
@@ -287,7 +294,7 @@ fn protection_change_survives_a_kill_at_every_sync() {
     let disk = disk.map(|(name, path)| format!("{name}={}", path.display())).join(" ");
     let mut is_told = false;
     for change in ["passphrase --new-secret-file words", "file --secret-file words"] {
-        clinic.run("cp -a gateway-D001 before").ended(0, &[]);
+        clinic.run("cp -a gateway-D001 before").assert_exit(0, &[]);
         let (mut protections, mut syncs) = (std::collections::BTreeSet::new(), 1);
         while clinic.run(&format!("{disk} DISK_KILL_AT={syncs} gateway database-key {change} --id D001")).code
             != Some(0)
@@ -309,17 +316,17 @@ fn protection_change_survives_a_kill_at_every_sync() {
             if found.protection.contains("key has not been rotated yet")
                 && !std::mem::replace(&mut is_told, true)
             {
-                let journal = clinic.serves("gateway --secret-file words", found.protection);
+                let journal = clinic.assert_starts("gateway --secret-file words", found.protection);
                 assert!(journal.contains("a key change was interrupted"), "{journal}");
             }
             protections.insert(found.protection);
             fs::remove_dir_all(&folder).unwrap();
-            clinic.run("cp -a before gateway-D001").ended(0, &[]);
+            clinic.run("cp -a before gateway-D001").assert_exit(0, &[]);
             syncs += 1;
             assert!(syncs < 100, "{change} never succeeded");
         }
         assert!(protections.len() > 1, "kills must fall both before and after the change: {protections:?}");
-        clinic.run("rm -r before").ended(0, &[]);
+        clinic.run("rm -r before").assert_exit(0, &[]);
     }
     assert!(is_told);
 }

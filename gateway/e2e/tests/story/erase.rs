@@ -7,9 +7,9 @@ use gateway::recovery::RecoveryKey;
 use serde_json::json;
 
 use crate::{
-    export::{a_stay, entries, exported, upgraded},
+    export::{entries, exported, populate_record, upgraded},
     releases,
-    restore::restoring,
+    restore::start_restore,
     support::{Program, Ward, until},
     vitals::more_acknowledgements,
 };
@@ -34,7 +34,7 @@ fn decrypted(folder: &Path, key: &[u8]) -> Vec<u8> {
     database.chunks_exact(PAGE).chain(frames).flat_map(plain).collect()
 }
 
-fn own(ward: &Ward) -> Vec<u8> {
+fn decrypted_database(ward: &Ward) -> Vec<u8> {
     let key = fs::read_to_string(ward.folder().join("database.key")).unwrap();
     decrypted(&ward.folder(), &hex::decode(key.trim()).unwrap())
 }
@@ -44,7 +44,7 @@ fn find(all: &[u8], part: &[u8]) -> Option<usize> {
 }
 
 fn key_of_p001(ward: &Ward) -> Vec<u8> {
-    let all = own(ward);
+    let all = decrypted_database(ward);
     let start = KEY_ROWS.iter().find_map(|row| Some(find(&all, row)? + row.len())).unwrap();
     all[start..][..32].to_vec()
 }
@@ -55,32 +55,33 @@ fn erasure_wipes_only_that_patient_from_database_and_backup() {
     let (stick, away) = (ward.spot.path().join("stick"), ward.spot.path().join("away"));
     fs::create_dir(&stick).unwrap();
     let neighbour = ward.pair("P002", &[]);
-    ward.ask(&["patient", "edit", "P002", "--name", "Neighbour"]);
+    ward.cli_json(&["patient", "edit", "P002", "--name", "Neighbour"]);
     let others = ward.pair_wearable("W2", "P002", &[]);
-    let (patient, wearable, photo) = a_stay(&ward);
-    let to_all = ward.ask(&["alerts"])[0]["alert"].as_str().unwrap().to_owned();
+    let (patient, wearable, photo) = populate_record(&ward);
+    let to_all = ward.cli_json(&["alerts"])[0]["alert"].as_str().unwrap().to_owned();
     assert_eq!(ward.alert(&["For one alone", "--to", "P001"]).0, 0);
-    ward.ask(&["backup", stick.to_str().unwrap()]);
-    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    ward.cli_json(&["backup", stick.to_str().unwrap()]);
+    let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
     let copy_key = words.parse::<RecoveryKey>().unwrap().copy_key();
     let key = key_of_p001(&ward);
     let traces: [&[u8]; 5] = [b"Quirinus", b"4930012345", b"stitch", &photo[5_000..5_016], &key];
     let found = |all: &[u8]| traces.iter().filter(|trace| find(all, trace).is_some()).count();
     let in_backup = || decrypted(&stick.join("vitalward-D001"), copy_key.expose());
-    assert_eq!((found(&own(&ward)), found(&in_backup())), (5, 5));
+    assert_eq!((found(&decrypted_database(&ward)), found(&in_backup())), (5, 5));
 
     let erase = |typed| Program::start(ward.spot.command("gateway", &["erase", "P001"]), typed).end();
-    erase(Some("P001\n")).ended(1, &["gateway patient discharge P001"]);
-    ward.ask(&["patient", "discharge", "P001", "--yes"]);
+    erase(Some("P001\n")).assert_exit(1, &["gateway patient discharge P001"]);
+    ward.cli_json(&["patient", "discharge", "P001", "--yes"]);
     drop((patient, wearable));
-    ward.ask(&["hold", "P001"]);
-    erase(Some("P001\n")).ended(1, &["on hold", "--release"]);
-    ward.ask(&["hold", "P001", "--release"]);
-    erase(None).ended(64, &["Quirinus", "1 observation", "1 message, 1 file", "nothing was erased", "--yes"]);
-    erase(Some("y\n")).ended(1, &["nothing was erased"]);
-    ward.ask(&["backup", "--now"]);
+    ward.cli_json(&["hold", "P001"]);
+    erase(Some("P001\n")).assert_exit(1, &["on hold", "--release"]);
+    ward.cli_json(&["hold", "P001", "--release"]);
+    erase(None)
+        .assert_exit(64, &["Quirinus", "1 observation", "1 message, 1 file", "nothing was erased", "--yes"]);
+    erase(Some("y\n")).assert_exit(1, &["nothing was erased"]);
+    ward.cli_json(&["backup", "--now"]);
     let samples = |after: &str| {
-        ward.verb(&["follow", "--reader", "r", "--stream", "samples", "--after", after, "--once"])
+        ward.cli(&["follow", "--reader", "r", "--stream", "samples", "--after", after, "--once"])
     };
     let mut before = samples("0").lines;
     before.retain(|row| row["patient"] == "P002");
@@ -88,15 +89,15 @@ fn erasure_wipes_only_that_patient_from_database_and_backup() {
     fs::rename(&stick, &away).unwrap();
     let said = erase(Some("P001\n"));
     assert!(said.code == Some(3) && said.text().contains("STILL HAS THE RECORD"), "{said:?}");
-    assert_eq!(found(&own(&ward)), 0);
+    assert_eq!(found(&decrypted_database(&ward)), 0);
     let after = samples("0").lines;
     assert!(after.starts_with(&before) && after.iter().all(|row| row["patient"] == "P002"));
     ward.crash_and_restart();
-    assert!(ward.verb(&["status"]).text().contains("STILL HAS the erased records of P001"));
+    assert!(ward.cli(&["status"]).text().contains("STILL HAS the erased records of P001"));
     fs::rename(&away, &stick).unwrap();
-    assert_eq!(ward.ask(&["backup", "--now"])["erased_patients"], json!([]));
+    assert_eq!(ward.cli_json(&["backup", "--now"])["erased_patients"], json!([]));
     assert!(found(&in_backup()) == 0 && find(&in_backup(), b"Neighbour").is_some());
-    let again = ward.ask(&["erase", "P001"]);
+    let again = ward.cli_json(&["erase", "P001"]);
     assert_eq!((&again["wiped"], &again["in_backup"]), (&json!(true), &json!(false)));
 
     // The id P001 cannot be reused, and the patient's client can no longer log in.
@@ -106,75 +107,85 @@ fn erasure_wipes_only_that_patient_from_database_and_backup() {
         &["hold", "P001"],
         &["patient", "show", "P001"],
     ] {
-        ward.verb(verb).ended(1, &["P001 was erased"]);
+        ward.cli(verb).assert_exit(1, &["P001 was erased"]);
     }
-    assert_eq!(ward.ask(&["patient", "add", "New"])["id"], "P003");
+    assert_eq!(ward.cli_json(&["patient", "add", "New"])["id"], "P003");
     ward.patient("P001", &[]).wait(&json!({"event": "refused"}));
 
     more_acknowledgements(&others, 2);
-    assert_eq!(ward.ask(&["alerts"]).as_array().unwrap().len(), 1, "only the ward-wide alert must remain");
+    assert_eq!(
+        ward.cli_json(&["alerts"]).as_array().unwrap().len(),
+        1,
+        "only the ward-wide alert must remain"
+    );
     let proof = ward.spot.path().join("proof.jsonl");
     fs::write(&proof, ward.spot.command("gateway", &["alerts", "export", &to_all]).output().unwrap().stdout)
         .unwrap();
-    ward.ask(&["alerts", "verify", proof.to_str().unwrap()]);
+    ward.cli_json(&["alerts", "verify", proof.to_str().unwrap()]);
     assert!(
         fs::read_to_string(&proof).unwrap().contains("P001"),
         "the proof must still list every recipient"
     );
-    ward.verb(&["journal", "--verify"]).ended(0, &[]);
-    ward.has_recorded(&json!({"event": "patient_erased", "patient": "P001"}));
+    ward.cli(&["journal", "--verify"]).assert_exit(0, &[]);
+    ward.wait_for_journal(&json!({"event": "patient_erased", "patient": "P001"}));
     assert!(!entries(&exported(&ward, "P002", "p2.jsonl", &[]), "sample").is_empty());
     drop((neighbour, others));
 
     ward.take_gateway().kill();
     fs::remove_dir_all(ward.folder()).unwrap();
-    restoring(&ward, &words, &[]).end().ended(0, &[]);
+    start_restore(&ward, &words, &[]).end().assert_exit(0, &[]);
     ward.start();
-    assert_eq!(found(&own(&ward)), 0);
-    ward.verb(&["export", "P001", "--out", proof.with_extension("csv").to_str().unwrap()])
-        .ended(1, &["was erased"]);
-    assert_ne!(ward.ask(&["vitals", "P002", "--last", "100000"]), json!([]));
+    assert_eq!(found(&decrypted_database(&ward)), 0);
+    ward.cli(&["export", "P001", "--out", proof.with_extension("csv").to_str().unwrap()])
+        .assert_exit(1, &["was erased"]);
+    assert_ne!(ward.cli_json(&["vitals", "P002", "--last", "100000"]), json!([]));
 }
 
 #[test]
 fn erasure_completes_after_a_crash() {
     let mut ward = Ward::open();
-    let _stay = a_stay(&ward);
+    let _stay = populate_record(&ward);
     let key = key_of_p001(&ward);
-    ward.ask(&["patient", "discharge", "P001", "--yes"]);
+    ward.cli_json(&["patient", "discharge", "P001", "--yes"]);
     let _erasing = ward.spot.start("gateway", &["erase", "P001", "--yes"]);
     ward.gateway().wait(&json!({"event": "patient_erased"}));
     ward.crash_and_restart();
-    let is_wiped =
-        || [&b"Quirinus"[..], b"stitch", &key].iter().all(|trace| find(&own(&ward), trace).is_none());
+    let is_wiped = || {
+        [&b"Quirinus"[..], b"stitch", &key]
+            .iter()
+            .all(|trace| find(&decrypted_database(&ward), trace).is_none())
+    };
     until(
         "the erased data is wiped",
-        || ward.ask(&["status"]),
+        || ward.cli_json(&["status"]),
         |status| status["storage"] == "ok" && is_wiped(),
     );
-    assert_eq!(ward.ask(&["patient", "list"]), json!([]));
+    assert_eq!(ward.cli_json(&["patient", "list"]), json!([]));
 }
 
 #[test]
 fn released_patient_data_can_be_erased() {
     for release in releases::all() {
         let ward = upgraded(&release);
-        let (key, others) = (key_of_p001(&ward), ward.ask(&["vitals", "P002", "--last", "1000000"]));
-        ward.ask(&["patient", "discharge", "P001", "--yes"]);
+        let (key, others) = (key_of_p001(&ward), ward.cli_json(&["vitals", "P002", "--last", "1000000"]));
+        ward.cli_json(&["patient", "discharge", "P001", "--yes"]);
         // The first release had neither holds nor backups.
         let is_first = release.ends_with(releases::FIRST);
         if !is_first {
-            ward.ask(&["hold", "P001", "--release"]);
+            ward.cli_json(&["hold", "P001", "--release"]);
         }
-        let said = ward.verb(&["erase", "P001", "--yes", "--json"]);
+        let said = ward.cli(&["erase", "P001", "--yes", "--json"]);
         // Exit code 3: the release's backup folder is absent, so its copy could not be erased.
-        said.ended(if is_first { 0 } else { 3 }, &[]);
+        said.assert_exit(if is_first { 0 } else { 3 }, &[]);
         let erased = said.json();
         assert_eq!(erased["in_backup"], !is_first);
         assert!(erased["samples"].as_u64() > Some(0) && erased["name"].is_null(), "{erased}");
         // The first release stored samples as JSON rows, so search for a JSON key too.
-        assert_eq!((find(&own(&ward), &key), find(&own(&ward), b"\"mantissa\"")), (None, None));
-        assert_eq!(ward.ask(&["vitals", "P002", "--last", "1000000"]), others);
-        ward.verb(&["journal", "--verify"]).ended(0, &[]);
+        assert_eq!(
+            (find(&decrypted_database(&ward), &key), find(&decrypted_database(&ward), b"\"mantissa\"")),
+            (None, None)
+        );
+        assert_eq!(ward.cli_json(&["vitals", "P002", "--last", "1000000"]), others);
+        ward.cli(&["journal", "--verify"]).assert_exit(0, &[]);
     }
 }

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::{
     consultation::{as_member, newly_paired, picture},
     releases,
-    support::{Program, Ward, fits},
+    support::{Program, Ward, json_includes},
     vitals::more_acknowledgements,
 };
 
@@ -23,8 +23,8 @@ pub(crate) const QUESTION: &str = "@SUM(1;2) is the \"stitch\" <script>loose</sc
 const PHONE: &str = "+4930012345";
 
 /// Admits P001 and creates every kind of record entry. Returns the patient client, the wearable and the uploaded photo.
-pub(crate) fn a_stay(ward: &Ward) -> (Program, Program, Vec<u8>) {
-    ward.ask(&[
+pub(crate) fn populate_record(ward: &Ward) -> (Program, Program, Vec<u8>) {
+    ward.cli_json(&[
         "patient",
         "add",
         NAME,
@@ -40,28 +40,28 @@ pub(crate) fn a_stay(ward: &Ward) -> (Program, Program, Vec<u8>) {
     let mut patient = newly_paired(ward, "P001");
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
     let (wound, photo) = picture(ward, "wound.jpg", 1_000_000);
-    patient.types(&json!({"say": QUESTION, "attach": wound}).to_string());
+    patient.type_line(&json!({"say": QUESTION, "attach": wound}).to_string());
     ward.gateway().wait(&json!({"event": "consultation", "step": "file_came"}));
     let observed =
         "observe P001 --bp 120/80 --acvpu A --oxygen no --temp 36.6 --rr 12.5 --spo2 97 --pulse 80";
-    ward.ask(&observed.split(' ').collect::<Vec<_>>());
-    ward.ask(&["limits", "P001", "--hr", "35..190"]);
+    ward.cli_json(&observed.split(' ').collect::<Vec<_>>());
+    ward.cli_json(&["limits", "P001", "--hr", "35..190"]);
     assert_eq!(ward.alert(&["1/2"]).0, 0);
-    patient.types("help");
+    patient.type_line("help");
     let called = ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}));
-    ward.ask(&["alarm", "accept", &called["alarm"].to_string()]);
-    patient.types("over");
+    ward.cli_json(&["alarm", "accept", &called["alarm"].to_string()]);
+    patient.type_line("over");
     ward.gateway().wait(&json!({"event": "alarm", "condition": "help", "step": "ended"}));
     // Compact in between, so that some samples are in a sealed file and others in the database.
     more_acknowledgements(&wearable, 2);
-    ward.ask(&["compact"]);
+    ward.cli_json(&["compact"]);
     more_acknowledgements(&wearable, 2);
     (patient, wearable, photo)
 }
 
 pub(crate) fn exported(ward: &Ward, patient: &str, name: &str, more: &[&str]) -> PathBuf {
     let file = ward.spot.path().join(name);
-    ward.ask(&[&["export", patient, "--out", file.to_str().unwrap()], more].concat());
+    ward.cli_json(&[&["export", patient, "--out", file.to_str().unwrap()], more].concat());
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     file
 }
@@ -82,20 +82,20 @@ fn has_samples(file: &Path, newest_first: &Value) {
     samples
         .iter()
         .zip(wanted.iter().rev())
-        .for_each(|(one, wanted)| assert!(fits(one, wanted), "{one}\n{wanted}"));
+        .for_each(|(one, wanted)| assert!(json_includes(one, wanted), "{one}\n{wanted}"));
 }
 
 #[test]
 fn discharged_patient_is_exported_in_every_format() {
     let ward = Ward::open();
-    let (_patient, _wearable, photo) = a_stay(&ward);
-    ward.ask(&["patient", "discharge", "P001", "--yes"]);
+    let (_patient, _wearable, photo) = populate_record(&ward);
+    ward.cli_json(&["patient", "discharge", "P001", "--yes"]);
     let file = exported(&ward, "p001", "record.jsonl", &[]);
-    ward.has_recorded(&json!({"event": "record_exported", "patient": "P001", "conversation": true}));
+    ward.wait_for_journal(&json!({"event": "record_exported", "patient": "P001", "conversation": true}));
     let score = ward.gateway().wait(&json!({"event": "observed"}))["news2"].as_u64().unwrap();
     for (kind, wanted) in [
         ("patient", json!({"id": "P001", "name": NAME, "phone": PHONE})),
-        ("limits", json!({"profile": ward.ask(&["limits", "P001"])["profile"]})),
+        ("limits", json!({"profile": ward.cli_json(&["limits", "P001"])["profile"]})),
         ("device", json!({"name": "W1"})),
         ("device", json!({"device": null})),
         ("event", json!({"event": "patient", "step": "discharged"})),
@@ -106,7 +106,7 @@ fn discharged_patient_is_exported_in_every_format() {
         ("message", json!({"text": QUESTION, "state": "delivered"})),
     ] {
         assert!(
-            entries(&file, kind).iter().any(|one| fits(one, &wanted)),
+            entries(&file, kind).iter().any(|one| json_includes(one, &wanted)),
             "{wanted}: {:?}",
             entries(&file, kind)
         );
@@ -114,14 +114,14 @@ fn discharged_patient_is_exported_in_every_format() {
     assert!(entries(&file, "alert")[0]["delivered"].is_string() && entries(&file, "left_out").is_empty());
     let pieces: String = entries(&file, "file").iter().map(|piece| piece["data"].as_str().unwrap()).collect();
     assert!(STANDARD.decode(&pieces).unwrap() == photo);
-    has_samples(&file, &ward.ask(&["vitals", "P001", "--last", "1000000"]));
+    has_samples(&file, &ward.cli_json(&["vitals", "P001", "--last", "1000000"]));
 
     let samples = entries(&file, "sample");
     let [since, until] = [1, samples.len() - 1].map(|at| samples[at]["time"].as_str().unwrap());
     let span = ["--since", since, "--until", until];
     has_samples(
         &exported(&ward, "P001", "span.jsonl", &span),
-        &ward.ask(&[&["vitals", "P001"], &span[..]].concat()),
+        &ward.cli_json(&[&["vitals", "P001"], &span[..]].concat()),
     );
     let long_ago = exported(&ward, "P001", "none", &["--until", "2020-01-01", "--format", "jsonl"]);
     for kind in ["event", "observation", "alarm", "alert", "message", "file", "sample"] {
@@ -151,18 +151,18 @@ fn discharged_patient_is_exported_in_every_format() {
 #[test]
 fn failed_export_neither_overwrites_nor_leaves_files() {
     let ward = Ward::open();
-    let _stay = a_stay(&ward);
+    let _stay = populate_record(&ward);
     let folder = ward.spot.path().join("out");
     fs::create_dir(&folder).unwrap();
     let export = |patient, name: &str, more: &[&str]| {
-        ward.verb(&[&["export", patient, "--out", folder.join(name).to_str().unwrap()], more].concat())
+        ward.cli(&[&["export", patient, "--out", folder.join(name).to_str().unwrap()], more].concat())
     };
     fs::write(folder.join("a.jsonl"), "mine").unwrap();
-    export("P001", "a.jsonl", &[]).ended(1, &["already exists", "--overwrite"]);
-    export("P001", "a.txt", &[]).ended(64, &["--format"]);
-    export("P001", "none/a.csv", &[]).ended(1, &["directory does not exist"]);
-    export("P001", "b.csv", &["--since", "1h", "--until", "2h"]).ended(64, &["later than --since"]);
-    export("P009", "a.jsonl", &["--overwrite"]).ended(1, &["no patient P009"]);
+    export("P001", "a.jsonl", &[]).assert_exit(1, &["already exists", "--overwrite"]);
+    export("P001", "a.txt", &[]).assert_exit(64, &["--format"]);
+    export("P001", "none/a.csv", &[]).assert_exit(1, &["directory does not exist"]);
+    export("P001", "b.csv", &["--since", "1h", "--until", "2h"]).assert_exit(64, &["later than --since"]);
+    export("P009", "a.jsonl", &["--overwrite"]).assert_exit(1, &["no patient P009"]);
     assert_eq!(
         (fs::read_dir(&folder).unwrap().count(), fs::read(folder.join("a.jsonl")).unwrap()),
         (1, b"mine".into())
@@ -185,39 +185,40 @@ fn failed_export_neither_overwrites_nor_leaves_files() {
 #[test]
 fn export_respects_access_permissions() {
     let ward = Ward::open();
-    ward.ask(&["patient", "add", "Ann"]);
-    ward.ask(&["message", "Confidential", "--to", "P001"]);
+    ward.cli_json(&["patient", "add", "Ann"]);
+    ward.cli_json(&["message", "Confidential", "--to", "P001"]);
     let staff =
         [("Own", "doctor"), ("Other", "doctor"), ("Office", "administrator"), ("Tools", "technician")];
     for (name, role) in staff {
         let add = ward.spot.command("gateway", &["staff", "add", name, "--role", role, "--pin", "-"]);
-        Program::start(add, Some("4071\n")).end().ended(0, &[]);
+        Program::start(add, Some("4071\n")).end().assert_exit(0, &[]);
         if name != "Other" {
-            ward.ask(&["access", "grant", name, "P001"]);
+            ward.cli_json(&["access", "grant", name, "P001"]);
         }
     }
     let file = |name: &str| ward.spot.path().join(format!("{name}.jsonl"));
     let export = |name| as_member(&ward, name, &["export", "P001", "--out", file(name).to_str().unwrap()]);
-    export("Own").ended(0, &[]);
+    export("Own").assert_exit(0, &[]);
     assert_eq!(entries(&file("Own"), "message")[0]["text"], "Confidential");
-    export("Office").ended(0, &[]);
+    export("Office").assert_exit(0, &[]);
     assert!(!fs::read_to_string(file("Office")).unwrap().contains("Confidential"));
     assert_eq!(entries(&file("Office"), "left_out")[0]["why"], "Office may not read it");
-    ward.has_recorded(
+    ward.wait_for_journal(
         &json!({"event": "record_exported", "conversation": false, "by": {"person": "Office"}}),
     );
-    export("Other").ended(1, &["Other has no access to P001"]);
-    export("Tools").ended(1, &["may only be done by"]);
-    ward.has_recorded(
+    export("Other").assert_exit(1, &["Other has no access to P001"]);
+    export("Tools").assert_exit(1, &["may only be done by"]);
+    ward.wait_for_journal(
         &json!({"event": "access", "step": "refused", "verb": "export", "by": {"person": "Other"}}),
     );
-    as_member(&ward, "Own", &["erase", "P001", "--yes"]).ended(1, &["may only be done by: administrator"]);
+    as_member(&ward, "Own", &["erase", "P001", "--yes"])
+        .assert_exit(1, &["may only be done by: administrator"]);
 }
 
 /// Starts the current gateway on a release's data and waits for the migration to finish.
 pub(crate) fn upgraded(release: &Path) -> Ward {
     let ward = Ward::launched(releases::unpacked(release), &[], &[]);
-    ward.ask(&["compact"]);
+    ward.cli_json(&["compact"]);
     ward
 }
 
@@ -226,13 +227,13 @@ fn released_data_can_be_exported() {
     for release in releases::all() {
         let ward = upgraded(&release);
         let file = exported(&ward, "P001", "record.jsonl", &[]);
-        has_samples(&file, &ward.ask(&["vitals", "P001", "--last", "1000000"]));
+        has_samples(&file, &ward.cli_json(&["vitals", "P001", "--last", "1000000"]));
         assert!(!entries(&file, "alert").is_empty());
     }
 }
 
 /// Imports a CSV file into LibreOffice with a locale and all type detection enabled. Returns the sheet as XML.
-fn in_a_spreadsheet(table: &Path, language: u32) -> String {
+fn import_into_spreadsheet(table: &Path, language: u32) -> String {
     let folder = table.with_file_name("");
     let converted = Command::new("timeout")
         .args(["120", "soffice", "--headless", "--convert-to", "fods", "--outdir"])
@@ -255,12 +256,12 @@ fn csv_imports_identically_in_english_german_and_french() {
         return io::stderr().write_all(skipped.as_bytes()).unwrap();
     }
     let ward = Ward::open();
-    let _stay = a_stay(&ward);
+    let _stay = populate_record(&ward);
     let table = exported(&ward, "P001", "record.csv", &[]);
     let text = host::file::read_text(&table, 1 << 30).unwrap();
     let times = text.lines().filter(|row| row.starts_with("20")).count();
     for language in [1033, 1031, 1036] {
-        let sheet = in_a_spreadsheet(&table, language);
+        let sheet = import_into_spreadsheet(&table, language);
         for number in ["36.6", "12.5"] {
             assert!(
                 sheet.contains(&format!("\"float\" office:value=\"{number}\"")),

@@ -14,10 +14,11 @@ use protocol::{
 use serde_json::{Value, json};
 
 use crate::{
-    export::{NAME, a_stay, exported},
+    export::{NAME, exported, populate_record},
     support::{
-        Ward, fits,
+        Ward,
         https::{Https, WEB, token},
+        json_includes,
     },
     vitals::more_acknowledgements,
 };
@@ -27,7 +28,7 @@ const DAY: u64 = 24 * 60 * MINUTE;
 
 /// Generates a year of nightly samples with gaps: every 5 minutes, then every 10 in the second half. Blood pressure is
 /// taken each evening.
-fn a_year(first: u64) -> Vec<Sample> {
+fn year_of_samples(first: u64) -> Vec<Sample> {
     let nights =
         (0..365).flat_map(|day| (0..480).step_by(if day < 180 { 5 } else { 10 }).map(move |at| (day, at)));
     let samples = (1_000_000..).zip(nights).filter(|(seq, _)| seq % 97 != 0).map(|(seq, (day, minute))| {
@@ -58,7 +59,7 @@ fn a_year(first: u64) -> Vec<Sample> {
 }
 
 /// Writes samples (half per device) and an alarm's ECG directly to a stopped gateway's store.
-fn keep(folder: &Path, devices: [DeviceId; 2], samples: &[Sample], alarm: u64) {
+fn store_samples(folder: &Path, devices: [DeviceId; 2], samples: &[Sample], alarm: u64) {
     let data_dir = DataDir::open(folder).unwrap();
     let key = gateway::keyfile::obtain(&data_dir).unwrap().key;
     let store = Store::open(&folder.join(DATABASE), &key, &"D001".parse().unwrap()).unwrap();
@@ -93,7 +94,7 @@ fn keep(folder: &Path, devices: [DeviceId; 2], samples: &[Sample], alarm: u64) {
 
 /// Runs the FHIR validators and returns their errors and counts per type and profile, or `None` if they are not
 /// installed.
-fn judged(ward: &Ward, resources: &[Value]) -> Option<Value> {
+fn validate(ward: &Ward, resources: &[Value]) -> Option<Value> {
     let tools = crate::support::validators()?;
     let file = ward.spot.path().join("judged.ndjson");
     fs::write(&file, resources.iter().map(|one| one.to_string() + "\n").collect::<String>()).unwrap();
@@ -121,11 +122,11 @@ fn values(one: &Value) -> Vec<(f64, f64)> {
 #[test]
 fn exported_and_served_fhir_passes_both_validators() {
     let mut ward = Ward::open_with(&WEB);
-    let (patient, wearable, _) = a_stay(&ward);
+    let (patient, wearable, _) = populate_record(&ward);
     let second = ward.pair_wearable("W2", "P001", &["--speed", "20"]);
     more_acknowledgements(&second, 1);
-    ward.ask(&["hold", "P001"]);
-    ward.ask(&["patient", "add", "Bob", "--patient", "bed_2.b", "--born", "1950-02-01"]);
+    ward.cli_json(&["hold", "P001"]);
+    ward.cli_json(&["patient", "add", "Bob", "--patient", "bed_2.b", "--born", "1950-02-01"]);
     let alarm =
         ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}))["alarm"].as_u64().unwrap();
     let sessions = ward.gateway().all(&json!({"event": "session", "kind": "wearable"}));
@@ -133,10 +134,10 @@ fn exported_and_served_fhir_passes_both_validators() {
         sessions.iter().map(|one| one["client"].as_str().unwrap().parse().unwrap()).collect();
     drop((patient, wearable, second));
     ward.gateway().signal("TERM");
-    ward.take_gateway().end().ended(0, &[]);
+    ward.take_gateway().end().assert_exit(0, &[]);
     let first = (Clock::start().now().wall.0 / DAY - 365) * DAY;
-    let year = a_year(first);
-    keep(&ward.folder(), Vec::from_iter(devices).try_into().unwrap(), &year, alarm);
+    let year = year_of_samples(first);
+    store_samples(&ward.folder(), Vec::from_iter(devices).try_into().unwrap(), &year, alarm);
     ward.start();
 
     let file = fs::read_to_string(exported(&ward, "P001", "P001.fhir.ndjson", &[])).unwrap();
@@ -189,8 +190,10 @@ fn exported_and_served_fhir_passes_both_validators() {
     ] {
         let bundle = get(search, 200);
         let mut found = bundle["entry"].as_array().expect(search).iter().map(|entry| &entry["resource"]);
-        let one =
-            found.find(|one| fits(one, &wanted)).unwrap_or_else(|| panic!("{search}: {bundle}")).clone();
+        let one = found
+            .find(|one| json_includes(one, &wanted))
+            .unwrap_or_else(|| panic!("{search}: {bundle}"))
+            .clone();
         let (kind, id) = (one["resourceType"].as_str().unwrap(), one["id"].as_str().unwrap());
         assert_eq!(get(&format!("{kind}/{id}"), 200), one);
         assert!(
@@ -209,9 +212,9 @@ fn exported_and_served_fhir_passes_both_validators() {
 
     let folder = ward.spot.path().join("all");
     let several = ["export", "--all", "--since", "1d", "--format", "fhir", "--out", folder.to_str().unwrap()];
-    ward.verb(&several).ended(0, &[]);
+    ward.cli(&several).assert_exit(0, &[]);
     assert!(["P001", "bed_2.b"].iter().all(|id| folder.join(format!("{id}.fhir.ndjson")).is_file()));
-    ward.verb(&several).ended(1, &["--overwrite"]);
+    ward.cli(&several).assert_exit(1, &["--overwrite"]);
 
     let broken = [
         ("/status", json!("nearly"), "fhir: Observation.status"),
@@ -226,12 +229,12 @@ fn exported_and_served_fhir_passes_both_validators() {
         *pressure.pointer_mut(field).unwrap() = value.clone();
         pressure
     });
-    let Some(said) = judged(&ward, &pressures.collect::<Vec<_>>()) else { return };
+    let Some(said) = validate(&ward, &pressures.collect::<Vec<_>>()) else { return };
     for (field, _, error) in broken {
         assert!(said["errors"].to_string().contains(error), "{field}: {said}");
     }
     all.extend(served);
-    let said = judged(&ward, &all).unwrap();
+    let said = validate(&ward, &all).unwrap();
     println!("{said}");
     assert_eq!(said["errors"], json!([]));
     let kinds = "Patient Device Observation Communication AuditEvent Bundle OperationOutcome CapabilityStatement \

@@ -4,34 +4,34 @@ use std::sync::mpsc;
 
 use serde_json::{Value, json};
 
-use crate::support::{Program, Proxy, Ward, fits, proxy::Way, until};
+use crate::support::{Program, Proxy, Ward, json_includes, proxy::Direction, until};
 
 /// Returns the path of a file in the test's home directory.
-fn at(ward: &Ward, name: &str) -> String {
+fn home_file(ward: &Ward, name: &str) -> String {
     ward.spot.path().join(name).to_str().unwrap().to_owned()
 }
 
 /// Signs a firmware image, first creating the manufacturer's key if necessary.
 #[track_caller]
 fn image(ward: &Ward, maker: &str, hardware: &str, version: u32) -> String {
-    let (key, body) = (at(ward, maker), at(ward, "body"));
+    let (key, body) = (home_file(ward, maker), home_file(ward, "body"));
     if !ward.spot.path().join(maker).exists() {
-        ward.spot.run("wearable", &["firmware", "keygen", "--out", &key]).ended(0, &[]);
+        ward.spot.run("wearable", &["firmware", "keygen", "--out", &key]).assert_exit(0, &[]);
     }
     std::fs::write(&body, vec![u8::try_from(version).unwrap(); 40_000]).unwrap();
-    let file = at(ward, &format!("{maker}-{hardware}-{version}.img"));
+    let file = home_file(ward, &format!("{maker}-{hardware}-{version}.img"));
     let line = ["firmware", "sign", &body, "--key", &key, "--hardware", hardware];
     let more = ["--version", &version.to_string(), "--out", &file];
-    ward.spot.run("wearable", &[&line[..], &more].concat()).ended(0, &[]);
+    ward.spot.run("wearable", &[&line[..], &more].concat()).assert_exit(0, &[]);
     file
 }
 
 /// Creates a wearable with `wearable factory` and pairs it with the gateway at this address.
 #[track_caller]
-fn made(ward: &Ward, gateway: &str) -> Program {
-    let (key, label) = (at(ward, "maker"), at(ward, "label.svg"));
+fn factory_wearable(ward: &Ward, gateway: &str) -> Program {
+    let (key, label) = (home_file(ward, "maker"), home_file(ward, "label.svg"));
     let line = ["factory", "--serial", "SN-1", "--key", &key, "--label", &label];
-    ward.spot.run("wearable", &line).ended(0, &[]);
+    ward.spot.run("wearable", &line).assert_exit(0, &[]);
     let code = ward.code(&["--wearable", "--patient", "P001"]);
     let line = ["--name", "SN-1", "--gateway", gateway, "--headless", "--pair", &code, "--speed", "20"];
     let wearable = ward.spot.start("wearable", &line);
@@ -41,13 +41,17 @@ fn made(ward: &Ward, gateway: &str) -> Program {
 
 #[track_caller]
 fn publish(ward: &Ward, file: &str) {
-    ward.verb(&["firmware", "publish", file]).ended(0, &[]);
+    ward.cli(&["firmware", "publish", file]).assert_exit(0, &[]);
 }
 
 /// Waits until the wearable's status on the gateway matches `wanted`.
 #[track_caller]
-fn is_told(ward: &Ward, wanted: &Value) {
-    until(&wanted.to_string(), || ward.ask(&["wearables"]), |all| fits(&all[0]["status"], wanted));
+fn wait_for_status(ward: &Ward, wanted: &Value) {
+    until(
+        &wanted.to_string(),
+        || ward.cli_json(&["wearables"]),
+        |all| json_includes(&all[0]["status"], wanted),
+    );
 }
 
 #[test]
@@ -58,12 +62,12 @@ fn firmware_update_completes_after_a_kill_mid_transfer() {
     // The proxy withholds the end of the image, so that the kill always interrupts the transfer.
     let (holds, held) = mpsc::channel::<()>();
     let wire = Proxy::tampering(&ward.wearables, move |way, before, _| {
-        if way == Way::ToClient && before > 30_000 {
+        if way == Direction::ToClient && before > 30_000 {
             held.recv().ok();
         }
     });
-    let wearable = made(&ward, &wire.address());
-    let said = ward.verb(&["firmware", "publish", &second]).text();
+    let wearable = factory_wearable(&ward, &wire.address());
+    let said = ward.cli(&["firmware", "publish", &second]).text();
     assert!(said.contains("may get a \"no data\" alarm"), "{said}");
     wearable.wait(&json!({"event": "update", "state": "receiving", "version": 2}));
     wearable.kill();
@@ -73,18 +77,18 @@ fn firmware_update_completes_after_a_kill_mid_transfer() {
     wearable.wait(&json!({"event": "update", "state": "verified", "version": 2}));
     wearable.wait(&json!({"event": "boot", "reason": "update"}));
     wearable.wait(&json!({"event": "update", "state": "confirmed", "version": 2}));
-    let devices = ward.ask(&["provision", "list"]);
+    let devices = ward.cli_json(&["provision", "list"]);
     let device = devices.as_array().unwrap().iter().find(|device| device["name"] == "SN-1").unwrap();
     assert!(
         device["errors"].as_u64().unwrap() <= 1,
         "the restart for the update must not count as an error: {device}"
     );
     wearable.signal("TERM");
-    wearable.end().ended(0, &[]);
+    wearable.end().assert_exit(0, &[]);
 
     let wearable = ward.wearable("SN-1", &["--speed", "20"]);
     wearable.wait(&json!({"event": "acknowledged"}));
-    is_told(&ward, &json!({"firmware_version": 2}));
+    wait_for_status(&ward, &json!({"firmware_version": 2}));
     assert!(
         wearable.all(&json!({"event": "update"})).is_empty(),
         "the running version must not be offered again"
@@ -96,17 +100,17 @@ fn firmware_with_wrong_signer_or_hardware_is_not_installed() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     image(&ward, "maker", "lm3s6965", 9);
-    let wearable = made(&ward, &ward.wearables);
+    let wearable = factory_wearable(&ward, &ward.wearables);
     publish(&ward, &image(&ward, "stranger", "vitalward-sim", 3));
     let refused = wearable.wait(&json!({"event": "update", "state": "refused", "version": 3}));
     assert!(refused["refusal"].as_str().unwrap().contains("another maker"), "{refused}");
-    is_told(&ward, &json!({"firmware_version": 1, "update": {"state": "refused", "version": 3}}));
-    publish(&ward, &at(&ward, "maker-lm3s6965-9.img"));
-    ward.verb(&["firmware", "publish", &image(&ward, "maker", "vitalward-sim", 4), "--only", "SN-1"])
-        .ended(0, &[]);
-    assert!(ward.verb(&["firmware", "list"]).text().contains("is only for SN-1"));
+    wait_for_status(&ward, &json!({"firmware_version": 1, "update": {"state": "refused", "version": 3}}));
+    publish(&ward, &home_file(&ward, "maker-lm3s6965-9.img"));
+    ward.cli(&["firmware", "publish", &image(&ward, "maker", "vitalward-sim", 4), "--only", "SN-1"])
+        .assert_exit(0, &[]);
+    assert!(ward.cli(&["firmware", "list"]).text().contains("is only for SN-1"));
     wearable.wait(&json!({"event": "update", "state": "confirmed", "version": 4}));
-    is_told(&ward, &json!({"firmware_version": 4}));
-    let tried = ward.ask(&["firmware", "list"]).as_array().unwrap().last().unwrap()["image"].to_string();
-    assert!(ward.verb(&["firmware", "withdraw", &tried]).text().contains("STILL RUNNING IT: SN-1"));
+    wait_for_status(&ward, &json!({"firmware_version": 4}));
+    let tried = ward.cli_json(&["firmware", "list"]).as_array().unwrap().last().unwrap()["image"].to_string();
+    assert!(ward.cli(&["firmware", "withdraw", &tried]).text().contains("STILL RUNNING IT: SN-1"));
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::storage::{fill_while, namespace, on_a_small_disk, skipped};
 use crate::support::{
-    Spot, Ward,
+    TestHost, Ward,
     hospital::{Device, Hospital, now, vitals},
 };
 
@@ -16,13 +16,13 @@ fn value<'a>(sample: &'a Value, name: &str) -> &'a Value {
 
 /// Returns the heart rates of the patient's stored samples, oldest first.
 fn heart_rates(ward: &Ward, patient: &str) -> Vec<f64> {
-    let mut stored = ward.ask(&["vitals", patient, "--last", "5000"]).as_array().unwrap().clone();
+    let mut stored = ward.cli_json(&["vitals", patient, "--last", "5000"]).as_array().unwrap().clone();
     stored.sort_by_key(|sample| sample["seq"].as_u64());
     stored.iter().map(|sample| value(sample, "heart rate")["value"].as_f64().unwrap()).collect()
 }
 
-fn worries(ward: &Ward) -> String {
-    ward.ask(&["status"])["worries"].to_string()
+fn status_warnings(ward: &Ward) -> String {
+    ward.cli_json(&["status"])["worries"].to_string()
 }
 
 #[test]
@@ -30,14 +30,14 @@ fn encrypted_reading_admits_patient_and_stores_all_values() {
     let device = Device::new(1);
     let Some(mut hospital) = Hospital::open(&[&device], "", &[]) else { return };
     let capture = hospital.broker.subscribe("#");
-    hospital.stores("patient_1", device.sealed(&vitals(72)));
-    let sample = &hospital.ward.ask(&["vitals", "patient_1"])[0];
+    hospital.publish_and_expect_stored("patient_1", device.sealed(&vitals(72)));
+    let sample = &hospital.ward.cli_json(&["vitals", "patient_1"])[0];
     let names = ["systolic pressure", "mean pressure", "EtCO2", "FiO2", "white cells", "lactate", "glucose"];
     assert_eq!(
         names.map(|name| value(sample, name)["text"].clone()),
         ["120", "92", "38", "21", "7.2", "1.1", "95"]
     );
-    let bed = &hospital.ward.ask(&["patients"])[0];
+    let bed = &hospital.ward.cli_json(&["patients"])[0];
     assert_eq!(
         (&bed["name"], &bed["vitals_current"], &sample["origin"]),
         (&Value::Null, &json!(true), &Value::Null)
@@ -46,16 +46,16 @@ fn encrypted_reading_admits_patient_and_stores_all_values() {
 
     let mut lacking = vitals(73);
     lacking.values[9] = None;
-    let stored = hospital.stores("patient_1", device.sealed(&lacking));
+    let stored = hospital.publish_and_expect_stored("patient_1", device.sealed(&lacking));
     assert_eq!(value(&stored["sample"], "anomaly score")["reason"], "no score");
-    hospital.ward.ask(&["patient", "add", "NAME", "--patient", "patient_1"]);
+    hospital.ward.cli_json(&["patient", "add", "NAME", "--patient", "patient_1"]);
 
     hospital.ward.gateway().signal("TERM");
     let lines = [
         "Decrypted vitals from hospital_1_patient_1 | Patient: patient_1",
         "encrypted | hospital_1_patient_1 | Score: ",
     ];
-    hospital.ward.take_gateway().end().ended(0, &lines);
+    hospital.ward.take_gateway().end().assert_exit(0, &lines);
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn invalid_messages_are_dropped_counted_and_journalled() {
     let (device, other) = (Device::new(1), Device::new(2));
     let Some(hospital) = Hospital::open(&[&device, &other], "", &[]) else { return };
     let good = device.sealed(&vitals(70));
-    hospital.stores("patient_1", good.clone());
+    hospital.publish_and_expect_stored("patient_1", good.clone());
     let wrong = [
         ("malformed", (good.0.clone(), "x".repeat(3 << 20))),
         ("unknown_device", Device::new(3).sealed(&vitals(1))),
@@ -74,24 +74,24 @@ fn invalid_messages_are_dropped_counted_and_journalled() {
         ("plain", device.message(Content::Plain(vitals(1)))),
     ];
     for (reason, message) in &wrong {
-        assert_eq!(hospital.drops(reason, message.clone())["count"], 1);
+        assert_eq!(hospital.publish_and_expect_dropped(reason, message.clone())["count"], 1);
     }
     hospital.publish([(good.0, "x".repeat(70_000))]);
     hospital.publish(wrong[1..].iter().cycle().take(6_000).map(|(_, message)| message.clone()));
-    hospital.stores("patient_1", device.sealed(&vitals(71)));
+    hospital.publish_and_expect_stored("patient_1", device.sealed(&vitals(71)));
 
     let ward = &hospital.ward;
     assert_eq!(heart_rates(ward, "patient_1"), [70.0, 71.0]);
-    let status = ward.ask(&["status"]);
+    let status = ward.cli_json(&["status"]);
     let counts: Vec<_> =
         status["hospital"]["dropped"].as_array().unwrap().iter().map(|one| one["count"].clone()).collect();
     assert_eq!(counts, [2, 1_001, 1_001, 1_001, 1_001, 1_001, 1_001]);
     assert_eq!(
-        ward.ask(&["patient", "list"]).as_array().unwrap().len(),
+        ward.cli_json(&["patient", "list"]).as_array().unwrap().len(),
         1,
         "an invalid message must not admit a patient"
     );
-    ward.has_recorded(
+    ward.wait_for_journal(
         &json!({"event": "dropped", "reason": "unknown_device", "devices": ["hospital_1_patient_3"]}),
     );
     assert!(
@@ -117,20 +117,23 @@ fn messages_are_stored_once_across_crashes_and_replays() {
         hospital.ward.take_gateway().kill();
         hospital.publish(some.to_vec());
         hospital.ward.start();
-        hospital.ward.has_stored("patient_1", 1);
+        hospital.ward.wait_for_samples("patient_1", 1);
     }
-    hospital.stores("patient_2", last.sealed(&vitals(70)));
-    assert!(worries(&hospital.ward).contains("hospital_1_patient_1 arrive too old"));
+    hospital.publish_and_expect_stored("patient_2", last.sealed(&vitals(70)));
+    assert!(status_warnings(&hospital.ward).contains("hospital_1_patient_1 arrive too old"));
     assert_eq!(
-        hospital.ward.ask(&["patients"])[0]["vitals_current"],
+        hospital.ward.cli_json(&["patients"])[0]["vitals_current"],
         false,
         "delayed readings must not count as current"
     );
     hospital.ward.crash_and_restart();
     hospital.publish(messages);
-    hospital.stores("patient_2", last.sealed(&vitals(71)));
+    hospital.publish_and_expect_stored("patient_2", last.sealed(&vitals(71)));
     assert_eq!(heart_rates(&hospital.ward, "patient_1"), (0..1_200).map(f64::from).collect::<Vec<_>>());
-    assert_eq!(hospital.ward.ask(&["keys", "list", device.name()])[0]["dropped"], json!({"replay": 1_200}));
+    assert_eq!(
+        hospital.ward.cli_json(&["keys", "list", device.name()])[0]["dropped"],
+        json!({"replay": 1_200})
+    );
 }
 
 #[test]
@@ -142,7 +145,7 @@ fn shock_readings_raise_alarms_with_default_limits() {
     let is_raised = |_| {
         let mut shock = vitals(20);
         shock.values[2..5].copy_from_slice(&[Some(62.0), Some(35.0), Some(0.0)]);
-        hospital.stores("patient_1", device.sealed(&shock));
+        hospital.publish_and_expect_stored("patient_1", device.sealed(&shock));
         alarms.iter().all(|alarm| !hospital.ward.gateway().all(alarm).is_empty())
     };
     assert!((0..400).any(is_raised));
@@ -152,8 +155,8 @@ fn shock_readings_raise_alarms_with_default_limits() {
 fn news2_ignores_superseded_observations_after_restart() {
     let device = Device::new(1);
     let Some(mut hospital) = Hospital::open(&[&device], "", &[]) else { return };
-    hospital.stores("patient_1", device.sealed(&vitals(70)));
-    hospital.ward.ask(&[
+    hospital.publish_and_expect_stored("patient_1", device.sealed(&vitals(70)));
+    hospital.ward.cli_json(&[
         "observe",
         "patient_1",
         "--bp",
@@ -166,7 +169,7 @@ fn news2_ignores_superseded_observations_after_restart() {
         "37",
     ]);
     hospital.ward.crash_and_restart();
-    let missing = hospital.ward.ask(&["patients"])[0]["news2"]["missing"].to_string();
+    let missing = hospital.ward.cli_json(&["patients"])[0]["news2"]["missing"].to_string();
     assert_eq!(
         ["systolic", "oxygen", "temperature"].map(|part| missing.contains(part)),
         [true, true, false],
@@ -179,21 +182,21 @@ fn monitors_map_to_the_right_patient_and_never_readmit() {
     let (one, entered) = (Device::new(1), Device::new(2));
     let namesake = Device { bed: Bed::new("hospital_2", "ward_1", "patient_1").unwrap(), ..Device::new(1) };
     let Some(hospital) = Hospital::open(&[&one, &namesake, &entered], "", &[]) else { return };
-    hospital.stores("hospital_1_patient_1", one.sealed(&vitals(70)));
-    hospital.stores("hospital_2_patient_1", namesake.sealed(&vitals(80)));
+    hospital.publish_and_expect_stored("hospital_1_patient_1", one.sealed(&vitals(70)));
+    hospital.publish_and_expect_stored("hospital_2_patient_1", namesake.sealed(&vitals(80)));
 
     let ward = &hospital.ward;
-    ward.ask(&["patient", "add", "NAME", "--patient", "Patient_2"]);
-    hospital.stores("Patient_2", entered.sealed(&vitals(60)));
-    ward.ask(&["patient", "discharge", "Patient_2", "--yes"]);
-    hospital.drops("no_patient", entered.sealed(&vitals(61)));
-    assert!(worries(ward).contains("gateway keys assign hospital_1_patient_2 PATIENT"));
-    ward.ask(&["patient", "add", "NEXT", "--patient", "P007"]);
-    ward.ask(&["keys", "assign", entered.name(), "P007"]);
-    assert!(!worries(ward).contains("gateway keys assign"));
-    hospital.stores("P007", entered.sealed(&vitals(62)));
+    ward.cli_json(&["patient", "add", "NAME", "--patient", "Patient_2"]);
+    hospital.publish_and_expect_stored("Patient_2", entered.sealed(&vitals(60)));
+    ward.cli_json(&["patient", "discharge", "Patient_2", "--yes"]);
+    hospital.publish_and_expect_dropped("no_patient", entered.sealed(&vitals(61)));
+    assert!(status_warnings(ward).contains("gateway keys assign hospital_1_patient_2 PATIENT"));
+    ward.cli_json(&["patient", "add", "NEXT", "--patient", "P007"]);
+    ward.cli_json(&["keys", "assign", entered.name(), "P007"]);
+    assert!(!status_warnings(ward).contains("gateway keys assign"));
+    hospital.publish_and_expect_stored("P007", entered.sealed(&vitals(62)));
     assert_eq!([heart_rates(ward, "Patient_2"), heart_rates(ward, "P007")], [[60.0], [62.0]]);
-    ward.verb(&["keys", "assign", one.name(), "P007"]).ended(1, &["Unassign it first"]);
+    ward.cli(&["keys", "assign", one.name(), "P007"]).assert_exit(1, &["Unassign it first"]);
 }
 
 #[test]
@@ -204,12 +207,12 @@ fn future_timestamps_are_accepted_with_a_warning() {
         device.sealed(&Vitals { time: Some(UnixMillis(now().0 + minutes * 60_000)), ..vitals(70) })
     };
     hospital.publish((1..=150).chain(1..=10).map(ahead));
-    hospital.ward.has_stored("patient_1", 160);
-    assert_eq!(hospital.ward.ask(&["patients"])[0]["vitals_current"], true);
-    assert!(worries(&hospital.ward).contains("set the device's clock"));
+    hospital.ward.wait_for_samples("patient_1", 160);
+    assert_eq!(hospital.ward.cli_json(&["patients"])[0]["vitals_current"], true);
+    assert!(status_warnings(&hospital.ward).contains("set the device's clock"));
     hospital.publish([device.sealed(&vitals(71))]);
-    hospital.ward.has_stored("patient_1", 161);
-    assert!(!worries(&hospital.ward).contains("set the device's clock"));
+    hospital.ward.wait_for_samples("patient_1", 161);
+    assert!(!status_warnings(&hospital.ward).contains("set the device's clock"));
 }
 
 #[test]
@@ -218,21 +221,21 @@ fn full_disk_keeps_readings_live_and_queued_on_the_broker() {
         return skipped("the MQTT monitor test with a full disk");
     }
     let device = Device::new(1);
-    let Some(hospital) = Hospital::with(&[&device], "", |options| on_a_small_disk(Spot::new(), options))
+    let Some(hospital) = Hospital::with(&[&device], "", |options| on_a_small_disk(TestHost::new(), options))
     else {
         return;
     };
     let ward = &hospital.ward;
-    hospital.stores("patient_1", device.sealed(&vitals(60)));
+    hospital.publish_and_expect_stored("patient_1", device.sealed(&vitals(60)));
     // Publish more messages than the broker delivers without acknowledgement.
     let make_room = fill_while(ward, || hospital.publish((0..50).map(|_| device.sealed(&vitals(70)))));
     let is_shown = |_| {
         hospital.publish([device.sealed(&vitals(80))]);
-        ward.ask(&["patients"])[0]["readings"][0]["quantity"]["value"] == 80.0
+        ward.cli_json(&["patients"])[0]["readings"][0]["quantity"]["value"] == 80.0
     };
     let later = 1 + (0..1_000).position(is_shown).unwrap();
     make_room();
-    ward.has_stored("patient_1", 51 + later as u64);
+    ward.wait_for_samples("patient_1", 51 + later as u64);
     assert_eq!(heart_rates(ward, "patient_1"), [vec![60.0], vec![70.0; 50], vec![80.0; later]].concat());
 }
 
@@ -252,7 +255,8 @@ fn gateway_uses_tls_1_2_only_with_brokers() {
         })
     };
     assert_eq!(speaks(&format!("127.0.0.1:{}", broker.port)), [true, false]);
-    for own in [&ward.patients, ward.ask(&["status"])["web"].as_str().unwrap().trim_start_matches("https://")]
+    for own in
+        [&ward.patients, ward.cli_json(&["status"])["web"].as_str().unwrap().trim_start_matches("https://")]
     {
         assert_eq!(speaks(own), [false, true], "{own}");
     }

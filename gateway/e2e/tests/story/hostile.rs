@@ -17,15 +17,15 @@ use protocol::{frame, opcode::Opcode};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::support::{Program, Proxy, Spot, Ward, until, ward::in_group};
+use crate::support::{Program, Proxy, TestHost, Ward, until, ward::wait_for_group_key};
 
 /// The gateway must close any unauthenticated connection within this time.
-const STRANGERS_LIMIT: Duration = Duration::from_secs(15);
+const UNAUTHENTICATED_LIMIT: Duration = Duration::from_secs(15);
 
 /// Reads until the peer closes the connection, and returns the bytes received.
 #[track_caller]
 fn read_to_close(stream: &mut TcpStream) -> Vec<u8> {
-    stream.set_read_timeout(Some(STRANGERS_LIMIT)).unwrap();
+    stream.set_read_timeout(Some(UNAUTHENTICATED_LIMIT)).unwrap();
     let mut said = Vec::new();
     match stream.read_to_end(&mut said) {
         Ok(_) => {}
@@ -58,7 +58,7 @@ fn idle_connection_flood_does_not_block_clients() {
     allow_many_files();
     // As on a default Debian system, the soft limit is 1024 files and the program must raise it.
     let launcher = ["prlimit", "--nofile=1024:8192"];
-    let ward = Ward::launched(Spot::new(), &launcher, &[]);
+    let ward = Ward::launched(TestHost::new(), &launcher, &[]);
     let clock = Clock::start();
     let first = still_works(&ward, "P001");
     let flood: Vec<TcpStream> = (0..1_000).map(|_| TcpStream::connect(&ward.patients).unwrap()).collect();
@@ -80,16 +80,16 @@ fn idle_connection_flood_does_not_block_clients() {
 
 #[test]
 fn commands_and_alerts_work_at_the_connection_limit() {
-    let ward = Ward::launched(Spot::new(), &["prlimit", "--nofile=60:60"], &[]);
+    let ward = Ward::launched(TestHost::new(), &["prlimit", "--nofile=60:60"], &[]);
     let patient = ward.pair("P001", &[]);
     // Exceed the connection limit. The excess connections wait until earlier ones are closed.
     let _silent: Vec<TcpStream> = (0..60).map(|_| TcpStream::connect(&ward.wearables).unwrap()).collect();
     until(
         "all connection slots are in use",
-        || ward.ask(&["status"]),
+        || ward.cli_json(&["status"]),
         |status| status["connections_free"] == 0,
     );
-    let said = ward.verb(&["status"]).text();
+    let said = ward.cli(&["status"]).text();
     assert!(said.contains("0 of 12 connection slots are free"), "{said}");
     let (exit, report) = ward.alert(&["Heard in a full house"]);
     assert_eq!(exit, 0, "{report:#}");
@@ -119,7 +119,7 @@ fn trickled_logins_time_out() {
                 if closed || stream.write_all(&[byte]).is_err() {
                     break;
                 }
-                assert!(clock.now().mono.since(begin) < STRANGERS_LIMIT, "a slow login was not closed");
+                assert!(clock.now().mono.since(begin) < UNAUTHENTICATED_LIMIT, "a slow login was not closed");
             }
             clock.now().mono.since(begin)
         })
@@ -130,12 +130,12 @@ fn trickled_logins_time_out() {
         let lasted = talker.join().expect("closed in time");
         assert!(lasted > Duration::from_secs(5), "a slow login was closed too early: {lasted:?}");
     }
-    let refusals = ward.ask(&["refusals"]).to_string();
+    let refusals = ward.cli_json(&["refusals"]).to_string();
     assert!(refusals.contains("login not complete in time"), "{refusals}");
 }
 
 /// Invalid opening messages: description, bytes and the expected reason for refusal.
-fn first_words() -> Vec<(&'static str, Vec<u8>, &'static str)> {
+fn invalid_openings() -> Vec<(&'static str, Vec<u8>, &'static str)> {
     let length = |length: u32| length.to_be_bytes().to_vec();
     vec![
         ("HTTP", b"GET / HTTP/1.1\r\nHost: ward\r\n\r\n".to_vec(), "frame body of"),
@@ -172,13 +172,13 @@ fn first_words() -> Vec<(&'static str, Vec<u8>, &'static str)> {
 #[test]
 fn malformed_frames_are_refused_and_logged() {
     let ward = Ward::open();
-    let words = first_words();
+    let words = invalid_openings();
     for (what, bytes, check) in &words {
         let mut stream = TcpStream::connect(&ward.wearables).unwrap();
         stream.write_all(bytes).unwrap();
         let answer = read_to_close(&mut stream);
         assert!(answer.is_empty() || answer[4] == Opcode::Error as u8, "{what}: {answer:?}");
-        let refusal = &ward.ask(&["refusals", "--last", "1"])[0];
+        let refusal = &ward.cli_json(&["refusals", "--last", "1"])[0];
         let check = if *what == "a TLS hello" { "speaks TLS; this is the wearables' port" } else { check };
         assert!(refusal["reason"].as_str().unwrap().contains(check), "{what}: {refusal}");
     }
@@ -192,11 +192,11 @@ fn malformed_frames_are_refused_and_logged() {
             stream.write_all(bytes).await.unwrap();
             stream.flush().await.unwrap();
             let mut said = Vec::new();
-            let closed = tokio::time::timeout(STRANGERS_LIMIT, stream.read_to_end(&mut said)).await;
+            let closed = tokio::time::timeout(UNAUTHENTICATED_LIMIT, stream.read_to_end(&mut said)).await;
             closed.unwrap_or_else(|_| panic!("{what}: not closed")).map(|_| said).unwrap_or_default()
         });
         assert!(said.is_empty() || said[4] == Opcode::Error as u8, "{what}: {said:?}");
-        let refusal = &ward.ask(&["refusals", "--last", "1"])[0];
+        let refusal = &ward.cli_json(&["refusals", "--last", "1"])[0];
         assert!(refusal["reason"].as_str().unwrap().contains(check), "inside TLS, {what}: {refusal}");
     }
     // Without TLS, the patient port rejects the connection before parsing any frame.
@@ -206,7 +206,7 @@ fn malformed_frames_are_refused_and_logged() {
         let answer = read_to_close(&mut stream);
         assert!(answer.is_empty() || answer[0] == 0x15, "only a TLS alert, at most, {what}: {answer:?}");
     }
-    let refusals = ward.ask(&["refusals", "--last", "100"]);
+    let refusals = ward.cli_json(&["refusals", "--last", "100"]);
     let refusals = refusals.as_array().unwrap().iter().map(|refusal| refusal["reason"].as_str().unwrap());
     assert!(refusals.clone().count() >= 2 * words.len());
     assert!(refusals.clone().any(|reason| reason.contains("no TLS on the patients' port")));
@@ -219,12 +219,12 @@ fn client_on_the_wrong_port_reports_it() {
     let _patient = ward.pair("P001", &[]);
     let code = ward.code(&["--wearable", "--patient", "P001"]);
     let line = ["--name", "W1", "--gateway", &ward.patients, "--headless", "--pair", &code];
-    Spot::new()
+    TestHost::new()
         .run("wearable", &line)
-        .ended(1, &["is no gateway's port for wearables (usually 7301); check the address"]);
+        .assert_exit(1, &["is no gateway's port for wearables (usually 7301); check the address"]);
     let code = ward.code(&["--patient", "P002"]);
     let line = ["--doctor_id", "D001", "--gateway", &ward.wearables, "--headless", "--pair", &code];
-    let patient = Spot::new().start("patient", &line);
+    let patient = TestHost::new().start("patient", &line);
     let waiting = patient.wait(&json!({"event": "waiting"}));
     assert!(waiting["reason"].as_str().unwrap().starts_with("No secure connection to"), "{waiting}");
 }
@@ -233,24 +233,24 @@ fn client_on_the_wrong_port_reports_it() {
 fn replayed_login_is_refused() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
-    ward.pair_wearable("W1", "P001", &["--samples", "1"]).end().ended(0, &[]);
+    ward.pair_wearable("W1", "P001", &["--samples", "1"]).end().assert_exit(0, &[]);
     let wire = Proxy::to(&ward.wearables);
     let address = wire.address();
     let wearable = ward.spot.start("wearable", &["--name", "W1", "--gateway", &address, "--headless"]);
     wearable.wait(&json!({"event": "session"}));
     wearable.wait(&json!({"event": "acknowledged"}));
-    let recorded = wire.heard()[0].to_gateway.clone();
+    let recorded = wire.captures()[0].to_gateway.clone();
     assert!(recorded.len() > 200, "a login and vitals");
     for _ in ["at the pairing", "over the wire"] {
         ward.gateway().wait(&json!({"event": "session", "kind": "wearable"}));
     }
     let sessions = ward.gateway().all(&json!({"event": "session"})).len();
-    let samples = ward.ask(&["vitals", "--patient", "P001", "--last", "1"])[0]["seq"].as_u64();
+    let samples = ward.cli_json(&["vitals", "--patient", "P001", "--last", "1"])[0]["seq"].as_u64();
     for _ in 0..3 {
         let mut stream = TcpStream::connect(&ward.wearables).unwrap();
         stream.write_all(&recorded).unwrap();
         read_to_close(&mut stream);
-        let refusal = &ward.ask(&["refusals", "--last", "1"])[0];
+        let refusal = &ward.cli_json(&["refusals", "--last", "1"])[0];
         assert_eq!(refusal["reason"], "login message replayed");
     }
     assert_eq!(ward.gateway().all(&json!({"event": "session"})).len(), sessions);
@@ -259,8 +259,8 @@ fn replayed_login_is_refused() {
         wearable.all(&json!({"event": "disconnected"})).is_empty(),
         "the replay must not end the real session"
     );
-    assert!(ward.ask(&["vitals", "--patient", "P001", "--last", "1"])[0]["seq"].as_u64() >= samples);
-    crate::vitals::has_no_gap(&ward.ask(&["vitals", "--patient", "P001", "--last", "1000"]));
+    assert!(ward.cli_json(&["vitals", "--patient", "P001", "--last", "1"])[0]["seq"].as_u64() >= samples);
+    crate::vitals::has_no_gap(&ward.cli_json(&["vitals", "--patient", "P001", "--last", "1000"]));
 }
 
 #[test]
@@ -273,7 +273,7 @@ fn client_that_never_reads_is_dropped_and_delays_no_others() {
     let address = wire.address();
     let line = ["--id", "P666", "--doctor_id", "D001", "--gateway", &address, "--headless"];
     let stuck = ward.spot.start("patient", &line);
-    in_group(&stuck);
+    wait_for_group_key(&stuck);
     wire.stop_reading();
     // The client keeps sending keep-alives but reads nothing, so its socket buffers and queue fill up.
     let before = ward.gateway().memory("VmHWM");
@@ -282,7 +282,7 @@ fn client_that_never_reads_is_dropped_and_delays_no_others() {
         let (ward, text) = (Arc::clone(&ward), text.clone());
         std::thread::spawn(move || {
             let alerts = (0..400).map(|_| (text.clone(), Some("P666".to_owned()))).collect();
-            crate::crowd::raise_alerts(&ward, alerts);
+            crate::many_patients::raise_alerts(&ward, alerts);
         })
     };
     ward.gateway().wait_for("the full queue to be reported", |line| {

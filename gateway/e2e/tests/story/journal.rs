@@ -4,21 +4,21 @@ use serde_json::{Value, json};
 
 use crate::{
     storage::{fill, on_a_small_disk, skipped},
-    support::{SetClock, Spot, Ward, ward::in_group},
+    support::{AdjustableClock, TestHost, Ward, ward::wait_for_group_key},
     vitals::{acknowledged, more_acknowledgements},
 };
 
 const WEEK: i64 = 7 * 24 * 3_600;
 
 /// Returns the rows of a stream that the reader has not received yet, and advances its cursor.
-fn news(ward: &Ward, stream: &str) -> Vec<Value> {
-    let said = ward.verb(&["follow", "--reader", "archive", "--stream", stream, "--once"]);
-    said.ended(0, &[]);
+fn unread_rows(ward: &Ward, stream: &str) -> Vec<Value> {
+    let said = ward.cli(&["follow", "--reader", "archive", "--stream", stream, "--once"]);
+    said.assert_exit(0, &[]);
     said.lines
 }
 
 /// Normalises event lines or journal rows for comparison, dropping events and fields that only one of them has.
-fn happenings(lines: &[Value]) -> Vec<Value> {
+fn normalised_events(lines: &[Value]) -> Vec<Value> {
     let goes_by = |line: &&Value| {
         let passing = ["listening", "vitals", "waveform", "started", "stopping"];
         !passing.iter().any(|event| line["event"] == *event)
@@ -37,11 +37,11 @@ fn happenings(lines: &[Value]) -> Vec<Value> {
 
 #[test]
 fn reader_gets_every_row_once_after_full_disk_and_a_week() {
-    let clock = SetClock::new();
-    let Some(ward) = on_a_small_disk(Spot::new().with(&clock), &[]) else {
+    let clock = AdjustableClock::new();
+    let Some(ward) = on_a_small_disk(TestHost::new().with(&clock), &[]) else {
         return skipped("the offline reader test");
     };
-    let first = news(&ward, "journal");
+    let first = unread_rows(&ward, "journal");
     assert_eq!(first[0]["event"], "started");
     let patient = ward.pair("P001", &["--acknowledge"]);
     let wearable = ward.pair_wearable("W1", "P001", &[]);
@@ -54,7 +54,7 @@ fn reader_gets_every_row_once_after_full_disk_and_a_week() {
     patient.kill();
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P001"}));
     let patient = ward.patient("P001", &[]);
-    in_group(&patient);
+    wait_for_group_key(&patient);
     make_room();
     ward.gateway().wait(&json!({"event": "storage", "health": "ok"}));
     more_acknowledgements(&wearable, 2);
@@ -63,23 +63,23 @@ fn reader_gets_every_row_once_after_full_disk_and_a_week() {
     wearable.signal("TERM");
     let seen = acknowledged(&wearable.end().lines);
     ward.gateway().wait(&json!({"event": "disconnected", "kind": "wearable"}));
-    let told = |lines: &[Value]| happenings(lines).len();
+    let told = |lines: &[Value]| normalised_events(lines).len();
     let (mut lines, mut rows) = (Vec::new(), Vec::new());
     // Pending writes are retried once a second, so poll until the journal has caught up.
     assert!((0..1_000).any(|_| {
         lines = ward.gateway().all(&json!({}));
-        rows.extend(news(&ward, "journal"));
+        rows.extend(unread_rows(&ward, "journal"));
         told(&rows) == told(&lines)
     }));
     let numbers: Vec<u64> = rows.iter().map(|row| row["n"].as_u64().unwrap()).collect();
     let from = first.last().unwrap()["n"].as_u64().unwrap() + 1;
     assert_eq!(numbers, (from..from + numbers.len() as u64).collect::<Vec<_>>());
     let samples: Vec<u64> =
-        news(&ward, "samples").iter().map(|sample| sample["seq"].as_u64().unwrap()).collect();
+        unread_rows(&ward, "samples").iter().map(|sample| sample["seq"].as_u64().unwrap()).collect();
     assert!(samples.len() as u64 >= seen && samples.is_sorted_by(|a, b| a < b), "{samples:?}");
 
-    ward.verb(&["journal", "--verify"]).ended(0, &[]);
-    assert_eq!(happenings(&rows), happenings(&lines), "the journal must match the event lines");
+    ward.cli(&["journal", "--verify"]).assert_exit(0, &[]);
+    assert_eq!(normalised_events(&rows), normalised_events(&lines), "the journal must match the event lines");
 }
 
 #[test]
@@ -90,15 +90,15 @@ fn reader_gets_every_row_once_across_gateway_crashes() {
     let (mut journal, mut samples) = (Vec::new(), Vec::new());
     for _ in 0..3 {
         more_acknowledgements(&wearable, 3);
-        journal.extend(news(&ward, "journal"));
-        samples.extend(news(&ward, "samples"));
+        journal.extend(unread_rows(&ward, "journal"));
+        samples.extend(unread_rows(&ward, "samples"));
         more_acknowledgements(&wearable, 3);
         ward.crash_and_restart();
     }
     wearable.signal("TERM");
     let seen = acknowledged(&wearable.end().lines);
-    journal.extend(news(&ward, "journal"));
-    samples.extend(news(&ward, "samples"));
+    journal.extend(unread_rows(&ward, "journal"));
+    samples.extend(unread_rows(&ward, "samples"));
     let numbers = |rows: &[Value], name: &str| -> Vec<u64> {
         rows.iter().map(|row| row[name].as_u64().unwrap()).collect()
     };

@@ -30,7 +30,7 @@ fn only_technicians_and_administrators_can_manage_keys() {
         assert!(!listed.to_string().contains(&hex::encode(brought.key.expose())));
         if may {
             assert!(first != second && second == exported && revoked[0]["status"] == "revoked");
-            ward.has_recorded(&json!({"event": "key", "step": "revoked", "device": made.name()}));
+            ward.wait_for_journal(&json!({"event": "key", "step": "revoked", "device": made.name()}));
         }
     }
 }
@@ -49,6 +49,6 @@ fn token_can_change_only_keys_and_only_as_a_bearer() {
     );
     assert_eq!(https.post("/enter", "", &json!({"token": token})).0, 200);
     assert_eq!(https.post("/api/keys_export", "", &json!({"devices": []})).1["code"], "show_again");
-    ward.ask(&["token", "revoke", "1"]);
+    ward.cli_json(&["token", "revoke", "1"]);
     assert_eq!(https.post("/api/keys", &token, &json!({})).0, 401);
 }

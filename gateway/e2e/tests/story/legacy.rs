@@ -12,17 +12,17 @@ use serde_json::{Value, json};
 
 use crate::storage::{fill, on_a_small_disk, skipped};
 use crate::support::{
-    Spot, Ward, fits,
+    TestHost, Ward, json_includes,
     legacy::{PicoBox, captured, keys, record},
-    program::PATIENCE,
+    program::WAIT_TIMEOUT,
     until,
 };
 
-const ONE: &str = "patients = { box1 = 'P001' }";
+const ONE_PATIENT: &str = "patients = { box1 = 'P001' }";
 
 /// Returns the patient's stored samples, oldest first.
 fn stored(ward: &Ward, patient: &str) -> Vec<Value> {
-    ward.ask(&["vitals", "--patient", patient, "--last", "5000"])
+    ward.cli_json(&["vitals", "--patient", patient, "--last", "5000"])
         .as_array()
         .unwrap()
         .iter()
@@ -39,14 +39,14 @@ fn pulses(ward: &Ward, patient: &str) -> Vec<u32> {
 }
 
 #[track_caller]
-fn is_refused(ward: &Ward, words: &str) {
+fn wait_for_refusal(ward: &Ward, words: &str) {
     ward.gateway()
         .wait_for(words, |line| line["event"] == "refused" && line["reason"].to_string().contains(words));
 }
 
 #[track_caller]
-fn is_hung_up_on(mut stream: &TcpStream) {
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+fn assert_closed(mut stream: &TcpStream) {
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let read = stream.read(&mut [0]).map_err(|error| error.kind());
     assert!(matches!(read, Ok(0) | Err(std::io::ErrorKind::ConnectionReset)), "{read:?}");
 }
@@ -74,14 +74,14 @@ fn captured_traffic_is_stored_and_flagged_when_replayed() {
             let mut stream = TcpStream::connect(ward.legacy()).unwrap();
             stream.set_nodelay(true).unwrap();
             captured(file).unwrap().as_bytes().chunks(cut).for_each(|piece| stream.write_all(piece).unwrap());
-            ward.has_stored(patient, round * count as u64);
+            ward.wait_for_samples(patient, round * count as u64);
         }
         let samples = stored(&ward, patient);
         assert_eq!((samples.len(), &pulses(&ward, patient)[..3]), (2 * count, &[1_830, 1_795, 1_815][..]));
         assert!(
             samples[..count]
                 .iter()
-                .all(|sample| fits(sample, &json!({"origin": "insecure link", "simulated": true})))
+                .all(|sample| json_includes(sample, &json!({"origin": "insecure link", "simulated": true})))
         );
         assert!(samples[count + 31..].iter().all(|sample| sample["origin"] == "insecure link, replayed"));
         ward.gateway().wait(&json!({"event": "alarm", "condition": "replayed", "patient": patient}));
@@ -94,68 +94,71 @@ fn legacy_port_is_closed_unless_configured() {
         let listening = ward.spot.run("ss", &["-Hltnp"]).text();
         listening.matches(&format!("pid={},", ward.gateway().id())).count()
     };
-    let mut ward = Ward::with_legacy(&keys(1..2), ONE);
+    let mut ward = Ward::with_legacy(&keys(1..2), ONE_PATIENT);
     let with_port = sockets(&ward);
     fs::write(ward.spot.path().join("gateway.toml"), "[legacy]\nkeys = 'DEVICES_KEYS.txt'").unwrap();
     ward.crash_and_restart();
     assert_eq!((sockets(&ward), sockets(&Ward::open())), (with_port - 1, with_port - 1));
-    assert!(ward.ask(&["status"])["worries"].to_string().contains("their port is off"));
+    assert!(ward.cli_json(&["status"])["worries"].to_string().contains("their port is off"));
 }
 
 #[test]
 fn unknown_device_can_be_imported_assigned_and_reassigned() {
-    let ward = Ward::with_legacy(&keys(1..2), ONE);
+    let ward = Ward::with_legacy(&keys(1..2), ONE_PATIENT);
     let stranger = ward.pico(2);
     stranger.send(0..1);
-    is_refused(&ward, "gateway legacy import FILE");
-    is_hung_up_on(&stranger.stream);
+    wait_for_refusal(&ward, "gateway legacy import FILE");
+    assert_closed(&stranger.stream);
     let file = ward.spot.path().join("more.txt");
     fs::write(&file, format!("\u{feff}{}", keys(1..3).replace('\n', "\r\n"))).unwrap();
-    assert!(fits(
-        &ward.ask(&["legacy", "import", file.to_str().unwrap()]),
+    assert!(json_includes(
+        &ward.cli_json(&["legacy", "import", file.to_str().unwrap()]),
         &json!({"added": ["box2"], "unchanged": 1})
     ));
 
     let pico = ward.pico(2);
     pico.send(0..1);
     ward.gateway().wait(&json!({"event": "legacy", "step": "waiting", "name": "box2"}));
-    assert!(fits(&ward.ask(&["status"])["legacy"], &json!({"waiting": ["box2"], "refused": []})));
-    ward.verb(&["legacy", "assign", "box2", "P002"]).ended(1, &["there is no patient P002"]);
-    ward.ask(&["patient", "add", "Second bed"]);
+    assert!(json_includes(
+        &ward.cli_json(&["status"])["legacy"],
+        &json!({"waiting": ["box2"], "refused": []})
+    ));
+    ward.cli(&["legacy", "assign", "box2", "P002"]).assert_exit(1, &["there is no patient P002"]);
+    ward.cli_json(&["patient", "add", "Second bed"]);
     for (patient, records) in [("P001", 10..20), ("P002", 20..30)] {
-        ward.ask(&["legacy", "assign", "BOX2", patient]);
+        ward.cli_json(&["legacy", "assign", "BOX2", patient]);
         ward.gateway().wait(&json!({"event": "session", "patient": patient}));
         pico.send(records.clone());
-        ward.has_stored(patient, 10);
+        ward.wait_for_samples(patient, 10);
         assert_eq!(pulses(&ward, patient), records.collect::<Vec<_>>());
-        ward.verb(&["legacy", "remove", "box2", "--yes"]).ended(1, &[patient, "gateway revoke"]);
-        ward.ask(&["revoke", "box2", "--yes"]);
+        ward.cli(&["legacy", "remove", "box2", "--yes"]).assert_exit(1, &[patient, "gateway revoke"]);
+        ward.cli_json(&["revoke", "box2", "--yes"]);
         ward.gateway().wait(&json!({"event": "legacy", "step": "waiting", "name": "box2"}));
     }
-    ward.verb(&["legacy", "assign", "box1", "P002"]).ended(1, &["box1 is assigned to P001"]);
-    ward.ask(&["legacy", "remove", "box2", "--yes"]);
-    is_hung_up_on(&pico.stream);
+    ward.cli(&["legacy", "assign", "box1", "P002"]).assert_exit(1, &["box1 is assigned to P001"]);
+    ward.cli_json(&["legacy", "remove", "box2", "--yes"]);
+    assert_closed(&pico.stream);
     assert!(ward.gateway().all(&json!({"event": "gap"})).is_empty());
 }
 
 #[test]
 fn bad_record_is_counted_without_closing_the_connection() {
-    let ward = Ward::with_legacy(&keys(1..2), ONE);
+    let ward = Ward::with_legacy(&keys(1..2), ONE_PATIENT);
     let pico = ward.pico(1);
     pico.send_json(&record("nan", 0));
-    is_refused(&ward, "Temp is not a decimal number");
+    wait_for_refusal(&ward, "Temp is not a decimal number");
     pico.send(1..3);
     pico.send_json(&record("36.600", 3).replace("Acel_z", "z"));
     pico.send(4..5);
-    ward.has_stored("P001", 3);
+    ward.wait_for_samples("P001", 3);
     assert_eq!(pulses(&ward, "P001"), [1, 2, 4]);
     let counted = json!({"records": 3, "refused": 2, "last_refusal": "Acel_z is missing"});
-    assert!(fits(&ward.ask(&["legacy", "list"])["devices"][0], &counted));
+    assert!(json_includes(&ward.cli_json(&["legacy", "list"])["devices"][0], &counted));
     assert_eq!(ward.gateway().all(&json!({"event": "refused"})).len(), 1, "the journal is not flooded");
     (0..20).for_each(|n| pico.send_json(&record("", n)));
     until(
         "the status lists the device as unreadable",
-        || ward.ask(&["status"]),
+        || ward.cli_json(&["status"]),
         |status| status["legacy"]["unreadable"] == json!(["box1"]),
     );
 }
@@ -163,7 +166,7 @@ fn bad_record_is_counted_without_closing_the_connection() {
 #[test]
 fn sample_keys_plaintext_and_excess_devices_are_refused() {
     let sample = r#"{"id":"sample", "key":"BBBBBBBBBBBBBBBB", "iv":"AAAAAAAAAAAAAAAA"}"#;
-    let ward = Ward::with_legacy(&(keys(1..3) + sample), &format!("{ONE}\nmax_connections = 1"));
+    let ward = Ward::with_legacy(&(keys(1..3) + sample), &format!("{ONE_PATIENT}\nmax_connections = 1"));
     let (key, clear) = (pico::Key::new([b'B'; 16], [b'A'; 16]), record("36.600", 0));
     let connect = |_| TcpStream::connect(ward.legacy()).unwrap();
     for (sent, words) in [
@@ -171,26 +174,28 @@ fn sample_keys_plaintext_and_excess_devices_are_refused() {
         (clear, "unencrypted JSON"),
     ] {
         connect(0).write_all(sent.as_bytes()).unwrap();
-        is_refused(&ward, words);
+        wait_for_refusal(&ward, words);
     }
-    ward.ask(&["legacy", "assign", "sample", "P001"]);
-    assert!(ward.ask(&["status"])["worries"].to_string().contains("sample has a sample key and is refused"));
+    ward.cli_json(&["legacy", "assign", "sample", "P001"]);
+    assert!(
+        ward.cli_json(&["status"])["worries"].to_string().contains("sample has a sample key and is refused")
+    );
     let _silent: Vec<_> = (0..50).map(connect).collect();
     let pico = ward.pico(1);
     pico.send(0..1);
-    ward.has_stored("P001", 1);
+    ward.wait_for_samples("P001", 1);
     ward.pico(2).send(0..1);
-    is_refused(&ward, "max_connections");
+    wait_for_refusal(&ward, "max_connections");
 }
 
 #[test]
 fn active_device_is_monitored_and_not_displaced_by_a_clone() {
-    let ward = Ward::with_legacy(&keys(1..2), ONE);
+    let ward = Ward::with_legacy(&keys(1..2), ONE_PATIENT);
     let on = sending(ward.pico(1), "41.500");
-    ward.has_stored("P001", 1);
-    let reading = &ward.ask(&["patients"])[0]["readings"][0];
+    ward.wait_for_samples("P001", 1);
+    let reading = &ward.cli_json(&["patients"])[0]["readings"][0];
     assert!(
-        fits(reading, &json!({"origin": "insecure link", "simulated": false, "current": true})),
+        json_includes(reading, &json!({"origin": "insecure link", "simulated": false, "current": true})),
         "{reading}"
     );
     let wave = ward.spot.start(
@@ -199,14 +204,14 @@ fn active_device_is_monitored_and_not_displaced_by_a_clone() {
     );
     let piece = wave.wait(&json!({"signal": "pulse", "unit": "V", "origin": "insecure link"}));
     assert_eq!(piece["samples"][0].as_u64().unwrap() + 1, piece["first"]);
-    ward.verb(&["settings", "--wearable", "box1", "--sample", "30s", "--upload", "30s"])
-        .ended(1, &["cannot receive commands"]);
+    ward.cli(&["settings", "--wearable", "box1", "--sample", "30s", "--upload", "30s"])
+        .assert_exit(1, &["cannot receive commands"]);
 
     let second = ward.pico(1);
     second.send(9_000..9_010);
-    is_refused(&ward, "a second device has its key");
+    wait_for_refusal(&ward, "a second device has its key");
     ward.gateway().wait(&json!({"event": "alarm", "condition": "device_copied"}));
-    ward.gateway().wait_within(2 * PATIENCE, &json!({"event": "alarm", "condition": "temperature_high"}));
+    ward.gateway().wait_within(2 * WAIT_TIMEOUT, &json!({"event": "alarm", "condition": "temperature_high"}));
     assert!(!pulses(&ward, "P001").contains(&9_000));
     drop(on);
     ward.gateway().wait(&json!({"event": "alarm", "condition": "no_data"}));
@@ -218,47 +223,47 @@ fn keys_assignments_and_numbering_persist_across_restarts() {
     // The first connection stays open, as if the device had lost power.
     let before = ward.pico(1);
     before.send(0..5);
-    ward.has_stored("P001", 5);
+    ward.wait_for_samples("P001", 5);
     let after = ward.pico(1);
     after.send(5..7);
-    ward.has_stored("P001", 7);
+    ward.wait_for_samples("P001", 7);
     after.send(7..10);
     after.send_json("{}");
-    is_refused(&ward, "a record of box1");
+    wait_for_refusal(&ward, "a record of box1");
     // Records 7 to 9 are received but not yet written, so the shutdown must flush them.
     let gateway = ward.take_gateway();
     gateway.signal("TERM");
-    gateway.end().ended(0, &[]);
+    gateway.end().assert_exit(0, &[]);
     ward.start();
-    ward.ask(&["patient", "discharge", "P002", "--yes"]);
+    ward.cli_json(&["patient", "discharge", "P002", "--yes"]);
     fs::remove_file(ward.spot.path().join("DEVICES_KEYS.txt")).unwrap();
     ward.crash_and_restart();
     ward.pico(1).send(10..15);
     ward.pico(2).send(0..1);
     ward.gateway().wait(&json!({"event": "legacy", "step": "waiting", "name": "box2"}));
-    ward.has_stored("P001", 5);
+    ward.wait_for_samples("P001", 5);
     assert_eq!(pulses(&ward, "P001"), (0..15).collect::<Vec<_>>());
     assert!(stored(&ward, "P001").iter().zip(1..).all(|(sample, seq)| sample["seq"] == seq));
 }
 
 #[test]
 fn records_are_shown_on_full_disk_and_stored_later() {
-    let spot = Spot::new();
-    let settings = spot.legacy_settings(&keys(1..2), ONE);
+    let spot = TestHost::new();
+    let settings = spot.legacy_settings(&keys(1..2), ONE_PATIENT);
     let Some(ward) = on_a_small_disk(spot, &["--config", &settings]) else {
         return skipped("the legacy device test with a full disk");
     };
     let on = sending(ward.pico(1), "36.600");
-    ward.has_stored("P001", 1);
+    ward.wait_for_samples("P001", 1);
     let make_room = fill(&ward);
     drop(on);
     ward.gateway().wait(&json!({"event": "disconnected"}));
     ward.pico(1).send_json(&record("37.700", 99_999));
     ward.gateway().wait(&json!({"event": "disconnected"}));
-    assert_eq!(ward.ask(&["patients"])[0]["readings"][0]["quantity"]["text"], "37.700");
+    assert_eq!(ward.cli_json(&["patients"])[0]["readings"][0]["quantity"]["text"], "37.700");
     make_room();
-    let sent = ward.ask(&["legacy", "list"])["devices"][0]["records"].as_u64().unwrap();
-    ward.has_stored("P001", sent);
+    let sent = ward.cli_json(&["legacy", "list"])["devices"][0]["records"].as_u64().unwrap();
+    ward.wait_for_samples("P001", sent);
     assert_eq!(
         pulses(&ward, "P001"),
         (0..u32::try_from(sent).unwrap() - 1).chain([99_999]).collect::<Vec<_>>()
@@ -274,12 +279,12 @@ fn invalid_legacy_settings_prevent_start_up() {
         (keys(1..2), "[legacy]\npatients = { box7 = 'P001' }", "box7"),
         (keys(1..2), "require_post_quantum = true\n[legacy]", "legacy devices cannot meet"),
     ] {
-        let spot = Spot::new();
+        let spot = TestHost::new();
         let file = spot.path().join("gateway.toml");
         fs::write(spot.path().join("keys.txt"), keys).unwrap();
         let ports = "listen = '127.0.0.1:0'\nwearable_listen = '127.0.0.1:0'";
         fs::write(&file, format!("{ports}\n{settings}\nlisten = '127.0.0.1:0'\nkeys = 'keys.txt'")).unwrap();
         spot.run("gateway", &["--id", "D001", "--headless", "--config", file.to_str().unwrap()])
-            .ended(78, &[words]);
+            .assert_exit(78, &[words]);
     }
 }

@@ -15,9 +15,9 @@ use serde_json::{Value, json};
 use crate::{
     storage,
     support::{
-        SetClock, Spot, Ward,
+        AdjustableClock, TestHost, Ward,
         hospital::{Device, Hospital, now, vitals},
-        program::PATIENCE,
+        program::WAIT_TIMEOUT,
     },
 };
 
@@ -44,12 +44,12 @@ fn address(ward: &Ward) -> String {
 
 fn connect(address: &str) -> TcpStream {
     let stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     stream
 }
 
 /// Sends an HTTP request and returns the status and body.
-fn ask(address: &str, request: &str, headers: &str) -> (u16, String) {
+fn http_request(address: &str, request: &str, headers: &str) -> (u16, String) {
     let (mut stream, mut answer) = (connect(address), String::new());
     stream.write_all(format!("{request} HTTP/1.0\r\n{headers}\r\n\r\n").as_bytes()).unwrap();
     // Ignore read errors: the server resets the connection if it did not read the whole request.
@@ -58,7 +58,7 @@ fn ask(address: &str, request: &str, headers: &str) -> (u16, String) {
 }
 
 fn get(address: &str, path: &str) -> (u16, String) {
-    ask(address, &format!("GET {path}"), &format!("Host: {address}"))
+    http_request(address, &format!("GET {path}"), &format!("Host: {address}"))
 }
 
 fn health(ward: &Ward) -> (u16, Value) {
@@ -88,11 +88,11 @@ impl Page {
 }
 
 /// Starts a ward with metrics and an adjustable clock. Values stay current for 130 s, to tolerate a busy machine.
-fn open(devices: &[&Device], more: &str) -> Option<(Hospital, SetClock)> {
-    let (clock, settings) = (SetClock::new(), format!("interval = '30s'\n{SETTINGS}{more}"));
+fn open(devices: &[&Device], more: &str) -> Option<(Hospital, AdjustableClock)> {
+    let (clock, settings) = (AdjustableClock::new(), format!("interval = '30s'\n{SETTINGS}{more}"));
     Some((
         Hospital::with(devices, &settings, |options| {
-            Some(Ward::launched(Spot::new().with(&clock), &[], options))
+            Some(Ward::launched(TestHost::new().with(&clock), &[], options))
         })?,
         clock,
     ))
@@ -108,8 +108,8 @@ fn series_show_only_current_values_and_no_names() {
     let device = Device::new(1);
     let Some((hospital, clock)) = open(&[&device], "") else { return };
     let ward = &hospital.ward;
-    ward.ask(&["patient", "add", "Quokka", "--room", "Zanzibar", "--patient", "patient_1"]);
-    hospital.stores("patient_1", device.sealed(&vitals(72)));
+    ward.cli_json(&["patient", "add", "Quokka", "--room", "Zanzibar", "--patient", "patient_1"]);
+    hospital.publish_and_expect_stored("patient_1", device.sealed(&vitals(72)));
     let page = Page::of(ward);
     for (name, value) in GAUGES.iter().zip(vitals(72).values) {
         page.has(&format!("{name}{{BED}} {}", value.unwrap()));
@@ -124,7 +124,7 @@ fn series_show_only_current_values_and_no_names() {
 
     let mut lacking = later(200, vitals(25));
     (lacking.values[1], lacking.values[7]) = (None, Some(5.0));
-    hospital.stores("patient_1", device.sealed(&lacking));
+    hospital.publish_and_expect_stored("patient_1", device.sealed(&lacking));
     let page = Page::of(ward);
     page.has("heart_rate_bpm{BED} 25")
         .has(r#"vitalward_rhythm{BED,rhythm="no_analysis"} 1"#)
@@ -132,9 +132,9 @@ fn series_show_only_current_values_and_no_names() {
         .has(r#"vitalward_value_missing{BED,metric="spo2_percent"} 1"#);
     assert_eq!(["spo2_percent", "anomaly_score"].map(|name| page.series(name)), [0, 0]);
 
-    ward.ask(&["patient", "standby", "patient_1", "--until", "2h"]);
+    ward.cli_json(&["patient", "standby", "patient_1", "--until", "2h"]);
     assert_eq!(Page::of(ward).has(r#"vitalward_bed{BED,state="standby"} 1"#).series("heart_rate_bpm"), 0);
-    ward.ask(&["patient", "discharge", "patient_1", "--yes"]);
+    ward.cli_json(&["patient", "discharge", "patient_1", "--yes"]);
     assert!(!Page::of(ward).0.contains("patient="));
 }
 
@@ -157,7 +157,7 @@ fn failures_are_counted_by_reason_with_bounded_series() {
     let device = Device::new(1);
     let Some((hospital, clock)) = open(&[&device], "") else { return };
     let good = device.sealed(&vitals(70));
-    hospital.stores("patient_1", good.clone());
+    hospital.publish_and_expect_stored("patient_1", good.clone());
     Page::of(&hospital.ward).has("vitalward_messages_dropped_total 0");
     hospital.publish([
         good.clone(),
@@ -167,7 +167,7 @@ fn failures_are_counted_by_reason_with_bounded_series() {
     ]);
     hospital.publish((100..200).map(|n| Device::new(n).sealed(&vitals(1))));
     let moved = Device { bed: Bed::new("hospital_1", "Süd 2", "patient_1").unwrap(), ..device };
-    hospital.stores("patient_1", moved.sealed(&vitals(71)));
+    hospital.publish_and_expect_stored("patient_1", moved.sealed(&vitals(71)));
 
     let page = Page::of(&hospital.ward);
     let own = moved.name();
@@ -209,7 +209,7 @@ fn health_counts_beds_and_reports_a_lost_broker() {
 
 #[test]
 fn health_reports_a_full_disk() {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let file = port::write(&spot, SETTINGS, "");
     let Some(ward) = storage::on_a_small_disk(spot, &["--config", &file]) else {
         return storage::skipped("the health test with a full disk");

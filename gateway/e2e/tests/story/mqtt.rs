@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::{
     legacy::sending,
     support::{
-        Spot, Ward, fits,
+        TestHost, Ward, json_includes,
         legacy::{captured, keys},
         mosquitto::{Mosquitto, Subscriber},
     },
@@ -25,13 +25,13 @@ fn ward_with(mqtt: &str) -> Ward {
 }
 
 #[track_caller]
-fn is_connected(ward: &Ward, connected: bool) -> Value {
+fn wait_for_connection(ward: &Ward, connected: bool) -> Value {
     ward.gateway().wait(&json!({"event": "mqtt", "connected": connected}))
 }
 
 fn stop(ward: &mut Ward) {
     ward.gateway().signal("TERM");
-    ward.take_gateway().end().ended(0, &[]);
+    ward.take_gateway().end().assert_exit(0, &[]);
 }
 
 fn payload(line: &str) -> &str {
@@ -49,7 +49,7 @@ fn pulses(subscriber: &Subscriber, last: u32) -> Vec<u32> {
 fn store(ward: &Ward, pulses: Range<u32>) {
     let count = pulses.len() as u64;
     ward.pico(1).send(pulses);
-    ward.has_stored("P001", count);
+    ward.wait_for_samples("P001", count);
 }
 
 #[test]
@@ -90,9 +90,9 @@ fn brokers_are_independent_and_pico_topics_omit_wearables() {
     let ward = ward_with(
         &(late.settings("pico") + &double.settings("pico") + "double_slash = true\naddresses = false"),
     );
-    ward.ask(&["patient", "add", "Patient B", "--patient", "P002"]);
+    ward.cli_json(&["patient", "add", "Patient B", "--patient", "P002"]);
     let _wearable = ward.pair_wearable("W1", "P002", &[]);
-    ward.has_stored("P002", 1);
+    ward.wait_for_samples("P002", 1);
     store(&ward, 0..2);
     let lines = of_double.lines(14);
     assert_eq!(lines[2], "Pico/box1/Physiological_Data/Accelerometer/x|-0.10|q0|r0");
@@ -110,20 +110,20 @@ fn offline_broker_catches_up_after_crashes_and_compaction() {
     fs::write(&file, fs::read_to_string(&file).unwrap() + &broker.settings("pico")).unwrap();
     ward.crash_and_restart();
     store(&ward, 10..310);
-    assert_eq!(ward.ask(&["compact"])["done"], true);
+    assert_eq!(ward.cli_json(&["compact"])["done"], true);
     ward.crash_and_restart();
-    is_connected(&ward, false);
-    let status = ward.ask(&["status"]);
+    wait_for_connection(&ward, false);
+    let status = ward.cli_json(&["status"]);
     assert!(
-        fits(&status["mqtt"][0], &json!({"topics": "pico", "connected": false, "behind": 300})),
+        json_includes(&status["mqtt"][0], &json!({"topics": "pico", "connected": false, "behind": 300})),
         "{status}"
     );
-    let said = ward.verb(&["status"]).text();
+    let said = ward.cli(&["status"]).text();
     assert!(said.contains("NOT CONNECTED") && said.contains("WARNING     MQTT broker"), "{said}");
     store(&ward, 310..330);
     let subscriber = broker.subscribe(PULSE);
     broker.open();
-    is_connected(&ward, true);
+    wait_for_connection(&ward, true);
     assert_eq!(pulses(&subscriber, 329), Vec::from_iter(10..330));
     assert_eq!(
         ward.gateway().all(&json!({"event": "mqtt"})).len(),
@@ -134,11 +134,11 @@ fn offline_broker_catches_up_after_crashes_and_compaction() {
     // Neither a clean shutdown nor a broker crash while idle causes duplicates.
     stop(&mut ward);
     ward.start();
-    is_connected(&ward, true);
+    wait_for_connection(&ward, true);
     assert_eq!(subscriber.lines(0).len(), 320);
     drop(subscriber);
     broker.start("allow_anonymous true");
-    is_connected(&ward, false);
+    wait_for_connection(&ward, false);
     store(&ward, 330..340);
     let subscriber = broker.subscribe(PULSE);
     broker.open();
@@ -162,7 +162,7 @@ fn dropped_connection_repeats_at_most_one_batch() {
 
 /// Writes the CA `ca.pem`, the certificates `broker.pem` and `client.pem` with their keys, and an unrelated CA
 /// `other.pem`.
-fn make_certificates(spot: &Spot) {
+fn make_certificates(spot: &TestHost) {
     let write = |name: String, pem: String| fs::write(spot.path().join(name), pem).unwrap();
     let [ca, _] = ["ca", "other"].map(|name| {
         let mut params = CertificateParams::default();
@@ -185,7 +185,10 @@ fn broker_authentication_works_and_failures_are_explained() {
     let Some(mut broker) = Mosquitto::new() else { return };
     let folder = broker.spot.path().to_owned();
     make_certificates(&broker.spot);
-    broker.here("mosquitto_passwd", &["-c", "-b", "users", "ward", "open sesame"]).end().ended(0, &[]);
+    broker
+        .start_in_directory("mosquitto_passwd", &["-c", "-b", "users", "ward", "open sesame"])
+        .end()
+        .assert_exit(0, &[]);
     for (name, text) in [
         ("right", "\u{feff}open sesame\r\n"),
         ("wrong", "sesame"),
@@ -203,7 +206,7 @@ fn broker_authentication_works_and_failures_are_explained() {
     let file = folder.join("gateway.toml");
     fs::write(&file, &good).unwrap();
     let mut ward = Ward::open_with(&["--config", file.to_str().unwrap()]);
-    is_connected(&ward, true);
+    wait_for_connection(&ward, true);
     broker.subscribe("#").until("vitalward/D001/status|online");
     for (right, wrong, words) in [
         ("right", "wrong", "check user and password_file"),
@@ -213,7 +216,9 @@ fn broker_authentication_works_and_failures_are_explained() {
     ] {
         fs::write(&file, good.replace(right, wrong)).unwrap();
         ward.crash_and_restart();
-        for said in [is_connected(&ward, false).to_string(), ward.ask(&["status"])["worries"].to_string()] {
+        for said in
+            [wait_for_connection(&ward, false).to_string(), ward.cli_json(&["status"])["worries"].to_string()]
+        {
             assert!(said.contains(words) && !said.contains("sesame"), "{words}: {said}");
         }
     }
@@ -221,7 +226,7 @@ fn broker_authentication_works_and_failures_are_explained() {
 
 #[test]
 fn invalid_mqtt_settings_prevent_start_up() {
-    let (spot, nobody) = (Spot::new(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let (spot, nobody) = (TestHost::new(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
     make_certificates(&spot);
     let file = spot.path().join("gateway.toml");
     let good = format!(
@@ -244,7 +249,7 @@ fn invalid_mqtt_settings_prevent_start_up() {
     ] {
         fs::write(&file, settings).unwrap();
         let said = spot.run("gateway", &["--id", "D001", "--headless", "--config", file.to_str().unwrap()]);
-        said.ended(78, &[words]);
+        said.assert_exit(78, &[words]);
         assert!(!said.err.contains("sesame"), "{said:?}");
     }
 }
@@ -254,12 +259,13 @@ fn ward_topics_publish_samples_alarms_and_staleness() {
     let Some(broker) = Mosquitto::new() else { return };
     broker.open();
     let (all, ward) = (broker.subscribe("#"), ward_with(&broker.settings("ward")));
-    ward.ask(&["patient", "add", "Secret Name", "--patient", "P002", "--room", "Secret Room"]);
+    ward.cli_json(&["patient", "add", "Secret Name", "--patient", "P002", "--room", "Secret Room"]);
     let sends = sending(ward.pico(1), "36.600");
     let wanted = json!({"n": 1, "origin": "insecure link", "simulated": false});
     let sample = all.json("vitalward/D001/beds/P001/samples", &wanted);
     assert!(
-        sample["time"].is_string() && fits(&sample["quantities"][0], &json!({"value": 36.6, "unit": "Cel"}))
+        sample["time"].is_string()
+            && json_includes(&sample["quantities"][0], &json!({"value": 36.6, "unit": "Cel"}))
     );
     let temperature = |reading: Value| json!({"readings": {"body_temperature": reading}});
     all.json(STATE, &temperature(json!({"value": 36.6, "origin": "insecure link"})));
@@ -269,7 +275,7 @@ fn ward_topics_publish_samples_alarms_and_staleness() {
     all.json(STATE, &temperature(json!({"value": null, "reason": "stale"})));
     all.json("vitalward/D001/alarms", &json!({"patient": "P001", "condition": "no_data", "step": "began"}));
     all.until(r#""alarms":[{"alarm""#);
-    ward.ask(&["patient", "discharge", "P001", "--yes"]);
+    ward.cli_json(&["patient", "discharge", "P001", "--yes"]);
     assert!(!all.until(&format!("{STATE}||q1|r1")).concat().contains("Secret"));
 }
 
@@ -294,7 +300,7 @@ fn stopped_or_superseded_gateway_is_marked_offline() {
         store.close().await;
     });
     ward.start();
-    assert!(is_connected(&ward, false).to_string().contains("superseded"));
+    assert!(wait_for_connection(&ward, false).to_string().contains("superseded"));
     assert_eq!(status.lines(0).len(), 4);
 }
 
@@ -326,7 +332,7 @@ fn home_assistant_discovery_is_republished_until_discharge() {
     // Discharge while the broker is unreachable, so that a later run that never saw the bed must clear its topics.
     broker.open_for(0);
     ward.crash_and_restart();
-    ward.ask(&["patient", "discharge", "P001", "--yes"]);
+    ward.cli_json(&["patient", "discharge", "P001", "--yes"]);
     ward.take_gateway().kill();
     let all = broker.subscribe("#");
     all.json(CONFIG, &json!({}));
@@ -334,7 +340,7 @@ fn home_assistant_discovery_is_republished_until_discharge() {
     ward.start();
     all.until(&format!("{CONFIG}||q1|r1"));
     all.until(&format!("{STATE}||q1|r1"));
-    ward.ask(&["patient", "add", "Patient B", "--patient", "P.2"]);
+    ward.cli_json(&["patient", "add", "Patient B", "--patient", "P.2"]);
     let _wearable = ward.pair_wearable("W1", "P.2", &[]);
     all.json(
         "homeassistant/sensor/vitalward_D001_P-d2/heart_rate/config",

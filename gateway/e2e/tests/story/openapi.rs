@@ -20,7 +20,8 @@ fn generated_client_signs_in_observes_and_alerts() {
     wearable.wait(&json!({"event": "acknowledged"}));
     let (_, document) = Https::to(&ward).curl("/openapi.json", &token(&ward, "doctor", "1h"), &[]);
     fs::write(ward.spot.path().join("openapi.json"), document).unwrap();
-    let (doctor, web) = (ward.ask(&["staff", "add", "Doctor A", "--role", "doctor"]), ward.ask(&["web"]));
+    let (doctor, web) =
+        (ward.cli_json(&["staff", "add", "Doctor A", "--role", "doctor"]), ward.cli_json(&["web"]));
     let arguments =
         [&web["url"], &doctor["name"], &doctor["pin"], &web["link"]].map(|text| text.as_str().unwrap());
     let script = include_str!("support/openapi_client.py");
@@ -28,5 +29,5 @@ fn generated_client_signs_in_observes_and_alerts() {
         return;
     };
     assert_eq!(result, json!({"role": "doctor", "observed": "P001", "reached": 1}));
-    ward.has_recorded(&json!({"event": "observed", "by": {"person": "Doctor A"}}));
+    ward.wait_for_journal(&json!({"event": "observed", "by": {"person": "Doctor A"}}));
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    support::{Program, Said, Spot, Ward, ward::in_group},
+    support::{Program, ProgramOutput, TestHost, Ward, ward::wait_for_group_key},
     vitals::more_acknowledgements,
 };
 
@@ -17,8 +17,8 @@ fn mistyped(code: &str) -> String {
 
 /// Tries a pairing code once, from a new patient client.
 #[track_caller]
-fn tries(ward: &Ward, id: &str, code: &str) -> Said {
-    ward.patient_at(&Spot::new(), id, &["--pair", code]).end()
+fn try_code(ward: &Ward, id: &str, code: &str) -> ProgramOutput {
+    ward.patient_at(&TestHost::new(), id, &["--pair", code]).end()
 }
 
 #[test]
@@ -26,46 +26,46 @@ fn pairing_code_is_closed_after_three_wrong_attempts() {
     let ward = Ward::open();
     let code = ward.code(&["--patient", "P001"]);
     let wrong = mistyped(&code);
-    tries(&ward, "P001", &wrong).ended(78, &["Wrong code; 2 tries are left."]);
-    tries(&ward, "P001", &wrong).ended(78, &["Wrong code; 1 try is left."]);
-    tries(&ward, "P001", &wrong)
-        .ended(78, &["Wrong code, and no tries are left.", "gateway pair --patient P001"]);
-    tries(&ward, "P001", &code)
-        .ended(78, &["This code is not valid (mistyped, used or expired).", "gateway pair"]);
-    let refusals = ward.ask(&["refusals"]).to_string();
+    try_code(&ward, "P001", &wrong).assert_exit(78, &["Wrong code; 2 tries are left."]);
+    try_code(&ward, "P001", &wrong).assert_exit(78, &["Wrong code; 1 try is left."]);
+    try_code(&ward, "P001", &wrong)
+        .assert_exit(78, &["Wrong code, and no tries are left.", "gateway pair --patient P001"]);
+    try_code(&ward, "P001", &code)
+        .assert_exit(78, &["This code is not valid (mistyped, used or expired).", "gateway pair"]);
+    let refusals = ward.cli_json(&["refusals"]).to_string();
     assert!(refusals.contains("wrong pairing code, 0 tries left"), "{refusals}");
     assert!(refusals.contains("no open pairing offer has this code"), "{refusals}");
-    assert_eq!(ward.ask(&["patients"]), json!([]));
+    assert_eq!(ward.cli_json(&["patients"]), json!([]));
 }
 
 #[test]
 fn pairing_code_works_once_and_only_for_its_patient() {
     let ward = Ward::open();
     let code = ward.code(&["--patient", "P001"]);
-    tries(&ward, "P002", &code).ended(78, &["another patient"]);
+    try_code(&ward, "P002", &code).assert_exit(78, &["another patient"]);
     let code = ward.code(&["--patient", "P001"]);
     let patient = ward.patient("P001", &["--pair", &code]);
     let paired = patient.wait(&json!({"event": "paired"}));
     assert_eq!((&paired["patient"], &paired["doctor"]), (&json!("P001"), &json!("D001")));
-    in_group(&patient);
-    tries(&ward, "P001", &code).ended(78, &["This code is not valid (mistyped, used or expired)."]);
+    wait_for_group_key(&patient);
+    try_code(&ward, "P001", &code).assert_exit(78, &["This code is not valid (mistyped, used or expired)."]);
     let for_wearable = ward.code(&["--wearable", "--patient", "P001"]);
-    tries(&ward, "P001", &for_wearable).ended(78, &["another patient or kind of device"]);
+    try_code(&ward, "P001", &for_wearable).assert_exit(78, &["another patient or kind of device"]);
 }
 
 #[test]
 fn printed_pairing_command_works_without_an_id() {
     let ward = Ward::open();
-    let said = ward.verb(&["pair", "--patient", "P001"]).text();
+    let said = ward.cli(&["pair", "--patient", "P001"]).text();
     assert!(said.contains("good for 10 minutes and 3 tries"), "{said}");
     let line = said.split("machine:").nth(1).unwrap().trim();
     assert!(line.starts_with("patient --id P001 --doctor_id D001 --gateway "), "{line}");
     let words: Vec<&str> =
         line.split_whitespace().skip(1).filter(|w| !["--id", "P001"].contains(w)).collect();
-    let computer = Spot::new();
+    let computer = TestHost::new();
     let patient = computer.start("patient", &[&words[..], &["--headless"]].concat());
     patient.wait(&json!({"event": "paired", "patient": "P001"}));
-    in_group(&patient);
+    wait_for_group_key(&patient);
     patient.kill();
     // With only one identity stored, later starts need no `--id`.
     let line = ["--doctor-id", &format!("D001@{}", ward.patients), "--headless"];
@@ -78,7 +78,7 @@ fn pairing_code_can_be_read_from_stdin() {
     let code = ward.code(&["--patient", "P001"]);
     let command = ward.spot.command("patient", &ward.patient_line("P001", &["--pair", "-"]));
     let patient = Program::start(command, Some(&format!("{}\n", code.to_lowercase())));
-    in_group(&patient);
+    wait_for_group_key(&patient);
     let code = ward.code(&["--wearable", "--patient", "P001"]);
     let line = ["--name", "W1", "--gateway", &ward.wearables, "--headless", "--pair", "-"];
     let wearable = Program::start(ward.spot.command("wearable", &line), Some(&format!("{code}\n")));
@@ -96,7 +96,7 @@ fn wearable_code_can_be_entered_at_the_gateway() {
     let code = wearable.wait(&json!({"event": "code"}));
     ward.gateway().wait(&json!({"event": "refused"}));
     let offer =
-        ward.ask(&["pair", "--wearable", "--patient", "P001", "--code", code["code"].as_str().unwrap()]);
+        ward.cli_json(&["pair", "--wearable", "--patient", "P001", "--code", code["code"].as_str().unwrap()]);
     assert_eq!(
         (&offer["kind"], &offer["patient"], &offer["tries_left"]),
         (&json!("wearable"), &json!("P001"), &json!(3))
@@ -104,8 +104,8 @@ fn wearable_code_can_be_entered_at_the_gateway() {
     wearable.wait(&json!({"event": "paired"}));
     wearable.wait(&json!({"event": "session"}));
     wearable.wait(&json!({"event": "acknowledged"}));
-    assert_eq!(ward.ask(&["wearables"])[0]["patient"], "P001");
-    let said = ward.verb(&["status"]).text();
+    assert_eq!(ward.cli_json(&["wearables"])[0]["patient"], "P001");
+    let said = ward.cli(&["status"]).text();
     assert!(said.contains("refused     0 since start, plus") && !said.contains("who and why"), "{said}");
 }
 
@@ -115,17 +115,19 @@ fn second_pairing_requires_replace() {
     // Issue two codes before either is used.
     let [early, late] = [(); 2].map(|()| ward.code(&["--patient", "P001"]));
     let first = ward.patient("P001", &["--pair", &early]);
-    in_group(&first);
-    let said = tries(&ward, "P001", &late);
-    said.ended(
+    wait_for_group_key(&first);
+    let said = try_code(&ward, "P001", &late);
+    said.assert_exit(
         78,
         &[
             "P001 is paired with another computer (since 20",
             "If it was replaced or lost, ask the clinic for: gateway pair --patient P001 --replace",
         ],
     );
-    ward.verb(&["pair", "--patient", "P001"])
-        .ended(1, &["P001 is paired with another computer (since ", "gateway pair --patient P001 --replace"]);
+    ward.cli(&["pair", "--patient", "P001"]).assert_exit(
+        1,
+        &["P001 is paired with another computer (since ", "gateway pair --patient P001 --replace"],
+    );
     let (exit, report) = ward.alert(&["Still here"]);
     assert_eq!((exit, &report["decrypted"]), (0, &json!(1)));
     first.wait(&json!({"event": "alert", "text": "Still here"}));
@@ -138,9 +140,9 @@ fn replacing_a_computer_revokes_the_old_one() {
     let code = ward.code(&["--patient", "P001", "--replace"]);
     let (exit, _) = ward.alert(&["Before"]);
     assert_eq!(exit, 0, "an unused code must not revoke the old computer");
-    let new_computer = Spot::new();
+    let new_computer = TestHost::new();
     let new = ward.patient_at(&new_computer, "P001", &["--pair", &code]);
-    in_group(&new);
+    wait_for_group_key(&new);
     old.wait(&json!({"event": "alert", "text": "Before"}));
     old.wait(&json!({"event": "disconnected"}));
     let (exit, report) = ward.alert(&["After"]);
@@ -164,9 +166,9 @@ fn replacing_a_computer_revokes_the_old_one() {
 fn displaced_wearable_clone_backs_off_and_reports_why() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
-    ward.pair_wearable("W1", "P001", &["--speed", "0", "--samples", "5"]).end().ended(0, &[]);
+    ward.pair_wearable("W1", "P001", &["--speed", "0", "--samples", "5"]).end().assert_exit(0, &[]);
     let at = |name: &str| ward.spot.path().join(name).to_str().unwrap().to_owned();
-    ward.spot.run("cp", &["-a", &at("wearable-W1"), &at("wearable-W2")]).ended(0, &[]);
+    ward.spot.run("cp", &["-a", &at("wearable-W1"), &at("wearable-W2")]).assert_exit(0, &[]);
     let first = ward.wearable("W1", &[]);
     first.wait(&json!({"event": "session"}));
     let second = ward.wearable("W2", &[]);

@@ -15,24 +15,24 @@ use aws_lc_rs::{
 use serde_json::{Value, json};
 
 use crate::support::{
-    Program, Spot, Ward, fits,
+    Program, TestHost, Ward, json_includes,
     legacy::keys,
-    program::{PATIENCE, Said},
+    program::{ProgramOutput, WAIT_TIMEOUT},
 };
 
-const ONE: &str = "patients = { box1 = 'P001' }";
+const ONE_PATIENT: &str = "patients = { box1 = 'P001' }";
 const KEY: &str = "AAAAAAAAAAAAAAAA";
 const IV: &str = "BBBBBBBBBBBBBBBB";
 const PASSWORD: &str = "a \"password\" of more than 16 bytes";
-const USUAL: &str = "36.600 23.700 0.000 0.000 0.000 23.400";
+const DEFAULT_VALUES: &str = "36.600 23.700 0.000 0.000 0.000 23.400";
 
-fn start(spot: &Spot, flags: &str) -> Program {
+fn start(spot: &TestHost, flags: &str) -> Program {
     let mut command = spot.command("wearable", &["--protocol", "pico", "--name", "box1"]);
     command.args(flags.split_whitespace()).current_dir(spot.path());
-    Program::attended(command)
+    Program::interactive(command)
 }
 
-fn ctl(spot: &Spot, words: &str) -> Said {
+fn ctl(spot: &TestHost, words: &str) -> ProgramOutput {
     spot.run("wearable", &["ctl", "--name", "box1", words])
 }
 
@@ -40,13 +40,13 @@ fn event(name: &str) -> Value {
     json!({"event": name})
 }
 
-fn file(spot: &Spot, name: &str) -> PathBuf {
+fn file(spot: &TestHost, name: &str) -> PathBuf {
     spot.path().join("wearable-box1").join(name)
 }
 
 /// Creates a data directory with the setup page's keys in Windows format (BOM, CRLF), and a dummy server.
-fn prepared() -> (Spot, TcpListener, String) {
-    let (spot, server) = (Spot::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+fn prepared() -> (TestHost, TcpListener, String) {
+    let (spot, server) = (TestHost::new(), TcpListener::bind("127.0.0.1:0").unwrap());
     fs::DirBuilder::new().mode(0o700).create(file(&spot, "")).unwrap();
     fs::write(
         file(&spot, "PKEYS_SERVER_MOD.txt"),
@@ -65,9 +65,9 @@ fn conf(address: &str) -> Value {
 /// Returns the stored pulse signal (in millivolts) and other values, oldest first. Asserts that all are simulated and
 /// not replayed.
 fn stored(ward: &Ward) -> (Vec<i32>, Vec<String>) {
-    let samples = ward.ask(&["vitals", "--patient", "P001", "--last", "5000"]);
+    let samples = ward.cli_json(&["vitals", "--patient", "P001", "--last", "5000"]);
     let values = |sample: &Value| {
-        assert!(fits(sample, &json!({"origin": "insecure link", "simulated": true})), "{sample}");
+        assert!(json_includes(sample, &json!({"origin": "insecure link", "simulated": true})), "{sample}");
         let text = |at: usize| sample["quantities"][at]["text"].as_str().unwrap();
         (text(2).replace('.', "").parse::<i32>().unwrap(), [0, 1, 3, 4, 5, 6].map(text).join(" "))
     };
@@ -76,40 +76,40 @@ fn stored(ward: &Ward) -> (Vec<i32>, Vec<String>) {
 
 /// A browser connected to the device's access point.
 #[derive(Default)]
-struct Station {
+struct SetupBrowser {
     host: String,
     cookie: String,
     challenge: String,
 }
 
-impl Station {
+impl SetupBrowser {
     fn near(pico: &Program) -> Self {
         let open = pico.wait(&json!({"event": "access_point", "network": "IoT_Med"}));
         Self { host: open["url"].as_str().unwrap().replace("http://", ""), ..Self::default() }
     }
 
     fn with_page(self) -> Self {
-        let page = self.asks("GET /", &[], 200);
+        let page = self.request("GET /", &[], 200);
         let between = |from, to| page.split_once(from).unwrap().1.split_once(to).unwrap().0.to_owned();
         Self { cookie: between("set-cookie: ", ';'), challenge: between("data-challenge=\"", '"'), ..self }
     }
 
     #[track_caller]
-    fn asks(&self, request: &str, body: &[u8], status: u16) -> String {
+    fn request(&self, request: &str, body: &[u8], status: u16) -> String {
         let Self { host, cookie, .. } = self;
         let head = format!(
             "{request} HTTP/1.1\r\nHost: {host}\r\nCookie: {cookie}\r\nContent-Length: {}\r\n\r\n",
             body.len()
         );
         let (mut stream, mut answer) = (TcpStream::connect(host).unwrap(), String::new());
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         stream.write_all(&[head.as_bytes(), body].concat()).unwrap();
         stream.read_to_string(&mut answer).unwrap();
         assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
         answer
     }
 
-    fn seals(&self, conf: &Value, keys: [&str; 2]) -> Vec<u8> {
+    fn encrypt_form(&self, conf: &Value, keys: [&str; 2]) -> Vec<u8> {
         let secret = Salt::new(HKDF_SHA256, self.challenge.as_bytes()).extract(keys.concat().as_bytes());
         let key = LessSafeKey::new(secret.expand(&[b"vitalward pico form 1"], &AES_256_GCM).unwrap().into());
         let (iv, mut bytes) = ([7; 12], conf.to_string().into_bytes());
@@ -122,19 +122,19 @@ impl Station {
 fn device_sends_after_setup_and_restart_is_not_a_replay() {
     let ward = Ward::with_legacy(&keys(2..3), "patients = { box2 = 'P001' }");
     let pico = start(&ward.spot, "--speed 0 --samples 500");
-    ward.ask(&["legacy", "import", pico.wait(&event("key_for_gateway"))["file"].as_str().unwrap()]);
-    ward.ask(&["legacy", "assign", "box1", "P001"]);
+    ward.cli_json(&["legacy", "import", pico.wait(&event("key_for_gateway"))["file"].as_str().unwrap()]);
+    ward.cli_json(&["legacy", "assign", "box1", "P001"]);
     let read = |name| serde_json::from_slice::<Value>(&fs::read(file(&ward.spot, name)).unwrap()).unwrap();
     let (for_page, for_records) = (read("PKEYS_SERVER_MOD.txt"), read("PKEYS_CLIENT_MOD.txt"));
     let [for_page, for_records] =
         [&for_page, &for_records].map(|keys| ["key", "iv"].map(|name| keys[name].as_str().unwrap()));
-    let (station, conf) = (Station::near(&pico).with_page(), conf(&ward.legacy()));
-    station.asks("POST /", &station.seals(&conf, for_records), 403);
-    station.asks("POST /", &station.seals(&conf, for_page), 200);
+    let (station, conf) = (SetupBrowser::near(&pico).with_page(), conf(&ward.legacy()));
+    station.request("POST /", &station.encrypt_form(&conf, for_records), 403);
+    station.request("POST /", &station.encrypt_form(&conf, for_page), 200);
     pico.wait(&json!({"event": "joined", "network": conf["Wifi_name"]}));
     pico.wait(&json!({"event": "sent", "records": 500}));
     let said = pico.end();
-    said.ended(0, &[]);
+    said.assert_exit(0, &[]);
     assert!(
         [for_page[0], for_records[0], "than 16 bytes"]
             .iter()
@@ -142,12 +142,12 @@ fn device_sends_after_setup_and_restart_is_not_a_replay() {
     );
     assert_eq!(read("conf_file.txt"), conf);
     assert_eq!(file(&ward.spot, "conf_file.txt").metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    ward.has_stored("P001", 500);
+    ward.wait_for_samples("P001", 500);
 
-    start(&ward.spot, "--speed 100 --samples 100").end().ended(0, &[]);
-    ward.has_stored("P001", 600);
+    start(&ward.spot, "--speed 100 --samples 100").end().assert_exit(0, &[]);
+    ward.wait_for_samples("P001", 600);
     let (pulse, others) = stored(&ward);
-    assert_eq!(others, [USUAL; 600]);
+    assert_eq!(others, [DEFAULT_VALUES; 600]);
     assert!((0..100).all(|n| pulse[n].abs_diff(pulse[n + 400]) <= 6), "the signal must repeat: {pulse:?}");
     assert!(
         pulse[0] < 2_000 && pulse.iter().any(|peak| *peak > 3_500),
@@ -159,30 +159,32 @@ fn device_sends_after_setup_and_restart_is_not_a_replay() {
 fn setup_rejects_forged_replayed_and_second_browser_forms() {
     let (spot, _server, address) = prepared();
     let (pico, good) = (start(&spot, ""), conf(&address));
-    let station = Station::near(&pico).with_page();
-    let form = station.seals(&good, [KEY, IV]);
-    let second = Station { host: station.host.clone(), ..Station::default() };
-    assert!(second.asks("GET /", &[], 409).contains("Another browser"));
-    second.asks("POST /", &form, 409);
+    let station = SetupBrowser::near(&pico).with_page();
+    let form = station.encrypt_form(&good, [KEY, IV]);
+    let second = SetupBrowser { host: station.host.clone(), ..SetupBrowser::default() };
+    assert!(second.request("GET /", &[], 409).contains("Another browser"));
+    second.request("POST /", &form, 409);
     for wrong in [[KEY, KEY], [IV, IV]] {
-        assert!(station.asks("POST /", &station.seals(&good, wrong), 403).contains("Check both keys"));
+        assert!(
+            station.request("POST /", &station.encrypt_form(&good, wrong), 403).contains("Check both keys")
+        );
     }
     for at in [0, 30, form.len() - 1] {
         let mut changed = form.clone();
         changed[at] ^= 1;
-        station.asks("POST /", &changed, 403);
+        station.request("POST /", &changed, 403);
     }
-    station.asks("POST /", &station.seals(&conf("127.0.0.1:65536"), [KEY, IV]), 422);
-    ctl(&spot, "slide working").ended(1, &["conf_file.txt: The file is missing"]);
-    station.asks("POST /", &form, 200);
+    station.request("POST /", &station.encrypt_form(&conf("127.0.0.1:65536"), [KEY, IV]), 422);
+    ctl(&spot, "slide working").assert_exit(1, &["conf_file.txt: The file is missing"]);
+    station.request("POST /", &form, 200);
     pico.wait(&json!({"event": "connected", "gateway": address}));
 
-    ctl(&spot, "slide configuration").ended(0, &[]);
-    Station::near(&pico).with_page().asks("POST /", &form, 403);
-    ctl(&spot, "slide working").ended(0, &[]);
+    ctl(&spot, "slide configuration").assert_exit(0, &[]);
+    SetupBrowser::near(&pico).with_page().request("POST /", &form, 403);
+    ctl(&spot, "slide working").assert_exit(0, &[]);
     pico.wait(&event("connected"));
-    ctl(&spot, "stop").ended(0, &[]);
-    pico.end().ended(0, &[]);
+    ctl(&spot, "stop").assert_exit(0, &[]);
+    pico.end().assert_exit(0, &[]);
 }
 
 #[test]
@@ -197,21 +199,21 @@ fn old_setup_form_requires_allow_old_form() {
     );
     let request = format!("GET /action_page.php?{}", fields.join("&"));
     let pico = start(&spot, "");
-    assert!(Station::near(&pico).asks(&request, &[], 403).contains("--allow-old-form"));
+    assert!(SetupBrowser::near(&pico).request(&request, &[], 403).contains("--allow-old-form"));
     pico.kill();
     // The saved configuration takes precedence over `--gateway`.
     let pico = start(&spot, &format!("--allow-old-form --slide configuration --gateway localhost:{port}"));
-    Station::near(&pico).asks(&request, &[], 200);
+    SetupBrowser::near(&pico).request(&request, &[], 200);
     pico.wait(&json!({"event": "connected", "gateway": address}));
 }
 
 #[test]
 fn all_twelve_menu_options_change_the_stored_samples() {
-    let ward = Ward::with_legacy(&keys(1..2), ONE);
+    let ward = Ward::with_legacy(&keys(1..2), ONE_PATIENT);
     let address = ward.legacy().replace("127.0.0.1", "localhost");
     let mut pico = start(&ward.spot, &format!("--keys DEVICES_KEYS.txt --gateway {address} --plain"));
     let mut answer = |line: &str, part: &str| {
-        pico.types(line);
+        pico.type_line(line);
         pico.wait_for(part, |line| line.to_string().contains(part));
     };
     answer("13", "there is no option 13; choose 1 to 12");
@@ -234,9 +236,9 @@ fn all_twelve_menu_options_change_the_stored_samples() {
             count = one_more();
         }
     }
-    pico.types("q");
-    pico.end().ended(0, &[]);
-    ward.has_stored("P001", count);
+    pico.type_line("q");
+    pico.end().assert_exit(0, &[]);
+    ward.wait_for_samples("P001", count);
     let (_, mut values) = stored(&ward);
     values.dedup();
     let lowered = [
@@ -247,12 +249,12 @@ fn all_twelve_menu_options_change_the_stored_samples() {
         "36.600 23.700 0.000 -0.100 0.000 23.400",
         "36.600 23.700 0.000 0.000 -0.100 23.400",
     ];
-    assert_eq!(values[1..], lowered.map(|lowered| [lowered, USUAL]).concat());
+    assert_eq!(values[1..], lowered.map(|lowered| [lowered, DEFAULT_VALUES]).concat());
 }
 
 #[test]
 fn device_retries_until_the_gateway_is_available() {
-    let mut ward = Ward::with_legacy(&keys(1..2), ONE);
+    let mut ward = Ward::with_legacy(&keys(1..2), ONE_PATIENT);
     // Use the ward's own loopback address, so that no other test can take the port.
     let address =
         TcpListener::bind((ward.wearables.split_once(':').unwrap().0, 0)).unwrap().local_addr().unwrap();
@@ -264,21 +266,21 @@ fn device_retries_until_the_gateway_is_available() {
     fs::write(ward.spot.path().join("gateway.toml"), format!("[legacy]\nlisten = '{address}'")).unwrap();
     for _ in 0..2 {
         ward.crash_and_restart();
-        ward.has_stored("P001", 1);
+        ward.wait_for_samples("P001", 1);
     }
     pico.signal("TERM");
-    pico.end().ended(0, &[]);
+    pico.end().assert_exit(0, &[]);
 }
 
 #[test]
 fn invalid_flags_and_files_are_reported_with_a_remedy() {
     let (spot, ..) = prepared();
     fs::write(spot.path().join("others.txt"), keys(2..3)).unwrap();
-    start(&spot, "--keys others.txt").end().ended(64, &["no line has the id box1"]);
-    start(&spot, "--scenario fever").end().ended(64, &["--scenario is for --protocol vitalward only"]);
+    start(&spot, "--keys others.txt").end().assert_exit(64, &["no line has the id box1"]);
+    start(&spot, "--scenario fever").end().assert_exit(64, &["--scenario is for --protocol vitalward only"]);
     for (name, advice) in [("conf_file.txt", "--slide configuration"), ("PKEYS_CLIENT_MOD.txt", "remove it")]
     {
         fs::write(file(&spot, name), "{").unwrap();
-        start(&spot, "").end().ended(78, &[name, advice]);
+        start(&spot, "").end().assert_exit(78, &[name, advice]);
     }
 }

@@ -6,7 +6,7 @@ use hospital::{INPUTS, score};
 use serde_json::{Value, json};
 
 use crate::support::{
-    Spot, Ward,
+    TestHost, Ward,
     hospital::{Device, Hospital, vitals},
     https::{Https, WEB, token},
 };
@@ -15,7 +15,7 @@ const SECRET: &str = "7Qm2xK9vLp4Rz8Tn1Wc6Yb3Hd5Fg0JsA";
 
 /// Runs a Python script and returns the JSON that it prints, or `None` if a package is missing.
 #[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
-pub(crate) fn python(spot: &Spot, packages: &str, script: &str, arguments: &[&str]) -> Option<Value> {
+pub(crate) fn python(spot: &TestHost, packages: &str, script: &str, arguments: &[&str]) -> Option<Value> {
     let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
     let ran =
         spot.command(&python, &["-c", script]).args(arguments).current_dir(spot.path()).output().unwrap();
@@ -29,7 +29,7 @@ pub(crate) fn python(spot: &Spot, packages: &str, script: &str, arguments: &[&st
 }
 
 /// Writes a configuration file that accepts HS256 tokens from a legacy service, and returns its path.
-fn old_peer(spot: &Spot, secret: &str) -> String {
+fn hs256_config(spot: &TestHost, secret: &str) -> String {
     let settings = spot.path().join("gateway.toml");
     fs::write(spot.path().join("peer"), format!("{secret}\n")).unwrap();
     fs::write(
@@ -41,7 +41,7 @@ fn old_peer(spot: &Spot, secret: &str) -> String {
 }
 
 #[track_caller]
-fn refuses(https: &Https<'_>, token: &str, why: &str) {
+fn assert_unauthorised(https: &Https<'_>, token: &str, why: &str) {
     // Send an incomplete body, to prove that the token is rejected before the body is read.
     let (status, said) = https.curl("/predict", token, &["--http1.1", "-H", "content-length: 99", "-d", "{"]);
     assert!(status == 401 && said.contains(why) && said.contains("NEWS2"), "{why}: {status} {said}");
@@ -54,8 +54,8 @@ fn stored_score_matches_the_predict_endpoint() {
     let (https, token) = (Https::to(&hospital.ward), token(&hospital.ward, "scorer", "1h"));
     for (heart_rate, expected) in [(72, 0.0..0.1), (180, 0.5..1.0)] {
         let reading = vitals(heart_rate);
-        hospital.stores("patient_1", device.sealed(&reading));
-        let stored = hospital.ward.ask(&["vitals", "patient_1", "--last", "1"]);
+        hospital.publish_and_expect_stored("patient_1", device.sealed(&reading));
+        let stored = hospital.ward.cli_json(&["vitals", "patient_1", "--last", "1"]);
         let mut quantities = stored[0]["quantities"].as_array().unwrap().iter();
         let stored = quantities.find(|quantity| quantity["name"] == "anomaly score").unwrap();
         let (_, said) = https.post("/predict", &token, &reading.write());
@@ -92,20 +92,20 @@ fn scorer_token_allows_only_scoring_until_revoked() {
     let mut ward = Ward::open_with(&WEB);
     let good = token(&ward, "scorer", "1h");
     ward.crash_and_restart();
-    ward.has_recorded(&json!({"event": "staff", "who": "token 1", "role": "scorer"}));
+    ward.wait_for_journal(&json!({"event": "staff", "who": "token 1", "role": "scorer"}));
     let https = Https::to(&ward);
     assert_eq!(https.post("/predict", &good, &vitals(72).write()).1["status"], "scored");
     assert_eq!(https.post("/api/patients", &good, &json!({})).0, 401);
     assert_eq!(https.post("/enter", "", &json!({"token": good})).0, 401);
-    refuses(&https, "", "Bearer TOKEN is missing");
-    refuses(&https, &token(&ward, "scorer", "1ms"), "expired");
-    refuses(&https, &token(&ward, "doctor", "1h"), "not a JWT");
-    refuses(&https, &token(&Ward::open_with(&WEB), "scorer", "1h"), "not a JWT");
-    ward.ask(&["token", "revoke", "1"]);
-    refuses(&https, &good, "was revoked");
-    ward.verb(&["token", "create", "--role", "scorer", "--expires", "367d"]).ended(64, &["at most"]);
-    ward.verb(&["staff", "add", "A", "--role", "scorer"]).ended(64, &["the role must be"]);
-    ward.verb(&["staff", "add", "A", "--role", "auditor"]).ended(64, &["gateway audit export"]);
+    assert_unauthorised(&https, "", "Bearer TOKEN is missing");
+    assert_unauthorised(&https, &token(&ward, "scorer", "1ms"), "expired");
+    assert_unauthorised(&https, &token(&ward, "doctor", "1h"), "not a JWT");
+    assert_unauthorised(&https, &token(&Ward::open_with(&WEB), "scorer", "1h"), "not a JWT");
+    ward.cli_json(&["token", "revoke", "1"]);
+    assert_unauthorised(&https, &good, "was revoked");
+    ward.cli(&["token", "create", "--role", "scorer", "--expires", "367d"]).assert_exit(64, &["at most"]);
+    ward.cli(&["staff", "add", "A", "--role", "scorer"]).assert_exit(64, &["the role must be"]);
+    ward.cli(&["staff", "add", "A", "--role", "auditor"]).assert_exit(64, &["gateway audit export"]);
 }
 
 #[test]
@@ -136,8 +136,8 @@ print(json.dumps({'good': old(), 'bad': {
     'another audience': [old(aud='billing')],
     'must name its service': [old(service=None), old(exp=None), old(iat=now + 3600), old(nbf=now + 3600), old(exp=2 * now)],
 }}))";
-    let spot = Spot::new();
-    let ward = Ward::open_with(&["--config", &old_peer(&spot, SECRET)]);
+    let spot = TestHost::new();
+    let ward = Ward::open_with(&["--config", &hs256_config(&spot, SECRET)]);
     let (https, ours) = (Https::to(&ward), token(&ward, "scorer", "1h"));
     let Some(made) = python(&spot, "pyjwt cryptography", SCRIPT, &[&ours, SECRET]) else { return };
     let theirs = made["good"].as_str().unwrap();
@@ -146,15 +146,15 @@ print(json.dumps({'good': old(), 'bad': {
     }
     for (why, tokens) in made["bad"].as_object().unwrap() {
         for bad in tokens.as_array().unwrap() {
-            refuses(&https, bad.as_str().unwrap(), why);
+            assert_unauthorised(&https, bad.as_str().unwrap(), why);
         }
     }
-    refuses(&Https::to(&Ward::open_with(&WEB)), theirs, "hs256_secret_file");
+    assert_unauthorised(&Https::to(&Ward::open_with(&WEB)), theirs, "hs256_secret_file");
 }
 
 #[test]
 fn weak_hs256_secrets_are_refused() {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     for (secret, profile, why) in [
         ("dev-secret-change-in-production-and-longer", "production", "line 4: hs256_secret_file"),
         (&SECRET[1..], "production", "line 4: hs256_secret_file"),
@@ -162,9 +162,9 @@ fn weak_hs256_secrets_are_refused() {
     ] {
         let ports = ["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
         let start =
-            ["--id", "D001", "--headless", "--profile", profile, "--config", &old_peer(&spot, secret)];
+            ["--id", "D001", "--headless", "--profile", profile, "--config", &hs256_config(&spot, secret)];
         let said = spot.run("gateway", &[&start[..], &ports].concat());
-        said.ended(78, &[why]);
+        said.assert_exit(78, &[why]);
     }
 }
 

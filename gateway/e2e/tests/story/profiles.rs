@@ -6,7 +6,7 @@ use hospital::{Key, Vitals, envelope::Content};
 use serde_json::json;
 
 use crate::support::{
-    Spot, Ward,
+    TestHost, Ward,
     hospital::{Device, Hospital, key_file, vitals},
     legacy,
 };
@@ -15,7 +15,7 @@ const PRODUCTION: &[&str] = &["--profile", "production"];
 
 #[test]
 fn production_lists_every_unsafe_configuration_line() {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let settings = format!(
         "allow_sample_keys = true\n[[mqtt]]\nbroker = 'mqtt://{0}'\nallow_plain = true\ntopics = 'ward'\n\
@@ -38,9 +38,9 @@ fn production_lists_every_unsafe_configuration_line() {
         "line 15: keys",
     ];
     spot.run("gateway", &[&["--id", "D001", "--headless", "--config", &file], PRODUCTION].concat())
-        .ended(78, &lines);
+        .assert_exit(78, &lines);
     let ward = Ward::launched(spot, &[], &["--config", &file]);
-    assert_eq!(ward.ask(&["keys", "list", "hospital_1_patient_1"])[0]["sample_key"], true);
+    assert_eq!(ward.cli_json(&["keys", "list", "hospital_1_patient_1"])[0]["sample_key"], true);
 }
 
 #[test]
@@ -48,20 +48,20 @@ fn production_drops_simulated_readings_for_real_patients() {
     let (trial, real) = (Device::new(1), Device::new(2));
     let Some(mut hospital) = Hospital::open(&[&trial, &real], "", PRODUCTION) else { return };
     let simulated = || Vitals { simulated: true, ..vitals(70) };
-    hospital.ward.ask(&["patient", "add", "NAME", "--patient", "patient_2"]);
-    hospital.drops("simulated", real.sealed(&simulated()));
-    hospital.stores("patient_2", real.sealed(&vitals(70)));
-    hospital.drops("plain", real.message(Content::Plain(vitals(70))));
-    hospital.drops("no_time", real.sealed(&Vitals { time: None, ..vitals(70) }));
-    hospital.stores("patient_1", trial.sealed(&simulated()));
-    hospital.ward.ask(&["patient", "add", "OTHER", "--patient", "patient_1"]);
+    hospital.ward.cli_json(&["patient", "add", "NAME", "--patient", "patient_2"]);
+    hospital.publish_and_expect_dropped("simulated", real.sealed(&simulated()));
+    hospital.publish_and_expect_stored("patient_2", real.sealed(&vitals(70)));
+    hospital.publish_and_expect_dropped("plain", real.message(Content::Plain(vitals(70))));
+    hospital.publish_and_expect_dropped("no_time", real.sealed(&Vitals { time: None, ..vitals(70) }));
+    hospital.publish_and_expect_stored("patient_1", trial.sealed(&simulated()));
+    hospital.ward.cli_json(&["patient", "add", "OTHER", "--patient", "patient_1"]);
     hospital.ward.crash_and_restart();
-    hospital.drops("simulated", trial.sealed(&simulated()));
+    hospital.publish_and_expect_dropped("simulated", trial.sealed(&simulated()));
 }
 
 #[test]
 fn production_refuses_simulated_wearables_and_pico_devices() {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let file = spot.legacy_settings(&legacy::keys(1..2), "patients = { box1 = 'P001' }");
     let ward = Ward::launched(spot, &[], &[&["--config", &file], PRODUCTION].concat());
     let _wearable = ward.pair_wearable("W1", "P001", &[]);
@@ -73,7 +73,7 @@ fn production_refuses_simulated_wearables_and_pico_devices() {
         ward.gateway().wait_for(words, |line| line["event"] == "refused" && line.to_string().contains(words));
     }
     assert_eq!(
-        (ward.ask(&["vitals", "P001"]), &ward.ask(&["patients"])[0]["readings"]),
+        (ward.cli_json(&["vitals", "P001"]), &ward.cli_json(&["patients"])[0]["readings"]),
         (json!([]), &json!([]))
     );
 }
@@ -85,7 +85,10 @@ fn development_accepts_and_marks_insecure_readings() {
     for message in
         [device.message(Content::Plain(vitals(70))), device.sealed(&Vitals { time: None, ..vitals(70) })]
     {
-        assert_eq!(hospital.stores("patient_1", message)["sample"]["origin"], "insecure link");
+        assert_eq!(
+            hospital.publish_and_expect_stored("patient_1", message)["sample"]["origin"],
+            "insecure link"
+        );
     }
-    hospital.drops("unknown_device", Device::new(2).message(Content::Plain(vitals(70))));
+    hospital.publish_and_expect_dropped("unknown_device", Device::new(2).message(Content::Plain(vitals(70))));
 }

@@ -4,7 +4,7 @@ use std::{fs, path::PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::support::{Spot, Ward, until};
+use crate::support::{TestHost, Ward, until};
 
 /// Saves the exact output of `gateway alerts export` to a file.
 pub(crate) fn exported(ward: &Ward, id: &str) -> PathBuf {
@@ -21,21 +21,21 @@ fn receipts_verify_offline_with_the_key_fingerprint() {
     let mut ward = Ward::open();
     let [reader, other] = ["P001", "P002"].map(|id| ward.pair(id, &["--acknowledge"]));
     other.signal("TERM");
-    other.end().ended(0, &[]);
+    other.end().assert_exit(0, &[]);
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P002"}));
     let (_, report) = ward.alert(&["Leave by the west stairs", "--wait", "1s"]);
     ward.gateway().wait(&json!({"event": "receipt", "patient": "P001", "stage": "acknowledged"}));
-    let key = ward.ask(&["status"])["alert_key"].as_str().unwrap().to_owned();
+    let key = ward.cli_json(&["status"])["alert_key"].as_str().unwrap().to_owned();
     let file = exported(&ward, &report["alert"].as_str().unwrap()[..13]);
-    let listed = ward.verb(&["alerts"]).text();
+    let listed = ward.cli(&["alerts"]).text();
     assert!(listed.contains("1 of 2 have read it"), "{listed}");
     drop(reader);
     ward.take_gateway().signal("TERM");
 
-    let stranger = Spot::new();
+    let stranger = TestHost::new();
     let path = file.to_str().unwrap();
     let said = stranger.run("gateway", &["alerts", "verify", path, "--gateway-key", &key.to_uppercase()]);
-    said.ended(0, &[]);
+    said.assert_exit(0, &[]);
     let text = said.text();
     for part in ["Leave by the west stairs", "1 of 2 have read it", "not read: P002", "PROVED"] {
         assert!(text.contains(part), "{part} is not in {text}");
@@ -44,13 +44,13 @@ fn receipts_verify_offline_with_the_key_fingerprint() {
     assert!(said.text().contains("Compare this key"), "{said:?}");
     let other_key = "0".repeat(32);
     let said = stranger.run("gateway", &["alerts", "verify", path, "--gateway-key", &other_key]);
-    said.ended(1, &["NOT PROVED", &key]);
+    said.assert_exit(1, &["NOT PROVED", &key]);
 
     let mut lines: Vec<String> = fs::read_to_string(&file).unwrap().lines().map(str::to_owned).collect();
     lines[1] = lines[1].replacen("acknowledged", "acknowledgeD", 1);
     fs::write(&file, lines.join("\r\n")).unwrap();
     let said = stranger.run("gateway", &["alerts", "verify", path, "--gateway-key", &key, "--json"]);
-    said.ended(1, &["NOT PROVED", "P001"]);
+    said.assert_exit(1, &["NOT PROVED", "P001"]);
     assert_eq!(said.json()["wrong"][0]["patient"], "P001");
 }
 
@@ -60,8 +60,8 @@ fn test_broadcast_reports_reach_and_is_hidden_from_patients() {
     let present = ward.pair("P001", &[]);
     ward.pair("P002", &[]).kill();
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P002"}));
-    let said = ward.verb(&["drill", "--json"]);
-    said.ended(3, &[]);
+    let said = ward.cli(&["drill", "--json"]);
+    said.assert_exit(3, &[]);
     let drill = said.json();
     assert_eq!(
         (&drill["recipients"], &drill["reached"], &drill["recorded"]),
@@ -69,16 +69,16 @@ fn test_broadcast_reports_reach_and_is_hidden_from_patients() {
     );
     assert_eq!(drill["missing"][0]["patient"], "P002");
     ward.gateway().wait(&json!({"event": "drill", "recipients": 2, "reached": 1}));
-    let status = ward.ask(&["status"]);
+    let status = ward.cli_json(&["status"]);
     assert_eq!((&status["reach"]["patients"], &status["reach"]["proved"]), (&json!(2), &json!(1)));
     assert_eq!(status["last_drill"]["reached"], 1);
-    let said = ward.verb(&["status"]).text();
+    let said = ward.cli(&["status"]).text();
     assert!(said.contains("1 of 2 reachable") && said.contains("last drill"), "{said}");
 
     let id = drill["drill"].as_str().unwrap();
     let file = exported(&ward, id);
-    let said = ward.verb(&["alerts", "verify", file.to_str().unwrap(), "--json"]);
-    said.ended(0, &[]);
+    let said = ward.cli(&["alerts", "verify", file.to_str().unwrap(), "--json"]);
+    said.assert_exit(0, &[]);
     assert_eq!((&said.json()["decrypted"], &said.json()["wrong"]), (&json!(1), &json!([])));
 
     // A later real alert must be the first one that the patient client shows.

@@ -11,10 +11,10 @@ use gateway::ward::event::rfc3339;
 use host::Clock;
 use serde_json::{Value, json};
 
-use crate::support::{Program, Proxy, Spot, Ward, program::path_of};
+use crate::support::{Program, Proxy, TestHost, Ward, program::path_of};
 
 /// Launcher that enables multicast DNS. It stays on loopback, because all programs listen only there.
-const FINDING: [&str; 2] = ["env", "VITALWARD_MDNS=on"];
+const WITH_MDNS: [&str; 2] = ["env", "VITALWARD_MDNS=on"];
 
 fn skipped(package: &str) {
     writeln!(
@@ -24,14 +24,14 @@ fn skipped(package: &str) {
     .ok();
 }
 
-fn showing(ward: &Ward, name: &str) -> Program {
+fn start_unprovisioned(ward: &Ward, name: &str) -> Program {
     let mut command = ward.spot.command("wearable", &["--name", name, "--provision", "--headless"]);
     command.env("VITALWARD_MDNS", "on");
     Program::start(command, None)
 }
 
 /// Waits for the device's QR code and returns its text and parsed fields.
-fn shown(device: &Program) -> (String, Value) {
+fn wait_for_qr_code(device: &Program) -> (String, Value) {
     let view = device.wait(&json!({"event": "provisioning", "provisioningState": "ReadyToPair"}));
     let text = view["qrCodeData"].as_str().unwrap().to_owned();
     let fields = serde_json::from_str(&text).unwrap();
@@ -41,13 +41,13 @@ fn shown(device: &Program) -> (String, Value) {
 #[test]
 fn a_scan_provisions_a_wearable_and_vitals_arrive() {
     let ward = Ward::open();
-    ward.ask(&["patient", "add", "Patient A", "--room", "ICU-3B"]);
-    assert_eq!(ward.ask(&["provision", "start", "--patient", "p001"])["state"], "ReadyToPair");
-    let wearable = showing(&ward, "W1");
-    let ((text, fields), clock) = (shown(&wearable), Clock::start());
+    ward.cli_json(&["patient", "add", "Patient A", "--room", "ICU-3B"]);
+    assert_eq!(ward.cli_json(&["provision", "start", "--patient", "p001"])["state"], "ReadyToPair");
+    let wearable = start_unprovisioned(&ward, "W1");
+    let ((text, fields), clock) = (wait_for_qr_code(&wearable), Clock::start());
     let now = || rfc3339(Clock::start().now().wall);
     let began = now();
-    let done = ward.ask(&["provision", "scan", &text]);
+    let done = ward.cli_json(&["provision", "scan", &text]);
     let logged_in = began..=now();
     ward.gateway().wait(&json!({"event": "vitals", "patient": "P001"}));
     println!(
@@ -64,15 +64,15 @@ fn a_scan_provisions_a_wearable_and_vitals_arrive() {
     assert!(pushed.get("clientPrivateKey").is_none());
     wearable
         .wait(&json!({"provisioningState": "Provisioned", "serverUrl": url, "certificateStatus": "valid"}));
-    let listed = &ward.ask(&["provision", "list"])[0];
+    let listed = &ward.cli_json(&["provision", "list"])[0];
     assert!(
         listed["connected"] == true && listed["bytes_sent"].as_u64() > Some(0) && listed["errors"] == 0,
         "{listed}"
     );
-    ward.verb(&["provision", "scan", &text, "--patient", "P001"]).ended(1, &["Invalid Pairing Code"]);
+    ward.cli(&["provision", "scan", &text, "--patient", "P001"]).assert_exit(1, &["Invalid Pairing Code"]);
     wearable.kill();
     ward.gateway().wait(&json!({"event": "disconnected"}));
-    assert_eq!(ward.ask(&["provision", "list"])[0]["errors"], 1);
+    assert_eq!(ward.cli_json(&["provision", "list"])[0]["errors"], 1);
 
     // `last_connected` is the time of the most recent login.
     let last = |listed: &Value| listed["last_connected"].as_str().unwrap().to_owned();
@@ -80,7 +80,7 @@ fn a_scan_provisions_a_wearable_and_vitals_arrive() {
     let began = now();
     let wearable = ward.spot.start("wearable", &["--name", "W1", "--headless"]);
     wearable.wait(&json!({"event": "acknowledged"}));
-    let listed = &ward.ask(&["provision", "list"])[0];
+    let listed = &ward.cli_json(&["provision", "list"])[0];
     assert!((began..=now()).contains(&last(listed)), "{listed}");
 
     // Verify the issued certificate independently with OpenSSL.
@@ -103,27 +103,27 @@ fn a_scan_provisions_a_wearable_and_vitals_arrive() {
 #[test]
 fn replacement_wearable_inherits_intervals_and_gets_a_label() {
     let ward = Ward::open();
-    ward.ask(&["patient", "add", "Patient A"]);
+    ward.cli_json(&["patient", "add", "Patient A"]);
     let _broken = ward.pair_wearable("W1", "P001", &[]);
-    ward.ask(&["settings", "W1", "--upload", "30s"]);
-    let uuid = ward.ask(&["revoke", "W1"]).as_str().unwrap().to_owned();
+    ward.cli_json(&["settings", "W1", "--upload", "30s"]);
+    let uuid = ward.cli_json(&["revoke", "W1"]).as_str().unwrap().to_owned();
     for history in [&["journal"][..], &["audit", "list"]] {
-        let said = ward.verb(history).text();
+        let said = ward.cli(history).text();
         assert!(
             said.contains("W1") && !said.contains(&uuid[..8]),
             "a revoked device must still be shown by name: {said}"
         );
     }
-    let new = showing(&ward, "W2");
-    let typed = ward.verb(&["provision", "enter", "ABC-DEF-GH2", "--patient", "P001"]);
-    typed.ended(1, &["multicast DNS is off at this gateway"]);
-    ward.ask(&["provision", "cancel"]);
-    let said = ward.verb(&["provision", "scan", &shown(&new).0, "--patient", "P001"]).text();
+    let new = start_unprovisioned(&ward, "W2");
+    let typed = ward.cli(&["provision", "enter", "ABC-DEF-GH2", "--patient", "P001"]);
+    typed.assert_exit(1, &["multicast DNS is off at this gateway"]);
+    ward.cli_json(&["provision", "cancel"]);
+    let said = ward.cli(&["provision", "scan", &wait_for_qr_code(&new).0, "--patient", "P001"]).text();
     assert!(said.contains("sends every 30 s") && said.contains("gateway provision label W2"), "{said}");
     new.wait(&json!({"event": "settings", "upload_ms": 30_000}));
     let sheet = ward.spot.path().join("label.html").display().to_string();
-    ward.verb(&["provision", "label", "W1", "--out", &sheet]).ended(1, &["no device called W1"]);
-    ward.ask(&["provision", "label", "w2", "--out", &sheet]);
+    ward.cli(&["provision", "label", "W1", "--out", &sheet]).assert_exit(1, &["no device called W1"]);
+    ward.cli_json(&["provision", "label", "w2", "--out", &sheet]);
     assert!(fs::read_to_string(sheet).unwrap().contains("<b>W2</b>P001"));
 }
 
@@ -131,8 +131,8 @@ fn replacement_wearable_inherits_intervals_and_gets_a_label() {
 fn terminal_qr_code_is_readable_by_zbarimg() {
     const PIXELS: usize = 4;
     let ward = Ward::open();
-    let wearable = showing(&ward, "W1");
-    let (_, fields) = shown(&wearable);
+    let wearable = start_unprovisioned(&ward, "W1");
+    let (_, fields) = wait_for_qr_code(&wearable);
     let printed = ward.spot.run("wearable", &["ctl", "--name", "W1", "provision", "show"]).text();
     assert!(
         printed.contains(fields["pairingCode"].as_str().unwrap()) && printed.contains(" remaining"),
@@ -157,21 +157,22 @@ fn terminal_qr_code_is_readable_by_zbarimg() {
     else {
         return skipped("zbar-tools");
     };
-    ward.ask(&["provision", "start"]);
+    ward.cli_json(&["provision", "start"]);
     let scan = ward.spot.command("gateway", &["provision", "scan", "-"]);
-    Program::start(scan, Some(&String::from_utf8(read.stdout).unwrap())).end().ended(0, &[]);
+    Program::start(scan, Some(&String::from_utf8(read.stdout).unwrap())).end().assert_exit(0, &[]);
 }
 
 #[test]
 fn fifty_devices_are_provisioned_in_a_resumable_batch() {
-    let ward = Ward::launched(Spot::new(), &FINDING, &[]);
+    let ward = Ward::launched(TestHost::new(), &WITH_MDNS, &[]);
     let (mut devices, mut table) = (Vec::new(), String::from("\u{feff}Ward 7;;\r\nPatient;Serial;Code\r\n"));
     for n in 1..=50 {
         if n < 50 {
-            ward.ask(&["patient", "add", &format!("Patient {n}"), "--room", "<b>7"]);
+            ward.cli_json(&["patient", "add", &format!("Patient {n}"), "--room", "<b>7"]);
         }
-        let device = showing(&ward, &format!("W{n}"));
-        let (code, serial) = (shown(&device).1["pairingCode"].to_string().to_lowercase(), format!("W{n}"));
+        let device = start_unprovisioned(&ward, &format!("W{n}"));
+        let (code, serial) =
+            (wait_for_qr_code(&device).1["pairingCode"].to_string().to_lowercase(), format!("W{n}"));
         table += &format!("P{n:03};{};{code}\r\n", if n % 2 == 0 { &serial } else { "" });
         devices.push(device);
     }
@@ -185,12 +186,12 @@ fn fifty_devices_are_provisioned_in_a_resumable_batch() {
             &json!({"outcome": "provisioned", "device": format!("W{n}"), "patient": format!("P{n:03}")}),
         );
     }
-    first.end().ended(3, &["49 of 50 provisioned"]);
+    first.end().assert_exit(3, &["49 of 50 provisioned"]);
     println!("provisioning 49 devices by code: {} ms", clock.elapsed().as_millis());
 
-    ward.ask(&["patient", "add", "Patient 50"]);
-    let second = ward.verb(&line);
-    second.ended(0, &[]);
+    ward.cli_json(&["patient", "add", "Patient 50"]);
+    let second = ward.cli(&line);
+    second.assert_exit(0, &[]);
     assert_eq!(second.lines.iter().filter(|row| row["outcome"] == "already").count(), 49);
     for n in 1..=50 {
         ward.gateway().wait(&json!({"event": "vitals", "patient": format!("P{n:03}")}));
@@ -208,9 +209,9 @@ fn fifty_devices_are_provisioned_in_a_resumable_batch() {
 fn provisioning_capture_leaks_nothing_and_cannot_be_replayed() {
     // Make the connection test fail, so that the device keeps listening with the same code.
     let ward = Ward::open_with(&["--address", "127.255.255.254"]);
-    ward.ask(&["patient", "add", "Patient A", "--room", "ICU-3B"]);
-    let wearable = showing(&ward, "SERIAL-1");
-    let (_, fields) = shown(&wearable);
+    ward.cli_json(&["patient", "add", "Patient A", "--room", "ICU-3B"]);
+    let wearable = start_unprovisioned(&ward, "SERIAL-1");
+    let (_, fields) = wait_for_qr_code(&wearable);
     let [code, address, token] =
         ["pairingCode", "ipAddress", "pairingToken"].map(|name| fields[name].as_str().unwrap());
     let tap = Proxy::to(address);
@@ -218,11 +219,11 @@ fn provisioning_capture_leaks_nothing_and_cannot_be_replayed() {
         ["provision", "enter", code, "--at", &tap.address(), "--patient", "P001", "--network", "Ward-Seven"];
     Program::start(ward.spot.command("gateway", &line), Some("correct horse\n"))
         .end()
-        .ended(1, &["Connection Test Failed"]);
+        .assert_exit(1, &["Connection Test Failed"]);
 
     // In provisioning the gateway opens the connection, so the proxy's directions are swapped.
     let (to_device, from_device) =
-        tap.heard().into_iter().map(|heard| (heard.to_gateway, heard.to_client)).next().unwrap();
+        tap.captures().into_iter().map(|heard| (heard.to_gateway, heard.to_client)).next().unwrap();
     let (all, password) = ([&to_device[..], &from_device].concat(), code[4..].replace('-', ""));
     let public_key = &STANDARD.decode(token).unwrap()[..32];
     let words = [&password, &code[4..], "correct horse", "Ward-Seven", "ICU-3B", "SERIAL-1", "Vitalward"];
@@ -249,7 +250,7 @@ fn provisioning_enforces_roles_and_journals_refusals() {
     let ward = Ward::open();
     for role in ["nurse", "doctor", "technician", "administrator"] {
         let name = format!("The {role}");
-        let pin = ward.ask(&["staff", "add", &name, "--role", role])["pin"].as_str().unwrap().to_owned();
+        let pin = ward.cli_json(&["staff", "add", &name, "--role", role])["pin"].as_str().unwrap().to_owned();
         for (line, who) in [
             (&["start"][..], "technician"),
             (&["reprovision", "W1", "--yes"], "technician"),
@@ -267,11 +268,11 @@ fn provisioning_enforces_roles_and_journals_refusals() {
 
 #[test]
 fn simulated_provisioning_requires_development_profile() {
-    Ward::open().verb(&["provision", "simulate"]).ended(1, &["--profile development"]);
+    Ward::open().cli(&["provision", "simulate"]).assert_exit(1, &["--profile development"]);
     let ward = Ward::open_with(&["--profile", "development"]);
-    let simulated = ward.ask(&["provision", "simulate"]);
+    let simulated = ward.cli_json(&["provision", "simulate"]);
     assert!(simulated["state"] == "Provisioned" && simulated["device"] == "SIMULATED", "{simulated}");
-    assert_eq!(ward.ask(&["provision", "list"]), json!([]));
+    assert_eq!(ward.cli_json(&["provision", "list"]), json!([]));
 }
 
 #[test]
@@ -280,49 +281,50 @@ fn factory_manifest_is_imported_unless_altered() {
     let [key, label, manifest] =
         ["maker", "label.svg", "manifest.json"].map(|name| ward.spot.path().join(name).display().to_string());
     let maker = path_of("maker").display().to_string();
-    ward.spot.run(&maker, &["firmware", "keygen", "--out", &key]).ended(0, &[]);
+    ward.spot.run(&maker, &["firmware", "keygen", "--out", &key]).assert_exit(0, &[]);
     ward.spot
         .run(
             &maker,
             &["factory", "--serial", "SN-7", "--key", &key, "--label", &label, "--manifest", &manifest],
         )
-        .ended(0, &[]);
-    let imported = ward.ask(&["provision", "import-manifest", &manifest, "--key", &format!("{key}.pub")]);
-    let wearable = showing(&ward, "SN-7");
-    let (text, fields) = shown(&wearable);
+        .assert_exit(0, &[]);
+    let imported =
+        ward.cli_json(&["provision", "import-manifest", &manifest, "--key", &format!("{key}.pub")]);
+    let wearable = start_unprovisioned(&ward, "SN-7");
+    let (text, fields) = wait_for_qr_code(&wearable);
     assert!(imported["verified"] == true && imported["device"] == fields["deviceId"]);
-    assert!(ward.verb(&["provision", "start"]).text().contains("admits a patient without a name. A spare"));
-    let done = ward.ask(&["provision", "scan", &text]);
+    assert!(ward.cli(&["provision", "start"]).text().contains("admits a patient without a name. A spare"));
+    let done = ward.cli_json(&["provision", "scan", &text]);
     assert_eq!(done["device"], "SN-7");
     let patient = done["patient"].as_str().unwrap();
-    ward.ask(&["patient", "discharge", patient, "--yes"]);
+    ward.cli_json(&["patient", "discharge", patient, "--yes"]);
     assert!(
-        ward.ask(&["provision", "list"])[0]["last_connected"].is_string(),
+        ward.cli_json(&["provision", "list"])[0]["last_connected"].is_string(),
         "the last connection time must survive discharge"
     );
-    assert!(ward.verb(&["patient", "show", patient]).text().contains("none: nothing is measured"));
+    assert!(ward.cli(&["patient", "show", patient]).text().contains("none: nothing is measured"));
     fs::write(&manifest, fs::read_to_string(&manifest).unwrap().replace("SN-7", "SN-8")).unwrap();
-    ward.verb(&["provision", "import-manifest", &manifest]).ended(64, &["was altered"]);
+    ward.cli(&["provision", "import-manifest", &manifest]).assert_exit(64, &["was altered"]);
 }
 
 #[test]
 fn restored_gateway_accepts_certificate_newer_than_backup() {
     let mut ward = Ward::open();
     let patient = ward.spot.start("patient", &["--provision", "--headless"]);
-    ward.ask(&["provision", "scan", &shown(&patient).0, "--patient", "P001"]);
+    ward.cli_json(&["provision", "scan", &wait_for_qr_code(&patient).0, "--patient", "P001"]);
     let stick = ward.spot.path().join("stick");
     fs::create_dir(&stick).unwrap();
-    ward.ask(&["backup", stick.to_str().unwrap()]);
-    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
-    ward.ask(&["backup", "--now"]);
-    let newer = ward.ask(&["cert", "rotate", "P001"]);
+    ward.cli_json(&["backup", stick.to_str().unwrap()]);
+    let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    ward.cli_json(&["backup", "--now"]);
+    let newer = ward.cli_json(&["cert", "rotate", "P001"]);
     ward.take_gateway().kill();
     fs::remove_dir_all(ward.folder()).unwrap();
-    crate::restore::restoring(&ward, &words, &[]).end().ended(0, &[]);
+    crate::restore::start_restore(&ward, &words, &[]).end().assert_exit(0, &[]);
     ward.start();
     ward.gateway().wait(&json!({"event": "session", "patient": "P001"}));
-    if ward.ask(&["cert", "list"])[0] != newer {
+    if ward.cli_json(&["cert", "list"])[0] != newer {
         ward.gateway().wait(&json!({"event": "certificate_renewed"}));
     }
-    assert_eq!(ward.ask(&["cert", "list"])[0], newer);
+    assert_eq!(ward.cli_json(&["cert", "list"])[0], newer);
 }

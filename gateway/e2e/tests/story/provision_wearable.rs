@@ -6,70 +6,70 @@ use serde_json::{Value, json};
 
 use crate::{
     releases,
-    support::{Program, Said, Spot, Ward},
+    support::{Program, ProgramOutput, TestHost, Ward},
     vitals::{has_no_gap, more_acknowledgements},
 };
 
 fn open(options: &[&str]) -> Ward {
     let ward = Ward::open_with(options);
-    ward.verb(&["patient", "add", "P001"]).ended(0, &[]);
+    ward.cli(&["patient", "add", "P001"]).assert_exit(0, &[]);
     ward
 }
 
 /// Starts wearable W001 without a gateway address.
-fn start(spot: &Spot, more: &[&str]) -> Program {
+fn start(spot: &TestHost, more: &[&str]) -> Program {
     spot.start("wearable", &[&["--name", "W001", "--headless", "--speed", "10"], more].concat())
 }
 
-fn ctl(spot: &Spot, words: &str) -> Said {
+fn ctl(spot: &TestHost, words: &str) -> ProgramOutput {
     spot.run("wearable", &["ctl", "--json", words])
 }
 
-fn view(spot: &Spot) -> Value {
+fn view(spot: &TestHost) -> Value {
     ctl(spot, "provision show").json().clone()
 }
 
 #[track_caller]
-fn reaches(wearable: &Program, state: &str) -> Value {
+fn wait_for_state(wearable: &Program, state: &str) -> Value {
     wearable.wait(&json!({"event": "provisioning", "provisioningState": state}))
 }
 
-fn scan(ward: &Ward, shown: &Value) -> Said {
-    ward.verb(&["provision", "scan", shown["qrCodeData"].as_str().unwrap(), "--patient", "P001"])
+fn scan(ward: &Ward, shown: &Value) -> ProgramOutput {
+    ward.cli(&["provision", "scan", shown["qrCodeData"].as_str().unwrap(), "--patient", "P001"])
 }
 
 pub(crate) fn provisioned(ward: &Ward, more: &[&str]) -> Program {
     let wearable = start(&ward.spot, &[&["--provision"], more].concat());
-    scan(ward, &reaches(&wearable, "ReadyToPair")).ended(0, &[]);
-    reaches(&wearable, "Provisioned");
+    scan(ward, &wait_for_state(&wearable, "ReadyToPair")).assert_exit(0, &[]);
+    wait_for_state(&wearable, "Provisioned");
     wearable
 }
 
 /// Re-provisions the wearable, waiting for `meanwhile` acknowledgements in the old session before scanning.
-fn reprovision(ward: &Ward, wearable: &Program, meanwhile: usize) -> Said {
-    ward.verb(&["provision", "reprovision", "W001", "--yes"]).ended(0, &[]);
-    let shown = reaches(wearable, "Reprovisioning");
+fn reprovision(ward: &Ward, wearable: &Program, meanwhile: usize) -> ProgramOutput {
+    ward.cli(&["provision", "reprovision", "W001", "--yes"]).assert_exit(0, &[]);
+    let shown = wait_for_state(wearable, "Reprovisioning");
     more_acknowledgements(wearable, meanwhile);
-    ward.verb(&["provision", "scan", shown["qrCodeData"].as_str().unwrap()])
+    ward.cli(&["provision", "scan", shown["qrCodeData"].as_str().unwrap()])
 }
 
 #[track_caller]
-fn goes_on_without_a_gap(ward: &Ward, wearable: &Program) {
+fn assert_continues_without_gap(ward: &Ward, wearable: &Program) {
     more_acknowledgements(wearable, 3);
-    has_no_gap(&ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]));
+    has_no_gap(&ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]));
 }
 
 #[test]
 fn reprovisioning_keeps_samples_and_stores_the_address() {
     let ward = open(&[]);
     let wearable = provisioned(&ward, &[]);
-    reprovision(&ward, &wearable, 2).ended(0, &[]);
-    goes_on_without_a_gap(&ward, &wearable);
+    reprovision(&ward, &wearable, 2).assert_exit(0, &[]);
+    assert_continues_without_gap(&ward, &wearable);
     wearable.kill();
     // Simulate a power cut before the address file was written.
     fs::remove_file(ward.spot.path().join("wearable-W001/gateway")).unwrap();
     let wearable = start(&ward.spot, &[]);
-    assert_eq!(reaches(&wearable, "Provisioned")["serverUrl"], format!("tcp://{}", ward.wearables));
+    assert_eq!(wait_for_state(&wearable, "Provisioned")["serverUrl"], format!("tcp://{}", ward.wearables));
     more_acknowledgements(&wearable, 1);
 }
 
@@ -77,11 +77,11 @@ fn reprovisioning_keeps_samples_and_stores_the_address() {
 fn failed_connection_test_keeps_the_old_pairing() {
     let ward = open(&["--address", "127.9.9.9"]);
     let wearable = ward.pair_wearable("W001", "P001", &["--speed", "10"]);
-    let before = reaches(&wearable, "Provisioned");
-    reprovision(&ward, &wearable, 2).ended(1, &["Connection Test Failed"]);
-    let failed = reaches(&wearable, "Error");
+    let before = wait_for_state(&wearable, "Provisioned");
+    reprovision(&ward, &wearable, 2).assert_exit(1, &["Connection Test Failed"]);
+    let failed = wait_for_state(&wearable, "Error");
     assert_eq!((&failed["isProvisioned"], &failed["serverUrl"]), (&json!(true), &before["serverUrl"]));
-    goes_on_without_a_gap(&ward, &wearable);
+    assert_continues_without_gap(&ward, &wearable);
     assert_eq!(ctl(&ward.spot, "provision cancel").json()["provisioningState"], "Provisioned");
     assert_eq!(fs::read(ward.spot.path().join("wearable-W001/storage-key")).unwrap().len(), 32);
 }
@@ -90,12 +90,14 @@ fn failed_connection_test_keeps_the_old_pairing() {
 fn headless_wearable_exits_when_tries_or_code_run_out() {
     let ward = open(&["--address", "127.9.9.9"]);
     let wearable = start(&ward.spot, &["--provision"]);
-    scan(&ward, &reaches(&wearable, "ReadyToPair")).ended(1, &["Connection Test Failed"]);
+    scan(&ward, &wait_for_state(&wearable, "ReadyToPair")).assert_exit(1, &["Connection Test Failed"]);
     for _ in 0..2 {
-        ward.verb(&["provision", "retry"]).ended(1, &["Connection Test Failed"]);
+        ward.cli(&["provision", "retry"]).assert_exit(1, &["Connection Test Failed"]);
     }
-    wearable.end().ended(1, &["Connection Test Failed", "--provision"]);
-    start(&Spot::new(), &["--provision", "--code-lifetime", "1s"]).end().ended(1, &["Pairing Code Expired"]);
+    wearable.end().assert_exit(1, &["Connection Test Failed", "--provision"]);
+    start(&TestHost::new(), &["--provision", "--code-lifetime", "1s"])
+        .end()
+        .assert_exit(1, &["Pairing Code Expired"]);
 }
 
 #[test]
@@ -103,16 +105,16 @@ fn provisioning_survives_a_power_cut_at_every_write() {
     for write in 1..=12 {
         let ward = open(&[]);
         let wearable = start(&ward.spot, &["--provision"]);
-        let shown = reaches(&wearable, "ReadyToPair");
-        ctl(&ward.spot, &format!("power-cut {write}")).ended(0, &[]);
+        let shown = wait_for_state(&wearable, "ReadyToPair");
+        ctl(&ward.spot, &format!("power-cut {write}")).assert_exit(0, &[]);
         let line = ["provision", "scan", shown["qrCodeData"].as_str().unwrap(), "--patient", "P001"];
         let scanning = ward.spot.start("gateway", &line);
         if wearable.wait(&json!({"event": "boot", "reason": "power cut"}))["mode"] == "Unprovisioned" {
             assert!(write <= 3, "the configuration must be durable after two page erases and one write");
-            assert_ne!(reaches(&wearable, "ReadyToPair")["pairingCode"], shown["pairingCode"]);
+            assert_ne!(wait_for_state(&wearable, "ReadyToPair")["pairingCode"], shown["pairingCode"]);
             continue;
         }
-        scanning.end().ended(0, &[]);
+        scanning.end().assert_exit(0, &[]);
         more_acknowledgements(&wearable, 1);
         assert_eq!(view(&ward.spot)["provisioningState"], "Provisioned", "write {write}");
     }
@@ -121,7 +123,7 @@ fn provisioning_survives_a_power_cut_at_every_write() {
 #[test]
 fn provisioned_data_is_private_and_sealed_to_the_machine() {
     let ward = open(&[]);
-    provisioned(&ward, &["--samples", "1"]).end().ended(0, &[]);
+    provisioned(&ward, &["--samples", "1"]).end().assert_exit(0, &[]);
     for file in fs::read_dir(ward.spot.path().join("wearable-W001")).unwrap().map(Result::unwrap) {
         assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600, "{file:?}");
     }
@@ -131,10 +133,10 @@ fn provisioned_data_is_private_and_sealed_to_the_machine() {
         command.env("VITALWARD_MACHINE_ID", &id);
         Program::start(command, None).end()
     };
-    elsewhere(&["--name", "W002", "--provision"]).ended(78, &["no id to seal keys to"]);
+    elsewhere(&["--name", "W002", "--provision"]).assert_exit(78, &["no id to seal keys to"]);
     fs::write(&id, "the id of another machine").unwrap();
-    elsewhere(&[]).ended(78, &["sealed to another machine"]);
-    start(&ward.spot, &["--samples", "1"]).end().ended(0, &[]);
+    elsewhere(&[]).assert_exit(78, &["sealed to another machine"]);
+    start(&ward.spot, &["--samples", "1"]).end().assert_exit(0, &[]);
 }
 
 #[test]
@@ -144,34 +146,34 @@ fn rotated_certificate_is_stored_without_ending_the_session() {
     // Let more than a second pass, because certificate times have a resolution of one second.
     more_acknowledgements(&wearable, 15);
     let before = view(&ward.spot);
-    ward.verb(&["cert", "rotate", "W001"]).ended(0, &[]);
+    ward.cli(&["cert", "rotate", "W001"]).assert_exit(0, &[]);
     let end = "certificateExpiresAt";
     let after = wearable.wait_for("a later expiry time", |line| line[end].as_str() > before[end].as_str());
-    goes_on_without_a_gap(&ward, &wearable);
+    assert_continues_without_gap(&ward, &wearable);
     assert_eq!(wearable.all(&json!({"event": "session"})).len(), 1);
     wearable.kill();
-    assert_eq!(reaches(&start(&ward.spot, &[]), "Provisioned")[end], after[end]);
+    assert_eq!(wait_for_state(&start(&ward.spot, &[]), "Provisioned")[end], after[end]);
 }
 
 #[test]
 fn reset_wearable_can_be_provisioned_again() {
     let ward = open(&[]);
     let wearable = provisioned(&ward, &["--button"]);
-    ward.verb(&["provision", "reset", "W001", "--yes"]).ended(0, &[]);
-    assert_eq!(reaches(&wearable, "NotProvisioned")["serverUrl"], Value::Null);
-    scan(&ward, ctl(&ward.spot, "provision start").json()).ended(0, &[]);
-    goes_on_without_a_gap(&ward, &wearable);
+    ward.cli(&["provision", "reset", "W001", "--yes"]).assert_exit(0, &[]);
+    assert_eq!(wait_for_state(&wearable, "NotProvisioned")["serverUrl"], Value::Null);
+    scan(&ward, ctl(&ward.spot, "provision start").json()).assert_exit(0, &[]);
+    assert_continues_without_gap(&ward, &wearable);
 }
 
 #[test]
 fn factory_reset_erases_configuration_and_samples() {
     let ward = open(&[]);
     let wearable = provisioned(&ward, &[]);
-    ward.verb(&["provision", "factory-reset", "W001", "--yes"]).ended(0, &[]);
-    wearable.end().ended(78, &["erased"]);
+    ward.cli(&["provision", "factory-reset", "W001", "--yes"]).assert_exit(0, &[]);
+    wearable.end().assert_exit(78, &["erased"]);
     assert!(!ward.spot.path().join("wearable-W001/gateway").exists());
     let wearable = start(&ward.spot, &["--button"]);
-    assert_eq!(reaches(&wearable, "NotProvisioned")["certificateExpiresAt"], Value::Null);
+    assert_eq!(wait_for_state(&wearable, "NotProvisioned")["certificateExpiresAt"], Value::Null);
     assert_eq!(ctl(&ward.spot, "status").json()["waiting"], 0);
 }
 
@@ -180,18 +182,18 @@ fn button_pairing_and_provisioning_are_mutually_exclusive() {
     let ward = open(&[]);
     let wearable = ward.wearable("W001", &["--show-code"]);
     let code = || ctl(&ward.spot, "status").json()["code"].clone();
-    assert_eq!(reaches(&wearable, "ReadyToPair")["pairingCode"], code());
-    ctl(&ward.spot, "provision start").ended(1, &["Ready to Pair"]);
+    assert_eq!(wait_for_state(&wearable, "ReadyToPair")["pairingCode"], code());
+    ctl(&ward.spot, "provision start").assert_exit(1, &["Ready to Pair"]);
     assert_eq!(ctl(&ward.spot, "provision cancel").json()["provisioningState"], "NotProvisioned");
     assert_eq!(code(), Value::Null);
 
     let shown = ctl(&ward.spot, "provision start");
-    ctl(&ward.spot, "button hold 2.1").ended(0, &[]);
+    ctl(&ward.spot, "button hold 2.1").assert_exit(0, &[]);
     assert_eq!(view(&ward.spot)["pairingCode"], code());
-    scan(&ward, shown.json()).ended(1, &["Network Error"]);
+    scan(&ward, shown.json()).assert_exit(1, &["Network Error"]);
     let shown = ctl(&ward.spot, "provision regenerate");
     assert_eq!(code(), Value::Null);
-    scan(&ward, shown.json()).ended(0, &[]);
+    scan(&ward, shown.json()).assert_exit(0, &[]);
 }
 
 #[test]
@@ -199,10 +201,10 @@ fn provisioned_fleet_restarts_without_codes_or_address() {
     let ward = open(&[]);
     let line = ["fleet", "--count", "2", "--seconds", "1", "--json", "--provision"];
     let fleet = ward.spot.start("wearable", &line);
-    for shown in [reaches(&fleet, "ReadyToPair"), reaches(&fleet, "ReadyToPair")] {
-        scan(&ward, &shown).ended(0, &[]);
+    for shown in [wait_for_state(&fleet, "ReadyToPair"), wait_for_state(&fleet, "ReadyToPair")] {
+        scan(&ward, &shown).assert_exit(0, &[]);
     }
-    fleet.end().ended(0, &[]);
+    fleet.end().assert_exit(0, &[]);
     assert_eq!(ward.spot.run("wearable", &line[..6]).json()["sessions"], 2);
 }
 
@@ -214,7 +216,7 @@ fn released_wearable_data_survives_reprovisioning() {
         wearable.wait(&json!({"event": "session"}));
         let offer = ward.spot.run("wearable", &["ctl", "provision", "show"]).text();
         assert!(offer.contains("without a certificate"), "{offer}");
-        reprovision(&ward, &wearable, 0).ended(0, &[]);
+        reprovision(&ward, &wearable, 0).assert_exit(0, &[]);
         wearable.wait(&json!({"event": "paired"}));
         assert!(view(&ward.spot)["certificateExpiresAt"].is_string());
         assert_eq!(ctl(&ward.spot, "status").json()["upload_ms"], 60_000);
@@ -226,7 +228,7 @@ fn reprovisioning_keeps_wifi_and_rejects_unusable_network() {
     let ward = open(&[]);
     let wearable = start(&ward.spot, &["--provision"]);
     let scanning = |state, network| {
-        let shown = reaches(&wearable, state);
+        let shown = wait_for_state(&wearable, state);
         let text = shown["qrCodeData"].as_str().unwrap();
         ward.spot.start(
             "gateway",
@@ -234,31 +236,31 @@ fn reprovisioning_keeps_wifi_and_rejects_unusable_network() {
         )
     };
     let on_ward = json!({"event": "hotspot", "state": "joined", "network": "Ward"});
-    scanning("ReadyToPair", "Ward").end().ended(0, &[]);
-    reprovision(&ward, &wearable, 1).ended(0, &[]);
+    scanning("ReadyToPair", "Ward").end().assert_exit(0, &[]);
+    reprovision(&ward, &wearable, 1).assert_exit(0, &[]);
     more_acknowledgements(&wearable, 2);
     assert_eq!(wearable.all(&json!({"event": "hotspot"})).last(), wearable.all(&on_ward).last());
 
-    ward.ask(&["provision", "reprovision", "W001", "--yes"]);
+    ward.cli_json(&["provision", "reprovision", "W001", "--yes"]);
     let failing = scanning("Reprovisioning", "nowhere");
     wearable.wait(&json!({"event": "hotspot", "network": "nowhere"}));
     wearable.wait_for("the first connection attempt to end", |line| line["event"] == "disconnected");
-    failing.end().ended(1, &["Connection Test Failed"]);
-    goes_on_without_a_gap(&ward, &wearable);
+    failing.end().assert_exit(1, &["Connection Test Failed"]);
+    assert_continues_without_gap(&ward, &wearable);
 }
 
 #[test]
 fn unsent_call_for_help_survives_reprovisioning() {
     let ward = open(&[]);
     let wearable = provisioned(&ward, &[]);
-    ctl(&ward.spot, "network off").ended(0, &[]);
-    ctl(&ward.spot, "button twice").ended(0, &[]);
+    ctl(&ward.spot, "network off").assert_exit(0, &[]);
+    ctl(&ward.spot, "button twice").assert_exit(0, &[]);
     let waiting = || ctl(&ward.spot, "status").json()["waiting"].as_u64().unwrap();
     let before = waiting();
     while waiting() < before + 3 {}
-    ward.ask(&["provision", "reset", "W001"]);
+    ward.cli_json(&["provision", "reset", "W001"]);
     wearable.kill();
     let wearable = start(&ward.spot, &["--provision"]);
-    scan(&ward, &reaches(&wearable, "Reprovisioning")).ended(0, &[]);
+    scan(&ward, &wait_for_state(&wearable, "Reprovisioning")).assert_exit(0, &[]);
     ward.gateway().wait(&json!({"event": "alarm", "condition": "help", "patient": "P001"}));
 }

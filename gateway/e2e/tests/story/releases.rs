@@ -1,6 +1,6 @@
 //! Compatibility with the programs of each earlier release and the data that they wrote.
 
-mod promises;
+mod contracts;
 
 use std::{
     fs,
@@ -12,7 +12,7 @@ use std::{
 use serde_json::{Value, json};
 
 use crate::{
-    support::{Program, Spot, Ward, fits, ward::in_group},
+    support::{Program, TestHost, Ward, json_includes, ward::wait_for_group_key},
     vitals::more_acknowledgements,
 };
 
@@ -56,13 +56,14 @@ fn find(what: &str, is_wanted: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
 }
 
 /// Unpacks a release's recorded data into a new home directory.
-pub(crate) fn unpacked(release: &Path) -> Spot {
-    let (spot, data) = (Spot::new(), release.join("data.tar.xz"));
-    spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()]).ended(0, &[]);
+pub(crate) fn unpacked(release: &Path) -> TestHost {
+    let (spot, data) = (TestHost::new(), release.join("data.tar.xz"));
+    spot.run("tar", &["-xJf", data.to_str().unwrap(), "-C", spot.path().to_str().unwrap()])
+        .assert_exit(0, &[]);
     spot
 }
 
-fn answer(release: &Path, name: &str) -> Value {
+fn recorded_json(release: &Path, name: &str) -> Value {
     serde_json::from_slice(&fs::read(release.join(name)).unwrap()).unwrap()
 }
 
@@ -92,7 +93,7 @@ fn has_all_fields(new: &Value, old: &Value) {
 }
 
 /// Reduces each row to `fields`, leaving out run-time state.
-fn lasting(list: &Value, fields: &[&str]) -> Vec<Value> {
+fn select_fields(list: &Value, fields: &[&str]) -> Vec<Value> {
     let row = |row: &Value| fields.iter().map(|field| row[field].clone()).collect();
     list.as_array().unwrap().iter().map(row).collect()
 }
@@ -110,12 +111,12 @@ fn released_data_and_clients_work_without_pairing_again() {
         let ward = Ward::launched(unpacked(&release), &[], &[]);
 
         for (verb, name) in [("status", "status.json"), ("patients", "patients.json")] {
-            has_all_fields(&ward.ask(&[verb]), &answer(&release, name));
+            has_all_fields(&ward.cli_json(&[verb]), &recorded_json(&release, name));
         }
         let same = |verb: &str, name: &str, fields: &[&str]| {
-            let (now, then) = (ward.ask(&[verb]), answer(&release, name));
+            let (now, then) = (ward.cli_json(&[verb]), recorded_json(&release, name));
             has_all_fields(&now, &then);
-            assert_eq!(lasting(&now, fields), lasting(&then, fields), "{verb}");
+            assert_eq!(select_fields(&now, fields), select_fields(&then, fields), "{verb}");
         };
         same("patients", "patients.json", &["id"]);
         same("wearables", "wearables.json", &["id", "name", "patient", "set", "suite"]);
@@ -123,23 +124,23 @@ fn released_data_and_clients_work_without_pairing_again() {
             ["alert", "text", "created", "expires", "recipients", "decrypted", "acknowledged", "cancels"];
         same("alerts", "alerts.json", &alert);
         for id in ["P001", "P002"] {
-            let then = answer(&release, &format!("vitals-{id}.json"));
-            let now = ward.ask(&["vitals", "--patient", id, "--last", "1000000"]);
+            let then = recorded_json(&release, &format!("vitals-{id}.json"));
+            let now = ward.cli_json(&["vitals", "--patient", id, "--last", "1000000"]);
             for old in then.as_array().unwrap() {
                 assert!(
-                    now.as_array().unwrap().iter().any(|new| fits(new, old)),
+                    now.as_array().unwrap().iter().any(|new| json_includes(new, old)),
                     "this sample is missing: {old:#}"
                 );
             }
         }
 
-        ward.verb(&["journal", "--verify"]).ended(0, &[]);
-        let journal = ward.verb(&["follow", "--reader", "archive", "--once"]).lines;
+        ward.cli(&["journal", "--verify"]).assert_exit(0, &[]);
+        let journal = ward.cli(&["follow", "--reader", "archive", "--once"]).lines;
         let first = if release.ends_with(FIRST) { "audited" } else { "started" };
         assert_eq!((&journal[0]["n"], &journal[0]["event"]), (&json!(1), &json!(first)));
 
         // The recorded wearable uploads once a minute, which is too slow for a test.
-        ward.verb(&["settings", "--wearable", "W001", "--sample", "1s", "--upload", "1s"]).ended(0, &[]);
+        ward.cli(&["settings", "--wearable", "W001", "--sample", "1s", "--upload", "1s"]).assert_exit(0, &[]);
         // Against the current gateway, run the released clients, then the current ones on the same data, then the
         // released ones again.
         for version in [Some(&*release), None, Some(&*release)] {
@@ -148,7 +149,7 @@ fn released_data_and_clients_work_without_pairing_again() {
                 None => ward.spot.start(program, arguments),
             };
             let patients = ["P001", "P002"].map(|id| start("patient", &ward.patient_line(id, &[])));
-            patients.iter().for_each(in_group);
+            patients.iter().for_each(wait_for_group_key);
             let revoked = start("patient", &ward.patient_line("P003", &[]));
             revoked.wait(&json!({"event": "refused"}));
             let wearables = ["W001", "W002"]
@@ -169,9 +170,9 @@ fn released_gateway_accepts_current_list_and_revoke() {
         let _patient = ward.pair("P001", &[]);
         let _wearable = ward.pair_wearable("W1", "P001", &[]);
         for list in ["patients", "wearables"] {
-            ward.verb(&[list]).ended(0, &[]);
+            ward.cli(&[list]).assert_exit(0, &[]);
         }
-        let said = ward.verb(&["revoke", "--wearable", "W1", "--lost"]).text();
+        let said = ward.cli(&["revoke", "--wearable", "W1", "--lost"]).text();
         assert!(said.contains("is revoked"), "{said}");
         assert!(!release.ends_with(FIRST) || said.contains("erase it first"), "{said}");
     }
@@ -179,14 +180,14 @@ fn released_gateway_accepts_current_list_and_revoke() {
 
 fn released_gateway(release: &Path) -> Ward {
     let instead = format!("shift; exec {} \"$@\"", release.join("gateway").display());
-    Ward::launched(Spot::new(), &["sh", "-c", &instead, "sh"], &[])
+    Ward::launched(TestHost::new(), &["sh", "-c", &instead, "sh"], &[])
 }
 
 #[test]
 fn released_gateway_raises_a_high_alarm_for_a_new_wearables_fibrillation() {
     for release in named("870ad3f") {
         let ward = released_gateway(&release);
-        ward.ask(&["patient", "add", "Patient A"]);
+        ward.cli_json(&["patient", "add", "Patient A"]);
         let scenario = ward.spot.path().join("vf.toml");
         let timeline = "[[timeline]]\nat = 12\ndo = 'heart vf'";
         fs::write(&scenario, format!("format = 'vitalward-scenario 1'\ntitle = 'VF'\n{timeline}")).unwrap();

@@ -6,16 +6,16 @@ use host::Clock;
 use serde_json::{Value, json};
 
 use crate::{
-    support::{Program, Ward, ward::in_group},
+    support::{Program, Ward, ward::wait_for_group_key},
     vitals::{acknowledged, has_no_gap, more_acknowledgements, numbers},
 };
 
 /// Time limit from restarting the gateway until all clients have reconnected.
-const BACK_IN: Duration = Duration::from_secs(10);
+const RECONNECT_LIMIT: Duration = Duration::from_secs(10);
 
 /// Waits until a program has opened `count` sessions in total.
 #[track_caller]
-fn sessions(program: &Program, count: usize) {
+fn wait_for_sessions(program: &Program, count: usize) {
     program.wait_until("another session", |lines| {
         (lines.iter().filter(|line| line["event"] == "session").count() >= count).then_some(())
     });
@@ -51,18 +51,18 @@ fn crash_under_load_loses_no_acknowledged_data() {
                 promised.insert(report["alert"].as_str().unwrap().to_owned(), decrypted);
             } else {
                 // The command started after the kill, or lost its connection.
-                said.ended(69, &["gateway: "]);
+                said.assert_exit(69, &["gateway: "]);
             }
         }
         let down = clock.now().mono;
         ward.start();
         for client in patients.iter().chain(&wearables) {
-            sessions(client, round + 2);
+            wait_for_sessions(client, round + 2);
         }
         let out = clock.now().mono.since(down);
-        assert!(out < BACK_IN, "back in service after {out:?}");
+        assert!(out < RECONNECT_LIMIT, "back in service after {out:?}");
         let stored: BTreeMap<String, u64> = ward
-            .ask(&["alerts", "--last", "100"])
+            .cli_json(&["alerts", "--last", "100"])
             .as_array()
             .unwrap()
             .iter()
@@ -84,12 +84,12 @@ fn crash_under_load_loses_no_acknowledged_data() {
     for (wearable, patient) in wearables.into_iter().zip(["P001", "P002"]) {
         wearable.signal("TERM");
         let said = wearable.end();
-        said.ended(0, &[]);
-        let stored = ward.ask(&["vitals", "--patient", patient, "--last", "100000"]);
+        said.assert_exit(0, &[]);
+        let stored = ward.cli_json(&["vitals", "--patient", patient, "--last", "100000"]);
         assert!(has_no_gap(&stored) >= acknowledged(&said.lines));
     }
     // Every stored alert must be shown to each patient exactly once, and have all its receipts.
-    let recorded = ward.ask(&["alerts", "--last", "100"]);
+    let recorded = ward.cli_json(&["alerts", "--last", "100"]);
     for patient in &patients {
         for alert in recorded.as_array().unwrap() {
             patient.wait(&json!({"event": "alert", "alert": alert["alert"], "repeated": false}));
@@ -97,13 +97,13 @@ fn crash_under_load_loses_no_acknowledged_data() {
         let new = patient.all(&json!({"event": "alert", "repeated": false}));
         assert_eq!(new.len(), recorded.as_array().unwrap().len(), "nothing is shown twice");
     }
-    ward.verb(&["alert", "Receipts?", "--yes"]).ended(0, &[]);
+    ward.cli(&["alert", "Receipts?", "--yes"]).assert_exit(0, &[]);
     let missing: Vec<&Value> =
         recorded.as_array().unwrap().iter().filter(|alert| alert["missing"] != json!([])).collect();
     for alert in missing {
         // A receipt was still in transit at the first query, so query again.
         let id = &alert["alert"];
-        let now = ward.ask(&["alerts", "--last", "100"]);
+        let now = ward.cli_json(&["alerts", "--last", "100"]);
         let now = now.as_array().unwrap().iter().find(|alert| alert["alert"] == *id).unwrap().clone();
         assert_eq!(now["decrypted"], 3, "{now:#}");
     }
@@ -134,13 +134,13 @@ fn alert_for_offline_patient_survives_a_crash() {
     let (exit, report) = ward.alert(&["Remember me", "--wait", "0ms"]);
     assert_eq!((exit, report["missing"].as_array().unwrap().len()), (3, 1));
     // The command can return before the alert is stored, so wait for the journal before crashing.
-    ward.has_recorded(&json!({"event": "alert"}));
+    ward.wait_for_journal(&json!({"event": "alert"}));
     ward.crash_and_restart();
     let patient = ward.patient("P001", &["--acknowledge"]);
     let alert = patient.wait(&json!({"event": "alert", "text": "Remember me", "repeated": false}));
     assert_eq!(alert["alert"], report["alert"]);
     ward.gateway().wait(&json!({"event": "receipt", "patient": "P001", "stage": "acknowledged"}));
-    let now = &ward.ask(&["alerts"])[0];
+    let now = &ward.cli_json(&["alerts"])[0];
     assert_eq!(
         (&now["decrypted"], &now["acknowledged"], &now["missing"]),
         (&json!(1), &json!(1), &json!([]))
@@ -155,50 +155,50 @@ fn clean_shutdown_notifies_clients_and_they_reconnect() {
     more_acknowledgements(&wearable, 1);
     ward.gateway().signal("TERM");
     let said = ward.take_gateway().end();
-    said.ended(0, &[]);
+    said.assert_exit(0, &[]);
     assert!(said.lines.contains(&json!({"event": "stopping"})), "{said:?}");
     for client in [&patient, &wearable] {
         let gone = client.wait(&json!({"event": "disconnected"}));
         assert!(gone["reason"].as_str().unwrap().contains("shut"), "{gone}");
     }
-    ward.verb(&["status"]).ended(69, &["start one with"]);
+    ward.cli(&["status"]).assert_exit(69, &["start one with"]);
     ward.start();
-    in_group(&patient);
-    sessions(&patient, 2);
-    sessions(&wearable, 2);
+    wait_for_group_key(&patient);
+    wait_for_sessions(&patient, 2);
+    wait_for_sessions(&wearable, 2);
     let (exit, _) = ward.alert(&["Good morning"]);
     assert_eq!(exit, 0);
     more_acknowledgements(&wearable, 1);
-    let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
+    let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
     has_no_gap(&stored);
     assert!(!numbers(&stored).is_empty());
     // Ctrl-C also causes a clean shutdown.
     ward.gateway().signal("INT");
-    ward.take_gateway().end().ended(0, &[]);
+    ward.take_gateway().end().assert_exit(0, &[]);
 }
 
 #[test]
 fn data_survives_crash_and_clean_shutdown() {
     let mut ward = Ward::open();
     let patient = ward.pair("P001", &[]);
-    ward.pair_wearable("W1", "P001", &["--samples", "30", "--speed", "0"]).end().ended(0, &[]);
+    ward.pair_wearable("W1", "P001", &["--samples", "30", "--speed", "0"]).end().assert_exit(0, &[]);
     ward.alert(&["Written down"]);
-    ward.has_recorded(&json!({"event": "receipt"}));
+    ward.wait_for_journal(&json!({"event": "receipt"}));
     let lists = |ward: &Ward| {
-        let alert = ward.ask(&["alerts"])[0].clone();
+        let alert = ward.cli_json(&["alerts"])[0].clone();
         let fields = ["alert", "text", "created", "expires", "recipients", "decrypted"];
         let alert: Vec<Value> = fields.iter().map(|field| alert[field].clone()).collect();
-        let vitals = ward.ask(&["vitals", "--patient", "P001", "--last", "100"]);
-        let wearable = ward.ask(&["wearables"])[0]["id"].clone();
-        (alert, vitals, wearable, ward.ask(&["patients"])[0]["id"].clone())
+        let vitals = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100"]);
+        let wearable = ward.cli_json(&["wearables"])[0]["id"].clone();
+        (alert, vitals, wearable, ward.cli_json(&["patients"])[0]["id"].clone())
     };
     let before = lists(&ward);
     assert_eq!(before.1.as_array().unwrap().len(), 30);
     ward.crash_and_restart();
     assert_eq!(lists(&ward), before);
     ward.gateway().signal("TERM");
-    ward.take_gateway().end().ended(0, &[]);
+    ward.take_gateway().end().assert_exit(0, &[]);
     ward.start();
     assert_eq!(lists(&ward), before);
-    sessions(&patient, 2);
+    wait_for_sessions(&patient, 2);
 }

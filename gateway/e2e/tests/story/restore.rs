@@ -13,12 +13,12 @@ use serde_json::{Value, json};
 
 use crate::{
     storage::{namespace, skipped},
-    support::{Program, Spot, Ward, program::path_of, until},
+    support::{Program, TestHost, Ward, program::path_of, until},
     vitals::{more_acknowledgements, numbers},
 };
 
 /// `gateway restore`, with the recovery key on standard input.
-pub(crate) fn restoring(ward: &Ward, words: &str, more: &[&str]) -> Program {
+pub(crate) fn start_restore(ward: &Ward, words: &str, more: &[&str]) -> Program {
     let stick = ward.spot.path().join("stick").display().to_string();
     let line = [&["restore", &stick, "--recovery-key", "-", "--json"], more].concat();
     Program::start(ward.spot.command("gateway", &line), Some(words))
@@ -29,9 +29,9 @@ fn recovery_key_and_restore_print_the_next_steps() {
     let ward = Ward::open();
     let [stick, new] = ["stick", "new"].map(|name| ward.spot.path().join(name).display().to_string());
     fs::create_dir(&stick).unwrap();
-    assert!(ward.verb(&["recovery-key"]).text().contains("    gateway --id D001 --"));
-    ward.ask(&["backup", &stick]);
-    let words = ward.ask(&["recovery-key", "--new"])["words"].as_str().unwrap().to_owned();
+    assert!(ward.cli(&["recovery-key"]).text().contains("    gateway --id D001 --"));
+    ward.cli_json(&["backup", &stick]);
+    let words = ward.cli_json(&["recovery-key", "--new"])["words"].as_str().unwrap().to_owned();
     let line = ["restore", &stick, "--recovery-key", "-", "--data-dir", &new];
     let said = Program::start(ward.spot.command("gateway", &line), Some(&words)).end().text();
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -49,11 +49,11 @@ fn restored_gateway_serves_existing_clients() {
     let wearable = ward.pair_wearable("W1", "P001", &[]);
     more_acknowledgements(&wearable, 3);
     assert_eq!(ward.alert(&["Before noon"]).0, 0);
-    assert_eq!(ward.ask(&["compact"])["done"], true);
-    assert_eq!(ward.ask(&["backup", &stick])["trouble"], Value::Null);
-    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
-    let copied = numbers(&ward.ask(&["vitals", "P001", "--last", "1000"]));
-    assert_eq!(ward.ask(&["backup", "--now"])["trouble"], Value::Null);
+    assert_eq!(ward.cli_json(&["compact"])["done"], true);
+    assert_eq!(ward.cli_json(&["backup", &stick])["trouble"], Value::Null);
+    let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    let copied = numbers(&ward.cli_json(&["vitals", "P001", "--last", "1000"]));
+    assert_eq!(ward.cli_json(&["backup", "--now"])["trouble"], Value::Null);
     // These samples arrive after the last backup.
     more_acknowledgements(&wearable, 2);
 
@@ -61,21 +61,23 @@ fn restored_gateway_serves_existing_clients() {
     fs::remove_dir_all(ward.folder()).unwrap();
 
     // First inspect the backup read-only with `--try`.
-    let looking = restoring(&ward, &words, &["--try"]);
+    let looking = start_restore(&ward, &words, &["--try"]);
     let seen = looking.wait(&json!({"doctor": "D001"}));
     let at = seen["data_dir"].as_str().unwrap();
     let vitals = ward.spot.run("gateway", &["vitals", "P001", "--since", "1h", "--json", "--data-dir", at]);
     let seen = numbers(vitals.json());
     assert!(copied.iter().all(|number| seen.contains(number)), "{copied:?} in {seen:?}");
-    ward.spot.run("gateway", &["alert", "Fire", "--yes", "--data-dir", at]).ended(1, &["read-only view"]);
+    ward.spot
+        .run("gateway", &["alert", "Fire", "--yes", "--data-dir", at])
+        .assert_exit(1, &["read-only view"]);
     looking.signal("TERM");
-    looking.end().ended(0, &[]);
+    looking.end().assert_exit(0, &[]);
     assert!(!Path::new(at).exists());
 
     let other = "legal winner thank year wave sausage worth useful legal winner thank yellow";
-    restoring(&ward, other, &[]).end().ended(1, &["do not open this backup"]);
+    start_restore(&ward, other, &[]).end().assert_exit(1, &["do not open this backup"]);
     assert!(!ward.folder().exists());
-    let told = restoring(&ward, &words, &[]).end().json().clone();
+    let told = start_restore(&ward, &words, &[]).end().json().clone();
     assert_eq!(told["lost_files"], 0, "{told}");
     let let_in: Vec<&Value> =
         told["let_in"].as_array().unwrap().iter().map(|client| &client["patient"]).collect();
@@ -90,20 +92,20 @@ fn restored_gateway_serves_existing_clients() {
     let (code, report) = ward.alert(&["We are here"]);
     assert_eq!(code, 0, "{report}");
     patient.wait(&json!({"event": "alert", "text": "We are here"}));
-    let now = numbers(&ward.ask(&["vitals", "P001", "--last", "100000"]));
+    let now = numbers(&ward.cli_json(&["vitals", "P001", "--last", "100000"]));
     assert!(copied.iter().all(|number| now.contains(number)) && now[0] > copied[0] + 2, "{now:?}");
-    let journal = ward.verb(&["journal"]).text();
+    let journal = ward.cli(&["journal"]).text();
     assert!(journal.contains("was restored with data as of") && journal.contains("are missing"), "{journal}");
     let record = ward.spot.path().join("P001.html");
-    ward.verb(&["export", "P001", "--out", record.to_str().unwrap()]).ended(0, &[]);
+    ward.cli(&["export", "P001", "--out", record.to_str().unwrap()]).assert_exit(0, &[]);
     assert!(fs::read_to_string(record).unwrap().contains("the gateway was restored from an older copy"));
     assert_eq!(
-        ward.ask(&["status"])["backup"]["folder"],
+        ward.cli_json(&["status"])["backup"]["folder"],
         Value::Null,
         "a trial restore must not take over the backup"
     );
-    assert_eq!(ward.ask(&["backup", &stick])["trouble"], Value::Null);
-    restoring(&ward, &words, &[]).end().ended(78, &["is not empty"]);
+    assert_eq!(ward.cli_json(&["backup", &stick])["trouble"], Value::Null);
+    start_restore(&ward, &words, &[]).end().assert_exit(78, &["is not empty"]);
 }
 
 #[test]
@@ -111,33 +113,33 @@ fn status_lists_clients_paired_after_the_backup() {
     let mut ward = Ward::open();
     let [stick, drawer] = ["stick", "drawer"].map(|name| ward.spot.path().join(name));
     fs::create_dir(&stick).unwrap();
-    ward.ask(&["patient", "add", "Patient A"]);
+    ward.cli_json(&["patient", "add", "Patient A"]);
     let _known = ward.pair_wearable("W1", "P001", &[]);
-    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
-    assert_eq!(ward.ask(&["backup", stick.to_str().unwrap()])["trouble"], Value::Null);
+    let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    assert_eq!(ward.cli_json(&["backup", stick.to_str().unwrap()])["trouble"], Value::Null);
     assert!(Command::new("cp").arg("-a").args([&stick, &drawer]).status().unwrap().success());
     let later = ward.pair("P002", &[]);
     ward.take_gateway().kill();
     fs::remove_dir_all(ward.folder()).unwrap();
     fs::remove_dir_all(&stick).unwrap();
     fs::rename(drawer, stick).unwrap();
-    restoring(&ward, &words, &[]).end().ended(0, &[]);
+    start_restore(&ward, &words, &[]).end().assert_exit(0, &[]);
     ward.start();
 
     ward.gateway().wait(&json!({"event": "refused", "reason": "no client of this id is enrolled"}));
     ward.gateway().wait(&json!({"event": "vitals", "patient": "P001"}));
-    let said = ward.verb(&["status"]).text();
+    let said = ward.cli(&["status"]).text();
     assert!(said.contains("only had to log in again") && said.contains("gateway pair P002"), "{said}");
     assert_eq!(said.matches("not paired").count(), 1, "{said}");
     drop(later);
-    ward.ask(&["patient", "add", "Patient B", "--patient", "P002"]);
+    ward.cli_json(&["patient", "add", "Patient B", "--patient", "P002"]);
     let _anew = ward.pair("P002", &[]);
-    assert_eq!(ward.ask(&["status"])["not_paired"], Value::Null);
+    assert_eq!(ward.cli_json(&["status"])["not_paired"], Value::Null);
 }
 
 #[test]
 fn interrupted_restore_leaves_no_files() {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let (stick, temporary) = (spot.path().join("stick"), spot.path().join("tmp"));
     let backup = stick.join("vitalward-D001");
     fs::create_dir_all(&backup).unwrap();
@@ -155,7 +157,7 @@ fn interrupted_restore_leaves_no_files() {
         // Opening the FIFO blocks until the restore has opened it for reading.
         let writer = File::options().write(true).open(&pipe).unwrap();
         program.signal("TERM");
-        program.end().ended(code, &[]);
+        program.end().assert_exit(code, &[]);
         drop(writer);
         assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0);
         assert_eq!(
@@ -167,26 +169,26 @@ fn interrupted_restore_leaves_no_files() {
 }
 
 /// Makes a backup and stops the gateway. Returns the ward and its recovery key.
-fn lost() -> (Ward, String) {
+fn stopped_with_backup() -> (Ward, String) {
     let mut ward = Ward::open();
     let stick = ward.spot.path().join("stick");
     fs::create_dir(&stick).unwrap();
-    let words = ward.ask(&["recovery-key"])["words"].as_str().unwrap().to_owned();
-    assert_eq!(ward.ask(&["backup", stick.to_str().unwrap()])["trouble"], Value::Null);
+    let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
+    assert_eq!(ward.cli_json(&["backup", stick.to_str().unwrap()])["trouble"], Value::Null);
     ward.gateway().signal("TERM");
-    ward.take_gateway().end().ended(0, &[]);
+    ward.take_gateway().end().assert_exit(0, &[]);
     (ward, words)
 }
 
 #[test]
 fn restore_waits_for_a_backup_write_in_progress() {
-    let (ward, words) = lost();
+    let (ward, words) = stopped_with_backup();
     let database = ward.spot.path().join("stick/vitalward-D001/ward.db");
     let whole = fs::read(&database).unwrap();
     let mut file = File::options().write(true).open(&database).unwrap();
     fcntl_lock(&file, FlockOperation::LockExclusive).unwrap();
     file.set_len(whole.len() as u64 / 2).unwrap();
-    let looking = restoring(&ward, &words, &["--try"]);
+    let looking = start_restore(&ward, &words, &["--try"]);
     let id = looking.id().to_string();
     let waits = |locks: &String| {
         locks.lines().any(|lock| lock.contains("->") && lock.split(' ').any(|word| word == id))
@@ -196,13 +198,13 @@ fn restore_waits_for_a_backup_write_in_progress() {
     drop(file);
     looking.wait(&json!({"doctor": "D001"}));
     looking.signal("HUP");
-    looking.end().ended(0, &[]);
+    looking.end().assert_exit(0, &[]);
 }
 
 #[test]
 fn restore_reports_a_full_target_disk() {
     let Some(namespace) = namespace() else { return skipped("the restore test with a full disk") };
-    let (ward, words) = lost();
+    let (ward, words) = stopped_with_backup();
     let (stick, new) = (ward.spot.path().join("stick"), ward.spot.path().join("new"));
     fs::create_dir(&new).unwrap();
     let database = fs::metadata(stick.join("vitalward-D001/ward.db")).unwrap().len();
@@ -212,7 +214,7 @@ fn restore_reports_a_full_target_disk() {
         let mut command = ward.spot.command(namespace[0], &namespace[1..]);
         command.args(["sh", "-c", &mount, "sh"]).arg(path_of("gateway")).arg("restore").arg(&stick);
         command.args(["--recovery-key", "-", "--data-dir"]).arg(new.join("gateway-D001"));
-        Program::start(command, Some(&words)).end().ended(1, &["the disk is full on this machine"]);
+        Program::start(command, Some(&words)).end().assert_exit(1, &["the disk is full on this machine"]);
     }
 }
 
@@ -222,7 +224,7 @@ fn restore_explains_a_backup_owned_by_another_user() {
     if !Command::new("setpriv").args(nobody).arg("true").output().is_ok_and(|out| out.status.success()) {
         return skipped("the test of another user's backup");
     }
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let stick = spot.path().join("stick");
     DirBuilder::new().recursive(true).mode(0o700).create(stick.join("vitalward-D001")).unwrap();
     for folder in [spot.path(), &stick] {
@@ -230,5 +232,5 @@ fn restore_explains_a_backup_owned_by_another_user() {
     }
     let mut command = spot.command("setpriv", &nobody);
     command.arg(path_of("gateway")).arg("restore").arg(&stick);
-    Program::start(command, None).end().ended(78, &["is readable only by", "as root"]);
+    Program::start(command, None).end().assert_exit(78, &["is readable only by", "as root"]);
 }

@@ -30,9 +30,9 @@ fn record() -> Option<PathBuf> {
 fn recorded_fibrillation_calls_a_nurse_and_stores_onset_ecg() {
     let Some(record) = record() else { return };
     let ward = Ward::open();
-    ward.ask(&["patient", "add", "Patient A"]);
-    ward.ask(&["staff", "add", "Ann", "--role", "nurse"]);
-    ward.ask(&["duty", "Ann", "on"]);
+    ward.cli_json(&["patient", "add", "Patient A"]);
+    ward.cli_json(&["staff", "add", "Ann", "--role", "nurse"]);
+    ward.cli_json(&["duty", "Ann", "on"]);
     let scenario = ward.spot.path().join("onset.toml");
     fs::write(&scenario, format!("format = 'vitalward-scenario 1'\ntitle = 'Onset'\nstart = {START}\n"))
         .unwrap();
@@ -49,7 +49,7 @@ fn recorded_fibrillation_calls_a_nurse_and_stores_onset_ecg() {
     }));
 
     let number = called["alarm"].to_string();
-    let stored = || ward.ask(&["alarm", "show", &number])["ecg"].clone();
+    let stored = || ward.cli_json(&["alarm", "show", &number])["ecg"].clone();
     let ecg = until("the ECG from 3 s before the onset to 2 s after it is stored", stored, |ecg| {
         let Some(time) = ecg["time"].as_str() else { return false };
         let before = (onset_ms - time.parse::<jiff::Timestamp>().unwrap().as_millisecond()) as f64 / 1e3;

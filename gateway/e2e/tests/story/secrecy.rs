@@ -12,16 +12,16 @@ use gateway::store::Store;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use crate::support::{Spot, Ward, program::path_of, ward::in_group};
+use crate::support::{TestHost, Ward, program::path_of, ward::wait_for_group_key};
 
 /// A secret's description and bytes.
-type Named = (&'static str, Vec<u8>);
+type NamedSecret = (&'static str, Vec<u8>);
 
 const LOG_EVERYTHING: [&str; 2] = ["env", "VITALWARD_LOG=trace"];
 
 #[test]
 fn logs_contain_no_keys_tokens_codes_or_alert_text() {
-    let mut ward = Ward::launched(Spot::new(), &LOG_EVERYTHING, &[]);
+    let mut ward = Ward::launched(TestHost::new(), &LOG_EVERYTHING, &[]);
     // Provoke a TLS failure, because an empty log would prove nothing.
     let mut stranger = TcpStream::connect(&ward.patients).unwrap();
     stranger.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
@@ -34,7 +34,7 @@ fn logs_contain_no_keys_tokens_codes_or_alert_text() {
 
     let patient_code = ward.code(&["--patient", "P001"]);
     let paired = start("patient", &ward.patient_line("P001", &["--pair", &patient_code]));
-    in_group(&paired);
+    wait_for_group_key(&paired);
     let text = "Leave by the west stairs";
     assert_eq!(ward.alert(&[text]).0, 0);
     let paired = paired.kill();
@@ -52,7 +52,7 @@ fn logs_contain_no_keys_tokens_codes_or_alert_text() {
     let gateway = gateway.end();
     assert!(gateway.err.contains("TLS handshake failed"), "{gateway:?}");
     let codes = [patient_code, wearable_code];
-    let secrets: Vec<Named> = [
+    let secrets: Vec<NamedSecret> = [
         vec![("an alert", text.into())],
         codes.iter().map(|code| ("a code", code[4..].into())).collect(),
         codes.iter().map(|code| ("a code", code[4..].replace('-', "").into())).collect(),
@@ -65,10 +65,13 @@ fn logs_contain_no_keys_tokens_codes_or_alert_text() {
     .concat();
     for program in [gateway, paired, resumed.kill(), wearable.kill()] {
         for (name, secret) in &secrets {
-            assert!(!shows(&program.err, secret), "{name} is in a log: {program:?}");
+            assert!(!contains_secret(&program.err, secret), "{name} is in a log: {program:?}");
             // Alert text is expected in event lines: they are how a headless client shows alerts.
             let expected = *name == "an alert";
-            assert!(expected || !shows(&program.text(), secret), "{name} is in an event line: {program:?}");
+            assert!(
+                expected || !contains_secret(&program.text(), secret),
+                "{name} is in an event line: {program:?}"
+            );
         }
     }
 }
@@ -84,14 +87,14 @@ fn secret_search_recognises_common_encodings() {
         BASE64_STANDARD_NO_PAD.encode(&secret),
         String::from_utf8_lossy(b"text DEF-GH2 text").into_owned(),
     ] {
-        assert!(shows(&log, if log.contains("text") { b"DEF-GH2" } else { &secret }), "{log}");
+        assert!(contains_secret(&log, if log.contains("text") { b"DEF-GH2" } else { &secret }), "{log}");
     }
-    assert!(!shows("0, 1, 2, 3, 4, 5, 6, 7, 8", &secret));
+    assert!(!contains_secret("0, 1, 2, 3, 4, 5, 6, 7, 8", &secret));
 }
 
 /// Whether a log contains eight consecutive bytes of a secret (or all of a shorter one), as text or in a common
 /// encoding.
-fn shows(log: &str, secret: &[u8]) -> bool {
+fn contains_secret(log: &str, secret: &[u8]) -> bool {
     let log: String = log.to_lowercase().replace("0x", "").split_whitespace().collect();
     let list = |bytes: &[u8], print: fn(&u8) -> String| bytes.iter().map(print).collect::<Vec<_>>().join(",");
     let base64 = BASE64_STANDARD_NO_PAD.encode(secret).to_lowercase();
@@ -116,12 +119,12 @@ fn bytes(file: &Value, field: &str) -> Vec<u8> {
     hex::decode(file[field].as_str().unwrap()).unwrap()
 }
 
-fn ticket(ward: &Ward) -> [Named; 2] {
+fn ticket(ward: &Ward) -> [NamedSecret; 2] {
     let file = read(ward, "ticket.json");
     [("a token", bytes(&file, "token")), ("a token's key", bytes(&file, "psk"))]
 }
 
-fn patient_keys(ward: &Ward) -> [Named; 2] {
+fn patient_keys(ward: &Ward) -> [NamedSecret; 2] {
     let file = read(ward, "identity.json");
     [
         ("the patient's key", bytes(&file, "login_key")),
@@ -130,7 +133,7 @@ fn patient_keys(ward: &Ward) -> [Named; 2] {
 }
 
 /// Reads the private keys from a stopped gateway's data directory.
-fn gateway_keys(ward: &Ward) -> [Named; 5] {
+fn gateway_keys(ward: &Ward) -> [NamedSecret; 5] {
     let folder = ward.folder();
     let database = hex::decode(fs::read_to_string(folder.join("database.key")).unwrap().trim()).unwrap();
     let key = Secret::new(database.clone().try_into().unwrap());

@@ -11,7 +11,7 @@ use std::{
 use serde_json::{Value, json};
 
 use crate::{
-    support::{Spot, Ward, program::path_of, until, ward::in_group},
+    support::{TestHost, Ward, program::path_of, until, ward::wait_for_group_key},
     vitals::{acknowledged, has_no_gap, more_acknowledgements, numbers},
 };
 
@@ -35,7 +35,7 @@ fn data_directory_is_private_and_contains_no_plaintext() {
     let patient = ward.pair("Quokka-of-room-9", &[]);
     ward.pair_wearable("Zanzibar-77", "Quokka-of-room-9", &["--speed", "0", "--samples", "100"])
         .end()
-        .ended(0, &[]);
+        .assert_exit(0, &[]);
     let (exit, _) = ward.alert(&["The marmalade is on fire"]);
     assert_eq!(exit, 0);
     let look = |ward: &Ward| {
@@ -53,7 +53,7 @@ fn data_directory_is_private_and_contains_no_plaintext() {
     };
     look(&ward);
     ward.gateway().signal("TERM");
-    ward.take_gateway().end().ended(0, &[]);
+    ward.take_gateway().end().assert_exit(0, &[]);
     look(&ward);
     assert!(
         fs::metadata(ward.folder().join("ward.db")).unwrap().len() > 20_000,
@@ -66,12 +66,12 @@ fn data_directory_is_private_and_contains_no_plaintext() {
 fn data_directory_and_port_cannot_be_shared() {
     let ward = Ward::open();
     let line = ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
-    ward.spot.run("gateway", &line).ended(69, &["gateway-D001 is in use by another running program"]);
-    assert_eq!(ward.ask(&["status"])["doctor"], "D001", "the running gateway must be unaffected");
+    ward.spot.run("gateway", &line).assert_exit(69, &["gateway-D001 is in use by another running program"]);
+    assert_eq!(ward.cli_json(&["status"])["doctor"], "D001", "the running gateway must be unaffected");
     // A gateway with another data directory cannot use the same port either.
-    let elsewhere = Spot::new();
+    let elsewhere = TestHost::new();
     let line = ["--id", "D001", "--headless", "--listen", &ward.patients, "--wearable-listen", "127.0.0.1:0"];
-    elsewhere.run("gateway", &line).ended(69, &["cannot listen on", "is another gateway running?"]);
+    elsewhere.run("gateway", &line).assert_exit(69, &["cannot listen on", "is another gateway running?"]);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn group_readable_directories_and_keys_are_refused() {
         assert_eq!(mode & 0o077, 0, "{} was made with mode {mode:o}", path.display());
         fs::set_permissions(&path, Permissions::from_mode(mode | 0o040)).unwrap();
         let command = format!("chmod go-rwx {}", path.display());
-        ward.spot.run(program, arguments).ended(78, &["can be read by others", &command]);
+        ward.spot.run(program, arguments).assert_exit(78, &["can be read by others", &command]);
         fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
     };
     let gateway =
@@ -108,7 +108,7 @@ fn missing_or_wrong_key_does_not_recreate_the_database() {
     let line = ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
     let (key, away) = (ward.folder().join("database.key"), ward.spot.path().join("away"));
     fs::rename(&key, &away).unwrap();
-    ward.spot.run("gateway", &line).ended(78, &["holds a database but no database.key"]);
+    ward.spot.run("gateway", &line).assert_exit(78, &["holds a database but no database.key"]);
     fs::write(&key, "00".repeat(32)).unwrap();
     fs::set_permissions(&key, Permissions::from_mode(0o600)).unwrap();
     assert_eq!(ward.spot.run("gateway", &line).code, Some(78), "a wrong key must be refused");
@@ -119,7 +119,7 @@ fn missing_or_wrong_key_does_not_recreate_the_database() {
 
 #[test]
 fn data_directory_path_is_limited_to_496_bytes() {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let root = fs::canonicalize(spot.path()).unwrap();
     let at = |length: usize| {
         let mut path = root.clone();
@@ -136,13 +136,13 @@ fn data_directory_path_is_limited_to_496_bytes() {
     gateway.wait(&json!({"event": "listening"}));
     let status = spot.run("gateway", &["status", "--json", "--data-dir", &longest]);
     assert_eq!(status.json()["storage"], "ok", "{status:?}");
-    start(&at(497)).end().ended(78, &["has 497 bytes", "at most 496", "shorter --data-dir"]);
+    start(&at(497)).end().assert_exit(78, &["has 497 bytes", "at most 496", "shorter --data-dir"]);
 }
 
 #[test]
 fn network_file_system_is_reported_as_unsuitable() {
     let server = Path::new("/usr/lib/openssh/sftp-server");
-    let (spot, has_client) = (Spot::new(), Command::new("sshfs").arg("--version").output().is_ok());
+    let (spot, has_client) = (TestHost::new(), Command::new("sshfs").arg("--version").output().is_ok());
     let Some(namespace) = namespace().filter(|_| server.exists() && has_client) else {
         return skipped("the network file system test, besides sshfs and sftp-server,");
     };
@@ -155,7 +155,8 @@ fn network_file_system_is_reported_as_unsuitable() {
     let line = [gateway.to_str().unwrap(), "--id", "D001", "--headless", "--data-dir", "near/gateway-D001"];
     let any = ["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
     let words = [&namespace[1..], &["sh", "-c", &served, "sh"], &line, &any].concat();
-    spot.run(namespace[0], &words).ended(78, &["network or FUSE file system", "--data-dir on a local disk"]);
+    spot.run(namespace[0], &words)
+        .assert_exit(78, &["network or FUSE file system", "--data-dir on a local disk"]);
 }
 
 /// Returns the `unshare` command that can create a mount namespace on this machine, if any.
@@ -180,7 +181,7 @@ fn full_disk_at_start_up_is_reported() {
     let Some(namespace) = namespace() else { return skipped("the start-up test with a full disk") };
     let mut ward = Ward::open();
     ward.gateway().signal("TERM");
-    ward.take_gateway().end().ended(0, &[]);
+    ward.take_gateway().end().assert_exit(0, &[]);
     // Copy the data directory onto a small tmpfs mounted at the same path, and fill that.
     let fill = "cp -a \"$1\" \"$1.kept\" && mount -t tmpfs -o size=3m,mode=700 story \"$1\" && cp -a \"$1.kept/.\" \"$1\" &&
         rm -r \"$1.kept\" && { cat /dev/zero > \"$1/filler\"; shift; exec \"$@\"; }";
@@ -192,8 +193,8 @@ fn full_disk_at_start_up_is_reported() {
         spot.run(namespace[0], &line)
     };
     let line = ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
-    on_full_disk(&line).ended(78, &["the disk is full"]);
-    on_full_disk(&["rotate-database-key", "--id", "D001"]).ended(1, &["keeps its old key", "has 0 kB"]);
+    on_full_disk(&line).assert_exit(78, &["the disk is full"]);
+    on_full_disk(&["rotate-database-key", "--id", "D001"]).assert_exit(1, &["keeps its old key", "has 0 kB"]);
 
     // After a crash, the database opens without needing space, so the failure comes at the first write.
     ward.start();
@@ -208,7 +209,7 @@ fn client_on_read_only_disk_shows_alerts_without_receipts() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
     patient.signal("TERM");
-    patient.end().ended(0, &[]);
+    patient.end().assert_exit(0, &[]);
     let folder = ward.spot.path().join("patient-P001");
     assert!(folder.join("ticket.json").exists(), "the test needs a single-use ticket that cannot be deleted");
     let read_only = "mount --bind \"$0\" \"$0\" && mount -o remount,bind,ro \"$0\" && exec \"$@\"";
@@ -219,33 +220,33 @@ fn client_on_read_only_disk_shows_alerts_without_receipts() {
         ward.spot.start(namespace[0], &[&namespace[1..], &line, &arguments].concat())
     };
     let code = ward.code(&["--patient", "P001", "--replace"]);
-    start(&["--pair", &code]).end().ended(78, &["cannot write in", "Read-only"]);
+    start(&["--pair", &code]).end().assert_exit(78, &["cannot write in", "Read-only"]);
     for text in ["Leave by the west stairs", "And again after a restart"] {
         let patient = start(&["--acknowledge"]);
         patient.wait_for("the storage warning", |line| {
             line["event"] == "refused" && line["reason"].as_str().unwrap().contains("cannot save data")
         });
-        in_group(&patient);
+        wait_for_group_key(&patient);
         let (exit, report) = ward.alert(&[text, "--wait", "1s"]);
         assert_eq!((exit, &report["decrypted"]), (3, &json!(0)), "{report:#}");
-        let why = || ward.ask(&["alerts"])[0]["missing"][0]["reason"].to_string();
+        let why = || ward.cli_json(&["alerts"])[0]["missing"][0]["reason"].to_string();
         until("the report explains the missing receipt", why, |why| why.contains("cannot store anything"));
         patient.wait(&json!({"event": "alert", "text": text}));
         patient.signal("TERM");
         let said = patient.end();
-        said.ended(0, &[]);
+        said.assert_exit(0, &[]);
         assert!(!said.lines.iter().any(|line| line["event"] == "receipt"), "{said:?}");
     }
 }
 
 /// Starts a gateway with its data directory on a 12 MB tmpfs. Returns `None` if mounting is not possible.
-pub(crate) fn on_a_small_disk(spot: Spot, options: &[&str]) -> Option<Ward> {
+pub(crate) fn on_a_small_disk(spot: TestHost, options: &[&str]) -> Option<Ward> {
     let folder = spot.path().join("gateway-D001");
     fs::create_dir(&folder).unwrap();
     let mount = format!("mount -t tmpfs -o size=12m,mode=700 story {} && exec \"$@\"", folder.display());
     let launcher = [namespace()?, &["sh", "-c", &mount, "sh"]].concat();
     let mut ward = Ward::launched(spot, &launcher, options);
-    ward.look_inside();
+    ward.use_mount_namespace();
     Some(ward)
 }
 
@@ -270,15 +271,19 @@ pub(crate) fn fill_while<F: FnOnce()>(ward: &Ward, sent: F) -> impl FnOnce() + u
 
 #[test]
 fn full_disk_raises_alarm_and_recovers_without_data_loss() {
-    let Some(ward) = on_a_small_disk(Spot::new(), &[]) else { return skipped("the full disk test") };
+    let Some(ward) = on_a_small_disk(TestHost::new(), &[]) else { return skipped("the full disk test") };
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "100"]);
     more_acknowledgements(&wearable, 5);
 
     let make_room = fill(&ward);
     // Poll, because a write that still fits in the write-ahead log makes storage "ok" briefly.
-    until("the status reports the full disk", || ward.ask(&["status"]), |status| status["storage"] == "full");
-    let stored = || numbers(&ward.ask(&["vitals", "--patient", "P001", "--last", "1"]))[0];
+    until(
+        "the status reports the full disk",
+        || ward.cli_json(&["status"]),
+        |status| status["storage"] == "full",
+    );
+    let stored = || numbers(&ward.cli_json(&["vitals", "--patient", "P001", "--last", "1"]))[0];
     let last = stored();
     let (exit, report) = ward.alert(&["The oxygen is off"]);
     assert_eq!(
@@ -292,7 +297,7 @@ fn full_disk_raises_alarm_and_recovers_without_data_loss() {
         let seq = bed["last_vitals"]["seq"].as_u64().unwrap();
         bed["vitals_current"] == true && seq > last + 500
     };
-    assert!((0..10_000).any(|_| is_live(&ward.ask(&["patients"])[0])), "new samples are not shown");
+    assert!((0..10_000).any(|_| is_live(&ward.cli_json(&["patients"])[0])), "new samples are not shown");
     let seen = acknowledged(&wearable.all(&json!({"event": "acknowledged"})));
     assert!(stored() == last && seen <= last, "only stored samples may be acknowledged: {seen}, {last}");
 
@@ -305,18 +310,22 @@ fn full_disk_raises_alarm_and_recovers_without_data_loss() {
     let heard: Vec<Value> = patient.all(&json!({"event": "alert", "text": "The oxygen is off"}));
     assert_eq!(heard.len(), 1);
     let is_recorded = || {
-        let alerts = ward.ask(&["alerts"]);
+        let alerts = ward.cli_json(&["alerts"]);
         let mut alerts = alerts.as_array().unwrap().iter();
         alerts.any(|alert| {
             alert["text"] == "The oxygen is off" && alert["recorded"] == true && alert["decrypted"] == 1
         })
     };
     // The gateway retries pending writes once a second.
-    assert!((0..1_000).any(|_| is_recorded()), "the alert was never recorded: {:#}", ward.ask(&["alerts"]));
+    assert!(
+        (0..1_000).any(|_| is_recorded()),
+        "the alert was never recorded: {:#}",
+        ward.cli_json(&["alerts"])
+    );
     assert_eq!(wearable.all(&json!({"event": "disconnected"})), Vec::<Value>::new());
     wearable.signal("TERM");
     let said = wearable.end();
-    let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
+    let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
     assert!(has_no_gap(&stored) >= acknowledged(&said.lines));
 }
 
@@ -327,35 +336,35 @@ fn database_key_rotation_needs_a_stop_and_keeps_all_data() {
     assert_eq!(ward.alert(&["Before the rotation"]).0, 0);
     let folder = ward.folder();
     let rotate = ["rotate-database-key", "--id", "D001", "--data-dir", folder.to_str().unwrap()];
-    ward.verb(&rotate).ended(69, &["in use by another running program"]);
+    ward.cli(&rotate).assert_exit(69, &["in use by another running program"]);
 
     let old = fs::read(folder.join("database.key")).unwrap();
     ward.gateway().signal("TERM");
-    ward.take_gateway().end().ended(0, &[]);
-    ward.spot.run("gateway", &rotate).ended(0, &[]);
+    ward.take_gateway().end().assert_exit(0, &[]);
+    ward.spot.run("gateway", &rotate).assert_exit(0, &[]);
     let new = fs::read(folder.join("database.key")).unwrap();
     assert_ne!(new, old);
     assert_eq!(fs::metadata(folder.join("database.key")).unwrap().permissions().mode() & 0o777, 0o600);
 
     ward.start();
-    assert_eq!(ward.ask(&["alerts"])[0]["text"], "Before the rotation");
+    assert_eq!(ward.cli_json(&["alerts"])[0]["text"], "Before the rotation");
     patient.wait_until("the session after the rotation", |lines| {
         (lines.iter().filter(|line| line["event"] == "session").count() >= 2).then_some(())
     });
     assert_eq!(ward.alert(&["After the rotation"]).0, 0);
     ward.gateway().signal("TERM");
-    ward.take_gateway().end().ended(0, &[]);
+    ward.take_gateway().end().assert_exit(0, &[]);
     fs::write(folder.join("database.key"), old).unwrap();
     ward.spot
         .run("gateway", &["--id", "D001", "--headless", "--data-dir", folder.to_str().unwrap()])
-        .ended(78, &["key"]);
+        .assert_exit(78, &["key"]);
 }
 
 #[test]
 fn key_rotation_without_space_fails_and_keeps_the_old_key() {
     let mut ward = Ward::open();
     ward.gateway().signal("TERM");
-    ward.take_gateway().end().ended(0, &[]);
+    ward.take_gateway().end().assert_exit(0, &[]);
     let key = ward.folder().join("database.key");
     let (old, gateway) = (fs::read(&key).unwrap(), path_of("gateway"));
     for kilobytes in ["60", "100", "120"] {
@@ -363,7 +372,7 @@ fn key_rotation_without_space_fails_and_keeps_the_old_key() {
         let limited = "trap '' XFSZ; ulimit -f $0; exec \"$@\"";
         let line =
             ["-c", limited, kilobytes, gateway.to_str().unwrap(), "rotate-database-key", "--id", "D001"];
-        ward.spot.run("bash", &line).ended(1, &["the database keeps its old key"]);
+        ward.spot.run("bash", &line).assert_exit(1, &["the database keeps its old key"]);
         assert_eq!(fs::read(&key).unwrap(), old);
         assert!(!ward.folder().join("database.key.next").exists());
     }
@@ -374,7 +383,7 @@ fn key_rotation_without_space_fails_and_keeps_the_old_key() {
 fn key_rotation_requires_the_systemd_credential_in_use() {
     let mut ward = Ward::open();
     ward.gateway().signal("TERM");
-    ward.take_gateway().end().ended(0, &[]);
+    ward.take_gateway().end().assert_exit(0, &[]);
     // Create the credential from the key file, and leave the file in place.
     let (key, credentials) = (ward.folder().join("database.key"), ward.spot.path().join("credentials"));
     fs::create_dir(&credentials).unwrap();
@@ -383,12 +392,12 @@ fn key_rotation_requires_the_systemd_credential_in_use() {
     let any = ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
     let service = ward.spot.start("env", &[&[seen.as_str(), gateway.to_str().unwrap()], &any[..]].concat());
     service.wait(&json!({"event": "listening"}));
-    let protection = ward.ask(&["status"])["key_protection"].to_string();
+    let protection = ward.cli_json(&["status"])["key_protection"].to_string();
     assert!(protection.contains("systemd credential; but a database.key"), "{protection}");
     service.signal("TERM");
-    service.end().ended(0, &[]);
+    service.end().assert_exit(0, &[]);
     let old = fs::read(&key).unwrap();
-    ward.verb(&["rotate-database-key", "--id", "D001"])
-        .ended(64, &["unlocking the database requires the systemd credential"]);
+    ward.cli(&["rotate-database-key", "--id", "D001"])
+        .assert_exit(64, &["unlocking the database requires the systemd credential"]);
     assert_eq!(fs::read(&key).unwrap(), old);
 }

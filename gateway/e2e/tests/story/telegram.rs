@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     stall::disk,
     support::{
-        Program, Spot, Ward,
+        Program, TestHost, Ward,
         telegram::{self, TOKEN, Telegram},
         validators,
     },
@@ -17,8 +17,8 @@ const ANN: i64 = 11;
 const BOB: i64 = 22;
 
 /// Starts the mock Telegram server and returns it with the path of a matching configuration file.
-fn bot(spot: &Spot) -> (Arc<Telegram>, String) {
-    let (phones, settings) = (Telegram::start(telegram::answer), spot.path().join("ward.toml"));
+fn bot(spot: &TestHost) -> (Arc<Telegram>, String) {
+    let (phones, settings) = (Telegram::start(telegram::handle_request), spot.path().join("ward.toml"));
     fs::write(spot.path().join("token"), format!("{TOKEN}\n")).unwrap();
     fs::write(&settings, format!("[telegram]\ntoken_file = 'token'\napi = '{}'", phones.url)).unwrap();
     (phones, settings.display().to_string())
@@ -27,31 +27,35 @@ fn bot(spot: &Spot) -> (Arc<Telegram>, String) {
 /// Starts a ward with one patient, and Ann and Bob on duty and signed in to Telegram. Creating the returned file
 /// simulates a full disk.
 fn ward() -> (Ward, Arc<Telegram>, std::path::PathBuf) {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let ((phones, settings), (words, switch)) = (bot(&spot), disk(&spot));
     let ward = Ward::launched(spot, &["env", &words[0], &words[1]], &["--config", &settings]);
-    ward.ask(&["patient", "add", "Jörg Müßig", "--room", "12"]);
+    ward.cli_json(&["patient", "add", "Jörg Müßig", "--room", "12"]);
     for (nurse, chat) in [("Ann", ANN), ("Bob", BOB)] {
-        ward.ask(&["staff", "add", nurse, "--role", "nurse"]);
-        ward.ask(&["duty", nurse, "on"]);
-        let added = ward.ask(&["channel", "add", nurse, "telegram"]);
+        ward.cli_json(&["staff", "add", nurse, "--role", "nurse"]);
+        ward.cli_json(&["duty", nurse, "on"]);
+        let added = ward.cli_json(&["channel", "add", nurse, "telegram"]);
         let start = format!("/start {}", added["code"].as_str().unwrap());
-        phones.types("message", -chat, &start);
-        phones.types("message", chat, if chat == ANN { &start } else { start.trim_start_matches("/start ") });
-        phones.shows(chat, &format!("signed in as {nurse}"));
-        phones.types("message", chat + 1, &start);
-        phones.shows(chat + 1, "wrong, used or too old");
+        phones.send_text("message", -chat, &start);
+        phones.send_text(
+            "message",
+            chat,
+            if chat == ANN { &start } else { start.trim_start_matches("/start ") },
+        );
+        phones.wait_for_message(chat, &format!("signed in as {nurse}"));
+        phones.send_text("message", chat + 1, &start);
+        phones.wait_for_message(chat + 1, "wrong, used or too old");
     }
     (ward, phones, switch.with_extension("full"))
 }
 
 /// Pairs a patient client and calls for help from it.
-fn calls(ward: &Ward) -> Program {
+fn call_for_help(ward: &Ward) -> Program {
     let code = ward.code(&["--patient", "P001"]);
     let line = ward.patient_line("P001", &["--pair", &code, "--create"]);
-    let mut patient = Program::attended(ward.spot.command("patient", &line));
-    crate::support::ward::in_group(&patient);
-    patient.types("help");
+    let mut patient = Program::interactive(ward.spot.command("patient", &line));
+    crate::support::ward::wait_for_group_key(&patient);
+    patient.type_line("help");
     patient
 }
 
@@ -61,7 +65,7 @@ fn step(step: &str, who: &str) -> Value {
 
 /// Asserts that no API limit was exceeded and no token or patient name leaked. Prints all messages with `--nocapture`.
 #[expect(clippy::print_stdout, reason = "prints the messages for review")]
-fn all_was_proper(mut ward: Ward, phones: &Telegram) {
+fn assert_no_leaks_or_violations(mut ward: Ward, phones: &Telegram) {
     let said = ward.take_gateway().kill();
     assert!(!format!("{said:?}").contains("token_of_a_story"), "{said:?}");
     let (broken, messages) = phones.with(|state| (state.broken.clone(), state.messages.clone()));
@@ -73,7 +77,7 @@ fn all_was_proper(mut ward: Ward, phones: &Telegram) {
 }
 
 /// Type-checks the traffic against third-party Bot API types. Returns the errors, or `None` if the tools are missing.
-fn judged(spot: &Spot, traffic: &[(String, Value)]) -> Option<String> {
+fn type_check(spot: &TestHost, traffic: &[(String, Value)]) -> Option<String> {
     let (tools, file) = (validators()?, spot.path().join("traffic.ts"));
     let lines = traffic.iter().map(|(kind, value)| format!("({value}) satisfies {kind};"));
     let head = format!("import type {{ Opts, Update }} from '{tools}/node_modules/@grammyjs/types/mod';");
@@ -86,133 +90,133 @@ fn judged(spot: &Spot, traffic: &[(String, Value)]) -> Option<String> {
 
 #[test]
 fn demo_alarm_can_be_accepted_in_telegram() {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let (phones, settings) = bot(&spot);
     let flags = ["--json", "--patients", "1", "--seconds", "3", "--phone", &settings];
     let demo = spot.start("demo", &flags);
     let code = demo.wait(&json!({"event": "chat_invited"}))["code"].clone();
-    phones.types("message", BOB, &format!("/start {}", code.as_str().unwrap()));
-    let alarm = phones.shows(BOB, "!!! room 1, P.1.: NO HEARTBEAT (SIMULATED)\nPlease respond");
+    phones.send_text("message", BOB, &format!("/start {}", code.as_str().unwrap()));
+    let alarm = phones.wait_for_message(BOB, "!!! room 1, P.1.: NO HEARTBEAT (SIMULATED)\nPlease respond");
     let taken = json!({"from": "gateway", "event": "alarm", "with": "taken", "by": "Nurse B"});
     assert!(demo.all(&taken).is_empty());
-    assert_eq!(phones.presses(BOB, BOB, &alarm.buttons[0]), "Accepted by you.");
+    assert_eq!(phones.press_button(BOB, BOB, &alarm.buttons[0]), "Accepted by you.");
     demo.wait(&taken);
-    demo.end().ended(0, &[]);
+    demo.end().assert_exit(0, &[]);
 }
 
 #[test]
 fn alarm_reaches_phone_in_5_s_and_is_accepted_on_a_full_disk() {
     let (ward, phones, full) = ward();
-    let mut screen = Program::attended(ward.spot.command("gateway", &["console", "--plain"]));
+    let mut screen = Program::interactive(ward.spot.command("gateway", &["console", "--plain"]));
     let stops = ward.spot.path().join("stops.toml");
     let scenario =
         "format = 'vitalward-scenario 1'\ntitle = 'Stop'\n[[timeline]]\nat = 1\ndo = 'heart stop'\n";
     fs::write(&stops, scenario).unwrap();
     let _wearable = ward.pair_wearable("W1", "P001", &["--scenario", stops.to_str().unwrap()]);
     fs::write(&full, "").unwrap();
-    let first = phones.shows(ANN, "!!! room 12, J.M.: NO HEARTBEAT (SIMULATED)\nPlease respond");
+    let first = phones.wait_for_message(ANN, "!!! room 12, J.M.: NO HEARTBEAT (SIMULATED)\nPlease respond");
     assert!(first.rang);
-    assert_eq!(phones.presses(ANN, ANN, &first.buttons[1]), "Escalated. Asking Bob.");
-    let second = phones.shows(BOB, "NO HEARTBEAT");
+    assert_eq!(phones.press_button(ANN, ANN, &first.buttons[1]), "Escalated. Asking Bob.");
+    let second = phones.wait_for_message(BOB, "NO HEARTBEAT");
     // These presses must fail: a colleague's button, a group chat, an unknown user and forged button data.
-    assert!(phones.presses(ANN, ANN, &second.buttons[0]).starts_with("Nothing was done"));
-    assert!(phones.presses(-5, BOB, &second.buttons[0]).contains("not signed in"));
-    assert!(phones.presses(99, 99, &second.buttons[0]).contains("not signed in"));
-    assert!(phones.presses(BOB, BOB, "take:1").starts_with("Nothing was done"));
-    assert_eq!([(); 2].map(|()| phones.presses(BOB, BOB, &second.buttons[0])), ["Accepted by you."; 2]);
-    assert_eq!(phones.presses(ANN, ANN, &first.buttons[0]), "Bob has it.");
-    let edited = phones.shows(ANN, "Bob has it: room 12, J.M.: NO HEARTBEAT");
+    assert!(phones.press_button(ANN, ANN, &second.buttons[0]).starts_with("Nothing was done"));
+    assert!(phones.press_button(-5, BOB, &second.buttons[0]).contains("not signed in"));
+    assert!(phones.press_button(99, 99, &second.buttons[0]).contains("not signed in"));
+    assert!(phones.press_button(BOB, BOB, "take:1").starts_with("Nothing was done"));
+    assert_eq!([(); 2].map(|()| phones.press_button(BOB, BOB, &second.buttons[0])), ["Accepted by you."; 2]);
+    assert_eq!(phones.press_button(ANN, ANN, &first.buttons[0]), "Bob has it.");
+    let edited = phones.wait_for_message(ANN, "Bob has it: room 12, J.M.: NO HEARTBEAT");
     assert_eq!((edited.id, edited.buttons.len()), (first.id, 0));
     fs::remove_file(full).unwrap();
-    let alarm = &ward.ask(&["alarms"])[0];
+    let alarm = &ward.cli_json(&["alarms"])[0];
     assert_eq!(alarm["owner"], "Bob");
-    screen.types("");
+    screen.type_line("");
     screen.wait_for("the alarm's owner", |line| line.as_str().is_some_and(|line| line.contains("Bob has")));
-    ward.has_recorded(&step("told", "Bob"));
-    let shown = ward.ask(&["alarm", "show", &alarm["alarm"].to_string()]);
+    ward.wait_for_journal(&step("told", "Bob"));
+    let shown = ward.cli_json(&["alarm", "show", &alarm["alarm"].to_string()]);
     let began: jiff::Timestamp = shown["history"][0]["time"].as_str().unwrap().parse().unwrap();
     let took = first.at.abs_diff(began.as_millisecond().unsigned_abs());
     println!(
         "on the phone after {took} ms\n{}",
-        ward.verb(&["alarm", "show", &alarm["alarm"].to_string()]).text()
+        ward.cli(&["alarm", "show", &alarm["alarm"].to_string()]).text()
     );
     assert!(took < 5_000);
 
     for (command, part) in [("/status", "1 of 1 devices"), ("/bed 12", " old)"), ("/log", "accepted by Bob")]
     {
-        phones.types("message", BOB, command);
-        phones.shows(BOB, part);
+        phones.send_text("message", BOB, command);
+        phones.wait_for_message(BOB, part);
     }
-    ward.has_recorded(
+    ward.wait_for_journal(
         &json!({"event": "read", "what": "vitals", "patient": "P001", "by": {"person": "Bob"}}),
     );
-    phones.types("message", ANN, "/help");
+    phones.send_text("message", ANN, "/help");
     phones.wait("help", |state| {
         (state.messages.iter().filter(|one| one.text.contains("signed in as Ann")).count() == 2).then_some(())
     });
-    phones.types("edited_message", ANN, "/status");
-    phones.shows(ANN, "Edited messages are ignored");
-    ward.ask(&["patient", "add", "Other Person", "--room", "13"]);
+    phones.send_text("edited_message", ANN, "/status");
+    phones.wait_for_message(ANN, "Edited messages are ignored");
+    ward.cli_json(&["patient", "add", "Other Person", "--room", "13"]);
     ward.pair_wearable("W2", "P002", &[]).kill();
-    ward.ask(&["access", "grant", "Bob", "P002"]);
-    phones.types("message", ANN, "/bed 13");
-    phones.shows(ANN, "no such bed, or you do not have access");
+    ward.cli_json(&["access", "grant", "Bob", "P002"]);
+    phones.send_text("message", ANN, "/bed 13");
+    phones.wait_for_message(ANN, "no such bed, or you do not have access");
 
     let traffic = phones.with(|state| state.traffic.clone());
-    assert_eq!(judged(&ward.spot, &traffic).unwrap_or_default(), "");
+    assert_eq!(type_check(&ward.spot, &traffic).unwrap_or_default(), "");
     let misspelt =
         ("Opts<never>['sendMessage']".into(), json!({"chat_id": 1, "text": "", "protected": true}));
-    assert!(judged(&ward.spot, &[misspelt]).is_none_or(|said| said.contains("'\"protected\"'")));
-    all_was_proper(ward, &phones);
+    assert!(type_check(&ward.spot, &[misspelt]).is_none_or(|said| said.contains("'\"protected\"'")));
+    assert_no_leaks_or_violations(ward, &phones);
 }
 
 #[test]
 fn restart_renews_buttons_silently_and_removed_staff_lose_them() {
     let (mut ward, phones, _) = ward();
     phones.with(|state| state.retry_after = Some(2));
-    let mut patient = calls(&ward);
-    let before = phones.shows(ANN, "CALL FOR HELP");
-    ward.has_recorded(&step("told", "Ann"));
+    let mut patient = call_for_help(&ward);
+    let before = phones.wait_for_message(ANN, "CALL FOR HELP");
+    ward.wait_for_journal(&step("told", "Ann"));
     // Once this later write has committed, the chat's state is stored too.
-    ward.ask(&["clinic", "--name", "West"]);
+    ward.cli_json(&["clinic", "--name", "West"]);
     ward.crash_and_restart();
-    assert!(phones.presses(ANN, ANN, &before.buttons[0]).contains("this button has expired"));
+    assert!(phones.press_button(ANN, ANN, &before.buttons[0]).contains("this button has expired"));
     let renewed = |state: &mut telegram::State| {
         Some(state.messages[before.id - 1].buttons.clone()).filter(|now| *now != before.buttons)
     };
     let buttons = phones.wait("new buttons", renewed);
-    ward.ask(&["staff", "remove", "Ann", "--yes"]);
-    ward.ask(&["staff", "add", "Ann", "--role", "nurse", "--again"]);
-    assert!(phones.presses(ANN, ANN, &buttons[0]).contains("not signed in"));
-    let bobs = phones.shows(BOB, "CALL FOR HELP");
-    assert_eq!(phones.presses(BOB, BOB, &bobs.buttons[0]), "Accepted by you.");
+    ward.cli_json(&["staff", "remove", "Ann", "--yes"]);
+    ward.cli_json(&["staff", "add", "Ann", "--role", "nurse", "--again"]);
+    assert!(phones.press_button(ANN, ANN, &buttons[0]).contains("not signed in"));
+    let bobs = phones.wait_for_message(BOB, "CALL FOR HELP");
+    assert_eq!(phones.press_button(BOB, BOB, &bobs.buttons[0]), "Accepted by you.");
     patient.wait(&json!({"event": "help", "state": "coming", "by": "Bob"}));
-    patient.types("over");
-    assert!(phones.shows(BOB, "Resolved: ").buttons.is_empty());
-    assert_eq!(phones.presses(BOB, BOB, &bobs.buttons[1]), "This alarm is resolved.");
+    patient.type_line("over");
+    assert!(phones.wait_for_message(BOB, "Resolved: ").buttons.is_empty());
+    assert_eq!(phones.press_button(BOB, BOB, &bobs.buttons[1]), "This alarm is resolved.");
     assert_eq!(phones.with(|state| state.messages.iter().filter(|one| one.rang).count()), 2);
-    all_was_proper(ward, &phones);
+    assert_no_leaks_or_violations(ward, &phones);
 }
 
 #[test]
 fn failed_notification_is_reported_while_the_alarm_escalates() {
     let (ward, phones, _) = ward();
-    ward.ask(&["alarm", "times", "--next", "3s"]);
+    ward.cli_json(&["alarm", "times", "--next", "3s"]);
     phones.with(|state| state.blocked.push(ANN));
-    let _patient = calls(&ward);
+    let _patient = call_for_help(&ward);
     assert!(ward.gateway().wait(&step("not_told", "Ann"))["why"].as_str().unwrap().contains("blocked"));
-    phones.presses(BOB, BOB, &phones.shows(BOB, "CALL FOR HELP").buttons[0]);
+    phones.press_button(BOB, BOB, &phones.wait_for_message(BOB, "CALL FOR HELP").buttons[0]);
     for verb in [&["status"][..], &["channel", "list"], &["channel", "test", "Ann"]] {
-        let said = ward.verb(verb).text();
+        let said = ward.cli(verb).text();
         println!("{said}");
         assert!(said.contains("Ann's telegram") && said.contains("unblock"), "{said}");
     }
     phones.with(|state| state.blocked.clear());
-    assert!(!phones.shows(ANN, "You missed 1 alarm on this channel").rang);
-    assert_eq!(ward.ask(&["channel", "test", "ann"])[0]["confirmed"], true);
+    assert!(!phones.wait_for_message(ANN, "You missed 1 alarm on this channel").rang);
+    assert_eq!(ward.cli_json(&["channel", "test", "ann"])[0]["confirmed"], true);
     for (code, advice) in [(401, "the token is wrong"), (409, "a bot of its own")] {
         phones.with(|state| state.fails = Some(code));
-        let said = ward.verb(&["channel", "test", "telegram"]);
+        let said = ward.cli(&["channel", "test", "telegram"]);
         assert!(
             said.code == Some(1) && said.text().contains(advice) && said.text().contains("[secret]"),
             "{said:?}"
@@ -222,12 +226,12 @@ fn failed_notification_is_reported_while_the_alarm_escalates() {
     phones.with(|state| state.fails = None);
 
     // A flood from unknown chats must neither fill the journal nor block staff commands.
-    (1_000..1_200).for_each(|chat| phones.types("message", chat, "/start AAAA-AAAA-AAAA"));
-    phones.types("message", BOB, "/status");
-    phones.shows(BOB, "Accepted by you");
-    phones.shows(BOB, "devices connected");
+    (1_000..1_200).for_each(|chat| phones.send_text("message", chat, "/start AAAA-AAAA-AAAA"));
+    phones.send_text("message", BOB, "/status");
+    phones.wait_for_message(BOB, "Accepted by you");
+    phones.wait_for_message(BOB, "devices connected");
     let refused = json!({"event": "refused"});
     (0..10).for_each(|_| drop(ward.gateway().wait(&refused)));
     assert_eq!(ward.gateway().all(&refused).len(), 10);
-    all_was_proper(ward, &phones);
+    assert_no_leaks_or_violations(ward, &phones);
 }

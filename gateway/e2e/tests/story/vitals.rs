@@ -54,7 +54,7 @@ fn wearable_crashes_lose_no_acknowledged_samples() {
         let acknowledged = acknowledged(&said.lines);
         assert!(acknowledged > seen, "sequence numbers must increase: {acknowledged} after {seen}");
         seen = acknowledged;
-        let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
+        let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
         assert!(numbers(&stored)[0] >= acknowledged);
         wearable = ward.wearable("W1", &["--speed", "50"]);
         wearable.wait(&json!({"event": "session"}));
@@ -62,8 +62,8 @@ fn wearable_crashes_lose_no_acknowledged_samples() {
     more_acknowledgements(&wearable, 3);
     wearable.signal("TERM");
     let said = wearable.end();
-    said.ended(0, &[]);
-    let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
+    said.assert_exit(0, &[]);
+    let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
     let mut all = numbers(&stored);
     assert!(all.is_sorted_by(|a, b| a > b), "samples are duplicated or out of order: {all:?}");
     assert!(all[0] >= acknowledged(&said.lines));
@@ -91,8 +91,8 @@ fn wearable_buffers_samples_while_the_gateway_is_down() {
     wearable.wait(&json!({"event": "disconnected"}));
     ward.start();
     let said = wearable.end();
-    said.ended(0, &[]);
-    let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
+    said.assert_exit(0, &[]);
+    let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
     assert_eq!(has_no_gap(&stored), acknowledged(&said.lines));
     assert_eq!(numbers(&stored).len(), 300);
 }
@@ -104,16 +104,16 @@ fn vitals_are_separated_by_device_and_patient() {
     let limits = ["--speed", "0", "--samples", "40"];
     let devices = [("W1", "P001"), ("W2", "P001"), ("W3", "P002")].map(|(name, patient)| {
         let wearable = ward.pair_wearable(name, patient, &limits);
-        wearable.end().ended(0, &[]);
+        wearable.end().assert_exit(0, &[]);
     });
-    let of = |patient: &str| ward.ask(&["vitals", "--patient", patient, "--last", "1000"]);
+    let of = |patient: &str| ward.cli_json(&["vitals", "--patient", patient, "--last", "1000"]);
     assert_eq!((of("P001").as_array().unwrap().len(), of("P002").as_array().unwrap().len()), (80, 40));
     let mut names: Vec<String> =
         of("P001").as_array().unwrap().iter().map(|s| s["device"].to_string()).collect();
     names.sort();
     names.dedup();
     assert_eq!((names.len(), devices.len()), (2, 3));
-    for worn in ward.ask(&["wearables"]).as_array().unwrap() {
+    for worn in ward.cli_json(&["wearables"]).as_array().unwrap() {
         assert_eq!(worn["worn_with_another"] == true, worn["patient"] == "P001", "{worn}");
     }
 }
@@ -123,9 +123,9 @@ fn faulty_device_stays_listed_after_a_spare_is_paired() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let _broken = ward.pair_wearable("W1", "P001", &[]);
-    let bed = || ward.ask(&["patients"])[0].clone();
+    let bed = || ward.cli_json(&["patients"])[0].clone();
     let oxygen_is_of = |name: &str| {
-        let all = ward.ask(&["wearables"]);
+        let all = ward.cli_json(&["wearables"]);
         let id = &all.as_array().unwrap().iter().find(|worn| worn["name"] == name).unwrap()["id"];
         let is_it = |read: &Value| {
             read["device"] == *id
@@ -137,8 +137,8 @@ fn faulty_device_stays_listed_after_a_spare_is_paired() {
         });
     };
     oxygen_is_of("W1");
-    ward.spot.run("wearable", &["ctl", "--name", "W1", "nack", "optical", "on"]).ended(0, &[]);
-    let (list, named) = (|| ward.verb(&["wearables"]).text(), "\nW1: no sensor signal");
+    ward.spot.run("wearable", &["ctl", "--name", "W1", "nack", "optical", "on"]).assert_exit(0, &[]);
+    let (list, named) = (|| ward.cli(&["wearables"]).text(), "\nW1: no sensor signal");
     until("the faulty device is listed", list, |said| said.contains(named));
     let _spare = ward.pair_wearable("W2", "P001", &[]);
     oxygen_is_of("W2");
@@ -151,8 +151,9 @@ fn finger_off_replaces_optical_values_with_a_reason() {
     let _patient = ward.pair("P001", &[]);
     // The finger is off from second 30 to 45.
     let limits = ["--scenario", "finger-off", "--speed", "0", "--samples", "60", "--seed", "1"];
-    ward.pair_wearable("W1", "P001", &limits).end().ended(0, &[]);
-    let mut samples = ward.ask(&["vitals", "--patient", "P001", "--last", "100"]).as_array().unwrap().clone();
+    ward.pair_wearable("W1", "P001", &limits).end().assert_exit(0, &[]);
+    let mut samples =
+        ward.cli_json(&["vitals", "--patient", "P001", "--last", "100"]).as_array().unwrap().clone();
     samples.reverse();
     let course = |name: &str| -> Vec<Value> {
         let of = |sample: &Value| {
@@ -175,9 +176,9 @@ fn finger_off_replaces_optical_values_with_a_reason() {
     assert_eq!((&spo2["method"], &spo2["calibration"]), (&json!("ratio of ratios"), &json!(1)));
     assert!(spo2["quality"].as_u64() > Some(0), "{spo2}");
     assert!(course("heart rate")[40]["value"].is_number(), "the ECG must not depend on the finger sensor");
-    let said = ward.verb(&["vitals", "--patient", "P001", "--last", "20", "--all"]).text();
+    let said = ward.cli(&["vitals", "--patient", "P001", "--last", "20", "--all"]).text();
     assert!(said.contains("SpO2 -- finger off") && said.contains("skin temperature 3"), "{said}");
-    let said = ward.verb(&["vitals", "P001", "--last", "20"]).text();
+    let said = ward.cli(&["vitals", "P001", "--last", "20"]).text();
     assert!(said.contains("  --  ") && said.contains("SpO2: finger off"), "{said}");
 }
 
@@ -191,8 +192,9 @@ fn sensor_faults_give_no_signal_instead_of_stale_values() {
     let timeline = [at(40, "bus stuck"), at(50, "bus free"), at(80, "reads late"), at(90, "reads prompt")];
     std::fs::write(&scenario, head + &timeline.concat()).unwrap();
     let limits = ["--scenario", scenario.to_str().unwrap(), "--speed", "0", "--samples", "130"];
-    ward.pair_wearable("W1", "P001", &limits).end().ended(0, &[]);
-    let mut samples = ward.ask(&["vitals", "--patient", "P001", "--last", "200"]).as_array().unwrap().clone();
+    ward.pair_wearable("W1", "P001", &limits).end().assert_exit(0, &[]);
+    let mut samples =
+        ward.cli_json(&["vitals", "--patient", "P001", "--last", "200"]).as_array().unwrap().clone();
     samples.reverse();
     let said = |name: &str, second: usize| -> (Value, Value) {
         let all = samples[second]["quantities"].as_array().unwrap();
@@ -235,8 +237,8 @@ fn wearable_traffic_reveals_no_plaintext() {
     let started = wearable.wait(&json!({"event": "started"}));
     let session = wearable.wait(&json!({"event": "session"}));
     let gateway = wearable.wait(&json!({"event": "paired"}));
-    wearable.end().ended(0, &[]);
-    let heard = wire.heard();
+    wearable.end().assert_exit(0, &[]);
+    let heard = wire.captures();
     let (up, down): (Vec<u8>, Vec<u8>) =
         heard.into_iter().fold(Default::default(), |(mut up, mut down), one| {
             up.extend(one.to_gateway);
@@ -276,11 +278,11 @@ fn wearable_traffic_reveals_no_plaintext() {
 fn flipped_bit_ends_the_session_and_loses_no_samples() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
-    ward.pair_wearable("W1", "P001", &["--samples", "1"]).end().ended(0, &[]);
+    ward.pair_wearable("W1", "P001", &["--samples", "1"]).end().assert_exit(0, &[]);
     // Flip one bit after the wearable has sent 20,000 bytes, in the middle of the vitals upload.
     let mut flipped = false;
     let wire = Proxy::tampering(&ward.wearables, move |way, before, bytes| {
-        if way == crate::support::proxy::Way::ToGateway && !flipped && before > 20_000 {
+        if way == crate::support::proxy::Direction::ToGateway && !flipped && before > 20_000 {
             let middle = bytes.len() / 2;
             bytes[middle] ^= 1;
             flipped = true;
@@ -289,12 +291,12 @@ fn flipped_bit_ends_the_session_and_loses_no_samples() {
     let address = wire.address();
     let line = ["--name", "W1", "--gateway", &address, "--headless", "--speed", "0", "--samples", "600"];
     let said = ward.spot.start("wearable", &line).end();
-    said.ended(0, &[]);
-    assert!(wire.heard().len() >= 2, "the wearable must have reconnected");
-    let refusals = ward.ask(&["refusals"]);
+    said.assert_exit(0, &[]);
+    assert!(wire.captures().len() >= 2, "the wearable must have reconnected");
+    let refusals = ward.cli_json(&["refusals"]);
     let reason = refusals[0]["reason"].as_str().unwrap_or_default();
     assert!(reason.contains("cannot decrypt") || reason.contains("frame"), "{refusals:#}");
-    let stored = ward.ask(&["vitals", "--patient", "P001", "--last", "100000"]);
+    let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
     assert_eq!(numbers(&stored).len(), 601);
     has_no_gap(&stored);
 }

@@ -1,8 +1,8 @@
 //! Drives one connection: feeds bytes and timeouts to the protocol endpoint, passes its work to the ward, and writes
-//! the ward's queue to the socket. `requests` handles incoming messages and `answers` outgoing ones.
+//! the ward's queue to the socket. `requests` handles incoming messages and `responses` outgoing ones.
 
-mod answers;
 mod requests;
+mod responses;
 
 use std::{
     collections::VecDeque,
@@ -15,9 +15,9 @@ use std::{
     time::Duration,
 };
 
-use gateway_model::limits::Place;
+use gateway_model::limits::ConnectionSlot;
 use gateway_store::offers::Offer;
-use gateway_ward::{Admitted, Arrival, End, LeavingSession, Outbound, SessionEnd};
+use gateway_ward::{ClientSession, CloseReason, LeavingSession, LoginConnection, Outbound, SessionEnd};
 use protocol::{
     consult::{Private, Reply},
     credential::ClientKind,
@@ -35,8 +35,8 @@ use tokio::{
 
 use crate::{
     context::Context,
-    login::{Entry, Refused},
-    tls::Agreed,
+    login::{Refused, SessionStart},
+    tls::HandshakeInfo,
 };
 
 /// Timeout for sending the remaining bytes when a connection closes.
@@ -44,7 +44,7 @@ const FLUSH_LIMIT: Duration = Duration::from_secs(2);
 /// If no queued byte can be sent for this long, the peer is treated as not reading and disconnected.
 const STALL_LIMIT: Duration = Duration::from_secs(10);
 /// Maximum client messages queued for the ward. At this limit, reading from the socket pauses.
-const EVENTS: usize = 16;
+const MAX_QUEUED_EVENTS: usize = 16;
 /// Maximum unsent bytes. At this limit, reading from the socket and from the ward's queue pauses.
 const HIGH_WATER: usize = 256 * 1024;
 
@@ -53,10 +53,10 @@ const HIGH_WATER: usize = 256 * 1024;
 pub fn serve<S: AsyncRead + AsyncWrite>(
     stream: S,
     source: SocketAddr,
-    place: Place,
+    place: ConnectionSlot,
     kind: ClientKind,
     channel: Channel,
-    tls: Agreed,
+    tls: HandshakeInfo,
     context: Arc<Context>,
 ) -> impl Future<Output = ()> {
     let now = context.ward.now();
@@ -64,7 +64,7 @@ pub fn serve<S: AsyncRead + AsyncWrite>(
     let shown = keyring.tls_for(tls.name.as_deref()).filter(|_| kind == ClientKind::Patient);
     let mut connection = Connection {
         endpoint: GatewayEndpoint::new(kind, channel, now),
-        arrival: Arrival {
+        arrival: LoginConnection {
             source: source.to_string(),
             post_quantum: tls.post_quantum,
             certificate: tls.certificate,
@@ -95,10 +95,10 @@ pub fn serve<S: AsyncRead + AsyncWrite>(
 
 /// A ward operation that runs concurrently with the connection, so that a slow disk delays neither heartbeats nor
 /// alerts.
-type Task = Pin<Box<dyn Future<Output = Result<Done, Refused>> + Send>>;
+type Task = Pin<Box<dyn Future<Output = Result<TaskOutcome, Refused>> + Send>>;
 
 /// The result of a ward operation for a connection.
-pub(crate) enum Done {
+pub(crate) enum TaskOutcome {
     /// The client needs no response.
     Noted,
     /// Samples are stored up to this sequence number.
@@ -114,15 +114,15 @@ pub(crate) enum Done {
     Answered(u64, Next, Vec<u8>),
     /// A completed pairing step, with the offer whose code the client is trying.
     Offered(Offer, Next, Vec<u8>),
-    Admitted(Box<Entry>),
+    Admitted(Box<SessionStart>),
 }
 
 struct Connection {
     endpoint: GatewayEndpoint,
     context: Arc<Context>,
-    arrival: Arrival,
+    arrival: LoginConnection,
     source: IpAddr,
-    place: Place,
+    place: ConnectionSlot,
     /// Unsent bytes. They are sent in one write, which costs the same for one record as for five.
     outgoing: Vec<u8>,
     /// Client messages that have not been handled yet.
@@ -134,7 +134,7 @@ struct Connection {
     offer: Option<Offer>,
     /// The client's claimed, unverified identity, used when recording a refusal.
     claimed: Option<ClientId>,
-    admitted: Option<Admitted>,
+    admitted: Option<ClientSession>,
     /// The firmware image most recently offered in this session.
     offered: Option<u32>,
     /// Whether unrequested waveform data has been dropped in this session.
@@ -154,7 +154,7 @@ impl Connection {
             if waiting == 0 {
                 last_progress = now.mono;
             }
-            let has_room = self.events.len() < EVENTS;
+            let has_room = self.events.len() < MAX_QUEUED_EVENTS;
             if !has_room {
                 self.endpoint.excuse(now);
             }
@@ -175,13 +175,13 @@ impl Connection {
             };
             tokio::select! {
                 biased;
-                word = next_word(&mut self.admitted, waiting < HIGH_WATER) => match word {
-                    Word::End(end) => self.end_by_ward(end),
-                    Word::Say(outbound) => self.take_outbound(outbound),
+                word = next_ward_command(&mut self.admitted, waiting < HIGH_WATER) => match word {
+                    WardCommand::End(end) => self.end_by_ward(end),
+                    WardCommand::Say(outbound) => self.send_outbound(outbound),
                 },
                 done = finished(&mut self.task) => {
                     self.task = None;
-                    self.take_outcome(done);
+                    self.handle_outcome(done);
                 }
                 sent = sending, if sends => match sent {
                     Ok(count) => {
@@ -196,8 +196,8 @@ impl Connection {
                     Ok(bytes) if bytes.is_empty() => self.lost(&io::ErrorKind::UnexpectedEof.into()),
                     Ok(bytes) => {
                         self.endpoint.handle_bytes(&bytes, self.context.ward.now());
-                        if let Some(Admitted { client, session_id, .. }) = &self.admitted {
-                            self.context.ward.sessions().hear(client, *session_id, bytes.len());
+                        if let Some(ClientSession { client, session_id, .. }) = &self.admitted {
+                            self.context.ward.sessions().record_activity(client, *session_id, bytes.len());
                         }
                     }
                     Err(error) => self.lost(&error),
@@ -211,7 +211,7 @@ impl Connection {
                     self.endpoint.handle_timeout(now);
                 }
             }
-            self.go_on();
+            self.process_events();
             self.collect();
         }
         let outgoing = std::mem::take(&mut self.outgoing);
@@ -243,12 +243,12 @@ impl Connection {
         };
         self.end = Some(SessionEnd::Lost(why));
         if let Some(fault) = self.endpoint.hang_up() {
-            self.note_refusal(&fault);
+            self.record_refusal(&fault);
         }
         self.outgoing.clear();
     }
 
-    fn note_refusal(&self, fault: &Fault) {
+    fn record_refusal(&self, fault: &Fault) {
         let client = self.admitted.as_ref().map(|admitted| &admitted.client).or(self.claimed.as_ref());
         self.context.ward.sessions().refused(&self.arrival.source, client, fault);
     }
@@ -259,7 +259,7 @@ impl Connection {
         if std::mem::take(&mut self.logs_in) {
             self.task = None;
         }
-        self.go_on();
+        self.process_events();
         let leaving = self.admitted.as_ref().map(|admitted| LeavingSession {
             client: admitted.client.clone(),
             patient: admitted.patient.clone(),
@@ -276,10 +276,10 @@ impl Connection {
             while let Some(task) = self.task.take() {
                 // The client is gone, so send no response. After a failed write, drop later samples too: the device
                 // resends them all in order.
-                if let Ok(Done::NotStored(..)) = task.await {
+                if let Ok(TaskOutcome::NotStored(..)) = task.await {
                     self.events.retain(|event| !matches!(event, Event::Vitals(_)));
                 }
-                self.go_on();
+                self.process_events();
             }
         };
         tokio::join!(leave, rest);
@@ -297,7 +297,7 @@ async fn read(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
 }
 
 /// Waits for the task's result, or forever if there is no task.
-async fn finished(task: &mut Option<Task>) -> Result<Done, Refused> {
+async fn finished(task: &mut Option<Task>) -> Result<TaskOutcome, Refused> {
     match task {
         Some(task) => task.await,
         None => std::future::pending().await,
@@ -305,20 +305,20 @@ async fn finished(task: &mut Option<Task>) -> Result<Done, Refused> {
 }
 
 /// A command from the ward to a session: send a message or close.
-enum Word {
+enum WardCommand {
     Say(Outbound),
-    End(End),
+    End(CloseReason),
 }
 
 /// Waits for the ward's next command to this session, or forever if there is no session yet. While the socket is backed
 /// up, only a close command is received, so the queue fills and the ward detects the slow client.
-async fn next_word(admitted: &mut Option<Admitted>, takes_more: bool) -> Word {
-    let Some(Admitted { queue, end, .. }) = admitted else {
+async fn next_ward_command(admitted: &mut Option<ClientSession>, takes_more: bool) -> WardCommand {
+    let Some(ClientSession { queue, end, .. }) = admitted else {
         return std::future::pending().await;
     };
     tokio::select! {
         biased;
-        end = end.wait() => Word::End(*end),
-        Some(outbound) = queue.recv(), if takes_more => Word::Say(*outbound),
+        end = end.wait() => WardCommand::End(*end),
+        Some(outbound) = queue.recv(), if takes_more => WardCommand::Say(*outbound),
     }
 }

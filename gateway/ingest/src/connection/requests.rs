@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use crypto::identity::VerifyingKey;
-use gateway_ward::{Admitted, SessionEnd};
+use gateway_ward::{ClientSession, SessionEnd};
 use protocol::{
     credential::GatewayIdentity,
     endpoint::gateway::{Event, Work},
@@ -13,12 +13,12 @@ use protocol::{
     vitals::VitalsBatch,
 };
 
-use super::{Connection, Done};
+use super::{Connection, TaskOutcome};
 use crate::{login, login::Refused};
 
 impl Connection {
     /// Queues the endpoint's new events and starts the next one unless a task is still running.
-    pub(super) fn go_on(&mut self) {
+    pub(super) fn process_events(&mut self) {
         while let Some(event) = self.endpoint.poll_event() {
             if self.context.ward.is_production() && gateway_model::settings::is_simulated(&event) {
                 self.endpoint.refuse(gateway_model::settings::SIMULATED, self.context.ward.now());
@@ -29,11 +29,11 @@ impl Connection {
                 Event::Closed(fault) if self.end.is_none() => {
                     self.end = Some(SessionEnd::Lost(fault.to_string()));
                 }
-                _ if self.handle_at_once(&event) => continue,
+                _ if self.handle_immediately(&event) => continue,
                 _ => {}
             }
             // If a wearable repeats a request while its samples wait for the disk, answer only the latest.
-            self.events.retain(|waiting| !is_said_again(waiting, &event));
+            self.events.retain(|waiting| !is_repeated_request(waiting, &event));
             self.events.push_back(event);
         }
         while self.task.is_none()
@@ -48,13 +48,13 @@ impl Connection {
     }
 
     /// Handles the part of an event that needs no disk. Returns whether nothing is left to queue.
-    fn handle_at_once(&self, event: &Event) -> bool {
+    fn handle_immediately(&self, event: &Event) -> bool {
         use ClientId::{Patient, Wearable};
         let is_transient = matches!(
             event,
             Event::LiveSample(_) | Event::FirmwareStatus(_) | Event::NoReceipt(..) | Event::Help(_)
         );
-        let Some(Admitted { client, patient, paired, .. }) = &self.admitted else { return is_transient };
+        let Some(ClientSession { client, patient, paired, .. }) = &self.admitted else { return is_transient };
         let ward = &self.context.ward;
         match (event, client) {
             (Event::Vitals(batch), Wearable(id)) => {
@@ -63,17 +63,19 @@ impl Connection {
             (Event::LiveSample(sample), Wearable(id)) => {
                 ward.show_vitals(*id, patient, *paired, std::slice::from_ref(sample), true);
             }
-            (Event::Status(status), Wearable(id)) => ward.devices().take_status(*id, patient, status),
+            (Event::Status(status), Wearable(id)) => ward.devices().handle_status(*id, patient, status),
             (Event::FirmwareStatus(status), Wearable(id)) => {
-                ward.updates().take_firmware_status(*id, *status);
+                ward.updates().handle_firmware_status(*id, *status);
             }
             (Event::NoReceipt(alert, why), Patient(id)) => {
-                ward.broadcasts().take_no_receipt(*alert, id, *why);
+                ward.broadcasts().handle_no_receipt(*alert, id, *why);
             }
-            (Event::Help(help), Patient(id)) => ward.monitoring().take_help(id, *help),
+            (Event::Help(help), Patient(id)) => ward.monitoring().handle_help(id, *help),
             // A requested waveform is published without waiting for the disk. An unrequested one is queued and
             // rejected later.
-            (Event::Waveform(wave), Wearable(id)) => return ward.devices().take_waveform(*id, wave).is_ok(),
+            (Event::Waveform(wave), Wearable(id)) => {
+                return ward.devices().handle_waveform(*id, wave).is_ok();
+            }
             _ => {}
         }
         is_transient
@@ -97,19 +99,19 @@ impl Connection {
             }
             (Event::Status(status), Some(ClientId::Wearable(device)), _) => self.start(async move {
                 let offer = ward.updates().firmware_offer(device, status.firmware).await?;
-                Ok(offer.map_or(Done::Noted, |offer| Done::Instruct(Instruction::Offer(offer))))
+                Ok(offer.map_or(TaskOutcome::Noted, |offer| TaskOutcome::Instruct(Instruction::Offer(offer))))
             }),
             (Event::Waveform(waveform), Some(ClientId::Wearable(device)), _) => {
                 // Drop unrequested waveforms, and record the refusal only once per session.
-                if let Err(fault) = ward.devices().take_waveform(device, &waveform)
+                if let Err(fault) = ward.devices().handle_waveform(device, &waveform)
                     && !std::mem::replace(&mut self.dropped, true)
                 {
-                    self.note_refusal(&fault);
+                    self.record_refusal(&fault);
                 }
             }
             (Event::FirmwareRequest(request), Some(ClientId::Wearable(device)), _) => {
                 self.start(async move {
-                    Ok(Done::Instruct(ward.updates().firmware_piece(device, request).await?))
+                    Ok(TaskOutcome::Instruct(ward.updates().firmware_piece(device, request).await?))
                 });
             }
             (Event::Receipt(receipt), Some(ClientId::Patient(_)), Some(patient)) => {
@@ -117,8 +119,8 @@ impl Connection {
                 self.start(async move {
                     let (key, gateway) = keys?;
                     let alert_key = gateway.alerts.verifying_key();
-                    ward.broadcasts().take_receipt(patient, key, &alert_key, receipt).await?;
-                    Ok(Done::Noted)
+                    ward.broadcasts().handle_receipt(patient, key, &alert_key, receipt).await?;
+                    Ok(TaskOutcome::Noted)
                 });
             }
             (Event::Consult(request), Some(ClientId::Patient(_)), Some(patient)) => {
@@ -126,26 +128,28 @@ impl Connection {
                 self.start(async move {
                     let (key, gateway) = keys?;
                     let reply = Box::pin(ward.messaging().consult(patient, key, gateway, request)).await?;
-                    Ok(Done::Consult(reply))
+                    Ok(TaskOutcome::Consult(reply))
                 });
             }
             (Event::Audit(body), Some(ClientId::Patient(_)), Some(patient)) => {
                 let keys = self.keys();
                 self.start(async move {
-                    Ok(Done::Audit(ward.audit().prove(patient, &keys?.1.alerts, &body).await?))
+                    Ok(TaskOutcome::Audit(ward.audit().prove(patient, &keys?.1.alerts, &body).await?))
                 });
             }
             (Event::Provision(body), Some(client), _) => self.start(async move {
-                if let Err(error) = ward.provisioning().take_answer(&client, &body).await {
+                if let Err(error) = ward.provisioning().handle_answer(&client, &body).await {
                     tracing::warn!(%client, %error, "cannot renew the client's certificate");
                 }
-                Ok(Done::Noted)
+                Ok(TaskOutcome::Noted)
             }),
             (Event::Life(life), Some(_), _) => self.start(async move {
                 ward.failover().hear_life(&life).await?;
-                Ok(Done::Noted)
+                Ok(TaskOutcome::Noted)
             }),
-            (Event::Closed(fault), ..) if !matches!(fault, Fault::PeerSilent(_)) => self.note_refusal(&fault),
+            (Event::Closed(fault), ..) if !matches!(fault, Fault::PeerSilent(_)) => {
+                self.record_refusal(&fault)
+            }
             // The endpoint has already rejected any message that this kind of client may not send.
             _ => {}
         }
@@ -153,7 +157,8 @@ impl Connection {
 
     /// Returns the patient client's receipt key and the gateway identity that the client has pinned.
     fn keys(&self) -> Result<(VerifyingKey, Arc<GatewayIdentity>), Fault> {
-        let keys = |admitted: &Admitted| Some((admitted.receipt_key.clone()?, Arc::clone(&admitted.gateway)));
+        let keys =
+            |admitted: &ClientSession| Some((admitted.receipt_key.clone()?, Arc::clone(&admitted.gateway)));
         self.admitted.as_ref().and_then(keys).ok_or(Fault::DeniedProof("no receipt key"))
     }
 
@@ -165,12 +170,12 @@ impl Connection {
             if !after.is_zero() {
                 tokio::time::sleep(after).await;
             }
-            let stored = ward.take_vitals(device, Arc::clone(&batches)).await?;
-            Ok(stored.map_or(Done::NotStored(device, batches), Done::Stored))
+            let stored = ward.commit_vitals(device, Arc::clone(&batches)).await?;
+            Ok(stored.map_or(TaskOutcome::NotStored(device, batches), TaskOutcome::Stored))
         });
     }
 
-    fn start(&mut self, work: impl Future<Output = Result<Done, Refused>> + Send + 'static) {
+    fn start(&mut self, work: impl Future<Output = Result<TaskOutcome, Refused>> + Send + 'static) {
         self.task = Some(Box::pin(work));
     }
 
@@ -184,7 +189,7 @@ impl Connection {
     }
 }
 
-fn is_said_again(before: &Event, now: &Event) -> bool {
+fn is_repeated_request(before: &Event, now: &Event) -> bool {
     match (before, now) {
         (Event::Status(_), Event::Status(_)) => true,
         (Event::FirmwareRequest(before), Event::FirmwareRequest(now)) => before == now,

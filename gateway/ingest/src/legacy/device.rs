@@ -7,10 +7,10 @@ use gateway_store::legacy::LegacyConnection;
 use gateway_ward::{
     Outbound, SessionEnd, Ward,
     inputs::{Feed, Report},
-    legacy::{Counts, Known, Refusal},
+    legacy::{Counts, LegacyDevices, Refusal},
 };
 use governor::{Quota, RateLimiter};
-use pico::{Decoder, Encoding, Replays, record::BadRecord};
+use pico::{Decoder, Encoding, ReplayDetector, record::LegacyRecordError};
 use protocol::{
     id::{DeviceId, WearableName},
     message::Instruction,
@@ -26,24 +26,24 @@ use tokio::{
 
 use super::{
     Identified, saving,
-    saving::{AT_ONCE, Received, Unsaved, WAITING},
+    saving::{BATCHES_PER_COMMIT, QUEUE_CAPACITY, Received, Unsaved},
     wave::Wave,
 };
 
 /// How long records are collected before the waveform and counters are updated.
-const TURN: Duration = Duration::from_millis(200);
+const READ_INTERVAL: Duration = Duration::from_millis(200);
 /// How long records are collected before they are stored; each batch costs one database row.
 const BATCH_MS: u64 = 1_000;
 /// Maximum bytes read per interval: 100 times a device's normal rate. The limit drops to 4 times while storage lags.
-const MOST: usize = 100 << 10;
-const LEAST: usize = 4 << 10;
+const MAX_READ_BYTES: usize = 100 << 10;
+const THROTTLED_READ_BYTES: usize = 4 << 10;
 /// After this long without a valid record, a new connection replaces the current one: the device has probably
 /// restarted.
-const GIVES_WAY: Duration = Duration::from_secs(2);
+const REPLACE_AFTER: Duration = Duration::from_secs(2);
 /// A second connection is refused if the first keeps sending for this long after it arrives.
-const BESIDE: Duration = Duration::from_secs(5);
+const MAX_OVERLAP: Duration = Duration::from_secs(5);
 /// A connection is closed after this long without a valid record.
-const SILENCE: Duration = Duration::from_secs(600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Connection rate limit per device. Every connection is journalled permanently, and one captured block is enough to
 /// open one.
 const CONNECTIONS: Quota = Quota::per_minute(NonZeroU32::new(6).expect("6 is not zero"))
@@ -53,13 +53,13 @@ struct Device {
     ward: Arc<Ward>,
     id: DeviceId,
     name: WearableName,
-    known: watch::Receiver<Known>,
+    known: watch::Receiver<LegacyDevices>,
     connections: mpsc::Receiver<Identified>,
     /// A connection waiting for the current one to close, with its arrival time.
     second: Option<(Identified, Monotonic)>,
     /// When the last valid record arrived.
     heard: Monotonic,
-    replays: Replays,
+    replays: ReplayDetector,
     counts: Counts,
     session: Option<Session>,
     saving: mpsc::Sender<Unsaved>,
@@ -82,7 +82,7 @@ pub(super) async fn serve(
     free: Arc<Semaphore>,
     connections: mpsc::Receiver<Identified>,
 ) {
-    let (saving, unsaved) = mpsc::channel(WAITING);
+    let (saving, unsaved) = mpsc::channel(QUEUE_CAPACITY);
     let device = Device {
         ward: Arc::clone(&ward),
         id,
@@ -91,7 +91,7 @@ pub(super) async fn serve(
         connections,
         second: None,
         heard: Monotonic(0),
-        replays: Replays::default(),
+        replays: ReplayDetector::default(),
         counts: Counts::default(),
         session: None,
         saving,
@@ -122,10 +122,10 @@ impl Device {
 
     /// Reads a connection in fixed intervals until it closes.
     async fn read(&mut self, Identified { mut stream, ends, key, first }: Identified) -> SessionEnd {
-        let (mut decoder, mut buffer) = (Decoder::new(key.clone()), vec![0; LEAST]);
+        let (mut decoder, mut buffer) = (Decoder::new(key.clone()), vec![0; THROTTLED_READ_BYTES]);
         self.replays.connect();
         self.heard = self.ward.now().mono;
-        self.take(&mut decoder, &first);
+        self.handle_bytes(&mut decoder, &first);
         self.ward.legacy().update_legacy_counters(self.id, &self.name, Some(ends.0), self.counts);
         self.known.mark_changed();
         loop {
@@ -137,15 +137,19 @@ impl Device {
                 }
                 self.begin_session(ends).await;
             }
-            let mut left = if WAITING - self.saving.capacity() < AT_ONCE { MOST } else { LEAST };
-            let turn = Instant::now() + TURN;
+            let mut left = if QUEUE_CAPACITY - self.saving.capacity() < BATCHES_PER_COMMIT {
+                MAX_READ_BYTES
+            } else {
+                THROTTLED_READ_BYTES
+            };
+            let turn = Instant::now() + READ_INTERVAL;
             let reading = async {
                 while left > 0 {
                     match stream.read(&mut buffer).await {
                         Ok(0) => return "the device hung up".to_owned(),
                         Ok(count) => {
                             left = left.saturating_sub(count);
-                            self.take(&mut decoder, buffer.get(..count).unwrap_or_default());
+                            self.handle_bytes(&mut decoder, buffer.get(..count).unwrap_or_default());
                         }
                         Err(error) => return error.to_string(),
                     }
@@ -154,25 +158,25 @@ impl Device {
             };
             let lost = timeout_at(turn, reading).await.ok();
             self.ward.legacy().update_legacy_counters(self.id, &self.name, Some(ends.0), self.counts);
-            if let Some(end) = self.tend_session() {
+            if let Some(end) = self.poll_session() {
                 self.end_session(end);
                 self.known.mark_changed();
             }
-            if let Some(why) = lost.or_else(|| self.gives_way(ends.0).map(Into::into)) {
+            if let Some(why) = lost.or_else(|| self.close_reason(ends.0).map(Into::into)) {
                 if decoder.is_within_record() {
-                    self.refuse(BadRecord::CutOff);
+                    self.refuse(LegacyRecordError::CutOff);
                 }
                 return SessionEnd::Lost(why);
             }
         }
     }
 
-    fn take(&mut self, decoder: &mut Decoder, bytes: &[u8]) {
+    fn handle_bytes(&mut self, decoder: &mut Decoder, bytes: &[u8]) {
         let now = self.ward.now();
         for decoded in decoder.read(bytes) {
             let Ok((record, encoding)) = decoded.map_err(|why| self.refuse(why)) else { continue };
             if encoding == Encoding::Simulator && self.ward.is_production() {
-                self.refuse(BadRecord::Simulated);
+                self.refuse(LegacyRecordError::Simulated);
                 continue;
             }
             let is_replayed = self.replays.hear(&record, encoding);
@@ -191,25 +195,25 @@ impl Device {
         }
     }
 
-    const fn refuse(&mut self, why: BadRecord) {
+    const fn refuse(&mut self, why: LegacyRecordError) {
         self.counts.refused += 1;
         self.counts.last_refusal = Some(why);
     }
 
     /// Returns the reason to close the idle connection from `source`, if any. A connection that is still sending is
     /// never replaced.
-    fn gives_way(&mut self, source: SocketAddr) -> Option<&'static str> {
+    fn close_reason(&mut self, source: SocketAddr) -> Option<&'static str> {
         let now = self.ward.now().mono;
         if self.second.is_none() {
             self.second = self.connections.try_recv().ok().map(|second| (second, now));
         }
-        if let Some((second, _)) = self.second.take_if(|(_, since)| self.heard.since(*since) >= BESIDE) {
+        if let Some((second, _)) = self.second.take_if(|(_, since)| self.heard.since(*since) >= MAX_OVERLAP) {
             let refusal = Refusal::Second(self.name.clone(), source);
             self.ward.legacy().refuse_legacy(second.ends.0, Some(self.id), refusal);
         }
         match now.since(self.heard) {
-            silent if silent >= GIVES_WAY && self.second.is_some() => Some("the device reconnected"),
-            silent => (silent >= SILENCE).then_some("the device stopped sending"),
+            silent if silent >= REPLACE_AFTER && self.second.is_some() => Some("the device reconnected"),
+            silent => (silent >= IDLE_TIMEOUT).then_some("the device stopped sending"),
         }
     }
 
@@ -232,20 +236,20 @@ impl Device {
     }
 
     /// Publishes the waveform and queues due records for storage. Returns the reason if the ward has ended the session.
-    fn tend_session(&mut self) -> Option<SessionEnd> {
+    fn poll_session(&mut self) -> Option<SessionEnd> {
         let (session, now) = (self.session.as_mut()?, self.ward.now().mono);
         if let Some(end) = session.feed.ended() {
             return Some(end);
         }
         while let Some(order) = session.feed.next_request() {
             if let Outbound::Instruction(Instruction::Waveform(request)) = order
-                && let Some(none) = session.wave.ask(request, now)
+                && let Some(none) = session.wave.handle_request(request, now)
             {
                 self.ward.devices().publish_waveform(self.id, &none, Some(Method::INSECURE_LINK));
             }
         }
         for new in session.unsaved.get(session.shown..).unwrap_or_default().chunks(MAX_SAMPLES) {
-            if let Some(piece) = session.wave.hear(new, now) {
+            if let Some(piece) = session.wave.push_records(new, now) {
                 let origin = new.last().and_then(|last| last.sample(session.feed.boot()).insecure_origin());
                 self.ward.devices().publish_waveform(self.id, &piece, origin);
             }

@@ -15,7 +15,7 @@ use std::{
 
 use gateway_model::exit;
 use gateway_ward::{Ward, legacy::Refusal};
-use host::exit::Stop;
+use host::exit::ExitError;
 use pico::{
     Key,
     stream::{DIGITS, first_block},
@@ -32,9 +32,9 @@ use tokio::{
 use self::settings::LegacySettings;
 
 /// Timeout for a new connection to send its first block.
-const FIRST_BLOCK: Duration = Duration::from_secs(30);
+const FIRST_BLOCK_TIMEOUT: Duration = Duration::from_secs(30);
 /// At least this many unidentified connections are allowed, however low the device limit is.
-const STRANGERS: usize = 16;
+const MIN_UNIDENTIFIED: usize = 16;
 
 /// The bound listener for legacy devices.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl LegacyPort {
         settings: &LegacySettings,
         places: usize,
         ward: &Arc<Ward>,
-    ) -> Result<Option<Self>, Stop> {
+    ) -> Result<Option<Self>, ExitError> {
         let Some(wanted) = settings.listen else {
             if settings.keys.is_some() {
                 tracing::warn!("[legacy] has no listen address, so legacy devices cannot connect");
@@ -103,7 +103,7 @@ impl LegacyPort {
                         // A real device sends immediately. Evict the oldest unidentified connection so that idle ones
                         // cannot lock devices out.
                         oldest_first.retain(|stranger| !stranger.is_finished());
-                        if oldest_first.len() >= places.max(STRANGERS) {
+                        if oldest_first.len() >= places.max(MIN_UNIDENTIFIED) {
                             oldest_first.pop_front().inspect(AbortHandle::abort);
                         }
                         oldest_first.push_back(strangers.spawn(identify(stream, source, Arc::clone(&ward))));
@@ -140,7 +140,7 @@ async fn identify(
 ) -> Option<(DeviceId, WearableName, Identified)> {
     let mut first = [0; DIGITS];
     // A port check that sends no block is not recorded as a refusal.
-    timeout(FIRST_BLOCK, stream.read_exact(&mut first)).await.ok()?.ok()?;
+    timeout(FIRST_BLOCK_TIMEOUT, stream.read_exact(&mut first)).await.ok()?.ok()?;
     let plain = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
     let ends = (plain(source), plain(stream.local_addr().ok()?));
     let found =

@@ -13,9 +13,9 @@ use tokio::sync::mpsc;
 
 /// Queue capacity per device, in one-second batches of about 2 KiB. Further records are still displayed and checked for
 /// alarms, but are not stored and are reported as a gap.
-pub(super) const WAITING: usize = 300;
+pub(super) const QUEUE_CAPACITY: usize = 300;
 /// Maximum queued batches per commit.
-pub(super) const AT_ONCE: usize = 8;
+pub(super) const BATCHES_PER_COMMIT: usize = 8;
 /// How long records may wait to share a commit with other devices.
 const DELAY: Duration = Duration::from_millis(250);
 
@@ -43,7 +43,7 @@ pub(super) type Unsaved = (Feed, LegacyConnection, Vec<Received>);
 /// Stores one device's queued records in order.
 pub(super) async fn save(ward: &Ward, mut queue: mpsc::Receiver<Unsaved>) {
     let (mut unsaved, mut kept) = (Vec::new(), None);
-    while queue.recv_many(&mut unsaved, AT_ONCE).await > 0 {
+    while queue.recv_many(&mut unsaved, BATCHES_PER_COMMIT).await > 0 {
         for of_session in unsaved.chunk_by(|one, next| one.1 == next.1) {
             let Some(&(ref feed, connection, _)) = of_session.first() else { continue };
             let records = of_session.iter().flat_map(|(.., records)| records);
@@ -52,7 +52,7 @@ pub(super) async fn save(ward: &Ward, mut queue: mpsc::Receiver<Unsaved>) {
             let save_connection = move |ledger: &WriteTx<'_>| {
                 if is_new {
                     ledger.seen(&ClientId::Wearable(connection.device), None, now)?;
-                    ledger.keep_legacy_connection(&connection)?;
+                    ledger.save_legacy_connection(&connection)?;
                 }
                 Ok(())
             };

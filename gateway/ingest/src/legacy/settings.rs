@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::SocketAddr, num::NonZeroU16, path::PathBuf
 
 use gateway_model::{actor::Actor, exit, view::LegacyDeviceView};
 use gateway_ward::Ward;
-use host::{exit::Stop, file};
+use host::{exit::ExitError, file};
 use pico::{Key, key};
 use protocol::id::{PatientId, WearableName};
 use serde::{Deserialize, Serialize};
@@ -34,7 +34,7 @@ pub struct LegacySettings {
 impl LegacySettings {
     /// Returns how many legacy devices may connect at once, leaving half of the `descriptors` file descriptors for
     /// other uses.
-    pub fn places(&self, descriptors: usize) -> usize {
+    pub fn connection_limit(&self, descriptors: usize) -> usize {
         let wanted =
             self.listen.map_or(0, |_| self.max_connections.map_or(MAX_CONNECTIONS, |most| most.get().into()));
         let possible = descriptors / 2 / SOCKETS_EACH;
@@ -48,26 +48,29 @@ impl LegacySettings {
 
     /// Imports keys and patient assignments if the database has never had any. Later starts only warn of differences,
     /// so that a restart cannot bring back a discharged patient or a removed key.
-    pub(super) async fn import(&self, ward: &Ward) -> Result<(), Stop> {
+    pub(super) async fn import(&self, ward: &Ward) -> Result<(), ExitError> {
         if !ward.legacy().watch_legacy().borrow().is_empty() {
-            self.tell_differences(ward).await;
+            self.warn_of_differences(ward).await;
             return Ok(());
         }
         let keys = self.read_keys()?;
         let mut patients = BTreeMap::new();
         for (name, patient) in &self.patients {
             if !keys.contains_key(name) {
-                return Err(wrong(format_args!("patients lists {name}, but the `keys` file has no such id")));
+                return Err(config_error(format_args!(
+                    "patients lists {name}, but the `keys` file has no such id"
+                )));
             }
             // Patient ids are case-insensitive.
             let alike = patients
                 .values()
                 .find(|known: &&PatientId| known.as_str().eq_ignore_ascii_case(patient.as_str()));
-            let patient = ward.admissions().named(alike.unwrap_or(patient).as_str()).await.map_err(wrong)?;
+            let patient =
+                ward.admissions().named(alike.unwrap_or(patient).as_str()).await.map_err(config_error)?;
             patients.insert(name.clone(), patient);
         }
         let actor = Actor::program("the settings file");
-        let imported = ward.legacy().import_legacy(keys, patients, &actor).await.map_err(wrong)?;
+        let imported = ward.legacy().import_legacy(keys, patients, &actor).await.map_err(config_error)?;
         if !imported.sample_keys.is_empty() {
             let names = imported.sample_keys.join(", ");
             tracing::warn!(
@@ -77,14 +80,14 @@ impl LegacySettings {
         Ok(())
     }
 
-    fn read_keys(&self) -> Result<BTreeMap<WearableName, Key>, Stop> {
+    fn read_keys(&self) -> Result<BTreeMap<WearableName, Key>, ExitError> {
         let Some(path) = &self.keys else { return Ok(BTreeMap::new()) };
-        let of_file = |why: String| wrong(format_args!("keys: {}: {why}", path.display()));
+        let of_file = |why: String| config_error(format_args!("keys: {}: {why}", path.display()));
         let text = file::read_text(path, key::MAX_FILE).map_err(|error| of_file(error.to_string()))?;
         key::parse_file(&Zeroizing::new(text)).map_err(|error| of_file(error.to_string()))
     }
 
-    async fn tell_differences(&self, ward: &Ward) {
+    async fn warn_of_differences(&self, ward: &Ward) {
         // The key file may have been deleted after the import, as recommended.
         let mut keys = self.read_keys().unwrap_or_default();
         for known in ward.legacy().watch_legacy().borrow().values() {
@@ -113,6 +116,6 @@ impl LegacySettings {
     }
 }
 
-fn wrong(why: impl std::fmt::Display) -> Stop {
+fn config_error(why: impl std::fmt::Display) -> ExitError {
     exit::configuration(format!("[legacy] {why}"))
 }

@@ -14,7 +14,7 @@ use protocol::{
 use super::saving::Received;
 
 /// The window over which a device's sample rate is measured; legacy devices do not report it.
-const MEASURED_MS: u64 = 5_000;
+const RATE_WINDOW_MS: u64 = 5_000;
 /// A longer gap between records counts as a network delay and restarts the rate measurement.
 const PAUSE_MS: u64 = 1_500;
 
@@ -42,7 +42,7 @@ impl Wave {
     }
 
     /// Registers a waveform request. Returns an empty waveform if the device lacks the requested signal.
-    pub(super) fn ask(&mut self, request: WaveformRequest, now: Monotonic) -> Option<Waveform> {
+    pub(super) fn handle_request(&mut self, request: WaveformRequest, now: Monotonic) -> Option<Waveform> {
         let WaveformRequest { signal, seconds } = request;
         if signal == Signal::PULSE {
             self.wanted_until = now + Duration::from_secs(seconds.into());
@@ -51,13 +51,13 @@ impl Wave {
     }
 
     /// Updates the measured rate and returns the records as a waveform segment if a request is active.
-    pub(super) fn hear(&mut self, records: &[Received], now: Monotonic) -> Option<Waveform> {
+    pub(super) fn push_records(&mut self, records: &[Received], now: Monotonic) -> Option<Waveform> {
         let (at, seq) = records.last().map(|last| (last.at.since_boot_ms, last.seq.0))?;
         if at - std::mem::replace(&mut self.last, at) > PAUSE_MS {
             self.since = None;
         }
         let (since, first) = *self.since.get_or_insert((at, seq));
-        if at - since >= MEASURED_MS {
+        if at - since >= RATE_WINDOW_MS {
             let measured = u32::try_from((seq - first) * 1_000_000 / (at - since)).unwrap_or(u32::MAX).max(1);
             // Ignore rate changes of up to 10 %, because displays restart a waveform when its rate changes.
             if measured.abs_diff(self.rate_millihertz) > self.rate_millihertz / 10 {
@@ -99,12 +99,12 @@ mod tests {
     fn waveform_is_sent_on_request_at_the_measured_rate() {
         let mut wave = Wave::new(BootId(1));
         let ask = |signal| WaveformRequest { signal, seconds: 10 };
-        assert!(wave.ask(ask(Signal::ECG), Monotonic(0)).unwrap().samples.is_empty());
-        assert_eq!(wave.ask(ask(Signal::PULSE), Monotonic(0)), None);
+        assert!(wave.handle_request(ask(Signal::ECG), Monotonic(0)).unwrap().samples.is_empty());
+        assert_eq!(wave.handle_request(ask(Signal::PULSE), Monotonic(0)), None);
         let record = pico::Record([Decimal { mantissa: 183, exponent: -2 }; 7]);
         let pieces = (0..200).filter_map(|n| {
             let at = SampleTime { since_boot_ms: n * 100, wall: None };
-            wave.hear(
+            wave.push_records(
                 &[Received { seq: Seq(n), at, record, encoding: Encoding::Device, is_replayed: false }],
                 Monotonic(n * 100),
             )

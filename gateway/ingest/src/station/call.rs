@@ -9,9 +9,9 @@ use gateway_model::{
 };
 use gateway_ward::{
     elapsed_ms,
-    provisioning::{Accepted, ProvisionError},
+    provisioning::{AcceptedDevice, ProvisionError},
 };
-use host::nearby;
+use host::discovery;
 use protocol::credential::ClientKind;
 use provision::{
     ATTEMPTS,
@@ -19,25 +19,25 @@ use provision::{
     failure::Failure,
     state::{Input, State},
     station,
-    station::Applicant,
+    station::AuthenticatedDevice,
 };
 
 use super::{Result, SharedJob, Station, Target};
 
 /// Interval between the starts of two provisioning attempts.
-const PACE: Duration = Duration::from_millis(500);
+const ATTEMPT_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Station {
     /// Runs the job until it succeeds, fails or is cancelled. `is_new` means that its start has not been journalled
     /// yet.
-    pub(super) async fn carry_out(&self, job: &SharedJob, target: Target, is_new: bool) -> Result<JobView> {
+    pub(super) async fn run_job(&self, job: &SharedJob, target: Target, is_new: bool) -> Result<JobView> {
         let began = self.ward.now().mono;
         let error = match self.use_code(job, &target, is_new).await {
             Ok(()) => {
                 job.change(|job| {
                     (job.last.took_ms, job.last.target) =
                         (Some(elapsed_ms(self.ward.now().mono, began)), None);
-                    job.go_on(Input::Pass)
+                    job.advance(Input::Pass)
                 })?;
                 return Ok(job.read(|job| self.view_of(job)));
             }
@@ -53,10 +53,10 @@ impl Station {
         }
         if matches!(error, ProvisionError::Failed(Failure::CodeInvalid)) {
             let person = job.read(|job| job.by.to_string());
-            self.desk().wrong.push((person, self.ward.now().mono));
+            self.lock_state().wrong.push((person, self.ward.now().mono));
         }
-        if has_failed && self.note(job, Done::ProvisioningFailed, Some(&error)).await.is_err() {
-            self.ward.happened(job.read(|job| job.happening(Done::ProvisioningFailed, Some(&error))));
+        if has_failed && self.record_step(job, Done::ProvisioningFailed, Some(&error)).await.is_err() {
+            self.ward.log_event(job.read(|job| job.journal_event(Done::ProvisioningFailed, Some(&error))));
         }
         job.change(|job| {
             job.last.error = Some((error.kind(), error.to_string()));
@@ -70,7 +70,7 @@ impl Station {
                 (_, Some(target)) => target.shown.is_fresh = false,
                 (_, None) => {}
             }
-            job.go_on(Input::Fail)
+            job.advance(Input::Fail)
         })?;
         Err(error)
     }
@@ -79,18 +79,20 @@ impl Station {
     /// cannot be reused.
     async fn use_code(&self, job: &SharedJob, target: &Target, is_new: bool) -> Result<()> {
         if is_new {
-            self.note(job, Done::ProvisioningModeEntered, None).await?;
+            self.record_step(job, Done::ProvisioningModeEntered, None).await?;
         }
-        self.note(job, Done::PairingCodeGenerated, None).await?;
+        self.record_step(job, Done::PairingCodeGenerated, None).await?;
         let code = target.shown.code;
         {
-            let mut desk = self.desk();
+            let mut desk = self.lock_state();
             if desk.used.iter().any(|(used, _)| *used == code) {
                 return Err(Failure::CodeInvalid.into());
             }
             desk.used.push((code, self.ward.now().mono));
         }
-        self.attempts(job, target).await.inspect_err(|_| self.desk().used.retain(|(used, _)| *used != code))
+        self.attempts(job, target)
+            .await
+            .inspect_err(|_| self.lock_state().used.retain(|(used, _)| *used != code))
     }
 
     async fn attempts(&self, job: &SharedJob, target: &Target) -> Result<()> {
@@ -98,12 +100,12 @@ impl Station {
         let mut address = match target.address {
             Some(address) => address,
             None => {
-                let asks = self.facts.mdns && nearby::is_allowed();
+                let asks = self.facts.mdns && discovery::is_allowed();
                 let missing = if asks { ProvisionError::NotFound } else { ProvisionError::NotSought };
                 self.find(target, &wrong).await.ok_or(missing)?
             }
         };
-        let mut pace = tokio::time::interval(PACE);
+        let mut pace = tokio::time::interval(ATTEMPT_INTERVAL);
         loop {
             pace.tick().await;
             let failure = match self.attempt(job, target, address).await {
@@ -128,14 +130,14 @@ impl Station {
             }
             job.change(|job| {
                 job.last.attempts += 1;
-                job.go_on(Input::Miss).and_then(|()| job.go_on(Input::Call))
+                job.advance(Input::Miss).and_then(|()| job.advance(Input::Call))
             })?;
         }
     }
 
     async fn find(&self, target: &Target, wrong: &[SocketAddr]) -> Option<SocketAddr> {
         let is_alone = self.facts.patients.ip().is_loopback() && self.facts.wearables.ip().is_loopback();
-        nearby::find_device(target.shown.code.selector, wrong, is_alone || !self.facts.mdns).await
+        discovery::find_device(target.shown.code.selector, wrong, is_alone || !self.facts.mdns).await
     }
 
     async fn attempt(&self, job: &SharedJob, target: &Target, address: SocketAddr) -> Result<()> {
@@ -156,7 +158,7 @@ impl Station {
             }
             Err(error) => (applicant, Err(error)),
         };
-        let Accepted { client, login, patient, grant, configuration } = match accepted {
+        let AcceptedDevice { client, login, patient, grant, configuration } = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
                 applicant.refuse().await;
@@ -167,15 +169,15 @@ impl Station {
             (job.last.device_id, job.last.patient) = (client.to_string(), Some(patient));
             job.last.configuration = Some(configuration.clone());
             job.last.granted = Some((client.clone(), login));
-            job.go_on(Input::Accept)
+            job.advance(Input::Accept)
         })?;
-        self.note(job, Done::PairingCodeValidated, None).await?;
+        self.record_step(job, Done::PairingCodeValidated, None).await?;
         let configured = applicant.configure(&grant, configuration).await?;
-        self.note(job, Done::ConfigurationReceived, None).await?;
-        job.change(|job| job.go_on(Input::Apply))?;
+        self.record_step(job, Done::ConfigurationReceived, None).await?;
+        job.change(|job| job.advance(Input::Apply))?;
 
         let mut is_enrolled = false;
-        let in_session = self.ward.next_happening(|happening| {
+        let in_session = self.ward.next_journal_event(|happening| {
             is_enrolled |= matches!(happening, JournalEvent::Pairing { step: Step::Enrolled { key, .. }, .. } if *key == Some(login));
             is_enrolled && matches!(happening, JournalEvent::Session { client: came, .. } if came.id == client)
         });
@@ -185,15 +187,20 @@ impl Station {
             failure = configured.apply() => failure,
         };
         if failure == Failure::ConnectionTest {
-            self.note(job, Done::ConfigurationApplied, None).await?;
-            self.note(job, Done::ConnectionTested, Some(&failure.into())).await?;
+            self.record_step(job, Done::ConfigurationApplied, None).await?;
+            self.record_step(job, Done::ConnectionTested, Some(&failure.into())).await?;
         }
         Err(failure.into())
     }
 
     /// Returns the gateway URL for the device to log in to. Fails if its serial number is not the expected one or its
     /// code has expired.
-    fn server_url_for(&self, applicant: &Applicant, target: &Target, at: SocketAddr) -> Result<String> {
+    fn server_url_for(
+        &self,
+        applicant: &AuthenticatedDevice,
+        target: &Target,
+        at: SocketAddr,
+    ) -> Result<String> {
         if applicant.age >= self.facts.code_lifetime {
             return Err(Failure::CodeExpired.into());
         }
@@ -208,9 +215,9 @@ impl Station {
         } else if listen.ip().is_loopback() && (at.ip().is_loopback() || at.ip() == own) {
             Some(listen)
         } else {
-            nearby::reached_at(listen)
+            discovery::reached_at(listen)
         };
-        let configured = self.facts.said_address(listen, kind == ClientKind::Patient);
+        let configured = self.facts.configured_address(listen, kind == ClientKind::Patient);
         let address = configured.or_else(|| Some(reached?.to_string()));
         Ok(server_url(kind, &address.ok_or(ProvisionError::OnlyHere)?))
     }

@@ -7,17 +7,17 @@ use gateway_model::{
     actor::Actor,
     errors::{ErrorCode, without_command},
     journal::{JournalEvent, Provisioning, ProvisioningStep},
-    view::{JobView, Offered},
+    view::{JobView, ProvisioningAction},
 };
-use gateway_ward::provisioning::{Plan, ProvisionError};
+use gateway_ward::provisioning::{ProvisionError, ProvisioningPlan};
 use protocol::{
     id::{ClientId, KeyId, PatientId},
     time::Monotonic,
 };
 use provision::{
     configuration::SignedConfiguration,
-    state::{Input, Machine, State},
-    station::Shown,
+    state::{Input, State, StateMachine},
+    station::PairingDetails,
 };
 use rand_core::CryptoRng;
 
@@ -26,7 +26,7 @@ use super::Result;
 /// The device to provision.
 #[derive(Debug, Clone)]
 pub struct Target {
-    pub shown: Shown,
+    pub shown: PairingDetails,
     /// The device's address, or `None` to discover it on the network.
     pub address: Option<SocketAddr>,
     /// If set, only a device with this serial number is accepted.
@@ -35,8 +35,8 @@ pub struct Target {
 
 #[derive(Debug)]
 pub(super) struct Job {
-    pub(super) machine: Machine,
-    pub(super) plan: Plan,
+    pub(super) machine: StateMachine,
+    pub(super) plan: ProvisioningPlan,
     pub(super) by: Actor,
     /// The time from which the job no longer accepts pairing codes.
     pub(super) until: Monotonic,
@@ -44,13 +44,13 @@ pub(super) struct Job {
     /// device.
     pub(super) is_single: bool,
     /// Details of the most recent pairing code and its device.
-    pub(super) last: Last,
+    pub(super) last: LastAttempt,
     /// The MAC key used to hash pairing codes for the journal.
     key: Secret<MacKey>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Last {
+pub(super) struct LastAttempt {
     pub(super) target: Option<Target>,
     pub(super) attempts: u8,
     pub(super) device_id: String,
@@ -65,27 +65,35 @@ pub(super) struct Last {
 
 impl Job {
     /// Creates an idle job.
-    pub(super) fn new(plan: Plan, by: Actor, until: Monotonic, rng: &mut impl CryptoRng) -> Self {
-        let machine = Machine::at_rest(plan.replaces.is_some());
-        Self { machine, plan, by, until, is_single: false, last: Last::default(), key: Secret::generate(rng) }
+    pub(super) fn new(plan: ProvisioningPlan, by: Actor, until: Monotonic, rng: &mut impl CryptoRng) -> Self {
+        let machine = StateMachine::at_rest(plan.replaces.is_some());
+        Self {
+            machine,
+            plan,
+            by,
+            until,
+            is_single: false,
+            last: LastAttempt::default(),
+            key: Secret::generate(rng),
+        }
     }
 
-    pub(super) fn takes_code(&self, now: Monotonic) -> bool {
+    pub(super) fn accepts_code(&self, now: Monotonic) -> bool {
         now < self.until && self.machine.allows(Input::Call)
     }
 
-    pub(super) fn takes_any_code(&self, now: Monotonic) -> bool {
-        self.takes_code(now) && !self.is_single
+    pub(super) fn accepts_any_code(&self, now: Monotonic) -> bool {
+        self.accepts_code(now) && !self.is_single
     }
 
     /// Returns whether the job names a patient whose device has not been provisioned yet.
-    pub(super) const fn owes_patient(&self) -> bool {
+    pub(super) const fn has_waiting_patient(&self) -> bool {
         self.plan.patient.is_some() && self.machine.allows(Input::Call)
     }
 
     /// Marks a failed job as successful because its device logged in late.
-    pub(super) fn pass(&mut self) {
-        self.machine = Machine::at_rest(true);
+    pub(super) fn mark_provisioned(&mut self) {
+        self.machine = StateMachine::at_rest(true);
         self.last.target = None;
     }
 
@@ -93,27 +101,31 @@ impl Job {
     pub(super) fn call(&mut self, target: Target, now: Monotonic) -> Result<()> {
         let is_other = self.last.attempts > 0
             && self.last.target.as_ref().is_none_or(|last| last.shown.code != target.shown.code);
-        let is_taken = if is_other { self.takes_any_code(now) } else { self.takes_code(now) };
+        let is_taken = if is_other { self.accepts_any_code(now) } else { self.accepts_code(now) };
         if !is_taken && !self.machine.state().is_under_way() {
             return Err(ProvisionError::NotStarted);
         }
         self.machine.take(Input::Call)?;
         let device_id = target.shown.claims.as_ref().map(|claims| claims.identity.device_id());
-        self.last = Last {
+        self.last = LastAttempt {
             target: Some(target),
             attempts: 1,
             device_id: device_id.unwrap_or_default(),
-            ..Last::default()
+            ..LastAttempt::default()
         };
         Ok(())
     }
 
     /// Advances the job's state machine. This fails only if the technician has cancelled the job.
-    pub(super) fn go_on(&mut self, input: Input) -> Result<()> {
+    pub(super) fn advance(&mut self, input: Input) -> Result<()> {
         self.machine.take(input).map_err(|_| ProvisionError::Cancelled)
     }
 
-    pub(super) fn happening(&self, step: ProvisioningStep, error: Option<&ProvisionError>) -> JournalEvent {
+    pub(super) fn journal_event(
+        &self,
+        step: ProvisioningStep,
+        error: Option<&ProvisionError>,
+    ) -> JournalEvent {
         let hash = |target: &Target| {
             crypto::mac(&self.key, "journal code", &[target.shown.code.to_string().as_bytes()])
         };
@@ -128,14 +140,14 @@ impl Job {
     }
 
     pub(super) fn view(&self, now: Monotonic, can_simulate: bool) -> JobView {
-        let (machine, last, takes_code) = (self.machine, &self.last, self.takes_code(now));
+        let (machine, last, takes_code) = (self.machine, &self.last, self.accepts_code(now));
         let actions = [
-            (Offered::Start, machine.allows(Input::Start)),
-            (Offered::Scan, self.takes_any_code(now)),
-            (Offered::Enter, self.takes_any_code(now)),
-            (Offered::Retry, takes_code && last.target.is_some()),
-            (Offered::Cancel, machine.allows(Input::Cancel)),
-            (Offered::Simulate, can_simulate && machine.allows(Input::Start)),
+            (ProvisioningAction::Start, machine.allows(Input::Start)),
+            (ProvisioningAction::Scan, self.accepts_any_code(now)),
+            (ProvisioningAction::Enter, self.accepts_any_code(now)),
+            (ProvisioningAction::Retry, takes_code && last.target.is_some()),
+            (ProvisioningAction::Cancel, machine.allows(Input::Cancel)),
+            (ProvisioningAction::Simulate, can_simulate && machine.allows(Input::Start)),
         ];
         let error = last.error.as_ref().filter(|_| machine.state() == State::Error);
         JobView {

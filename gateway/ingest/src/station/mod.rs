@@ -13,21 +13,21 @@ use std::{
 use gateway_model::{
     actor::Actor,
     journal::{JournalEvent, Provisioning, ProvisioningStep},
-    settings::{Facts, Profile},
+    settings::{GatewayInfo, Profile},
     view::JobView,
 };
 use gateway_ward::{
     Ward,
     devices::{described, name_of},
-    provisioning::{Plan, ProvisionError},
+    provisioning::{ProvisionError, ProvisioningPlan},
 };
 use host::{entropy::system_rng, lock};
 use protocol::{id::ClientId, pairing::code::PairingCode, time::Monotonic};
 use provision::{
     failure::Failure,
-    message::Order,
-    state::{Input, NotNow, State},
-    station::Shown,
+    message::ProvisionCommand,
+    state::{Input, InvalidTransition, State},
+    station::PairingDetails,
     token::Scan,
 };
 use tokio::sync::watch;
@@ -36,7 +36,7 @@ use self::job::Job;
 pub use self::job::Target;
 
 /// Wrong pairing codes allowed per technician per minute before further codes are rejected.
-pub const WRONG_CODES: usize = 10;
+pub const MAX_WRONG_CODES: usize = 10;
 pub const MINUTE: Duration = Duration::from_secs(60);
 
 type Result<T> = std::result::Result<T, ProvisionError>;
@@ -60,12 +60,12 @@ impl SharedJob {
 #[derive(Debug)]
 pub struct Station {
     ward: Arc<Ward>,
-    facts: Facts,
-    desk: Mutex<Desk>,
+    facts: GatewayInfo,
+    desk: Mutex<StationState>,
 }
 
 #[derive(Debug, Default)]
-struct Desk {
+struct StationState {
     /// The current job of each technician.
     jobs: BTreeMap<String, SharedJob>,
     /// Technicians whose job for a named patient expired. Their next device must not be assigned to a new bed by
@@ -79,31 +79,31 @@ struct Desk {
 
 impl From<Scan> for Target {
     fn from(scan: Scan) -> Self {
-        let shown = Shown { code: scan.code(), claims: Some(scan.claims().clone()), is_fresh: true };
+        let shown = PairingDetails { code: scan.code(), claims: Some(scan.claims().clone()), is_fresh: true };
         Self { shown, address: Some(scan.claims().address), serial: None }
     }
 }
 
 impl Station {
-    pub fn new(ward: Arc<Ward>, facts: Facts) -> Arc<Self> {
+    pub fn new(ward: Arc<Ward>, facts: GatewayInfo) -> Arc<Self> {
         Arc::new(Self { ward, facts, desk: Mutex::default() })
     }
 
     /// Locks the station's state and removes expired jobs and codes.
-    fn desk(&self) -> MutexGuard<'_, Desk> {
+    fn lock_state(&self) -> MutexGuard<'_, StationState> {
         let now = self.ward.now().mono;
         let mut desk = lock(&self.desk);
         desk.used.retain(|(_, since)| now.since(*since) < self.facts.code_lifetime);
         desk.wrong.retain(|(_, at)| now.since(*at) < MINUTE);
-        let Desk { jobs, lapsed, .. } = &mut *desk;
+        let StationState { jobs, lapsed, .. } = &mut *desk;
         let over = jobs
             .extract_if(.., |_, job| job.read(|job| now >= job.until && !job.machine.state().is_under_way()));
-        lapsed.extend(over.filter(|(_, job)| job.read(Job::owes_patient)).map(|(person, _)| person));
+        lapsed.extend(over.filter(|(_, job)| job.read(Job::has_waiting_patient)).map(|(person, _)| person));
         desk
     }
 
     fn job(&self, by: &Actor) -> Result<SharedJob> {
-        self.desk().jobs.get(&by.to_string()).cloned().ok_or(ProvisionError::NotStarted)
+        self.lock_state().jobs.get(&by.to_string()).cloned().ok_or(ProvisionError::NotStarted)
     }
 
     fn view_of(&self, job: &Job) -> JobView {
@@ -114,7 +114,12 @@ impl Station {
     pub fn view(&self, by: &Actor) -> JobView {
         match self.job(by) {
             Ok(job) => job.read(|job| self.view_of(job)),
-            Err(_) => self.view_of(&Job::new(Plan::default(), by.clone(), Monotonic(0), &mut system_rng())),
+            Err(_) => self.view_of(&Job::new(
+                ProvisioningPlan::default(),
+                by.clone(),
+                Monotonic(0),
+                &mut system_rng(),
+            )),
         }
     }
 
@@ -122,29 +127,29 @@ impl Station {
     ///
     /// # Errors
     /// [`ProvisionError`] names the cause.
-    pub async fn start(&self, plan: Plan, by: &Actor) -> Result<JobView> {
-        self.conclude(by).await?;
+    pub async fn start(&self, plan: ProvisioningPlan, by: &Actor) -> Result<JobView> {
+        self.settle_failed_job(by).await?;
         let job = self.begin(plan, false, by)?;
-        self.note(&job, ProvisioningStep::ProvisioningModeEntered, None).await?;
+        self.record_step(&job, ProvisioningStep::ProvisioningModeEntered, None).await?;
         Ok(self.view(by))
     }
 
     /// Creates a job that replaces the technician's previous one. `has_code` means that the same request supplies the
     /// code.
-    fn begin(&self, plan: Plan, has_code: bool, by: &Actor) -> Result<SharedJob> {
+    fn begin(&self, plan: ProvisioningPlan, has_code: bool, by: &Actor) -> Result<SharedJob> {
         let (now, person) = (self.ward.now().mono, by.to_string());
-        let mut desk = self.desk();
+        let mut desk = self.lock_state();
         let before = desk.jobs.get(&person).map(|job| {
-            job.read(|job| (job.machine.state(), job.takes_any_code(now).then(|| job.plan.clone())))
+            job.read(|job| (job.machine.state(), job.accepts_any_code(now).then(|| job.plan.clone())))
         });
         let has_named = desk.lapsed.contains(&person)
-            || desk.jobs.get(&person).is_some_and(|job| job.read(Job::owes_patient));
+            || desk.jobs.get(&person).is_some_and(|job| job.read(Job::has_waiting_patient));
         let (plan, is_single) = match before {
-            Some((state, _)) if state.is_under_way() => return Err(NotNow(state).into()),
+            Some((state, _)) if state.is_under_way() => return Err(InvalidTransition(state).into()),
             // Repeating the patient or adding a network preserves the rest of the open job's plan.
             Some((_, Some(open))) if has_code && (plan.patient.is_none() || plan.patient == open.patient) => {
                 let is_single = plan.patient.is_some() && open.replaces.is_none();
-                (Plan { network: plan.network.or(open.network), ..open }, is_single)
+                (ProvisioningPlan { network: plan.network.or(open.network), ..open }, is_single)
             }
             // Do not replace the open job: the technician may be about to scan a code for its patient in another
             // window.
@@ -167,14 +172,14 @@ impl Station {
 
     /// Withdraws the grant of the technician's failed job before their next action. Returns true if the device has
     /// logged in meanwhile, in which case it stays paired.
-    async fn conclude(&self, by: &Actor) -> Result<bool> {
+    async fn settle_failed_job(&self, by: &Actor) -> Result<bool> {
         let Ok(job) = self.job(by) else { return Ok(false) };
         let failed = |job: &Job| job.last.granted.clone().filter(|_| job.machine.state() == State::Error);
         let Some((client, login)) = job.read(failed) else { return Ok(false) };
         self.withdraw(&job).await?;
         let has_come = self.ward.provisioning().is_paired_with(client, login).await?;
         if has_come {
-            job.0.send_modify(Job::pass);
+            job.0.send_modify(Job::mark_provisioned);
         }
         Ok(has_come)
     }
@@ -187,7 +192,7 @@ impl Station {
     pub async fn reprovision(
         &self,
         name: &str,
-        mut plan: Plan,
+        mut plan: ProvisioningPlan,
         confirmed: bool,
         by: &Actor,
     ) -> Result<JobView> {
@@ -226,14 +231,14 @@ impl Station {
                 device.patient
             )));
         }
-        self.conclude(by).await?;
-        let job = self.begin(Plan { replaces: Some(device.id.clone()), ..plan }, false, by)?;
+        self.settle_failed_job(by).await?;
+        let job = self.begin(ProvisioningPlan { replaces: Some(device.id.clone()), ..plan }, false, by)?;
         job.0.send_modify(|job| {
             (job.last.device_id, job.last.name) = (device.id.to_string(), Some(name_of(&device)));
         });
-        self.note(&job, ProvisioningStep::ReprovisioningStarted, None).await?;
+        self.record_step(&job, ProvisioningStep::ReprovisioningStarted, None).await?;
         // If the device is unreachable, the technician puts it into provisioning mode by hand.
-        self.ward.provisioning().order(&device.id, &Order::Show).ok();
+        self.ward.provisioning().order(&device.id, &ProvisionCommand::Show).ok();
         Ok(self.view(by))
     }
 
@@ -246,16 +251,16 @@ impl Station {
     pub async fn provision(
         self: &Arc<Self>,
         target: Target,
-        plan: Option<Plan>,
+        plan: Option<ProvisioningPlan>,
         by: &Actor,
     ) -> Result<JobView> {
         self.refuse_guessing(by)?;
-        self.conclude(by).await?;
+        self.settle_failed_job(by).await?;
         let job = plan.map_or_else(|| self.job(by), |plan| self.begin(plan, true, by))?;
         let is_new = job.read(|job| job.is_single && job.last.attempts == 0);
         job.change(|job| job.call(target.clone(), self.ward.now().mono))?;
         let station = Arc::clone(self);
-        let called = tokio::spawn(async move { Box::pin(station.carry_out(&job, target, is_new)).await });
+        let called = tokio::spawn(async move { Box::pin(station.run_job(&job, target, is_new)).await });
         called.await.map_err(|_| ProvisionError::Cancelled)?
     }
 
@@ -264,7 +269,7 @@ impl Station {
     /// # Errors
     /// [`ProvisionError`] names the cause.
     pub async fn retry(self: &Arc<Self>, by: &Actor) -> Result<JobView> {
-        if self.conclude(by).await? {
+        if self.settle_failed_job(by).await? {
             return Ok(self.view(by));
         }
         let target = self.job(by).ok().and_then(|job| job.read(|job| job.last.target.clone()));
@@ -276,18 +281,19 @@ impl Station {
     /// # Errors
     /// [`ProvisionError`] names the cause.
     pub async fn cancel(&self, by: &Actor) -> Result<JobView> {
-        if self.conclude(by).await? || self.desk().lapsed.remove(&by.to_string()) {
+        if self.settle_failed_job(by).await? || self.lock_state().lapsed.remove(&by.to_string()) {
             return Ok(self.view(by));
         }
         let job = self.job(by)?;
         job.change(|job| Ok(job.machine.take(Input::Cancel)?))?;
-        self.desk().jobs.remove(&by.to_string());
+        self.lock_state().jobs.remove(&by.to_string());
         if let Some(device) = job.read(|job| job.plan.replaces.clone()) {
             // If the device misses the cancellation, its code simply expires.
-            self.ward.provisioning().order(&device, &Order::Cancel).ok();
+            self.ward.provisioning().order(&device, &ProvisionCommand::Cancel).ok();
         }
         self.withdraw(&job).await?;
-        self.note(&job, ProvisioningStep::ProvisioningFailed, Some(&ProvisionError::Cancelled)).await?;
+        self.record_step(&job, ProvisioningStep::ProvisioningFailed, Some(&ProvisionError::Cancelled))
+            .await?;
         Ok(self.view(by))
     }
 
@@ -307,30 +313,30 @@ impl Station {
         if let Err(locked) = self.refuse_guessing(by) {
             return locked;
         }
-        self.desk().wrong.push((by.to_string(), self.ward.now().mono));
-        self.note_refusal(&Failure::CodeInvalid, by);
+        self.lock_state().wrong.push((by.to_string(), self.ward.now().mono));
+        self.record_refusal(&Failure::CodeInvalid, by);
         Failure::CodeInvalid.into()
     }
 
     /// Journals a provisioning request that was refused before a job was created.
-    pub fn note_refusal(&self, why: &impl ToString, by: &Actor) {
+    pub fn record_refusal(&self, why: &impl ToString, by: &Actor) {
         let failed = Provisioning::new(ProvisioningStep::ProvisioningFailed, Some(by.clone()));
         self.ward
-            .happened(JournalEvent::Provisioning(Provisioning { error: Some(why.to_string()), ..failed }));
+            .log_event(JournalEvent::Provisioning(Provisioning { error: Some(why.to_string()), ..failed }));
     }
 
     fn refuse_guessing(&self, by: &Actor) -> Result<()> {
         let person = by.to_string();
-        let wrong = self.desk().wrong.iter().filter(|(who, _)| *who == person).count();
-        if wrong < WRONG_CODES { Ok(()) } else { Err(ProvisionError::Locked) }
+        let wrong = self.lock_state().wrong.iter().filter(|(who, _)| *who == person).count();
+        if wrong < MAX_WRONG_CODES { Ok(()) } else { Err(ProvisionError::Locked) }
     }
 
-    async fn note(
+    async fn record_step(
         &self,
         job: &SharedJob,
         step: ProvisioningStep,
         error: Option<&ProvisionError>,
     ) -> Result<()> {
-        Ok(self.ward.note_now(job.read(|job| job.happening(step, error))).await?)
+        Ok(self.ward.commit_event(job.read(|job| job.journal_event(step, error))).await?)
     }
 }

@@ -17,7 +17,7 @@ use rustls::{
 };
 use zeroize::Zeroizing;
 
-use super::folder::{Folder, Reader};
+use super::folder::{BrokerDir, FileAccess};
 
 const CERTIFICATE: &str = "certs/ca.crt";
 const KEY: &str = "certs/ca.key";
@@ -25,9 +25,9 @@ const DAY: u64 = 86_400;
 /// Certificate lifetime, below the 825-day limit that some systems impose on server certificates.
 const LIFETIME: Duration = Duration::from_secs(730 * DAY);
 /// A certificate this close to expiry is renewed by the next broker command.
-const SPARE: Duration = Duration::from_secs(60 * DAY);
+const RENEWAL_MARGIN: Duration = Duration::from_secs(60 * DAY);
 /// Certificates are backdated by this much to allow for slow clocks.
-const BEHIND: Duration = Duration::from_secs(2 * DAY);
+const BACKDATE: Duration = Duration::from_secs(2 * DAY);
 /// Validity years of the CA and its revocation list. The span is long because the expiry of either would lock out all
 /// devices.
 const YEARS: [i32; 2] = [2020, 2120];
@@ -43,7 +43,7 @@ pub(super) struct Subject {
     pub(super) hosts: Vec<String>,
 }
 
-pub(super) struct Authority {
+pub(super) struct CertificateAuthority {
     name: String,
     issuer: Issuer<'static, KeyPair>,
     /// The current time since the Unix epoch.
@@ -51,7 +51,7 @@ pub(super) struct Authority {
 }
 
 /// Loads the private key in `file`, or generates one if the file is missing.
-pub(super) fn key(folder: &Folder, file: &str, reader: Reader) -> anyhow::Result<KeyPair> {
+pub(super) fn key(folder: &BrokerDir, file: &str, reader: FileAccess) -> anyhow::Result<KeyPair> {
     let pem = match folder.read(file)? {
         Some(pem) => pem,
         None => Zeroizing::new(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?.serialize_pem()),
@@ -68,13 +68,13 @@ fn named(name: &str, hosts: &[String]) -> anyhow::Result<CertificateParams> {
     Ok(params)
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Loads the directory's CA, or creates one. An existing CA is never replaced, because devices may trust it.
-    pub(super) fn of(folder: &Folder, now: UnixMillis) -> anyhow::Result<Self> {
+    pub(super) fn of(folder: &BrokerDir, now: UnixMillis) -> anyhow::Result<Self> {
         let kept = folder.read(CERTIFICATE)?;
         let mend = "restore it, or delete certs/ and give every device its new files";
         ensure!(kept.is_none() || folder.path.join(KEY).exists(), "{KEY} is missing; {mend}");
-        let key = key(folder, KEY, Reader::Owner)?;
+        let key = key(folder, KEY, FileAccess::Owner)?;
         let id = hex::encode(crypto::sha256("broker authority", &[key.public_key_raw()]));
         let name = format!("Vitalward broker authority {id:.16}");
         let mut params = named(&name, &[])?;
@@ -82,19 +82,19 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         [params.not_before, params.not_after] = YEARS.map(|year| date_time_ymd(year, 1, 1));
         if kept.is_none() {
-            folder.write(CERTIFICATE, &params.self_signed(&key)?.pem(), Reader::Anybody)?;
+            folder.write(CERTIFICATE, &params.self_signed(&key)?.pem(), FileAccess::Anybody)?;
         }
         let itself = Subject { name: name.clone(), hosts: Vec::new() };
         let authority = Self { name, issuer: Issuer::new(params, key), now: Duration::from_millis(now.0) };
         ensure!(
-            kept.is_none_or(|pem| authority.good_until(&pem, &itself, authority.issuer.key()).is_some()),
+            kept.is_none_or(|pem| authority.valid_until(&pem, &itself, authority.issuer.key()).is_some()),
             "{CERTIFICATE} does not match {KEY}, or this machine's clock is wrong; {mend}"
         );
         Ok(authority)
     }
 
     /// Returns a certificate's expiry in Unix seconds, or `None` if it must be reissued.
-    pub(super) fn good_until(&self, pem: &str, subject: &Subject, key: &KeyPair) -> Option<i64> {
+    pub(super) fn valid_until(&self, pem: &str, subject: &Subject, key: &KeyPair) -> Option<i64> {
         let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
         let (_, read) = x509_parser::parse_x509_certificate(&der).ok()?;
         let parsed = ParsedCertificate::try_from(&der).ok()?;
@@ -105,7 +105,9 @@ impl Authority {
         let is_good = read.issuer().iter_common_name().next()?.as_str().ok()? == self.name
             && *read.public_key().subject_public_key.data == *key.public_key_raw()
             && subject.hosts.iter().all(is_named)
-            && [self.now, self.now + SPARE].iter().all(|time| valid.contains(&time.as_secs().cast_signed()));
+            && [self.now, self.now + RENEWAL_MARGIN]
+                .iter()
+                .all(|time| valid.contains(&time.as_secs().cast_signed()));
         is_good.then_some(valid.end)
     }
 
@@ -118,7 +120,7 @@ impl Authority {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![if subject.hosts.is_empty() { ClientAuth } else { ServerAuth }];
-        (params.not_before, params.not_after) = (now - BEHIND, now + LIFETIME);
+        (params.not_before, params.not_after) = (now - BACKDATE, now + LIFETIME);
         Ok((params.signed_by(key, &self.issuer)?.pem(), serial, params.not_after.unix_timestamp()))
     }
 

@@ -19,7 +19,7 @@ const MAX_FILE: usize = 32 << 20;
 
 /// The users allowed to read a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reader {
+pub(super) enum FileAccess {
     Anybody,
     Owner,
     Broker,
@@ -27,7 +27,7 @@ pub(super) enum Reader {
 
 /// A broker directory, locked against concurrent commands.
 #[derive(Debug)]
-pub(super) struct Folder {
+pub(super) struct BrokerDir {
     /// The absolute path, because mosquitto resolves relative paths against its working directory.
     pub(super) path: PathBuf,
     /// The name of the user that the broker runs as, if that user has one.
@@ -42,14 +42,14 @@ fn id(arguments: &[&str]) -> Option<String> {
     Some(str::from_utf8(&said.stdout).ok()?.trim().to_owned())
 }
 
-fn if_there<T>(done: io::Result<T>) -> io::Result<Option<T>> {
+fn ignore_missing<T>(done: io::Result<T>) -> io::Result<Option<T>> {
     match done {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         done => done.map(Some),
     }
 }
 
-impl Folder {
+impl BrokerDir {
     pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
         fs::create_dir_all(path).context("cannot create the directory")?;
         let path = path.canonicalize()?;
@@ -70,40 +70,41 @@ impl Folder {
 
     /// Creates the subdirectories with their permissions, and a `.gitignore` that excludes the secrets.
     pub(super) fn prepare(&self) -> anyhow::Result<()> {
-        self.write(".gitignore", "# Secrets, and paths of this machine.\n*\n", Reader::Anybody)?;
+        self.write(".gitignore", "# Secrets, and paths of this machine.\n*\n", FileAccess::Anybody)?;
         for (name, reader) in
-            [("certs", Reader::Anybody), ("devices", Reader::Owner), ("data", Reader::Broker)]
+            [("certs", FileAccess::Anybody), ("devices", FileAccess::Owner), ("data", FileAccess::Broker)]
         {
             let path = self.path.join(name);
-            fs::create_dir_all(&path).and_then(|()| self.give(&path, reader, 0o755)).context(name)?;
+            fs::create_dir_all(&path).and_then(|()| self.set_access(&path, reader, 0o755)).context(name)?;
         }
         // Fix the database's owner: the broker may have run as another user before the directory was moved.
-        if_there(lchown(self.path.join("data/mosquitto.db"), Some(self.uid), None))?;
+        ignore_missing(lchown(self.path.join("data/mosquitto.db"), Some(self.uid), None))?;
         Ok(())
     }
 
     pub(super) fn read(&self, name: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
-        if_there(file::read_text(&self.path.join(name), MAX_FILE).map(Zeroizing::new))
+        ignore_missing(file::read_text(&self.path.join(name), MAX_FILE).map(Zeroizing::new))
             .with_context(|| format!("cannot read {name}"))
     }
 
-    pub(super) fn write(&self, name: &str, text: &str, reader: Reader) -> anyhow::Result<()> {
+    pub(super) fn write(&self, name: &str, text: &str, reader: FileAccess) -> anyhow::Result<()> {
         let (path, failed) = (self.path.join(name), || format!("cannot write {name}"));
         if self.read(name)?.is_none_or(|kept| *kept != text) {
             file::write_private(&path, text.as_bytes()).with_context(failed)?;
         }
-        self.give(&path, reader, 0o644).with_context(failed)
+        self.set_access(&path, reader, 0o644).with_context(failed)
     }
 
     pub(super) fn remove(&self, name: &str) -> anyhow::Result<()> {
-        if_there(fs::remove_file(self.path.join(name))).with_context(|| format!("cannot delete {name}"))?;
+        ignore_missing(fs::remove_file(self.path.join(name)))
+            .with_context(|| format!("cannot delete {name}"))?;
         Ok(())
     }
 
     /// Sets a path's mode and owner for `reader`. `open` is the mode to use if it is public.
-    fn give(&self, path: &Path, reader: Reader, open: u32) -> io::Result<()> {
-        let mode = if reader == Reader::Anybody { open } else { open & 0o700 };
+    fn set_access(&self, path: &Path, reader: FileAccess, open: u32) -> io::Result<()> {
+        let mode = if reader == FileAccess::Anybody { open } else { open & 0o700 };
         fs::set_permissions(path, Permissions::from_mode(mode))?;
-        lchown(path, (reader == Reader::Broker).then_some(self.uid), None)
+        lchown(path, (reader == FileAccess::Broker).then_some(self.uid), None)
     }
 }

@@ -3,7 +3,7 @@
 
 mod authority;
 mod folder;
-mod texts;
+mod templates;
 
 use std::{
     collections::BTreeMap,
@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use self::{
-    authority::{Authority, Serial, Subject},
-    folder::{Folder, Reader},
+    authority::{CertificateAuthority, Serial, Subject},
+    folder::{BrokerDir, FileAccess},
 };
 
 const PLAN: &str = "broker.json";
@@ -58,12 +58,12 @@ pub struct Outcome {
     pub user: Option<String>,
     /// Whether the configuration changed, so that a running broker must be restarted.
     pub needs_restart: bool,
-    pub certificates: Vec<Held>,
+    pub certificates: Vec<CertificateInfo>,
 }
 
 /// Details of a certificate in the broker directory.
 #[derive(Debug, Serialize)]
-pub struct Held {
+pub struct CertificateInfo {
     pub name: String,
     pub file: String,
     pub expires: String,
@@ -74,7 +74,7 @@ pub struct Held {
 #[derive(Debug)]
 pub struct Setup {
     pub plan: Plan,
-    folder: Folder,
+    folder: BrokerDir,
     url_before: String,
     renewed: Vec<String>,
     withdrawn: Vec<String>,
@@ -146,7 +146,7 @@ impl Setup {
     /// # Errors
     /// If its files cannot be read, created or written.
     pub fn begin(path: &Path) -> anyhow::Result<Self> {
-        let folder = Folder::open(path)?;
+        let folder = BrokerDir::open(path)?;
         let plan = if let Some(text) = folder.read(PLAN)? {
             serde_json::from_str(&text)
                 .with_context(|| format!("{PLAN} is damaged; repair it, or set up another directory"))?
@@ -168,7 +168,7 @@ impl Setup {
     /// # Errors
     /// Fails if the holder is unknown.
     pub fn renew(&mut self, holder: String) -> anyhow::Result<()> {
-        self.knows(&holder)?;
+        self.require_holder(&holder)?;
         self.renewed.push(holder);
         Ok(())
     }
@@ -182,14 +182,14 @@ impl Setup {
             holder != SERVER,
             "cannot revoke the broker's certificate: devices do not check revocation lists; if its key was stolen, set up a new directory"
         );
-        self.knows(&holder)?;
+        self.require_holder(&holder)?;
         self.plan.devices.retain(|device, _| device.as_str() != holder);
         self.plan.revoked.extend(self.plan.issued.remove(&holder).unwrap_or_default());
         self.withdrawn.push(holder);
         Ok(())
     }
 
-    fn knows(&self, holder: &String) -> anyhow::Result<()> {
+    fn require_holder(&self, holder: &String) -> anyhow::Result<()> {
         let is_known = self.plan.holders().contains(holder);
         ensure!(
             is_known,
@@ -207,41 +207,42 @@ impl Setup {
         for file in self.withdrawn.iter().flat_map(|holder| files_of(holder)) {
             self.folder.remove(&file)?;
         }
-        self.keep_plan()?;
+        self.save_plan()?;
         self.folder.prepare()?;
         let certificates = self.certify(now)?;
         self.write_passwords()?;
         let Self { plan, folder, url_before, .. } = self;
         let rewrite = |name, text: String, reader| {
             let before = folder.read(name)?;
-            let text = texts::with_own_lines(&text, before.as_ref().map(|text| text.as_str()));
+            let text = templates::with_custom_lines(&text, before.as_ref().map(|text| text.as_str()));
             folder.write(name, &text, reader).map(|()| before.is_some_and(|before| *before != text))
         };
-        rewrite("acl", texts::access_list(&plan), Reader::Broker)?;
-        let needs_restart = rewrite(CONFIGURATION, texts::configuration(&plan, &folder), Reader::Anybody)?;
+        rewrite("acl", templates::access_list(&plan), FileAccess::Broker)?;
+        let needs_restart =
+            rewrite(CONFIGURATION, templates::configuration(&plan, &folder), FileAccess::Anybody)?;
         let broker = plan.url();
         let settings = folder.read(SETTINGS)?.map_or_else(
-            || texts::settings(&broker),
+            || templates::settings(&broker),
             |kept| kept.replace(&format!("{url_before:?}"), &format!("{broker:?}")),
         );
-        folder.write(SETTINGS, &settings, Reader::Owner)?;
-        let Folder { path: folder, user, .. } = folder;
+        folder.write(SETTINGS, &settings, FileAccess::Owner)?;
+        let BrokerDir { path: folder, user, .. } = folder;
         Ok(Outcome { folder, broker, network: plan.network, user, needs_restart, certificates })
     }
 
-    fn keep_plan(&self) -> anyhow::Result<()> {
-        self.folder.write(PLAN, &serde_json::to_string_pretty(&self.plan)?, Reader::Owner)
+    fn save_plan(&self) -> anyhow::Result<()> {
+        self.folder.write(PLAN, &serde_json::to_string_pretty(&self.plan)?, FileAccess::Owner)
     }
 
-    fn certify(&mut self, now: UnixMillis) -> anyhow::Result<Vec<Held>> {
-        let authority = Authority::of(&self.folder, now)?;
+    fn certify(&mut self, now: UnixMillis) -> anyhow::Result<Vec<CertificateInfo>> {
+        let authority = CertificateAuthority::of(&self.folder, now)?;
         let (mut all, mut unwritten) = (Vec::new(), Vec::new());
         for name in self.plan.holders() {
             let ([file, key], subject) = (files_of(&name), self.plan.subject(&name));
-            let reader = if name == SERVER { Reader::Broker } else { Reader::Owner };
+            let reader = if name == SERVER { FileAccess::Broker } else { FileAccess::Owner };
             let key = authority::key(&self.folder, &key, reader)?;
             let kept = self.folder.read(&file)?.filter(|_| !self.renewed.contains(&name));
-            let kept = kept.and_then(|pem| authority.good_until(&pem, &subject, &key));
+            let kept = kept.and_then(|pem| authority.valid_until(&pem, &subject, &key));
             let until = if let Some(until) = kept {
                 until
             } else {
@@ -251,13 +252,13 @@ impl Setup {
                 until
             };
             let expires = Timestamp::from_second(until)?.to_string();
-            all.push(Held { name, file, expires, is_new: kept.is_none() });
+            all.push(CertificateInfo { name, file, expires, is_new: kept.is_none() });
         }
         // Save the serial numbers first, so that every certificate on disk can be revoked.
-        self.keep_plan()?;
+        self.save_plan()?;
         unwritten.push(("certs/revoked.crl".into(), authority.revocations(&self.plan.revoked)?));
         for (file, pem) in unwritten {
-            self.folder.write(&file, &pem, Reader::Anybody)?;
+            self.folder.write(&file, &pem, FileAccess::Anybody)?;
         }
         Ok(all)
     }
@@ -270,10 +271,10 @@ impl Setup {
             let file = format!("{user}.password");
             let password = self.folder.read(&file)?.filter(|password| !password.trim().is_empty());
             let password = password.unwrap_or_else(|| Zeroizing::new(hex::encode(random_bytes::<24>())));
-            self.folder.write(&file, &password, Reader::Owner)?;
+            self.folder.write(&file, &password, FileAccess::Owner)?;
             lines.retain(|line| line.split(':').next() != Some(user));
-            lines.push(texts::password_line(user, password.trim_end_matches('\n'), random_bytes()));
+            lines.push(templates::password_line(user, password.trim_end_matches('\n'), random_bytes()));
         }
-        self.folder.write("passwords", &(lines.join("\n") + "\n"), Reader::Broker)
+        self.folder.write("passwords", &(lines.join("\n") + "\n"), FileAccess::Broker)
     }
 }

@@ -1,10 +1,10 @@
 //! Uploads records to the central server. The store is the only queue: a cursor advances as NATS JetStream acknowledges
 //! batches, and rewinds when the central server reports missing records.
 
-mod books;
 mod page;
-mod picture;
-mod place;
+mod position;
+mod progress;
+mod ward_snapshot;
 
 use std::{
     convert::Infallible,
@@ -17,16 +17,16 @@ use futures_util::StreamExt;
 use gateway_model::{arguments::Stream, view::CentralStatus};
 use gateway_store::StoreError;
 use gateway_ward::Ward;
-use host::{exit::Stop, lock, text::harmless};
+use host::{exit::ExitError, lock, text::sanitise_line};
 use protocol::time::Monotonic;
-use region::{Answer, Batch, Both, Login, Name};
+use region::{Batch, Name, NatsSettings, PerStream, SnapshotReply};
 use serde_json::Value;
 use tokio::time::sleep;
 
 use self::{
-    books::{Books, PATIENCE},
     page::Page,
-    place::Place,
+    position::UploadPosition,
+    progress::{REPLY_TIMEOUT, UploadProgress},
 };
 use crate::central_settings::CentralSettings;
 
@@ -34,15 +34,15 @@ use crate::central_settings::CentralSettings;
 const TICK: Duration = Duration::from_secs(1);
 /// Maximum interval between batches, even empty ones. The central server detects a lost batch only when the next
 /// arrives.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the cursor is saved. Later records are resent after a restart, and the central server deduplicates them.
-const KEPT_EVERY: Duration = Duration::from_secs(10);
+const CURSOR_SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The validated `[central]` configuration.
 #[derive(Debug)]
 pub struct CentralServer {
     name: Name,
-    login: Login,
+    login: NatsSettings,
 }
 
 impl CentralServer {
@@ -50,10 +50,10 @@ impl CentralServer {
     ///
     /// # Errors
     /// If a setting is invalid or names an unreadable file.
-    pub fn of(settings: &CentralSettings) -> Result<Self, Stop> {
+    pub fn of(settings: &CentralSettings) -> Result<Self, ExitError> {
         let CentralSettings { clinic, nats, allow_plain, ca, certificate, certificate_key } =
             settings.clone();
-        let login = Login { nats, allow_plain, ca, certificate, certificate_key };
+        let login = NatsSettings { nats, allow_plain, ca, certificate, certificate_key };
         login.check().map_err(|why| CentralSettings::refusal(&why))?;
         Ok(Self { name: clinic.parse().map_err(CentralSettings::refusal)?, login })
     }
@@ -61,9 +61,9 @@ impl CentralServer {
     /// Returns a future that uploads the ward's records and never completes.
     pub fn bridge(self, ward: &Arc<Ward>) -> impl Future<Output = ()> + Send + use<> {
         let bridge = Bridge { centre: self, ward: Arc::clone(ward), books: Mutex::default() };
-        bridge.tell();
+        bridge.report_status();
         Box::pin(async move {
-            tokio::join!(bridge.keep_calling(), bridge.keep_books());
+            tokio::join!(bridge.reconnect_loop(), bridge.save_progress_loop());
         })
     }
 }
@@ -71,48 +71,48 @@ impl CentralServer {
 struct Bridge {
     centre: CentralServer,
     ward: Arc<Ward>,
-    books: Mutex<Books>,
+    books: Mutex<UploadProgress>,
 }
 
 impl Bridge {
-    fn books(&self) -> MutexGuard<'_, Books> {
+    fn books(&self) -> MutexGuard<'_, UploadProgress> {
         lock(&self.books)
     }
 
-    async fn keep_calling(&self) {
+    async fn reconnect_loop(&self) {
         loop {
-            let Err(trouble) = self.call().await;
+            let Err(trouble) = self.run_connection().await;
             self.books().stream = Some(Err(trouble));
             sleep(TICK).await;
         }
     }
 
-    async fn call(&self) -> Result<Infallible, String> {
+    async fn run_connection(&self) -> Result<Infallible, String> {
         self.place().await.map_err(unreadable)?;
         let client = self.centre.login.connect().await?;
         let answers =
             client.subscribe(self.centre.name.answers()).await.map_err(|error| error.to_string())?;
         tokio::select! {
-            trouble = self.keep_sending(&client) => Err(trouble),
-            () = self.hear(answers) => Err("the connection to NATS broke; reconnecting".into()),
-            never = self.show(&client) => match never {},
+            trouble = self.send_loop(&client) => Err(trouble),
+            () = self.receive_replies(answers) => Err("the connection to NATS broke; reconnecting".into()),
+            never = self.publish_snapshots(&client) => match never {},
         }
     }
 
     /// Returns the upload position, reloading it if a failover has started a new incarnation.
-    async fn place(&self) -> Result<Place, StoreError> {
+    async fn place(&self) -> Result<UploadPosition, StoreError> {
         let (name, known) = (self.centre.name.clone(), self.books().place);
         let found = self.ward.store().read(move |view| match known {
             Some(known) if known.life == view.lives()?.own.0 => Ok(known),
-            _ => Place::find(view, &name),
+            _ => UploadPosition::find(view, &name),
         });
         let place = found.await?;
-        self.books().stands_at(place);
+        self.books().set_position(place);
         Ok(place)
     }
 
     /// Sends batches until the connection breaks. Stream errors leave it open so that snapshots are still published.
-    async fn keep_sending(&self, client: &Client) -> String {
+    async fn send_loop(&self, client: &Client) -> String {
         loop {
             let Err(trouble) = self.send_all(client).await;
             if client.connection_state() != State::Connected {
@@ -128,7 +128,7 @@ impl Bridge {
         let mut last_sent: Option<Monotonic> = None;
         loop {
             self.place().await.map_err(unreadable)?;
-            let Some(mut place) = self.books().go_back(self.ward.now().mono) else { continue };
+            let Some(mut place) = self.books().rewind(self.ward.now().mono) else { continue };
             let read = self.ward.store().list(move |view| {
                 let is_same_life = view.lives()?.own.0 == place.life;
                 if last_sent.is_some() && is_same_life {
@@ -139,13 +139,14 @@ impl Bridge {
             });
             let mut page = read.await.map_err(unreadable)?;
             let is_first = last_sent.is_none();
-            let mut is_due = last_sent.is_none_or(|last| self.ward.now().mono.since(last) >= SIGN_OF_LIFE);
+            let mut is_due =
+                last_sent.is_none_or(|last| self.ward.now().mono.since(last) >= HEARTBEAT_INTERVAL);
             while std::mem::take(&mut is_due) || !page.is_done(place.sent) {
                 self.send(client, &mut place, &mut page).await?;
                 last_sent = Some(self.ward.now().mono);
                 if self.books().is_refused(self.ward.now().mono) {
                     // While batches are rejected, send only one per timeout to check for recovery.
-                    sleep(PATIENCE).await;
+                    sleep(REPLY_TIMEOUT).await;
                     break;
                 }
             }
@@ -163,8 +164,8 @@ impl Bridge {
         }
     }
 
-    async fn send(&self, client: &Client, place: &mut Place, page: &mut Page) -> Result<(), String> {
-        let (Place { life, parent, round, sent }, now) = (*place, self.ward.now());
+    async fn send(&self, client: &Client, place: &mut UploadPosition, page: &mut Page) -> Result<(), String> {
+        let (UploadPosition { life, parent, round, sent }, now) = (*place, self.ward.now());
         let mut batch = Batch {
             gateway: self.ward.identity().gateway,
             life,
@@ -173,7 +174,7 @@ impl Bridge {
             made: now.wall,
             after: sent,
             until: sent,
-            gone: Both::default(),
+            gone: PerStream::default(),
             samples: Vec::new(),
             rows: Vec::new(),
         };
@@ -204,29 +205,29 @@ impl Bridge {
         if error.is_none() && matches!(answer.get("seq").and_then(Value::as_u64), Some(1..)) {
             return Ok(());
         }
-        let why = harmless(error.unwrap_or("the reply is not an acknowledgement"));
+        let why = sanitise_line(error.unwrap_or("the reply is not an acknowledgement"));
         Err(format!("the stream refuses records ({why:.200}); contact the central server's administrator"))
     }
 
-    async fn hear(&self, mut answers: Subscriber) {
+    async fn receive_replies(&self, mut answers: Subscriber) {
         while let Some(message) = answers.next().await {
-            if let Ok(answer) = Answer::decode(&message.payload)
+            if let Ok(answer) = SnapshotReply::decode(&message.payload)
                 && answer.gateway == self.ward.identity().gateway
             {
                 let now = self.ward.now().mono;
-                self.books().hear(answer, now);
+                self.books().record_reply(answer, now);
             }
         }
     }
 
-    async fn show(&self, client: &Client) -> Infallible {
+    async fn publish_snapshots(&self, client: &Client) -> Infallible {
         loop {
             let (place, behind, trouble) = {
                 let books = self.books();
-                (books.place, books.behind, books.passes(self.ward.now().mono).err())
+                (books.place, books.behind, books.delivery_status(self.ward.now().mono).err())
             };
             if let Some(place) = place
-                && let Ok(message) = picture::of(&self.ward, place.life, behind, trouble).await.encode()
+                && let Ok(message) = ward_snapshot::of(&self.ward, place.life, behind, trouble).await.encode()
             {
                 // Ignore the error: the batch sender reports connection failures.
                 client.publish(self.centre.name.pictures(), message.into()).await.ok();
@@ -236,21 +237,21 @@ impl Bridge {
     }
 
     /// Saves the cursor and reports the status, concurrently with sending so that sending never waits for a commit.
-    async fn keep_books(&self) {
-        let mut kept: Option<(Place, Monotonic)> = None;
+    async fn save_progress_loop(&self) {
+        let mut kept: Option<(UploadPosition, Monotonic)> = None;
         loop {
             let (place, now) = (self.books().place, self.ward.now().mono);
             if let Some(place) = place {
                 self.count(place).await;
             }
-            self.tell();
-            let to_keep = self.books().to_keep();
+            self.report_status();
+            let to_keep = self.books().position_to_save();
             if let Some(place) = to_keep
-                && kept.is_none_or(|(old, at)| old != place && now.since(at) >= KEPT_EVERY)
+                && kept.is_none_or(|(old, at)| old != place && now.since(at) >= CURSOR_SAVE_INTERVAL)
             {
                 let name = self.centre.name.clone();
                 // The store reports write failures itself.
-                if self.ward.store().write(move |ledger| place.keep(ledger, &name)).await.is_ok() {
+                if self.ward.store().write(move |ledger| place.save(ledger, &name)).await.is_ok() {
                     kept = Some((place, now));
                 }
             }
@@ -258,12 +259,12 @@ impl Bridge {
         }
     }
 
-    async fn count(&self, place: Place) {
+    async fn count(&self, place: UploadPosition) {
         let stored = self.books().stored(place);
         let counted = self.ward.store().read(move |view| {
-            let after = |done: Both| {
+            let after = |done: PerStream| {
                 let journal = view.end_of(Stream::Journal)?.saturating_sub(done.journal);
-                Ok::<_, StoreError>(Both { samples: view.waiting_after(done.samples)?, journal })
+                Ok::<_, StoreError>(PerStream { samples: view.waiting_after(done.samples)?, journal })
             };
             Ok((after(place.sent)?, after(stored)?))
         });
@@ -273,9 +274,9 @@ impl Bridge {
         }
     }
 
-    fn tell(&self) {
+    fn report_status(&self) {
         let (books, now) = (self.books(), self.ward.now().mono);
-        let passes = books.passes(now);
+        let passes = books.delivery_status(now);
         let status = CentralStatus {
             nats: self.centre.login.nats.clone(),
             clinic: self.centre.name.to_string(),

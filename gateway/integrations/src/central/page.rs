@@ -7,7 +7,7 @@ use gateway_model::{
     journal::{Entry, JournalEvent},
 };
 use gateway_store::{ReadTx, StoreError, vitals::StoredSample};
-use region::{Batch, Both, MOST_ROWS, MOST_SAMPLES, MOST_TEXT, Record, Row};
+use region::{Batch, MAX_BATCH_ROWS, MAX_BATCH_SAMPLES, MAX_ROW_BYTES, PerStream, Record, Row};
 use serde_json::Value;
 
 /// Samples per page, about 1 KB each. Smaller pages would reopen a 100 000-sample file more often; larger ones would
@@ -20,7 +20,7 @@ pub(super) struct Page {
     samples: VecDeque<StoredSample>,
     rows: VecDeque<Entry>,
     /// The cursors at the end of the page. Not every cursor value has a record.
-    end: Both,
+    end: PerStream,
     /// The approximate number of samples that retention deleted in this page's range, and the cursor up to which it did
     /// so.
     pruned: (u64, u64),
@@ -30,16 +30,16 @@ pub(super) struct Page {
 
 impl Page {
     /// Returns an empty page at the cursors `at`.
-    pub(super) fn empty(at: Both) -> Self {
+    pub(super) fn empty(at: PerStream) -> Self {
         Self { end: at, ..Self::default() }
     }
 
-    pub(super) fn read(view: &ReadTx<'_>, after: Both) -> Result<Self, StoreError> {
+    pub(super) fn read(view: &ReadTx<'_>, after: PerStream) -> Result<Self, StoreError> {
         let (samples, rows) =
             (view.outbox_after(after.samples, SAMPLES)?, view.journal_after(after.journal, ROWS)?);
         let last_sample = samples.get(SAMPLES as usize - 1).map(|last| last.cursor);
         let last_row = rows.get(ROWS as usize - 1).map(|last| last.n);
-        let end = Both {
+        let end = PerStream {
             samples: last_sample.map_or_else(|| view.end_of(Stream::Samples), Ok)?,
             journal: last_row.map_or_else(|| view.end_of(Stream::Journal), Ok)?,
         };
@@ -56,28 +56,28 @@ impl Page {
     }
 
     /// Returns whether the cursors `sent` cover the whole page.
-    pub(super) const fn is_done(&self, sent: Both) -> bool {
+    pub(super) const fn is_done(&self, sent: PerStream) -> bool {
         !self.end.passes(sent)
     }
 
     /// Moves the page's next records into an empty batch.
     pub(super) fn fill(&mut self, batch: &mut Batch) {
-        let samples = self.samples.drain(..self.samples.len().min(MOST_SAMPLES));
+        let samples = self.samples.drain(..self.samples.len().min(MAX_BATCH_SAMPLES));
         batch.samples.reserve(samples.len());
         for StoredSample { cursor, patient, device, received, dated, sample } in samples {
             batch.samples.push(Record { cursor, patient, device, received, dated, sample });
         }
-        for Entry { n, time, happening } in self.rows.drain(..self.rows.len().min(MOST_ROWS)) {
-            batch.rows.push(Row { n, time, happening: told(&happening) });
+        for Entry { n, time, happening } in self.rows.drain(..self.rows.len().min(MAX_BATCH_ROWS)) {
+            batch.rows.push(Row { n, time, happening: redacted_json(&happening) });
         }
-        batch.until = Both {
+        batch.until = PerStream {
             samples: self.samples.front().map_or(self.end.samples, |next| next.cursor - 1),
             journal: self.rows.front().map_or(self.end.journal, |next| next.n - 1),
         };
         let numbers = batch.until.each(batch.after, u64::saturating_sub);
         let (pruned, until) = &mut self.pruned;
         let unused = numbers.samples.saturating_sub(batch.samples.len() as u64);
-        batch.gone = Both {
+        batch.gone = PerStream {
             samples: if batch.after.samples < *until { unused.min(*pruned) } else { 0 },
             // Journal numbers are consecutive, so every missing number is a deleted row.
             journal: numbers.journal.saturating_sub(batch.rows.len() as u64),
@@ -87,7 +87,7 @@ impl Page {
 }
 
 /// Serialises a journal event without its free-text field, which could contain a patient's name.
-fn told(happening: &JournalEvent) -> String {
+fn redacted_json(happening: &JournalEvent) -> String {
     let Ok(Value::Object(mut fields)) = serde_json::to_value(happening) else { return "{}".into() };
     let typed = match happening {
         JournalEvent::Alert { .. } => "text",
@@ -97,7 +97,7 @@ fn told(happening: &JournalEvent) -> String {
     };
     fields.remove(typed);
     let whole = Value::Object(fields.clone()).to_string();
-    if whole.len() <= MOST_TEXT {
+    if whole.len() <= MAX_ROW_BYTES {
         return whole;
     }
     fields.retain(|key, _| ["event", "patient"].contains(&key.as_str()));

@@ -7,14 +7,14 @@ use gateway_api::{Api, channels::is_code};
 use gateway_model::{
     actor::Actor,
     exit,
-    journal::{JournalEvent, Shown},
+    journal::{JournalEvent, ViewedData},
     request::Request,
     time,
     view::{AlarmView, ChannelKind, EntryView, PatientView},
 };
-use gateway_ward::called;
+use gateway_ward::personal_channel_name;
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, RateLimiter};
-use host::exit::Stop;
+use host::exit::ExitError;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::{
@@ -24,21 +24,21 @@ use tokio::{
 
 use super::{
     Pagers,
+    delivery::{DeliveryError, Notification, backoff},
+    messages,
+    messages::Recipient,
+    notified::{ACCEPT_ACTION, ESCALATE_ACTION, may_escalate},
     pager::Pager,
     telegram::{BLOCKED, Bot, CONFLICT, UPDATES, quota},
-    told::{PASS, TAKE, may_pass},
-    wire::{DeliveryError, Note, pause},
-    words,
-    words::Reader,
 };
 
 /// Buttons are invalidated after this long without a successful poll. Presses have no timestamp, so the staff member
 /// may no longer be responding.
 const STALE: Duration = Duration::from_secs(60);
 /// Minimum interval between two empty polls.
-const BREATH: Duration = Duration::from_millis(250);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum replies in flight; further replies are dropped.
-const REPLIES: usize = 64;
+const MAX_PENDING_REPLIES: usize = 64;
 const LOG_LINES: u32 = 15;
 
 struct Chats {
@@ -80,25 +80,25 @@ pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
                 // After a conflict, retry with a long poll: an immediate poll would not detect the competing program.
                 (failures, waits) = (failures.saturating_add(1), code == Some(CONFLICT));
                 ward.notifications().report_channel(&channel, Some(why));
-                sleep(wait.max(pause(failures, 4))).await;
+                sleep(wait.max(backoff(failures, 4))).await;
                 continue;
             }
         };
         ward.notifications().report_channel(&channel, None);
         let now = ward.now().mono;
         if now.since(heard) > STALE {
-            chats.pagers.all().iter().for_each(|(pager, _)| pager.told().void_buttons());
+            chats.pagers.all().iter().for_each(|(pager, _)| pager.notified().invalidate_buttons());
         }
         // Send an offset only to confirm updates. Telegram renumbers after a week of inactivity, and a stale offset
         // would hide all new updates.
         let last = updates.iter().filter_map(|update| update.get("update_id")?.as_i64()).max();
         (offset, failures, heard, waits) = (last.map(|last| last.saturating_add(1)), 0, now, true);
         for update in &updates {
-            chats.hear(update).await;
+            chats.handle_update(update).await;
         }
         chats.tidy();
         if offset.is_none() {
-            sleep_until(began + BREATH).await;
+            sleep_until(began + MIN_POLL_INTERVAL).await;
         }
     }
 }
@@ -120,7 +120,7 @@ impl Chats {
         self.bot.updates(offset, waits).await
     }
 
-    async fn hear(&mut self, update: &Value) {
+    async fn handle_update(&mut self, update: &Value) {
         let mut kinds = UPDATES.into_iter();
         let Some((kind, what)) = kinds.find_map(|kind| Some((kind, update.get(kind)?))) else { return };
         let place = what.get("chat").or_else(|| what.pointer("/message/chat")).unwrap_or(&Value::Null);
@@ -129,8 +129,8 @@ impl Chats {
         let Some(chat) = chat.or(from) else { return };
         // Accept only private chats: in a group, any member could read alarms and press buttons.
         let is_private = text(place, "/type") == "private" && from == Some(chat);
-        let member = self.api.in_chat(chat).filter(|_| is_private);
-        let reader = |by: &Actor, names| Reader {
+        let member = self.api.chat_actor(chat).filter(|_| is_private);
+        let reader = |by: &Actor, names| Recipient {
             name: by.to_string(),
             names,
             kind: ChannelKind::Telegram,
@@ -150,11 +150,11 @@ impl Chats {
                     None => return,
                 };
                 let (bot, query) = (Arc::clone(&self.bot), text(what, "/id").chars().take(64).collect());
-                self.later(async move { bot.answer(query, &said, is_bad).await });
+                self.spawn_reply(async move { bot.answer(query, &said, is_bad).await });
             }
             ("my_chat_member", Some((reader, _))) => {
                 let trouble = (text(what, "/new_chat_member/status") == "kicked").then(|| BLOCKED.into());
-                let channel = called(&reader.name, ChannelKind::Telegram);
+                let channel = personal_channel_name(&reader.name, ChannelKind::Telegram);
                 self.api.ward.notifications().report_channel(&channel, trouble);
             }
             ("message", member) if is_private && command == "/start" && !rest.is_empty() => {
@@ -163,14 +163,14 @@ impl Chats {
             ("message", None) if is_private && is_code(message) => self.sign_in(chat, message, None).await,
             (_, Some(_)) if self.commands.check_key(&chat).is_err() => {}
             ("edited_message", Some(_)) => {
-                self.say(chat, "Edited messages are ignored. Send a new message instead.".into());
+                self.send_text(chat, "Edited messages are ignored. Send a new message instead.".into());
             }
             (_, Some((reader, by))) => {
                 let (api, bot, rest) = (Arc::clone(&self.api), Arc::clone(&self.bot), rest.trim().to_owned());
-                self.later(async move {
-                    let said = answer(&api, &command, &rest, &reader, &by).await;
+                self.spawn_reply(async move {
+                    let said = run_command(&api, &command, &rest, &reader, &by).await;
                     let text = said.unwrap_or_else(|stop| format!("The command failed: {stop}"));
-                    bot.send(chat, &Note { text, ..Note::default() }).await.ok();
+                    bot.send(chat, &Notification { text, ..Notification::default() }).await.ok();
                 });
             }
             (_, None) if !is_private => _ = self.refuse(chat, "group chats are not allowed"),
@@ -179,7 +179,7 @@ impl Chats {
                 if may_answer && kind == "message" && self.tries.check_key(&chat).is_ok() {
                     let hint =
                         "This chat is not signed in. If you work here, ask for a code and send: /start CODE";
-                    self.say(chat, hint.into());
+                    self.send_text(chat, hint.into());
                 }
             }
         }
@@ -191,7 +191,7 @@ impl Chats {
             return;
         }
         let said = match (self.api.sign_in(chat, code).await, before) {
-            (Ok(Some(by)), _) => format!("This chat is signed in as {by}.\n{}", words::HELP),
+            (Ok(Some(by)), _) => format!("This chat is signed in as {by}.\n{}", messages::HELP),
             (Err(_), _) => {
                 "Not signed in: the gateway cannot write to its disk. Ask for a new code later.".into()
             }
@@ -203,14 +203,14 @@ impl Chats {
             }
             (Ok(None), None) => return,
         };
-        self.say(chat, said);
+        self.send_text(chat, said);
     }
 
     /// Performs a button's action if the button is still valid. Returns the reply text and whether the press was
     /// rejected.
-    async fn press(&self, chat: i64, data: &str, reader: &Reader, by: &Actor) -> (String, bool) {
+    async fn press(&self, chat: i64, data: &str, reader: &Recipient, by: &Actor) -> (String, bool) {
         let read = || match data.splitn(4, ':').collect::<Vec<_>>()[..] {
-            [what @ (TAKE | PASS), alarm, began, ticket] => {
+            [what @ (ACCEPT_ACTION | ESCALATE_ACTION), alarm, began, ticket] => {
                 Some((what, alarm.parse().ok()?, began.parse().ok()?, ticket))
             }
             _ => None,
@@ -223,26 +223,28 @@ impl Chats {
         let Some(call) = call.filter(|_| by.role().is_clinical()) else {
             return ("This alarm is resolved.".into(), true);
         };
-        let with = reader.with(&call.alarm);
-        if what == TAKE && call.alarm.owner.is_some() || what == PASS && !may_pass(call, &reader.name) {
+        let with = reader.response_status(&call.alarm);
+        if what == ACCEPT_ACTION && call.alarm.owner.is_some()
+            || what == ESCALATE_ACTION && !may_escalate(call, &reader.name)
+        {
             return (format!("{with}."), call.alarm.owner.as_ref() != Some(&reader.name));
         }
         let spends_ticket = |pager: &Pager| {
             pager.contact.kind == ChannelKind::Telegram
                 && pager.contact.address == chat.to_string()
-                && pager.told().spend((alarm, began), ticket)
+                && pager.notified().redeem_ticket((alarm, began), ticket)
         };
         if !self.pagers.all().iter().any(|(pager, _)| spends_ticket(pager)) {
             return (format!("Nothing was done: this button has expired. {with}. Press again."), true);
         }
-        let request = if what == TAKE {
+        let request = if what == ACCEPT_ACTION {
             Request::TakeAlarm { alarm, name: None }
         } else {
             Request::PassAlarm { alarm, name: None }
         };
-        match ask::<AlarmView>(&self.api, request, by).await {
-            Ok(now) if what == TAKE => (format!("{}.", reader.with(&now)), false),
-            Ok(now) => (format!("Escalated. {}.", reader.with(&now)), false),
+        match call_api::<AlarmView>(&self.api, request, by).await {
+            Ok(now) if what == ACCEPT_ACTION => (format!("{}.", reader.response_status(&now)), false),
+            Ok(now) => (format!("Escalated. {}.", reader.response_status(&now)), false),
             Err(stop) if stop.code() == Some("over") => ("This alarm is resolved.".into(), true),
             Err(stop) => (format!("Nothing was done: {stop}"), true),
         }
@@ -252,22 +254,24 @@ impl Chats {
     fn refuse(&mut self, chat: i64, why: &str) -> bool {
         if self.unnoted == 0 && self.refusals_noted.check().is_ok() {
             let source = format!("Telegram chat {chat}");
-            self.api.ward.happened(JournalEvent::Refused { source, client: None, reason: why.into() });
+            self.api.ward.log_event(JournalEvent::Refused { source, client: None, reason: why.into() });
         } else {
             self.unnoted += 1;
         }
         self.refusals_said.check().is_ok()
     }
 
-    fn say(&mut self, chat: i64, text: String) {
+    fn send_text(&mut self, chat: i64, text: String) {
         let bot = Arc::clone(&self.bot);
-        self.later(async move { drop(bot.send(chat, &Note { text, ..Note::default() }).await) });
+        self.spawn_reply(async move {
+            drop(bot.send(chat, &Notification { text, ..Notification::default() }).await)
+        });
     }
 
     /// Sends a reply in the background, so that it cannot delay other users' button presses.
-    fn later(&mut self, reply: impl Future<Output = ()> + Send + 'static) {
+    fn spawn_reply(&mut self, reply: impl Future<Output = ()> + Send + 'static) {
         while self.replies.try_join_next().is_some() {}
-        if self.replies.len() < REPLIES {
+        if self.replies.len() < MAX_PENDING_REPLIES {
             self.replies.spawn(reply);
         }
     }
@@ -276,22 +280,28 @@ impl Chats {
         self.commands.retain_recent();
         self.tries.retain_recent();
         if self.unnoted > 0 && self.refusals_noted.check().is_ok() {
-            self.api.ward.happened(JournalEvent::MoreRefused { count: std::mem::take(&mut self.unnoted) });
+            self.api.ward.log_event(JournalEvent::MoreRefused { count: std::mem::take(&mut self.unnoted) });
         }
     }
 }
 
-async fn ask<T: DeserializeOwned>(api: &Api, request: Request, by: &Actor) -> Result<T, Stop> {
+async fn call_api<T: DeserializeOwned>(api: &Api, request: Request, by: &Actor) -> Result<T, ExitError> {
     let answer = api.carry_out(request, by).await?;
     serde_json::from_value(answer).map_err(exit::failed)
 }
 
-async fn answer(api: &Api, command: &str, rest: &str, reader: &Reader, by: &Actor) -> Result<String, Stop> {
-    let beds = || ask::<Vec<PatientView>>(api, Request::Patients {}, by);
-    let alarms = |past| ask::<Vec<AlarmView>>(api, Request::Alarms { past, patient: None }, by);
+async fn run_command(
+    api: &Api,
+    command: &str,
+    rest: &str,
+    reader: &Recipient,
+    by: &Actor,
+) -> Result<String, ExitError> {
+    let beds = || call_api::<Vec<PatientView>>(api, Request::Patients {}, by);
+    let alarms = |past| call_api::<Vec<AlarmView>>(api, Request::Alarms { past, patient: None }, by);
     Ok(match command {
-        "/status" => words::status(
-            &ask(api, Request::Status {}, by).await?,
+        "/status" => messages::status(
+            &call_api(api, Request::Status {}, by).await?,
             &alarms(None).await?,
             &beds().await?,
             api.ward.personnel().is_on_duty(&reader.name, None),
@@ -299,23 +309,26 @@ async fn answer(api: &Api, command: &str, rest: &str, reader: &Reader, by: &Acto
         ),
         "/bed" => {
             let mut beds = beds().await?;
-            beds.retain(|bed| !words::is_meant(bed, rest, reader) || api.shows(&bed.id, Shown::Vitals, by));
-            words::beds(&beds, rest, reader)
+            beds.retain(|bed| {
+                !messages::matches_bed(bed, rest, reader)
+                    || api.check_and_audit_read(&bed.id, ViewedData::Vitals, by)
+            });
+            messages::beds(&beds, rest, reader)
         }
-        "/log" => match ask::<Vec<EntryView>>(api, Request::Journal { last: LOG_LINES }, by).await {
+        "/log" => match call_api::<Vec<EntryView>>(api, Request::Journal { last: LOG_LINES }, by).await {
             Ok(rows) => rows.iter().map(|row| journal_line(row, reader)).collect::<Vec<_>>().join("\n"),
             // Only administrators may read the journal; other staff get the alarm history.
-            Err(_) => words::log(&alarms(Some(LOG_LINES)).await?, &beds().await?, reader),
+            Err(_) => messages::log(&alarms(Some(LOG_LINES)).await?, &beds().await?, reader),
         },
-        "/help" | "/start" => format!("This chat is signed in as {by}.\n{}", words::HELP),
+        "/help" | "/start" => format!("This chat is signed in as {by}.\n{}", messages::HELP),
         _ => format!(
             "Nothing was done: this chat is automated. To accept an alarm, press its button.\n{}",
-            words::HELP
+            messages::HELP
         ),
     })
 }
 
-fn journal_line(EntryView { time, happening, .. }: &EntryView, reader: &Reader) -> String {
+fn journal_line(EntryView { time, happening, .. }: &EntryView, reader: &Recipient) -> String {
     // Omit free text, which could contain a patient's name.
     let said = match happening {
         JournalEvent::Alert { .. } if !reader.names => "an alert was sent".into(),

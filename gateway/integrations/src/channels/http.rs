@@ -10,11 +10,11 @@ use reqwest::{
 };
 use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 
-use super::wire::{DeliveryError, PATIENCE, Place, authorities, quote};
+use super::delivery::{DELIVERY_TIMEOUT, DeliveryError, ServerUrl, ca_certificates, sanitise_response};
 use crate::channel_settings::Url;
 
 /// Maximum response size in bytes, many times the largest page of Telegram updates.
-const LONGEST: usize = 4 << 20;
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 pub(super) struct Server {
     path: String,
@@ -23,26 +23,27 @@ pub(super) struct Server {
     client: Client,
 }
 
-pub(super) struct Answer {
+pub(super) struct HttpResponse {
     pub(super) status: StatusCode,
     /// The `Retry-After` delay in seconds.
     pub(super) retry_after: Option<u64>,
     pub(super) body: Vec<u8>,
 }
 
-impl Answer {
+impl HttpResponse {
     pub(super) fn without_body(response: &Response) -> Self {
         Self { status: response.status(), retry_after: retry_after(response.headers()), body: Vec::new() }
     }
 
     /// Builds an error from the response status. `more` adds details or advice.
-    pub(super) fn trouble(&self, more: &str) -> DeliveryError {
+    pub(super) fn to_error(&self, more: &str) -> DeliveryError {
         let more = if self.status.is_redirection() {
             "redirects are not followed; put the final URL in the configuration file"
         } else {
             more
         };
-        DeliveryError::new(format!("the server returned {}: {more}", self.status)).waiting(self.retry_after)
+        DeliveryError::new(format!("the server returned {}: {more}", self.status))
+            .with_retry_after(self.retry_after)
     }
 }
 
@@ -76,14 +77,14 @@ impl Server {
         proxy: Option<&Url>,
         allow_plain: bool,
     ) -> Result<Self, String> {
-        let Place { scheme, authority, path, .. } =
-            Place::of(setting, url, &[("https", 443), ("http", 80)], allow_plain)?;
+        let ServerUrl { scheme, authority, path, .. } =
+            ServerUrl::of(setting, url, &[("https", 443), ("http", 80)], allow_plain)?;
         let mut roots = RootCertStore::empty();
         if scheme == "https" {
-            roots.add_parsable_certificates(authorities(ca)?);
+            roots.add_parsable_certificates(ca_certificates(ca)?);
         }
 
-        let mut client = client_builder(roots, PATIENCE)?;
+        let mut client = client_builder(roots, DELIVERY_TIMEOUT)?;
         if let Some(Url(proxy)) = proxy {
             let proxy =
                 Proxy::https(proxy).ok().filter(|_| proxy.starts_with("http://") && scheme == "https");
@@ -111,16 +112,16 @@ impl Server {
     }
 
     /// As [`Self::send`], and reads the body.
-    pub(super) async fn ask(
+    pub(super) async fn fetch(
         &self,
         below: &str,
         headers: &[(&str, &str)],
         body: Option<Vec<u8>>,
         timeout: Duration,
-    ) -> Result<Answer, DeliveryError> {
+    ) -> Result<HttpResponse, DeliveryError> {
         let mut response = self.send(below, headers, body, timeout).await?;
-        let mut answer = Answer::without_body(&response);
-        while answer.body.len() <= LONGEST {
+        let mut answer = HttpResponse::without_body(&response);
+        while answer.body.len() <= MAX_RESPONSE_BYTES {
             match response.chunk().await {
                 Ok(Some(chunk)) => answer.body.extend(chunk),
                 // Some servers end a complete body without TLS close_notify.
@@ -135,14 +136,14 @@ impl Server {
 
     fn failure(&self, error: reqwest::Error) -> DeliveryError {
         if error.is_timeout() {
-            return DeliveryError::silence(&self.shown);
+            return DeliveryError::timed_out(&self.shown);
         }
         // The URL can hold a token.
         let mut cause: &dyn Error = &error.without_url();
         while let Some(source) = cause.source() {
             cause = source;
         }
-        self.no_answer(&quote(&cause.to_string(), &[]))
+        self.no_answer(&sanitise_response(&cause.to_string(), &[]))
     }
 
     fn no_answer(&self, cause: &str) -> DeliveryError {
@@ -185,10 +186,10 @@ mod tests {
     #[tokio::test]
     async fn unclean_end_fails_only_if_the_body_is_needed_and_incomplete() {
         let cut = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{";
-        assert_eq!(server(cut).await.send("", &[], None, PATIENCE).await.unwrap().status(), 200);
-        assert!(server(cut).await.ask("", &[], None, PATIENCE).await.is_err());
+        assert_eq!(server(cut).await.send("", &[], None, DELIVERY_TIMEOUT).await.unwrap().status(), 200);
+        assert!(server(cut).await.fetch("", &[], None, DELIVERY_TIMEOUT).await.is_err());
         let complete = server("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{}").await;
-        assert_eq!(complete.ask("", &[], None, PATIENCE).await.unwrap().body, b"{}");
+        assert_eq!(complete.fetch("", &[], None, DELIVERY_TIMEOUT).await.unwrap().body, b"{}");
     }
 
     #[tokio::test]
@@ -199,15 +200,21 @@ mod tests {
         let (silent, _listener) = (socket.local_addr().unwrap(), socket.listen(0).unwrap());
         let _queued = TcpStream::connect(silent).await.unwrap();
         let working = serve("HTTP/1.1 200 OK\r\n\r\n").await.0.replace("http://", "").parse().unwrap();
-        let builder = client_builder(RootCertStore::empty(), PATIENCE / 2).unwrap();
+        let builder = client_builder(RootCertStore::empty(), DELIVERY_TIMEOUT / 2).unwrap();
         let client = builder.resolve_to_addrs("localhost", &[silent, working]).build().unwrap();
-        assert_eq!(client.get("http://localhost").timeout(PATIENCE).send().await.unwrap().status(), 200);
+        assert_eq!(
+            client.get("http://localhost").timeout(DELIVERY_TIMEOUT).send().await.unwrap().status(),
+            200
+        );
     }
 
     #[tokio::test]
     async fn retry_after_can_be_a_date() {
         let busy = "HTTP/1.1 429 Busy\r\nDate: Thu, 01 Jan 2026 10:00:00 GMT\r\nRetry-After: Thu, 01 Jan 2026 10:01:30 GMT\r\n\r\n";
-        assert_eq!(server(busy).await.ask("", &[], None, PATIENCE).await.unwrap().retry_after, Some(90));
+        assert_eq!(
+            server(busy).await.fetch("", &[], None, DELIVERY_TIMEOUT).await.unwrap().retry_after,
+            Some(90)
+        );
     }
 
     #[tokio::test]
@@ -215,7 +222,7 @@ mod tests {
         let (url, served) = serve("HTTP/1.1 403 Forbidden\r\n\r\n").await;
         let (proxy, target) = (Url(url.replace("//", "//user:secret@")), url.replace("http", "https"));
         let server = Server::of("url", &target, None, Some(&proxy), false).unwrap();
-        let trouble = server.send("/secret", &[], None, PATIENCE).await.unwrap_err();
+        let trouble = server.send("/secret", &[], None, DELIVERY_TIMEOUT).await.unwrap_err();
         let head = served.await.unwrap();
         assert!(head.starts_with("CONNECT 127.0.0.1:") && head.contains("Basic dXNlcjpzZWNyZXQ="), "{head}");
         assert!(!(head + &trouble.why).contains("secret"));

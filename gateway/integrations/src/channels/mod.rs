@@ -1,33 +1,33 @@
 //! Notification channels: alarms to staff and journal events to other programs. The ward never waits for them.
 //!
-//! - Staff get the current alarm state: `told` decides what is due, `words` formats it, `pager` sends it and `chat`
+//! - Staff get the current alarm state: `told` decides what is due, `messages` formats it, `pager` sends it and `chat`
 //!   handles responses.
 //! - Programs get every subscribed journal event through `webhook`.
-//! - `telegram`, `ntfy`, `mail` and `http` are the transports, with shared types in `wire`.
+//! - `telegram`, `ntfy`, `mail` and `http` are the transports, with shared types in `delivery`.
 //!
 //! This module defines the common `Channel` type and supervises the tasks.
 
 mod chat;
+mod delivery;
 mod http;
 mod mail;
+mod messages;
+mod notified;
 mod ntfy;
 mod pager;
 mod telegram;
-mod told;
 mod webhook;
-mod wire;
-mod words;
 
 use std::{
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
-use gateway_api::{Api, channels::Trial};
+use gateway_api::{Api, channels::ChannelTestRequest};
 use gateway_model::{exit, journal::JournalEvent, view::ChannelKind};
 use gateway_store::StoreError;
-use gateway_ward::{Calling, Ward};
-use host::{exit::Stop, lock};
+use gateway_ward::{StaffCall, Ward};
+use host::{exit::ExitError, lock};
 use tokio::{
     sync::{mpsc, watch},
     task::{AbortHandle, JoinSet},
@@ -35,20 +35,20 @@ use tokio::{
 };
 
 use self::{
+    delivery::{DeliveryError, Notification, Sent},
     mail::Mail,
     ntfy::Ntfy,
     pager::Pager,
     telegram::Bot,
     webhook::Webhook,
-    wire::{DeliveryError, Note, Sent},
 };
 use crate::channel_settings::ChannelSettings;
 
 /// Interval between server health checks, so that an outage is detected before an alarm must be sent.
 const PROBE_EVERY: Duration = Duration::from_secs(60);
-const PROBE_AGAIN: Duration = Duration::from_secs(5);
+const PROBE_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Maximum concurrent channel tests.
-const TRIALS: usize = 8;
+const MAX_CONCURRENT_TESTS: usize = 8;
 
 /// A configured notification server.
 #[derive(Clone)]
@@ -61,7 +61,7 @@ enum Channel {
 
 impl Channel {
     /// Returns the channel's kind and server address.
-    fn place(&self) -> (ChannelKind, &str) {
+    fn kind_and_address(&self) -> (ChannelKind, &str) {
         match self {
             Self::Telegram(bot) => (ChannelKind::Telegram, &bot.server.shown),
             Self::Ntfy(ntfy) => (ChannelKind::Ntfy, &ntfy.server.shown),
@@ -70,15 +70,15 @@ impl Channel {
         }
     }
 
-    fn called(&self) -> String {
+    fn display_name(&self) -> String {
         match self {
-            Self::Webhook(webhook) => webhook.called(),
-            _ => self.place().0.to_string(),
+            Self::Webhook(webhook) => webhook.display_name(),
+            _ => self.kind_and_address().0.to_string(),
         }
     }
 
     /// Sends a notification and waits until the server confirms it or the request times out.
-    async fn send(&self, to: &str, note: &Note) -> Result<Sent, DeliveryError> {
+    async fn send(&self, to: &str, note: &Notification) -> Result<Sent, DeliveryError> {
         match self {
             Self::Telegram(bot) => bot.send(to.parse().unwrap_or_default(), note).await,
             Self::Ntfy(ntfy) => ntfy.send(to, note).await,
@@ -93,7 +93,7 @@ impl Channel {
             Self::Telegram(bot) => bot.name().await.map(|name| format!("the bot is @{name}")),
             Self::Ntfy(ntfy) => ntfy.probe().await,
             Self::Mail(mail) => mail.probe().await,
-            Self::Webhook(_) => self.send("", &words::test()).await.map(|sent| sent.answer),
+            Self::Webhook(_) => self.send("", &messages::test()).await.map(|sent| sent.answer),
         }
     }
 
@@ -104,8 +104,8 @@ impl Channel {
             Self::Webhook(webhook) => webhook.follow(&api.ward).await,
             Self::Ntfy(_) | Self::Mail(_) => loop {
                 let trouble = self.probe().await.err().map(|trouble| trouble.why);
-                let pause = if trouble.is_some() { PROBE_AGAIN } else { PROBE_EVERY };
-                api.ward.notifications().report_channel(&self.called(), trouble);
+                let pause = if trouble.is_some() { PROBE_RETRY_DELAY } else { PROBE_EVERY };
+                api.ward.notifications().report_channel(&self.display_name(), trouble);
                 sleep(pause).await;
             },
         }
@@ -135,7 +135,9 @@ impl Channels {
     ///
     /// # Errors
     /// If a setting is invalid or names an unreadable file.
-    pub fn of(ChannelSettings { telegram, ntfy, mail, webhooks }: &ChannelSettings) -> Result<Self, Stop> {
+    pub fn of(
+        ChannelSettings { telegram, ntfy, mail, webhooks }: &ChannelSettings,
+    ) -> Result<Self, ExitError> {
         let telegram = telegram
             .iter()
             .map(|one| ("[telegram]".into(), Bot::of(one).map(Arc::new).map(Channel::Telegram)));
@@ -148,7 +150,7 @@ impl Channels {
         for (table, server) in telegram.chain(ntfy).chain(mail).chain(webhooks) {
             let wrong = |why: String| exit::configuration(format!("{table}: {why}"));
             let server = server.map_err(wrong)?;
-            if servers.iter().any(|other| other.called() == server.called()) {
+            if servers.iter().any(|other| other.display_name() == server.display_name()) {
                 return Err(wrong("an earlier webhook has this name; choose another".into()));
             }
             servers.push(server);
@@ -163,7 +165,11 @@ impl Channels {
     pub async fn open(mut self, ward: &Ward) -> Result<Self, StoreError> {
         for server in &self.servers {
             ward.report_health(|health| {
-                health.add_channel_server(&server.called(), server.place().0, server.place().1);
+                health.add_channel_server(
+                    &server.display_name(),
+                    server.kind_and_address().0,
+                    server.kind_and_address().1,
+                );
             });
             if let Channel::Webhook(webhook) = server {
                 webhook.join(ward).await?;
@@ -171,7 +177,7 @@ impl Channels {
         }
         for contact in ward.notifications().contacts() {
             let of = contact.clone();
-            let told = ward.store().read(move |view| view.told(&of)).await?;
+            let told = ward.store().read(move |view| view.delivery_state(&of)).await?;
             self.resumed.extend(Pager::new(ward, &self.servers, contact, &told));
         }
         Ok(self)
@@ -183,9 +189,10 @@ impl Channels {
         for server in &self.servers {
             tasks.spawn(server.clone().run(Arc::clone(&api), Arc::clone(&pagers)));
         }
-        let ((asking, mut trials), mut testing) = (mpsc::channel(TRIALS), JoinSet::new());
+        let ((asking, mut trials), mut testing) = (mpsc::channel(MAX_CONCURRENT_TESTS), JoinSet::new());
         api.chats.trials.set(asking).ok();
-        let (calls, mut happenings) = (watch::Sender::<Option<Arc<[Calling]>>>::new(None), ward.happenings());
+        let (calls, mut happenings) =
+            (watch::Sender::<Option<Arc<[StaffCall]>>>::new(None), ward.subscribe_to_journal());
         let mut second = interval(Duration::from_secs(1));
         second.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -198,8 +205,8 @@ impl Channels {
                     // Skip the queued events: one read of the ward's state covers them all.
                     happenings = happenings.resubscribe();
                 }
-                Some(trial) = trials.recv(), if testing.len() < TRIALS => {
-                    testing.spawn(try_out(Arc::clone(ward), self.servers.clone(), trial));
+                Some(trial) = trials.recv(), if testing.len() < MAX_CONCURRENT_TESTS => {
+                    testing.spawn(test_channel(Arc::clone(ward), self.servers.clone(), trial));
                 }
                 Some(_) = testing.join_next() => {}
                 Some(ended) = tasks.join_next() => if !ended.is_err_and(|error| error.is_cancelled()) { return },
@@ -228,13 +235,14 @@ impl Channels {
 }
 
 /// Runs one test for `gateway channel test`.
-async fn try_out(ward: Arc<Ward>, servers: Vec<Channel>, (view, answer): Trial) {
+async fn test_channel(ward: Arc<Ward>, servers: Vec<Channel>, (view, answer): ChannelTestRequest) {
     let is_it = |server: &&Channel| {
-        server.place().0 == view.kind && (view.who.is_some() || server.called() == view.channel)
+        server.kind_and_address().0 == view.kind
+            && (view.who.is_some() || server.display_name() == view.channel)
     };
     let Some(server) = servers.iter().find(is_it) else { return };
     let answered = match view.who.and(view.address) {
-        Some(to) => server.send(&to, &words::test()).await.map(|sent| sent.answer),
+        Some(to) => server.send(&to, &messages::test()).await.map(|sent| sent.answer),
         None => server.probe().await,
     };
     let answered = answered.map_err(|trouble| trouble.why);

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::{
+    delivery::{DELIVERY_TIMEOUT, DeliveryError, Notification, Sent, sanitise_response, secret},
     http::Server,
-    wire::{DeliveryError, Note, PATIENCE, Sent, quote, secret},
 };
 use crate::channel_settings::NtfySettings;
 
@@ -24,7 +24,7 @@ impl Ntfy {
         Ok(Self { server, token })
     }
 
-    pub(super) async fn send(&self, topic: &str, note: &Note) -> Result<Sent, DeliveryError> {
+    pub(super) async fn send(&self, topic: &str, note: &Notification) -> Result<Sent, DeliveryError> {
         let priority = match note.rings {
             Some(Priority::High) => 5,
             Some(Priority::Medium) => 4,
@@ -34,19 +34,19 @@ impl Ntfy {
         // A server that supports sequence ids replaces the earlier message with this one.
         let sequence = note.thread.as_deref().unwrap_or_default();
         let body = json!({"topic": topic, "title": note.title, "message": note.text, "priority": priority, "sequence_id": sequence});
-        let id = self.ask("/", Some(body), "id", topic).await?;
+        let id = self.request("/", Some(body), "id", topic).await?;
         Ok(Sent { message: 0, answer: format!("ntfy accepted it as message {id}") })
     }
 
     pub(super) async fn probe(&self) -> Result<String, DeliveryError> {
-        match &*self.ask("/v1/health", None, "healthy", "").await? {
+        match &*self.request("/v1/health", None, "healthy", "").await? {
             "true" => Ok("ntfy is up; to check delivery, test a staff member who has a topic".into()),
             _ => Err(DeliveryError::new("ntfy says that it is not healthy; look at its log")),
         }
     }
 
     /// Sends a request and returns the response's `field`, which confirms success.
-    async fn ask(
+    async fn request(
         &self,
         path: &str,
         body: Option<Value>,
@@ -56,16 +56,21 @@ impl Ntfy {
         let token = self.token.as_ref().map_or("", |token| token);
         let bearer = Zeroizing::new(format!("Bearer {token}"));
         let headers = Vec::from_iter(self.token.as_ref().map(|_| ("authorization", bearer.as_str())));
-        let answer =
-            self.server.ask(path, &headers, body.map(|body| body.to_string().into()), PATIENCE).await?;
+        let answer = self
+            .server
+            .fetch(path, &headers, body.map(|body| body.to_string().into()), DELIVERY_TIMEOUT)
+            .await?;
         let said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         let text = |field| {
             let found: &Value = said.get(field)?;
-            Some(quote(&found.as_str().map_or_else(|| found.to_string(), str::to_owned), &[token, topic]))
+            Some(sanitise_response(
+                &found.as_str().map_or_else(|| found.to_string(), str::to_owned),
+                &[token, topic],
+            ))
         };
         text(field).filter(|_| answer.status.is_success()).ok_or_else(|| {
             let error = text("error").unwrap_or_else(|| "not a valid ntfy response".into());
-            answer.trouble(&format!("{error}; check server and token_file in the configuration file"))
+            answer.to_error(&format!("{error}; check server and token_file in the configuration file"))
         })
     }
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use gateway_store::channels::Contact;
-use gateway_ward::{Calling, Ward, called};
+use gateway_ward::{StaffCall, Ward, personal_channel_name};
 use host::lock;
 use tokio::{
     sync::watch,
@@ -16,16 +16,16 @@ use tokio::{
 
 use super::{
     Channel,
-    told::{Excuse, Notified, What, json_of},
-    wire::{DeliveryError, pause},
-    words::Reader,
+    delivery::{DeliveryError, backoff},
+    messages::Recipient,
+    notified::{NotificationKind, Notified, UndeliveredReason, json_of},
 };
 
 /// Maximum retry backoff in seconds: for alarms, and for all other messages.
-const LONGEST_PAUSES: (u64, u64) = (4, 30);
+const MAX_BACKOFF_SECONDS: (u64, u64) = (4, 30);
 
 /// The ward's escalating alarms, updated on every alarm event and once a second.
-type Calls = watch::Receiver<Option<Arc<[Calling]>>>;
+type Calls = watch::Receiver<Option<Arc<[StaffCall]>>>;
 
 pub(super) struct Pager {
     pub(super) contact: Contact,
@@ -41,24 +41,24 @@ impl Pager {
     /// configured.
     pub(super) fn new(ward: &Ward, servers: &[Channel], contact: Contact, told: &str) -> Option<Self> {
         let member = ward.personnel().member(&contact.member)?;
-        let channel = servers.iter().find(|server| server.place().0 == contact.kind)?.clone();
+        let channel = servers.iter().find(|server| server.kind_and_address().0 == contact.kind)?.clone();
         // If the saved state is unreadable, start empty and resend the notifications.
         let told = Mutex::new(serde_json::from_str(told).unwrap_or_default());
         Some(Self { contact, name: member.name, is_clinical: member.role.is_clinical(), channel, told })
     }
 
-    pub(super) fn told(&self) -> MutexGuard<'_, Notified> {
+    pub(super) fn notified(&self) -> MutexGuard<'_, Notified> {
         lock(&self.told)
     }
 
     /// Sends notifications and saves their state forever.
     pub(super) async fn run(self: Arc<Self>, ward: Arc<Ward>, calls: Calls) {
-        let remembered = watch::Sender::new(json_of(&*self.told()));
-        let saving = self.keep_books(&ward, remembered.subscribe());
-        tokio::join!(saving, self.keep_telling(&ward, calls, &remembered));
+        let remembered = watch::Sender::new(json_of(&*self.notified()));
+        let saving = self.save_state_loop(&ward, remembered.subscribe());
+        tokio::join!(saving, self.notify_loop(&ward, calls, &remembered));
     }
 
-    async fn keep_telling(&self, ward: &Ward, mut news: Calls, remembered: &watch::Sender<String>) {
+    async fn notify_loop(&self, ward: &Ward, mut news: Calls, remembered: &watch::Sender<String>) {
         let Contact { member, kind, address, names, .. } = &self.contact;
         // The number of consecutive failures, and the time and error of the last one.
         let mut failed: Option<(u32, Instant, DeliveryError)> = None;
@@ -68,29 +68,30 @@ impl Pager {
                 news.changed().await.ok();
                 continue;
             };
-            let reader = Reader { name: self.name.clone(), names: *names, kind: *kind, now: ward.now().wall };
+            let reader =
+                Recipient { name: self.name.clone(), names: *names, kind: *kind, now: ward.now().wall };
             let is_quiet = ward.personnel().has_quiet_hours_now(member);
             let excuse = |excuse, why: &str| {
-                let alarms = self.told().excuse(excuse, &calls, &reader, is_quiet);
+                let alarms = self.notified().mark_undelivered(excuse, &calls, &reader, is_quiet);
                 alarms.into_iter().for_each(|alarm| {
                     ward.notifications().record_notification(alarm, &self.name, *kind, Some(why.into()));
                 });
             };
-            self.told().look(&calls, &reader);
-            excuse(Excuse::Quiet, "quiet hours, and not on duty");
-            let mut due = self.told().next(&calls, &reader, is_quiet);
+            self.notified().update(&calls, &reader);
+            excuse(UndeliveredReason::Quiet, "quiet hours, and not on duty");
+            let mut due = self.notified().next(&calls, &reader, is_quiet);
             if let Some((failures, at, trouble)) = &failed {
                 let pause = match due.as_ref().map(|due| &due.what) {
-                    Some(What::Ring { is_new: true, .. }) => Duration::ZERO,
-                    Some(What::Ring { .. }) => pause(*failures, LONGEST_PAUSES.0),
-                    _ => pause(*failures, LONGEST_PAUSES.1),
+                    Some(NotificationKind::Ring { is_new: true, .. }) => Duration::ZERO,
+                    Some(NotificationKind::Ring { .. }) => backoff(*failures, MAX_BACKOFF_SECONDS.0),
+                    _ => backoff(*failures, MAX_BACKOFF_SECONDS.1),
                 };
                 if at.elapsed() < pause.max(trouble.wait) {
-                    excuse(Excuse::Down, &trouble.why);
+                    excuse(UndeliveredReason::Down, &trouble.why);
                     due = None;
                 }
             }
-            let kept = json_of(&*self.told());
+            let kept = json_of(&*self.notified());
             remembered.send_if_modified(|before| std::mem::replace(before, kept) != *before);
             let Some(due) = due else {
                 news.changed().await.ok();
@@ -98,17 +99,17 @@ impl Pager {
             };
             let sent = self.channel.send(address, &due.note).await;
             let error = sent.as_ref().err().map(|trouble| trouble.why.clone());
-            ward.notifications().report_channel(&called(&self.name, *kind), error);
+            ward.notifications().report_channel(&personal_channel_name(&self.name, *kind), error);
             match sent {
                 Ok(sent) => {
-                    if let What::Ring { alarm, is_repeat: false, .. } = due.what {
+                    if let NotificationKind::Ring { alarm, is_repeat: false, .. } = due.what {
                         ward.notifications().record_notification(alarm, &self.name, *kind, None);
                     }
-                    self.told().confirm(due, sent.message);
+                    self.notified().confirm(due, sent.message);
                     failed = None;
                 }
                 Err(trouble) => {
-                    excuse(Excuse::Down, &trouble.why);
+                    excuse(UndeliveredReason::Down, &trouble.why);
                     let failures = failed.map_or(1, |(failures, ..)| failures.saturating_add(1));
                     failed = Some((failures, Instant::now(), trouble));
                 }
@@ -116,11 +117,11 @@ impl Pager {
         }
     }
 
-    async fn keep_books(&self, ward: &Ward, mut remembered: watch::Receiver<String>) {
+    async fn save_state_loop(&self, ward: &Ward, mut remembered: watch::Receiver<String>) {
         while remembered.changed().await.is_ok() {
             let (contact, told) = (self.contact.clone(), remembered.borrow_and_update().clone());
             // The store reports write failures itself, so just retry.
-            if ward.store().write(move |ledger| ledger.keep_told(&contact, &told)).await.is_err() {
+            if ward.store().write(move |ledger| ledger.save_delivery_state(&contact, &told)).await.is_err() {
                 remembered.mark_changed();
                 sleep(Duration::from_secs(1)).await;
             }

@@ -8,20 +8,20 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::{
+    delivery::{DELIVERY_TIMEOUT, DeliveryError, Notification, Sent, sanitise_response, secret},
     http::Server,
-    wire::{DeliveryError, Note, PATIENCE, Sent, quote, secret},
 };
 use crate::channel_settings::TelegramSettings;
 
 const API: &str = "https://api.telegram.org";
 /// Maximum message length in UTF-16 code units. The next constant limits the reply to a button press.
-const LONGEST_TEXT: usize = 4_096;
-const LONGEST_ANSWER: usize = 200;
+const MAX_TEXT_LEN: usize = 4_096;
+const MAX_CALLBACK_TEXT_LEN: usize = 200;
 /// Long-poll timeout in seconds.
 const POLL_S: u32 = 20;
 /// Minimum interval between messages, to stay below Telegram's overall limit of 30 a second. Each chat is also limited
 /// to one a second.
-const BETWEEN_ANY: Duration = Duration::from_millis(40);
+const MIN_SEND_INTERVAL: Duration = Duration::from_millis(40);
 /// The update types requested from Telegram.
 pub(super) const UPDATES: [&str; 4] = ["callback_query", "message", "edited_message", "my_chat_member"];
 /// The error code when another program polls the same bot.
@@ -58,7 +58,7 @@ impl Bot {
             server: Server::of("api", api, ca.as_deref(), proxy.as_ref(), *allow_plain)?,
             token,
             of_chat: RateLimiter::keyed(quota(1, Duration::from_secs(1))),
-            of_all: RateLimiter::direct(quota(1, BETWEEN_ANY)),
+            of_all: RateLimiter::direct(quota(1, MIN_SEND_INTERVAL)),
         })
     }
 
@@ -66,16 +66,17 @@ impl Bot {
     async fn call(&self, method: &str, params: Value, patience: Duration) -> Result<Value, DeliveryError> {
         let (path, body) =
             (Zeroizing::new(format!("/bot{}/{method}", *self.token)), serde_json::to_vec(&params).ok());
-        let answer = self.server.ask(&path, &[], body, patience).await?;
+        let answer = self.server.fetch(&path, &[], body, patience).await?;
         let mut said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         if answer.status.is_success() && said.get("ok") == Some(&Value::Bool(true)) {
             return Ok(said.get_mut("result").map(Value::take).unwrap_or_default());
         }
         let Some(code) = said.get("error_code").and_then(Value::as_u64) else {
-            return Err(answer.trouble("not a valid Telegram response; check api in the configuration file"));
+            return Err(answer.to_error("not a valid Telegram response; check api in the configuration file"));
         };
         let hidden = self.token.split_once(':').map_or("", |(_, secret)| secret);
-        let words = quote(said.get("description").and_then(Value::as_str).unwrap_or_default(), &[hidden]);
+        let words =
+            sanitise_response(said.get("description").and_then(Value::as_str).unwrap_or_default(), &[hidden]);
         let what = match code {
             401 | 404 => {
                 "the token is wrong; put the one from @BotFather into token_file, and start the gateway again"
@@ -90,13 +91,13 @@ impl Bot {
         let wait = said.pointer("/parameters/retry_after").and_then(Value::as_u64).or(answer.retry_after);
         Err(DeliveryError {
             code: Some(code),
-            ..DeliveryError::new(format!("{what} ({code} {words})")).waiting(wait)
+            ..DeliveryError::new(format!("{what} ({code} {words})")).with_retry_after(wait)
         })
     }
 
     /// Fetches the bot's user name, without the `@`.
     pub(super) async fn name(&self) -> Result<String, DeliveryError> {
-        let me = self.call("getMe", json!({}), PATIENCE).await?;
+        let me = self.call("getMe", json!({}), DELIVERY_TIMEOUT).await?;
         let is_name =
             |name: &&str| name.len() <= 64 && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         let name = me.get("username").and_then(Value::as_str).filter(is_name);
@@ -104,10 +105,10 @@ impl Bot {
             .ok_or_else(|| DeliveryError::new("the bot has no name; check api in the configuration file"))
     }
 
-    pub(super) async fn send(&self, chat: i64, note: &Note) -> Result<Sent, DeliveryError> {
+    pub(super) async fn send(&self, chat: i64, note: &Notification) -> Result<Sent, DeliveryError> {
         self.of_chat.until_key_ready(&chat).await;
         self.of_all.until_ready().await;
-        let text = cut(format!("{}\n{}", note.title, note.text).trim(), LONGEST_TEXT);
+        let text = truncate_text(format!("{}\n{}", note.title, note.text).trim(), MAX_TEXT_LEN);
         let row: Vec<Value> =
             note.buttons.iter().map(|(label, data)| json!({"text": label, "callback_data": data})).collect();
         let buttons = json!({"inline_keyboard": Vec::from_iter((!row.is_empty()).then_some(row))});
@@ -116,7 +117,7 @@ impl Bot {
             let params = json!({
                 "chat_id": chat, "message_id": message, "text": text, "link_preview_options": preview, "reply_markup": buttons,
             });
-            return match self.call("editMessageText", params, PATIENCE).await {
+            return match self.call("editMessageText", params, DELIVERY_TIMEOUT).await {
                 // Error 400 means that the message is unchanged or deleted, so a retry would not help.
                 Ok(_) | Err(DeliveryError { code: Some(400), .. }) => {
                     Ok(Sent { message, answer: String::new() })
@@ -128,7 +129,7 @@ impl Bot {
             "chat_id": chat, "text": text, "link_preview_options": preview, "reply_markup": buttons,
             "protect_content": true, "disable_notification": note.rings.is_none(),
         });
-        let sent = self.call("sendMessage", params, PATIENCE).await?;
+        let sent = self.call("sendMessage", params, DELIVERY_TIMEOUT).await?;
         let message = sent.get("message_id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
         let message =
             message.ok_or_else(|| DeliveryError::new("Telegram's response has no message id; retrying"))?;
@@ -138,9 +139,8 @@ impl Bot {
     /// Replies to a button press; `is_bad` shows a dialogue that must be dismissed. Errors are ignored because Telegram
     /// rejects replies to old presses.
     pub(super) async fn answer(&self, query: String, text: &str, is_bad: bool) {
-        let params =
-            json!({"callback_query_id": query, "text": cut(text, LONGEST_ANSWER), "show_alert": is_bad});
-        self.call("answerCallbackQuery", params, PATIENCE).await.ok();
+        let params = json!({"callback_query_id": query, "text": truncate_text(text, MAX_CALLBACK_TEXT_LEN), "show_alert": is_bad});
+        self.call("answerCallbackQuery", params, DELIVERY_TIMEOUT).await.ok();
     }
 
     /// Fetches updates from `offset` on, which makes Telegram discard earlier ones. Each is left as JSON so that a
@@ -154,7 +154,7 @@ impl Bot {
         self.of_chat.retain_recent();
         let wait = if waits { POLL_S } else { 0 };
         let params = json!({"offset": offset.unwrap_or_default(), "limit": PAGE, "timeout": wait, "allowed_updates": UPDATES});
-        match self.call("getUpdates", params, PATIENCE + Duration::from_secs(POLL_S.into())).await? {
+        match self.call("getUpdates", params, DELIVERY_TIMEOUT + Duration::from_secs(POLL_S.into())).await? {
             Value::Array(updates) => Ok(updates.into_iter().take(PAGE as usize).collect()),
             _ => Err(DeliveryError::new(
                 "Telegram's response is not a list of updates; check api in the configuration file",
@@ -164,7 +164,7 @@ impl Bot {
 }
 
 /// Truncates text to `most` UTF-16 code units, at a line break if possible, so that `SpO2 97` never becomes `SpO2 9`.
-fn cut(text: &str, most: usize) -> String {
+fn truncate_text(text: &str, most: usize) -> String {
     const MORE: &str = "\n(and more)";
     if text.encode_utf16().count() <= most {
         return text.into();
@@ -184,9 +184,12 @@ mod tests {
 
     #[test]
     fn long_text_is_truncated_at_a_line_break() {
-        let said = cut(&"🫀 SpO2 97\n".repeat(999), LONGEST_TEXT);
-        assert!((LONGEST_TEXT - 11..=LONGEST_TEXT).contains(&said.encode_utf16().count()));
+        let said = truncate_text(&"🫀 SpO2 97\n".repeat(999), MAX_TEXT_LEN);
+        assert!((MAX_TEXT_LEN - 11..=MAX_TEXT_LEN).contains(&said.encode_utf16().count()));
         assert!(said.ends_with("SpO2 97\n(and more)"));
-        assert!(cut(&"🫀".repeat(101), LONGEST_ANSWER).encode_utf16().count() <= LONGEST_ANSWER);
+        assert!(
+            truncate_text(&"🫀".repeat(101), MAX_CALLBACK_TEXT_LEN).encode_utf16().count()
+                <= MAX_CALLBACK_TEXT_LEN
+        );
     }
 }

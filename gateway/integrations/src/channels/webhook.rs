@@ -21,9 +21,9 @@ use tokio::{sync::watch, time::sleep};
 use zeroize::Zeroizing;
 
 use super::{
-    http::{Answer, Server},
-    told::drawn,
-    wire::{DeliveryError, Note, PATIENCE, Sent, pause, secret},
+    delivery::{DELIVERY_TIMEOUT, DeliveryError, Notification, Sent, backoff, secret},
+    http::{HttpResponse, Server},
+    notified::random_id,
 };
 use crate::channel_settings::WebhookSettings;
 
@@ -31,9 +31,9 @@ use crate::channel_settings::WebhookSettings;
 const PAGE: u32 = 200;
 /// Interval for saving the cursor and retrying failed reads. Events delivered since the last save are resent after a
 /// restart.
-const SOON: Duration = Duration::from_secs(1);
+const CURSOR_SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum backoff between delivery attempts, in seconds.
-const LONGEST_PAUSE: u64 = 30;
+const MAX_BACKOFF_SECONDS: u64 = 30;
 
 pub(super) struct Webhook {
     name: String,
@@ -75,7 +75,7 @@ impl Webhook {
         })
     }
 
-    pub(super) fn called(&self) -> String {
+    pub(super) fn display_name(&self) -> String {
         format!("webhook {}", self.name)
     }
 
@@ -87,25 +87,28 @@ impl Webhook {
 
     pub(super) async fn join(&self, ward: &Ward) -> Result<(), StoreError> {
         let reader = self.reader();
-        self.joined.set(ward.store().write(move |ledger| ledger.join(&reader, Stream::Journal)).await?).ok();
+        self.joined
+            .set(ward.store().write(move |ledger| ledger.register_reader(&reader, Stream::Journal)).await?)
+            .ok();
         Ok(())
     }
 
     /// Posts a test event, which is not in the journal.
-    pub(super) async fn send(&self, note: &Note) -> Result<Sent, DeliveryError> {
+    pub(super) async fn send(&self, note: &Notification) -> Result<Sent, DeliveryError> {
         let body =
             json!({"type": "test", "timestamp": rfc3339(self.clock.now().wall), "data": {"text": note.text}});
-        self.post(&format!("test_{}", drawn()), &body.to_string()).await
+        self.post(&format!("test_{}", random_id()), &body.to_string()).await
     }
 
     async fn post(&self, id: &str, body: &str) -> Result<Sent, DeliveryError> {
         let now = (self.clock.now().wall.0 / 1_000).to_string();
         let signature = signature(&self.key, id, &now, body);
         let headers = [("webhook-id", id), ("webhook-timestamp", &now), ("webhook-signature", &signature)];
-        let answer =
-            Answer::without_body(&self.server.send("", &headers, Some(body.into()), PATIENCE).await?);
+        let answer = HttpResponse::without_body(
+            &self.server.send("", &headers, Some(body.into()), DELIVERY_TIMEOUT).await?,
+        );
         if !answer.status.is_success() {
-            return Err(answer.trouble("check the receiver's log; the event will be retried, not skipped"));
+            return Err(answer.to_error("check the receiver's log; the event will be retried, not skipped"));
         }
         Ok(Sent { message: 0, answer: format!("the server returned {}", answer.status) })
     }
@@ -113,17 +116,17 @@ impl Webhook {
     /// Delivers journal events and saves the cursor forever.
     pub(super) async fn follow(&self, ward: &Ward) {
         let done = watch::Sender::new(self.joined.get().copied().unwrap_or_default());
-        tokio::join!(self.keep_books(ward, &done), self.keep_posting(ward, &done));
+        tokio::join!(self.save_cursor_loop(ward, &done), self.delivery_loop(ward, &done));
     }
 
-    async fn keep_posting(&self, ward: &Ward, done: &watch::Sender<u64>) {
+    async fn delivery_loop(&self, ward: &Ward, done: &watch::Sender<u64>) {
         let mut commits = ward.store().commits();
         loop {
             commits.mark_unchanged();
             let after = *done.borrow();
             let rows = ward.store().list(move |view| view.journal_after(after, PAGE)).await;
             let Some(rows) = rows.ok().filter(|_| ward.failover().replaced_since().is_none()) else {
-                sleep(SOON).await;
+                sleep(CURSOR_SAVE_INTERVAL).await;
                 continue;
             };
             if rows.is_empty() {
@@ -151,27 +154,27 @@ impl Webhook {
         let mut failures = 0_u32;
         while let Err(DeliveryError { why, wait, .. }) = self.post(&id, &body).await {
             failures = failures.saturating_add(1);
-            ward.notifications().report_channel(&self.called(), Some(why));
-            sleep(wait.max(pause(failures, LONGEST_PAUSE))).await;
+            ward.notifications().report_channel(&self.display_name(), Some(why));
+            sleep(wait.max(backoff(failures, MAX_BACKOFF_SECONDS))).await;
         }
-        ward.notifications().report_channel(&self.called(), None);
+        ward.notifications().report_channel(&self.display_name(), None);
     }
 
     /// Saves the cursor and reports the lag, concurrently with delivery so that delivery never waits for a commit.
-    async fn keep_books(&self, ward: &Ward, done: &watch::Sender<u64>) {
+    async fn save_cursor_loop(&self, ward: &Ward, done: &watch::Sender<u64>) {
         let mut kept = *done.borrow();
         loop {
             let (reader, cursor) = (self.reader(), *done.borrow());
             if let Ok(end) = ward.store().read(|view| view.end_of(Stream::Journal)).await {
                 ward.report_health(|health| {
-                    health.set_channel_lag(&self.called(), end.saturating_sub(cursor));
+                    health.set_channel_lag(&self.display_name(), end.saturating_sub(cursor));
                 });
             }
             let advance = move |ledger: &WriteTx<'_>| ledger.advance(&reader, Stream::Journal, cursor);
             if cursor != kept && ward.store().write(advance).await.is_ok() {
                 kept = cursor;
             }
-            sleep(SOON).await;
+            sleep(CURSOR_SAVE_INTERVAL).await;
         }
     }
 }

@@ -4,7 +4,7 @@ use gateway_model::text::variant_name;
 use gateway_ward::Ward;
 use protocol::vitals::KnownQuantity as Q;
 
-use super::{devices::Places, text::Family};
+use super::{devices::DeviceLocations, text::Family};
 
 /// Each gauge's name, help text and source quantities. As for alarms, the first quantity that has a value is used.
 const GAUGES: [(&str, &str, &[Q]); 12] = [
@@ -31,7 +31,7 @@ const GAUGES: [(&str, &str, &[Q]); 12] = [
 ];
 
 /// Adds the per-bed metrics to `page` and returns the number of beds with current vitals.
-pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> usize {
+pub(super) fn collect(ward: &Ward, places: &DeviceLocations, page: &mut Vec<Family>) -> usize {
     let mut gauges = GAUGES.map(|(name, help, _)| Family::new(name, help));
     let mut beds = Family::new(
         "vitalward_bed",
@@ -51,7 +51,7 @@ pub(super) fn collect(ward: &Ward, places: &Places, page: &mut Vec<Family>) -> u
         "1 for each bed with vitals; rhythm is the finding, or why there is none.",
     );
     let mut active = 0;
-    for bed in ward.overview().counted_beds() {
+    for bed in ward.overview().bed_metrics() {
         let real = places.of(&bed.devices).and("patient", bed.patient.as_str());
         // Label every simulated series, so that the mark appears in all alerts and graphs.
         let simulated = real.and("simulated", "SIMULATED");

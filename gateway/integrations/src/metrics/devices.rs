@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Bound, time::Duration};
 
-use gateway_ward::{Ward, hospital::Device, snapshot::AT_ONCE};
+use gateway_ward::{Ward, mqtt_monitors::Device, snapshot::BEDS_PER_LOCK};
 use hospital::{Bed, Refusal};
 use protocol::{
     id::{DeviceId, WearableName},
@@ -15,15 +15,19 @@ use super::text::{Family, Labels};
 const UNKNOWN: &str = "unknown";
 /// Minimum time before a device's location labels can change. The ward in a topic is not authenticated, so a broker
 /// could otherwise create unlimited series, each too short-lived to trigger an alert.
-const STAY: Duration = Duration::from_secs(600);
+const LABEL_HOLD_TIME: Duration = Duration::from_secs(600);
 
 /// Each known device's location labels and the time when they were set.
 #[derive(Debug, Default)]
-pub(super) struct Places(BTreeMap<DeviceId, (Bed, Monotonic)>);
+pub(super) struct DeviceLocations(BTreeMap<DeviceId, (Bed, Monotonic)>);
 
-impl Places {
-    fn learn(&mut self, device: DeviceId, bed: Bed, now: Monotonic) {
-        if self.0.get(&device).is_none_or(|(known, since)| *known != bed && now.since(*since) >= STAY) {
+impl DeviceLocations {
+    fn update(&mut self, device: DeviceId, bed: Bed, now: Monotonic) {
+        if self
+            .0
+            .get(&device)
+            .is_none_or(|(known, since)| *known != bed && now.since(*since) >= LABEL_HOLD_TIME)
+        {
             self.0.insert(device, (bed, now));
         }
     }
@@ -36,7 +40,7 @@ impl Places {
     }
 }
 
-pub(super) fn collect(ward: &Ward, places: &mut Places, page: &mut Vec<Family>) {
+pub(super) fn collect(ward: &Ward, places: &mut DeviceLocations, page: &mut Vec<Family>) {
     let mut successes = Family::new("decryption_success_total", "Encrypted readings that were accepted.");
     let mut failures = Family::new("decryption_failure_total", "Messages that were dropped.");
     let mut all_dropped = 0;
@@ -52,8 +56,14 @@ pub(super) fn collect(ward: &Ward, places: &mut Places, page: &mut Vec<Family>) 
     let (mut after, now) = (Bound::<WearableName>::Unbounded, ward.now().mono);
     loop {
         // Copy the devices in chunks, because incoming readings wait for this lock.
-        let some: Vec<_> =
-            ward.mqtt().hospital().devices.range((after, Bound::Unbounded)).take(AT_ONCE).map(copy).collect();
+        let some: Vec<_> = ward
+            .mqtt()
+            .hospital()
+            .devices
+            .range((after, Bound::Unbounded))
+            .take(BEDS_PER_LOCK)
+            .map(copy)
+            .collect();
         let Some((last, ..)) = some.last() else { break };
         after = Bound::Excluded(last.clone());
         for (name, id, last, decrypted, dropped) in some {
@@ -61,7 +71,7 @@ pub(super) fn collect(ward: &Ward, places: &mut Places, page: &mut Vec<Family>) 
             successes.add(&device, decrypted);
             fail(&device, dropped);
             if let Some((bed, _)) = last {
-                places.learn(id, bed, now);
+                places.update(id, bed, now);
             }
         }
     }

@@ -16,7 +16,7 @@ use axum::{
 };
 use gateway_model::exit;
 use gateway_ward::Ward;
-use host::exit::Stop;
+use host::exit::ExitError;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use sha2::{Digest, Sha256};
@@ -31,20 +31,20 @@ use super::{MetricsSettings, scrape::Scraper};
 /// Maximum concurrent connections.
 pub(super) const CONNECTIONS: usize = 16;
 /// Timeout for reading a request's headers. The next constant limits the whole connection.
-const ASKING: Duration = Duration::from_secs(5);
-const IN_ALL: Duration = Duration::from_secs(30);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum request size in bytes.
-const LARGEST: usize = 16 << 10;
+const MAX_REQUEST_BYTES: usize = 16 << 10;
 
 #[expect(missing_debug_implementations, reason = "it holds data that must not be logged")]
 pub struct MetricsPort {
     pub address: SocketAddr,
     listener: TcpListener,
-    desk: Arc<Desk>,
+    desk: Arc<MetricsHandler>,
 }
 
 /// State shared by all metrics connections.
-struct Desk {
+struct MetricsHandler {
     /// The bearer token's hash. Comparing hashes prevents timing from revealing the token.
     token: Option<[u8; 32]>,
     scraper: Scraper,
@@ -55,7 +55,7 @@ impl MetricsPort {
     ///
     /// # Errors
     /// If a setting is invalid or the port cannot be bound.
-    pub async fn open(settings: &MetricsSettings, ward: &Arc<Ward>) -> Result<Option<Self>, Stop> {
+    pub async fn open(settings: &MetricsSettings, ward: &Arc<Ward>) -> Result<Option<Self>, ExitError> {
         let Some(listen) = settings.listen else { return Ok(None) };
         let token = settings.token().map_err(|why| exit::configuration(format!("[metrics] {why}")))?;
         let refused = |error: std::io::Error| {
@@ -63,7 +63,10 @@ impl MetricsPort {
             exit::unavailable(message)
         };
         let listener = TcpListener::bind(listen).await.map_err(refused)?;
-        let desk = Desk { token: token.map(|token| hash(&token)), scraper: Scraper::new(Arc::clone(ward)) };
+        let desk = MetricsHandler {
+            token: token.map(|token| hash(&token)),
+            scraper: Scraper::new(Arc::clone(ward)),
+        };
         Ok(Some(Self { address: listener.local_addr().map_err(refused)?, listener, desk: Arc::new(desk) }))
     }
 
@@ -96,7 +99,7 @@ impl MetricsPort {
     }
 }
 
-impl Desk {
+impl MetricsHandler {
     async fn serve(self: Arc<Self>, stream: TcpStream, is_let_in: Arc<AtomicBool>) {
         let service = service_fn(move |request: Request<Incoming>| {
             let (desk, (request, _)) = (Arc::clone(&self), request.into_parts());
@@ -105,7 +108,7 @@ impl Desk {
             async move {
                 let response = match refusal {
                     Some(refusal) => refusal,
-                    None => desk.answer(request.uri.path()).await,
+                    None => desk.respond(request.uri.path()).await,
                 };
                 let headers =
                     [(header::CACHE_CONTROL, "no-store"), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
@@ -114,11 +117,11 @@ impl Desk {
         });
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new())
-            .header_read_timeout(ASKING)
-            .max_buf_size(LARGEST)
+            .header_read_timeout(HEADER_TIMEOUT)
+            .max_buf_size(MAX_REQUEST_BYTES)
             .keep_alive(false)
             .half_close(true);
-        timeout(IN_ALL, http.serve_connection(TokioIo::new(stream), service)).await.ok();
+        timeout(CONNECTION_TIMEOUT, http.serve_connection(TokioIo::new(stream), service)).await.ok();
     }
 
     fn refusal(&self, request: &Parts) -> Option<Response> {
@@ -142,7 +145,7 @@ impl Desk {
         })
     }
 
-    async fn answer(&self, path: &str) -> Response {
+    async fn respond(&self, path: &str) -> Response {
         let Some(scrape) = self.scraper.scrape().await else {
             return (
                 StatusCode::INTERNAL_SERVER_ERROR,

@@ -14,7 +14,7 @@ use tokio::{
 
 use super::{
     beds, devices,
-    devices::Places,
+    devices::DeviceLocations,
     text::{Family, Labels},
 };
 
@@ -31,12 +31,12 @@ pub(super) struct Scrape {
 #[derive(Debug)]
 pub(super) struct Scraper {
     ward: Arc<Ward>,
-    kept: Arc<Mutex<Kept>>,
+    kept: Arc<Mutex<ScrapeCache>>,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
-    places: Places,
+struct ScrapeCache {
+    places: DeviceLocations,
     /// The last scrape, its start time, and the earliest start of the next.
     last: Option<(Scrape, Instant, Instant)>,
 }
@@ -58,7 +58,7 @@ impl Scraper {
         // The closure owns the lock, because it keeps running if the client disconnects.
         let work = move || {
             let began = Instant::now();
-            let scrape = take(&ward, &mut kept.places);
+            let scrape = collect_scrape(&ward, &mut kept.places);
             kept.last = Some((scrape.clone(), began, began + began.elapsed() * SHARE));
             scrape
         };
@@ -66,7 +66,7 @@ impl Scraper {
     }
 }
 
-fn take(ward: &Ward, places: &mut Places) -> Scrape {
+fn collect_scrape(ward: &Ward, places: &mut DeviceLocations) -> Scrape {
     let mut page = Vec::new();
     devices::collect(ward, places, &mut page);
     let active = beds::collect(ward, places, &mut page);

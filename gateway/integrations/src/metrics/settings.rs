@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, path::PathBuf};
 
-use gateway_model::settings::{Unfit, is_default_secret};
+use gateway_model::settings::{UnsafeSetting, is_default_secret};
 use host::file;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -59,7 +59,7 @@ impl MetricsSettings {
     }
 
     /// Returns the settings that the `production` profile rejects.
-    pub fn unfit(&self) -> impl Iterator<Item = Unfit> {
+    pub fn unfit(&self) -> impl Iterator<Item = UnsafeSetting> {
         let all = [
             self.is_on_network().then_some((
                 "listen",

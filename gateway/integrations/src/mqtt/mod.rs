@@ -3,10 +3,10 @@
 //! This module handles the cursor, reconnection and status. `session` and `outbox` schedule messages; `pico`, `tree`
 //! and `discovery` define their topics; `subscriber` handles incoming messages.
 
-mod calling;
 mod discovery;
 mod outbox;
 mod pico;
+mod reconnect;
 mod session;
 pub mod settings;
 mod subscriber;
@@ -23,7 +23,7 @@ use std::{
 use gateway_model::arguments::Stream;
 use gateway_store::StoreError;
 use gateway_ward::Ward;
-use mqtt::{Link, Trouble};
+use mqtt::{BrokerError, Link};
 use tokio::{
     sync::{Mutex, watch},
     time::{sleep, timeout},
@@ -31,17 +31,17 @@ use tokio::{
 
 pub use self::subscriber::Subscriber;
 use self::{
-    calling::{Pause, client_id, refuse_if_replaced},
     outbox::Outbox,
+    reconnect::{ReconnectBackoff, client_id, refuse_if_replaced},
     session::Session,
     settings::{Broker, Topics},
-    tree::Tree,
+    tree::TopicTree,
 };
 
 /// Minimum interval between cursor saves. Messages confirmed since the last save are resent after a crash.
-const KEPT_EVERY: Duration = Duration::from_secs(1);
+const CURSOR_SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// Shutdown timeout, applied first to the broker and then to saving the cursor.
-const FAREWELL: Duration = Duration::from_secs(3);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Cursors {
@@ -77,8 +77,8 @@ impl Bridge {
         let name = reader.clone();
         let cursors = ward.store().write(move |ledger| {
             Ok(Cursors {
-                samples: ledger.join(&name, Stream::Samples)?,
-                journal: ledger.join(&name, Stream::Journal)?,
+                samples: ledger.register_reader(&name, Stream::Samples)?,
+                journal: ledger.register_reader(&name, Stream::Journal)?,
             })
         });
         let bridge = Self {
@@ -91,30 +91,30 @@ impl Bridge {
             stopping: AtomicBool::new(false),
             in_session: Mutex::default(),
         };
-        bridge.count_behind().await;
+        bridge.report_lag().await;
         Ok(Arc::new(bridge))
     }
 
     /// Publishes messages and saves the cursors forever.
     pub async fn run(self: Arc<Self>) {
         let kept = *self.confirmed.borrow();
-        tokio::join!(self.keep_books(kept), Box::pin(self.keep_calling()));
+        tokio::join!(self.save_cursors_loop(kept), Box::pin(self.keep_calling()));
     }
 
     /// Waits for the batch in flight to be confirmed, disconnects, and saves the cursors.
     pub async fn stop(&self) {
         self.stopping.store(true, Ordering::SeqCst);
-        let ended = timeout(FAREWELL, self.in_session.lock()).await;
-        let kept = timeout(FAREWELL, self.keep_cursors()).await;
+        let ended = timeout(SHUTDOWN_TIMEOUT, self.in_session.lock()).await;
+        let kept = timeout(SHUTDOWN_TIMEOUT, self.save_cursors()).await;
         if ended.is_err() || !matches!(kept, Ok(Ok(_))) {
             tracing::warn!("{} may get its last messages again after the next start", self.broker.url);
         }
     }
 
     async fn keep_calling(&self) {
-        let mut tree = Tree::new(self.broker.topics, self.ward.identity());
+        let mut tree = TopicTree::new(self.broker.topics, self.ward.identity());
         let mut outbox = Outbox::new(self.confirmed.borrow().samples, self.started);
-        let mut pause = Pause::new();
+        let mut pause = ReconnectBackoff::new();
         while !self.is_stopping() {
             if let Err(trouble) = self.call(tree.as_mut(), &mut outbox).await {
                 self.tell(false, Some(trouble.to_string()));
@@ -123,29 +123,29 @@ impl Bridge {
         }
     }
 
-    async fn call(&self, mut tree: Option<&mut Tree>, outbox: &mut Outbox) -> Result<(), Trouble> {
+    async fn call(&self, mut tree: Option<&mut TopicTree>, outbox: &mut Outbox) -> Result<(), BrokerError> {
         refuse_if_replaced(&self.ward)?;
         // With a stable id, the broker closes a stale connection first, so its last will cannot overwrite `online`.
         let id = client_id(self.ward.identity().gateway.as_bytes(), &self.reader);
-        let link = Link::open(&self.broker.login, &id, tree.as_deref_mut().map(Tree::begin)).await?;
+        let link = Link::open(&self.broker.login, &id, tree.as_deref_mut().map(TopicTree::begin)).await?;
         let _in_session = self.in_session.lock().await;
         Session::new(self, link, tree, outbox).run().await
     }
 
     /// Saves the cursors and reports the lag, concurrently with publishing so that publishing never waits for a commit.
-    async fn keep_books(&self, mut kept: Cursors) {
+    async fn save_cursors_loop(&self, mut kept: Cursors) {
         let (mut commits, mut confirmed) = (self.ward.store().commits(), self.confirmed.subscribe());
         loop {
             if *confirmed.borrow_and_update() != kept {
-                match self.keep_cursors().await {
+                match self.save_cursors().await {
                     Ok(written) => kept = written,
                     // The store reports write failures itself, so just retry.
                     Err(_) => confirmed.mark_changed(),
                 }
             }
             commits.mark_unchanged();
-            self.count_behind().await;
-            sleep(KEPT_EVERY).await;
+            self.report_lag().await;
+            sleep(CURSOR_SAVE_INTERVAL).await;
             tokio::select! {
                 Ok(()) = commits.changed() => {}
                 _ = confirmed.changed() => {}
@@ -153,7 +153,7 @@ impl Bridge {
         }
     }
 
-    async fn keep_cursors(&self) -> Result<Cursors, StoreError> {
+    async fn save_cursors(&self) -> Result<Cursors, StoreError> {
         let (reader, confirmed) = (self.reader.clone(), self.confirmed.subscribe());
         let kept = self.ward.store().write(move |ledger| {
             let cursors = *confirmed.borrow();
@@ -164,7 +164,7 @@ impl Bridge {
         kept.await
     }
 
-    async fn count_behind(&self) {
+    async fn report_lag(&self) {
         let done = self.confirmed.borrow().samples;
         if self.follows_samples()
             && let Ok(behind) = self.ward.store().read(move |view| view.waiting_after(done)).await

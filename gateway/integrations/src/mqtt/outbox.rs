@@ -22,11 +22,11 @@ const PAGE: u32 = 20_000;
 const DELAY_MS: u64 = 1_750;
 
 /// A queued sample and, for legacy samples on the `pico` topics, its source connection.
-type Waiting = (StoredSample, Option<Arc<Source>>);
+type QueuedSample = (StoredSample, Option<Arc<Source>>);
 
 /// A page of samples read from the store.
 pub(super) struct Page {
-    samples: Vec<Waiting>,
+    samples: Vec<QueuedSample>,
     end: u64,
     has_more: bool,
 }
@@ -57,7 +57,7 @@ impl Page {
 
 pub(super) struct Outbox {
     /// Unconfirmed samples in cursor order, each with its publishing time.
-    waiting: VecDeque<(Monotonic, Waiting)>,
+    waiting: VecDeque<(Monotonic, QueuedSample)>,
     /// The cursor up to which the store has been read. Not every cursor value has a sample.
     pub(super) end: u64,
     /// Whether the store had more samples after the last page.
@@ -73,7 +73,7 @@ impl Outbox {
         Self { waiting: VecDeque::new(), end: confirmed, has_more: false, started, highest: confirmed }
     }
 
-    pub(super) fn take(&mut self, Page { samples, end, has_more }: Page) {
+    pub(super) fn push_page(&mut self, Page { samples, end, has_more }: Page) {
         (self.end, self.has_more) = (end, has_more);
         self.waiting.extend(samples.into_iter().map(|(stored, source)| {
             let is_paced = source.is_some() && stored.cursor > self.started;
@@ -94,10 +94,10 @@ impl Outbox {
     /// Returns whether a sample was sent ahead of one that is still queued, a state that the saved cursor cannot
     /// represent.
     pub(super) fn has_holes(&self) -> bool {
-        self.done() < self.highest
+        self.confirmed_cursor() < self.highest
     }
 
-    pub(super) fn due(&self, now: Monotonic) -> impl Iterator<Item = &Waiting> {
+    pub(super) fn due(&self, now: Monotonic) -> impl Iterator<Item = &QueuedSample> {
         self.waiting.iter().filter(move |(due, _)| *due <= now).map(|(_, waiting)| waiting)
     }
 
@@ -108,10 +108,10 @@ impl Outbox {
             self.waiting.retain(|(due, (stored, _))| *due > now || stored.cursor > last);
             self.highest = self.highest.max(last);
         }
-        self.done()
+        self.confirmed_cursor()
     }
 
-    fn done(&self) -> u64 {
+    fn confirmed_cursor(&self) -> u64 {
         self.waiting.front().map_or(self.end, |(_, (next, _))| next.cursor - 1)
     }
 }
@@ -127,7 +127,7 @@ mod tests {
 
     use super::*;
 
-    fn came((cursor, since_boot_ms): (u64, u64)) -> Waiting {
+    fn queued_sample((cursor, since_boot_ms): (u64, u64)) -> QueuedSample {
         let (device, boot, seq, address) =
             (DeviceId::from_bytes([1; 16]), BootId(1), Seq(1), ([127, 0, 0, 1], 1).into());
         let taken = SampleTime { since_boot_ms, wall: None };
@@ -148,8 +148,8 @@ mod tests {
     fn records_are_paced_and_the_cursor_skips_none() {
         let mut outbox = Outbox::new(0, 1);
         // One sample from an earlier run, then one batch from each of two legacy devices.
-        let samples = [(1, 9_000_000), (2, 0), (3, 50), (4, 10), (5, 60)].map(came).into();
-        outbox.take(Page { samples, end: 7, has_more: false });
+        let samples = [(1, 9_000_000), (2, 0), (3, 50), (4, 10), (5, 60)].map(queued_sample).into();
+        outbox.push_page(Page { samples, end: 7, has_more: false });
         let mut send = |now| {
             let sent: Vec<u64> = outbox.due(Monotonic(now)).map(|(stored, _)| stored.cursor).collect();
             let done = outbox.confirm(sent.last().copied(), Monotonic(now));

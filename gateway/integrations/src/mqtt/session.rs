@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use gateway_model::journal::JournalEvent;
 use gateway_store::StoreError;
-use gateway_ward::snapshot::AT_ONCE;
-use mqtt::{Link, Trouble};
+use gateway_ward::snapshot::BEDS_PER_LOCK;
+use mqtt::{BrokerError, Link};
 use protocol::{id::PatientId, time::Monotonic};
 use tokio::{
     sync::{broadcast, watch},
@@ -15,29 +15,29 @@ use tokio::{
 
 use super::{
     Bridge,
-    calling::refuse_if_replaced,
     outbox::{Outbox, Page},
     pico,
-    tree::{OFFLINE, ONLINE, Tree},
+    reconnect::refuse_if_replaced,
+    tree::{OFFLINE, ONLINE, TopicTree},
 };
 
 /// Maximum samples or journal rows confirmed together, and therefore the most that a disconnect can duplicate.
-const STRETCH: u16 = 250;
+const BATCH_SIZE: u16 = 250;
 /// Polling interval when there is no backlog. Records committed within one interval share a socket write.
-const REST: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Polling interval while delayed legacy records are queued; shorter than the gap between a device's records.
-const SHORT_REST: Duration = Duration::from_millis(20);
+const PACED_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between publications of the bed states.
-const BEDS_EVERY: Duration = Duration::from_secs(5);
+const BEDS_INTERVAL: Duration = Duration::from_secs(5);
 /// Minimum interval between publications of the bed states while alarms are changing.
-const BEDS_SOON: Duration = Duration::from_secs(1);
+const BEDS_ALARM_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before retrying a failed read from the store.
-const AGAIN: Duration = Duration::from_secs(10);
+const READ_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 pub(super) struct Session<'a> {
     bridge: &'a Bridge,
     link: Link,
-    tree: Option<&'a mut Tree>,
+    tree: Option<&'a mut TopicTree>,
     outbox: &'a mut Outbox,
     /// Signals that the store may have new samples; `new_rows` does the same for the journal.
     new_samples: watch::Receiver<()>,
@@ -54,7 +54,7 @@ impl<'a> Session<'a> {
     pub(super) fn new(
         bridge: &'a Bridge,
         link: Link,
-        tree: Option<&'a mut Tree>,
+        tree: Option<&'a mut TopicTree>,
         outbox: &'a mut Outbox,
     ) -> Self {
         let mut commits = bridge.ward.store().commits();
@@ -66,7 +66,7 @@ impl<'a> Session<'a> {
             outbox,
             new_samples: commits.clone(),
             new_rows: commits,
-            happenings: bridge.ward.happenings(),
+            happenings: bridge.ward.subscribe_to_journal(),
             beds_told: None,
             alarms_changed: false,
             unreadable: None,
@@ -74,10 +74,10 @@ impl<'a> Session<'a> {
     }
 
     /// Publishes until the gateway stops, always finishing the current batch first.
-    pub(super) async fn run(mut self) -> Result<(), Trouble> {
+    pub(super) async fn run(mut self) -> Result<(), BrokerError> {
         while !self.bridge.is_stopping() {
             refuse_if_replaced(&self.bridge.ward)?;
-            if self.unreadable.take_if(|(_, since)| since.elapsed() >= AGAIN).is_some() {
+            if self.unreadable.take_if(|(_, since)| since.elapsed() >= READ_RETRY_DELAY).is_some() {
                 self.new_samples.mark_changed();
                 self.new_rows.mark_changed();
             }
@@ -88,7 +88,9 @@ impl<'a> Session<'a> {
             // message.
             self.bridge.tell(true, self.unreadable.as_ref().map(|(error, _)| error.to_string()));
             if !more_rows && !more_samples {
-                self.link.during(sleep(if self.outbox.is_empty() { REST } else { SHORT_REST })).await?;
+                self.link
+                    .during(sleep(if self.outbox.is_empty() { POLL_INTERVAL } else { PACED_POLL_INTERVAL }))
+                    .await?;
             }
         }
         while self.outbox.has_holes() && self.samples().await? {}
@@ -104,17 +106,17 @@ impl<'a> Session<'a> {
     }
 
     /// Publishes one batch of journal events and returns whether more remain.
-    async fn journal(&mut self) -> Result<bool, Trouble> {
-        if self.tree.is_none() || !take_news(&mut self.new_rows) {
+    async fn journal(&mut self) -> Result<bool, BrokerError> {
+        if self.tree.is_none() || !take_changed(&mut self.new_rows) {
             return Ok(false);
         }
         let after = self.bridge.confirmed.borrow().journal;
-        let read = self.bridge.ward.store().list(move |view| view.journal_after(after, STRETCH.into()));
+        let read = self.bridge.ward.store().list(move |view| view.journal_after(after, BATCH_SIZE.into()));
         let read = self.link.during(read).await?;
         let (Some(rows), Some(tree)) = (self.readable(read), &mut self.tree) else { return Ok(false) };
         let Some(last) = rows.last() else { return Ok(false) };
         for row in &rows {
-            tree.happened(&mut self.link, row);
+            tree.publish_event(&mut self.link, row);
             if self.link.is_full() {
                 self.link.confirm().await?;
             }
@@ -122,15 +124,15 @@ impl<'a> Session<'a> {
         self.link.confirm().await?;
         self.bridge.confirmed.send_modify(|cursors| cursors.journal = last.n);
         self.new_rows.mark_changed();
-        Ok(rows.len() >= STRETCH.into())
+        Ok(rows.len() >= BATCH_SIZE.into())
     }
 
     /// Publishes the current state of all beds if an update is due.
-    async fn beds(&mut self) -> Result<(), Trouble> {
+    async fn beds(&mut self) -> Result<(), BrokerError> {
         while let Ok(happening) = self.happenings.try_recv() {
             self.alarms_changed |= matches!(happening, JournalEvent::Alarm { .. });
         }
-        let pause = if self.alarms_changed { BEDS_SOON } else { BEDS_EVERY };
+        let pause = if self.alarms_changed { BEDS_ALARM_INTERVAL } else { BEDS_INTERVAL };
         if self.tree.is_none() || self.beds_told.is_some_and(|told| told.elapsed() < pause) {
             return Ok(());
         }
@@ -146,7 +148,7 @@ impl<'a> Session<'a> {
             tree.beds.remove(&patient);
         }
         tree.beds.extend(all.iter().cloned());
-        for some in all.chunks(AT_ONCE) {
+        for some in all.chunks(BEDS_PER_LOCK) {
             let now = ward.now().wall;
             for bed in ward.overview().beds_of(&paired, some, false) {
                 tree.bed(&mut self.link, &bed, now);
@@ -165,7 +167,7 @@ impl<'a> Session<'a> {
     }
 
     /// Publishes one batch of samples and returns whether more remain.
-    async fn samples(&mut self) -> Result<bool, Trouble> {
+    async fn samples(&mut self) -> Result<bool, BrokerError> {
         let Bridge { ward, broker, confirmed, .. } = self.bridge;
         if !self.bridge.follows_samples() {
             return Ok(false);
@@ -173,17 +175,17 @@ impl<'a> Session<'a> {
         let now = if self.bridge.is_stopping() { Monotonic(u64::MAX) } else { ward.now().mono };
         if self.outbox.has_room(now)
             && self.unreadable.is_none()
-            && (take_news(&mut self.new_samples) || self.outbox.has_more)
+            && (take_changed(&mut self.new_samples) || self.outbox.has_more)
         {
             let (after, topics) = (self.outbox.end, broker.topics);
             let read =
                 self.link.during(ward.store().list(move |view| Page::read(view, after, topics))).await?;
             if let Some(page) = self.readable(read) {
-                self.outbox.take(page);
+                self.outbox.push_page(page);
             }
         }
         let mut last = None;
-        for (stored, source) in self.outbox.due(now).take(STRETCH.into()) {
+        for (stored, source) in self.outbox.due(now).take(BATCH_SIZE.into()) {
             match (&self.tree, source) {
                 (Some(tree), _) => tree.sample(&mut self.link, stored),
                 (None, Some(source)) => pico::publish(&mut self.link, broker, source, &stored.sample),
@@ -201,6 +203,6 @@ impl<'a> Session<'a> {
     }
 }
 
-fn take_news(commits: &mut watch::Receiver<()>) -> bool {
+fn take_changed(commits: &mut watch::Receiver<()>) -> bool {
     commits.borrow_and_update().has_changed()
 }

@@ -5,12 +5,12 @@ use std::{io::ErrorKind, path::PathBuf};
 use gateway_model::{
     actor::Actor,
     exit,
-    settings::{Unfit, is_default_secret},
+    settings::{UnsafeSetting, is_default_secret},
 };
-use gateway_ward::{Ward, hospital::Source};
+use gateway_ward::{Ward, mqtt_monitors::Source};
 use hospital::{envelope::ALL_TOPICS, keyfile};
-use host::{command_line::parse_duration, exit::Stop, file};
-use mqtt::Login;
+use host::{command_line::parse_duration, exit::ExitError, file};
+use mqtt::BrokerSettings;
 use protocol::{
     cadence::{Cadence, Interval},
     id::WearableName,
@@ -89,7 +89,7 @@ impl Topics {
 pub struct Broker {
     /// The broker's URL, normalised to lower case with an explicit port.
     pub(super) url: String,
-    pub(super) login: Login,
+    pub(super) login: BrokerSettings,
     pub(super) topics: Topics,
     pub(super) double_slash: bool,
     pub(super) addresses: bool,
@@ -99,7 +99,7 @@ pub struct Broker {
 #[derive(Debug)]
 pub struct Subscription {
     pub(super) source: Source,
-    pub(super) login: Login,
+    pub(super) login: BrokerSettings,
     pub(super) filter: String,
     keys: Option<PathBuf>,
 }
@@ -116,7 +116,7 @@ impl Brokers {
     ///
     /// # Errors
     /// If a setting is invalid or names an unreadable file.
-    pub fn of(settings: &[MqttSettings]) -> Result<Self, Stop> {
+    pub fn of(settings: &[MqttSettings]) -> Result<Self, ExitError> {
         let mut all = Self::default();
         for (number, settings) in (1..).zip(settings) {
             all.add(settings)
@@ -156,7 +156,7 @@ impl Brokers {
     ///
     /// # Errors
     /// If a key file cannot be imported.
-    pub async fn import_keys(&self, ward: &Ward) -> Result<(), Stop> {
+    pub async fn import_keys(&self, ward: &Ward) -> Result<(), ExitError> {
         let is_first = ward.mqtt().hospital().devices.is_empty();
         let is_new = |name: &&WearableName| !ward.mqtt().hospital().devices.contains_key(*name);
         let wrong = |why: String| exit::configuration(format!("[[mqtt]] keys: {why}"));
@@ -193,7 +193,7 @@ impl MqttSettings {
     }
 
     /// Returns the settings that the `production` profile rejects.
-    pub fn unfit(&self) -> impl Iterator<Item = Unfit> {
+    pub fn unfit(&self) -> impl Iterator<Item = UnsafeSetting> {
         let password = self.login().read().ok().and_then(|access| access.password);
         let keys = self.keys.as_ref().and_then(|path| file::read_text(path, keyfile::MAX_FILE).ok());
         let keys = keys.and_then(|text| keyfile::parse(&Zeroizing::new(text)).ok()).unwrap_or_default();
@@ -216,9 +216,9 @@ impl MqttSettings {
         all.into_iter().flatten()
     }
 
-    fn login(&self) -> Login {
+    fn login(&self) -> BrokerSettings {
         let Self { broker, ca, user, password_file, certificate, certificate_key, .. } = self.clone();
-        Login { broker, ca, user, password_file, certificate, certificate_key }
+        BrokerSettings { broker, ca, user, password_file, certificate, certificate_key }
     }
 
     fn cadence(&self) -> Result<Cadence, String> {
@@ -246,7 +246,7 @@ impl MqttSettings {
             "double_slash and addresses are for topics = \"pico\"; leave them out"
         } else if self.subscribe.is_none() && (self.keys.is_some() || self.interval.is_some()) {
             "keys and interval require subscribe; set subscribe, or leave them out"
-        } else if !self.subscribe.as_deref().is_none_or(finds_devices) {
+        } else if !self.subscribe.as_deref().is_none_or(matches_device_topics) {
             &format!("subscribe must be \"{ALL_TOPICS}\", optionally with an id in place of a +")
         } else {
             return Ok(access.url);
@@ -256,7 +256,7 @@ impl MqttSettings {
 }
 
 /// Returns whether a topic filter can match an MQTT monitor's topic.
-fn finds_devices(filter: &str) -> bool {
+fn matches_device_topics(filter: &str) -> bool {
     let (levels, wanted) = (filter.split('/'), ALL_TOPICS.split('/'));
     let length = levels.clone().count().cmp(&wanted.clone().count());
     let fits = |(level, wanted): (&str, &str)| {

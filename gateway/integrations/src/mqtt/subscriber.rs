@@ -8,9 +8,9 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use gateway_ward::{
     Ward,
-    hospital::{Message, Source},
+    mqtt_monitors::{Message, Source},
 };
-use mqtt::{Delivery, Link, Login, Publish, Trouble};
+use mqtt::{BrokerError, BrokerSettings, Delivery, Link, Publish};
 use protocol::time::UnixMillis;
 use tokio::{
     sync::Notify,
@@ -18,29 +18,29 @@ use tokio::{
 };
 
 use super::{
-    calling::{Pause, client_id, refuse_if_replaced},
+    reconnect::{ReconnectBackoff, client_id, refuse_if_replaced},
     settings::Subscription,
 };
 
 /// Maximum messages per commit.
-const MOST: usize = 500;
-const GATHERED: Duration = Duration::from_millis(100);
+const MAX_BATCH_MESSAGES: usize = 500;
+const BATCH_WINDOW: Duration = Duration::from_millis(100);
 /// The smallest limit on unacknowledged messages that brokers use. From this batch size on, a short silence may mean
 /// that the broker is waiting for acknowledgements.
 const SMALLEST_WINDOW: usize = 10;
 const SILENCE: Duration = Duration::from_millis(5);
 /// The queue counts as stalled if a commit takes this long. It counts as backlogged if most readings are older than the
 /// next constant.
-const STANDS: Duration = Duration::from_secs(1);
-const LONG: Duration = Duration::from_secs(3);
+const STALL_THRESHOLD: Duration = Duration::from_secs(1);
+const BACKLOG_AGE: Duration = Duration::from_secs(3);
 /// How long the live preview connection stays open after the queue has caught up.
-const LINGERS: Duration = Duration::from_secs(15);
+const PREVIEW_LINGER: Duration = Duration::from_secs(15);
 
 /// The subscriber for one `[[mqtt]]` section.
 #[derive(Debug)]
 pub struct Subscriber {
     ward: Arc<Ward>,
-    login: Login,
+    login: BrokerSettings,
     filter: String,
     /// The MQTT client id of the queued connection; `preview_id` is that of the live connection.
     id: String,
@@ -59,7 +59,7 @@ impl Subscriber {
     /// can discard its queue on the broker.
     pub fn new(ward: &Arc<Ward>, subscription: Subscription, secret: &[u8]) -> Self {
         let Subscription { login, filter, source, .. } = subscription;
-        ward.mqtt().open_hospital();
+        ward.mqtt().mark_subscribed();
         let place = ward.report_health(|health| health.add_broker(&source.url, &filter));
         // The ids exclude the broker's address, so that queued messages are still found after the address is changed.
         let [id, preview_id] =
@@ -69,11 +69,11 @@ impl Subscriber {
 
     /// Receives and stores readings forever, reconnecting as needed.
     pub async fn run(self) {
-        tokio::join!(Box::pin(self.keep_reading()), Box::pin(self.keep_ahead()));
+        tokio::join!(Box::pin(self.read_loop()), Box::pin(self.preview_loop()));
     }
 
-    async fn keep_reading(&self) {
-        let mut pause = Pause::new();
+    async fn read_loop(&self) {
+        let mut pause = ReconnectBackoff::new();
         loop {
             if let Err(trouble) = self.read().await
                 && !self.ward.is_stopping()
@@ -85,14 +85,14 @@ impl Subscriber {
         }
     }
 
-    async fn call(&self, delivery: Delivery) -> Result<Link, Trouble> {
+    async fn connect(&self, delivery: Delivery) -> Result<Link, BrokerError> {
         refuse_if_replaced(&self.ward)?;
         let id = if delivery == Delivery::Queued { &self.id } else { &self.preview_id };
         Link::subscribe(&self.login, id, &self.filter, delivery).await
     }
 
-    async fn read(&self) -> Result<(), Trouble> {
-        let mut link = self.call(Delivery::Queued).await?;
+    async fn read(&self) -> Result<(), BrokerError> {
+        let mut link = self.connect(Delivery::Queued).await?;
         let mut is_first = true;
         loop {
             let (batch, is_granted) = self.gather(&mut link).await?;
@@ -101,10 +101,10 @@ impl Subscriber {
                 self.ward.report_health(|health| health.set_broker(self.place, true, None));
             }
             let messages = messages(&batch);
-            let mut taking = pin!(self.ward.mqtt().take_messages(&messages, &self.source));
+            let mut taking = pin!(self.ward.mqtt().ingest_messages(&messages, &self.source));
             let mut alive = Ok(());
             let taken = loop {
-                if let Ok(taken) = timeout(STANDS, &mut taking).await {
+                if let Ok(taken) = timeout(STALL_THRESHOLD, &mut taking).await {
                     break taken;
                 }
                 self.behind.notify_one();
@@ -113,23 +113,24 @@ impl Subscriber {
                 }
             };
             // Messages that arrive before the subscription is granted are a backlog, whatever their timestamps say.
-            if !taken.as_ref().is_ok_and(|age| *age < LONG) || is_first && !batch.is_empty() {
+            if !taken.as_ref().is_ok_and(|age| *age < BACKLOG_AGE) || is_first && !batch.is_empty() {
                 self.behind.notify_one();
             }
-            taken
-                .map_err(|fault| Trouble::Local(format!("messages remain queued on the broker: {fault}")))?;
+            taken.map_err(|fault| {
+                BrokerError::Local(format!("messages remain queued on the broker: {fault}"))
+            })?;
             is_first = false;
             alive?;
             link.acknowledge(batch.iter().map(|(message, _)| message)).await?;
         }
     }
 
-    async fn keep_ahead(&self) {
+    async fn preview_loop(&self) {
         loop {
             self.behind.notified().await;
-            let caught_up = async { while timeout(LINGERS, self.behind.notified()).await.is_ok() {} };
+            let caught_up = async { while timeout(PREVIEW_LINGER, self.behind.notified()).await.is_ok() {} };
             let previewing = async {
-                let mut pause = Pause::new();
+                let mut pause = ReconnectBackoff::new();
                 loop {
                     if let Err(trouble) = self.preview().await {
                         tracing::debug!(%trouble, "the live preview failed, so new readings wait behind the backlog");
@@ -144,8 +145,8 @@ impl Subscriber {
         }
     }
 
-    async fn preview(&self) -> Result<(), Trouble> {
-        let mut link = self.call(Delivery::Passing).await?;
+    async fn preview(&self) -> Result<(), BrokerError> {
+        let mut link = self.connect(Delivery::Passing).await?;
         loop {
             let (batch, _) = self.gather(&mut link).await?;
             self.ward.mqtt().preview_messages(&messages(&batch), &self.source).await;
@@ -153,14 +154,14 @@ impl Subscriber {
     }
 
     /// Collects the next batch of messages, and returns whether the broker has just granted the subscription.
-    async fn gather(&self, link: &mut Link) -> Result<(Batch, bool), Trouble> {
+    async fn gather(&self, link: &mut Link) -> Result<(Batch, bool), BrokerError> {
         // Yield, so that a flood of messages cannot monopolise this thread.
         tokio::task::yield_now().await;
         let (mut batch, mut next) = (Batch::new(), link.next().await?);
-        let end = Instant::now() + GATHERED;
+        let end = Instant::now() + BATCH_WINDOW;
         while let Some(message) = next {
             batch.push((message, self.ward.now().wall));
-            if batch.len() >= MOST {
+            if batch.len() >= MAX_BATCH_MESSAGES {
                 return Ok((batch, false));
             }
             let until = if batch.len() < SMALLEST_WINDOW { end } else { end.min(Instant::now() + SILENCE) };

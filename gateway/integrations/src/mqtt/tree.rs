@@ -46,7 +46,7 @@ pub(super) static KEYS: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
 
 /// The publishing state of a topic layout, which persists across reconnections.
 #[derive(Debug)]
-pub(super) struct Tree {
+pub(super) struct TopicTree {
     root: String,
     discovery: Option<Discovery>,
     /// Patients for whom the broker may retain messages from this run. Those of earlier runs are cleared by their
@@ -54,7 +54,7 @@ pub(super) struct Tree {
     pub(super) beds: BTreeSet<PatientId>,
 }
 
-impl Tree {
+impl TopicTree {
     /// Returns `None` for the `pico` layout, which has no bed or alarm topics.
     pub(super) fn new(topics: Topics, identity: &GatewayIdentity) -> Option<Self> {
         let (root, discovery) = match topics {
@@ -94,7 +94,7 @@ impl Tree {
         link.publish(topic, serde_json::to_vec(&Row::from(stored)).unwrap_or_default(), Delivery::Queued);
     }
 
-    pub(super) fn happened(&mut self, link: &mut Link, Entry { n, time, happening }: &Entry) {
+    pub(super) fn publish_event(&mut self, link: &mut Link, Entry { n, time, happening }: &Entry) {
         match happening {
             // Skip notification results, which do not change the alarm's state.
             JournalEvent::Alarm { step: Step::Told { .. } | Step::NotTold { .. }, .. } => {}

@@ -3,7 +3,7 @@
 use alarms::Sign;
 use protocol::vitals::KnownQuantity;
 
-use super::{Bed, Number};
+use super::{Bed, DisplayValue};
 use crate::event::QuantityView;
 
 /// The explanation shown with the anomaly score.
@@ -21,11 +21,11 @@ const FURTHER: [KnownQuantity; 6] = [
 ];
 
 /// The blood pressure for display, such as `120/80`. `of` looks up a quantity by name.
-pub fn pressure<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> Number {
+pub fn pressure<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> DisplayValue {
     let both = [KnownQuantity::SYSTOLIC, KnownQuantity::DIASTOLIC].map(|known| of(known.name));
     let values = both.map(|quantity| Some(quantity?.measured()?.value));
     let said = values.map(|value| value.map_or_else(|| "--".into(), |value| format!("{:.0}", value.round())));
-    Number {
+    DisplayValue {
         source: None,
         value: values.iter().any(Option::is_some).then(|| said.join("/")),
         is_pulse: false,
@@ -55,21 +55,21 @@ impl Bed<'_> {
     }
 
     /// Whether the bed has an MQTT monitor, recognised by the anomaly score field in all of its samples.
-    pub fn is_of_hospital(&self) -> bool {
+    pub fn has_mqtt_monitor(&self) -> bool {
         self.has(KnownQuantity::ANOMALY_SCORE)
     }
 
     /// Whether to prompt for the name of an MQTT monitor's patient. Staff admit other patients, and may omit names on
     /// purpose.
     pub fn wants_name(&self) -> bool {
-        self.patient.name.is_none() && self.is_of_hospital()
+        self.patient.name.is_none() && self.has_mqtt_monitor()
     }
 
-    pub fn pressure(&self) -> Number {
+    pub fn pressure(&self) -> DisplayValue {
         let mut measured = self.patient.monitoring.spot.iter().filter(|spot| spot.by.is_none());
         let is_beyond = measured.any(|spot| spot.sign.is_pressure() && spot.beyond)
             || self.limit_alarm(Sign::is_pressure).is_some();
-        Number { is_beyond, ..pressure(|name| self.quantity(name)) }
+        DisplayValue { is_beyond, ..pressure(|name| self.quantity(name)) }
     }
 
     pub fn anomaly(&self) -> Option<String> {
@@ -77,7 +77,7 @@ impl Bed<'_> {
     }
 
     /// The current values other than the four main signs and the score, such as `blood pressure 120/80 mmHg`.
-    pub fn further(&self) -> Vec<String> {
+    pub fn extra_values(&self) -> Vec<String> {
         let pressure = self.pressure().value.map(|both| format!("blood pressure {both} mmHg"));
         let others = FURTHER.iter().filter_map(|known| self.quantity(known.name));
         pressure.into_iter().chain(others.map(QuantityView::said)).collect()

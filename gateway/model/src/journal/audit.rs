@@ -8,7 +8,7 @@ use crate::actor::Actor;
 /// The kind of patient data that a user viewed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Shown {
+pub enum ViewedData {
     /// Name, room, birth date, notes.
     Details,
     /// Stored vitals, as numbers or as a chart.

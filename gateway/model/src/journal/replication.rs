@@ -7,7 +7,7 @@ use crate::actor::Actor;
 /// A change in the replica's state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
-pub enum SecondStep {
+pub enum ReplicaStep {
     /// A replica was added, and now receives all records.
     Added {
         /// The replica's network address.

@@ -1,6 +1,6 @@
 //! Tests that every kind of journal event survives serialisation and has a message.
 
-use alarms::Standing;
+use alarms::EscalationStage;
 use protocol::id::KeyId;
 
 use super::*;
@@ -55,8 +55,8 @@ fn all() -> Vec<JournalEvent> {
         },
         JournalEvent::Heartbeat { patient: patient.clone(), heart: Heart::Stopped },
         alarm(alarms::Step::Began {}),
-        alarm(alarms::Step::Call { standing: Standing::Asked { who: "Nurse A".into() } }),
-        alarm(alarms::Step::Call { standing: Standing::Unanswered {} }),
+        alarm(alarms::Step::Call { standing: EscalationStage::Asked { who: "Nurse A".into() } }),
+        alarm(alarms::Step::Call { standing: EscalationStage::Unanswered {} }),
         alarm(alarms::Step::Passed { by: "Nurse A".into(), left: false }),
         JournalEvent::Silenced { seconds: 120, by: by.clone() },
         JournalEvent::Limits { patient: patient.clone(), limits: Limits::default(), by: by.clone() },
@@ -75,7 +75,7 @@ fn all() -> Vec<JournalEvent> {
         JournalEvent::OxygenScale { patient: patient.clone(), scale: 2, by: by.clone() },
         JournalEvent::AlarmReminders { reminders: alarms::Reminders::default(), by: by.clone() },
         JournalEvent::Unmonitored { patient: patient.clone(), sign: alarms::Sign::SpO2, by: by.clone() },
-        JournalEvent::AlarmTimes { times: Times::default(), by: by.clone() },
+        JournalEvent::AlarmTimes { times: EscalationTimes::default(), by: by.clone() },
         staff(StaffStep::Added { role: Role::Nurse }),
         staff(StaffStep::PinChanged {}),
         staff(StaffStep::Locked {}),
@@ -151,10 +151,12 @@ fn all() -> Vec<JournalEvent> {
         JournalEvent::Receipt { alert, patient, stage: Stage::Decrypted, after_ms: 4 },
         JournalEvent::Storage { health: StoreHealth::Failing, damaged: Some("samples".into()) },
         JournalEvent::Replaced { since: "2026-01-01T00:00:00.000Z".into() },
-        JournalEvent::Second { step: SecondStep::Added { address: "192.0.2.2:7302".into(), by: by.clone() } },
-        JournalEvent::Second { step: SecondStep::Behind { reason: "x".into() } },
-        JournalEvent::Second { step: SecondStep::InStep {} },
-        JournalEvent::Second { step: SecondStep::Removed { by: by.clone() } },
+        JournalEvent::Second {
+            step: ReplicaStep::Added { address: "192.0.2.2:7302".into(), by: by.clone() },
+        },
+        JournalEvent::Second { step: ReplicaStep::Behind { reason: "x".into() } },
+        JournalEvent::Second { step: ReplicaStep::InStep {} },
+        JournalEvent::Second { step: ReplicaStep::Removed { by: by.clone() } },
         JournalEvent::Restored { reaches: None, second: true },
         JournalEvent::TookOver { by: Actor::program("a test") },
         JournalEvent::Channel { channel: "mail".into(), step: ChannelStep::Down { trouble: "no".into() } },
@@ -212,7 +214,7 @@ fn all() -> Vec<JournalEvent> {
             step: LegacyStep::Assigned { patient: "P001".parse().unwrap(), by: Actor::program("a test") },
             name: "box".parse().unwrap(),
         },
-        JournalEvent::Read { patient: None, what: Shown::Ward, by: Actor::program("a test") },
+        JournalEvent::Read { patient: None, what: ViewedData::Ward, by: Actor::program("a test") },
         JournalEvent::Audit { step: AuditStep::Archived { first: 1, last: 9, by: Actor::program("a test") } },
         JournalEvent::NotKept { count: 4 },
         JournalEvent::Stopping { by: None },
@@ -292,7 +294,7 @@ fn changes_to_who_is_called_are_backed_up_at_once() {
         channel(ChannelStep::Removed { by: by() }),
         channel(ChannelStep::Added { names: false, by: by() }),
         JournalEvent::Hours { who: "A".into(), kind: HoursKind::Rota, hours: None, by: by() },
-        JournalEvent::AlarmTimes { times: Times::default(), by: by() },
+        JournalEvent::AlarmTimes { times: EscalationTimes::default(), by: by() },
     ] {
         assert!(event.needs_backup_now(), "{event:?}");
     }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use alarms::{Profile, Range, Reminders, Sign, Times};
+use alarms::{EscalationTimes, Profile, Range, Reminders, Sign};
 
 use super::{
     Audit::{self, Handler, Read},
@@ -15,7 +15,7 @@ use super::{
 use crate::{
     arguments::{Assignment, Filter, KeyName, Kind, Stream},
     event::SampleView,
-    journal::Shown,
+    journal::ViewedData,
     observation::Observation,
     permission::Permission,
     person::Details,
@@ -31,7 +31,7 @@ operations! {
     }
     /// Lists the beds with their current values and alarms.
     Patients {} -> Vec<view::PatientView> {
-        permission: Permission::See, scope: Ward, audit: Read(Shown::Ward), exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Read(ViewedData::Ward), exposure: Browser, example: {},
     }
     /// Lists the patients' records.
     People {
@@ -39,11 +39,11 @@ operations! {
         #[serde(default)]
         all: bool,
     } -> Vec<view::PersonView> {
-        permission: Permission::See, scope: Ward, audit: Read(Shown::Ward), exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Read(ViewedData::Ward), exposure: Browser, example: {},
     }
     /// Returns the record of a current or former patient.
     Person { patient: String } -> view::PersonView {
-        permission: Permission::See, scope: Patient(patient), audit: Read(Shown::Details), exposure: Browser,
+        permission: Permission::See, scope: Patient(patient), audit: Read(ViewedData::Details), exposure: Browser,
         example: { "patient": "P001" },
     }
     /// Admits a patient, or readmits a discharged one.
@@ -62,7 +62,7 @@ operations! {
         /// The details to change. An empty string clears a field.
         person: Details,
     } -> view::PersonView {
-        permission: Permission::Admit, scope: Patient(patient), audit: Read(Shown::Details), exposure: Browser,
+        permission: Permission::Admit, scope: Patient(patient), audit: Read(ViewedData::Details), exposure: Browser,
         example: { "patient": "P001", "person": {} },
     }
     /// Pauses or resumes a patient's monitoring.
@@ -209,7 +209,7 @@ operations! {
         overview: bool,
     } -> view::TrendView {
         permission: Permission::See, scope: Patient(patient),
-        audit: if *overview { Audit::Overview { since_ms: *since_ms } } else { Read(Shown::Vitals) },
+        audit: if *overview { Audit::Overview { since_ms: *since_ms } } else { Read(ViewedData::Vitals) },
         exposure: Browser, example: { "patient": "P001", "since_ms": 0, "until_ms": 9000, "step_ms": 1000 },
     }
     /// Lists the wearables.
@@ -228,7 +228,7 @@ operations! {
         patient: Option<String>,
     } -> Vec<view::AlarmView> {
         permission: Permission::See, scope: Scope::of(patient.as_deref()),
-        audit: Read(if patient.is_some() { Shown::Alarms } else { Shown::Ward }), exposure: Browser,
+        audit: Read(if patient.is_some() { ViewedData::Alarms } else { ViewedData::Ward }), exposure: Browser,
         example: {},
     }
     /// Returns an alarm with its history and ECG.
@@ -273,7 +273,7 @@ operations! {
     } -> view::LimitsView {
         permission: if profile.is_none() && own.is_none() { Permission::See } else { Permission::Limits },
         scope: Patient(patient),
-        audit: if profile.is_none() && own.is_none() { Read(Shown::Limits) } else { Handler },
+        audit: if profile.is_none() && own.is_none() { Read(ViewedData::Limits) } else { Handler },
         exposure: Browser, example: { "patient": "P001" },
     }
     /// Returns the limits and risks that a change would give, without making it.
@@ -286,13 +286,13 @@ operations! {
         #[schema(value_type = BTreeMap<String, String>)]
         own: BTreeMap<Sign, Option<Range>>,
     } -> view::LimitsView {
-        permission: Permission::See, scope: Patient(patient), audit: Read(Shown::Limits), exposure: Browser,
+        permission: Permission::See, scope: Patient(patient), audit: Read(ViewedData::Limits), exposure: Browser,
         example: { "patient": "P001" },
     }
     /// Returns one patient's NEWS2 with its parts, or the scores of all observed patients.
     News2 { patient: Option<String> } -> Vec<view::News2View> {
         permission: Permission::See, scope: Scope::of(patient.as_deref()),
-        audit: Read(if patient.is_some() { Shown::Score } else { Shown::Ward }), exposure: Browser,
+        audit: Read(if patient.is_some() { ViewedData::Score } else { ViewedData::Ward }), exposure: Browser,
         example: {},
     }
     /// Records an observation.
@@ -327,19 +327,19 @@ operations! {
         #[serde(default)]
         #[schema(value_type = BTreeMap<String, String>)]
         own: BTreeMap<Sign, Option<Range>>,
-    } -> Vec<view::RehearsalView> {
+    } -> Vec<view::BacktestView> {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, wait_ms: 10 * MINUTE,
         example: { "since_ms": 0 },
     }
     /// Counts the calls and response times of the last 7 days.
     Shifts {} -> view::ShiftsView {
-        permission: Permission::See, scope: Ward, audit: Read(Shown::Ward), exposure: Browser, example: {},
+        permission: Permission::See, scope: Ward, audit: Read(ViewedData::Ward), exposure: Browser, example: {},
     }
     /// Returns or changes the escalation times.
     AlarmTimes {
         /// The new escalation times.
-        times: Option<Times>,
-    } -> Times {
+        times: Option<EscalationTimes>,
+    } -> EscalationTimes {
         permission: if times.is_none() { Permission::See } else { Permission::Limits }, scope: Ward, audit: Handler,
         exposure: Browser,
         example: { "times": { "next_ms": 1, "all_ms": 2, "nobody_ms": 3, "unwatched_ms": 4 } },
@@ -825,7 +825,7 @@ operations! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         until_ms: Option<u64>,
     } -> Vec<SampleView> {
-        permission: Permission::See, scope: Patient(patient), audit: Read(Shown::Vitals), exposure: Browser,
+        permission: Permission::See, scope: Patient(patient), audit: Read(ViewedData::Vitals), exposure: Browser,
         example: { "patient": "P001", "last": 1 },
     }
     /// Starts to export a patient's record and returns the first part. `files` includes attachments.
@@ -962,7 +962,7 @@ operations! {
         wait_ms: u64,
     } -> Vec<view::Row> {
         permission: Permission::Export, scope: Ward,
-        audit: if *stream == Stream::Samples { Read(Shown::Samples) } else { Handler }, exposure: Local,
+        audit: if *stream == Stream::Samples { Read(ViewedData::Samples) } else { Handler }, exposure: Local,
         wait_ms: *wait_ms,
         example: { "reader": "r", "stream": "journal", "done": null, "limit": 1, "wait_ms": 0 },
     }
@@ -987,7 +987,7 @@ operations! {
         example: { "folder": null },
     }
     /// Returns the replica's status, if there is a replica.
-    Second {} -> Option<view::SecondView> {
+    Second {} -> Option<view::ReplicaView> {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
     /// Returns when another copy became the primary, if one has. Does not wait for the disk.
@@ -1000,7 +1000,7 @@ operations! {
         address: String,
         /// The pairing code that the replica displays.
         code: String,
-    } -> Option<view::SecondView> {
+    } -> Option<view::ReplicaView> {
         permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Local, wait_ms: MINUTE,
         example: { "address": "", "code": "" },
     }
@@ -1033,7 +1033,7 @@ operations! {
         link: bool,
         /// Allow or block browsers on the clinic's network. If omitted, the setting is unchanged.
         network: Option<bool>,
-    } -> view::PagesView {
+    } -> view::WebInterfaceView {
         permission: if !link && network.is_none() { Permission::See } else { Permission::Open }, scope: Ward,
         audit: Handler, exposure: Local, example: {},
     }
@@ -1057,7 +1057,7 @@ operations! {
     }
     /// Lists what is still open for a patient, and what a discharge would do.
     PreviewDischarge { patient: String } -> Vec<crate::messages::Message> {
-        permission: Permission::See, scope: Patient(patient), audit: Read(Shown::Details), exposure: Browser,
+        permission: Permission::See, scope: Patient(patient), audit: Read(ViewedData::Details), exposure: Browser,
         example: { "patient": "P001" },
     }
 }

@@ -6,7 +6,7 @@ use super::Request;
 use crate::{
     actor::{Actor, Role},
     arguments::Kind,
-    journal::Shown,
+    journal::ViewedData,
     permission::Permission,
 };
 
@@ -50,7 +50,7 @@ pub enum Audit {
     /// The API records nothing. The handler journals its changes, and any patient data that it returns.
     Handler,
     /// The API records that the caller read this kind of data about the patient in scope.
-    Read(Shown),
+    Read(ViewedData),
     /// A read of the ward's overview if the owner requests at most [`OVERVIEW_MS`]; otherwise a read of vitals.
     Overview { since_ms: u64 },
     /// The API records a failed provisioning step if the caller is not authorised.
@@ -61,10 +61,10 @@ impl Audit {
     pub(super) const fn of_fhir(kind: Kind, has_patient: bool) -> Self {
         match kind {
             Kind::AuditEvent => Self::Handler,
-            _ if !has_patient => Self::Read(Shown::Ward),
-            Kind::Patient | Kind::Device => Self::Read(Shown::Details),
-            Kind::Observation => Self::Read(Shown::Vitals),
-            Kind::Communication => Self::Read(Shown::Alerts),
+            _ if !has_patient => Self::Read(ViewedData::Ward),
+            Kind::Patient | Kind::Device => Self::Read(ViewedData::Details),
+            Kind::Observation => Self::Read(ViewedData::Vitals),
+            Kind::Communication => Self::Read(ViewedData::Alerts),
         }
     }
 }
@@ -83,13 +83,13 @@ pub enum Exposure {
 }
 
 impl Request {
-    pub fn right(&self) -> Permission {
+    pub fn permission(&self) -> Permission {
         self.policy().permission
     }
 
     /// Whether a superseded primary responds without saying that it is superseded.
     pub fn may_be_stale(&self) -> bool {
-        self.right().only_reads() && !matches!(self, Self::Status {} | Self::Second {})
+        self.permission().only_reads() && !matches!(self, Self::Status {} | Self::Second {})
     }
 
     pub fn is_provisioning(&self) -> bool {
@@ -101,13 +101,13 @@ impl Request {
     }
 
     /// Whether an idle browser may send the request without signing in again.
-    pub fn is_for_any_time(&self) -> bool {
-        self.policy().exposure == Exposure::Unattended || self.right() == Permission::See
+    pub fn is_allowed_when_idle(&self) -> bool {
+        self.policy().exposure == Exposure::Unattended || self.permission() == Permission::See
     }
 
     /// Whether the request counts as user activity.
-    pub fn is_by_hand(&self) -> bool {
-        !self.is_for_any_time() && self.policy().exposure != Exposure::Polled
+    pub fn is_user_activity(&self) -> bool {
+        !self.is_allowed_when_idle() && self.policy().exposure != Exposure::Polled
     }
 
     /// The id of the patient that the request names, as typed.
@@ -116,15 +116,15 @@ impl Request {
     }
 
     /// The read to journal once the request has succeeded, and the patient's id as typed.
-    pub fn shows(&self, by: &Actor, now: UnixMillis) -> Option<(Shown, Option<String>)> {
+    pub fn audited_read(&self, by: &Actor, now: UnixMillis) -> Option<(ViewedData, Option<String>)> {
         let what = match self.policy().audit {
             Audit::Handler | Audit::Provisioning => return None,
             Audit::Overview { since_ms }
                 if by.role() == Role::Owner && now.0.saturating_sub(since_ms) <= OVERVIEW_MS =>
             {
-                return Some((Shown::Ward, None));
+                return Some((ViewedData::Ward, None));
             }
-            Audit::Overview { .. } => Shown::Vitals,
+            Audit::Overview { .. } => ViewedData::Vitals,
             Audit::Read(what) => what,
         };
         Some((what, self.patient().map(str::to_owned)))

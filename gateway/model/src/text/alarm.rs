@@ -1,12 +1,12 @@
 //! The message and severity of each step in an alarm's history.
 
-use alarms::{Condition, Priority, Standing, Step};
+use alarms::{Condition, EscalationStage, Priority, Step};
 
 use super::Tone;
 
 pub(super) fn tone(priority: Priority, step: &Step) -> Tone {
     match step {
-        Step::Ended {} | Step::Call { standing: Standing::Taken { .. } } => Tone::Good,
+        Step::Ended {} | Step::Call { standing: EscalationStage::Taken { .. } } => Tone::Good,
         Step::Gone {} | Step::Dismissed {} | Step::Told { .. } => Tone::Plain,
         Step::NotTold { .. } => Tone::Warning,
         _ if priority == Priority::High => Tone::Severe,
@@ -15,7 +15,7 @@ pub(super) fn tone(priority: Priority, step: &Step) -> Tone {
     }
 }
 
-pub(super) fn said(condition: Condition, step: &Step) -> String {
+pub(super) fn step_message(condition: Condition, step: &Step) -> String {
     let what = condition.said();
     match step {
         Step::Began {} => format!("ALARM: {what}"),
@@ -46,10 +46,10 @@ pub fn alarm_step(step: &Step) -> String {
         Step::Ended {} => "resolved".into(),
         Step::Dismissed {} => "closed by standby or discharge".into(),
         Step::Resumed {} => "gateway restarted; the condition may have ended meanwhile".into(),
-        Step::Call { standing: Standing::Taken { by } } => format!("{by} accepted the alarm"),
-        Step::Call { standing: Standing::Asked { who } } => format!("{who} was called to the alarm"),
-        Step::Call { standing: Standing::Everybody {} } => "alarm escalated to all staff".into(),
-        Step::Call { standing: Standing::Unanswered {} } => "alarm UNANSWERED".into(),
+        Step::Call { standing: EscalationStage::Taken { by } } => format!("{by} accepted the alarm"),
+        Step::Call { standing: EscalationStage::Asked { who } } => format!("{who} was called to the alarm"),
+        Step::Call { standing: EscalationStage::Everybody {} } => "alarm escalated to all staff".into(),
+        Step::Call { standing: EscalationStage::Unanswered {} } => "alarm UNANSWERED".into(),
         Step::Passed { by, left: true } => format!("escalated because {by} went off duty"),
         Step::Passed { by, .. } => format!("{by} escalated the alarm"),
         Step::Told { who, channel } => format!("{who} was notified by {channel}"),

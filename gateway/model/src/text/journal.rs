@@ -4,18 +4,18 @@ use protocol::{
     alert::Stage,
     credential::ClientKind,
     id::{ClientId, DeviceId, PatientId},
-    waveform::signal_in_words,
+    waveform::signal_label,
 };
 
 use super::{
     Tone::{self, Good, Plain, Severe, Warning},
-    alarm, prefixed, refusal, replaced, several, short,
+    alarm, pluralise, prefixed, refusal, short, superseded_warning,
 };
 use crate::{
     actor::Actor,
     journal::{
         AccessStep, AuditStep, BackupStep, ChannelStep, Client, ConsultationStep, Heart, JournalEvent,
-        KeyStep, LegacyStep, Provisioning, ProvisioningStep, SecondStep, Shown, StaffStep, Stay, Step,
+        KeyStep, LegacyStep, Provisioning, ProvisioningStep, ReplicaStep, StaffStep, Stay, Step, ViewedData,
     },
     storage::StoreHealth,
     view::{HoursKind, UpdateView, storage},
@@ -66,7 +66,7 @@ impl JournalEvent {
                 (Warning, format!("refused {source}{who}: {}", refusal(reason)))
             }
             Self::MoreRefused { count } => {
-                (Warning, format!("{} more, too many to list individually", several(*count, "refusal")))
+                (Warning, format!("{} more, too many to list individually", pluralise(*count, "refusal")))
             }
             Self::Pairing { step, kind, patient } => {
                 let what = if *kind == ClientKind::Patient { "computer" } else { "device" };
@@ -123,7 +123,7 @@ impl JournalEvent {
                 format!("the certificate of {} was renewed until {expires}{}", device(client), by(who)),
             ),
             Self::FactoryReset { client, unsent, by, .. } => {
-                let unsent = several(*unsent, "unsent sample");
+                let unsent = pluralise(*unsent, "unsent sample");
                 (Warning, format!("{by} sent a factory reset to {}, which had {unsent}", device(client)))
             }
             Self::ManifestImported { serial, by, .. } => {
@@ -158,7 +158,7 @@ impl JournalEvent {
                 let whose =
                     devices.first().map(|device| format!(" from \"{device}\"{others}")).unwrap_or_default();
                 let each = if *count == 1 { "was dropped" } else { "were dropped, each" };
-                (Warning, format!("{}{whose} {each} because {reason}", several(*count, "message")))
+                (Warning, format!("{}{whose} {each} because {reason}", pluralise(*count, "message")))
             }
             Self::Patient { step, patient, by } => {
                 let said = match step {
@@ -173,7 +173,7 @@ impl JournalEvent {
             }
             Self::Alarm { patient, condition, priority, step, .. } => {
                 let whose = patient.as_ref().map_or_else(|| "the gateway".into(), ToString::to_string);
-                (alarm::tone(*priority, step), format!("{whose}: {}", alarm::said(*condition, step)))
+                (alarm::tone(*priority, step), format!("{whose}: {}", alarm::step_message(*condition, step)))
             }
             Self::Silenced { seconds: 0, by } => (Plain, format!("alarm sound restored by {by}")),
             Self::Silenced { seconds, by } => {
@@ -250,17 +250,17 @@ impl JournalEvent {
             Self::NobodysSamples { patient, device, count } => {
                 let said = format!(
                     "{} of {} NOT stored: undated, and possibly from a wearer other than {patient}; reset the device between patients",
-                    several(*count, "sample"),
+                    pluralise(*count, "sample"),
                     name(device)
                 );
                 (Severe, said)
             }
             Self::UnwornSamples { device, count } => {
-                let (samples, device) = (several(*count, "sample"), name(device));
+                let (samples, device) = (pluralise(*count, "sample"), name(device));
                 (Plain, format!("{samples} of {device} not stored: taken while it was lost or unassigned"))
             }
             Self::LateSamples { patient, device, count } => {
-                let samples = several(*count, "late sample");
+                let samples = pluralise(*count, "late sample");
                 (Warning, format!("{samples} of {} stored for {patient}, who wore it then", name(device)))
             }
             Self::Renumbered { patient, device, .. } => {
@@ -300,7 +300,7 @@ impl JournalEvent {
             Self::WaveformAsked { patient, device, signal, seconds, by, .. } => {
                 let did = if *seconds == 0 { "stopped watching" } else { "watched" };
                 let whose = patient.as_ref().map_or_else(|| name(device), ToString::to_string);
-                (Plain, format!("{by} {did} the {} of {whose}", signal_in_words(signal)))
+                (Plain, format!("{by} {did} the {} of {whose}", signal_label(signal)))
             }
             Self::FirmwarePublished { hardware, version, verified, only, by, .. } => {
                 let names: Vec<String> = only.iter().map(&name).collect();
@@ -340,7 +340,7 @@ impl JournalEvent {
             Self::PatientErased { patient, by } => (Warning, format!("{by} ERASED the record of {patient}")),
             Self::Pruned { samples } => (
                 Plain,
-                format!("the retention policy thinned or deleted {}", several(*samples, "old sample")),
+                format!("the retention policy thinned or deleted {}", pluralise(*samples, "old sample")),
             ),
             Self::Mqtt { broker, topics, trouble, .. } => match trouble {
                 Some(why) => (Warning, format!("problem with MQTT broker {broker} ({topics}): {why}")),
@@ -350,7 +350,7 @@ impl JournalEvent {
                 Some(why) => (Warning, format!("problem with the central server: {why}")),
                 None => (Good, "connected to the central server".into()),
             },
-            Self::Replaced { since } => (Severe, replaced(since)),
+            Self::Replaced { since } => (Severe, superseded_warning(since)),
             Self::TookOver { by } => (Warning, format!("{by} made this gateway the primary")),
             Self::Second { step } => step.sentence(),
             Self::Restored { reaches, second } => {
@@ -400,7 +400,7 @@ impl JournalEvent {
     }
 }
 
-impl Shown {
+impl ViewedData {
     fn sentence(self, patient: Option<&PatientId>, by: &Actor) -> (Tone, String) {
         let what = match self {
             Self::Details => "details",
@@ -534,7 +534,7 @@ impl AccessStep {
     }
 }
 
-impl SecondStep {
+impl ReplicaStep {
     fn sentence(&self) -> (Tone, String) {
         match self {
             Self::Added { address, by } => (Good, format!("{address} was added as the replica by {by}")),

@@ -7,13 +7,13 @@ use std::{
 };
 
 use alarms::{
-    Alarm, Arrhythmia, Condition, Latch, Level, LimitRisk, Limits, Priority, Profile, Range, Sign, Standing,
-    State, Step,
+    Alarm, Arrhythmia, Condition, EscalationStage, Latch, Level, LimitRisk, Limits, Priority, Profile, Range,
+    Sign, State, Step,
 };
 use protocol::time::Readable;
 use serde::{Deserialize, Serialize};
 
-use super::{patients::Without, per_minute};
+use super::{patients::NoVitalsReason, per_minute};
 use crate::{
     actor::Role,
     event::rfc3339,
@@ -58,7 +58,7 @@ pub struct AlarmView {
     /// The escalation stage; null if the alarm needs no response.
     #[serde(default)]
     #[schema(value_type = Option<Object>)]
-    pub call: Option<Standing>,
+    pub call: Option<EscalationStage>,
     /// The alarm's display text without its duration, such as `HR 132 > 120`.
     pub text: String,
     /// The finding alone, such as `HR 35 < 50`. Present if `text` also contains advice or a qualification.
@@ -204,9 +204,9 @@ pub struct EpisodeView {
 
 impl EpisodeView {
     /// The staff who accepted the alarm, in order, and the time until it was first accepted.
-    pub fn takers(&self) -> Option<(Vec<&str>, Duration)> {
+    pub fn accepted_by(&self) -> Option<(Vec<&str>, Duration)> {
         let taken = self.history.iter().filter_map(|step| match &step.step {
-            Step::Call { standing: Standing::Taken { by } } => Some((by.as_str(), &step.time)),
+            Step::Call { standing: EscalationStage::Taken { by } } => Some((by.as_str(), &step.time)),
             _ => None,
         });
         let mut taken = taken.peekable();
@@ -335,10 +335,10 @@ impl AlarmView {
     pub fn new(
         alarm: &Alarm,
         person: Option<&Person>,
-        call: Option<Standing>,
+        call: Option<EscalationStage>,
         lasts: Duration,
         device: Option<&str>,
-        without: Option<Without>,
+        without: Option<NoVitalsReason>,
     ) -> Self {
         let details = person.map(|person| &person.details);
         let course = AlarmCourse::new(alarm);
@@ -469,21 +469,21 @@ impl AlarmView {
     #[must_use]
     pub fn with(&self) -> Option<String> {
         Some(match self.call.as_ref()? {
-            Standing::Taken { by } => format!("{by} has it"),
-            Standing::Asked { who } => format!("asking {who}"),
-            Standing::Everybody {} => "asking all staff".into(),
-            Standing::Unanswered {} => "UNANSWERED".into(),
+            EscalationStage::Taken { by } => format!("{by} has it"),
+            EscalationStage::Asked { who } => format!("asking {who}"),
+            EscalationStage::Everybody {} => "asking all staff".into(),
+            EscalationStage::Unanswered {} => "UNANSWERED".into(),
         })
     }
 }
 
-fn said(value: Option<Level>, alarm: &Alarm) -> String {
+fn format_level(value: Option<Level>, alarm: &Alarm) -> String {
     value.map_or_else(|| "--".into(), |value| value.said(alarm.limit))
 }
 
-fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String {
+fn what(alarm: &Alarm, device: Option<&str>, without: Option<NoVitalsReason>) -> String {
     let is_over = alarm.state() == State::Latched && alarm.latch.is_none();
-    let value = said(alarm.worst.filter(|_| is_over).or(alarm.value), alarm);
+    let value = format_level(alarm.worst.filter(|_| is_over).or(alarm.value), alarm);
     let limit = alarm.limit.map_or_else(String::new, |limit| limit.to_string());
     let whose = device.map_or_else(String::new, |device| format!("{device}: "));
     match alarm.condition {
@@ -494,12 +494,12 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String
         Condition::TooHigh(sign) => format!("{} {value} > {limit}", sign.label()),
         Condition::Observed(sign) => format!("observed {} {value}: outside limits", sign.label()),
         Condition::NoData => match without {
-            Some(reason @ (Without::Disk | Without::ClockChanged)) => reason.sentence(None),
+            Some(reason @ (NoVitalsReason::Disk | NoVitalsReason::ClockChanged)) => reason.sentence(None),
             _ if alarm.recurrences > 0 => "unstable connection, no data".into(),
             _ => "no data".into(),
         },
         Condition::Battery => format!("{whose}battery {value} %"),
-        Condition::Score => format!("NEWS2 {}", said(alarm.worst, alarm)),
+        Condition::Score => format!("NEWS2 {}", format_level(alarm.worst, alarm)),
         Condition::DeviceOff if device.is_some() => format!("device {} offline", device.unwrap_or_default()),
         Condition::Rhythm(_) => alarm.condition.said() + &per_minute(alarm.value.map(Level::to_f64)),
         condition => whose + &condition.said(),
@@ -508,7 +508,7 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<Without>) -> String
 
 /// The alarm's text with advice added, if any applies.
 fn advice(alarm: &Alarm, what: &str) -> Option<String> {
-    let value = said(alarm.value, alarm);
+    let value = format_level(alarm.value, alarm);
     let over = match alarm.condition {
         _ if alarm.latch.is_some() => {
             return (alarm.state() == State::Latched).then(|| format!("{what}: check the patient"));
@@ -526,7 +526,7 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
         Condition::NoHeartbeat => "heartbeat returned".into(),
         Condition::Help => "call for help cancelled".into(),
         Condition::TooLow(sign) | Condition::TooHigh(sign) => {
-            format!("{} was {}", sign.label(), said(alarm.worst, alarm))
+            format!("{} was {}", sign.label(), format_level(alarm.worst, alarm))
         }
         _ => format!("{what}, ended"),
     };
@@ -536,9 +536,9 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
 /// The text of a NEWS2 alarm. The score and advice update immediately, but the priority rises only once the score is
 /// sustained or observed, and never falls. The text explains any difference.
 fn score(alarm: &Alarm, value: &str) -> String {
-    let worst = said(alarm.worst, alarm);
+    let worst = format_level(alarm.worst, alarm);
     if let Some((_, now)) = alarm.better {
-        return format!("NEWS2 {}, was {worst}: clears if stable for 1 min", said(Some(now), alarm));
+        return format!("NEWS2 {}, was {worst}: clears if stable for 1 min", format_level(Some(now), alarm));
     }
     let risk = Total::of_alarm(alarm.value).risk();
     let marked = match alarm.priority {

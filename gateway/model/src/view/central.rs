@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::mqtt::FAR_BEHIND;
-use crate::text::several;
+use crate::text::pluralise;
 
 /// The status of the link to the central server, updated once a second.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
@@ -35,19 +35,19 @@ impl CentralStatus {
             (false, None) => "connecting",
             (false, Some(_)) => "NOT CONNECTED",
         };
-        let (samples, rows) = (several(self.behind, "sample"), several(self.journal_behind, "row"));
+        let (samples, rows) = (pluralise(self.behind, "sample"), pluralise(self.journal_behind, "row"));
         format!("as {}: {stands}, {samples} and {rows} of the journal behind", self.clinic)
     }
 
     /// Warnings about the link to the central server.
-    pub(crate) fn worries(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
         let late = (self.behind >= FAR_BEHIND).then(|| "it is catching up".to_owned());
         let stuck = self
             .trouble
             .as_ref()
             .map(|why| format!("{why}. Monitoring continues, and records will be sent later"));
         let gone = (self.gone > 0).then(|| {
-            format!("about {} had been deleted here before being sent", several(self.gone, "record"))
+            format!("about {} had been deleted here before being sent", pluralise(self.gone, "record"))
         });
         stuck.or(late).into_iter().chain(gone).map(|worry| format!("central server: {worry}"))
     }

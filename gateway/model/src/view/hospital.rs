@@ -7,7 +7,7 @@ use protocol::id::WearableName;
 use serde::{Deserialize, Serialize};
 
 use super::LegacyDeviceView;
-use crate::text::several;
+use crate::text::pluralise;
 
 /// The status of the MQTT monitors.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
@@ -49,13 +49,13 @@ pub struct DroppedView {
 impl HospitalStatus {
     /// A one-line summary of the MQTT monitors' status.
     pub fn said(&self) -> String {
-        let dropped = several(self.dropped.iter().map(|dropped| dropped.count).sum::<u64>(), "message");
-        let devices = several(self.keys, "device");
+        let dropped = pluralise(self.dropped.iter().map(|dropped| dropped.count).sum::<u64>(), "message");
+        let devices = pluralise(self.keys, "device");
         format!("{} of {devices} sending, {dropped} dropped since start", self.sending)
     }
 
     /// Warnings about MQTT monitors, one message each.
-    pub(crate) fn worries(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<String> {
         let some = |names: &[WearableName]| match names {
             [] => None,
             [one] => Some(one.to_string()),
@@ -72,13 +72,13 @@ some(&self.without_bed).map(|who| format!("NOT MONITORING {who}: a new device ca
                 format!("readings of {who} have no timestamp or one in the future, so delays may go undetected: set the device's clock")
             }),
         ];
-        let dropped = self.dropped.iter().filter(|dropped| dropped.goes_on).map(DroppedView::worry);
+        let dropped = self.dropped.iter().filter(|dropped| dropped.goes_on).map(DroppedView::warning);
         own.into_iter().flatten().chain(dropped).collect()
     }
 }
 
 impl DroppedView {
-    fn worry(&self) -> String {
+    fn warning(&self) -> String {
         let name = self.device.as_ref().map_or("an unknown sender", WearableName::as_str);
         let advice = match self.reason {
             Refusal::UnknownDevice => "If it is yours: gateway keys import FILE".into(),

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::several;
+use crate::text::pluralise;
 
 /// The backlog that triggers a warning. It is more samples than the largest ward stores in a second.
 pub(super) const FAR_BEHIND: u64 = 50_000;
@@ -34,12 +34,12 @@ impl MqttStatus {
             false if self.is_untried() => "connecting",
             false => "NOT CONNECTED",
         };
-        let behind = (self.behind > 0).then(|| format!(", {} behind", several(self.behind, "sample")));
+        let behind = (self.behind > 0).then(|| format!(", {} behind", pluralise(self.behind, "sample")));
         format!("{} ({}) {stands}{}", self.broker, self.topics, behind.unwrap_or_default())
     }
 
     /// A warning if the broker connection is failing or lagging.
-    pub(crate) fn worry(&self) -> Option<String> {
+    pub(crate) fn warning(&self) -> Option<String> {
         let late = (self.behind >= FAR_BEHIND)
             .then_some("catching up on a backlog, so published samples are delayed");
         let why = self.trouble.as_deref().or(late)?;

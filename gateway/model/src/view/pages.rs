@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// The addresses of the web interface.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-pub struct PagesView {
+#[schema(as = PagesView)]
+pub struct WebInterfaceView {
     /// The URL for browsers on the gateway's machine.
     pub url: String,
     /// A short-lived, single-use sign-in link for the caller; null unless requested.
@@ -18,7 +19,7 @@ pub struct PagesView {
 }
 
 // Implemented manually to keep the sign-in link out of logs.
-impl fmt::Debug for PagesView {
+impl fmt::Debug for WebInterfaceView {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "PagesView({})", self.url)
     }

@@ -41,7 +41,7 @@ pub struct PatientView {
     pub readings: Vec<Reading>,
     /// Why there are no current readings; null if there is at least one.
     #[serde(default)]
-    pub without: Option<Without>,
+    pub without: Option<NoVitalsReason>,
     /// The patient's open alarms, most urgent first.
     #[serde(default)]
     pub needs: Vec<AlarmView>,
@@ -182,7 +182,8 @@ pub struct Tile {
 /// Why a bed has no current vitals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Without {
+#[schema(as = Without)]
+pub enum NoVitalsReason {
     /// Expected data is not arriving, so the patient is unmonitored.
     Lost,
     /// A storage failure on the gateway is blocking the wearable's uploads.
@@ -199,7 +200,7 @@ pub enum Without {
     SpotOnly,
 }
 
-impl Without {
+impl NoVitalsReason {
     /// The reason as a display label. `last` is the age of the last vital signs.
     #[must_use]
     pub fn sentence(self, last: Option<Duration>) -> String {

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 /// An action that a technician can take next. Each corresponds to the provisioning operation of that name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Offered {
+#[schema(as = Offered)]
+pub enum ProvisioningAction {
     /// Start provisioning or re-provisioning.
     Start,
     /// Scan a QR code.
@@ -47,7 +48,7 @@ pub struct JobView {
     /// The configuration sent to the device.
     pub configuration: Option<serde_json::Value>,
     /// The actions available in the current state.
-    pub actions: Vec<Offered>,
+    pub actions: Vec<ProvisioningAction>,
 }
 
 /// A wearable or a patient's computer, and its connection.

@@ -28,7 +28,7 @@ impl ReachView {
         let Self { patients, mut proved, proved_ago_ms, mut unproved } = *self;
         let ago = Duration::from_millis(proved_ago_ms.unwrap_or_default()) + since;
         // Once the probe receipts have expired, those apps count as unverified.
-        if ago >= PROVED_FOR {
+        if ago >= PROBE_VALIDITY {
             (proved, unproved) = (0, proved + unproved);
         }
         if patients == 0 {
@@ -100,7 +100,7 @@ pub struct LastDrill {
     pub reached: u64,
 }
 /// How long a probe receipt counts as proof that an app is reachable: two probe intervals.
-pub const PROVED_FOR: Duration = Duration::from_secs(20);
+pub const PROBE_VALIDITY: Duration = Duration::from_secs(20);
 
 #[cfg(test)]
 mod tests {

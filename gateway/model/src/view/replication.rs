@@ -4,18 +4,19 @@ use serde::{Deserialize, Serialize};
 
 /// The replica's status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-pub struct SecondView {
+#[schema(as = SecondView)]
+pub struct ReplicaView {
     /// Whether the replica itself is reporting this status.
     pub is_this_machine: bool,
     /// The replica's network address.
     pub address: String,
-    pub state: SecondState,
+    pub state: ReplicaState,
     /// The time up to which the replica has all of the primary's data, in RFC 3339; null if unknown.
     pub whole_until: Option<String>,
     /// Why the replica is lagging; null while it is catching up.
     pub trouble: Option<String>,
     /// The replica's progress in catching up.
-    pub copying: Option<SecondProgress>,
+    pub copying: Option<ReplicaProgress>,
     /// Features that are configured on the primary but not on the replica.
     pub lacks: Vec<String>,
     /// The replica's data directory, if the replica itself is reporting.
@@ -25,7 +26,8 @@ pub struct SecondView {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum SecondState {
+#[schema(as = SecondState)]
+pub enum ReplicaState {
     /// No primary has added the replica yet.
     Waiting,
     /// The replica is in sync: it has every acknowledged write.
@@ -42,47 +44,48 @@ pub enum SecondState {
 
 /// The bytes copied or compared so far, and the total.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-pub struct SecondProgress {
+#[schema(as = SecondProgress)]
+pub struct ReplicaProgress {
     pub done: u64,
     pub all: u64,
 }
 
-impl SecondView {
+impl ReplicaView {
     /// A short summary of the replica's status.
     #[must_use]
     pub fn said(&self) -> String {
         let whole = self.whole_until.as_ref().map(|time| format!("; it has everything up to {time}"));
         let whole = whole.unwrap_or_default();
         match (self.state, &self.trouble, self.copying) {
-            (SecondState::Waiting, ..) => {
+            (ReplicaState::Waiting, ..) => {
                 "not yet added to a primary; for a code: gateway second follow".into()
             }
-            (SecondState::InStep, ..) => "in sync".into(),
-            (SecondState::Behind, Some(trouble), _) => format!("LAGGING: {trouble}{whole}"),
-            (SecondState::Behind, None, Some(SecondProgress { done, all })) => {
+            (ReplicaState::InStep, ..) => "in sync".into(),
+            (ReplicaState::Behind, Some(trouble), _) => format!("LAGGING: {trouble}{whole}"),
+            (ReplicaState::Behind, None, Some(ReplicaProgress { done, all })) => {
                 format!("LAGGING, catching up ({} %){whole}", (done * 100).checked_div(all).unwrap_or(0))
             }
-            (SecondState::Behind, None, None) if self.is_this_machine => {
+            (ReplicaState::Behind, None, None) if self.is_this_machine => {
                 format!("LAGGING: catching up, or the primary has just gone offline{whole}")
             }
-            (SecondState::Behind, None, None) => format!("LAGGING, catching up{whole}"),
-            (SecondState::TakingOver, ..) => "TAKING OVER".into(),
-            (SecondState::Removed, ..) => format!("REMOVED, no longer replicating{whole}"),
-            (SecondState::Replaced, ..) => "not replicating, because this gateway is superseded".into(),
+            (ReplicaState::Behind, None, None) => format!("LAGGING, catching up{whole}"),
+            (ReplicaState::TakingOver, ..) => "TAKING OVER".into(),
+            (ReplicaState::Removed, ..) => format!("REMOVED, no longer replicating{whole}"),
+            (ReplicaState::Replaced, ..) => "not replicating, because this gateway is superseded".into(),
         }
     }
 
     /// Failover advice for when the primary is down and cannot be restarted.
     #[must_use]
     pub fn way_out(&self) -> Option<String> {
-        (self.state != SecondState::Replaced)
+        (self.state != ReplicaState::Replaced)
             .then(|| format!("If that fails, run on the replica ({}): gateway take-over", self.address))
     }
 
     /// Warnings about the replica, one message each.
     #[must_use]
     pub fn worries(&self) -> Vec<String> {
-        let behind = (self.state == SecondState::Behind)
+        let behind = (self.state == ReplicaState::Behind)
             .then(|| format!("the replica is {}. New data is stored only on this machine", self.said()));
         let lacks = (!self.lacks.is_empty()).then(|| {
             format!("the replica lacks {}: configure it to match the primary", self.lacks.join(", "))

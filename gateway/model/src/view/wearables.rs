@@ -111,7 +111,7 @@ pub struct StatusView {
 
 impl StatusView {
     /// Whether the wearable reports downloading or rejecting an image that is not among those `offered`.
-    pub fn waits_in_vain<'a>(&self, mut offered: impl Iterator<Item = &'a PublishedImage>) -> bool {
+    pub fn is_update_withdrawn<'a>(&self, mut offered: impl Iterator<Item = &'a PublishedImage>) -> bool {
         let Some(update) = &self.update else { return false };
         let is_open = [UpdateState::RECEIVING, UpdateState::REFUSED]
             .iter()
@@ -251,7 +251,7 @@ mod tests {
                 verified: true,
                 published: UnixMillis(0),
             };
-            !serde_json::from_value::<StatusView>(status).unwrap().waits_in_vain([&image].into_iter())
+            !serde_json::from_value::<StatusView>(status).unwrap().is_update_withdrawn([&image].into_iter())
         };
         assert!(is_shown("receiving", "x", 2) && is_shown("confirmed", "x", 3));
         assert!(!is_shown("receiving", "x", 3) && !is_shown("refused", "y", 2));

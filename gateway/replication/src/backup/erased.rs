@@ -13,18 +13,18 @@ pub(super) async fn in_backup(store: &Store) -> Result<(Option<u64>, Vec<String>
 
 impl Backup {
     /// Reloads the list of erased patients still in the backup, and returns the latest erasure's number.
-    pub async fn learn_erased(&self) -> Option<u64> {
+    pub async fn load_erased(&self) -> Option<u64> {
         let (last, patients) = in_backup(&self.store).await.ok()?;
         self.state().erased = patients;
         last
     }
 
     /// Records that the backup has applied all erasures up to `last`. Call it after a run that started after them.
-    pub(super) async fn has_erased(&self, last: Option<u64>) {
+    pub(super) async fn confirm_erasures(&self, last: Option<u64>) {
         let Some(last) = last else { return };
         if let Err(error) = self.store.write(move |ledger| ledger.backup_has_erased(last)).await {
             tracing::warn!(%error, "cannot record that an erased patient was removed from the backup");
         }
-        self.learn_erased().await;
+        self.load_erased().await;
     }
 }

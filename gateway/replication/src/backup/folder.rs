@@ -20,7 +20,7 @@ use crypto::{Secret, purpose};
 use gateway_model::settings::DATABASE;
 use gateway_store::{
     Store, StoreError,
-    copy::{Brought, Copy},
+    copy::{BackupDatabase, BackupOutcome},
     recovery::WORDS,
 };
 use protocol::time::UnixMillis;
@@ -30,9 +30,9 @@ use sha2::{Digest, Sha256};
 use thiserror::Error;
 
 /// Unencrypted label file that identifies the gateway a backup belongs to.
-pub(super) const WHOSE: &str = "gateway.json";
+pub(super) const LABEL_FILE: &str = "gateway.json";
 /// Temporary name of a database being built to replace an unusable backup.
-pub(super) const NEXT: &str = "ward.db.new";
+pub(super) const REBUILT_DATABASE: &str = "ward.db.new";
 /// Subdirectory for sample files, in both the data directory and the backup.
 pub(super) const SAMPLES: &str = "samples";
 const README: &str = "README.txt";
@@ -45,7 +45,7 @@ const TRIES: usize = 10;
 
 /// Identifies the gateway that owns a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Whose {
+pub(super) struct BackupLabel {
     pub(super) doctor: String,
     pub(super) gateway: String,
     /// The gateway's incarnation, which increases with each restore.
@@ -58,7 +58,7 @@ pub(super) struct Whose {
 
 /// The reason a backup run failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum Trouble {
+pub enum BackupFailure {
     /// The backup disk is unplugged, or a different disk is mounted.
     #[error(
         "the backup directory is missing ({0}); plug in its disk, or choose another directory: gateway backup DIR"
@@ -102,7 +102,7 @@ pub enum Trouble {
     Stopped,
 }
 
-impl From<io::Error> for Trouble {
+impl From<io::Error> for BackupFailure {
     fn from(error: io::Error) -> Self {
         match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Self::Full,
@@ -114,7 +114,7 @@ impl From<io::Error> for Trouble {
     }
 }
 
-impl From<StoreError> for Trouble {
+impl From<StoreError> for BackupFailure {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::Full => Self::Full,
@@ -135,15 +135,15 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    fn advance(&self, bytes: usize) -> Result<(), Trouble> {
+    fn advance(&self, bytes: usize) -> Result<(), BackupFailure> {
         self.done.fetch_add(u64::try_from(bytes).unwrap_or_default(), Ordering::Relaxed);
-        if self.stop.load(Ordering::Relaxed) { Err(Trouble::Stopped) } else { Ok(()) }
+        if self.stop.load(Ordering::Relaxed) { Err(BackupFailure::Stopped) } else { Ok(()) }
     }
 }
 
 /// The results so far of a backup integrity check.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct CheckResult {
     /// Number of the last sample file checked.
     pub(super) last: u64,
     /// Number of damaged backup files that were copied again.
@@ -154,9 +154,9 @@ pub(super) struct Found {
     pub(super) database: bool,
 }
 
-impl Found {
+impl CheckResult {
     /// Describes the damage found for the administrator, or returns `None` if there was none.
-    pub(super) fn sentence(&self) -> Option<String> {
+    pub(super) fn describe(&self) -> Option<String> {
         let files = |count: u64| if count == 1 { "1 file".into() } else { format!("{count} files") };
         let database =
             self.database.then(|| "the backup database was damaged and has been rebuilt".to_owned());
@@ -175,34 +175,34 @@ impl Found {
 
 /// A backup directory and the store that is copied to it.
 #[derive(Debug)]
-pub(super) struct Folder {
+pub(super) struct BackupDir {
     pub(super) path: PathBuf,
-    pub(super) whose: Whose,
+    pub(super) whose: BackupLabel,
     pub(super) store: Store,
     pub(super) data_dir: PathBuf,
     pub(super) key: Secret<purpose::DatabaseKey>,
     pub(super) progress: Arc<Progress>,
 }
 
-impl Folder {
+impl BackupDir {
     /// Returns the path of this doctor's backup directory under `place`.
-    pub(super) fn in_place(place: &Path, doctor: &str) -> PathBuf {
+    pub(super) fn path_in(place: &Path, doctor: &str) -> PathBuf {
         place.join(format!("vitalward-{doctor}"))
     }
 
     /// Creates the backup directory, or verifies that an existing one belongs to this gateway.
     ///
     /// Only setup creates it. Otherwise a backup to an empty mount point would fill the gateway's own disk.
-    pub(super) fn set_up(&self) -> Result<(), Trouble> {
+    pub(super) fn set_up(&self) -> Result<(), BackupFailure> {
         let name = || self.path.display().to_string();
         let place = self.path.parent().unwrap_or(&self.path);
         let real = place.canonicalize().ok().filter(|place| place.is_dir());
-        let real = real.ok_or_else(|| Trouble::NoFolder(place.display().to_string()))?;
+        let real = real.ok_or_else(|| BackupFailure::NoFolder(place.display().to_string()))?;
         if self.data_dir.canonicalize().is_ok_and(|own| real.starts_with(own)) {
-            return Err(Trouble::Inside(place.display().to_string()));
+            return Err(BackupFailure::Inside(place.display().to_string()));
         }
-        if self.path.join(WHOSE).exists() {
-            return self.find();
+        if self.path.join(LABEL_FILE).exists() {
+            return self.check_label();
         }
         // Allow leftovers from a setup that was interrupted or ran out of space.
         let own = [SAMPLES, README, "README.new", "gateway.new"];
@@ -210,61 +210,64 @@ impl Folder {
             file.is_ok_and(|file| !own.iter().any(|own| file.file_name() == *own))
         };
         if fs::read_dir(&self.path).is_ok_and(|mut files| files.any(is_other)) {
-            return Err(Trouble::Other(name()));
+            return Err(BackupFailure::Other(name()));
         }
         DirBuilder::new().recursive(true).mode(0o700).create(self.path.join(SAMPLES))?;
-        write_whole(&self.path.join(README), readme(&self.whose.doctor).as_bytes())?;
-        self.sign()
+        write_atomically(&self.path.join(README), readme(&self.whose.doctor).as_bytes())?;
+        self.write_label()
     }
 
-    fn sign(&self) -> Result<(), Trouble> {
-        write_whole(&self.path.join(WHOSE), serde_json::to_string(&self.whose).unwrap_or_default().as_bytes())
+    fn write_label(&self) -> Result<(), BackupFailure> {
+        write_atomically(
+            &self.path.join(LABEL_FILE),
+            serde_json::to_string(&self.whose).unwrap_or_default().as_bytes(),
+        )
     }
 
     /// Checks that the backup exists and that this gateway may update it.
-    fn find(&self) -> Result<(), Trouble> {
+    fn check_label(&self) -> Result<(), BackupFailure> {
         let name = || self.path.display().to_string();
-        let whose = fs::read(self.path.join(WHOSE)).map_err(|_| Trouble::NotThere(name()))?;
-        let whose: Whose = serde_json::from_slice(&whose).map_err(|_| Trouble::Other(name()))?;
+        let whose = fs::read(self.path.join(LABEL_FILE)).map_err(|_| BackupFailure::NotThere(name()))?;
+        let whose: BackupLabel = serde_json::from_slice(&whose).map_err(|_| BackupFailure::Other(name()))?;
         if whose.gateway != self.whose.gateway || whose.doctor != self.whose.doctor {
-            return Err(Trouble::Foreign(name()));
+            return Err(BackupFailure::Foreign(name()));
         }
         if whose.life > self.whose.life {
-            return Err(Trouble::Later(name()));
+            return Err(BackupFailure::Later(name()));
         }
         if whose.key_made > self.whose.key_made {
-            return Err(Trouble::Ahead(name()));
+            return Err(BackupFailure::Ahead(name()));
         }
-        if whose.life < self.whose.life { self.sign() } else { Ok(()) }
+        if whose.life < self.whose.life { self.write_label() } else { Ok(()) }
     }
 
     /// Updates the backup. With `whole`, compares all rows instead of only recent changes.
-    pub(super) fn copy(&self, whole: bool, now: UnixMillis) -> Result<Brought, Trouble> {
-        self.find()?;
+    pub(super) fn copy(&self, whole: bool, now: UnixMillis) -> Result<BackupOutcome, BackupFailure> {
+        self.check_label()?;
         let database = self.path.join(DATABASE);
         if !database.exists() {
-            return self.copy_anew(now);
+            return self.rebuild(now);
         }
-        match self.open(&database).and_then(|copy| self.bring(&copy, whole, now)) {
-            Err(Trouble::Unusable(why)) => {
+        match self.open(&database).and_then(|copy| self.update(&copy, whole, now)) {
+            Err(BackupFailure::Unusable(why)) => {
                 // A cancelled job also fails with `Unusable`, so check for cancellation first.
                 self.progress.advance(0)?;
                 tracing::warn!(why, "rebuilding the backup database");
-                self.copy_anew(now)
+                self.rebuild(now)
             }
             // Remove any leftover of an interrupted rebuild: it may contain a patient who has since been erased.
-            Ok(brought) => remove(&self.path.join(NEXT)).map(|()| brought),
+            Ok(brought) => remove(&self.path.join(REBUILT_DATABASE)).map(|()| brought),
             failed => failed,
         }
     }
 
     /// Rebuilds a backup database that is damaged or uses a previous key. The old file stays until the new one is
     /// complete.
-    fn copy_anew(&self, now: UnixMillis) -> Result<Brought, Trouble> {
-        let next = self.path.join(NEXT);
+    fn rebuild(&self, now: UnixMillis) -> Result<BackupOutcome, BackupFailure> {
+        let next = self.path.join(REBUILT_DATABASE);
         remove(&self.path.join("ward.db.new-journal"))?;
-        private(&next)?;
-        let brought = self.open(&next).and_then(|copy| self.bring(&copy, false, now));
+        create_private(&next)?;
+        let brought = self.open(&next).and_then(|copy| self.update(&copy, false, now));
         if brought.is_err() {
             // Delete the partial file, because the failure may have been a full disk.
             remove(&next)?;
@@ -273,22 +276,31 @@ impl Folder {
         // The old database's rollback journal must not be applied to the new one.
         remove(&self.path.join("ward.db-journal"))?;
         fs::rename(&next, self.path.join(DATABASE))?;
-        self.sign()?;
+        self.write_label()?;
         File::open(&self.path)?.sync_all()?;
         brought
     }
 
-    fn open(&self, database: &Path) -> Result<Copy, Trouble> {
+    fn open(&self, database: &Path) -> Result<BackupDatabase, BackupFailure> {
         let copy = self.store.copy_at(database, &self.key, &self.progress.stop)?;
-        if copy.is_of_the_past()? { Ok(copy) } else { Err(Trouble::Ahead(self.path.display().to_string())) }
+        if copy.is_of_the_past()? {
+            Ok(copy)
+        } else {
+            Err(BackupFailure::Ahead(self.path.display().to_string()))
+        }
     }
 
-    fn bring(&self, copy: &Copy, whole: bool, now: UnixMillis) -> Result<Brought, Trouble> {
+    fn update(
+        &self,
+        copy: &BackupDatabase,
+        whole: bool,
+        now: UnixMillis,
+    ) -> Result<BackupOutcome, BackupFailure> {
         for _ in 0..TRIES {
             let missing = copy.missing_files()?;
             self.progress.all.fetch_add(missing.iter().map(|(_, bytes)| bytes).sum(), Ordering::Relaxed);
             for (file, bytes) in missing {
-                copy.has_file(file, &self.bring_file(file, bytes)?)?;
+                copy.has_file(file, &self.copy_sample_file(file, bytes)?)?;
             }
             if let Some(brought) = copy.bring(whole, now)? {
                 for file in copy.needless_files()? {
@@ -298,7 +310,7 @@ impl Folder {
                 return Ok(brought);
             }
         }
-        Err(Trouble::Disk("sample files are being created faster than they can be copied".into()))
+        Err(BackupFailure::Disk("sample files are being created faster than they can be copied".into()))
     }
 
     fn file(&self, file: u64) -> PathBuf {
@@ -307,7 +319,7 @@ impl Folder {
 
     /// Backs up a sample file and returns its hash. An unreadable or just-deleted source yields `UNREADABLE`, so that
     /// the other files are still copied.
-    fn bring_file(&self, file: u64, bytes: u64) -> Result<[u8; 32], Trouble> {
+    fn copy_sample_file(&self, file: u64, bytes: u64) -> Result<[u8; 32], BackupFailure> {
         let (source, target) = (self.data_dir.join(SAMPLES).join(file.to_string()), self.file(file));
         // Reuse an identical file left by an interrupted run, or by a run before the recovery key changed.
         if target.metadata().is_ok_and(|there| there.len() == bytes)
@@ -318,12 +330,12 @@ impl Folder {
             return Ok(there);
         }
         let draft = target.with_extension("new");
-        let mut copy = private(&draft)?;
+        let mut copy = create_private(&draft)?;
         let hash = match self.hash(&source, &mut copy) {
             Ok(hash) => hash,
             Err(error) => {
                 remove(&draft)?;
-                return if matches!(error, Trouble::NotThere(_)) { Ok(UNREADABLE) } else { Err(error) };
+                return if matches!(error, BackupFailure::NotThere(_)) { Ok(UNREADABLE) } else { Err(error) };
             }
         };
         copy.sync_all()?;
@@ -332,9 +344,9 @@ impl Folder {
         Ok(hash)
     }
 
-    /// Hashes a file while writing its content to `copy`. Fails with [`Trouble::NotThere`] if the file is unreadable.
-    fn hash(&self, file: &Path, copy: &mut impl Write) -> Result<[u8; 32], Trouble> {
-        let unreadable = |error: io::Error| Trouble::NotThere(error.to_string());
+    /// Hashes a file while writing its content to `copy`. Fails with [`BackupFailure::NotThere`] if the file is unreadable.
+    fn hash(&self, file: &Path, copy: &mut impl Write) -> Result<[u8; 32], BackupFailure> {
+        let unreadable = |error: io::Error| BackupFailure::NotThere(error.to_string());
         let mut file = File::open(file).map_err(unreadable)?;
         let (mut hash, mut piece) = (Sha256::new(), vec![0; 1 << 20]);
         loop {
@@ -349,30 +361,34 @@ impl Folder {
 
     /// Runs one step of the backup check: first the database, then a few sample files per call. Damaged data is copied
     /// again. The returned flag is true when the check is complete.
-    pub(super) fn check(&self, found: Option<Found>, now: UnixMillis) -> Result<(Found, bool), Trouble> {
-        self.find()?;
+    pub(super) fn check(
+        &self,
+        found: Option<CheckResult>,
+        now: UnixMillis,
+    ) -> Result<(CheckResult, bool), BackupFailure> {
+        self.check_label()?;
         let database = self.path.join(DATABASE);
         let Some(mut found) = found else {
-            forget_cached(&database);
+            evict_from_cache(&database);
             let damage = self.open(&database).and_then(|copy| Ok(copy.damage()?));
             self.progress.advance(0)?;
             let is_damaged = match damage {
                 Ok(damage) => damage.is_some(),
-                Err(Trouble::Unusable(_)) => true,
+                Err(BackupFailure::Unusable(_)) => true,
                 Err(trouble) => return Err(trouble),
             };
             if is_damaged {
-                self.copy_anew(now)?
+                self.rebuild(now)?
             } else {
                 self.copy(true, now)?
             };
-            return Ok((Found { database: is_damaged, ..Found::default() }, false));
+            return Ok((CheckResult { database: is_damaged, ..CheckResult::default() }, false));
         };
         let copy = self.open(&database)?;
         let files = copy.hashes_after(found.last, CHECKED_AT_ONCE)?;
         for (file, hash) in &files {
             found.last = *file;
-            forget_cached(&self.file(*file));
+            evict_from_cache(&self.file(*file));
             let there = self.hash(&self.file(*file), &mut io::sink());
             self.progress.advance(0)?;
             if *hash != UNREADABLE && there == Ok(*hash) {
@@ -384,20 +400,20 @@ impl Folder {
                 // backup file.
                 Ok(here) if *hash == UNREADABLE || here == *hash => {
                     remove(&self.file(*file))?;
-                    copy.has_file(*file, &self.bring_file(*file, 0)?)?;
+                    copy.has_file(*file, &self.copy_sample_file(*file, 0)?)?;
                     found.mended += u64::from(*hash != UNREADABLE);
                 }
                 _ => found.lost += 1,
             }
         }
         if files.is_empty() {
-            self.tidy(&copy)?;
+            self.remove_stray_files(&copy)?;
         }
         Ok((found, files.is_empty()))
     }
 
     /// Deletes stray files left by interrupted backup runs.
-    fn tidy(&self, copy: &Copy) -> Result<(), Trouble> {
+    fn remove_stray_files(&self, copy: &BackupDatabase) -> Result<(), BackupFailure> {
         let known = copy.hashes_after(0, u32::MAX)?;
         let known: BTreeSet<OsString> = known.into_iter().map(|(file, _)| file.to_string().into()).collect();
         for file in fs::read_dir(self.path.join(SAMPLES))? {
@@ -442,13 +458,13 @@ fn disks(device: u64) -> BTreeSet<PathBuf> {
 }
 
 /// Tries to evict a file from the page cache, so that the next read tests the disk itself.
-fn forget_cached(file: &Path) {
+fn evict_from_cache(file: &Path) {
     if let Ok(file) = File::open(file) {
         fadvise(&file, 0, None, Advice::DontNeed).ok();
     }
 }
 
-fn remove(file: &Path) -> Result<(), Trouble> {
+fn remove(file: &Path) -> Result<(), BackupFailure> {
     match fs::remove_file(file) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
         _ => Ok(()),
@@ -456,13 +472,13 @@ fn remove(file: &Path) -> Result<(), Trouble> {
 }
 
 /// Creates an empty file that only its owner can access.
-pub(super) fn private(path: &Path) -> io::Result<File> {
+pub(super) fn create_private(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(path)
 }
 
-fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Trouble> {
+fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), BackupFailure> {
     let draft = path.with_extension("new");
-    let mut file = private(&draft)?;
+    let mut file = create_private(&draft)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     Ok(fs::rename(&draft, path)?)

@@ -1,12 +1,12 @@
-//! Automatic backup: runs the jobs and reports their status. `due` schedules them, `folder` copies the files and the
+//! Automatic backup: runs the jobs and reports their status. `schedule` schedules them, `folder` copies the files and the
 //! store's `copy` module copies the database.
 //!
 //! Each job has its own thread, so a hung disk blocks only the backup.
 
-mod due;
 mod erased;
 mod folder;
 pub mod restore;
+mod schedule;
 #[cfg(test)]
 mod tests;
 
@@ -27,11 +27,11 @@ use gateway_model::{
 };
 use gateway_store::{
     Store, StoreError,
-    copy::{BackupRecord, Brought},
+    copy::{BackupOutcome, BackupRecord},
     recovery::RecoveryKey,
 };
 use gateway_ward::{Ward, elapsed_ms};
-use host::{entropy::system_rng, exit::Stop, lock};
+use host::{entropy::system_rng, exit::ExitError, lock};
 use protocol::time::{Monotonic, UnixMillis};
 use thiserror::Error;
 use tokio::{
@@ -39,20 +39,20 @@ use tokio::{
     time::MissedTickBehavior,
 };
 
-pub use self::folder::Trouble;
+pub use self::folder::BackupFailure;
 use self::{
-    due::Due,
-    folder::{Folder, Found, Progress, Whose},
+    folder::{BackupDir, BackupLabel, CheckResult, Progress},
+    schedule::Due,
 };
 
 /// Interval at which the backup schedule is polled.
 const TICK: Duration = Duration::from_millis(250);
 /// Minimum interval between reports of an intermittent backup failure.
-const TOLD: Duration = Duration::from_secs(3_600);
+const REPORT_INTERVAL: Duration = Duration::from_secs(3_600);
 /// The backup disk is reported as unresponsive after this long without progress.
-const SILENCE: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long shutdown waits for a running backup job.
-const FAREWELL: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The backup service of a running gateway.
 #[derive(Debug)]
@@ -73,7 +73,7 @@ struct State {
     record: BackupRecord,
     bytes: Option<u64>,
     is_on_same_disk: bool,
-    trouble: Option<Trouble>,
+    trouble: Option<BackupFailure>,
     /// When a backup failure was last reported.
     told: Option<Monotonic>,
     /// Whether a failure has been reported with no recovery reported since.
@@ -82,7 +82,7 @@ struct State {
     changed: Option<Monotonic>,
     tried: Option<Monotonic>,
     asked: u64,
-    check: Option<Found>,
+    check: Option<CheckResult>,
     job: Option<Job>,
     /// Ids of erased patients whose data is still in the backup.
     erased: Vec<String>,
@@ -101,7 +101,7 @@ struct Job {
 pub enum BackupError {
     /// The backup directory cannot be used.
     #[error(transparent)]
-    Trouble(#[from] Trouble),
+    Trouble(#[from] BackupFailure),
     /// The gateway's own database failed.
     #[error("not done: {0}")]
     Store(#[from] StoreError),
@@ -132,7 +132,7 @@ impl BackupError {
     }
 }
 
-impl From<BackupError> for Stop {
+impl From<BackupError> for ExitError {
     fn from(error: BackupError) -> Self {
         error.kind().error(error.to_string())
     }
@@ -194,7 +194,7 @@ impl Backup {
 
     /// Runs scheduled backups and checks for as long as the ward exists.
     pub async fn run(&self) {
-        let mut happenings = self.ward.happenings();
+        let mut happenings = self.ward.subscribe_to_journal();
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -202,7 +202,7 @@ impl Backup {
                 happened = happenings.recv() => match happened {
                     Ok(happened) if !happened.needs_backup_now() => {}
                     // Missed events may have included an urgent change.
-                    Ok(_) | Err(RecvError::Lagged(_)) => self.has_changed(),
+                    Ok(_) | Err(RecvError::Lagged(_)) => self.mark_changed(),
                     Err(RecvError::Closed) => return,
                 },
                 () = self.wake.notified() => {}
@@ -212,7 +212,7 @@ impl Backup {
         }
     }
 
-    fn has_changed(&self) {
+    fn mark_changed(&self) {
         let now = self.ward.now().mono;
         self.state().changed.get_or_insert(now);
     }
@@ -234,16 +234,16 @@ impl Backup {
             (state.changed, state.tried) = (None, Some(now.mono));
             state.asked
         };
-        let erased = self.learn_erased().await;
+        let erased = self.load_erased().await;
         let copied = self.job(move |folder| {
             let brought = folder.copy(false, now.wall)?;
             Ok((brought, folder.database_bytes(), folder.is_on_same_disk()))
         });
         match copied.await {
             // The backup directory changed during the run. The new directory gets its own run.
-            Err(Trouble::Stopped) => return,
-            Err(trouble) => self.fails(trouble),
-            Ok((Brought { lacks_until, bytes, .. }, database, is_on_same_disk)) => {
+            Err(BackupFailure::Stopped) => return,
+            Err(trouble) => self.report_failure(trouble),
+            Ok((BackupOutcome { lacks_until, bytes, .. }, database, is_on_same_disk)) => {
                 let was_told = {
                     let mut state = self.state();
                     state.bytes = Some(bytes.saturating_add(database));
@@ -252,11 +252,13 @@ impl Backup {
                     std::mem::take(&mut state.was_told)
                 };
                 if was_told {
-                    self.tell(BackupStep::Works {});
+                    self.record_event(BackupStep::Works {});
                 }
-                self.keep(move |record| (record.copied, record.lacks_until) = (Some(now.wall), lacks_until))
-                    .await;
-                self.has_erased(erased).await;
+                self.save_status(move |record| {
+                    (record.copied, record.lacks_until) = (Some(now.wall), lacks_until)
+                })
+                .await;
+                self.confirm_erasures(erased).await;
             }
         }
         self.answered.send_replace(asked);
@@ -265,10 +267,10 @@ impl Backup {
     async fn check(&self) {
         let (now, found) = (self.ward.now().wall, self.state().check);
         let (found, is_over) = match self.job(move |folder| folder.check(found, now)).await {
-            Err(Trouble::Stopped) => return,
+            Err(BackupFailure::Stopped) => return,
             Err(trouble) => {
                 self.state().check = None;
-                return self.fails(trouble);
+                return self.report_failure(trouble);
             }
             Ok(found) => found,
         };
@@ -278,34 +280,34 @@ impl Backup {
             self.wake.notify_one();
             return;
         }
-        let said = found.sentence();
+        let said = found.describe();
         {
             let mut state = self.state();
             state.check = None;
             (state.record.checked, state.record.found) = (Some(now), said.clone());
         }
         if let Some(found) = said.clone() {
-            self.tell(BackupStep::Damaged { found });
+            self.record_event(BackupStep::Damaged { found });
         }
-        self.keep(move |record| (record.checked, record.found) = (Some(now), said)).await;
+        self.save_status(move |record| (record.checked, record.found) = (Some(now), said)).await;
     }
 
     /// Runs a job on its own thread until it finishes or the backup directory changes.
     async fn job<T: Send + 'static>(
         &self,
-        job: impl FnOnce(&Folder) -> Result<T, Trouble> + Send + 'static,
-    ) -> Result<T, Trouble> {
+        job: impl FnOnce(&BackupDir) -> Result<T, BackupFailure> + Send + 'static,
+    ) -> Result<T, BackupFailure> {
         let place = self.state().record.folder.clone();
-        let folder = self.folder(place.as_ref().ok_or(Trouble::Stopped)?.as_ref()).await?;
+        let folder = self.folder(place.as_ref().ok_or(BackupFailure::Stopped)?.as_ref()).await?;
         let progress = Arc::clone(&folder.progress);
         self.state().job = Some(Job { progress: Arc::clone(&progress), moved: (0, self.ward.now().mono) });
-        let mut running = pin!(apart(move || job(&folder)));
+        let mut running = pin!(run_detached(move || job(&folder)));
         let mut done = None;
         let outcome = loop {
             let moved = self.moved.notified();
             if self.state().record.folder != place {
                 progress.stop.store(true, Ordering::Relaxed);
-                break Err(Trouble::Stopped);
+                break Err(BackupFailure::Stopped);
             }
             if let Some(done) = done {
                 break done;
@@ -319,16 +321,16 @@ impl Backup {
         outcome
     }
 
-    async fn folder(&self, place: &Path) -> Result<Folder, Trouble> {
+    async fn folder(&self, place: &Path) -> Result<BackupDir, BackupFailure> {
         let identity = self.ward.identity();
-        let whose = Whose {
+        let whose = BackupLabel {
             doctor: identity.doctor.to_string(),
             gateway: identity.gateway.to_string(),
             life: self.store.read(|view| view.life()).await?,
             key_made: self.state().record.key_made.0,
         };
-        Ok(Folder {
-            path: Folder::in_place(place, &whose.doctor),
+        Ok(BackupDir {
+            path: BackupDir::path_in(place, &whose.doctor),
             whose,
             store: self.store.clone(),
             data_dir: self.data_dir.clone(),
@@ -337,24 +339,24 @@ impl Backup {
         })
     }
 
-    fn fails(&self, trouble: Trouble) {
+    fn report_failure(&self, trouble: BackupFailure) {
         let now = self.ward.now().mono;
         let reason = trouble.to_string();
         let mut state = self.state();
         state.trouble = Some(trouble);
-        if !state.was_told && state.told.is_none_or(|told| now.since(told) >= TOLD) {
+        if !state.was_told && state.told.is_none_or(|told| now.since(told) >= REPORT_INTERVAL) {
             (state.told, state.was_told) = (Some(now), true);
             drop(state);
-            self.tell(BackupStep::Fails { reason });
+            self.record_event(BackupStep::Fails { reason });
         }
     }
 
-    fn tell(&self, step: BackupStep) {
-        self.ward.happened(JournalEvent::Backup { step });
+    fn record_event(&self, step: BackupStep) {
+        self.ward.log_event(JournalEvent::Backup { step });
     }
 
     /// Saves the backup status for the next start. A failed write is only logged, so that backups continue.
-    async fn keep(&self, change: impl FnOnce(&mut BackupRecord) + Send + 'static) {
+    async fn save_status(&self, change: impl FnOnce(&mut BackupRecord) + Send + 'static) {
         if let Err(error) = self.change(change, None).await {
             tracing::warn!(%error, "cannot save the backup status");
         }
@@ -395,18 +397,18 @@ impl Backup {
     /// Sets the backup directory and requests a first run. Returns the request number for [`Self::wait`].
     ///
     /// # Errors
-    /// [`Trouble`] if the directory is unsuitable.
+    /// [`BackupFailure`] if the directory is unsuitable.
     pub async fn set_up(&self, place: PathBuf, by: &Actor) -> Result<u64, BackupError> {
-        let own = Folder::in_place(&place, self.ward.identity().doctor.as_str());
+        let own = BackupDir::path_in(&place, self.ward.identity().doctor.as_str());
         // Accept the `vitalward-ID` backup directory itself as well as its parent.
         let place = match (place.file_name() == own.file_name(), place.parent()) {
             (true, Some(parent)) => parent.to_owned(),
             _ => place,
         };
         let name = place.to_str().filter(|_| place.is_absolute());
-        let name = name.ok_or_else(|| Trouble::NoFolder(place.display().to_string()))?.to_owned();
+        let name = name.ok_or_else(|| BackupFailure::NoFolder(place.display().to_string()))?.to_owned();
         let folder = self.folder(&place).await?;
-        apart(move || folder.set_up()).await?;
+        run_detached(move || folder.set_up()).await?;
         let (kept, by) = (name.clone(), by.clone());
         let is_new = self.state().record.folder.as_ref() != Some(&name);
         let told = is_new.then_some(BackupStep::SetUp { folder: name, by });
@@ -455,7 +457,7 @@ impl Backup {
                 record.key_made = now.max(UnixMillis(record.key_made.0 + 1));
             };
             self.change(change, Some(BackupStep::KeyMade { by })).await?;
-            self.has_changed();
+            self.mark_changed();
             key
         } else {
             let kept = self.state().record.recovery.as_ref().map(|secret| secret.duplicate());
@@ -490,7 +492,7 @@ impl Backup {
         });
         let State { record, bytes, is_on_same_disk, trouble, .. } = &*state;
         let hangs =
-            copying.as_ref().is_some_and(|copying| Duration::from_millis(copying.silent_ms) >= SILENCE);
+            copying.as_ref().is_some_and(|copying| Duration::from_millis(copying.silent_ms) >= STALL_TIMEOUT);
         let hangs = hangs.then(|| "the backup disk is not responding".to_owned());
         BackupView {
             folder: record.folder.clone(),
@@ -519,18 +521,18 @@ impl Backup {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        if tokio::time::timeout(FAREWELL, over).await.is_err() {
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, over).await.is_err() {
             tracing::warn!("the backup disk is not responding; the previous backup is unchanged");
         }
     }
 }
 
 /// Runs a job on a detached thread. On the runtime's blocking pool, a hung job would block shutdown.
-async fn apart<T: Send + 'static>(
-    job: impl FnOnce() -> Result<T, Trouble> + Send + 'static,
-) -> Result<T, Trouble> {
+async fn run_detached<T: Send + 'static>(
+    job: impl FnOnce() -> Result<T, BackupFailure> + Send + 'static,
+) -> Result<T, BackupFailure> {
     let (sender, answer) = oneshot::channel();
     // The caller may have stopped waiting for the result.
     thread::Builder::new().name("backup".into()).spawn(move || drop(sender.send(job())))?;
-    answer.await.unwrap_or_else(|_| Err(Trouble::Disk("a backup job panicked".into())))
+    answer.await.unwrap_or_else(|_| Err(BackupFailure::Disk("a backup job panicked".into())))
 }

@@ -17,8 +17,8 @@ use gateway_model::{
     journal::JournalEvent,
     settings::DATABASE,
 };
-use gateway_store::{Store, StoreError, clients::Standing, keyfile, recovery::RecoveryKey};
-use host::{datadir::DataDir, exit::Stop};
+use gateway_store::{Store, StoreError, clients::BindingState, keyfile, recovery::RecoveryKey};
+use host::{datadir::DataDir, exit::ExitError};
 use protocol::{
     id::{ClientId, DoctorId},
     time::UnixMillis,
@@ -27,11 +27,11 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::folder::{NEXT, SAMPLES, WHOSE, Whose, private};
+use super::folder::{BackupLabel, LABEL_FILE, REBUILT_DATABASE, SAMPLES, create_private};
 
 /// A backup located on disk, ready to be restored.
 #[derive(Debug)]
-pub struct Found {
+pub struct BackupSource {
     /// The backup's directory.
     pub folder: PathBuf,
     /// The doctor whose gateway was backed up.
@@ -55,12 +55,12 @@ pub struct Restored {
     /// Number of sample files that were missing or damaged in the backup. Their samples are lost.
     pub lost_files: usize,
     /// Clients that can connect to the restored gateway, including any that were revoked after the backup.
-    pub let_in: Vec<LetIn>,
+    pub let_in: Vec<RestoredClient>,
 }
 
 /// A paired client that can connect to the restored gateway.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct LetIn {
+pub struct RestoredClient {
     /// The kind of client: `patient` or `wearable`.
     pub kind: String,
     /// The client's id.
@@ -76,18 +76,18 @@ pub struct LetIn {
 }
 
 /// The disk-full error of a restore. It stresses that the backup, possibly the only copy, is intact.
-fn no_room() -> Stop {
+fn disk_full_error() -> ExitError {
     failed(
         "the disk is full on this machine, and nothing was restored; the backup is unchanged. Free space, or choose another disk with --data-dir",
     )
 }
 
-impl Found {
+impl BackupSource {
     /// Finds the backup in `place` or one of its direct subdirectories.
     ///
     /// # Errors
     /// If there is not exactly one readable backup.
-    pub fn at(place: &Path) -> Result<Self, Stop> {
+    pub fn at(place: &Path) -> Result<Self, ExitError> {
         let no_backup = |what: &str| {
             let said = format!(
                 "{} {what}; plug in the backup disk, and specify the directory shown by `gateway backup`",
@@ -124,11 +124,12 @@ impl Found {
 
     /// Identifies the backup in `folder` by its label file, or by the directory name if the label is damaged.
     fn in_folder(folder: PathBuf) -> Option<Self> {
-        let whose = fs::read(folder.join(WHOSE)).ok();
-        let whose =
-            whose.and_then(|text| serde_json::from_slice::<Whose>(&text).ok()).map(|whose| whose.doctor);
+        let whose = fs::read(folder.join(LABEL_FILE)).ok();
+        let whose = whose
+            .and_then(|text| serde_json::from_slice::<BackupLabel>(&text).ok())
+            .map(|whose| whose.doctor);
         let named = || {
-            let has_database = [DATABASE, NEXT].iter().any(|name| folder.join(name).is_file());
+            let has_database = [DATABASE, REBUILT_DATABASE].iter().any(|name| folder.join(name).is_file());
             name_of(&folder).filter(|_| has_database)
         };
         let doctor = whose.or_else(named)?.parse().ok()?;
@@ -146,10 +147,10 @@ impl Found {
         data_dir: &Path,
         now: UnixMillis,
         said: impl Fn(u64, u64),
-    ) -> Result<Restored, Stop> {
-        let draft = draft_of(data_dir)?;
+    ) -> Result<Restored, ExitError> {
+        let draft = staging_dir(data_dir)?;
         let data_dir = &draft.with_extension("");
-        refuse_taken(data_dir)?;
+        require_empty(data_dir)?;
         if draft.exists() {
             // Remove an abandoned staging directory. Opening it fails while another restore is using it.
             drop(DataDir::open(&draft)?);
@@ -159,7 +160,7 @@ impl Found {
             let folder = DataDir::open(&draft)?;
             let own = keyfile::obtain(&folder)?.key;
             let store = self.open(key, &folder, own).await?;
-            let lost = self.bring_samples(&store, &draft, said).await?;
+            let lost = self.restore_samples(&store, &draft, said).await?;
             let backup = store.read(|view| view.backup()).await.map_err(failed)?;
             let reaches = backup.and_then(|backup| backup.copied).map(rfc3339);
             let gone = lost.clone();
@@ -175,7 +176,7 @@ impl Found {
                 ledger.note(&JournalEvent::Restored { reaches, second: false }, now)
             });
             begun.await.map_err(failed)?;
-            let restored = self.tell(&store, data_dir, lost.len()).await?;
+            let restored = self.summarise(&store, data_dir, lost.len()).await?;
             store.close().await;
             drop(folder);
             fs::rename(&draft, data_dir).map_err(failed)?;
@@ -197,16 +198,18 @@ impl Found {
         key: &RecoveryKey,
         data_dir: &DataDir,
         own: Secret<purpose::DatabaseKey>,
-    ) -> Result<Store, Stop> {
+    ) -> Result<Store, ExitError> {
         let folder = data_dir.path();
         let database = folder.join(DATABASE);
         // If the disk was unplugged during a rebuild, the database still has its temporary name.
-        let name =
-            [DATABASE, NEXT].into_iter().find(|name| self.folder.join(name).exists()).unwrap_or(DATABASE);
+        let name = [DATABASE, REBUILT_DATABASE]
+            .into_iter()
+            .find(|name| self.folder.join(name).exists())
+            .unwrap_or(DATABASE);
         // Lock the backup against writes by a running gateway. The lock is released when `copy` closes the database
         // file.
         let unreadable = |error: io::Error| match error.kind() {
-            ErrorKind::StorageFull => no_room(),
+            ErrorKind::StorageFull => disk_full_error(),
             _ => failed(format!("the backup's {name} cannot be read: {error}")),
         };
         let still = File::open(self.folder.join(name)).map_err(unreadable)?;
@@ -220,12 +223,12 @@ impl Found {
         copy(&self.folder.join(name), &database, |_| ()).map_err(unreadable)?;
         let (doctor, copy_key) = (self.doctor.clone(), key.copy_key());
         let opened = tokio::task::spawn_blocking(move || {
-            if !gateway_store::fits(&database, &copy_key)? {
+            if !gateway_store::key_opens(&database, &copy_key)? {
                 return Err(StoreError::WrongKey);
             }
             gateway_store::rekey(&database, &copy_key, &own)?;
             // SQLCipher reports a successful rekey even when the disk is full.
-            if gateway_store::fits(&database, &copy_key)? {
+            if gateway_store::key_opens(&database, &copy_key)? {
                 return Err(StoreError::Full);
             }
             Store::open(&database, &own, &doctor)
@@ -234,18 +237,18 @@ impl Found {
             StoreError::WrongKey => failed(
                 "these words do not open this backup; check their spelling and order against your written recovery key. If the key has been replaced, use the newest one",
             ),
-            StoreError::Full => no_room(),
+            StoreError::Full => disk_full_error(),
             error => failed(error),
         })
     }
 
     /// Restores the sample files and returns the numbers of those that are missing or damaged.
-    async fn bring_samples(
+    async fn restore_samples(
         &self,
         store: &Store,
         draft: &Path,
         said: impl Fn(u64, u64),
-    ) -> Result<Vec<u64>, Stop> {
+    ) -> Result<Vec<u64>, ExitError> {
         let files = store.list(|view| view.copied_files()).await.map_err(failed)?;
         let all = files.iter().map(|file| file.bytes).sum();
         let (to, mut done, mut lost) = (draft.join(SAMPLES), 0, Vec::new());
@@ -256,7 +259,7 @@ impl Found {
             let copied = copy(&self.folder.join(SAMPLES).join(&name), &to.join(&name), so_far);
             match copied {
                 Ok(hash) if hash == file.hash => {}
-                Err(error) if error.kind() == ErrorKind::StorageFull => return Err(no_room()),
+                Err(error) if error.kind() == ErrorKind::StorageFull => return Err(disk_full_error()),
                 _ => {
                     fs::remove_file(to.join(&name)).ok();
                     lost.push(file.file);
@@ -271,11 +274,16 @@ impl Found {
     ///
     /// # Errors
     /// If the restored database cannot be read.
-    pub async fn tell(&self, store: &Store, data_dir: &Path, lost_files: usize) -> Result<Restored, Stop> {
+    pub async fn summarise(
+        &self,
+        store: &Store,
+        data_dir: &Path,
+        lost_files: usize,
+    ) -> Result<Restored, ExitError> {
         let read = store.list(|view| Ok((view.backup()?, view.samples()?, view.clients()?)));
         let (backup, samples, clients) = read.await.map_err(failed)?;
-        let active = clients.into_iter().filter(|client| client.standing == Standing::Active);
-        let let_in = active.map(|client| LetIn {
+        let active = clients.into_iter().filter(|client| client.standing == BindingState::Active);
+        let let_in = active.map(|client| RestoredClient {
             kind: client.id.kind().to_string(),
             id: client.id.to_string(),
             name: client
@@ -307,7 +315,7 @@ fn name_of(folder: &Path) -> Option<String> {
 ///
 /// # Errors
 /// If the path cannot be made absolute.
-pub fn draft_of(data_dir: &Path) -> Result<PathBuf, Stop> {
+pub fn staging_dir(data_dir: &Path) -> Result<PathBuf, ExitError> {
     // Strip any trailing slash, or the staging directory would be inside the directory it replaces.
     let whole = std::path::absolute(data_dir).map_err(failed)?;
     let mut draft = whole.components().as_path().as_os_str().to_owned();
@@ -319,7 +327,7 @@ pub fn draft_of(data_dir: &Path) -> Result<PathBuf, Stop> {
 ///
 /// # Errors
 /// If the directory is in use.
-pub fn refuse_taken(data_dir: &Path) -> Result<(), Stop> {
+pub fn require_empty(data_dir: &Path) -> Result<(), ExitError> {
     if fs::read_dir(data_dir).is_ok_and(|mut files| files.next().is_some()) {
         let said = format!(
             "{0} is not empty. If a gateway was started there by mistake, stop it (gateway stop) and move the directory away: mv {0} {0}.mistake. Or choose another directory with --data-dir",
@@ -332,7 +340,7 @@ pub fn refuse_taken(data_dir: &Path) -> Result<(), Stop> {
 
 /// Copies a file, syncs it to disk and returns its SHA-256.
 fn copy(from: &Path, to: &Path, done: impl Fn(u64)) -> io::Result<[u8; 32]> {
-    let (mut from, mut to) = (File::open(from)?, private(to)?);
+    let (mut from, mut to) = (File::open(from)?, create_private(to)?);
     let (mut hash, mut buffer, mut bytes) = (Sha256::new(), vec![0; 1 << 20], 0);
     loop {
         let count = from.read(&mut buffer)?;

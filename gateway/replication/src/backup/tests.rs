@@ -13,20 +13,20 @@ use tempfile::TempDir;
 use tokio::sync::broadcast::Receiver;
 
 use super::{
-    due::last_night,
-    restore::{Found, Restored},
+    restore::{BackupSource, Restored},
+    schedule::last_check_due,
     *,
 };
 
 /// A manually advanced clock, in milliseconds.
 #[derive(Debug)]
-struct Hand(AtomicU64);
+struct ManualClock(AtomicU64);
 
 /// Noon, UTC.
 const START: u64 = 1_795_262_400_000;
 const MINUTE: u64 = 60_000;
 
-impl TimeSource for Hand {
+impl TimeSource for ManualClock {
     fn age(&self) -> Duration {
         Duration::from_millis(self.0.load(Ordering::Relaxed))
     }
@@ -39,7 +39,7 @@ impl TimeSource for Hand {
 struct Gateway {
     backup: Arc<Backup>,
     happenings: Receiver<JournalEvent>,
-    hand: &'static Hand,
+    hand: &'static ManualClock,
     data: TempDir,
 }
 
@@ -56,22 +56,22 @@ impl Gateway {
             store.write(move |ledger| ledger.save_identity(&identity)).await.unwrap();
         }
         let identity = store.read(|view| view.identity()).await.unwrap().unwrap();
-        let hand = Box::leak(Box::new(Hand(AtomicU64::new(0))));
+        let hand = Box::leak(Box::new(ManualClock(AtomicU64::new(0))));
         let ward = Ward::new(Arc::new(identity.keys), store, Clock::start_by(hand));
         fs::create_dir_all(data.path().join("samples")).unwrap();
         let backup = Backup::open(Arc::clone(&ward), data.path()).await.unwrap();
-        Self { backup, happenings: ward.happenings(), hand, data }
+        Self { backup, happenings: ward.subscribe_to_journal(), hand, data }
     }
 
     /// Runs SQL directly on the gateway's database to simulate a change by the store.
-    fn by_hand(&self, sql: &str) {
+    fn run_sql(&self, sql: &str) {
         let db = rusqlite::Connection::open(self.data.path().join(DATABASE)).unwrap();
         db.execute_batch(&format!("PRAGMA key = \"x'{}'\"; {sql}", "01".repeat(32))).unwrap();
     }
 
     fn add_samples(&self, file: u32, content: &[u8]) {
         fs::write(self.data.path().join("samples").join(file.to_string()), content).unwrap();
-        self.by_hand(&format!("INSERT INTO files VALUES ({file}, {file}, {file}, {}, 1, 0)", content.len()));
+        self.run_sql(&format!("INSERT INTO files VALUES ({file}, {file}, {file}, {}, 1, 0)", content.len()));
     }
 
     async fn set_up(&self, place: &Path) -> Result<u64, BackupError> {
@@ -93,7 +93,7 @@ impl Gateway {
     }
 
     /// Returns the backup events published since the last call.
-    fn told(&mut self) -> Vec<BackupStep> {
+    fn take_events(&mut self) -> Vec<BackupStep> {
         let mut told = Vec::new();
         while let Ok(happening) = self.happenings.try_recv() {
             told.extend(match happening {
@@ -105,7 +105,7 @@ impl Gateway {
     }
 
     fn opens(&self, place: &Path, key: &Secret<purpose::DatabaseKey>) -> bool {
-        gateway_store::fits(&place.join("vitalward-D001").join(DATABASE), key).unwrap()
+        gateway_store::key_opens(&place.join("vitalward-D001").join(DATABASE), key).unwrap()
     }
 }
 
@@ -122,7 +122,7 @@ async fn backup_runs_automatically_after_setup() {
     let copied = |file: &str| fs::read(stick.path().join("vitalward-D001/samples").join(file)).unwrap();
     assert_eq!(copied("1"), b"an hour");
     assert!(view.checked.is_some(), "the first backup is verified immediately");
-    assert_eq!(gateway.told().len(), 1);
+    assert_eq!(gateway.take_events().len(), 1);
 
     assert_eq!(gateway.after(4 * MINUTE).await.age_ms, Some(4 * MINUTE));
     gateway.add_samples(2, b"the next");
@@ -131,9 +131,9 @@ async fn backup_runs_automatically_after_setup() {
     // Urgent changes do not wait for the five-minute interval.
     let (step, by) = (gateway_model::journal::StaffStep::Removed {}, Actor::program("a test"));
     assert!(JournalEvent::Staff { step, who: "Ann".into(), by }.needs_backup_now());
-    gateway.backup.has_changed();
+    gateway.backup.mark_changed();
     assert_eq!(gateway.after(500).await.age_ms, Some(0));
-    assert_eq!(gateway.told(), []);
+    assert_eq!(gateway.take_events(), []);
 }
 
 #[tokio::test]
@@ -141,7 +141,7 @@ async fn unplugged_disk_is_reported_once_and_backup_resumes() {
     let (mut gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
     gateway.set_up(stick.path()).await.unwrap();
     gateway.after(0).await;
-    gateway.told();
+    gateway.take_events();
     let (folder, away) = (stick.path().join("vitalward-D001"), stick.path().join("away"));
     for _ in 0..2 {
         fs::rename(&folder, &away).unwrap();
@@ -155,7 +155,7 @@ async fn unplugged_disk_is_reported_once_and_backup_resumes() {
         assert_eq!((view.trouble, view.age_ms), (None, Some(0)));
     }
     assert!(
-        matches!(&gateway.told()[..], [BackupStep::Fails { .. }, BackupStep::Works {}]),
+        matches!(&gateway.take_events()[..], [BackupStep::Fails { .. }, BackupStep::Works {}]),
         "repeated failures are reported once"
     );
     fs::rename(&folder, &away).unwrap();
@@ -204,10 +204,10 @@ async fn foreign_or_later_incarnation_backup_is_not_overwritten() {
     assert!(gateway.opens(stick.path(), &key));
     // Setup also accepts the backup directory's own path. A restored gateway takes over the backup, and the previous
     // incarnation is refused.
-    gateway.by_hand("UPDATE identity SET life = 5");
+    gateway.run_sql("UPDATE identity SET life = 5");
     gateway.set_up(&stick.path().join("vitalward-D001")).await.unwrap();
     assert_eq!(gateway.after(0).await.trouble, None);
-    gateway.by_hand("UPDATE identity SET life = 4");
+    gateway.run_sql("UPDATE identity SET life = 4");
     assert!(gateway.after(5 * MINUTE).await.trouble.unwrap().contains("restored elsewhere"));
 }
 
@@ -289,7 +289,7 @@ async fn sample_file_from_previous_incarnation_is_replaced() {
     drop(db);
     fs::write(folder.join("samples/1"), "lost").unwrap();
     // The restored gateway reuses the file number before the backup disk is reconnected.
-    gateway.by_hand("UPDATE identity SET life = 5");
+    gateway.run_sql("UPDATE identity SET life = 5");
     gateway.add_samples(1, b"mine");
     assert_eq!(gateway.after(5 * MINUTE).await.trouble, None);
     assert_eq!(fs::read(folder.join("samples/1")).unwrap(), b"mine");
@@ -299,7 +299,11 @@ async fn sample_file_from_previous_incarnation_is_replaced() {
 async fn restored(gateway: &Gateway, place: &Path, data_dir: &str) -> Restored {
     let key =
         gateway.backup.recovery_key(false, &Actor::program("a test")).await.unwrap().words.parse().unwrap();
-    Found::at(place).unwrap().restore(&key, Path::new(data_dir), UnixMillis(START), |_, _| ()).await.unwrap()
+    BackupSource::at(place)
+        .unwrap()
+        .restore(&key, Path::new(data_dir), UnixMillis(START), |_, _| ())
+        .await
+        .unwrap()
 }
 
 #[tokio::test]
@@ -350,10 +354,10 @@ async fn nightly_check_repairs_damaged_backup() {
     fs::write(sample("3"), [0; 100]).unwrap();
     fs::remove_file(sample("8")).unwrap();
     fs::write(sample("77.new"), "cut off").unwrap();
-    gateway.told();
+    gateway.take_events();
     let view = gateway.after(DAY).await;
     assert!(view.found.unwrap().starts_with("2 files of samples had to be copied again because of damage"));
-    assert!(matches!(&gateway.told()[..], [BackupStep::Damaged { .. }]));
+    assert!(matches!(&gateway.take_events()[..], [BackupStep::Damaged { .. }]));
     assert_eq!(
         (fs::read(sample("3")).unwrap(), fs::read(sample("8")).unwrap()),
         (vec![3; 100], vec![8; 100])
@@ -413,7 +417,7 @@ fn nightly_check_uses_local_time_and_per_gateway_offset() {
         let mut gateway = [0; 16];
         gateway[15] = last;
         let now = UnixMillis(now.as_millisecond().try_into().unwrap());
-        rfc3339(last_night(now, &zone, GatewayId::from_bytes(gateway)).unwrap())
+        rfc3339(last_check_due(now, &zone, GatewayId::from_bytes(gateway)).unwrap())
     };
     assert_eq!(at("2026-11-21T07:00:00Z", 0), "2026-11-21T07:00:00.000Z");
     assert_eq!(at("2026-11-21T06:59:59Z", 0), "2026-11-20T07:00:00.000Z");

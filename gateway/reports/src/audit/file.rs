@@ -15,13 +15,13 @@ use gateway_model::view::AuditSlot;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::verify::{Verdict, Verifier, Was};
+use super::verify::{RowHashes, Verdict, Verifier};
 use crate::json::write_line;
 
-const FORM: &str = "vitalward audit";
+const FORMAT_NAME: &str = "vitalward audit";
 const VERSION: u32 = 1;
 /// Maximum line length in bytes.
-const LONGEST: u64 = 1 << 20;
+const MAX_LINE_BYTES: u64 = 1 << 20;
 /// The prefix of the file's last line, and how many trailing bytes are read to find that line.
 const END: &str = "{\"head\":";
 const TAIL: u64 = 2_048;
@@ -55,7 +55,7 @@ struct End {
 
 /// The reason a journal export cannot be verified.
 #[derive(Debug, Error)]
-pub enum Unfit {
+pub enum AuditFileError {
     /// The file cannot be read.
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -83,7 +83,7 @@ pub enum Unfit {
 /// # Errors
 /// If the write fails.
 pub fn begin(to: &mut impl Write, after: u64, frontier: Vec<u8>) -> io::Result<()> {
-    write_line(to, &Begin { file: FORM.to_owned(), version: VERSION, after, frontier })
+    write_line(to, &Begin { file: FORMAT_NAME.to_owned(), version: VERSION, after, frontier })
 }
 
 /// Writes one journal row.
@@ -119,25 +119,26 @@ impl<R: BufRead + Seek> Export<R> {
     /// Opens a journal export, validating its header and signed tree head.
     ///
     /// # Errors
-    /// [`Unfit`].
-    pub fn open(mut lines: R) -> Result<Self, Unfit> {
+    /// [`AuditFileError`].
+    pub fn open(mut lines: R) -> Result<Self, AuditFileError> {
         let length = lines.seek(SeekFrom::End(0))?;
         lines.seek(SeekFrom::Start(length.saturating_sub(TAIL)))?;
         let mut tail = Vec::new();
         lines.by_ref().take(TAIL).read_to_end(&mut tail)?;
         lines.rewind()?;
-        let begin: Begin = serde_json::from_slice(&next_line(&mut lines)?).map_err(|_| Unfit::Form)?;
-        if begin.file != FORM {
-            return Err(Unfit::Form);
+        let begin: Begin =
+            serde_json::from_slice(&next_line(&mut lines)?).map_err(|_| AuditFileError::Form)?;
+        if begin.file != FORMAT_NAME {
+            return Err(AuditFileError::Form);
         }
         if begin.version != VERSION {
-            return Err(Unfit::Version(begin.version));
+            return Err(AuditFileError::Version(begin.version));
         }
         let last = tail.trim_ascii_end().rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
-        let End { head, key } = serde_json::from_slice(last).map_err(|_| Unfit::CutOff)?;
+        let End { head, key } = serde_json::from_slice(last).map_err(|_| AuditFileError::CutOff)?;
         let key = VerifyingKey::from_bytes(&key).ok().filter(|key| head.is_signed_by(key));
         let before = Frontier::from_bytes(begin.after, &begin.frontier).filter(|_| begin.after <= head.size);
-        let (key, before) = (key.ok_or(Unfit::Signature)?, before.ok_or(Unfit::Form)?);
+        let (key, before) = (key.ok_or(AuditFileError::Signature)?, before.ok_or(AuditFileError::Form)?);
         Ok(Self { head, key, before, lines, at: begin.after })
     }
 
@@ -150,17 +151,17 @@ impl<R: BufRead + Seek> Export<R> {
     /// Checks that the exported rows match the signed tree head.
     ///
     /// # Errors
-    /// [`Unfit`].
-    pub fn verify(mut self) -> Result<Verdict, Unfit> {
-        let mut judge = self.judge(Vec::new());
-        while let Some(place) = self.next_place()? {
+    /// [`AuditFileError`].
+    pub fn verify(mut self) -> Result<Verdict, AuditFileError> {
+        let mut judge = self.verifier(Vec::new());
+        while let Some(place) = self.next_slot()? {
             judge.take(&place, 0, &[]);
         }
         Ok(judge.finish())
     }
 
     /// Creates a verifier that checks the rows against the file's own tree head and against `heads` held by witnesses.
-    pub fn judge(&self, heads: Vec<(Head, String)>) -> Verifier {
+    pub fn verifier(&self, heads: Vec<(Head, String)>) -> Verifier {
         Verifier::of_file(self.before.clone(), &self.head, heads)
     }
 
@@ -168,7 +169,7 @@ impl<R: BufRead + Seek> Export<R> {
     ///
     /// # Errors
     /// If the file is unreadable or malformed.
-    pub fn next_place(&mut self) -> Result<Option<AuditSlot>, Unfit> {
+    pub fn next_slot(&mut self) -> Result<Option<AuditSlot>, AuditFileError> {
         Ok(self.line()?.map(|Line { n, leaf, row }| {
             let mark = row.as_ref().map(Row::mark).unwrap_or_default();
             AuditSlot { n, hashes: leaf.to_vec(), mark, row, ..AuditSlot::default() }
@@ -178,18 +179,19 @@ impl<R: BufRead + Seek> Export<R> {
     /// Reads the next row's number and hashes. Trust the result only if the file has been verified.
     ///
     /// # Errors
-    /// [`Unfit`].
-    pub fn next_row(&mut self) -> Result<Option<(u64, Was)>, Unfit> {
-        let was =
-            |Line { n, leaf, row }| (n, Was { leaf, mark: row.as_ref().map(Row::mark).unwrap_or_default() });
+    /// [`AuditFileError`].
+    pub fn next_row(&mut self) -> Result<Option<(u64, RowHashes)>, AuditFileError> {
+        let was = |Line { n, leaf, row }| {
+            (n, RowHashes { leaf, mark: row.as_ref().map(Row::mark).unwrap_or_default() })
+        };
         Ok(self.line()?.map(was))
     }
 
     /// Finds the next row matching `fits`, with its number. Trust the result only if the file has been verified.
     ///
     /// # Errors
-    /// [`Unfit`].
-    pub fn find(&mut self, fits: impl Fn(&Row) -> bool) -> Result<Option<(u64, Row)>, Unfit> {
+    /// [`AuditFileError`].
+    pub fn find(&mut self, fits: impl Fn(&Row) -> bool) -> Result<Option<(u64, Row)>, AuditFileError> {
         while let Some(Line { n, row, .. }) = self.line()? {
             if let Some(row) = row.filter(&fits) {
                 return Ok(Some((n, row)));
@@ -198,15 +200,16 @@ impl<R: BufRead + Seek> Export<R> {
         Ok(None)
     }
 
-    fn line(&mut self) -> Result<Option<Line>, Unfit> {
+    fn line(&mut self) -> Result<Option<Line>, AuditFileError> {
         let text = next_line(&mut self.lines)?;
         // The signed head must be the last line, so that appended data is detected.
         if text.starts_with(END.as_bytes()) && next_line(&mut self.lines)?.is_empty() {
             return Ok(None);
         }
         let line = serde_json::from_slice::<Line>(&text).ok();
-        let line = line.filter(|line| self.at < line.n && line.n <= self.head.size.min(audit::tree::MOST));
-        let line = line.ok_or(Unfit::Line(self.at))?;
+        let line =
+            line.filter(|line| self.at < line.n && line.n <= self.head.size.min(audit::tree::MAX_LEAVES));
+        let line = line.ok_or(AuditFileError::Line(self.at))?;
         self.at = line.n;
         Ok(Some(line))
     }
@@ -215,6 +218,6 @@ impl<R: BufRead + Seek> Export<R> {
 /// Reads a line including its newline. An overlong line is truncated, so it fails to parse as JSON.
 fn next_line(lines: &mut impl BufRead) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
-    lines.take(LONGEST).read_until(b'\n', &mut line)?;
+    lines.take(MAX_LINE_BYTES).read_until(b'\n', &mut line)?;
     Ok(line)
 }

@@ -1,5 +1,5 @@
 //! Journal verification for `gateway audit`. The gateway, running or stopped, only supplies its stored data
-//! ([`answer`]). The command's own process checks that data for consistency and against an exported [`mod@file`].
+//! ([`handle_request`]). The command's own process checks that data for consistency and against an exported [`mod@file`].
 
 pub mod file;
 pub mod verify;
@@ -26,7 +26,7 @@ pub fn signer<'a>(head: &Head, gateway: GatewayId, keys: &'a [VerifyingKey]) -> 
 ///
 /// # Errors
 /// If the store fails.
-pub async fn answer(
+pub async fn handle_request(
     request: Request,
     store: &Store,
     gateway: GatewayId,

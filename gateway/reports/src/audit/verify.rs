@@ -17,7 +17,7 @@ use serde::Serialize;
 /// The kind of discrepancy found in a range of journal rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum What {
+pub enum FindingKind {
     /// The rows' content was modified.
     Changed,
     /// The rows are missing.
@@ -38,7 +38,7 @@ pub enum What {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// The kind of discrepancy.
-    pub what: What,
+    pub what: FindingKind,
     /// The first affected row.
     pub first: u64,
     /// The last affected row.
@@ -53,7 +53,7 @@ pub struct Finding {
 
 /// The hashes that identify a journal row's content.
 #[derive(Debug, Clone, Copy)]
-pub struct Was {
+pub struct RowHashes {
     /// The row's Merkle leaf hash.
     pub leaf: Hash,
     /// A short hash that is independent of the row's number, used to recognise moved rows.
@@ -125,7 +125,7 @@ impl Verifier {
             told: 0,
             verdict: Verdict::default(),
         };
-        judge.pass_heads();
+        judge.check_heads();
         judge
     }
 
@@ -137,17 +137,17 @@ impl Verifier {
 
     /// Verifies the next row, in ascending order. `kept` holds its hashes from exported files, each with the file's
     /// incarnation.
-    pub fn take(&mut self, place: &AuditSlot, archived: u64, kept: &[(UnixMillis, Was)]) {
+    pub fn take(&mut self, place: &AuditSlot, archived: u64, kept: &[(UnixMillis, RowHashes)]) {
         let AuditSlot { n, row, .. } = place;
         let n = *n;
         if n > self.at + 1 {
-            self.find(What::Removed, self.at + 1, n - 1, None);
+            self.add_finding(FindingKind::Removed, self.at + 1, n - 1, None);
             (self.frontier, self.was_sound) = (None, false);
         }
         self.at = n;
         self.verdict.archived = archived;
-        let is = row.as_ref().map(|row| Was { leaf: row.leaf(n), mark: row.mark() });
-        let planted = place.hashes.first_chunk().map(|leaf| Was { leaf: *leaf, mark: place.mark });
+        let is = row.as_ref().map(|row| RowHashes { leaf: row.leaf(n), mark: row.mark() });
+        let planted = place.hashes.first_chunk().map(|leaf| RowHashes { leaf: *leaf, mark: place.mark });
         if let Some(row) = row {
             self.verdict.rows += 1;
             self.read(n, row);
@@ -178,11 +178,11 @@ impl Verifier {
     pub fn finish(mut self) -> Verdict {
         for (head, witness) in std::mem::take(&mut self.heads) {
             if head.size > self.end {
-                self.contradict(&head, witness, What::CutOff, self.end + 1);
+                self.contradict(&head, witness, FindingKind::CutOff, self.end + 1);
             }
         }
         if self.told < self.verdict.archived {
-            self.find(What::Removed, self.told + 1, self.verdict.archived, None);
+            self.add_finding(FindingKind::Removed, self.told + 1, self.verdict.archived, None);
         }
         let moved: BTreeMap<u64, u64> = (self.wanted.iter())
             .filter_map(|(n, (mark, _))| Some((*n, *self.strays.get(mark).filter(|to| *to != n)?)))
@@ -191,10 +191,15 @@ impl Verifier {
         for (n, (mark, has_row)) in std::mem::take(&mut self.wanted) {
             let has_own = has_row && !taken.contains_key(&n);
             match moved.get(&n) {
-                Some(to) => self.find(What::Moved, n, n, Some(*to)),
+                Some(to) => self.add_finding(FindingKind::Moved, n, n, Some(*to)),
                 // Skip truncation, which a signed head reports, and numbers that only ever held a moved row.
                 None if n > self.end || !has_own && has_row && self.strays.get(&mark) == Some(&n) => {}
-                None => self.find(if has_own { What::Changed } else { What::Removed }, n, n, None),
+                None => self.add_finding(
+                    if has_own { FindingKind::Changed } else { FindingKind::Removed },
+                    n,
+                    n,
+                    None,
+                ),
             }
         }
         self.verdict.findings.sort_by_key(|finding| (finding.witness.is_some(), finding.first, finding.what));
@@ -223,29 +228,29 @@ impl Verifier {
         passed.find(|(_, time)| life < self.life && *time > life).map(|(n, _)| *n)
     }
 
-    fn grow(&mut self, place: &AuditSlot, leaf: Option<Was>) {
-        if let (Some(frontier), Some(Was { leaf, .. })) = (&mut self.frontier, leaf) {
+    fn grow(&mut self, place: &AuditSlot, leaf: Option<RowHashes>) {
+        if let (Some(frontier), Some(RowHashes { leaf, .. })) = (&mut self.frontier, leaf) {
             let is_wrong = frontier.push(leaf).as_flattened() != place.hashes;
             let is_checked = place.n <= self.size;
             // Report only the first mismatch, because one wrong leaf invalidates all its ancestors.
             if is_wrong && is_checked {
                 self.size = 0;
-                self.find(What::Tree, place.n, place.n, None);
+                self.add_finding(FindingKind::Tree, place.n, place.n, None);
             }
         }
-        self.pass_heads();
+        self.check_heads();
     }
 
-    fn pass_heads(&mut self) {
+    fn check_heads(&mut self) {
         while let Some((head, witness)) = self.heads.pop_if(|(head, _)| head.size <= self.at) {
             if self.frontier.as_ref().is_some_and(|frontier| frontier.root() != head.root) {
-                self.contradict(&head, witness, What::Rebuilt, 1);
+                self.contradict(&head, witness, FindingKind::Rebuilt, 1);
             }
         }
     }
 
-    fn contradict(&mut self, head: &Head, witness: String, what: What, first: u64) {
-        let (what, first) = self.restored_after(head.life).map_or((what, first), |n| (What::Lost, n));
+    fn contradict(&mut self, head: &Head, witness: String, what: FindingKind, first: u64) {
+        let (what, first) = self.restored_after(head.life).map_or((what, first), |n| (FindingKind::Lost, n));
         self.verdict.findings.push(Finding {
             what,
             first,
@@ -255,7 +260,7 @@ impl Verifier {
         });
     }
 
-    fn find(&mut self, what: What, first: u64, last: u64, to: Option<u64>) {
+    fn add_finding(&mut self, what: FindingKind, first: u64, last: u64, to: Option<u64>) {
         match self.verdict.findings.last_mut() {
             Some(before)
                 if (before.what, before.last + 1, &before.witness) == (what, first, &None)

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, io, io::Write};
 
 use serde_json::Value;
 
-use super::{hours::Hours, millis, observation, resources};
+use super::{hours::HourlySeries, millis, observation, resources};
 use crate::{
     json::write_line,
     record::{Entry, Writer},
@@ -17,12 +17,12 @@ pub struct Resources<W> {
     patient: String,
     /// Device resources by id, so that a device paired twice is written once.
     devices: BTreeMap<String, Value>,
-    hours: Hours,
+    hours: HourlySeries,
 }
 
 impl<W> Resources<W> {
     pub fn new(to: W) -> Self {
-        Self { to, patient: String::new(), devices: BTreeMap::new(), hours: Hours::default() }
+        Self { to, patient: String::new(), devices: BTreeMap::new(), hours: HourlySeries::default() }
     }
 }
 
@@ -47,7 +47,7 @@ impl<W: Write> Writer for Resources<W> {
                 Ok(())
             }
             Entry::Observation { number, time, by, observation, news2, withdrawn_by } => {
-                let typed = observation::typed(
+                let typed = observation::manual_observations(
                     patient,
                     (ms(time), *number),
                     by,
@@ -64,7 +64,7 @@ impl<W: Write> Writer for Resources<W> {
             Entry::Alert { .. } => {
                 resources::communication(patient, entry).iter().try_for_each(|(_, one)| line(one))
             }
-            Entry::Sample(stored) => hours.take(stored, &mut line),
+            Entry::Sample(stored) => hours.push(stored, &mut line),
             Entry::LeftOut { what, why, damaged: true } => {
                 line(&resources::outcome("incomplete", &format!("left out: {what}: {why}"), None))
             }

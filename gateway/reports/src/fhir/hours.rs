@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 
 use super::{
     id,
-    id::Place,
+    id::ResourceKey,
     joined,
     observation::{Cell, Cells, Origin, Sign, absent, sampled, signs, taken},
-    tidy,
+    sanitise,
 };
 
 const HOUR: u64 = 3_600_000;
@@ -21,7 +21,7 @@ const HOUR: u64 = 3_600_000;
 const VALUES: usize = 200_000;
 const SERIES: usize = 512;
 /// Maximum timing error of a value in a series, in milliseconds. It is also limited to a quarter of the period.
-const OFF: f64 = 1_000.0;
+const MAX_OFFSET_MS: f64 = 1_000.0;
 /// Maximum gap between two values of a series, in sampling periods.
 const GAP: f64 = 3_600.0;
 /// The longest sampling interval plus tolerance, in milliseconds. A heart rhythm is not assumed to continue across a
@@ -46,17 +46,17 @@ struct Point {
 }
 
 /// Callback that receives each finished Observation.
-type Each<'a> = &'a mut dyn FnMut(&Value) -> io::Result<()>;
+type ObservationSink<'a> = &'a mut dyn FnMut(&Value) -> io::Result<()>;
 
 /// Buffers the series whose hour is not yet complete.
 #[derive(Debug, Default)]
-pub(super) struct Hours {
+pub(super) struct HourlySeries {
     open: BTreeMap<Series, Vec<Point>>,
     values: usize,
 }
 
-impl Hours {
-    pub(super) fn take(&mut self, stored: &StoredSample, each: Each<'_>) -> io::Result<()> {
+impl HourlySeries {
+    pub(super) fn push(&mut self, stored: &StoredSample, each: ObservationSink<'_>) -> io::Result<()> {
         let StoredSample { patient, device, cursor, sample, .. } = stored;
         let (time, is_insecure) = (taken(stored), sample.insecure_origin().is_some());
         if self.values >= VALUES || self.open.len() >= SERIES {
@@ -80,14 +80,14 @@ impl Hours {
         Ok(())
     }
 
-    pub(super) fn end(&mut self, patient: &str, each: Each<'_>) -> io::Result<()> {
+    pub(super) fn end(&mut self, patient: &str, each: ObservationSink<'_>) -> io::Result<()> {
         let mut open = std::mem::take(self).open.into_iter();
         open.try_for_each(|(series, points)| series.write(patient, points, each))
     }
 }
 
 impl Series {
-    fn write(&self, patient: &str, mut points: Vec<Point>, each: Each<'_>) -> io::Result<()> {
+    fn write(&self, patient: &str, mut points: Vec<Point>, each: ObservationSink<'_>) -> io::Result<()> {
         points.sort_by_key(|point| point.time);
         let mut rest = points.as_slice();
         while let Some(&Point { time, cursor, part, cells }) = rest.first() {
@@ -107,7 +107,7 @@ impl Series {
             let source = if last.is_some() { id::HOUR } else { id::SAMPLE };
             let origin = Origin {
                 patient,
-                place: Place { time, source, number: cursor, part },
+                place: ResourceKey { time, source, number: cursor, part },
                 time: (time, last),
                 device: Some(self.device.to_string()),
                 is_simulated: self.is_simulated,
@@ -155,7 +155,7 @@ impl Series {
         });
         let missing: Vec<_> = missing.iter().map(|(why, count)| format!("{count} {why}")).collect();
         let note = (!missing.is_empty()).then(|| format!("E: {}", missing.join(", ")));
-        tidy(joined(self.sign.body(values, origin), json!({ "note": [{ "text": note }] })))
+        sanitise(joined(self.sign.body(values, origin), json!({ "note": [{ "text": note }] })))
     }
 }
 
@@ -168,7 +168,7 @@ fn grid(points: &[Point]) -> (f64, Vec<usize>) {
     let mut gaps: Vec<f64> = (1..=5).map_while(gap).collect();
     gaps.sort_by(f64::total_cmp);
     let usual = gaps.get(gaps.len().saturating_sub(1) / 2).copied().unwrap_or_default().max(1.0);
-    let off = OFF.min(usual / 4.0);
+    let off = MAX_OFFSET_MS.min(usual / 4.0);
     // `low..=high` is the range of periods that fits all points so far.
     let (mut places, mut place, mut low, mut high) = (vec![0], 0.0_f64, 0.0_f64, f64::MAX);
     while let Some((last, time)) = gap(places.len()).zip(since(0, places.len())) {

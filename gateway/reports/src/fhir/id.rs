@@ -9,15 +9,16 @@ use serde_json::{Value, json};
 
 /// Punctuation allowed in patient ids. It needs encoding, because FHIR forbids `_` and resource ids use `.` as a
 /// separator.
-const MARKS: [char; 3] = ['-', '_', '.'];
+const PUNCTUATION: [char; 3] = ['-', '_', '.'];
 
 /// Converts a patient id to a FHIR id. All punctuation becomes `-`, and a suffix encodes the original characters if
 /// they differ: `P001` is unchanged, and `patient_1` becomes `patient-1.1`.
 pub(crate) fn of_patient(patient: &str) -> String {
-    let marks = patient.chars().rev().filter_map(|letter| MARKS.iter().position(|mark| *mark == letter));
+    let marks =
+        patient.chars().rev().filter_map(|letter| PUNCTUATION.iter().position(|mark| *mark == letter));
     match marks.fold(0_u64, |which, mark| which.wrapping_mul(3).wrapping_add(mark as u64)) {
         0 => patient.to_owned(),
-        which => format!("{}.{}", patient.replace(MARKS, "-"), Short(which)),
+        which => format!("{}.{}", patient.replace(PUNCTUATION, "-"), Base36(which)),
     }
 }
 
@@ -29,7 +30,7 @@ pub(crate) fn patient(id: &str) -> Option<PatientId> {
         if letter != '-' {
             return Some(letter);
         }
-        let mark = MARKS.get(usize::try_from(which % 3).ok()?);
+        let mark = PUNCTUATION.get(usize::try_from(which % 3).ok()?);
         which /= 3;
         mark.copied()
     });
@@ -45,11 +46,11 @@ pub const ALERT: char = 'a';
 pub const ECG: char = 'e';
 pub(super) const HOUR: char = 'h';
 pub const SAMPLE: char = 's';
-pub const TYPED: char = 't';
+pub const MANUAL: char = 't';
 
 /// A resource's stable sort position among its patient's resources. Search results are paged in descending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct ResourceKey {
     /// The resource's time in Unix milliseconds.
     pub time: u64,
     pub source: char,
@@ -59,7 +60,7 @@ pub struct Place {
     pub part: u64,
 }
 
-impl Place {
+impl ResourceKey {
     /// The position after all earlier resources and before all resources at `time`.
     pub const fn at(time: u64) -> Self {
         Self { time, source: '0', number: 0, part: 0 }
@@ -84,16 +85,16 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for ResourceKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}-{}-{}", self.source, Short(self.time), Short(self.number), Short(self.part))
+        write!(f, "{}{}-{}-{}", self.source, Base36(self.time), Base36(self.number), Base36(self.part))
     }
 }
 
 /// Displays a number in base 36.
-struct Short(u64);
+struct Base36(u64);
 
-impl fmt::Display for Short {
+impl fmt::Display for Base36 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0 >= 36 {
             Self(self.0 / 36).fmt(f)?;

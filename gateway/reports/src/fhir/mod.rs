@@ -25,12 +25,12 @@ pub use self::file::Resources;
 /// URIs of the coding systems used in resources.
 const LOINC: &str = "http://loinc.org";
 const MDC: &str = "urn:iso:std:iso:11073:10101";
-const OWN: &str = "urn:vitalward:code";
+const VITALWARD_CODES: &str = "urn:vitalward:code";
 /// The latest Unix time, in milliseconds, that is formatted as a date: 9999-12-30.
-pub const LAST: u64 = 253_402_128_000_000;
+pub const MAX_TIME_MS: u64 = 253_402_128_000_000;
 
 fn instant(ms: u64) -> String {
-    rfc3339(UnixMillis(ms.min(LAST)))
+    rfc3339(UnixMillis(ms.min(MAX_TIME_MS)))
 }
 
 /// Parses an RFC 3339 time into Unix milliseconds.
@@ -44,7 +44,7 @@ fn hl7(system: &str, code: &str) -> Value {
 }
 
 /// Removes what FHIR forbids from a resource: nulls, empty values and control characters.
-fn tidy(mut resource: Value) -> Value {
+fn sanitise(mut resource: Value) -> Value {
     fn is_kept(value: &mut Value) -> bool {
         match value {
             Value::Null => false,

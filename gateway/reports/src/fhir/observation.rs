@@ -9,7 +9,9 @@ use protocol::{
 };
 use serde_json::{Value, json};
 
-use super::{LAST, LOINC, MDC, OWN, hl7, id, id::Place, instant, joined, millis, tidy};
+use super::{
+    LOINC, MAX_TIME_MS, MDC, VITALWARD_CODES, hl7, id, id::ResourceKey, instant, joined, millis, sanitise,
+};
 
 /// Blood pressure (`MDC_PRESS_BLD_NONINV`) and its components' LOINC codes. The FHIR profile requires systolic and
 /// diastolic.
@@ -32,9 +34,10 @@ const RHYTHM: &[&str] = &["8884-9"];
 /// `MDC_ECG_ELEC_POTL`, the generic ECG code, because devices do not report the lead.
 const ECG: &str = "131328";
 /// LOINC: level of responsiveness.
-const AWAKE: &str = "67775-7";
+const RESPONSIVENESS: &str = "67775-7";
 /// Codes and categories that never occur in device samples, so a search for them can skip samples.
-pub(super) const OF_NO_SAMPLE: [&str; 6] = [ECG, AWAKE, "NEWS2", "on-oxygen", "survey", "procedure"];
+pub(super) const NON_SAMPLE_CODES: [&str; 6] =
+    [ECG, RESPONSIVENESS, "NEWS2", "on-oxygen", "survey", "procedure"];
 
 /// The quantity that an Observation measures. Blood pressure combines three quantities.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -160,7 +163,7 @@ impl Sign {
     /// Builds an Observation with its values. A series uses the generic `vitalsigns` profile, because the specific
     /// profiles allow only single values.
     pub(super) fn body(&self, values: [Option<Value>; 3], origin: &Origin<'_>) -> Value {
-        let is_typed = origin.place.source == id::TYPED;
+        let is_typed = origin.place.source == id::MANUAL;
         let profile = self.profile().map(|(profile, _)| {
             let profile = if origin.place.source == id::HOUR { "vitalsigns" } else { profile };
             format!("http://hl7.org/fhir/StructureDefinition/{profile}")
@@ -184,11 +187,11 @@ impl Sign {
         let body = self.body(cells.map(|cell| Some(cell?.value(&self.unit))), origin);
         let Some(Cell::Measured(Measurement { method, quality, .. })) = cells.into_iter().flatten().next()
         else {
-            return tidy(body);
+            return sanitise(body);
         };
         let quality =
             quality.map(|quality| json!({ "url": "urn:vitalward:quality", "valueInteger": quality }));
-        tidy(joined(body, json!({ "method": { "text": method.to_string() }, "extension": [quality] })))
+        sanitise(joined(body, json!({ "method": { "text": method.to_string() }, "extension": [quality] })))
     }
 }
 
@@ -196,7 +199,7 @@ impl Sign {
 #[derive(Debug, Clone)]
 pub(super) struct Origin<'a> {
     pub(super) patient: &'a str,
-    pub(super) place: Place,
+    pub(super) place: ResourceKey,
     /// The measurement time. For a series, the times of its first and last values.
     pub(super) time: (u64, Option<u64>),
     pub(super) device: Option<String>,
@@ -205,7 +208,7 @@ pub(super) struct Origin<'a> {
 }
 
 impl<'a> Origin<'a> {
-    fn at(patient: &'a str, place: Place) -> Self {
+    fn at(patient: &'a str, place: ResourceKey) -> Self {
         Self {
             patient,
             place,
@@ -239,14 +242,17 @@ impl<'a> Origin<'a> {
 
 /// Returns a sample's measurement time, or its arrival time if the device's timestamp is out of range.
 pub(super) fn taken(stored: &StoredSample) -> u64 {
-    Some(stored.taken().0).filter(|taken| *taken <= LAST).unwrap_or(stored.received.0)
+    Some(stored.taken().0).filter(|taken| *taken <= MAX_TIME_MS).unwrap_or(stored.received.0)
 }
 
 /// Converts the signs of a sample that match `is_wanted` into Observations.
-pub fn of_sample(stored: &StoredSample, mut is_wanted: impl FnMut(&Sign) -> bool) -> Vec<(Place, Value)> {
+pub fn of_sample(
+    stored: &StoredSample,
+    mut is_wanted: impl FnMut(&Sign) -> bool,
+) -> Vec<(ResourceKey, Value)> {
     let wanted = signs(&stored.sample.quantities).into_iter().filter(|(_, sign, _)| is_wanted(sign));
     let made = wanted.map(|(part, sign, cells)| {
-        let place = Place { time: stored.taken().0, source: id::SAMPLE, number: stored.cursor, part };
+        let place = ResourceKey { time: stored.taken().0, source: id::SAMPLE, number: stored.cursor, part };
         let origin = Origin {
             time: (taken(stored), None),
             device: Some(stored.device.to_string()),
@@ -260,15 +266,15 @@ pub fn of_sample(stored: &StoredSample, mut is_wanted: impl FnMut(&Sign) -> bool
 }
 
 /// Converts manually entered observations and their NEWS2 score into FHIR Observations.
-pub fn typed(
+pub fn manual_observations(
     patient: &str,
     (time, number): (u64, u64),
     by: &str,
     typed: &Observation,
     news2: Option<u8>,
     is_withdrawn: bool,
-) -> Vec<(Place, Value)> {
-    let origin = |part| Origin::at(patient, Place { time, source: id::TYPED, number, part });
+) -> Vec<(ResourceKey, Value)> {
+    let origin = |part| Origin::at(patient, ResourceKey { time, source: id::MANUAL, number, part });
     let value = |number: Option<f64>, unit| Some(json!({ "valueQuantity": quantity(number?, unit) }));
     let vital = |part, known: KnownQuantity, number| {
         let sign = Sign { code: known.code.into(), unit: known.unit.into() };
@@ -290,31 +296,35 @@ pub fn typed(
     );
     // Do not reorder this list: each index is part of a resource id.
     let all = [
-        Some(survey(0, OWN, "NEWS2", "NEWS2", score)),
+        Some(survey(0, VITALWARD_CODES, "NEWS2", "NEWS2", score)),
         vital(1, KnownQuantity::RESPIRATION, typed.respiration),
         vital(2, KnownQuantity::SPO2, typed.spo2),
         vital(3, KnownQuantity::PULSE_RATE, typed.pulse),
         vital(4, KnownQuantity::BODY_TEMPERATURE, typed.temperature),
         typed.systolic.map(|_| Sign::pressure().body(pressures, &origin(5))),
-        typed.oxygen.map(|is| survey(6, OWN, "on-oxygen", "is given oxygen", json!({ "valueBoolean": is }))),
+        typed.oxygen.map(|is| {
+            survey(6, VITALWARD_CODES, "on-oxygen", "is given oxygen", json!({ "valueBoolean": is }))
+        }),
         awake.map(|(_, letter, word)| {
             let coding = json!([{ "system": "urn:vitalward:acvpu", "code": letter }]);
             let value = json!({ "valueCodeableConcept": { "coding": coding, "text": word } });
-            survey(7, LOINC, AWAKE, "consciousness (ACVPU)", value)
+            survey(7, LOINC, RESPONSIVENESS, "consciousness (ACVPU)", value)
         }),
     ];
     let status = if is_withdrawn { "entered-in-error" } else { "final" };
-    let signed = |one| tidy(joined(one, json!({ "status": status, "performer": [{ "display": by }] })));
+    let signed = |one| sanitise(joined(one, json!({ "status": status, "performer": [{ "display": by }] })));
     (0..).zip(all).filter_map(|(part, one)| Some((origin(part).place, signed(one?)))).collect()
 }
 
 /// The ECG of each episode of an alarm, given its start and number.
-pub fn ecg(patient: &str, (time, number): (u64, u64), first: &EcgView) -> Vec<(Place, Value)> {
+pub fn ecg(patient: &str, (time, number): (u64, u64), first: &EcgView) -> Vec<(ResourceKey, Value)> {
     let episodes = (0..).zip(std::iter::once(first).chain(&first.later));
-    episodes.map(|(part, ecg)| episode(patient, Place { time, source: id::ECG, number, part }, ecg)).collect()
+    episodes
+        .map(|(part, ecg)| episode(patient, ResourceKey { time, source: id::ECG, number, part }, ecg))
+        .collect()
 }
 
-fn episode(patient: &str, place: Place, ecg: &EcgView) -> (Place, Value) {
+fn episode(patient: &str, place: ResourceKey, ecg: &EcgView) -> (ResourceKey, Value) {
     let event = if place.part == 0 { "began" } else { "recurred" };
     let time = (ecg.time.as_deref().and_then(millis).unwrap_or(place.time), None);
     let origin = Origin { time, is_simulated: ecg.simulated, ..Origin::at(patient, place) };
@@ -329,7 +339,7 @@ fn episode(patient: &str, place: Place, ecg: &EcgView) -> (Place, Value) {
         "note": [{ "text": format!("requested when alarm {} {event}", place.number) }],
         "component": [joined(json!({ "code": head.get("code") }), value)],
     });
-    (place, tidy(joined(joined(origin.frame(None), head), wave)))
+    (place, sanitise(joined(joined(origin.frame(None), head), wave)))
 }
 
 /// Builds the `code` and `category` of an ECG Observation.

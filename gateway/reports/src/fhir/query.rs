@@ -7,14 +7,14 @@ use jiff::{Span, Timestamp, civil::DateTime, tz::TimeZone};
 use protocol::id::PatientId;
 use serde_json::{Value, json};
 
-use super::{id, id::Place, observation::OF_NO_SAMPLE, resources::PATIENTS};
+use super::{id, id::ResourceKey, observation::NON_SAMPLE_CODES, resources::PATIENTS};
 
 /// Default and maximum number of resources per page.
 const COUNT: usize = 100;
-const MOST: usize = 1_000;
+const MAX_COUNT: usize = 1_000;
 /// Maximum number of search parameters, and maximum bytes per parameter.
 const PARAMETERS: usize = 32;
-const LONGEST: usize = 1_000;
+const MAX_PARAMETER_BYTES: usize = 1_000;
 
 /// A parsed FHIR search.
 #[derive(Debug, Clone)]
@@ -42,8 +42,12 @@ impl Query {
     /// # Errors
     /// A message for the client if a parameter is invalid.
     pub fn read(kind: Kind, parameters: &[(String, String)]) -> Result<Self, String> {
-        if parameters.len() > PARAMETERS || parameters.iter().any(|(a, b)| a.len() + b.len() > LONGEST) {
-            return Err(format!("a search may have at most {PARAMETERS} parameters of {LONGEST} bytes each"));
+        if parameters.len() > PARAMETERS
+            || parameters.iter().any(|(a, b)| a.len() + b.len() > MAX_PARAMETER_BYTES)
+        {
+            return Err(format!(
+                "a search may have at most {PARAMETERS} parameters of {MAX_PARAMETER_BYTES} bytes each"
+            ));
         }
         let mut query = Self {
             patient: None,
@@ -57,7 +61,7 @@ impl Query {
             ignored: Vec::new(),
         };
         for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
-            if query.take(kind, name, value)? {
+            if query.apply_parameter(kind, name, value)? {
                 query.used.push((name.clone(), value.clone()));
             } else {
                 query.ignored.push(name.clone());
@@ -67,15 +71,15 @@ impl Query {
     }
 
     /// Applies one search parameter, and returns whether it is supported.
-    fn take(&mut self, kind: Kind, name: &str, value: &str) -> Result<bool, String> {
+    fn apply_parameter(&mut self, kind: Kind, name: &str, value: &str) -> Result<bool, String> {
         let of_kind = |name| kind.parameters().iter().find(|(known, _)| *known == name).map(|(_, is)| *is);
         let one = || if value.contains(',') { Err(format!("{name} takes one value")) } else { Ok(value) };
         match (name, of_kind(name)) {
             ("_format", _) => {}
             ("_count", _) => {
                 let count: usize =
-                    value.parse().map_err(|_| format!("_count must be a number up to {MOST}"))?;
-                self.count = count.min(MOST);
+                    value.parse().map_err(|_| format!("_count must be a number up to {MAX_COUNT}"))?;
+                self.count = count.min(MAX_COUNT);
             }
             ("_page", _) => self.page = Some(value.into()),
             ("_sort", _) => return Ok(value.strip_prefix('-').and_then(of_kind) == Some("date")),
@@ -85,9 +89,9 @@ impl Query {
                     self.span = 0..0;
                 }
                 match kind {
-                    Kind::Patient => self.about(id::patient(id)),
+                    Kind::Patient => self.restrict_to(id::patient(id)),
                     Kind::Observation | Kind::Communication => {
-                        self.about(Place::of_id(id).map(|(patient, _)| patient));
+                        self.restrict_to(ResourceKey::of_id(id).map(|(patient, _)| patient));
                     }
                     Kind::Device | Kind::AuditEvent => {}
                 }
@@ -97,7 +101,7 @@ impl Query {
             }
             ("identifier", Some(_)) => {
                 let (system, id) = one()?.split_once('|').unwrap_or((PATIENTS, value));
-                self.about(id.parse().ok().filter(|_| system == PATIENTS));
+                self.restrict_to(id.parse().ok().filter(|_| system == PATIENTS));
             }
             (_, Some("reference")) => self.refer(one()?),
             ("subject:Patient" | "patient:Patient", _) if of_kind("subject").is_some() => self.refer(one()?),
@@ -127,11 +131,11 @@ impl Query {
     fn refer(&mut self, reference: &str) {
         let id = reference.rsplit_once("Patient/").map_or(reference, |(_, id)| id);
         // Accept the gateway's own patient id as well as the FHIR id.
-        self.about(id::patient(id).or_else(|| id.parse().ok()));
+        self.restrict_to(id::patient(id).or_else(|| id.parse().ok()));
     }
 
     /// Restricts the search to one patient. An invalid id, or two different patients, matches nothing.
-    fn about(&mut self, patient: Option<PatientId>) {
+    fn restrict_to(&mut self, patient: Option<PatientId>) {
         let patient = patient.map(|id| id.to_string());
         if patient.is_none() || self.patient.is_some() && self.patient != patient {
             self.span = 0..0;
@@ -146,7 +150,7 @@ impl Query {
         })
     }
 
-    pub fn fits(&self, resource: &Value) -> bool {
+    pub fn matches(&self, resource: &Value) -> bool {
         self.has_codes(resource)
             && self.no_device.is_none_or(|wanted| resource.get("device").is_none() == wanted)
             && self.id.as_deref().is_none_or(|id| resource.get("id").is_some_and(|its| its == id))
@@ -160,7 +164,7 @@ impl Query {
     /// Whether device samples can match this search.
     pub fn wants_samples(&self) -> bool {
         let is_other =
-            |token: &String| token.rsplit('|').next().is_some_and(|code| OF_NO_SAMPLE.contains(&code));
+            |token: &String| token.rsplit('|').next().is_some_and(|code| NON_SAMPLE_CODES.contains(&code));
         self.no_device != Some(true) && !self.tokens.iter().any(|(_, tokens)| tokens.iter().all(is_other))
     }
 }
@@ -242,7 +246,7 @@ impl Query {
     /// Returns the first page of matching resources. Each comes with the `_page` cursor that resumes after it; `end`
     /// resumes after all of them.
     pub fn paginate(&self, all: impl Iterator<Item = (String, Value)>, end: Option<String>) -> FhirPage {
-        let mut page: Vec<_> = all.filter(|(_, one)| self.fits(one)).take(self.count + 1).collect();
+        let mut page: Vec<_> = all.filter(|(_, one)| self.matches(one)).take(self.count + 1).collect();
         let has_more = page.len() > self.count;
         page.truncate(self.count);
         let next = if has_more { page.last().map(|(after, _)| after.clone()) } else { end };

@@ -6,7 +6,7 @@ use gateway_model::view::PersonView;
 use protocol::id::AlertId;
 use serde_json::{Value, json};
 
-use super::{hl7, id, id::Place, instant, tidy};
+use super::{hl7, id, id::ResourceKey, instant, sanitise};
 use crate::record::Entry;
 
 /// The FHIR identifier system for the gateway's own patient ids.
@@ -14,7 +14,7 @@ pub(super) const PATIENTS: &str = "urn:vitalward:patient";
 const URI: &str = "urn:ietf:rfc:3986";
 
 pub fn patient(person: &PersonView) -> Value {
-    tidy(json!({
+    sanitise(json!({
         "resourceType": "Patient",
         "id": id::of_patient(&person.id),
         "identifier": [{ "system": PATIENTS, "value": person.id }],
@@ -27,7 +27,7 @@ pub fn patient(person: &PersonView) -> Value {
 
 /// Builds a FHIR Device. `is_paired` is `None` if the pairing status is unknown.
 pub fn device(uuid: &str, name: Option<&str>, is_paired: Option<bool>, wearer: Option<&str>) -> Value {
-    tidy(json!({
+    sanitise(json!({
         "resourceType": "Device",
         "id": uuid,
         "identifier": [{ "system": URI, "value": format!("urn:uuid:{uuid}") }],
@@ -39,14 +39,19 @@ pub fn device(uuid: &str, name: Option<&str>, is_paired: Option<bool>, wearer: O
 
 /// Converts an [`Entry::Alert`] into a Communication to this patient. It is `completed` once the patient client has
 /// signed a receipt.
-pub fn communication(patient: &str, entry: &Entry) -> Option<(Place, Value)> {
+pub fn communication(patient: &str, entry: &Entry) -> Option<(ResourceKey, Value)> {
     let Entry::Alert { alert, time, emergency, text, cancels, delivered, read, .. } = entry else {
         return None;
     };
     // The random suffix of the id distinguishes alerts created in the same millisecond.
     let place = |alert: &str| {
         let number = u64::from_str_radix(alert.get(alert.len().checked_sub(8)?..)?, 16).ok()?;
-        Some(Place { time: alert.parse::<AlertId>().ok()?.made().0, source: id::ALERT, number, part: 0 })
+        Some(ResourceKey {
+            time: alert.parse::<AlertId>().ok()?.made().0,
+            source: id::ALERT,
+            number,
+            part: 0,
+        })
     };
     let identifier = |alert| json!({ "system": URI, "value": format!("urn:uuid:{alert}") });
     let read = read.as_ref().map(|read| json!({ "url": "urn:vitalward:read", "valueDateTime": read }));
@@ -68,7 +73,7 @@ pub fn communication(patient: &str, entry: &Entry) -> Option<(Place, Value)> {
         "received": delivered,
         "payload": [{ "contentString": text }],
     });
-    Some((place, tidy(communication)))
+    Some((place, sanitise(communication)))
 }
 
 /// Converts a journal row into an `AuditEvent`. Fields are looked up by name, so that new event types need no change
@@ -110,7 +115,7 @@ pub fn audit_event(row: &gateway_model::journal::Entry, doctor: &str) -> Value {
     };
     let is_refusal = matches!(event, "refused" | "more_refused")
         || step.is_some_and(|step| ["refused", "locked", "failed"].contains(&step));
-    tidy(json!({
+    sanitise(json!({
         "resourceType": "AuditEvent",
         "id": row.n.to_string(),
         "type": { "system": "urn:vitalward:event", "code": event },
@@ -130,5 +135,5 @@ pub fn outcome(issue: &str, said: &str, code: Option<&str>) -> Value {
     let coding = code.map(|code| json!({ "system": "urn:vitalward:refusal", "code": code }));
     let issue =
         json!({ "severity": "error", "code": issue, "details": { "coding": [coding], "text": said } });
-    tidy(json!({ "resourceType": "OperationOutcome", "issue": [issue] }))
+    sanitise(json!({ "resourceType": "OperationOutcome", "issue": [issue] }))
 }

@@ -8,7 +8,7 @@ use protocol::{
     vitals::{KnownQuantity, Quantity, Sample, SampleTime},
 };
 
-use super::{id::Place, query::Query, *};
+use super::{id::ResourceKey, query::Query, *};
 
 const NOON: u64 = 1_797_854_400_000;
 
@@ -29,12 +29,12 @@ fn rate(ms: u64) -> StoredSample {
 }
 
 fn written(samples: impl IntoIterator<Item = StoredSample>) -> Vec<Value> {
-    let (mut hours, mut all) = (hours::Hours::default(), Vec::new());
+    let (mut hours, mut all) = (hours::HourlySeries::default(), Vec::new());
     let mut each = |one: &Value| {
         all.push(one.clone());
         Ok(())
     };
-    samples.into_iter().for_each(|stored| hours.take(&stored, &mut each).unwrap());
+    samples.into_iter().for_each(|stored| hours.push(&stored, &mut each).unwrap());
     hours.end("P001", &mut each).unwrap();
     all
 }
@@ -89,12 +89,12 @@ fn wrong_unit_and_out_of_range_time_are_not_trusted() {
 
 #[test]
 fn ids_are_valid_fhir_and_encode_the_patient() {
-    let place = Place { time: NOON, source: id::SAMPLE, number: 9_999_999_999, part: 31 };
+    let place = ResourceKey { time: NOON, source: id::SAMPLE, number: 9_999_999_999, part: 31 };
     assert_eq!(place.id("patient_1"), "patient-1.1.smxx839c0-4ldqpdr-v");
     for patient in ["P001", "a-b", "a_b", "a.b", "a-b.1", "_-.", &format!("a{}", ".".repeat(31))] {
         let id = place.id(patient);
         assert!(id.len() <= 64 && !id.contains('_'), "{id}");
-        assert_eq!(Place::of_id(&id), Some((patient.parse().unwrap(), place)));
+        assert_eq!(ResourceKey::of_id(&id), Some((patient.parse().unwrap(), place)));
     }
     for other in ["a_b", "a-b.0", "a-b.3", "a.1", ""] {
         assert_eq!(id::patient(other), None, "{other}");

@@ -16,11 +16,11 @@ use protocol::time::UnixMillis;
 
 /// Formats handover text in the reader's language.
 #[derive(Clone, Copy)]
-pub(super) struct Says {
+pub(super) struct Translator {
     pub(super) language: Language,
 }
 
-impl Says {
+impl Translator {
     pub(super) fn t(self, key: &str) -> &str {
         self.language.get(key).unwrap_or(key)
     }
@@ -40,7 +40,7 @@ impl Says {
     }
 
     /// Formats a patient's name and room: `Anna Berg, room 12`.
-    pub(super) fn who(self, id: &str, name: Option<&str>, room: Option<&str>) -> String {
+    pub(super) fn patient_label(self, id: &str, name: Option<&str>, room: Option<&str>) -> String {
         let room = room.map(|room| format!(", {}", self.fill("room", "{room}", room)));
         format!("{}{}", name.unwrap_or(id), room.unwrap_or_default())
     }
@@ -130,7 +130,7 @@ impl Says {
     }
 
     /// Explains why a patient has not read an alert: `computer off since 14:03:22`.
-    pub(super) fn why(self, said: &str, since: Option<&str>, now: UnixMillis) -> String {
+    pub(super) fn unread_reason(self, said: &str, since: Option<&str>, now: UnixMillis) -> String {
         let key = format!("unread.{said}");
         let said = self.language.get(&key).unwrap_or(said);
         let since = since.map(|since| format!(" {}", self.with_time("since_then", since, now)));
@@ -199,7 +199,7 @@ impl Says {
     }
 
     /// Describes an open alarm, including any advice or note of uncertainty.
-    pub(super) fn need(self, need: &AlarmView, now: UnixMillis) -> String {
+    pub(super) fn open_alarm(self, need: &AlarmView, now: UnixMillis) -> String {
         let text = self.alarm(need);
         let mut text = need
             .course
@@ -265,7 +265,7 @@ mod tests {
         ];
         let patient = PatientView { readings, ..fixtures::patient("P001") };
         assert_eq!(
-            Says { language: Language::German }
+            Translator { language: Language::German }
                 .numbers(&gateway_model::bed::Bed::new(&patient, Duration::ZERO), UnixMillis(15_000))
                 .unwrap(),
             format!(
@@ -277,12 +277,12 @@ mod tests {
 
     #[test]
     fn every_condition_and_rhythm_is_translated() {
-        let says = Says { language: Language::German };
+        let says = Translator { language: Language::German };
         for condition in Condition::all() {
             let is_numeric =
                 matches!(condition, Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Score);
             assert_eq!(
-                says.alarm(&fixtures::need(condition, "English")) == "English",
+                says.alarm(&fixtures::alarm_fixture(condition, "English")) == "English",
                 is_numeric,
                 "{condition}"
             );
@@ -290,7 +290,7 @@ mod tests {
         for rhythm in protocol::rhythm::Rhythm::ALL {
             let view = RhythmView::of(&[rhythm.quantity()]);
             assert!(!says.rhythm(&view).contains(&rhythm.to_string()), "{rhythm}");
-            assert_eq!(Says { language: Language::English }.rhythm(&view), view.to_string());
+            assert_eq!(Translator { language: Language::English }.rhythm(&view), view.to_string());
         }
     }
 
@@ -312,11 +312,11 @@ mod tests {
         ] {
             let mut alarm = AlarmView {
                 course: serde_json::from_str(course).unwrap(),
-                ..fixtures::need(condition.parse().unwrap(), "English")
+                ..fixtures::alarm_fixture(condition.parse().unwrap(), "English")
             };
             alarm.course.figures = Some("HR 28 < 50".into());
             alarm.course.advice = gateway_model::view::Advice::of(&alarm);
-            let german = Says { language: Language::German }.need(&alarm, UnixMillis(0));
+            let german = Translator { language: Language::German }.open_alarm(&alarm, UnixMillis(0));
             assert!(german.ends_with(text), "{german}");
         }
     }

@@ -23,14 +23,14 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 pub use self::{
-    verify::{NotProved, Received, Verdict, Wrong, verify},
-    write::{Entry, Proved, write},
+    verify::{Discrepancy, NotProved, Received, Verdict, verify},
+    write::{Entry, KeyedReceipt, write},
 };
 
 /// Maximum size of a receipts file in bytes, enough for 50 000 recipients.
 pub const MAX_FILE: usize = 64 * 1024 * 1024;
 /// The format name in the file's first line.
-const FORM: &str = "vitalward receipts";
+const FORMAT_NAME: &str = "vitalward receipts";
 const VERSION: u32 = 1;
 /// Domain separation label for the gateway's signatures in a receipts file.
 const PURPOSE: &str = "proof";
@@ -40,7 +40,7 @@ const END: &str = "\"}";
 
 /// Binds a line to its position in one export of one alert.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Place {
+struct LinePosition {
     /// The alert's id.
     alert: String,
     /// When the file was exported, RFC 3339.
@@ -57,7 +57,7 @@ struct Head {
     file: String,
     version: u32,
     #[serde(flatten)]
-    place: Place,
+    place: LinePosition,
     /// The gateway's public alert key, in hexadecimal.
     gateway_key: String,
     /// A human-readable copy of the signed alert's text.
@@ -73,9 +73,9 @@ struct Head {
 #[derive(Debug, Serialize, Deserialize)]
 struct Recipient {
     #[serde(flatten)]
-    place: Place,
+    place: LinePosition,
     patient: String,
-    receipts: Vec<Signed>,
+    receipts: Vec<SignedReceipt>,
     /// The reason the patient has not confirmed reading the alert.
     #[serde(skip_serializing_if = "Option::is_none")]
     missing: Option<String>,
@@ -83,7 +83,7 @@ struct Recipient {
 
 /// A patient's signed receipt, with the key needed to verify it.
 #[derive(Debug, Serialize, Deserialize)]
-struct Signed {
+struct SignedReceipt {
     /// The delivery stage and its time by the patient's clock, copied from the signed receipt.
     stage: String,
     time: String,
@@ -127,15 +127,15 @@ impl fmt::Display for Fingerprint {
 /// The input is not a valid key fingerprint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("a key's fingerprint must have 32 hexadecimal digits; gateway keys list alert shows it")]
-pub struct NoFingerprint;
+pub struct InvalidFingerprint;
 
 impl FromStr for Fingerprint {
-    type Err = NoFingerprint;
+    type Err = InvalidFingerprint;
 
-    fn from_str(typed: &str) -> Result<Self, NoFingerprint> {
+    fn from_str(typed: &str) -> Result<Self, InvalidFingerprint> {
         let digits: String = typed.chars().filter(|c| !c.is_whitespace() && !"-:.,_".contains(*c)).collect();
         let mut bytes = [0; 16];
-        hex::decode_to_slice(digits, &mut bytes).map_err(|_| NoFingerprint)?;
+        hex::decode_to_slice(digits, &mut bytes).map_err(|_| InvalidFingerprint)?;
         Ok(Self(KeyId::from_bytes(bytes)))
     }
 }

@@ -36,7 +36,7 @@ fn file_of(id: u8, exported: UnixMillis) -> String {
     let (alert, gateway) = (alert(id), key(1).verifying_key());
     let entry = |(n, patient): (u8, &&str)| {
         let patient = patient.parse().unwrap();
-        let receipt = |stage, own: SigningKey| Proved {
+        let receipt = |stage, own: SigningKey| KeyedReceipt {
             gateway: None,
             receipt: Receipt::sign(&alert, stage, NOW, &patient, &gateway, &own),
             key: own.verifying_key(),

@@ -14,10 +14,13 @@ use protocol::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use thiserror::Error;
 
-use super::{BEGIN, END, FORM, Fingerprint, Head, MIDDLE, PURPOSE, Place, Recipient, Signed, VERSION};
+use super::{
+    BEGIN, END, FORMAT_NAME, Fingerprint, Head, LinePosition, MIDDLE, PURPOSE, Recipient, SignedReceipt,
+    VERSION,
+};
 
 /// Line limit for a receipts file, far above any clinic's number of patients.
-const MOST_LINES: usize = 100_000;
+const MAX_LINES: usize = 100_000;
 
 /// The contents of a receipts file and the result of verifying it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -49,7 +52,7 @@ pub struct Verdict {
     /// Recipients who did not confirm the alert (or, for a test broadcast, did not receive it), with reasons.
     pub missing: Vec<Missing>,
     /// Evidence of tampering. Empty if the whole file is verified.
-    pub wrong: Vec<Wrong>,
+    pub wrong: Vec<Discrepancy>,
 }
 
 /// The furthest delivery stage of an alert for one patient.
@@ -65,7 +68,7 @@ pub struct Received {
 
 /// A part of a receipts file that failed verification.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Wrong {
+pub struct Discrepancy {
     /// The affected patient, or null if the problem concerns no listed recipient.
     pub patient: Option<String>,
     /// The reason verification failed.
@@ -106,7 +109,7 @@ fn struck_out(patients: &[String]) -> String {
 }
 
 /// A recipient's line that the gateway signed.
-struct Found {
+struct VerifiedLine {
     line: Recipient,
     /// The furthest delivery stage proved by the patient's signatures.
     progress: Result<Option<Stage>, &'static str>,
@@ -119,8 +122,8 @@ struct Found {
 pub fn verify(file: &str, expected: Option<Fingerprint>) -> Result<Verdict, NotProved> {
     let mut lines = file.lines().map(str::trim).filter(|line| !line.is_empty());
     let first = lines.next().ok_or(NotProved::NoProof("it is empty"))?;
-    let lines: Vec<&str> = lines.take(MOST_LINES + 1).collect();
-    if lines.len() > MOST_LINES {
+    let lines: Vec<&str> = lines.take(MAX_LINES + 1).collect();
+    if lines.len() > MAX_LINES {
         return Err(NotProved::NoProof("it has too many lines"));
     }
     let key = gateway_key(first).ok_or(NotProved::NoProof("its first line contains no gateway key"))?;
@@ -128,14 +131,15 @@ pub fn verify(file: &str, expected: Option<Fingerprint>) -> Result<Verdict, NotP
     if let Some(expected) = expected.filter(|expected| *expected != fingerprint) {
         return Err(NotProved::OtherGateway { found: fingerprint, expected });
     }
-    let Some(head) = opened::<Head>(first, &key) else {
-        let others = each(&lines, |line| opened::<Recipient>(line, &key)).into_iter().flatten();
+    let Some(head) = verified_content::<Head>(first, &key) else {
+        let others =
+            map_parallel(&lines, |line| verified_content::<Recipient>(line, &key)).into_iter().flatten();
         let listed: BTreeSet<&str> = first.split('"').collect();
         let mut lacks: Vec<String> = others.map(|line| line.patient).collect();
         lacks.retain(|patient| !listed.contains(patient.as_str()));
         return Err(NotProved::Head(lacks));
     };
-    if head.file != FORM {
+    if head.file != FORMAT_NAME {
         return Err(NotProved::NoProof("its first line names a different format"));
     }
     if head.version != VERSION {
@@ -145,9 +149,9 @@ pub fn verify(file: &str, expected: Option<Fingerprint>) -> Result<Verdict, NotP
     let alert = alert.and_then(|alert| alert.verify(&key).ok());
     let alert = alert.filter(|alert| alert.id().to_string() == head.place.alert);
     let alert = alert.ok_or(NotProved::NoProof("the gateway did not sign its alert"))?;
-    let found = each(&lines, |line| {
-        let line: Recipient = opened(line, &key)?;
-        Some(Found { progress: progress(&line, &alert, &key), line })
+    let found = map_parallel(&lines, |line| {
+        let line: Recipient = verified_content(line, &key)?;
+        Some(VerifiedLine { progress: progress(&line, &alert, &key), line })
     });
     Ok(Verdict { gateway_known: expected.is_some(), ..verdict(head, &alert, found, fingerprint.to_string()) })
 }
@@ -164,7 +168,7 @@ fn parse_key(digits: &str) -> Option<VerifyingKey> {
 }
 
 /// Parses a line's content if the gateway's signature over its exact text is valid.
-fn opened<T: DeserializeOwned>(line: &str, gateway: &VerifyingKey) -> Option<T> {
+fn verified_content<T: DeserializeOwned>(line: &str, gateway: &VerifyingKey) -> Option<T> {
     let (content, digits) = line.strip_prefix(BEGIN)?.strip_suffix(END)?.rsplit_once(MIDDLE)?;
     let bytes = hex::decode(digits).ok().filter(|bytes| hex::encode(bytes) == digits)?;
     let signature = Signature::from_bytes(&bytes).ok()?;
@@ -180,7 +184,7 @@ fn progress(
 ) -> Result<Option<Stage>, &'static str> {
     let patient: PatientId = patient.parse().map_err(|_| "the patient id is invalid")?;
     let mut furthest = None;
-    for Signed { stage, time, signed, key, gateway_key, .. } in receipts {
+    for SignedReceipt { stage, time, signed, key, gateway_key, .. } in receipts {
         let (key, named) = (parse_key(key), gateway_key.as_deref().and_then(parse_key));
         let gateway = named.as_ref().unwrap_or(gateway);
         let receipt = hex::decode(signed).ok().and_then(|bytes| UnverifiedReceipt::decode(&bytes).ok());
@@ -199,21 +203,21 @@ fn progress(
 }
 
 /// Combines the per-line results into the result for the whole file.
-fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: String) -> Verdict {
+fn verdict(head: Head, alert: &Alert, found: Vec<Option<VerifiedLine>>, gateway_key: String) -> Verdict {
     let Head { place, recipients, text, created, .. } = head;
     let drill = alert.audience() == Audience::Drill;
     let is_whole = found.len() == recipients.len();
     let (mut wrong, mut moved, mut unreadable) = (Vec::new(), Vec::new(), 0_isize);
     let because =
-        |patient: &str, reason: &str| Wrong { patient: Some(patient.into()), reason: reason.into() };
-    let mut lines: Vec<Option<Found>> = recipients.iter().map(|_| None).collect();
+        |patient: &str, reason: &str| Discrepancy { patient: Some(patient.into()), reason: reason.into() };
+    let mut lines: Vec<Option<VerifiedLine>> = recipients.iter().map(|_| None).collect();
     for (at, found) in (1..).zip(found) {
         let Some(found) = found else {
             unreadable += 1;
             continue;
         };
         let Recipient { place: said, patient, .. } = &found.line;
-        let is_of_this = *said == Place { line: said.line, ..place.clone() };
+        let is_of_this = *said == LinePosition { line: said.line, ..place.clone() };
         match said.line.checked_sub(1).and_then(|line| lines.get_mut(line)).filter(|_| is_of_this) {
             Some(Some(_)) => wrong.push(because(patient, "the line is duplicated")),
             Some(line) => {
@@ -227,7 +231,8 @@ fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: St
     }
     let (mut decrypted, mut acknowledged, mut missing, mut received) = (0, 0, Vec::new(), Vec::new());
     for (patient, found) in recipients.iter().zip(lines) {
-        let Some(Found { line, progress }) = found.filter(|found| found.line.patient == *patient) else {
+        let Some(VerifiedLine { line, progress }) = found.filter(|found| found.line.patient == *patient)
+        else {
             unreadable -= 1;
             wrong.push(because(patient, "the line is missing or was changed"));
             continue;
@@ -238,7 +243,7 @@ fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: St
                 acknowledged += usize::from(stage == Some(Stage::Acknowledged));
                 let name = stage.map(|stage| stage.to_string());
                 let furthest = line.receipts.iter().find(|signed| Some(&signed.stage) == name.as_ref());
-                received.extend(furthest.map(|Signed { stage, time, .. }| Received {
+                received.extend(furthest.map(|SignedReceipt { stage, time, .. }| Received {
                     patient: patient.clone(),
                     stage: stage.clone(),
                     time: time.clone(),
@@ -253,7 +258,10 @@ fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: St
         }
     }
     if unreadable > 0 {
-        wrong.push(Wrong { patient: None, reason: "there are lines that the gateway did not write".into() });
+        wrong.push(Discrepancy {
+            patient: None,
+            reason: "there are lines that the gateway did not write".into(),
+        });
     }
     if wrong.is_empty() {
         wrong = moved;
@@ -277,7 +285,7 @@ fn verdict(head: Head, alert: &Alert, found: Vec<Option<Found>>, gateway_key: St
 }
 
 /// Applies a check to all lines in parallel, and returns the results in order.
-fn each<T: Send>(lines: &[&str], judge: impl Fn(&str) -> Option<T> + Sync) -> Vec<Option<T>> {
+fn map_parallel<T: Send>(lines: &[&str], judge: impl Fn(&str) -> Option<T> + Sync) -> Vec<Option<T>> {
     let threads = thread::available_parallelism().map_or(1, NonZero::get);
     let judge = &judge;
     thread::scope(|scope| {

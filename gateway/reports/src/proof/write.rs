@@ -9,11 +9,13 @@ use protocol::{
 };
 use serde::Serialize;
 
-use super::{BEGIN, END, FORM, Head, MIDDLE, PURPOSE, Place, Recipient, Signed, VERSION};
+use super::{
+    BEGIN, END, FORMAT_NAME, Head, LinePosition, MIDDLE, PURPOSE, Recipient, SignedReceipt, VERSION,
+};
 
 /// A receipt with the patient key that verifies it.
 #[derive(Debug, Clone)]
-pub struct Proved {
+pub struct KeyedReceipt {
     /// The receipt as signed by the patient client.
     pub receipt: Receipt,
     /// The patient's public key that verifies the receipt.
@@ -30,7 +32,7 @@ pub struct Entry {
     /// The recipient's patient id.
     pub patient: PatientId,
     /// The patient's receipts. Empty if the alert was not delivered.
-    pub receipts: Vec<Proved>,
+    pub receipts: Vec<KeyedReceipt>,
     /// The reason the alert is unread, if it is.
     pub missing: Option<String>,
 }
@@ -38,10 +40,14 @@ pub struct Entry {
 /// Returns the complete receipts file as JSON lines.
 #[must_use]
 pub fn write(alert: &Alert, entries: &[Entry], exported: UnixMillis, key: &SigningKey) -> String {
-    let place =
-        |line| Place { alert: alert.id().to_string(), exported: rfc3339(exported), line, of: entries.len() };
+    let place = |line| LinePosition {
+        alert: alert.id().to_string(),
+        exported: rfc3339(exported),
+        line,
+        of: entries.len(),
+    };
     let head = Head {
-        file: FORM.into(),
+        file: FORMAT_NAME.into(),
         version: VERSION,
         place: place(0),
         gateway_key: hex::encode(key.verifying_key().to_bytes()),
@@ -53,14 +59,15 @@ pub fn write(alert: &Alert, entries: &[Entry], exported: UnixMillis, key: &Signi
     };
     let mut file = signed(&head, key);
     for (at, Entry { patient, receipts, missing }) in entries.iter().enumerate() {
-        let receipts = receipts.iter().map(|Proved { receipt, key, enrolled, gateway }| Signed {
-            stage: receipt.stage().to_string(),
-            time: rfc3339(receipt.time()),
-            signed: hex::encode(receipt.encode()),
-            key: hex::encode(key.to_bytes()),
-            enrolled: rfc3339(*enrolled),
-            gateway_key: gateway.as_ref().map(|key| hex::encode(key.to_bytes())),
-        });
+        let receipts =
+            receipts.iter().map(|KeyedReceipt { receipt, key, enrolled, gateway }| SignedReceipt {
+                stage: receipt.stage().to_string(),
+                time: rfc3339(receipt.time()),
+                signed: hex::encode(receipt.encode()),
+                key: hex::encode(key.to_bytes()),
+                enrolled: rfc3339(*enrolled),
+                gateway_key: gateway.as_ref().map(|key| hex::encode(key.to_bytes())),
+            });
         let recipient = Recipient {
             place: place(at + 1),
             patient: patient.to_string(),

@@ -6,15 +6,15 @@
 //! | JSON lines | here |
 //! | FHIR | [`fhir`](crate::fhir) |
 //! | CSV | `table`, or `samples` for samples only |
-//! | HTML | `paper` and `summary` |
+//! | HTML | `printable` and `summary` |
 //!
-//! `words` produces the text for both CSV and HTML.
+//! `entry_text` produces the text for both CSV and HTML.
 
-mod paper;
+mod entry_text;
+mod printable;
 pub mod samples;
 mod summary;
 mod table;
-mod words;
 
 use std::{fmt, io, io::Write};
 
@@ -30,7 +30,7 @@ use protocol::id::PatientId;
 use serde::{Deserialize, Serialize, Serializer};
 
 pub use self::{
-    paper::Paper,
+    printable::HtmlWriter,
     table::{Decimals, Table},
 };
 use crate::json::write_line;

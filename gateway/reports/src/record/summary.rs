@@ -11,11 +11,11 @@ use crate::signs::{SIGNS, value};
 
 const HOUR: u64 = 3_600_000;
 /// Maximum number of time buckets (about 10 MB, or nine years of hours). Beyond it, the buckets are widened.
-const MOST: usize = 80_000;
+const MAX_BUCKETS: usize = 80_000;
 /// Number of points per chart.
 const POINTS: u64 = 500;
 /// A gap of this length starts a new chart, because it suggests another stay or a wrong clock.
-const PAUSE: u64 = 7 * 24 * HOUR;
+const PERIOD_GAP: u64 = 7 * 24 * HOUR;
 /// Maximum number of hourly rows. Longer records get one row per day.
 const HOURS: usize = 72;
 
@@ -41,12 +41,12 @@ impl Values {
 
 /// Statistics of the samples in one time bucket.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Stretch {
+pub(super) struct Bucket {
     pub(super) samples: u64,
     pub(super) signs: [Values; SIGNS.len()],
 }
 
-impl Stretch {
+impl Bucket {
     fn join(&mut self, other: &Self) {
         self.samples += other.samples;
         self.signs.iter_mut().zip(&other.signs).for_each(|(own, other)| own.join(other));
@@ -57,8 +57,8 @@ impl Stretch {
 pub(super) struct Summary {
     /// The bucket width in milliseconds. `stretches` holds the buckets by start time.
     step: u64,
-    stretches: BTreeMap<u64, Stretch>,
-    pub(super) all: Stretch,
+    stretches: BTreeMap<u64, Bucket>,
+    pub(super) all: Bucket,
     /// Number of samples with an unknown measurement time. They count only towards `all`.
     pub(super) undated: u64,
     pub(super) simulated: u64,
@@ -73,8 +73,8 @@ impl Summary {
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "f32 is precise enough for a chart")]
-    pub(super) fn take(&mut self, StoredSample { dated, sample, .. }: &StoredSample) {
-        let mut one = Stretch { samples: 1, ..Stretch::default() };
+    pub(super) fn add_sample(&mut self, StoredSample { dated, sample, .. }: &StoredSample) {
+        let mut one = Bucket { samples: 1, ..Bucket::default() };
         for ((values, sign), insecure) in one.signs.iter_mut().zip(&SIGNS).zip(&mut self.insecure) {
             if let Some(measured) = value(sample, sign) {
                 let sum = measured.value.to_f64();
@@ -90,7 +90,7 @@ impl Summary {
             return;
         };
         self.stretches.entry(time - time % self.step).or_default().join(&one);
-        while self.stretches.len() > MOST {
+        while self.stretches.len() > MAX_BUCKETS {
             // Time zone offsets are multiples of 15 minutes, so buckets up to that width align with local hours.
             let longer = [15_000, 60_000, 300_000, 900_000, HOUR].into_iter().find(|step| *step > self.step);
             self.step = longer.unwrap_or(self.step * 24);
@@ -104,7 +104,7 @@ impl Summary {
     pub(super) fn periods(&self) -> Vec<Range<u64>> {
         let mut periods: Vec<Range<u64>> = Vec::new();
         for time in self.stretches.keys() {
-            match periods.last_mut().filter(|last| *time < last.end + PAUSE) {
+            match periods.last_mut().filter(|last| *time < last.end + PERIOD_GAP) {
                 Some(last) => last.end = time + self.step,
                 None => periods.push(*time..time + self.step),
             }
@@ -115,7 +115,7 @@ impl Summary {
     /// Returns the chart data for one period.
     pub(super) fn trend(&self, period: &Range<u64>) -> TrendView {
         let step_ms = (period.end - period.start).div_ceil(POINTS).next_multiple_of(self.step);
-        let mut points = vec![Stretch::default(); usize::try_from(POINTS).unwrap_or_default()];
+        let mut points = vec![Bucket::default(); usize::try_from(POINTS).unwrap_or_default()];
         for (time, stretch) in self.stretches.range(period.clone()) {
             let at = usize::try_from((time - period.start) / step_ms).ok();
             at.and_then(|at| points.get_mut(at)).into_iter().for_each(|point| point.join(stretch));
@@ -133,9 +133,9 @@ impl Summary {
 
     /// Returns the summary's heading (`Hour` or `Day`) and rows: one per hour with data, or one per day if there are
     /// too many.
-    pub(super) fn rows(&self) -> (&'static str, Vec<(String, Stretch)>) {
+    pub(super) fn rows(&self) -> (&'static str, Vec<(String, Bucket)>) {
         let by = |form: &str| {
-            let mut rows: Vec<(String, Stretch)> = Vec::new();
+            let mut rows: Vec<(String, Bucket)> = Vec::new();
             for (time, stretch) in &self.stretches {
                 let name = local(UnixMillis(*time)).map(|time| time.strftime(form).to_string());
                 let name = name.unwrap_or_default();

@@ -12,7 +12,7 @@ use gateway_model::{
     time::parsed,
 };
 use gateway_store::vitals::StoredSample;
-use host::{plain::local, text::harmless};
+use host::{plain::local, text::sanitise_line};
 use protocol::{
     id::DeviceId,
     reading::Measurement,
@@ -23,7 +23,7 @@ use protocol::{
 
 use super::{
     Entry, Writer,
-    words::{Row, Words},
+    entry_text::{EntryFormatter, Row},
 };
 
 /// Number of quantities with columns before `sample number`. Newer columns go at the end, so that released ones keep
@@ -49,7 +49,7 @@ pub enum Decimals {
 pub struct Table<W> {
     to: W,
     decimals: Decimals,
-    words: Words,
+    words: EntryFormatter,
     line: String,
     bytes: Vec<u8>,
     /// The previous row's formatted minute and device, cached because they rarely change between rows.
@@ -77,7 +77,7 @@ impl<W: Write> Table<W> {
         let mut table = Self {
             to,
             decimals,
-            words: Words::default(),
+            words: EntryFormatter::default(),
             line,
             bytes: Vec::new(),
             minute: None,
@@ -150,11 +150,11 @@ impl<W: Write> Table<W> {
         }
         self.time(time);
         if self.device.as_ref().is_none_or(|(known, _)| known != device) {
-            self.device = Some((*device, typed(&self.words.device(&device.to_string()))));
+            self.device = Some((*device, user_cell(&self.words.device(&device.to_string()))));
         }
         let who = self.device.as_ref().map_or("", |(_, who)| who);
         let simulated = if sample.simulated { "SIMULATED" } else { "" };
-        write!(self.line, "\tsample\t{who}\t{}\t\t{simulated}\t", own(&notes.join("; "))).ok();
+        write!(self.line, "\tsample\t{who}\t{}\t\t{simulated}\t", generated_cell(&notes.join("; "))).ok();
         self.numbers(&values, Some(sample.seq.0), time);
         self.line.push('\t');
         rhythm.map(|rhythm| write!(self.line, "{rhythm}"));
@@ -179,8 +179,14 @@ impl<W: Write> Writer for Table<W> {
             let time = time.as_deref().and_then(parsed);
             self.time(time);
             let is_typed = matches!(entry, Entry::Patient(_) | Entry::Alert { .. } | Entry::Message(_));
-            let text = if is_typed { typed(&text) } else { own(&text) };
-            write!(self.line, "\t{kind}\t{}\t{text}\t{}\t\t{score}", typed(&who), own(&outcome)).ok();
+            let text = if is_typed { user_cell(&text) } else { generated_cell(&text) };
+            write!(
+                self.line,
+                "\t{kind}\t{}\t{text}\t{}\t\t{score}",
+                user_cell(&who),
+                generated_cell(&outcome)
+            )
+            .ok();
             self.numbers(&values, None, time);
             self.line += "\t\t";
             self.end_line()?;
@@ -229,12 +235,12 @@ fn number(line: &mut String, value: Decimal, decimals: Decimals) {
 
 /// Escapes generated text, which may start with user input. Text that starts with a letter cannot be read as a formula
 /// or number.
-fn own(text: &str) -> String {
+fn generated_cell(text: &str) -> String {
     cell(text, false)
 }
 
 /// Escapes user-entered text, including text such as `May 5` that a spreadsheet would convert to a date.
-fn typed(text: &str) -> String {
+fn user_cell(text: &str) -> String {
     let has_month = text.chars().take(3).all(char::is_alphabetic) && text.contains(char::is_numeric);
     cell(text, has_month && text.chars().count() <= DATE)
 }
@@ -243,7 +249,7 @@ fn cell(text: &str, is_like_a_date: bool) -> String {
     if text.is_empty() {
         return String::new();
     }
-    let text = harmless(text);
+    let text = sanitise_line(text);
     let mark = if is_like_a_date || !text.starts_with(char::is_alphabetic) { "'" } else { "" };
     format!("\"{mark}{}\"", text.replace('"', "\"\""))
 }

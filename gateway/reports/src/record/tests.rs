@@ -42,7 +42,7 @@ fn column(entries: &[Entry], decimals: Decimals, name: &str) -> Vec<String> {
 
 fn page(entries: impl IntoIterator<Item = Entry>) -> String {
     let mut file = Vec::new();
-    let mut paper = Paper::new(&mut file, tempfile::tempfile().unwrap());
+    let mut paper = HtmlWriter::new(&mut file, tempfile::tempfile().unwrap());
     entries.into_iter().chain([Entry::End {}]).for_each(|entry| paper.write(&entry).unwrap());
     String::from_utf8(file).unwrap()
 }

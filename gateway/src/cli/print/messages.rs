@@ -1,6 +1,6 @@
 //! Formats the list of conversations, and a single conversation.
 
-use gateway_console::{said, table::table};
+use gateway_console::{message_format, table::table};
 use gateway_model::{
     time,
     view::{Computer, ConversationView},
@@ -8,7 +8,7 @@ use gateway_model::{
 use host::{plain, text::wrap};
 use protocol::time::UnixMillis;
 
-use super::{behind, name_and_id, or_dash};
+use super::{name_and_id, or_dash, with_label};
 
 const INDENT: &str = "   ";
 
@@ -37,15 +37,19 @@ pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -
 /// Formats a conversation, oldest message first, followed by suggested commands. `before` is the value of `--before`.
 pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, now: UnixMillis) -> String {
     let (id, width) = (&one.patient, plain::width().unwrap_or(usize::MAX));
-    let mut lines = wrap(&format!("{}: {}", name_and_id(&one.name, id), said::computer(one.computer)), width);
-    let label =
-        said::unread_before(one).map_or_else(|| "Earlier: ".into(), |unread| format!("Earlier, {unread}: "));
-    let earlier = one.before.map(|first| behind(&label, &format!("gateway messages {id} --before {first}")));
+    let mut lines =
+        wrap(&format!("{}: {}", name_and_id(&one.name, id), message_format::computer(one.computer)), width);
+    let label = message_format::unread_before(one)
+        .map_or_else(|| "Earlier: ".into(), |unread| format!("Earlier, {unread}: "));
+    let earlier =
+        one.before.map(|first| with_label(&label, &format!("gateway messages {id} --before {first}")));
     lines.extend(earlier.into_iter().chain([String::new()]));
     for message in &one.messages {
-        let heading = said::heading(message, one.name.as_deref().unwrap_or(id), now);
+        let heading = message_format::heading(message, one.name.as_deref().unwrap_or(id), now);
         lines.push(wrap(&heading, width - INDENT.len()).join(&format!("\n{INDENT}")));
-        lines.extend(said::body(message, width - INDENT.len()).iter().map(|row| format!("{INDENT}{row}")));
+        lines.extend(
+            message_format::body(message, width - INDENT.len()).iter().map(|row| format!("{INDENT}{row}")),
+        );
     }
     if one.messages.is_empty() {
         lines.push(
@@ -53,8 +57,10 @@ pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, 
         );
     }
     lines.push(String::new());
-    let with_file =
-        one.messages.iter().rfind(|message| message.attachment.as_ref().is_some_and(said::is_here));
+    let with_file = one
+        .messages
+        .iter()
+        .rfind(|message| message.attachment.as_ref().is_some_and(message_format::is_fully_received));
     lines.extend(
         with_file.map(|message| format!("To save a file: gateway messages {id} --save {}", message.number)),
     );

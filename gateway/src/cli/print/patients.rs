@@ -5,10 +5,10 @@ use std::{collections::BTreeMap, time::Duration};
 use alarms::Priority;
 use gateway_console::table::{table, wide_table};
 use gateway_model::{
-    bed::{Bed, ONLY_TEMPERATURE, Sign, Word, hospital::ABOUT_ANOMALY, pieces},
-    text::{duration, how_far},
+    bed::{Bed, BedLabel, ONLY_TEMPERATURE, Sign, hospital::ABOUT_ANOMALY, natural_sort_key},
+    text::{duration, format_clock_offset},
     time,
-    view::{PatientView, Reading, Without},
+    view::{NoVitalsReason, PatientView, Reading},
 };
 use protocol::{time::Readable, vitals::KnownQuantity};
 
@@ -37,7 +37,7 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
         return "no patient has a computer or a device yet; pair one with: gateway pair PATIENT".into();
     }
     let mut sorted = patients.to_vec();
-    sorted.sort_by_cached_key(|patient| pieces(&patient.id));
+    sorted.sort_by_cached_key(|patient| natural_sort_key(&patient.id));
     let patients = sorted.as_slice();
     if is_wide {
         return wide(patients);
@@ -50,10 +50,11 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
         let age = or_dash(&bed(patient).age().map(Readable));
         [id, name, room, heart, oxygen, respiration, temperature, age, computer(patient).into()]
     });
-    let [heart, oxygen, respiration, temperature] = Sign::ALL.map(|sign| label(sign, says_skin(patients)));
+    let [heart, oxygen, respiration, temperature] =
+        Sign::ALL.map(|sign| label(sign, has_only_skin_temperature(patients)));
     let head = ["PATIENT", "NAME", "ROOM", heart, oxygen, respiration, temperature, "AGE", "COMPUTER"];
-    let below = below(patients);
-    let table = if patients.iter().map(bed).any(|bed| bed.has_pressure() || bed.is_of_hospital()) {
+    let below = footnotes(patients);
+    let table = if patients.iter().map(bed).any(|bed| bed.has_pressure() || bed.has_mqtt_monitor()) {
         let rows = rows.zip(patients.iter().map(bed)).map(|(row, bed)| {
             widened(row, bed.pressure_cell(), bed.anomaly().unwrap_or_else(|| "--".into()))
         });
@@ -69,7 +70,7 @@ fn bed(patient: &PatientView) -> Bed<'_> {
     Bed::new(patient, Duration::ZERO)
 }
 
-fn says_skin(patients: &[PatientView]) -> bool {
+fn has_only_skin_temperature(patients: &[PatientView]) -> bool {
     is_all_skin(patients.iter().map(|patient| bed(patient).number(Sign::Temperature)))
 }
 
@@ -79,15 +80,16 @@ fn widened<T>(row: [T; 9], pressure: T, anomaly: T) -> [T; 11] {
 }
 
 /// The text below the table: alarms, notes and a legend for its symbols.
-fn below(patients: &[PatientView]) -> String {
+fn footnotes(patients: &[PatientView]) -> String {
     let now = now();
 
     let mut lines = Vec::new();
     for patient in patients {
-        let clock = patient.clock_ahead_ms.map(|ahead| format!("computer's clock {}", how_far(ahead)));
+        let clock =
+            patient.clock_ahead_ms.map(|ahead| format!("computer's clock {}", format_clock_offset(ahead)));
         let bed = bed(patient);
         let only = (bed.origin().is_some() && bed.has_only_temperature()).then(|| ONLY_TEMPERATURE.into());
-        let mut words: Vec<String> = bed.words(now).iter().map(Word::whole).chain(bed.notes()).collect();
+        let mut words: Vec<String> = bed.words(now).iter().map(BedLabel::whole).chain(bed.notes()).collect();
         words.extend(only.into_iter().chain(bed.rhythm_note()).chain(clock));
         if !words.is_empty() {
             let alarm =
@@ -104,11 +106,11 @@ fn below(patients: &[PatientView]) -> String {
     }
     let skin = patients.iter().filter(|patient| bed(patient).number(Sign::Temperature).is_skin);
     let skin: Vec<&str> = skin.map(|patient| patient.id.as_str()).collect();
-    if !skin.is_empty() && !says_skin(patients) {
+    if !skin.is_empty() && !has_only_skin_temperature(patients) {
         lines.push(format!("SKIN, not body: {}", skin.join(", ")));
     }
-    if patients.iter().any(|patient| bed(patient).is_of_hospital()) {
-        lines.push(super::behind("ANOM: ", ABOUT_ANOMALY));
+    if patients.iter().any(|patient| bed(patient).has_mqtt_monitor()) {
+        lines.push(super::with_label("ANOM: ", ABOUT_ANOMALY));
     }
     if let Some(patient) = patients.iter().find(|patient| bed(patient).wants_name()) {
         lines.push(format!("To name a bed: gateway patient edit {} --name NAME", patient.id));
@@ -144,7 +146,7 @@ fn computer(patient: &PatientView) -> &'static str {
 fn wide(patients: &[PatientView]) -> String {
     let rows = patients.iter().map(|patient| {
         let since = patient.since.as_deref().map_or_else(|| "never".into(), time::exactly);
-        let clock = patient.clock_ahead_ms.map(|ahead| format!(", clock {}", how_far(ahead)));
+        let clock = patient.clock_ahead_ms.map(|ahead| format!(", clock {}", format_clock_offset(ahead)));
         let question = if patient.question_since.is_some() { ", awaiting reply" } else { "" };
         let state = format!("{}{}{question}", computer(patient), clock.unwrap_or_default());
         let name = or_dash(&patient.name);
@@ -163,7 +165,7 @@ fn newest_vitals(patient: &PatientView) -> String {
     let current: Vec<&Reading> = patient.readings.iter().filter(is_sign).collect();
     let Some(oldest) = current.iter().map(|reading| reading.age_ms).max() else {
         let age = patient.vitals_age_ms.map(Duration::from_millis);
-        return format!("-- {}", patient.without.unwrap_or(Without::Lost).sentence(age));
+        return format!("-- {}", patient.without.unwrap_or(NoVitalsReason::Lost).sentence(age));
     };
     let simulated = if current.iter().any(|reading| reading.simulated) { "SIMULATED " } else { "" };
     let origin = |reading: &Reading| or_empty(reading.origin.as_ref(), |origin| format!(" ({origin})"));

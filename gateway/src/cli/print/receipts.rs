@@ -1,18 +1,18 @@
 //! Emergencies and announcements, and who has read them.
 
 use gateway_model::{
-    text::{own_clock, short},
+    text::{gateway_clock_warning, short},
     time,
     view::{AlertKind, AlertReport, Missing},
 };
 
 use super::or_empty;
-use crate::cli::{ask::Called, now};
+use crate::cli::{ask::PatientNames, now};
 
 /// Maximum number of patients named as having read an alert, so that those who have not stay on screen.
-const NAMED: usize = 30;
+const MAX_NAMED_READERS: usize = 30;
 
-pub(in crate::cli) fn alerts(alerts: &[AlertReport], called: &Called) -> String {
+pub(in crate::cli) fn alerts(alerts: &[AlertReport], called: &PatientNames) -> String {
     if alerts.is_empty() {
         return "nothing was sent to patients yet".into();
     }
@@ -20,7 +20,7 @@ pub(in crate::cli) fn alerts(alerts: &[AlertReport], called: &Called) -> String 
 }
 
 /// Formats an alert with its delivery and read receipts.
-pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String {
+pub(in crate::cli) fn receipts(report: &AlertReport, called: &PatientNames) -> String {
     let AlertReport { recipients, decrypted, acknowledged, kind, .. } = report;
     let kind = match (&report.cancels, kind) {
         (Some(_), _) => "call-off",
@@ -46,8 +46,9 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
         text += &format!("  {acknowledged} of {all} have read it; it has reached {decrypted}{latency}\n");
     }
     if !report.read.is_empty() {
-        let named: Vec<String> = report.read.iter().take(NAMED).map(|patient| called.of(patient)).collect();
-        let more = if report.read.len() > NAMED { ", ...; --json has all" } else { "" };
+        let named: Vec<String> =
+            report.read.iter().take(MAX_NAMED_READERS).map(|patient| called.of(patient)).collect();
+        let more = if report.read.len() > MAX_NAMED_READERS { ", ...; --json has all" } else { "" };
         text += &format!("  read by: {}{more}\n", named.join(", "));
     }
     let now = now();
@@ -61,7 +62,7 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &Called) -> String 
         text += &format!("  NO COMPUTER: {}; contact them directly\n", called.of(patient));
     }
     if let Some(ahead) = report.gateway_clock_ahead_ms {
-        text += &format!("  NOTE: {}\n", own_clock(ahead));
+        text += &format!("  NOTE: {}\n", gateway_clock_warning(ahead));
     }
     text
 }

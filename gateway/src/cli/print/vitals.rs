@@ -2,23 +2,23 @@
 
 use gateway_model::{
     bed::{
-        Number, Sign,
+        DisplayValue, Sign,
         hospital::{anomaly, pressure},
     },
     event::{QuantityView, SampleView},
     time,
     view::per_minute,
 };
-use host::{plain, text::begin};
+use host::{plain, text::truncate_to_width};
 use protocol::{rhythm::Rhythm, vitals::KnownQuantity};
 
 use super::or_empty;
 
 /// Width of the time and value columns that precede the notes.
-const NUMBERS: usize = 19 + 4 * 6 + 2;
+const VALUES_WIDTH: usize = 19 + 4 * 6 + 2;
 
 /// Whether all the temperatures are skin temperatures. The column is then headed SKIN, as on the console.
-pub(super) fn is_all_skin(temperatures: impl Iterator<Item = Number>) -> bool {
+pub(super) fn is_all_skin(temperatures: impl Iterator<Item = DisplayValue>) -> bool {
     let mut known = temperatures.filter(|number| number.is_skin || number.value.is_some()).peekable();
     known.peek().is_some() && known.all(|number| number.is_skin)
 }
@@ -31,22 +31,24 @@ pub(super) fn label(sign: Sign, is_skin: bool) -> &'static str {
 /// remembers for later pages whether the temperature column is headed SKIN.
 pub(in crate::cli) fn vitals(samples: &[SampleView], says_skin: &mut Option<bool>) -> String {
     let temperature = |sample: &SampleView| {
-        Number::of(Sign::Temperature, |name| sample.quantities.iter().find(|quantity| quantity.name == name))
+        DisplayValue::of(Sign::Temperature, |name| {
+            sample.quantities.iter().find(|quantity| quantity.name == name)
+        })
     };
     let is_first = says_skin.is_none();
     let says_skin = *says_skin.get_or_insert_with(|| is_all_skin(samples.iter().map(temperature)));
     // Truncate the notes to the terminal's width.
-    let room = plain::width().map_or(usize::MAX, |width| width.saturating_sub(NUMBERS));
+    let room = plain::width().map_or(usize::MAX, |width| width.saturating_sub(VALUES_WIDTH));
     let row = |time: &str, numbers: [String; 4], notes: &str| {
         let numbers: String = numbers.iter().map(|number| format!("{number:>6}")).collect();
-        format!("{time:<19}{numbers}  {}", begin(notes, room)).trim_end().to_owned() + "\n"
+        format!("{time:<19}{numbers}  {}", truncate_to_width(notes, room)).trim_end().to_owned() + "\n"
     };
     let head =
         is_first.then(|| row("TIME", Sign::ALL.map(|sign| format!("{} ", label(sign, says_skin))), "NOTES"));
     let rows = samples.iter().map(|sample| {
         let of = |name: &str| sample.quantities.iter().find(|quantity| quantity.name == name);
-        let numbers = Sign::ALL.map(|sign| Number::of(sign, of));
-        let why = |(sign, number): (Sign, &Number)| {
+        let numbers = Sign::ALL.map(|sign| DisplayValue::of(sign, of));
+        let why = |(sign, number): (Sign, &DisplayValue)| {
             Some(format!("{}: {}", label(sign, number.is_skin), number.why_not.as_ref()?))
         };
         let simulated = sample.simulated.then(|| "SIMULATED".to_owned());
@@ -63,7 +65,7 @@ pub(in crate::cli) fn vitals(samples: &[SampleView], says_skin: &mut Option<bool
         let rhythm = rhythm.map(|rhythm| rhythm.said() + &per_minute(rate));
         let notes = [simulated, sample.origin.clone(), rhythm, other, reckoned].into_iter().flatten();
         let notes: Vec<String> = notes.chain(whys).chain(pressure).chain(anomaly).collect();
-        row(&time(sample), numbers.each_ref().map(Number::short), &notes.join("; "))
+        row(&time(sample), numbers.each_ref().map(DisplayValue::short), &notes.join("; "))
     });
     head.into_iter().chain(rows).collect()
 }

@@ -3,19 +3,19 @@
 use alarms::Condition;
 use gateway_console::table::{table, wide_table};
 use gateway_model::{
-    bed::pieces,
+    bed::natural_sort_key,
     text::duration,
     time,
     view::{PatientView, StatusView, UpdateView, WearableView},
 };
-use gateway_ward::{BATTERY_LOW, OFFER_AGAIN};
+use gateway_ward::{BATTERY_LOW, OFFER_RETRY_INTERVAL};
 use protocol::{
     image::Refusal,
     time::{Readable, UnixMillis},
 };
 
-use super::{behind, or_dash};
-use crate::cli::ask::Called;
+use super::{or_dash, with_label};
+use crate::cli::ask::PatientNames;
 
 /// Formats the devices, sorted by patient. `patients` supplies the names and latest readings.
 pub(in crate::cli) fn wearables(
@@ -28,7 +28,7 @@ pub(in crate::cli) fn wearables(
         return "no device is paired; pair one with: gateway pair --wearable PATIENT".into();
     }
     let mut sorted: Vec<&WearableView> = wearables.iter().collect();
-    sorted.sort_by_cached_key(|&worn| (pieces(&worn.patient), &worn.name, &worn.id));
+    sorted.sort_by_cached_key(|&worn| (natural_sort_key(&worn.patient), &worn.name, &worn.id));
     let table = if is_wide { wide(&sorted, now) } else { short(&sorted, patients) };
     // Group identical notes, so that each is printed once with all its devices.
     let mut shared: Vec<(String, Vec<String>)> = Vec::new();
@@ -66,14 +66,14 @@ pub(in crate::cli) fn wearables(
 
 /// Summary lines for silent devices and low batteries. A count of zero is printed only below a long list.
 fn summary(wearables: &[&WearableView]) -> Vec<String> {
-    const AT_A_GLANCE: usize = 10;
+    const SHORT_LIST: usize = 10;
     let those = |what: &str, is: fn(&WearableView) -> bool| {
         let names: Vec<String> = wearables.iter().filter(|one| is(one)).map(|one| name(one)).collect();
         let label = format!("{} of {} {what}", names.len(), wearables.len());
         if names.is_empty() {
-            (wearables.len() > AT_A_GLANCE).then_some(label)
+            (wearables.len() > SHORT_LIST).then_some(label)
         } else {
-            Some(behind(&format!("{label}: "), &names.join(", ")))
+            Some(with_label(&format!("{label}: "), &names.join(", ")))
         }
     };
     let is_low = |one: &WearableView| {
@@ -92,13 +92,13 @@ fn state(wearable: &WearableView) -> &'static str {
 }
 
 /// The placeholder for a missing status: `?` if not yet reported, `-` for a send-only device, which never reports one.
-fn untold(wearable: &WearableView) -> String {
+fn missing_status(wearable: &WearableView) -> String {
     if wearable.only_sends() { "-" } else { "?" }.into()
 }
 
 /// The default device table, with the columns that nurses need.
 fn short(wearables: &[&WearableView], patients: &[PatientView]) -> String {
-    let called = Called::of_beds(patients);
+    let called = PatientNames::of_beds(patients);
     let rows = wearables.iter().map(|wearable| {
         let of_it = patients.iter().flat_map(|patient| &patient.readings);
         let last = of_it.filter(|reading| reading.device == wearable.id).map(|reading| reading.age_ms).min();
@@ -109,7 +109,7 @@ fn short(wearables: &[&WearableView], patients: &[PatientView]) -> String {
             name(wearable),
             called.of(&wearable.patient),
             [state(wearable)].into_iter().chain(wearable.origin.as_deref()).collect::<Vec<_>>().join(", "),
-            wearable.status.as_ref().map_or_else(|| untold(wearable), battery),
+            wearable.status.as_ref().map_or_else(|| missing_status(wearable), battery),
             last.map_or_else(|| "-".into(), |age| format!("{} ago", duration(age))),
         ]
     });
@@ -131,14 +131,14 @@ fn name(wearable: &WearableView) -> String {
 fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
     let rows = wearables.iter().map(|wearable| {
         let told = wearable.status.as_ref();
-        let of = |say: &dyn Fn(&StatusView) -> String| told.map_or_else(|| untold(wearable), say);
+        let of = |say: &dyn Fn(&StatusView) -> String| told.map_or_else(|| missing_status(wearable), say);
         [
             or_dash(&wearable.name),
             wearable.id.chars().take(8).collect(),
             wearable.patient.clone(),
             state(wearable).into(),
             wearable.since.as_deref().map_or_else(|| "never".into(), |since| time::moment_of(since, now)),
-            of(&|told| does(told, wearable.set)),
+            of(&|told| reported_intervals(told, wearable.set)),
             of(&battery),
             of(&link),
             of(&|told| format!("{}/{}", told.waiting, told.lost)),
@@ -203,7 +203,7 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
         let is_low =
             told.charging != Some(true) && told.battery.is_none_or(|percent| percent <= BATTERY_LOW.0);
         let todo = if is_low { "; charge the device" } else { "" };
-        let delay = Readable(OFFER_AGAIN);
+        let delay = Readable(OFFER_RETRY_INTERVAL);
         format!("firmware {version}: the battery was too low; it is tried again within {delay}{todo}")
     });
     let set = wearable.set.filter(|set| *set != (told.sample_ms, told.upload_ms));
@@ -230,7 +230,7 @@ pub(in crate::cli) fn interval(ms: u32) -> String {
 }
 
 /// The intervals that the device reports, marked `*` if they differ from the configured ones.
-fn does(told: &StatusView, set: Option<(u32, u32)>) -> String {
+fn reported_intervals(told: &StatusView, set: Option<(u32, u32)>) -> String {
     let mark = if set.is_none_or(|set| set == (told.sample_ms, told.upload_ms)) { "" } else { "*" };
     intervals(told.sample_ms, told.upload_ms) + mark
 }
@@ -379,7 +379,8 @@ mod tests {
 
     #[test]
     fn second_device_on_a_patient_shows_its_data_age() {
-        let second = WearableView { data_age_ms: Some(3_000), ..gateway_model::fixtures::old_device() };
+        let second =
+            WearableView { data_age_ms: Some(3_000), ..gateway_model::fixtures::legacy_device_view() };
         let bed = PatientView { readings: vec![reading("another", 1_000)], ..bed("P001") };
         assert!(short(&[&second], &[bed]).contains("3.0 s ago"));
     }

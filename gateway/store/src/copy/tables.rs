@@ -30,7 +30,7 @@ pub(super) enum Changes {
     },
 }
 
-const fn few(name: &'static str, key: &'static str) -> Table {
+const fn small_table(name: &'static str, key: &'static str) -> Table {
     Table { name, key, changes: Changes::Anywhere }
 }
 
@@ -84,26 +84,26 @@ const RUN_IN_FILES: &str = "run IN (SELECT run FROM files WHERE file IN (SELECT 
 /// The tables to back up. Order matters, because some tables' conditions read other tables.
 pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
     vec![
-        few("identity", "doctor"),
-        few("own_keys", "n"),
-        few("restores", "n"),
-        few("settings", "doctor, device"),
-        few("high_water", "doctor, device"),
-        few("readers", "doctor, reader, stream"),
-        few("sample_keys", "patient"),
-        few("senders", "device"),
-        few("holds", "patient"),
-        few("staff", "member"),
-        few("duty", "member, patient"),
-        few("access", "access"),
-        few("grants", "patient, holder"),
-        few("channels", "member, kind"),
-        few("timetables", "member, kind"),
-        few("certificates", "n"),
-        few("manifests", "serial"),
-        few("legacy_devices", "device"),
-        few("hospital_devices", "device"),
-        few("hospital_marks", "time, key, nonce"),
+        small_table("identity", "doctor"),
+        small_table("own_keys", "n"),
+        small_table("restores", "n"),
+        small_table("settings", "doctor, device"),
+        small_table("high_water", "doctor, device"),
+        small_table("readers", "doctor, reader, stream"),
+        small_table("sample_keys", "patient"),
+        small_table("senders", "device"),
+        small_table("holds", "patient"),
+        small_table("staff", "member"),
+        small_table("duty", "member, patient"),
+        small_table("access", "access"),
+        small_table("grants", "patient, holder"),
+        small_table("channels", "member, kind"),
+        small_table("timetables", "member, kind"),
+        small_table("certificates", "n"),
+        small_table("manifests", "serial"),
+        small_table("legacy_devices", "device"),
+        small_table("hospital_devices", "device"),
+        small_table("hospital_marks", "time, key, nonce"),
         // Patient rows from an earlier release have no version number in either database.
         versioned("patients", "patient"),
         versioned("alarms", "alarm"),
@@ -165,9 +165,9 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         of_alerts("receipts", "doctor, alert, patient, stage"),
         of_alerts("recipients", "doctor, alert, patient"),
         of_alerts("alerts", "doctor, alert"),
-        few("disputes", "patient, restored"),
+        small_table("disputes", "patient, restored"),
         // Copy `segments` before the journal, because it permits deleting archived rows.
-        few("segments", "last"),
+        small_table("segments", "last"),
         growing("audit", "n"),
         growing("journal", "n"),
         growing("tree", "n"),
@@ -180,12 +180,12 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         of_files("blocks", "run, start", RUN_IN_FILES),
         of_files("files", "file", "file IN (SELECT value FROM json_each(?1))"),
         // Copy `in_files` after `files`, because adding or deleting a file updates it.
-        few("in_files", "one"),
+        small_table("in_files", "one"),
         // Copy the autoincrement counters, so that a restored gateway never reuses a number.
-        few("sqlite_sequence", "name"),
+        small_table("sqlite_sequence", "name"),
         // Copy `backup` last: earlier steps need this backup's own last-run time, and the gateway may have used
         // another disk since.
-        few("backup", "one"),
+        small_table("backup", "one"),
     ]
 });
 

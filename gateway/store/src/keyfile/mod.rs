@@ -19,14 +19,14 @@ use gateway_model::settings::DATABASE;
 use host::{
     datadir::DataDir,
     entropy::system_rng,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
 };
 use zeroize::Zeroizing;
 
 use self::sealed::Sealed;
 pub use self::{
     password::Password,
-    sealed::{Guard, Token},
+    sealed::{SealMethod, Token},
 };
 use crate::cipher::Key;
 
@@ -40,7 +40,7 @@ const BY_CREDENTIAL: &str = "database.key.credential";
 /// Marker file that exists from the start of a key change until the journal records it.
 const CHANGING: &str = "database.key.changing";
 
-/// The [`Stop`] code for a wrong passphrase or PIN, which the user may retry.
+/// The [`ExitError`] code for a wrong passphrase or PIN, which the user may retry.
 pub const WRONG_SECRET: &str = "wrong_secret";
 
 /// An unlocked database key and a description of its protection.
@@ -57,25 +57,25 @@ pub enum Protection {
     /// In a plaintext file next to the database.
     File,
     /// In an encrypted file next to the database.
-    Sealed(Guard, Password),
+    Sealed(SealMethod, Password),
 }
 
 /// Where the database key was found.
-enum Found {
+enum KeySource {
     Kept(Protection),
     /// The systemd credential is the database key itself.
     Credential(Password),
 }
 
-fn wrong(message: impl Into<String>) -> Stop {
-    Stop::new(Exit::Configuration, message)
+fn config_error(message: impl Into<String>) -> ExitError {
+    ExitError::new(Exit::Configuration, message)
 }
 
 /// Loads the database key without a user-supplied secret, or creates one for a new data directory.
 ///
 /// # Errors
 /// If the key is missing, unreadable or needs a secret.
-pub fn obtain(data_dir: &DataDir) -> Result<DatabaseKey, Stop> {
+pub fn obtain(data_dir: &DataDir) -> Result<DatabaseKey, ExitError> {
     unlock(data_dir, None)
 }
 
@@ -84,7 +84,7 @@ pub fn obtain(data_dir: &DataDir) -> Result<DatabaseKey, Stop> {
 ///
 /// # Errors
 /// If the key or its secret is missing or wrong.
-pub fn unlock(data_dir: &DataDir, given: Option<&Password>) -> Result<DatabaseKey, Stop> {
+pub fn unlock(data_dir: &DataDir, given: Option<&Password>) -> Result<DatabaseKey, ExitError> {
     Ok(find(data_dir, given)?.0)
 }
 
@@ -98,8 +98,8 @@ pub fn takes_secret(folder: &Path) -> bool {
 /// it.
 ///
 /// # Errors
-/// A [`Stop`] if the sealed key cannot be read.
-pub fn wanted(folder: &Path) -> Result<Option<Guard>, Stop> {
+/// A [`ExitError`] if the sealed key cannot be read.
+pub fn required_secret(folder: &Path) -> Result<Option<SealMethod>, ExitError> {
     let Some(Sealed { guard, .. }) = Sealed::in_folder(folder)? else { return Ok(None) };
     Ok(Password::of_service(&guard)?.is_none().then_some(guard))
 }
@@ -107,12 +107,12 @@ pub fn wanted(folder: &Path) -> Result<Option<Guard>, Stop> {
 /// Checks a secret against the sealed database key. This is safe while the gateway is running.
 ///
 /// # Errors
-/// A [`Stop`], with the code [`WRONG_SECRET`] if the secret is wrong.
-pub fn check(folder: &Path, password: &Password) -> Result<(), Stop> {
+/// A [`ExitError`], with the code [`WRONG_SECRET`] if the secret is wrong.
+pub fn check(folder: &Path, password: &Password) -> Result<(), ExitError> {
     Sealed::in_folder(folder)?.map_or(Ok(()), |sealed| sealed.open(password).map(drop))
 }
 
-fn find(data_dir: &DataDir, given: Option<&Password>) -> Result<(DatabaseKey, Found), Stop> {
+fn find(data_dir: &DataDir, given: Option<&Password>) -> Result<(DatabaseKey, KeySource), ExitError> {
     let has = |name| data_dir.path().join(name).exists();
     if let Some(text) = data_dir.read(SEALED)? {
         return unseal(data_dir, &Sealed::read(&text)?, given);
@@ -120,10 +120,11 @@ fn find(data_dir: &DataDir, given: Option<&Password>) -> Result<(DatabaseKey, Fo
     let given = given.filter(|_| has(BY_CREDENTIAL)).cloned();
     // Fall back to the key file if the service's credential is not yet, or no longer, the database key.
     let is_another = |credential: &Password| {
-        let opens = || fits(data_dir, &parse(credential.expose().as_bytes())?);
+        let opens = || opens_database(data_dir, &parse(credential.expose().as_bytes())?);
         has(FILE) && has(DATABASE) && matches!(opens(), Ok(false))
     };
-    if let Some(credential) = Password::of_service(&Guard::Credential)?.or(given).filter(|it| !is_another(it))
+    if let Some(credential) =
+        Password::of_service(&SealMethod::Credential)?.or(given).filter(|it| !is_another(it))
     {
         let key = parse(credential.expose().as_bytes())?;
         // A failure to write the marker must not prevent patient monitoring.
@@ -133,32 +134,32 @@ fn find(data_dir: &DataDir, given: Option<&Password>) -> Result<(DatabaseKey, Fo
         } else {
             "systemd credential"
         };
-        return Ok((DatabaseKey { key, protection }, Found::Credential(credential)));
+        return Ok((DatabaseKey { key, protection }, KeySource::Credential(credential)));
     }
     let key = match data_dir.read(FILE)?.map(Zeroizing::new) {
-        Some(text) => settle(data_dir, &Protection::File, parse(&text)?)?,
+        Some(text) => resolve_rotation(data_dir, &Protection::File, parse(&text)?)?,
         None if has(DATABASE) => {
-            return Err(wrong(format!(
+            return Err(config_error(format!(
                 "{} holds a database but no {FILE} or {SEALED}; put that file back, or supply the key as the systemd credential {}. If the key is lost, move the directory away and restore the backup: gateway restore DIR",
                 data_dir.path().display(),
-                Guard::Credential.credential()
+                SealMethod::Credential.credential()
             )));
         }
         None => {
             let key = Secret::generate(&mut system_rng());
-            Protection::File.keep(data_dir, FILE, &key)?;
+            Protection::File.save(data_dir, FILE, &key)?;
             key
         }
     };
     remove(data_dir, BY_CREDENTIAL).ok();
-    Ok((DatabaseKey { key, protection: Protection::File.words(false) }, Found::Kept(Protection::File)))
+    Ok((DatabaseKey { key, protection: Protection::File.describe(false) }, KeySource::Kept(Protection::File)))
 }
 
 fn unseal(
     data_dir: &DataDir,
     sealed: &Sealed,
     given: Option<&Password>,
-) -> Result<(DatabaseKey, Found), Stop> {
+) -> Result<(DatabaseKey, KeySource), ExitError> {
     let password = match given {
         Some(given) => given.clone(),
         None => Password::of_service(&sealed.guard)?.ok_or_else(|| sealed.guard.missing())?,
@@ -172,49 +173,51 @@ fn unseal(
     remove(data_dir, &format!("{FILE}.new")).ok();
     remove(data_dir, BY_CREDENTIAL).ok();
     let protection = Protection::Sealed(sealed.guard.clone(), password);
-    let key = settle(data_dir, &protection, present.duplicate())?;
-    let words = protection.words(sealed.is_inherited && key == present);
-    Ok((DatabaseKey { key, protection: words }, Found::Kept(protection)))
+    let key = resolve_rotation(data_dir, &protection, present.duplicate())?;
+    let words = protection.describe(sealed.is_inherited && key == present);
+    Ok((DatabaseKey { key, protection: words }, KeySource::Kept(protection)))
 }
 
 /// Re-encrypts the database with a new key. `choose` is called once the current key is unlocked, and may select a
 /// different protection.
 ///
 /// This blocks while the database is rewritten, and is safe to interrupt. The caller must journal the change and then
-/// call [`is_told`].
+/// call [`mark_journalled`].
 ///
 /// # Errors
-/// A [`Stop`] if there is no database yet, if a secret is missing or wrong, or if the disk fails or has no room for it.
+/// A [`ExitError`] if there is no database yet, if a secret is missing or wrong, or if the disk fails or has no room for it.
 pub fn rotate(
     data_dir: &DataDir,
     given: Option<&Password>,
-    choose: impl FnOnce() -> Result<Option<Protection>, Stop>,
-) -> Result<DatabaseKey, Stop> {
+    choose: impl FnOnce() -> Result<Option<Protection>, ExitError>,
+) -> Result<DatabaseKey, ExitError> {
     let (database, has) = (data_dir.path().join(DATABASE), |name| data_dir.path().join(name).exists());
     if has(BY_CREDENTIAL)
         && !has(SEALED)
         && given.is_none()
-        && Password::of_service(&Guard::Credential)?.is_none()
+        && Password::of_service(&SealMethod::Credential)?.is_none()
     {
-        return Err(Stop::new(Exit::Usage, Guard::Credential.missing().to_string()));
+        return Err(ExitError::new(Exit::Usage, SealMethod::Credential.missing().to_string()));
     }
     if !database.exists() {
-        return Err(wrong(format!("there is no database in {}", data_dir.path().display())));
+        return Err(config_error(format!("there is no database in {}", data_dir.path().display())));
     }
-    check_room(data_dir)?;
+    check_free_space(data_dir)?;
     let (DatabaseKey { key: present, .. }, found) = find(data_dir, given)?;
-    if !fits(data_dir, &present)? {
-        return Err(wrong("this key does not open the database; supply or restore the correct key"));
+    if !opens_database(data_dir, &present)? {
+        return Err(config_error("this key does not open the database; supply or restore the correct key"));
     }
     let (protection, is_other) = match (choose()?, found) {
         (Some(chosen), _) => (chosen, true),
         // The credential now encrypts the new key, so the service can keep its existing credential.
-        (None, Found::Credential(credential)) => (Protection::Sealed(Guard::Credential, credential), true),
-        (None, Found::Kept(protection)) => (protection, false),
+        (None, KeySource::Credential(credential)) => {
+            (Protection::Sealed(SealMethod::Credential, credential), true)
+        }
+        (None, KeySource::Kept(protection)) => (protection, false),
     };
     // Seal the key first, so that a PKCS#11 token failure occurs before anything changes.
     let inherited = is_other.then(|| protection.seal(&present, true)).transpose()?;
-    let was_untold = is_untold(data_dir);
+    let was_untold = has_unjournalled_change(data_dir);
     data_dir.write(CHANGING, b"")?;
     if let Some(inherited) = inherited {
         data_dir.write(protection.file(), &inherited)?;
@@ -222,11 +225,11 @@ pub fn rotate(
         remove(data_dir, BY_CREDENTIAL)?;
     }
     let next = Secret::generate(&mut system_rng());
-    protection.keep(data_dir, NEXT, &next)?;
+    protection.save(data_dir, NEXT, &next)?;
     let outcome = crate::rekey(&database, &present, &next);
     // Test which key opens the database: SQLCipher reports success even if it could not write a page.
-    if settle(data_dir, &protection, present)? == next {
-        return Ok(DatabaseKey { key: next, protection: protection.words(false) });
+    if resolve_rotation(data_dir, &protection, present)? == next {
+        return Ok(DatabaseKey { key: next, protection: protection.describe(false) });
     }
     let why =
         outcome.err().map_or_else(|| "there was not enough disk space".into(), |error| error.to_string());
@@ -234,26 +237,26 @@ pub fn rotate(
     if is_other {
         said += ". The new protection is in force; for a new key: gateway rotate-database-key";
     } else if !was_untold {
-        is_told(data_dir);
+        mark_journalled(data_dir);
     }
-    Err(Stop::new(Exit::Failed, said))
+    Err(ExitError::new(Exit::Failed, said))
 }
 
 /// Whether a key change was started but not yet recorded in the journal.
 #[must_use]
-pub fn is_untold(data_dir: &DataDir) -> bool {
+pub fn has_unjournalled_change(data_dir: &DataDir) -> bool {
     data_dir.path().join(CHANGING).exists()
 }
 
 /// Marks the key change as recorded in the journal.
-pub fn is_told(data_dir: &DataDir) {
+pub fn mark_journalled(data_dir: &DataDir) {
     // If the marker cannot be removed, the change is merely journalled twice.
     remove(data_dir, CHANGING).ok();
 }
 
 /// Checks that free space is at least the database's size, because rotation retains the old pages until all new ones
 /// are written.
-fn check_room(data_dir: &DataDir) -> Result<(), Stop> {
+fn check_free_space(data_dir: &DataDir) -> Result<(), ExitError> {
     let folder = data_dir.path();
     // Count allocated blocks instead of file length, because the database may be sparse.
     let size = |name: String| fs::metadata(folder.join(name)).map_or(0, |file| file.blocks() * 512);
@@ -270,23 +273,23 @@ fn check_room(data_dir: &DataDir) -> Result<(), Stop> {
         folder.display(),
         free / 1_000
     );
-    Err(Stop::new(Exit::Failed, message))
+    Err(ExitError::new(Exit::Failed, message))
 }
 
-fn fits(data_dir: &DataDir, key: &Key) -> Result<bool, Stop> {
-    crate::fits(&data_dir.path().join(DATABASE), key).map_err(|error| wrong(error.to_string()))
+fn opens_database(data_dir: &DataDir, key: &Key) -> Result<bool, ExitError> {
+    crate::key_opens(&data_dir.path().join(DATABASE), key).map_err(|error| config_error(error.to_string()))
 }
 
 /// After a complete or interrupted rotation, retains the key that opens the database and deletes the other.
-fn settle(data_dir: &DataDir, protection: &Protection, present: Key) -> Result<Key, Stop> {
+fn resolve_rotation(data_dir: &DataDir, protection: &Protection, present: Key) -> Result<Key, ExitError> {
     let Some(text) = data_dir.read(NEXT)?.map(Zeroizing::new) else { return Ok(present) };
     // Try the current key first, because opening with it rolls back an interrupted rotation.
-    let kept = if fits(data_dir, &present)? {
+    let kept = if opens_database(data_dir, &present)? {
         present
     } else {
         let (next, file) = (protection.open(&text)?, protection.file());
-        if !fits(data_dir, &next)? {
-            return Err(wrong(format!(
+        if !opens_database(data_dir, &next)? {
+            return Err(config_error(format!(
                 "neither {file} nor {NEXT} opens the database; restore the key that belongs to it"
             )));
         }
@@ -298,12 +301,12 @@ fn settle(data_dir: &DataDir, protection: &Protection, present: Key) -> Result<K
 }
 
 /// Deletes a file durably, so that later steps can rely on the deletion after a power cut.
-fn remove(data_dir: &DataDir, name: &str) -> Result<(), Stop> {
+fn remove(data_dir: &DataDir, name: &str) -> Result<(), ExitError> {
     match fs::remove_file(data_dir.path().join(name))
         .and_then(|()| fs::File::open(data_dir.path())?.sync_all())
     {
         Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(wrong(format!("cannot remove {name}: {error}")))
+            Err(config_error(format!("cannot remove {name}: {error}")))
         }
         _ => Ok(()),
     }
@@ -319,7 +322,7 @@ impl Protection {
 
     /// Describes the protection for `status`. `is_inherited` means that the key has not been rotated since the
     /// protection changed.
-    const fn words(&self, is_inherited: bool) -> &'static str {
+    const fn describe(&self, is_inherited: bool) -> &'static str {
         macro_rules! called {
             ($name:literal) => {
                 if is_inherited {
@@ -334,24 +337,24 @@ impl Protection {
         }
         match self {
             Self::File => "key file beside the database (does not protect a stolen data folder)",
-            Self::Sealed(Guard::Passphrase, _) => called!("passphrase"),
-            Self::Sealed(Guard::Credential, _) => called!("systemd credential"),
-            Self::Sealed(Guard::Pkcs11(_), _) => called!("PKCS#11 token"),
+            Self::Sealed(SealMethod::Passphrase, _) => called!("passphrase"),
+            Self::Sealed(SealMethod::Credential, _) => called!("systemd credential"),
+            Self::Sealed(SealMethod::Pkcs11(_), _) => called!("PKCS#11 token"),
         }
     }
 
-    fn seal(&self, key: &Key, is_inherited: bool) -> Result<Zeroizing<Vec<u8>>, Stop> {
+    fn seal(&self, key: &Key, is_inherited: bool) -> Result<Zeroizing<Vec<u8>>, ExitError> {
         Ok(Zeroizing::new(match self {
             Self::File => hex::encode(key.expose()).into_bytes(),
             Self::Sealed(guard, password) => Sealed::new(guard, password, key, is_inherited)?.text(),
         }))
     }
 
-    fn keep(&self, data_dir: &DataDir, name: &str, key: &Key) -> Result<(), Stop> {
+    fn save(&self, data_dir: &DataDir, name: &str, key: &Key) -> Result<(), ExitError> {
         Ok(data_dir.write(name, &self.seal(key, false)?)?)
     }
 
-    fn open(&self, text: &[u8]) -> Result<Key, Stop> {
+    fn open(&self, text: &[u8]) -> Result<Key, ExitError> {
         match self {
             Self::File => parse(text),
             Self::Sealed(_, password) => Sealed::read(text)?.open(password),
@@ -359,9 +362,9 @@ impl Protection {
     }
 }
 
-fn parse(text: &[u8]) -> Result<Key, Stop> {
+fn parse(text: &[u8]) -> Result<Key, ExitError> {
     let mut bytes = Zeroizing::new([0; 32]);
     hex::decode_to_slice(text.trim_ascii(), &mut *bytes)
-        .map_err(|_| wrong("the database key is not 64 hexadecimal digits"))?;
+        .map_err(|_| config_error("the database key is not 64 hexadecimal digits"))?;
     Ok(Secret::new(*bytes))
 }

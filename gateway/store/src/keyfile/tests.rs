@@ -33,7 +33,7 @@ fn rotation_leaves_only_a_new_working_key() {
     rotate(&data_dir, None, || Ok(None)).unwrap();
     let new = obtain(&data_dir).unwrap().key;
     assert_ne!(new, old);
-    assert!(crate::fits(&path, &new).unwrap() && !crate::fits(&path, &old).unwrap());
+    assert!(crate::key_opens(&path, &new).unwrap() && !crate::key_opens(&path, &old).unwrap());
     assert!(!data_dir.path().join(NEXT).exists());
     Store::open(&path, &new, &"D001".parse().unwrap()).unwrap();
 }
@@ -44,18 +44,18 @@ fn interrupted_rotation_is_completed_or_rolled_back() {
     let (data_dir, path) = gateway(&parent);
     let (old, next) = (obtain(&data_dir).unwrap().key, Secret::generate(&mut system_rng()));
     // Interrupted before the database was re-encrypted.
-    Protection::File.keep(&data_dir, NEXT, &next).unwrap();
+    Protection::File.save(&data_dir, NEXT, &next).unwrap();
     assert_eq!(obtain(&data_dir).unwrap().key, old);
     assert!(!data_dir.path().join(NEXT).exists());
     // Interrupted after re-encryption, before the key file was replaced.
-    Protection::File.keep(&data_dir, NEXT, &next).unwrap();
+    Protection::File.save(&data_dir, NEXT, &next).unwrap();
     crate::rekey(&path, &old, &next).unwrap();
     assert_eq!(obtain(&data_dir).unwrap().key, next);
     assert_eq!(parse(&data_dir.read(FILE).unwrap().unwrap()).unwrap(), next);
     // If neither key opens the database, neither is deleted.
     let stranger = Secret::generate(&mut system_rng());
-    Protection::File.keep(&data_dir, FILE, &stranger).unwrap();
-    Protection::File.keep(&data_dir, NEXT, &stranger).unwrap();
+    Protection::File.save(&data_dir, FILE, &stranger).unwrap();
+    Protection::File.save(&data_dir, NEXT, &stranger).unwrap();
     assert!(obtain(&data_dir).unwrap_err().to_string().contains("restore the key"));
     assert!(data_dir.path().join(NEXT).exists());
 }
@@ -72,9 +72,10 @@ fn passphrase_protection_leaves_no_usable_plaintext_key() {
     let parent = tempfile::tempdir().unwrap();
     let (data_dir, path) = gateway(&parent);
     let old = obtain(&data_dir).unwrap().key;
-    let passphrase = Protection::Sealed(Guard::Passphrase, Password::typed("five words drawn by chance"));
+    let passphrase =
+        Protection::Sealed(SealMethod::Passphrase, Password::typed("five words drawn by chance"));
     let new = rotate(&data_dir, None, || Ok(Some(passphrase))).unwrap().key;
-    assert!(crate::fits(&path, &new).unwrap() && !crate::fits(&path, &old).unwrap());
+    assert!(crate::key_opens(&path, &new).unwrap() && !crate::key_opens(&path, &old).unwrap());
     for file in fs::read_dir(data_dir.path()).unwrap() {
         let bytes = fs::read(file.unwrap().path()).unwrap();
         for secret in [new.expose(), hex::encode(new.expose()).as_bytes(), b"five words"] {

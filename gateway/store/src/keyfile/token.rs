@@ -11,22 +11,21 @@ use cryptoki::{
     session::{Session, UserType},
     types::AuthPin,
 };
-use host::exit::Stop;
+use host::exit::ExitError;
 use zeroize::Zeroizing;
 
 use super::{
-    Password, Token, WRONG_SECRET,
-    sealed::{LABEL, WAY_OUT},
-    wrong,
+    Password, Token, WRONG_SECRET, config_error,
+    sealed::{LABEL, RESTORE_ADVICE},
 };
 
 const TAG_BITS: c_ulong = 128;
 
 /// Returns the PKCS#11 library's path if no other user can modify it. The path comes from the data directory, which
 /// root may be opening on another user's behalf.
-pub(super) fn module(Token { module, .. }: &Token) -> Result<PathBuf, Stop> {
+pub(super) fn module(Token { module, .. }: &Token) -> Result<PathBuf, ExitError> {
     let path = fs::canonicalize(module).map_err(|error| {
-        wrong(format!(
+        config_error(format!(
             "there is no PKCS#11 module {} ({error}); install the module from the token's manufacturer",
             module.display()
         ))
@@ -37,7 +36,7 @@ pub(super) fn module(Token { module, .. }: &Token) -> Result<PathBuf, Stop> {
         [0, rustix::process::geteuid().as_raw()].contains(&file.uid()) && !is_shared
     };
     match path.ancestors().find(|part| !fs::metadata(part).is_ok_and(is_safe)) {
-        Some(part) => Err(wrong(format!(
+        Some(part) => Err(config_error(format!(
             "the PKCS#11 module was not loaded because others can change {}; make root its owner, and run: chmod go-w",
             part.display()
         ))),
@@ -46,7 +45,7 @@ pub(super) fn module(Token { module, .. }: &Token) -> Result<PathBuf, Stop> {
 }
 
 /// Encrypts the database key with the labelled token key, generating that key if it does not exist.
-pub(super) fn seal(token: &Token, pin: &Password, nonce: &[u8], key: &[u8]) -> Result<Vec<u8>, Stop> {
+pub(super) fn seal(token: &Token, pin: &Password, nonce: &[u8], key: &[u8]) -> Result<Vec<u8>, ExitError> {
     logged_in(token, pin, true, |session| {
         let handle = match find(session, token)? {
             Some(handle) => handle,
@@ -56,7 +55,7 @@ pub(super) fn seal(token: &Token, pin: &Password, nonce: &[u8], key: &[u8]) -> R
         if found.map_err(|error| token.failed(&error))?
             != [Attribute::Sensitive(true), Attribute::Extractable(false)]
         {
-            return Err(wrong(format!(
+            return Err(config_error(format!(
                 "the key {:?} can be read out of its token; choose another label with --key",
                 token.key
             )));
@@ -66,7 +65,7 @@ pub(super) fn seal(token: &Token, pin: &Password, nonce: &[u8], key: &[u8]) -> R
         // Verify by decrypting, because some tokens ignore the given nonce and generate their own.
         match with_gcm(nonce, |gcm| session.decrypt(gcm, handle, &sealed)).map(Zeroizing::new) {
             Ok(opened) if *opened == key => Ok(sealed),
-            _ => Err(wrong(format!(
+            _ => Err(config_error(format!(
                 "the token {:?} cannot decrypt what it encrypted with AES-GCM; use another token",
                 token.token
             ))),
@@ -79,9 +78,12 @@ pub(super) fn open(
     pin: &Password,
     nonce: &[u8],
     sealed: &[u8],
-) -> Result<Zeroizing<Vec<u8>>, Stop> {
+) -> Result<Zeroizing<Vec<u8>>, ExitError> {
     let unfit = |why: String| {
-        wrong(format!("the token {:?} {why}. Plug the right one in; if it is lost, {WAY_OUT}", token.token))
+        config_error(format!(
+            "the token {:?} {why}. Plug the right one in; if it is lost, {RESTORE_ADVICE}",
+            token.token
+        ))
     };
     logged_in(token, pin, false, |session| {
         let handle = find(session, token)?.ok_or_else(|| unfit(format!("has no key {:?}", token.key)))?;
@@ -105,11 +107,11 @@ fn named(token: &Token) -> Vec<Attribute> {
     ]
 }
 
-fn find(session: &Session, token: &Token) -> Result<Option<ObjectHandle>, Stop> {
+fn find(session: &Session, token: &Token) -> Result<Option<ObjectHandle>, ExitError> {
     match *session.find_objects(&named(token)).map_err(|error| token.failed(&error))? {
         [] => Ok(None),
         [only] => Ok(Some(only)),
-        _ => Err(wrong(format!(
+        _ => Err(config_error(format!(
             "the token has several keys labelled {:?}; rename all but one with the manufacturer's tools",
             token.key
         ))),
@@ -129,8 +131,8 @@ fn logged_in<T>(
     token: &Token,
     pin: &Password,
     writes: bool,
-    work: impl FnOnce(&Session) -> Result<T, Stop>,
-) -> Result<T, Stop> {
+    work: impl FnOnce(&Session) -> Result<T, ExitError>,
+) -> Result<T, ExitError> {
     let library = Pkcs11::new(module(token)?).map_err(|error| token.failed(&error))?;
     library
         .initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK))
@@ -140,18 +142,18 @@ fn logged_in<T>(
     done
 }
 
-fn log_in(library: &Pkcs11, token: &Token, pin: &Password, writes: bool) -> Result<Session, Stop> {
+fn log_in(library: &Pkcs11, token: &Token, pin: &Password, writes: bool) -> Result<Session, ExitError> {
     let label = &token.token;
     let slots = library.get_slots_with_token().map_err(|error| token.failed(&error))?;
     let mut tokens = slots.into_iter().filter_map(|slot| Some((slot, library.get_token_info(slot).ok()?)));
     let Some((slot, info)) = tokens.find(|(_, info)| info.label() == label) else {
-        return Err(wrong(format!(
-            "there is no token {label:?}; plug it in. If the database's token is lost, {WAY_OUT}"
+        return Err(config_error(format!(
+            "there is no token {label:?}; plug it in. If the database's token is lost, {RESTORE_ADVICE}"
         )));
     };
     // A service with a wrong PIN restarts repeatedly, so reserve the last attempt for interactive use.
     if info.user_pin_final_try() && !pin.is_typed {
-        return Err(wrong(format!(
+        return Err(config_error(format!(
             "one more wrong PIN locks the token {label:?}; start the gateway in a terminal and type it"
         )));
     }
@@ -160,20 +162,22 @@ fn log_in(library: &Pkcs11, token: &Token, pin: &Password, writes: bool) -> Resu
     match session.login(UserType::User, Some(&AuthPin::from(pin.expose()))) {
         Ok(()) => Ok(session),
         Err(Error::Pkcs11(RvError::PinIncorrect | RvError::PinInvalid | RvError::PinLenRange, _)) => {
-            Err(wrong(format!("wrong PIN for the token {label:?}; it may lock after a few failed attempts"))
-                .coded(WRONG_SECRET))
+            Err(config_error(format!(
+                "wrong PIN for the token {label:?}; it may lock after a few failed attempts"
+            ))
+            .coded(WRONG_SECRET))
         }
-        Err(Error::Pkcs11(RvError::PinLocked, _)) => Err(wrong(format!(
-            "the token {label:?} is locked; unlock it with the manufacturer's tools, or {WAY_OUT}"
+        Err(Error::Pkcs11(RvError::PinLocked, _)) => Err(config_error(format!(
+            "the token {label:?} is locked; unlock it with the manufacturer's tools, or {RESTORE_ADVICE}"
         ))),
         Err(error) => Err(token.failed(&error)),
     }
 }
 
 impl Token {
-    fn failed(&self, error: &Error) -> Stop {
+    fn failed(&self, error: &Error) -> ExitError {
         let (token, module) = (&self.token, self.module.display());
-        wrong(format!(
+        config_error(format!(
             "the token {token:?} cannot be used through {module} ({error}); test it with the manufacturer's tools"
         ))
     }

@@ -35,12 +35,12 @@ const PAGE: usize = 4_096;
 /// Bytes of SQLite content per page. The rest is cipher metadata, which differs between servers.
 pub const CONTENT: usize = PAGE - 80;
 /// The page at 1 GiB, where SQLite takes its locks: it is never read or written.
-const LOCKS: u32 = (1 << 18) + 1;
+const LOCK_PAGE: u32 = (1 << 18) + 1;
 /// How long a write waits for the replica's confirmation.
-pub const PATIENCE: Duration = Duration::from_secs(1);
+pub const REPLICA_TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of slices in the replica timeout. A system suspend consumes only one, so a resumed primary has time to find
 /// out whether it was superseded.
-const PARTS: u32 = 10;
+const TIMEOUT_SLICES: u32 = 10;
 /// WAL size in frames that triggers a checkpoint, matching SQLite's default.
 const CHECKPOINT: i32 = 1_000;
 
@@ -49,7 +49,7 @@ pub type PageHash = [u8; 16];
 
 /// A database's position in its history, used to detect a rollback or divergence.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Past {
+pub struct HistoryPosition {
     gateway: String,
     /// Number and hash of the newest journal row.
     journal: (i64, [u8; 32]),
@@ -62,11 +62,11 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn past(&self) -> Result<Option<Past>> {
+    pub fn history_position(&self) -> Result<Option<HistoryPosition>> {
         let sql = "SELECT (SELECT gateway FROM identity), n, hash FROM journal ORDER BY n DESC LIMIT 1";
         let samples = self.last_cursor()?;
         self.first(sql, [], |row| {
-            Ok(Past { gateway: row.get(0)?, journal: (row.get(1)?, row.get(2)?), samples })
+            Ok(HistoryPosition { gateway: row.get(0)?, journal: (row.get(1)?, row.get(2)?), samples })
         })
     }
 
@@ -74,10 +74,11 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn has_passed(&self, other: &Past) -> Result<bool> {
+    pub fn descends_from(&self, other: &HistoryPosition) -> Result<bool> {
         let sql = "SELECT 1 FROM journal WHERE n = ?1 AND hash = ?2 UNION ALL SELECT 1 FROM segments WHERE last >= ?1";
-        let is_later =
-            self.past()?.is_some_and(|own| own.gateway == other.gateway && own.samples >= other.samples);
+        let is_later = self
+            .history_position()?
+            .is_some_and(|own| own.gateway == other.gateway && own.samples >= other.samples);
         Ok(is_later && self.exists(sql, other.journal)?)
     }
 
@@ -85,7 +86,7 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn lacking_samples(&self) -> Result<usize> {
+    pub fn missing_sample_files(&self) -> Result<usize> {
         let folder = blocks::folder(self.path());
         let files = self.all("SELECT file FROM files", [], |row| row.get::<_, i64>(0))?;
         Ok(files.iter().filter(|file| !folder.join(file.to_string()).exists()).count())
@@ -94,7 +95,7 @@ impl ReadTx<'_> {
 
 /// The replication state, which determines whether writes wait for the replica.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Step {
+pub enum SyncState {
     /// Writes do not wait: there is no replica, or it is lagging.
     #[default]
     Alone,
@@ -109,15 +110,16 @@ pub enum Step {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Standing {
-    pub step: Step,
+pub struct SyncStatus {
+    pub step: SyncState,
     /// The last commit that is durable on both the primary and the replica.
     confirmed: u64,
 }
 
-impl Standing {
+impl SyncStatus {
     const fn waits_for(&self, commit: u64) -> bool {
-        matches!(self.step, Step::Joining | Step::Together | Step::Held) && self.confirmed < commit
+        matches!(self.step, SyncState::Joining | SyncState::Together | SyncState::Held)
+            && self.confirmed < commit
     }
 }
 
@@ -138,7 +140,7 @@ pub struct Mirror {
     changed: Mutex<Option<Changed>>,
     news: Condvar,
     commits: AtomicU64,
-    standing: watch::Sender<Standing>,
+    standing: watch::Sender<SyncStatus>,
 }
 
 thread_local! {
@@ -175,8 +177,8 @@ impl Mirror {
 
     /// Returns a future that waits for the replica and yields whether the write may be acknowledged, or `None` if no
     /// wait is needed.
-    pub(crate) fn both(&self) -> Option<Boxed<'_, bool>> {
-        (self.step() != Step::Alone).then(|| Box::pin(self.confirmed()) as Boxed<'_, bool>)
+    pub(crate) fn replica_confirmation(&self) -> Option<Boxed<'_, bool>> {
+        (self.sync_state() != SyncState::Alone).then(|| Box::pin(self.confirmed()) as Boxed<'_, bool>)
     }
 
     /// Waits until the replica confirms all commits so far, or the wait times out. Even a job that changed nothing may
@@ -184,39 +186,42 @@ impl Mirror {
     async fn confirmed(&self) -> bool {
         let (commit, mut standing) = (self.commits.load(Ordering::Acquire), self.watch());
         let mut parts = 0;
-        while timeout(PATIENCE / PARTS, standing.wait_for(|now| !now.waits_for(commit))).await.is_err() {
+        while timeout(REPLICA_TIMEOUT / TIMEOUT_SLICES, standing.wait_for(|now| !now.waits_for(commit)))
+            .await
+            .is_err()
+        {
             parts += 1;
             self.standing.send_if_modified(|now| {
-                let is_late = parts >= PARTS && now.step != Step::Held && now.waits_for(commit);
+                let is_late = parts >= TIMEOUT_SLICES && now.step != SyncState::Held && now.waits_for(commit);
                 if is_late {
-                    now.step = Step::Alone;
+                    now.step = SyncState::Alone;
                 }
                 is_late
             });
         }
         let now = *self.standing.borrow();
-        now.step != Step::Refused || now.confirmed >= commit
+        now.step != SyncState::Refused || now.confirmed >= commit
     }
 
-    pub fn step(&self) -> Step {
+    pub fn sync_state(&self) -> SyncState {
         self.standing.borrow().step
     }
 
-    pub fn watch(&self) -> watch::Receiver<Standing> {
+    pub fn watch(&self) -> watch::Receiver<SyncStatus> {
         self.standing.subscribe()
     }
 
-    pub fn go(&self, step: Step) {
+    pub fn set_sync_state(&self, step: SyncState) {
         self.standing.send_modify(|now| now.step = step);
     }
 
-    /// Records that `commit` is durable on the replica. Set [`Step::Joining`] before taking the snapshot that this
+    /// Records that `commit` is durable on the replica. Set [`SyncState::Joining`] before taking the snapshot that this
     /// confirms.
     pub fn confirm(&self, commit: u64) {
         self.standing.send_modify(|now| {
             now.confirmed = commit;
-            if now.step == Step::Joining {
-                now.step = Step::Together;
+            if now.step == SyncState::Joining {
+                now.step = SyncState::Together;
             }
         });
     }

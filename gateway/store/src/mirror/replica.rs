@@ -10,7 +10,7 @@ use std::{
 use protocol::id::DoctorId;
 use rusqlite::{Connection, params};
 
-use super::{CONTENT, LOCKS, PAGE, PageHash, content, hash, page_count};
+use super::{CONTENT, LOCK_PAGE, PAGE, PageHash, content, hash, page_count};
 use crate::{ReadTx, Result, WriteTx, blocks, cipher, cipher::Key, column::damaged, error::unavailable};
 
 const PUT: &str = "INSERT INTO sqlite_dbpage (pgno, data) VALUES (?1, ?2)";
@@ -98,8 +98,8 @@ impl Replica {
     /// # Errors
     /// If the store fails.
     pub fn put(&mut self, number: u32, content: &[u8; CONTENT]) -> Result<()> {
-        let next = self.size.saturating_add(if self.size == LOCKS - 1 { 2 } else { 1 });
-        if number == 0 || number == LOCKS || number > next {
+        let next = self.size.saturating_add(if self.size == LOCK_PAGE - 1 { 2 } else { 1 });
+        if number == 0 || number == LOCK_PAGE || number > next {
             return Err(damaged(format!("received page {number} for a database of {} pages", self.size)));
         }
         if self.db.is_autocommit() {
@@ -129,7 +129,9 @@ impl Replica {
             self.db.prepare_cached(PUT)?.execute(params![1, page])?;
         }
         if !self.db.is_autocommit() {
-            self.db.execute_batch("COMMIT").map_err(|error| cipher::told_full(error.into(), &self.path))?;
+            self.db
+                .execute_batch("COMMIT")
+                .map_err(|error| cipher::detect_disk_full(error.into(), &self.path))?;
         }
         self.size = size;
         if std::mem::take(&mut self.is_new) {

@@ -11,7 +11,7 @@ use std::{
 use host::{Clock, lock};
 use rusqlite::Connection;
 
-use super::{CONTENT, Changed, LOCKS, Mirror, content, page_count};
+use super::{CONTENT, Changed, LOCK_PAGE, Mirror, content, page_count};
 use crate::{
     Result, Store, StoreError, blocks, cipher,
     column::{integer, unsigned},
@@ -82,7 +82,7 @@ impl Tap {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn in_files(&self) -> Result<u64> {
+    pub fn total_file_bytes(&self) -> Result<u64> {
         Ok(self
             .db
             .prepare_cached("SELECT bytes FROM in_files")?
@@ -138,7 +138,7 @@ impl Drop for Tap {
 impl Snapshot<'_> {
     /// Returns the numbers of the pages that may have changed, in order.
     pub fn changed(&self) -> Vec<u32> {
-        let is_page = |number: &u32| *number != LOCKS && (1..=self.size).contains(number);
+        let is_page = |number: &u32| *number != LOCK_PAGE && (1..=self.size).contains(number);
         match &self.changed {
             Some(changed) => changed.iter().copied().filter(is_page).collect(),
             None => (1..=self.size).filter(is_page).collect(),

@@ -8,14 +8,14 @@ use tempfile::TempDir;
 use super::*;
 use crate::{Store, cipher};
 
-struct Both {
+struct ReplicatedPair {
     tap: Tap,
     replica: Replica,
     store: Store,
     folder: TempDir,
 }
 
-impl Both {
+impl ReplicatedPair {
     /// Creates a primary and a replica with different database keys.
     async fn new() -> Self {
         let (folder, doctor) = (tempfile::tempdir().unwrap(), "D001".parse().unwrap());
@@ -35,7 +35,7 @@ impl Both {
         let (sql, frees) = (sql.to_owned(), sql.starts_with("DELETE"));
         let job = self.store.write(move |ledger| {
             if frees {
-                ledger.freed_pages();
+                ledger.mark_pages_freed();
             }
             ledger.execute(&sql, [])
         });
@@ -60,7 +60,7 @@ impl Both {
         snapshot.changed().len()
     }
 
-    fn connect_anew(&mut self) {
+    fn reconnect(&mut self) {
         self.tap = self.store.tap().unwrap();
         self.replica = Self::replica(self.folder.path());
     }
@@ -77,7 +77,7 @@ impl Both {
     }
 
     #[track_caller]
-    fn are_equal(&self) {
+    fn assert_in_sync(&self) {
         let [first, second] = self.contents();
         assert_eq!(first, second);
     }
@@ -85,7 +85,7 @@ impl Both {
 
 #[tokio::test]
 async fn round_sends_only_changed_pages_across_wal_restarts() {
-    let mut both = Both::new().await;
+    let mut both = ReplicatedPair::new().await;
     both.ship(true);
     for round in 0..40 {
         // In total, write enough to make the WAL restart.
@@ -93,7 +93,7 @@ async fn round_sends_only_changed_pages_across_wal_restarts() {
         both.run(&format!("UPDATE bulk SET bytes = randomblob(8000) WHERE n = {round}")).await;
         assert!(both.ship(true) < 60);
     }
-    both.are_equal();
+    both.assert_in_sync();
     assert_eq!(both.ship(true), 0);
     both.add(1, 10).await;
     assert!(both.ship(true) <= 4, "a small change sends few pages, regardless of database size");
@@ -103,22 +103,22 @@ async fn round_sends_only_changed_pages_across_wal_restarts() {
 
 #[tokio::test]
 async fn interrupted_round_is_rolled_back() {
-    let mut both = Both::new().await;
+    let mut both = ReplicatedPair::new().await;
     both.add(5, 100).await;
     both.ship(true);
     let [before, _] = both.contents();
     // Exceed the replica's page cache, so that uncommitted pages reach the disk.
     both.add(400, 8_000).await;
     both.ship(false);
-    both.connect_anew();
+    both.reconnect();
     assert_eq!(both.contents()[1], before);
     both.ship(true);
-    both.are_equal();
+    both.assert_in_sync();
 }
 
 #[tokio::test]
 async fn replication_handles_sparse_and_shrunken_databases() {
-    let mut both = Both::new().await;
+    let mut both = ReplicatedPair::new().await;
     both.ship(true);
     both.add(18, 1_000_000).await;
     both.run("DELETE FROM bulk WHERE n > 1").await;
@@ -127,24 +127,29 @@ async fn replication_handles_sparse_and_shrunken_databases() {
     let first = both.folder.path().join("first.db");
     assert!(fs::metadata(&first).unwrap().blocks() * 512 < 4 << 20, "the database file is sparse");
     both.ship(true);
-    both.are_equal();
+    both.assert_in_sync();
 
-    let Both { tap, replica, store, folder } = both;
+    let ReplicatedPair { tap, replica, store, folder } = both;
     drop((tap, replica));
     store.close().await;
     // Rekeying vacuums the database, which shrinks it.
     cipher::rekey(&first, &Secret::new([1; 32]), &Secret::new([3; 32])).unwrap();
     cipher::rekey(&first, &Secret::new([3; 32]), &Secret::new([1; 32])).unwrap();
     let store = Store::open(&first, &Secret::new([1; 32]), &"D001".parse().unwrap()).unwrap();
-    let mut both = Both { tap: store.tap().unwrap(), replica: Both::replica(folder.path()), store, folder };
+    let mut both = ReplicatedPair {
+        tap: store.tap().unwrap(),
+        replica: ReplicatedPair::replica(folder.path()),
+        store,
+        folder,
+    };
     assert!(both.ship(true) < 1_000);
-    both.are_equal();
+    both.assert_in_sync();
     assert!(fs::metadata(both.folder.path().join("second.db")).unwrap().len() < 4 << 20);
 }
 
 #[tokio::test]
 async fn invalid_page_numbers_and_sizes_are_rejected() {
-    let mut both = Both::new().await;
+    let mut both = ReplicatedPair::new().await;
     let size = both.replica.size();
     for number in [0, size + 2, u32::MAX] {
         assert!(both.replica.put(number, &[0; CONTENT]).is_err(), "{number}");
@@ -157,38 +162,48 @@ async fn invalid_page_numbers_and_sizes_are_rejected() {
 #[tokio::test(start_paused = true)]
 async fn write_waits_for_replica_with_timeout_that_survives_suspend() {
     let mirror = Mirror::default();
-    assert!(mirror.both().is_none(), "writes do not wait without a replica");
-    mirror.go(Step::Together);
+    assert!(mirror.replica_confirmation().is_none(), "writes do not wait without a replica");
+    mirror.set_sync_state(SyncState::Together);
     mirror.commits.store(1, Ordering::Release);
-    let mut promise = mirror.both().unwrap();
-    assert!(timeout(PATIENCE / 2, &mut promise).await.is_err());
+    let mut promise = mirror.replica_confirmation().unwrap();
+    assert!(timeout(REPLICA_TIMEOUT / 2, &mut promise).await.is_err());
     tokio::time::advance(Duration::from_secs(3_600)).await;
-    assert!(timeout(PATIENCE / 10, &mut promise).await.is_err(), "the write still waits after a suspend");
+    assert!(
+        timeout(REPLICA_TIMEOUT / 10, &mut promise).await.is_err(),
+        "the write still waits after a suspend"
+    );
     mirror.confirm(1);
-    assert!(promise.await && mirror.step() == Step::Together);
+    assert!(promise.await && mirror.sync_state() == SyncState::Together);
 
     mirror.commits.store(2, Ordering::Release);
-    assert_eq!(timeout(2 * PATIENCE, mirror.both().unwrap()).await, Ok(true));
-    assert!(mirror.both().is_none(), "writes do not wait after a timeout");
+    assert_eq!(timeout(2 * REPLICA_TIMEOUT, mirror.replica_confirmation().unwrap()).await, Ok(true));
+    assert!(mirror.replica_confirmation().is_none(), "writes do not wait after a timeout");
 
-    mirror.go(Step::Held);
-    let mut promise = mirror.both().unwrap();
-    assert!(timeout(10 * PATIENCE, &mut promise).await.is_err(), "writes do not time out during a failover");
-    mirror.go(Step::Refused);
+    mirror.set_sync_state(SyncState::Held);
+    let mut promise = mirror.replica_confirmation().unwrap();
+    assert!(
+        timeout(10 * REPLICA_TIMEOUT, &mut promise).await.is_err(),
+        "writes do not time out during a failover"
+    );
+    mirror.set_sync_state(SyncState::Refused);
     assert!(!promise.await);
 }
 
 #[tokio::test]
 async fn emergency_skips_replica_wait_and_superseded_store_rejects_samples() {
-    let both = Both::new().await;
+    let both = ReplicatedPair::new().await;
     let (store, mirror) = (&both.store, both.store.mirror());
-    mirror.go(Step::Together);
-    store.write_here(|ledger| ledger.execute("INSERT INTO bulk VALUES (1, x'00')", [])).await.unwrap();
-    assert_eq!(mirror.step(), Step::Together, "the write did not time out waiting for the replica");
-    mirror.go(Step::Held);
+    mirror.set_sync_state(SyncState::Together);
+    store.write_local(|ledger| ledger.execute("INSERT INTO bulk VALUES (1, x'00')", [])).await.unwrap();
+    assert_eq!(
+        mirror.sync_state(),
+        SyncState::Together,
+        "the write did not time out waiting for the replica"
+    );
+    mirror.set_sync_state(SyncState::Held);
     let refusing = Arc::clone(mirror);
     let waiting = store.write(move |_| {
-        refusing.go(Step::Refused);
+        refusing.set_sync_state(SyncState::Refused);
         Ok(())
     });
     assert!(waiting.await.is_err(), "a write in progress during a failover is not acknowledged");

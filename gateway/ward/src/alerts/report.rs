@@ -35,8 +35,8 @@ impl BroadcastService<'_> {
     /// # Errors
     /// [`AlertError::NoSuchAlert`], [`AlertError::Store`].
     pub async fn report(self, id: AlertId) -> Result<AlertReport, AlertError> {
-        if let Some(unwritten) = self.unwritten(id) {
-            return Ok(self.tell(unwritten));
+        if let Some(unwritten) = self.pending_history(id) {
+            return Ok(self.build_report(unwritten));
         }
         // Read pending receipts before the store; in the other order, one committed in between would be missed.
         let late = self.ward.state().broadcasts.pending().receipts_of(id);
@@ -44,7 +44,7 @@ impl BroadcastService<'_> {
             self.ward.store.read(move |view| view.alert(id)?.map(|alert| history(view, alert)).transpose());
         let mut history = found.await?.ok_or(AlertError::NoSuchAlert(id))?;
         late.complete(id, &mut history.progress);
-        Ok(self.tell(history))
+        Ok(self.build_report(history))
     }
 
     /// The last `limit` alerts, the newest first.
@@ -73,8 +73,8 @@ impl BroadcastService<'_> {
     ) -> Result<Vec<AlertReport>, AlertError> {
         let unwritten: Vec<AlertId> =
             self.ward.state().broadcasts.pending().alerts().map(|raised| raised.alert.id()).collect();
-        let unwritten = unwritten.into_iter().filter_map(|id| self.unwritten(id));
-        let mut reports: Vec<AlertReport> = unwritten.map(|history| self.tell(history)).collect();
+        let unwritten = unwritten.into_iter().filter_map(|id| self.pending_history(id));
+        let mut reports: Vec<AlertReport> = unwritten.map(|history| self.build_report(history)).collect();
         let known: BTreeSet<String> = reports.iter().map(|report| report.alert.clone()).collect();
         // Query one alert at a time, so that other queries can run in between and only one recipient list is loaded at
         // once.
@@ -83,19 +83,19 @@ impl BroadcastService<'_> {
             let (id, late) = (alert.id(), self.ward.state().broadcasts.pending().receipts_of(alert.id()));
             let mut history = self.ward.store.list(move |view| history(view, alert)).await?;
             late.complete(id, &mut history.progress);
-            reports.push(self.tell(history));
+            reports.push(self.build_report(history));
         }
         Ok(reports)
     }
 
     /// Returns the delivery history of an alert that has not been stored yet.
-    fn unwritten(self, id: AlertId) -> Option<History> {
+    fn pending_history(self, id: AlertId) -> Option<History> {
         let state = self.ward.state();
         let alert = Alert::clone(&state.broadcasts.pending().alert(id)?.alert);
         Some(History { alert, progress: state.broadcasts.pending().progress(id)?, cancelled_by: None })
     }
 
-    fn tell(self, history: History) -> AlertReport {
+    fn build_report(self, history: History) -> AlertReport {
         let state = self.ward.state();
         state.broadcasts.report(state.context(), history, self.ward.now())
     }

@@ -16,7 +16,7 @@ use gateway_model::{
 };
 use gateway_store::{StoreError, WriteTx};
 use protocol::{
-    consult::{BadFile, MAX_TEXT},
+    consult::{AttachmentError, MAX_TEXT},
     id::{ClientId, PatientId},
     time::UnixMillis,
 };
@@ -36,7 +36,7 @@ pub enum ConsultError {
     Text,
     /// The file cannot be attached.
     #[error(transparent)]
-    File(#[from] BadFile),
+    File(#[from] AttachmentError),
     /// The uploaded file is incomplete or belongs to another message.
     #[error("the file upload is incomplete; send the file again")]
     Upload,
@@ -76,7 +76,7 @@ impl From<StoreError> for ConsultError {
     }
 }
 
-fn told(patient: &PatientId, step: ConsultationStep, by: Option<&Actor>) -> JournalEvent {
+fn consultation_event(patient: &PatientId, step: ConsultationStep, by: Option<&Actor>) -> JournalEvent {
     JournalEvent::Consultation { patient: patient.clone(), step, by: by.cloned() }
 }
 
@@ -115,7 +115,7 @@ impl MessagingService<'_> {
         let (id, now) = (patient.clone(), self.ward.now().wall);
         let changed = self.ward.store.write(move |ledger| {
             let (done, happened) = job(ledger, &id, now)?;
-            ledger.note_all(&happened, now)?;
+            ledger.append_events(&happened, now)?;
             Ok((done, happened))
         });
         let (done, happened) = changed.await?;

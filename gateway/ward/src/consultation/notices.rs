@@ -16,7 +16,7 @@ use protocol::{
 use crate::services::MessagingService;
 
 /// Lifetime of a message sent as an alert. First-release clients reject alerts older than 30 days.
-const LIFE: Duration = Duration::from_secs(28 * 24 * 3_600);
+const NOTICE_LIFETIME: Duration = Duration::from_secs(28 * 24 * 3_600);
 
 /// Derives a stable alert id from a message, so that the client shows a resent notice only once.
 fn alert_id(id: MessageId, time: UnixMillis) -> AlertId {
@@ -49,8 +49,10 @@ impl MessagingService<'_> {
         if self.ward.state().context().computer(patient) != Computer::CannotAnswer {
             return;
         }
-        let (id, since) =
-            (patient.clone(), UnixMillis(self.ward.now().wall.0.saturating_sub((UnixMillis(0) + LIFE).0)));
+        let (id, since) = (
+            patient.clone(),
+            UnixMillis(self.ward.now().wall.0.saturating_sub((UnixMillis(0) + NOTICE_LIFETIME).0)),
+        );
         // If this read fails, delivery is retried at the next message or login.
         let undelivered = self.ward.store.read(move |view| view.undelivered_message(&id, since)).await;
         let Ok(Some(message)) = undelivered else { return };
@@ -59,7 +61,7 @@ impl MessagingService<'_> {
             id: alert_id(content.id, message.time),
             sequence: 0,
             created: message.time,
-            expires: message.time + LIFE,
+            expires: message.time + NOTICE_LIFETIME,
             priority: Priority::Low,
             audience: Audience::Selected,
             cancels: None,
@@ -71,7 +73,7 @@ impl MessagingService<'_> {
     }
 
     /// Marks a conversation message as delivered or read, if this receipt is for the alert that carried it.
-    pub(crate) async fn take_notice_receipt(self, patient: &PatientId, alert: AlertId, stage: Stage) {
+    pub(crate) async fn handle_notice_receipt(self, patient: &PatientId, alert: AlertId, stage: Stage) {
         let id = patient.clone();
         let marked = async {
             let unread = self.ward.store.read(move |view| view.unread_messages(&id, false)).await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{
     actor::Actor,
-    arguments::PIECE,
+    arguments::ATTACHMENT_CHUNK_BYTES,
     event::rfc3339,
     journal::ConsultationStep,
     view::{AttachmentView, Computer, ConversationView, MessageKind, MessageState, MessageView, PieceView},
@@ -15,19 +15,19 @@ use gateway_store::{
     attachments::Upload,
     messages::{Message, NOTICE},
 };
-use host::text::harmless;
+use host::text::sanitise_line;
 use protocol::{
     consult::{Attachment, Author, Body, Content},
     id::PatientId,
 };
 
-use super::{ConsultError, told};
+use super::{ConsultError, consultation_event};
 use crate::{pairing::PeopleError, services::MessagingService};
 
 /// Maximum number of messages returned per request.
-const MOST: u32 = 200;
+const MAX_MESSAGES: u32 = 200;
 /// A message that arrives with more than this delay also shows when it was written.
-const LATE: Duration = Duration::from_secs(300);
+const LATE_MESSAGE_DELAY: Duration = Duration::from_secs(300);
 
 impl MessagingService<'_> {
     /// Returns summaries of these patients' conversations: the oldest unanswered questions first, then the most
@@ -37,7 +37,7 @@ impl MessagingService<'_> {
     /// Fails if the store returns an error.
     pub async fn conversations(self, patients: Vec<PatientId>) -> Result<Vec<ConversationView>, StoreError> {
         let read = self.ward.store.list(move |view| {
-            let with_id = |patient: PatientId| Ok((heading(view, &patient)?, patient));
+            let with_id = |patient: PatientId| Ok((conversation_summary(view, &patient)?, patient));
             patients.into_iter().map(with_id).collect::<Result<Vec<_>, StoreError>>()
         });
         let begun = read.await?.into_iter().filter(|(heading, _)| heading.last.is_some());
@@ -75,7 +75,7 @@ impl MessagingService<'_> {
     ) -> Result<ConversationView, ConsultError> {
         let (id, computer) = (patient.clone(), self.ward.state().context().computer(patient));
         let read = self.ward.store.list(move |view| {
-            let messages = view.messages_before(&id, before.unwrap_or(u64::MAX), last.min(MOST))?;
+            let messages = view.messages_before(&id, before.unwrap_or(u64::MAX), last.min(MAX_MESSAGES))?;
             let ends = messages.last().zip(messages.first());
             let range = ends.map(|(first, last)| [first, last].map(|one| one.cursor.number));
             Ok((view.person(&id)?.is_some(), range))
@@ -85,16 +85,21 @@ impl MessagingService<'_> {
             return Err(PeopleError::NoPatient(patient.clone()).into());
         }
         if let Some(range @ [first, last]) = range {
-            self.show(patient, ConsultationStep::Read { first: Some(first), last }, Some(range), by).await?;
+            self.log_read(patient, ConsultationStep::Read { first: Some(first), last }, Some(range), by)
+                .await?;
             self.ward.state().messaging.mark_seen(by, patient, last);
         }
         let ([first, last], id) = (range.unwrap_or([1, 0]), patient.clone());
         let read = self.ward.store.list(move |view| {
             let messages =
-                view.messages_before(&id, last + 1, u32::try_from(last + 1 - first).unwrap_or(MOST))?;
+                view.messages_before(&id, last + 1, u32::try_from(last + 1 - first).unwrap_or(MAX_MESSAGES))?;
             let views = messages.iter().rev().map(|message| message_view(view, &id, message, computer));
             let messages = views.filter_map(Result::transpose).collect::<Result<_, _>>()?;
-            Ok(ConversationView { messages, before: (first > 1).then_some(first), ..heading(view, &id)? })
+            Ok(ConversationView {
+                messages,
+                before: (first > 1).then_some(first),
+                ..conversation_summary(view, &id)?
+            })
         });
         Ok(self.with_live_state(read.await?, patient))
     }
@@ -127,26 +132,26 @@ impl MessagingService<'_> {
             let message = view.message(&id, number)?.filter(|message| message.withdrawn.is_none());
             let Some(message) = message else { return Ok(None) };
             let content = message.entry.content();
-            let upload = view.upload(&id, content.id)?.filter(Upload::is_whole);
+            let upload = view.upload(&id, content.id)?.filter(Upload::is_complete);
             let Some((file, upload)) = content.attachment().zip(upload) else { return Ok(None) };
-            let data = STANDARD.encode(view.file_bytes(&upload, offset, PIECE)?);
+            let data = STANDARD.encode(view.file_bytes(&upload, offset, ATTACHMENT_CHUNK_BYTES)?);
             Ok(Some(PieceView { of: attachment_view(file, Some(upload)), data }))
         });
         let piece = read.await?.ok_or_else(|| ConsultError::NoFile(patient.clone(), number))?;
-        self.show(patient, ConsultationStep::FileOpened { message: number }, None, by).await?;
+        self.log_read(patient, ConsultationStep::FileOpened { message: number }, None, by).await?;
         Ok(piece)
     }
 
     /// Logs a read in the journal and marks the messages in `read` as read. A full disk must not keep a doctor from
     /// reading: the event is then written later, and the messages stay unread.
-    async fn show(
+    async fn log_read(
         self,
         patient: &PatientId,
         step: ConsultationStep,
         read: Option<[u64; 2]>,
         by: &Actor,
     ) -> Result<(), StoreError> {
-        let (happening, now) = (told(patient, step, Some(by)), self.ward.now().mono);
+        let (happening, now) = (consultation_event(patient, step, Some(by)), self.ward.now().mono);
         if self.ward.state().messaging.was_just_shown(&happening, now) {
             return Ok(());
         }
@@ -156,7 +161,7 @@ impl MessagingService<'_> {
             Ok(((), vec![noted]))
         });
         match marked.await {
-            Err(error) if error.is_of_the_disk() => self.ward.happened(happening.clone()),
+            Err(error) if error.is_of_the_disk() => self.ward.log_event(happening.clone()),
             marked => marked?,
         }
         self.ward.state().messaging.record_shown(happening, now);
@@ -165,7 +170,7 @@ impl MessagingService<'_> {
 }
 
 /// Reads a conversation's summary, without its messages.
-fn heading(view: &ReadTx<'_>, patient: &PatientId) -> Result<ConversationView, StoreError> {
+fn conversation_summary(view: &ReadTx<'_>, patient: &PatientId) -> Result<ConversationView, StoreError> {
     Ok(ConversationView {
         patient: patient.to_string(),
         name: view.person(patient)?.and_then(|person| person.details.name),
@@ -205,13 +210,13 @@ pub(crate) fn message_view(
         number: message.cursor.number,
         id: id.to_string(),
         time: rfc3339(message.time),
-        written: (message.time.since(*written) > LATE).then(|| rfc3339(*written)),
+        written: (message.time.since(*written) > LATE_MESSAGE_DELAY).then(|| rfc3339(*written)),
         by: match author {
             Author::Patient => None,
             Author::Staff(name) => Some(name.clone()),
         },
         kind,
-        text: stands.then(|| text.lines().map(harmless).collect::<Vec<_>>().join("\n")),
+        text: stands.then(|| text.lines().map(sanitise_line).collect::<Vec<_>>().join("\n")),
         attachment: file.transpose()?,
         state,
         state_since: rfc3339(since),

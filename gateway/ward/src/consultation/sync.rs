@@ -7,7 +7,7 @@ use gateway_model::journal::{ConsultationStep, JournalEvent};
 use gateway_store::{
     ReadTx, StoreError, WriteTx,
     attachments::Upload,
-    messages::{Marks, Message},
+    messages::{Message, ReadPositions},
 };
 use protocol::{
     consult::{
@@ -19,13 +19,13 @@ use protocol::{
     time::UnixMillis,
 };
 
-use super::told;
+use super::consultation_event;
 use crate::services::MessagingService;
 
 /// The period of the per-patient quotas below, which stop a client from filling the gateway's disk.
 const DAY: Duration = Duration::from_secs(24 * 3_600);
-const MOST_ENTRIES: u32 = 500;
-const MOST_BYTES: u64 = 10 * MAX_FILE as u64;
+const MAX_ENTRIES_PER_DAY: u32 = 500;
+const MAX_BYTES_PER_DAY: u64 = 10 * MAX_FILE as u64;
 
 type Computer = [u8; 32];
 
@@ -77,7 +77,7 @@ impl MessagingService<'_> {
         let (id, read) = (patient.clone(), read.min(cursor.number));
         let paged = self.ward.store.list(move |view| {
             let page = page(view, &id, &computer, &gateway.alerts, cursor)?;
-            let marks = Marks { computer: &computer, first: 1, delivered: cursor.number, read };
+            let marks = ReadPositions { computer: &computer, first: 1, delivered: cursor.number, read };
             Ok((!page.is_rewound && view.lacks_marks(&id, marks)?, page))
         });
         let (has_marks, page) = paged.await?;
@@ -99,11 +99,11 @@ impl MessagingService<'_> {
     ) -> Result<(), StoreError> {
         let marked = self.change_conversation(patient, move |ledger, patient, now| {
             let [has, saw] =
-                ledger.mark(patient, Marks { computer: &computer, first, delivered, read }, now)?;
+                ledger.mark(patient, ReadPositions { computer: &computer, first, delivered, read }, now)?;
             let has = has.then_some(ConsultationStep::Delivered { last: delivered });
             let saw =
                 saw.then_some(ConsultationStep::Read { first: (first > 1).then_some(first), last: read });
-            Ok(((), has.into_iter().chain(saw).map(|step| told(patient, step, None)).collect()))
+            Ok(((), has.into_iter().chain(saw).map(|step| consultation_event(patient, step, None)).collect()))
         });
         marked.await
     }
@@ -117,7 +117,8 @@ impl MessagingService<'_> {
         // delayed.
         let whose = patient.clone();
         let judged = self.ward.store.list(move |view| {
-            let upload = wanted(view, &whose, id)?.filter(|upload| upload.takes(offset, bytes.0.len()));
+            let upload =
+                active_upload(view, &whose, id)?.filter(|upload| upload.accepts(offset, bytes.0.len()));
             let last = upload.filter(|upload| (upload.size - upload.held) as usize == bytes.0.len());
             let Some((upload, message)) = last.zip(view.message_of_id(&whose, id)?) else {
                 return Ok((bytes, None));
@@ -129,11 +130,11 @@ impl MessagingService<'_> {
         });
         let (Private(bytes), verdict) = judged.await?;
         let kept = self.change_conversation(&patient, move |ledger, patient, _| {
-            let Some(upload) = wanted(ledger, patient, id)? else {
+            let Some(upload) = active_upload(ledger, patient, id)? else {
                 return Ok((Reply::NoFile(id), Vec::new()));
             };
             let is_last = upload.size.saturating_sub(offset) as usize == bytes.len();
-            if !upload.takes(offset, bytes.len()) || is_last && verdict.is_none() {
+            if !upload.accepts(offset, bytes.len()) || is_last && verdict.is_none() {
                 return Ok((Reply::Stored(id, upload.held), Vec::new()));
             }
             let reply = match verdict {
@@ -143,7 +144,7 @@ impl MessagingService<'_> {
                 _ => Reply::Stored(id, ledger.add_to_file(&upload, &bytes)?),
             };
             let came = verdict.map(|(message, is_good)| {
-                told(patient, ConsultationStep::FileCame { message, is_good }, None)
+                consultation_event(patient, ConsultationStep::FileCame { message, is_good }, None)
             });
             Ok((reply, came.into_iter().collect()))
         });
@@ -175,7 +176,7 @@ fn page(
         cursor,
         has_more: cursor != end,
         read: view.first_unread(patient)?.map_or(end.number, |number| number - 1),
-        lacks: view.lacking_files(patient)?,
+        lacks: view.incomplete_files(patient)?,
     })
 }
 
@@ -207,9 +208,11 @@ fn post(
             message.withdrawn.is_none() && matches!(message.entry.content().body, Body::Text { .. })
         };
         let since = UnixMillis(now.0.saturating_sub((UnixMillis(0) + DAY).0));
-        let (entries, bytes) = ledger.sent_by_patient(patient, since, MOST_ENTRIES)?;
+        let (entries, bytes) = ledger.sent_by_patient(patient, since, MAX_ENTRIES_PER_DAY)?;
         let size = content.attachment().map_or(0, |file| file.size().into());
-        if (entries >= MOST_ENTRIES || bytes + size > MOST_BYTES) && !withdrawn.as_ref().is_some_and(stands) {
+        if (entries >= MAX_ENTRIES_PER_DAY || bytes + size > MAX_BYTES_PER_DAY)
+            && !withdrawn.as_ref().is_some_and(stands)
+        {
             return rejected(Rejection::TOO_MUCH);
         }
     }
@@ -221,11 +224,15 @@ fn post(
         }
         Body::Text { .. } | Body::EmergencyAccess(_) => ConsultationStep::Written { message },
     };
-    Ok((Reply::Posted(content.id, message), vec![told(patient, step, None)]))
+    Ok((Reply::Posted(content.id, message), vec![consultation_event(patient, step, None)]))
 }
 
 /// Returns the upload for a sent message, excluding drafts and abandoned uploads.
-fn wanted(view: &ReadTx<'_>, patient: &PatientId, id: MessageId) -> Result<Option<Upload>, StoreError> {
+fn active_upload(
+    view: &ReadTx<'_>,
+    patient: &PatientId,
+    id: MessageId,
+) -> Result<Option<Upload>, StoreError> {
     Ok(view.upload(patient, id)?.filter(|upload| !upload.is_draft && !upload.is_given_up))
 }
 
@@ -239,7 +246,7 @@ fn get(
     let is_theirs = view.message_of_id(patient, id)?.is_some_and(|message| {
         message.withdrawn.is_none() && message.computer.is_none_or(|had| had == computer)
     });
-    Ok(match wanted(view, patient, id)?.filter(|upload| is_theirs && upload.is_whole()) {
+    Ok(match active_upload(view, patient, id)?.filter(|upload| is_theirs && upload.is_complete()) {
         Some(upload) => {
             Reply::Chunk(Chunk { message: id, offset, bytes: Private(view.file_bytes(&upload, offset, 1)?) })
         }

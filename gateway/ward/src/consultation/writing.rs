@@ -14,7 +14,7 @@ use protocol::{
     id::{MessageId, PatientId},
 };
 
-use super::{ConsultError, told};
+use super::{ConsultError, consultation_event};
 use crate::{pairing::PeopleError, services::MessagingService};
 
 /// The author shown to the patient. Only staff members are named, because a system account name would mean nothing to a
@@ -37,7 +37,7 @@ impl MessagingService<'_> {
         content.sign(&key.verifying_key(), patient, key).map_err(|_| ConsultError::Text)
     }
 
-    async fn must_be_here(self, patient: &PatientId) -> Result<(), ConsultError> {
+    async fn require_admitted(self, patient: &PatientId) -> Result<(), ConsultError> {
         let is_here = self.ward.admissions().stored(patient).await?.discharged.is_none();
         if is_here { Ok(()) } else { Err(PeopleError::NoPatient(patient.clone()).into()) }
     }
@@ -56,12 +56,14 @@ impl MessagingService<'_> {
         piece: Vec<u8>,
     ) -> Result<u32, ConsultError> {
         let size = Attachment::size_of(size)?;
-        self.must_be_here(patient).await?;
+        self.require_admitted(patient).await?;
         let held = self.change_conversation(patient, move |ledger, patient, now| {
             ledger.expect_file(patient, id, size, Some(now))?;
             let draft = ledger.upload(patient, id)?.filter(|draft| draft.is_draft && draft.size == size);
             let held = match draft {
-                Some(draft) if draft.takes(offset, piece.len()) => Some(ledger.add_to_file(&draft, &piece)?),
+                Some(draft) if draft.accepts(offset, piece.len()) => {
+                    Some(ledger.add_to_file(&draft, &piece)?)
+                }
                 // The sender is repeating a chunk because the reply was lost.
                 Some(draft) if !draft.is_given_up && (offset != draft.held || piece.is_empty()) => {
                     Some(draft.held)
@@ -89,7 +91,7 @@ impl MessagingService<'_> {
         file: Option<String>,
         by: &Actor,
     ) -> Result<u64, ConsultError> {
-        self.must_be_here(patient).await?;
+        self.require_admitted(patient).await?;
         let attachment = match file {
             Some(name) => Some(self.attached(patient.clone(), id, name).await?),
             None => None,
@@ -103,8 +105,11 @@ impl MessagingService<'_> {
                 return Ok((is_same.then_some(known.cursor.number), Vec::new()));
             }
             let message = ledger.add_message(patient, &entry, None, now)?;
-            ledger.answer(patient, message, seen)?;
-            Ok((Some(message), vec![told(patient, ConsultationStep::Written { message }, Some(&by))]))
+            ledger.mark_answered(patient, message, seen)?;
+            Ok((
+                Some(message),
+                vec![consultation_event(patient, ConsultationStep::Written { message }, Some(&by))],
+            ))
         });
         sent.await?.ok_or(ConsultError::Id)
     }
@@ -116,7 +121,7 @@ impl MessagingService<'_> {
         name: String,
     ) -> Result<Attachment, ConsultError> {
         let read = self.ward.store.list(move |view| {
-            let upload = view.upload(&patient, id)?.filter(|upload| upload.is_whole());
+            let upload = view.upload(&patient, id)?.filter(|upload| upload.is_complete());
             let Some(upload) = upload else { return Ok(None) };
             Ok(Some(Attachment::of(&name, &view.file_bytes(&upload, 0, MAX_FILE)?)))
         });
@@ -134,7 +139,7 @@ impl MessagingService<'_> {
         number: u64,
         wait: Duration,
     ) -> Result<MessageView, ConsultError> {
-        let delivered = self.ward.next_happening(|happening| {
+        let delivered = self.ward.next_journal_event(|happening| {
             matches!(happening, JournalEvent::Consultation { patient: whose, step: ConsultationStep::Delivered { last }, .. }
                 if whose == patient && *last >= number)
         });
@@ -166,7 +171,7 @@ impl MessagingService<'_> {
             return Err(ConsultError::NotOwn(number));
         }
         let entry = self.sign(patient, MessageId::from_bytes(random_bytes()), Body::Withdrawal(*id), by)?;
-        let event = told(patient, ConsultationStep::Withdrawn { message: number }, Some(by));
+        let event = consultation_event(patient, ConsultationStep::Withdrawn { message: number }, Some(by));
         let withdrawn = self.change_conversation(patient, move |ledger, patient, now| {
             if ledger.message(patient, number)?.is_some_and(|message| message.withdrawn.is_some()) {
                 return Ok(((), Vec::new()));
@@ -185,8 +190,9 @@ impl MessagingService<'_> {
     pub async fn needs_no_answer(self, patient: &PatientId, by: &Actor) -> Result<usize, ConsultError> {
         let (seen, by) = (self.ward.state().messaging.seen_by(by, patient), by.clone());
         let settled = self.change_conversation(patient, move |ledger, patient, _| {
-            let count = ledger.answer(patient, 0, seen)?;
-            let happened = (count > 0).then(|| told(patient, ConsultationStep::NeedsNoAnswer {}, Some(&by)));
+            let count = ledger.mark_answered(patient, 0, seen)?;
+            let happened = (count > 0)
+                .then(|| consultation_event(patient, ConsultationStep::NeedsNoAnswer {}, Some(&by)));
             Ok((count, happened.into_iter().collect()))
         });
         match settled.await? {

@@ -17,7 +17,7 @@ use gateway_model::{
 };
 use gateway_store::{StoreError, clients::EnrolledClient, legacy::LegacyDevice};
 use host::{entropy::random_bytes, lock};
-use pico::{Key, key::BadKeys, record::BadRecord};
+use pico::{Key, key::KeyListError, record::LegacyRecordError};
 use protocol::{
     id::{ClientId, DeviceId, KeyId, PatientId, WearableName},
     time::Monotonic,
@@ -31,18 +31,18 @@ use crate::{
     pairing::PeopleError,
     people::{StayError, stay_event},
     services::LegacyService,
-    snapshot::Paired,
-    state::{devices::capabilities::LEGACY, monitor::COMING_BACK, sessions::Sessions},
+    snapshot::PairedClients,
+    state::{devices::capabilities::LEGACY, monitor::STARTUP_GRACE, sessions::Sessions},
 };
 
 /// How long a refused connection stays in the status.
-const REFUSAL_SHOWN: Duration = Duration::from_secs(600);
+const REFUSAL_DISPLAY_TIME: Duration = Duration::from_secs(600);
 
 /// After this many consecutive invalid records, a device is reported as unreadable.
-const UNREADABLE: u64 = 20;
+const UNREADABLE_THRESHOLD: u64 = 20;
 
 /// All legacy devices, as last loaded from the store.
-pub type Known = Arc<BTreeMap<DeviceId, LegacyDevice>>;
+pub type LegacyDevices = Arc<BTreeMap<DeviceId, LegacyDevice>>;
 
 /// The state of the legacy input. Its lock is taken before the ward's.
 #[derive(Debug, Default)]
@@ -50,15 +50,15 @@ pub(crate) struct Legacy {
     listen: Option<SocketAddr>,
     allows_sample_keys: bool,
     /// The known legacy devices. Subscribers are also notified when a device is assigned to a patient.
-    known: watch::Sender<Known>,
-    heard: BTreeMap<DeviceId, Heard>,
+    known: watch::Sender<LegacyDevices>,
+    heard: BTreeMap<DeviceId, ConnectionStats>,
     /// Recently refused connections, oldest first.
     refused: Vec<(Monotonic, IpAddr, Refusal, RefusalView)>,
 }
 
 /// A legacy device's connection state and statistics since start-up.
 #[derive(Debug, Clone, Default)]
-struct Heard {
+struct ConnectionStats {
     source: Option<SocketAddr>,
     counts: Counts,
     /// The count of refused records at the time of the last valid record.
@@ -74,14 +74,14 @@ pub struct Counts {
     pub records: u64,
     pub replayed: u64,
     pub refused: u64,
-    pub last_refusal: Option<BadRecord>,
+    pub last_refusal: Option<LegacyRecordError>,
 }
 
 impl Legacy {
     pub(crate) fn status(
         &self,
         sessions: &Sessions,
-        paired: &Paired,
+        paired: &PairedClients,
         now: Monotonic,
     ) -> Option<LegacyStatus> {
         let worn = || {
@@ -93,7 +93,7 @@ impl Legacy {
             return None;
         }
         let (known, given) = (self.known.borrow(), worn().map(|client| &client.id).collect::<BTreeSet<_>>());
-        let waits = |(id, heard): &(&DeviceId, &Heard)| {
+        let waits = |(id, heard): &(&DeviceId, &ConnectionStats)| {
             heard.source.is_some() && !given.contains(&ClientId::Wearable(**id))
         };
         let waiting = self.heard.iter().filter(waits).filter_map(|(id, _)| Some(&known.get(id)?.name));
@@ -103,12 +103,12 @@ impl Legacy {
                 && known.get(id).and_then(|device| device.key.as_ref()).is_some_and(Key::is_sample)
         };
         let unreadable = self.heard.iter().filter(|(_, heard)| {
-            heard.source.is_some() && heard.counts.refused >= heard.refused_before_good + UNREADABLE
+            heard.source.is_some() && heard.counts.refused >= heard.refused_before_good + UNREADABLE_THRESHOLD
         });
         let unheard = worn().filter(|client| !has_sample_key(client)).filter(|client| {
-            now > COMING_BACK && client.last_seen.is_none() && sessions.get(&client.id).is_none()
+            now > STARTUP_GRACE && client.last_seen.is_none() && sessions.get(&client.id).is_none()
         });
-        let refused = self.refused.iter().rev().filter(|(at, ..)| now.since(*at) < REFUSAL_SHOWN);
+        let refused = self.refused.iter().rev().filter(|(at, ..)| now.since(*at) < REFUSAL_DISPLAY_TIME);
         Some(LegacyStatus {
             listen: self.listen.map(|listen| listen.to_string()),
             waiting: waiting.collect::<BTreeSet<_>>().iter().map(ToString::to_string).collect(),
@@ -124,7 +124,7 @@ impl Legacy {
     }
 
     fn view(&self, device: &LegacyDevice, patient: Option<&PatientId>) -> LegacyDeviceView {
-        let Heard { source, counts, .. } = self.heard.get(&device.id).cloned().unwrap_or_default();
+        let ConnectionStats { source, counts, .. } = self.heard.get(&device.id).cloned().unwrap_or_default();
         LegacyDeviceView {
             name: device.name.to_string(),
             id: device.id.to_string(),
@@ -145,7 +145,7 @@ pub enum LegacyError {
     #[error(transparent)]
     People(#[from] PeopleError),
     #[error("no keys were imported: {0}")]
-    Keys(#[from] BadKeys),
+    Keys(#[from] KeyListError),
     #[error(
         "no keys were imported: {0} and {1} would have the same key, and their patients could be mixed up"
     )]
@@ -173,7 +173,7 @@ impl<'a> LegacyService<'a> {
         (legacy.listen, legacy.allows_sample_keys) = (Some(listen), allows_sample_keys);
     }
 
-    pub fn watch_legacy(self) -> watch::Receiver<Known> {
+    pub fn watch_legacy(self) -> watch::Receiver<LegacyDevices> {
         self.legacy_state().known.subscribe()
     }
 
@@ -248,7 +248,7 @@ impl<'a> LegacyService<'a> {
             }
             let mut happened = Vec::new();
             for device in new {
-                ledger.keep_legacy_device(&device)?;
+                ledger.save_legacy_device(&device)?;
                 let step = LegacyStep::Imported { by: by.clone() };
                 happened.push(JournalEvent::Legacy { step, name: device.name.clone() });
                 let Some(patient) = patients.get(&device.name) else { continue };
@@ -260,7 +260,7 @@ impl<'a> LegacyService<'a> {
                 ledger.bind_sender(device.id, &device.name, assignment, patient, now)?;
                 happened.push(assigned(&device, patient, &by));
             }
-            ledger.note_all(&happened, now)?;
+            ledger.append_events(&happened, now)?;
             Ok(Ok((view, happened)))
         });
         let (view, happened) = imported.await??;
@@ -305,7 +305,7 @@ impl<'a> LegacyService<'a> {
             if let Some(worn) = ledger.client(&client)? {
                 return Ok(Err(PeopleError::Worn(device.name, worn.patient)));
             }
-            ledger.keep_legacy_device(&device)?;
+            ledger.save_legacy_device(&device)?;
             ledger.note(&removed, now)?;
             Ok(Ok(removed))
         });

@@ -21,9 +21,9 @@ use crate::{inputs::Feed, services::LegacyService};
 
 /// Minimum interval between journal events for the same problem. Legacy devices receive no error replies, so they
 /// repeat a fault indefinitely.
-const TOLD_AGAIN: Duration = Duration::from_secs(300);
+const REPEAT_LOG_INTERVAL: Duration = Duration::from_secs(300);
 /// Maximum number of refused connections shown in the status.
-const REFUSALS: usize = 50;
+const MAX_REFUSALS: usize = 50;
 
 /// The reason for refusing a legacy device's connection, with advice for the administrator.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -69,9 +69,9 @@ impl LegacyService<'_> {
             let refused = &mut self.legacy_state().refused;
             let mut earlier = refused.iter().enumerate();
             match earlier.find(|(_, (_, from, known, _))| (*from, known) == (source.ip(), &why)) {
-                Some((_, (at, ..))) if now.mono.since(*at) < TOLD_AGAIN => return,
+                Some((_, (at, ..))) if now.mono.since(*at) < REPEAT_LOG_INTERVAL => return,
                 Some((place, _)) => drop(refused.remove(place)),
-                None if refused.len() >= REFUSALS => drop(refused.remove(0)),
+                None if refused.len() >= MAX_REFUSALS => drop(refused.remove(0)),
                 None => {}
             }
             let view = RefusalView {
@@ -138,7 +138,7 @@ impl LegacyService<'_> {
             let now = self.ward.now().mono;
             if is_due(&mut self.legacy_state().heard.entry(device).or_default().waiting_told, now) {
                 let step = LegacyStep::Waiting { source: source.to_string() };
-                self.ward.happened(JournalEvent::Legacy { step, name: name.clone() });
+                self.ward.log_event(JournalEvent::Legacy { step, name: name.clone() });
             }
             return Ok(None);
         };
@@ -149,7 +149,7 @@ impl LegacyService<'_> {
 
 /// Whether enough time has passed to log a repeated problem again. If so, updates its last-logged time.
 fn is_due(told: &mut Option<Monotonic>, now: Monotonic) -> bool {
-    let is_due = told.is_none_or(|told| now.since(told) >= TOLD_AGAIN);
+    let is_due = told.is_none_or(|told| now.since(told) >= REPEAT_LOG_INTERVAL);
     if is_due {
         *told = Some(now);
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use gateway_model::{actor::Actor, event::rfc3339, journal::Shown};
+use gateway_model::{actor::Actor, event::rfc3339, journal::ViewedData};
 use protocol::{
     id::PatientId,
     time::{Monotonic, UnixMillis},
@@ -10,15 +10,15 @@ use protocol::{
 };
 
 /// Repeated reads of the same data by the same user within this time are logged only once.
-const SAME: Duration = Duration::from_secs(3_600);
+const READ_DEDUP_WINDOW: Duration = Duration::from_secs(3_600);
 
 /// How long the status warns of a rewritten journal. `gateway audit verify` reports it permanently.
-const WORRIES: Duration = Duration::from_secs(30 * 86_400);
+const DISPUTE_WARNING_PERIOD: Duration = Duration::from_secs(30 * 86_400);
 
 /// The kind of patient data that a user viewed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Reading {
-    Data(Shown),
+pub(crate) enum DataAccess {
+    Data(ViewedData),
     Signal(Signal),
 }
 
@@ -26,7 +26,7 @@ pub(crate) enum Reading {
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
     /// When each combination of user, patient and kind of data was last logged as read.
-    read: BTreeMap<(String, Option<PatientId>, Reading), Monotonic>,
+    read: BTreeMap<(String, Option<PatientId>, DataAccess), Monotonic>,
     /// When a patient's computer last proved that the journal was rewritten.
     disputed: Option<UnixMillis>,
 }
@@ -36,12 +36,12 @@ impl Audit {
     pub(crate) fn reads_again(
         &mut self,
         patient: Option<PatientId>,
-        what: Reading,
+        what: DataAccess,
         by: &Actor,
         now: Monotonic,
     ) -> bool {
         let (key, read) = ((by.to_string(), patient, what), &mut self.read);
-        let again = read.get(&key).is_some_and(|at| now.since(*at) < SAME);
+        let again = read.get(&key).is_some_and(|at| now.since(*at) < READ_DEDUP_WINDOW);
         if !again {
             read.insert(key, now);
         }
@@ -49,7 +49,7 @@ impl Audit {
     }
 
     pub(crate) fn expire(&mut self, now: Monotonic) {
-        self.read.retain(|_, at| now.since(*at) < SAME);
+        self.read.retain(|_, at| now.since(*at) < READ_DEDUP_WINDOW);
     }
 
     pub(crate) fn record_dispute(&mut self, shown: Option<UnixMillis>) {
@@ -58,6 +58,6 @@ impl Audit {
 
     /// The time of the last journal dispute in RFC 3339 format, if it is recent enough to show in the status.
     pub(crate) fn disputed(&self, now: UnixMillis) -> Option<String> {
-        self.disputed.filter(|shown| now.since(*shown) < WORRIES).map(rfc3339)
+        self.disputed.filter(|shown| now.since(*shown) < DISPUTE_WARNING_PERIOD).map(rfc3339)
     }
 }

@@ -12,15 +12,15 @@ use protocol::{
 };
 
 /// Clocks that differ by no more than this are considered to agree.
-const AGREEMENT: Duration = Duration::from_secs(30);
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(30);
 /// Maximum time for clients to receive the new time after the gateway's clock is changed.
-const TOLD: Duration = Duration::from_secs(15);
+const CLOCK_PROPAGATION_TIME: Duration = Duration::from_secs(15);
 /// How long a client's clock report stays valid, which equals the maximum session lifetime.
-const MEMORY: Duration = Duration::from_secs(24 * 3_600);
+const CLOCK_REPORT_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
 /// A client's most recent clock report.
 #[derive(Debug)]
-struct Said {
+struct ClockReport {
     at: Now,
     /// Milliseconds by which the client's clock was ahead of the gateway's.
     ahead: i64,
@@ -29,7 +29,7 @@ struct Said {
     refused: Option<i64>,
 }
 
-impl Said {
+impl ClockReport {
     /// The client's current clock offset in milliseconds, allowing for changes to the gateway's clock since the report.
     fn ahead(&self, now: Now) -> i64 {
         let went = now.mono.since(self.at.mono);
@@ -44,11 +44,11 @@ pub(crate) struct Clocks {
     own: Option<Now>,
     /// When a jump in the gateway's clock was last detected.
     set: Option<Monotonic>,
-    said: BTreeMap<ClientId, Said>,
+    said: BTreeMap<ClientId, ClockReport>,
 }
 
 fn is_wrong(ahead: i64) -> bool {
-    u128::from(ahead.unsigned_abs()) > AGREEMENT.as_millis()
+    u128::from(ahead.unsigned_abs()) > MAX_CLOCK_SKEW.as_millis()
 }
 
 /// Milliseconds by which `a` is later than `b`.
@@ -66,7 +66,7 @@ impl Clocks {
     ) -> Result<Option<Refusal>, Fault> {
         let Some(gateway) = established.heard_at else { return Ok(None) };
         let client = &established.client;
-        self.hear(client, ahead(established.peer_time.0, gateway.0), now);
+        self.record_offset(client, ahead(established.peer_time.0, gateway.0), now);
         // Compare all clients' clocks only if this client's appears wrong.
         let wrong = established.check_clock(tolerance).filter(|_| self.own_error(now).is_none());
         let Some(said) = self.said.get_mut(client) else { return Ok(None) };
@@ -81,7 +81,7 @@ impl Clocks {
 
     /// Detects jumps in the gateway's clock and expires old client reports. Called several times a second.
     pub(crate) fn watch(&mut self, now: Now) {
-        self.said.retain(|_, said| now.mono.since(said.at.mono) < MEMORY);
+        self.said.retain(|_, said| now.mono.since(said.at.mono) < CLOCK_REPORT_LIFETIME);
         if let Some(before) = self.own.replace(now) {
             let expected = before.wall + now.mono.since(before.mono);
             if expected.abs_diff(now.wall) > Duration::from_secs(1) {
@@ -92,12 +92,12 @@ impl Clocks {
 
     /// Whether the gateway's clock changed so recently that clients may still use the old time.
     pub(crate) fn was_just_set(&self, now: Now) -> bool {
-        self.set.is_some_and(|set| now.mono.since(set) < TOLD)
+        self.set.is_some_and(|set| now.mono.since(set) < CLOCK_PROPAGATION_TIME)
     }
 
-    fn hear(&mut self, client: &ClientId, ahead: i64, now: Now) {
+    fn record_offset(&mut self, client: &ClientId, ahead: i64, now: Now) {
         let refused = self.said.get(client).and_then(|said| said.refused);
-        self.said.insert(client.clone(), Said { at: now, ahead, refused });
+        self.said.insert(client.clone(), ClockReport { at: now, ahead, refused });
     }
 
     /// By how many milliseconds a client's clock is ahead, if it is wrong.
@@ -120,7 +120,7 @@ impl Clocks {
 
 #[cfg(test)]
 mod tests {
-    use gateway_model::text::how_far;
+    use gateway_model::text::format_clock_offset;
     use protocol::time::{Monotonic, UnixMillis};
 
     use super::*;
@@ -131,10 +131,10 @@ mod tests {
         Now { wall: UnixMillis(1_800_000_000_000 + wall), mono: Monotonic(mono) }
     }
 
-    fn heard(ahead: &[i64]) -> Clocks {
+    fn clocks_with_offsets(ahead: &[i64]) -> Clocks {
         let mut clocks = Clocks::default();
         for (n, ahead) in ahead.iter().enumerate() {
-            clocks.hear(&ClientId::Patient(format!("P{n}").parse().unwrap()), *ahead, at(0, 0));
+            clocks.record_offset(&ClientId::Patient(format!("P{n}").parse().unwrap()), *ahead, at(0, 0));
         }
         clocks
     }
@@ -150,22 +150,26 @@ mod tests {
             (&[0, 0, 3 * HOUR, 3 * HOUR][..], None),
             (&[-20_000, -20_000, -20_000][..], None),
         ] {
-            assert_eq!(heard(ahead).own_error(at(0, 0)), expected, "{ahead:?}");
+            assert_eq!(clocks_with_offsets(ahead).own_error(at(0, 0)), expected, "{ahead:?}");
         }
     }
 
     #[test]
     fn wearable_clocks_do_not_count_against_the_gateway() {
-        let mut clocks = heard(&[HOUR]);
+        let mut clocks = clocks_with_offsets(&[HOUR]);
         for n in 0..3 {
-            clocks.hear(&ClientId::Wearable(protocol::id::DeviceId::from_bytes([n; 16])), 0, at(0, 0));
+            clocks.record_offset(
+                &ClientId::Wearable(protocol::id::DeviceId::from_bytes([n; 16])),
+                0,
+                at(0, 0),
+            );
         }
         assert_eq!(clocks.own_error(at(60_000, 3_660_000)), None);
     }
 
     #[test]
     fn gateway_clock_error_is_detected_without_a_login() {
-        let clocks = heard(&[0, 100, -100]);
+        let clocks = clocks_with_offsets(&[0, 100, -100]);
         assert_eq!(clocks.own_error(at(60_000, 60_000)), None);
         assert_eq!(clocks.own_error(at(60_000, 3_660_000)), Some(HOUR));
         assert_eq!(clocks.own_error(at(120_000, 120_000)), None, "the clock was corrected");
@@ -189,7 +193,7 @@ mod tests {
 
     #[test]
     fn clock_reports_expire_after_a_day_without_logins() {
-        let (mut clocks, day) = (heard(&[HOUR, HOUR]), 24 * 3_600_000);
+        let (mut clocks, day) = (clocks_with_offsets(&[HOUR, HOUR]), 24 * 3_600_000);
         for (now, expected) in [(at(day - 1, day - 1), Some(-HOUR)), (at(day, day), None)] {
             clocks.watch(now);
             assert_eq!(clocks.own_error(now), expected);
@@ -198,7 +202,7 @@ mod tests {
 
     #[test]
     fn clock_offset_text_shows_size_and_direction() {
-        let said = [25 * HOUR, -90_000, 1_500 - 3 * HOUR].map(how_far);
+        let said = [25 * HOUR, -90_000, 1_500 - 3 * HOUR].map(format_clock_offset);
         assert_eq!(said, ["25 h ahead", "90 s behind", "3 h behind"]);
     }
 }

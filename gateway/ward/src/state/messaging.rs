@@ -11,7 +11,7 @@ use protocol::{
 
 /// Identical reads by one user within this time are logged once, because screens refresh and files are fetched in
 /// chunks.
-const SAME: Duration = Duration::from_secs(60);
+const READ_DEDUP_WINDOW: Duration = Duration::from_secs(60);
 
 /// The in-memory state of patient conversations.
 #[derive(Debug, Default)]
@@ -52,7 +52,7 @@ impl Messaging {
     }
 
     pub(crate) fn was_just_shown(&mut self, event: &JournalEvent, now: Monotonic) -> bool {
-        self.shown.retain(|(at, _)| now.since(*at) < SAME);
+        self.shown.retain(|(at, _)| now.since(*at) < READ_DEDUP_WINDOW);
         self.shown.iter().any(|(_, before)| before == event)
     }
 

@@ -21,7 +21,7 @@ use gateway_model::{actor::Actor, journal::JournalEvent, person::Person, view::C
 use gateway_store::{alarms::Episode, clients::EnrolledClient};
 use protocol::{
     id::{ClientId, DeviceId, PatientId},
-    message::Farewell,
+    message::DisconnectReason,
     time::{Now, UnixMillis},
     vitals::Sample,
 };
@@ -143,11 +143,11 @@ impl State {
             if let Some(step) = step {
                 let (patient, condition, priority) = (alarm.patient.clone(), alarm.condition, alarm.priority);
                 let event = JournalEvent::Alarm { alarm: alarm.number, patient, condition, priority, step };
-                self.journal.note(now.wall, event.clone());
+                self.journal.push_event(now.wall, event.clone());
                 // Publish under the lock, so that an "accepted" event cannot overtake the "called" event.
                 self.journal.bus().publish(event);
             }
-            self.journal.keep(Episode { alarm, ended });
+            self.journal.push_alarm(Episode { alarm, ended });
         }
         if self.journal.has_alarms() {
             self.journal.bus().wake_writer();
@@ -197,7 +197,7 @@ impl State {
     }
 
     pub(crate) fn expel(&mut self, client: &ClientId) {
-        self.sessions.roster_mut().expel(client, Farewell::Revoked);
+        self.sessions.roster_mut().expel(client, DisconnectReason::Revoked);
         self.monitor.remove_readings(client);
     }
 
@@ -238,7 +238,7 @@ impl State {
 
     /// Follows the rotas, and releases the alarms of members who go off duty.
     pub(crate) fn change_shifts(&mut self, now: Now) {
-        if !self.sessions.is_off() {
+        if !self.sessions.is_inactive() {
             for name in self.directory.change_shifts(now) {
                 let (monitor, cx) = self.split();
                 monitor.release(cx, &name, now);

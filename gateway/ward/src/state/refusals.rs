@@ -10,19 +10,19 @@ use std::{
 
 use gateway_model::view::{NotPaired, RefusalView};
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
-use protocol::{error::Fault, id::ClientId, mistake::Mistake, time::Monotonic};
+use protocol::{client_error::ClientProtocolError, error::Fault, id::ClientId, time::Monotonic};
 
 /// Maximum number of refused connections held in memory.
-const KEPT: usize = 1_000;
+const MAX_REFUSALS: usize = 1_000;
 /// Maximum refusals logged per second, separately for failed authentications and for protocol errors.
-const TOLD_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is not zero");
+const LOGGED_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is not zero");
 
 /// Maximum number of unpaired clients listed in the status. The list is bounded because any peer can claim an id.
-const NAMED: usize = 20;
-const NAMED_FOR: Duration = Duration::from_secs(3_600);
+const MAX_UNPAIRED: usize = 20;
+const UNPAIRED_LISTED_FOR: Duration = Duration::from_secs(3_600);
 
 /// Pairing attempts further apart than this are not attributed to one wearable waiting for its code to be entered.
-const SAME_WAIT: Duration = Duration::from_secs(120);
+const PAIRING_RETRY_WINDOW: Duration = Duration::from_secs(120);
 
 /// The connections refused since start-up.
 #[derive(Debug, Default)]
@@ -48,7 +48,7 @@ struct Bucket(DefaultDirectRateLimiter);
 
 impl Default for Bucket {
     fn default() -> Self {
-        Self(RateLimiter::direct(Quota::per_second(TOLD_PER_SECOND)))
+        Self(RateLimiter::direct(Quota::per_second(LOGGED_PER_SECOND)))
     }
 }
 
@@ -57,19 +57,19 @@ impl Refusals {
     pub(crate) fn note(&mut self, refusal: RefusalView, fault: &Fault) -> bool {
         self.total += 1;
         self.resumptions += u64::from(*fault == Fault::DeniedToken);
-        self.keep(refusal);
-        let Bucket(bucket) = if is_a_claim(fault) { &self.claims } else { &self.noise };
+        self.push(refusal);
+        let Bucket(bucket) = if is_auth_failure(fault) { &self.claims } else { &self.noise };
         let told = bucket.check().is_ok();
         self.untold += u64::from(!told);
         told
     }
 
     /// Records an attempt with a pairing code that is not open.
-    pub(crate) fn came_early(&mut self, source: &str, now: Monotonic) {
+    pub(crate) fn record_unknown_code(&mut self, source: &str, now: Monotonic) {
         let Ok(source) = source.parse::<SocketAddr>() else { return };
         let tries = self.take_early(source, now) + 1;
         self.early.push_front((source.ip(), tries, now));
-        self.early.truncate(KEPT);
+        self.early.truncate(MAX_REFUSALS);
     }
 
     /// Counts an address's earlier pairing attempts as harmless, now that a wearable there has paired.
@@ -80,7 +80,7 @@ impl Refusals {
     fn take_early(&mut self, source: SocketAddr, now: Monotonic) -> u64 {
         let place = self.early.iter().position(|(known, ..)| *known == source.ip());
         let early = place.and_then(|place| self.early.remove(place));
-        early.filter(|(.., last)| now.since(*last) < SAME_WAIT).map_or(0, |(_, tries, _)| tries)
+        early.filter(|(.., last)| now.since(*last) < PAIRING_RETRY_WINDOW).map_or(0, |(_, tries, _)| tries)
     }
 
     pub(crate) const fn before_pairing(&self) -> u64 {
@@ -88,20 +88,20 @@ impl Refusals {
     }
 
     /// Records a client that connected with keys that are not paired with this gateway.
-    pub(crate) fn turn_away(&mut self, client: &ClientId, source: &str, now: Monotonic) {
-        self.let_in(client);
+    pub(crate) fn record_unpaired(&mut self, client: &ClientId, source: &str, now: Monotonic) {
+        self.clear_unpaired(client);
         self.not_paired.push_front((client.clone(), source.to_owned(), now));
-        self.not_paired.truncate(NAMED);
+        self.not_paired.truncate(MAX_UNPAIRED);
     }
 
     /// Removes a client from the list of refused unpaired clients.
-    pub(crate) fn let_in(&mut self, client: &ClientId) {
+    pub(crate) fn clear_unpaired(&mut self, client: &ClientId) {
         self.not_paired.retain(|(known, ..)| known != client);
     }
 
     /// Returns the unpaired clients refused within the last hour, newest first.
     pub(crate) fn not_paired(&self, now: Monotonic) -> Vec<NotPaired> {
-        let lately = self.not_paired.iter().filter(|(.., at)| now.since(*at) < NAMED_FOR);
+        let lately = self.not_paired.iter().filter(|(.., at)| now.since(*at) < UNPAIRED_LISTED_FOR);
         let view = |(client, source, _): &(ClientId, String, Monotonic)| NotPaired {
             kind: client.kind().to_string(),
             id: client.to_string(),
@@ -118,11 +118,11 @@ impl Refusals {
     /// once.
     pub(crate) fn remark(&mut self, remark: RefusalView) {
         self.last.retain(|known| (&known.client, &known.reason) != (&remark.client, &remark.reason));
-        self.keep(remark);
+        self.push(remark);
     }
 
-    fn keep(&mut self, refusal: RefusalView) {
-        if self.last.len() >= KEPT {
+    fn push(&mut self, refusal: RefusalView) {
+        if self.last.len() >= MAX_REFUSALS {
             self.last.pop_front();
         }
         self.last.push_back(refusal);
@@ -139,22 +139,22 @@ impl Refusals {
     }
 
     /// Returns and resets the number of refusals that the rate limit kept out of the journal.
-    pub(crate) const fn take_untold(&mut self) -> u64 {
+    pub(crate) const fn take_suppressed(&mut self) -> u64 {
         std::mem::replace(&mut self.untold, 0)
     }
 }
 
 /// Whether a fault is a failed login or pairing attempt, as opposed to a protocol error.
-const fn is_a_claim(fault: &Fault) -> bool {
+const fn is_auth_failure(fault: &Fault) -> bool {
     !matches!(
         fault,
         Fault::PeerFrame(_)
             | Fault::PeerMalformed(_)
             | Fault::Mistake(
-                Mistake::Field { .. }
-                    | Mistake::Share { .. }
-                    | Mistake::Unfinished { .. }
-                    | Mistake::Channel(_)
+                ClientProtocolError::Field { .. }
+                    | ClientProtocolError::Share { .. }
+                    | ClientProtocolError::Unfinished { .. }
+                    | ClientProtocolError::Channel(_)
             )
             | Fault::PeerOutOfOrder { .. }
             | Fault::PeerLimit(_)
@@ -184,20 +184,24 @@ mod tests {
     fn unpaired_client_list_is_bounded_and_expires() {
         let mut refusals = Refusals::default();
         for n in 0..200 {
-            refusals.turn_away(&ClientId::Patient(format!("P{}", n / 2).parse().unwrap()), "", Monotonic(0));
+            refusals.record_unpaired(
+                &ClientId::Patient(format!("P{}", n / 2).parse().unwrap()),
+                "",
+                Monotonic(0),
+            );
         }
         let named = refusals.not_paired(Monotonic(0));
-        assert_eq!((named.len(), &*named[0].id, &*named[1].id), (NAMED, "P99", "P98"));
-        assert!(refusals.not_paired(Monotonic(0) + NAMED_FOR).is_empty());
+        assert_eq!((named.len(), &*named[0].id, &*named[1].id), (MAX_UNPAIRED, "P99", "P98"));
+        assert!(refusals.not_paired(Monotonic(0) + UNPAIRED_LISTED_FOR).is_empty());
     }
 
     #[test]
     fn only_tries_that_led_to_a_pairing_count_as_harmless() {
         let mut refusals = Refusals::default();
-        refusals.came_early("192.0.2.1:1", Monotonic(0));
-        let later = Monotonic(0) + SAME_WAIT;
+        refusals.record_unknown_code("192.0.2.1:1", Monotonic(0));
+        let later = Monotonic(0) + PAIRING_RETRY_WINDOW;
         for source in ["192.0.2.1:2", "192.0.2.2:2", "192.0.2.1:3"] {
-            refusals.came_early(source, later);
+            refusals.record_unknown_code(source, later);
         }
         refusals.has_paired("192.0.2.1:4", later);
         refusals.has_paired("192.0.2.1:5", later);
@@ -207,13 +211,13 @@ mod tests {
     #[test]
     fn protocol_error_flood_does_not_hide_failed_logins() {
         let mut refusals = Refusals::default();
-        let told = (0..KEPT + 500).filter(|n| refusals.note(refusal(*n), &Fault::PeerSlow)).count();
-        assert!(told < KEPT, "{told}");
+        let told = (0..MAX_REFUSALS + 500).filter(|n| refusals.note(refusal(*n), &Fault::PeerSlow)).count();
+        assert!(told < MAX_REFUSALS, "{told}");
         assert!(refusals.note(refusal(9), &Fault::DeniedCodeWrong { tries_left: 1 }));
-        assert_eq!(refusals.total(), u64::try_from(KEPT).unwrap() + 501);
-        assert_eq!(refusals.take_untold(), refusals.total() - 1 - u64::try_from(told).unwrap());
-        assert_eq!(refusals.take_untold(), 0);
-        assert_eq!(refusals.last(usize::MAX).len(), KEPT);
+        assert_eq!(refusals.total(), u64::try_from(MAX_REFUSALS).unwrap() + 501);
+        assert_eq!(refusals.take_suppressed(), refusals.total() - 1 - u64::try_from(told).unwrap());
+        assert_eq!(refusals.take_suppressed(), 0);
+        assert_eq!(refusals.last(usize::MAX).len(), MAX_REFUSALS);
         assert_eq!(refusals.last(1).first().unwrap().time, "9", "newest first");
     }
 }

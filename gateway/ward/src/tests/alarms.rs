@@ -4,35 +4,37 @@ mod asystole;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use ::alarms::{Condition, Priority, Sign, Standing, State};
+use ::alarms::{Condition, EscalationStage, Priority, Sign, State};
 use gateway_model::{
     actor::Role,
     pin::Hash,
     view,
     view::{AlarmView, PatientView},
 };
-use host::clock::{Machine, TimeSource};
+use host::clock::{SystemTimeSource, TimeSource};
 use protocol::{cadence::Cadence, reading::Reason, status::Battery, vitals::Quantity};
 
 use super::{
-    people::{beds, enter, id},
+    people::{admit_patient, beds, id},
     *,
 };
 use crate::{
-    answering::AlarmError,
-    fixtures::{DEVICE, admitted, by, here, hold_disk, pair, pair_as, proved, restarted, started},
+    alarm_responses::AlarmError,
+    fixtures::{
+        DEVICE, admitted, by, connection_at, hold_disk, pair, pair_as, restarted, started, verified_login,
+    },
 };
 
 /// The system clock plus an offset that tests can advance, in seconds.
 #[derive(Debug, Default)]
-struct Later(AtomicU64);
+struct OffsetClock(AtomicU64);
 
-impl TimeSource for Later {
+impl TimeSource for OffsetClock {
     fn age(&self) -> Duration {
-        Machine.age() + Duration::from_secs(self.0.load(Ordering::Relaxed))
+        SystemTimeSource.age() + Duration::from_secs(self.0.load(Ordering::Relaxed))
     }
     fn wall(&self) -> UnixMillis {
-        Machine.wall() + Duration::from_secs(self.0.load(Ordering::Relaxed))
+        SystemTimeSource.wall() + Duration::from_secs(self.0.load(Ordering::Relaxed))
     }
 }
 
@@ -40,28 +42,28 @@ pub(super) const BODY: DeviceId = DeviceId::from_bytes([7; 16]);
 const DRAWER: DeviceId = DeviceId::from_bytes([1; 16]);
 pub(super) const HEART: KnownQuantity = KnownQuantity::HEART_RATE;
 const PULSE: KnownQuantity = KnownQuantity::PULSE_RATE;
-const NO_BEAT: Said = (HEART, Err(Reason::NO_BEAT));
-const NO_PULSE: Said = (PULSE, Err(Reason::LOW_PERFUSION));
-const LEAD_OFF: Said = (HEART, Err(Reason::LEAD_OFF));
+const NO_BEAT: TestReading = (HEART, Err(Reason::NO_BEAT));
+const NO_PULSE: TestReading = (PULSE, Err(Reason::LOW_PERFUSION));
+const LEAD_OFF: TestReading = (HEART, Err(Reason::LEAD_OFF));
 
-pub(super) type Said = (KnownQuantity, Result<i32, Reason>);
+pub(super) type TestReading = (KnownQuantity, Result<i32, Reason>);
 
 /// A test ward with patient P001 and one connected wearable.
 pub(super) struct Bed {
     pub(super) ward: Arc<Ward>,
-    time: &'static Later,
+    time: &'static OffsetClock,
     seq: u64,
     _folder: tempfile::TempDir,
-    pub(super) session: Admitted,
+    pub(super) session: ClientSession,
 }
 
 impl Bed {
     pub(super) async fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let time: &Later = Box::leak(Box::default());
+        let time: &OffsetClock = Box::leak(Box::default());
         let first = started(folder.path()).await;
         let ward = Ward::new(Arc::clone(&first.identity), first.store.clone(), Clock::start_by(time));
-        enter(&ward, "A").await;
+        admit_patient(&ward, "A").await;
         let session = admitted(&ward, "ABC-DEF-GH2").await;
         Self { ward, time, seq: 0, _folder: folder, session }
     }
@@ -79,9 +81,9 @@ impl Bed {
         }
     }
 
-    pub(super) fn sample(&mut self, ago: u64, said: &[Said]) -> Sample {
+    pub(super) fn sample(&mut self, ago: u64, said: &[TestReading]) -> Sample {
         self.seq += 1;
-        let quantity = |(known, said): &Said| {
+        let quantity = |(known, said): &TestReading| {
             let quantity = known.measured(said.unwrap_or_default(), 0);
             Quantity { reading: said.and(quantity.reading), ..quantity }
         };
@@ -92,7 +94,7 @@ impl Bed {
     }
 
     /// Sends these readings from a device and returns the resulting bed view.
-    pub(super) async fn hear(&mut self, device: DeviceId, said: &[Said]) -> PatientView {
+    pub(super) async fn send_readings(&mut self, device: DeviceId, said: &[TestReading]) -> PatientView {
         let sample = self.sample(0, said);
         self.ward.show_vitals(device, &id("P001"), UnixMillis(0), &[sample], true);
         if said.contains(&NO_BEAT) {
@@ -115,21 +117,25 @@ fn alarms(bed: &PatientView) -> Vec<Condition> {
 async fn standby_suppresses_alarms_for_a_limited_time() {
     let mut bed = Bed::new().await;
     let (ward, patient) = (Arc::clone(&bed.ward), id("P001"));
-    bed.hear(BODY, &[NO_BEAT]).await;
+    bed.send_readings(BODY, &[NO_BEAT]).await;
     bed.accept_calls();
     let until = ward.now().wall + Duration::from_secs(3_600);
     ward.admissions().standby(&patient, Some(until), &by()).await.unwrap();
-    let seen = bed.hear(BODY, &[NO_BEAT]).await;
+    let seen = bed.send_readings(BODY, &[NO_BEAT]).await;
     assert!(seen.needs.is_empty() && seen.standby_until.is_some(), "{seen:?}");
     ward.admissions().standby(&patient, None, &by()).await.unwrap();
     assert_eq!(
-        alarms(&bed.hear(BODY, &[LEAD_OFF]).await),
+        alarms(&bed.send_readings(BODY, &[LEAD_OFF]).await),
         [],
         "the alarm from before the standby does not return"
     );
     bed.ward = restarted(&ward).await;
-    assert_eq!(alarms(&bed.hear(BODY, &[LEAD_OFF]).await), [], "the alarm does not return after a restart");
-    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
+    assert_eq!(
+        alarms(&bed.send_readings(BODY, &[LEAD_OFF]).await),
+        [],
+        "the alarm does not return after a restart"
+    );
+    assert_eq!(alarms(&bed.send_readings(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
     for end in [ward.now().wall, ward.now().wall + Duration::from_secs(30 * 86_400)] {
         assert_eq!(ward.admissions().standby(&patient, Some(end), &by()).await.unwrap_err().code(), "usage");
     }
@@ -142,13 +148,13 @@ async fn standby_suppresses_alarms_for_a_limited_time() {
     });
     kept.await.unwrap();
     bed.ward = restarted(&ward).await;
-    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
+    assert_eq!(alarms(&bed.send_readings(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
 }
 
 #[tokio::test]
 async fn alarm_stops_being_active_when_its_device_is_revoked() {
     let mut bed = Bed::new().await;
-    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
+    assert_eq!(alarms(&bed.send_readings(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
     bed.ward.pairing().revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
     assert_eq!(alarms(&beds(&bed.ward).await[0]), []);
 }
@@ -156,7 +162,7 @@ async fn alarm_stops_being_active_when_its_device_is_revoked() {
 #[tokio::test]
 async fn no_data_alarms_despite_sign_out_or_open_session() {
     let mut bed = Bed::new().await;
-    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
     bed.ward.state().sessions.mark_absent(&id("P001"), state::sessions::Absence::SignedOut);
     bed.wait(60);
     assert_eq!(beds(&bed.ward).await[0].needs[0].condition, Condition::NoData);
@@ -184,7 +190,7 @@ fn found(bed: &PatientView) -> Vec<(Condition, Priority, State)> {
     bed.needs.iter().map(|need| (need.condition, need.priority, need.state)).collect()
 }
 
-pub(super) async fn works(ward: &Ward, name: &str) {
+pub(super) async fn add_nurse_on_duty(ward: &Ward, name: &str) {
     ward.personnel().add_member(name, Role::Nurse, Hash("a hash".into()), false, &by()).await.unwrap();
     ward.personnel().set_duty(name, true, None, &by()).await.unwrap();
 }
@@ -193,7 +199,7 @@ pub(super) async fn works(ward: &Ward, name: &str) {
 async fn high_heart_rate_alarms_after_delay_and_requests_ecg() {
     let mut bed = Bed::new().await;
     for second in 0..12 {
-        let seen = bed.hear(BODY, &[(HEART, Ok(130))]).await;
+        let seen = bed.send_readings(BODY, &[(HEART, Ok(130))]).await;
         assert_eq!(found(&seen).len(), usize::from(second >= 10), "after {second} s");
         bed.wait(1);
     }
@@ -211,7 +217,7 @@ async fn high_heart_rate_alarms_after_delay_and_requests_ecg() {
 #[tokio::test]
 async fn no_data_alarm_rises_from_low_to_high_priority() {
     let mut bed = Bed::new().await;
-    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
     let lost = LeavingSession { client: DEVICE, patient: id("P001"), session: bed.session.session_id };
     bed.ward.sessions().leave(&lost, &SessionEnd::Lost("cable".into())).await;
     assert!(found(&beds(&bed.ward).await[0]).is_empty(), "a brief disconnection raises no alarm");
@@ -233,13 +239,13 @@ async fn new_device_is_missed_only_from_its_assignment() {
     for is_revoked_first in [true, false] {
         let mut bed = Bed::new().await;
         bed.wait(360);
-        bed.hear(BODY, &[(HEART, Ok(70))]).await;
+        bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
         if is_revoked_first {
             bed.ward.pairing().revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
         }
-        let next = proved(&bed.ward, pair(&bed.ward, "JKM-NPQ-RS3").await).await;
-        let next = bed.ward.sessions().admit(next, here(2)).await.unwrap().0;
-        bed.ward.devices().take_status(
+        let next = verified_login(&bed.ward, pair(&bed.ward, "JKM-NPQ-RS3").await).await;
+        let next = bed.ward.sessions().admit(next, connection_at(2)).await.unwrap().0;
+        bed.ward.devices().handle_status(
             BODY,
             &id("P001"),
             &status(Cadence { sample_ms: 30_000, upload_ms: 60_000 }, None),
@@ -260,9 +266,10 @@ async fn new_device_is_missed_only_from_its_assignment() {
 async fn no_data_counts_from_removal_of_the_working_device() {
     let mut bed = Bed::new().await;
     let spare = pair_as(&bed.ward, "JKM-NPQ-RS3", "P001", ClientId::Wearable(DRAWER)).await;
-    let _spare = bed.ward.sessions().admit(proved(&bed.ward, spare).await, here(2)).await.unwrap();
+    let _spare =
+        bed.ward.sessions().admit(verified_login(&bed.ward, spare).await, connection_at(2)).await.unwrap();
     bed.wait(360);
-    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
     bed.ward.pairing().revoke(ClientKind::Wearable, "0707", &by()).await.unwrap();
     for (wait, priority) in [(10, Priority::Low), (120, Priority::High)] {
         bed.wait(wait);
@@ -274,11 +281,11 @@ async fn no_data_counts_from_removal_of_the_working_device() {
 async fn alarm_escalates_until_accepted_and_survives_restart() {
     let mut bed = Bed::new().await;
     for name in ["Ann", "Bob"] {
-        works(&bed.ward, name).await;
+        add_nurse_on_duty(&bed.ward, name).await;
     }
-    bed.hear(BODY, &[NO_BEAT]).await;
+    bed.send_readings(BODY, &[NO_BEAT]).await;
     let with = |ward: &Ward| ward.monitoring().alarms()[0].call.clone().unwrap();
-    let asked = |who: &str| Standing::Asked { who: who.into() };
+    let asked = |who: &str| EscalationStage::Asked { who: who.into() };
     assert_eq!(with(&bed.ward), asked("Ann"));
     bed.ward.monitoring().pass_alarm(1, &by(), Some("ann")).await.unwrap();
     assert_eq!(with(&bed.ward), asked("Bob"));
@@ -291,12 +298,13 @@ async fn alarm_escalates_until_accepted_and_survives_restart() {
     bed.ward = restarted(&bed.ward).await;
     // No device has reconnected yet.
     bed.ward.monitoring().check_all();
-    assert_eq!(with(&bed.ward), Standing::Taken { by: "Bob".into() });
+    assert_eq!(with(&bed.ward), EscalationStage::Taken { by: "Bob".into() });
     assert_eq!(bed.ward.monitoring().take_alarm(1, &by(), Some("Ann")).await.unwrap_err().code(), "taken");
     // Bob goes off duty, so the alarm calls Ann again.
     bed.ward.personnel().set_duty("Bob", false, None, &by()).await.unwrap();
     assert_eq!(with(&bed.ward), asked("Ann"));
-    let steps = noted(&bed.ward, |happening| matches!(happening, JournalEvent::Alarm { .. })).await;
+    let steps =
+        journal_messages(&bed.ward, |happening| matches!(happening, JournalEvent::Alarm { .. })).await;
     let who: Vec<&str> = steps.iter().filter_map(|said| said.strip_prefix("P001: ")).collect();
     assert_eq!(
         who,
@@ -316,8 +324,8 @@ async fn alarm_escalates_until_accepted_and_survives_restart() {
 async fn asystole_beside_a_pulse_raises_devices_disagree() {
     let mut bed = Bed::new().await;
     for _ in 0..7 {
-        bed.hear(DRAWER, &[(PULSE, Ok(70))]).await;
-        bed.hear(BODY, &[NO_BEAT]).await;
+        bed.send_readings(DRAWER, &[(PULSE, Ok(70))]).await;
+        bed.send_readings(BODY, &[NO_BEAT]).await;
         bed.wait(1);
     }
     let seen = beds(&bed.ward).await.remove(0);
@@ -328,7 +336,7 @@ async fn asystole_beside_a_pulse_raises_devices_disagree() {
 async fn alarms_work_during_a_disk_stall_and_are_stored_later() {
     let mut bed = Bed::new().await;
     let held = hold_disk(&bed.ward).await;
-    bed.hear(BODY, &[NO_BEAT]).await;
+    bed.send_readings(BODY, &[NO_BEAT]).await;
     let taken = bed.ward.monitoring().take_alarm(1, &by(), None).await.unwrap();
     assert_eq!((taken.state, taken.owner.as_deref()), (State::Ack, Some("a test")));
     drop(held);
@@ -342,7 +350,7 @@ async fn alarms_work_during_a_disk_stall_and_are_stored_later() {
 async fn low_battery_alarms_until_charged() {
     let bed = Bed::new().await;
     for (percent, expected) in [(21, ""), (20, "battery 20 %"), (22, "battery 22 %"), (24, "")] {
-        bed.ward.devices().take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(percent)));
+        bed.ward.devices().handle_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(percent)));
         let seen = beds(&bed.ward).await.remove(0);
         let said: Vec<&str> = seen.needs.iter().map(|need| &*need.text).collect();
         assert_eq!(said.concat(), expected, "{percent} %");
@@ -353,14 +361,14 @@ async fn low_battery_alarms_until_charged() {
 async fn asystole_duration_is_marked_uncertain_after_restart() {
     for is_restarted in [false, true] {
         let mut bed = Bed::new().await;
-        bed.hear(BODY, &[NO_BEAT]).await;
+        bed.send_readings(BODY, &[NO_BEAT]).await;
         bed.ward.write_journal().await.unwrap();
         if is_restarted {
             bed.ward = restarted(&bed.ward).await;
         }
         for _ in 0..30 {
             bed.wait(1);
-            bed.hear(BODY, &[(HEART, Ok(70))]).await;
+            bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
         }
         bed.ward.write_journal().await.unwrap();
         let origin = bed.ward.monitoring().alarm(1).await.unwrap().alarm.origin;
@@ -373,13 +381,13 @@ async fn battery_alarm_survives_a_restart() {
     let mut bed = Bed::new().await;
     let is_low =
         async |ward: &Ward| found(&beds(ward).await[0]).iter().any(|(what, ..)| *what == Condition::Battery);
-    bed.ward.devices().take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(8)));
+    bed.ward.devices().handle_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(8)));
     assert!(is_low(&bed.ward).await);
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     bed.ward.monitoring().check_all();
     assert!(is_low(&bed.ward).await);
-    bed.ward.devices().take_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(90)));
+    bed.ward.devices().handle_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(90)));
     assert!(!is_low(&bed.ward).await);
 }
 
@@ -387,7 +395,7 @@ async fn battery_alarm_survives_a_restart() {
 async fn no_pulse_alarm_persists_when_the_oximeter_goes_silent() {
     let mut bed = Bed::new().await;
     for _ in 0..12 {
-        bed.hear(BODY, &[(KnownQuantity::SPO2, Err(Reason::LOW_PERFUSION))]).await;
+        bed.send_readings(BODY, &[(KnownQuantity::SPO2, Err(Reason::LOW_PERFUSION))]).await;
         bed.wait(1);
     }
     let no_pulse = (Condition::NoPulse, Priority::High, State::On);
@@ -400,27 +408,27 @@ async fn no_pulse_alarm_persists_when_the_oximeter_goes_silent() {
 async fn old_pulse_does_not_hide_asystole() {
     let mut bed = Bed::new().await;
     let cadence = Cadence { sample_ms: 300_000, upload_ms: 300_000 };
-    bed.ward.devices().take_status(DRAWER, &id("P001"), &status(cadence, None));
-    bed.hear(DRAWER, &[(HEART, Ok(70)), (PULSE, Ok(70))]).await;
+    bed.ward.devices().handle_status(DRAWER, &id("P001"), &status(cadence, None));
+    bed.send_readings(DRAWER, &[(HEART, Ok(70)), (PULSE, Ok(70))]).await;
     bed.wait(60);
-    assert_eq!(alarms(&bed.hear(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
+    assert_eq!(alarms(&bed.send_readings(BODY, &[NO_BEAT]).await), [Condition::NoHeartbeat]);
 }
 
 #[tokio::test]
 async fn accepted_alarm_survives_restart_and_ends_on_device_swap() {
     let mut bed = Bed::new().await;
     for _ in 0..12 {
-        bed.hear(BODY, &[(HEART, Ok(130))]).await;
+        bed.send_readings(BODY, &[(HEART, Ok(130))]).await;
         bed.wait(1);
     }
     bed.ward.monitoring().take_alarm(1, &by(), None).await.unwrap();
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
-    let seen = bed.hear(BODY, &[(HEART, Ok(130))]).await;
+    let seen = bed.send_readings(BODY, &[(HEART, Ok(130))]).await;
     assert_eq!(found(&seen), [(Condition::TooHigh(Sign::HeartRate), Priority::Medium, State::Ack)]);
     bed.wait(20);
     for _ in 0..3 {
-        bed.hear(DRAWER, &[(HEART, Ok(70))]).await;
+        bed.send_readings(DRAWER, &[(HEART, Ok(70))]).await;
         bed.wait(1);
     }
     let left = found(&beds(&bed.ward).await[0]);
@@ -430,10 +438,10 @@ async fn accepted_alarm_survives_restart_and_ends_on_device_swap() {
 #[tokio::test]
 async fn device_without_body_contact_raises_no_data() {
     let mut bed = Bed::new().await;
-    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
     for _ in 0..13 {
         bed.wait(10);
-        bed.hear(BODY, &[LEAD_OFF]).await;
+        bed.send_readings(BODY, &[LEAD_OFF]).await;
     }
     let seen = beds(&bed.ward).await.remove(0);
     assert_eq!(found(&seen)[0], (Condition::NoData, Priority::High, State::On));
@@ -444,7 +452,7 @@ async fn device_without_body_contact_raises_no_data() {
 async fn failed_sensor_alarms_but_absent_sensor_does_not() {
     let (ecg, oxygen) = ((HEART, Ok(70)), (KnownQuantity::SPO2, Ok(97)));
     let skin = (KnownQuantity::SKIN_TEMPERATURE, Ok(36));
-    let dead = |(quantity, _): Said| (quantity, Err(Reason::NO_SIGNAL));
+    let dead = |(quantity, _): TestReading| (quantity, Err(Reason::NO_SIGNAL));
     for (before, after, alarms) in [
         ([ecg, oxygen], [ecg, dead(oxygen)], 1),
         ([ecg, skin], [ecg, dead(skin)], 1),
@@ -454,19 +462,19 @@ async fn failed_sensor_alarms_but_absent_sensor_does_not() {
         ([dead(ecg), dead(oxygen)], [dead(ecg), dead(oxygen)], 1),
     ] {
         let mut bed = Bed::new().await;
-        bed.hear(BODY, &before).await;
-        bed.hear(BODY, &after).await;
+        bed.send_readings(BODY, &before).await;
+        bed.send_readings(BODY, &after).await;
         bed.wait(6);
-        let seen = bed.hear(BODY, &after).await;
+        let seen = bed.send_readings(BODY, &after).await;
         assert_eq!(found(&seen), [(Condition::NoSignal, Priority::Low, State::On)].repeat(alarms));
         bed.ward.write_journal().await.unwrap();
         bed.ward = restarted(&bed.ward).await;
         bed.wait(1);
         bed.ward.monitoring().check_patients(&[id("P001")]);
-        assert_eq!(bed.hear(BODY, &after).await.needs.len(), alarms, "after a restart");
+        assert_eq!(bed.send_readings(BODY, &after).await.needs.len(), alarms, "after a restart");
         // A sensor that is not fitted must not keep the alarm open.
         let is_well = before.contains(&ecg) || alarms == 0;
-        assert_eq!(bed.hear(BODY, &before).await.needs.is_empty(), is_well);
+        assert_eq!(bed.send_readings(BODY, &before).await.needs.is_empty(), is_well);
     }
 }
 
@@ -476,9 +484,14 @@ async fn failed_device_is_identified_beside_a_working_one() {
     for [first, second] in [[BODY, DRAWER], [DRAWER, BODY]] {
         let mut bed = Bed::new().await;
         let spare = pair_as(&bed.ward, "JKM-NPQ-RS3", "P001", ClientId::Wearable(DRAWER)).await;
-        let _spare = bed.ward.sessions().admit(proved(&bed.ward, spare).await, here(2)).await.unwrap();
+        let _spare = bed
+            .ward
+            .sessions()
+            .admit(verified_login(&bed.ward, spare).await, connection_at(2))
+            .await
+            .unwrap();
         for (device, reading) in [(first, Ok(97)), (second, Ok(97)), (second, Err(Reason::NO_SIGNAL))] {
-            bed.hear(device, &[ecg, (oxygen, reading)]).await;
+            bed.send_readings(device, &[ecg, (oxygen, reading)]).await;
         }
         let all = bed.ward.overview().wearables().await.unwrap().into_iter();
         let broken: Vec<String> = all.filter(|one| one.has_dead_sensor).map(|one| one.id).collect();
@@ -491,17 +504,17 @@ async fn heart_rate_alarm_is_marked_outdated_during_asystole() {
     let mut bed = Bed::new().await;
     for said in [&[(HEART, Ok(130))][..], &[NO_BEAT, NO_PULSE]] {
         for _ in 0..6 {
-            bed.hear(BODY, said).await;
+            bed.send_readings(BODY, said).await;
             bed.wait(5);
         }
     }
-    works(&bed.ward, "Ann").await;
+    add_nurse_on_duty(&bed.ward, "Ann").await;
     bed.ward
         .monitoring()
         .take_alarm(bed.ward.monitoring().alarms()[0].alarm, &by(), Some("Ann"))
         .await
         .unwrap();
-    let needs = bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await.needs;
+    let needs = bed.send_readings(BODY, &[NO_BEAT, NO_PULSE]).await.needs;
     let texts: Vec<&str> = needs.iter().take(2).map(|need| &*need.text).collect();
     assert_eq!(texts, ["NO HEARTBEAT", "HR 130 > 120 (last value, no current reading)"]);
 }
@@ -509,7 +522,7 @@ async fn heart_rate_alarm_is_marked_outdated_during_asystole() {
 #[tokio::test]
 async fn no_data_counts_from_the_end_of_standby() {
     let mut bed = Bed::new().await;
-    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
     let until = bed.ward.now().wall + Duration::from_secs(3_600);
     bed.ward.admissions().standby(&id("P001"), Some(until), &by()).await.unwrap();
     bed.wait(3_590);
@@ -521,12 +534,12 @@ async fn no_data_counts_from_the_end_of_standby() {
 #[tokio::test]
 async fn first_clinician_receives_alarms_accepted_by_non_staff() {
     let mut bed = Bed::new().await;
-    bed.hear(BODY, &[NO_BEAT]).await;
+    bed.send_readings(BODY, &[NO_BEAT]).await;
     bed.ward.monitoring().take_alarm(1, &by(), None).await.unwrap();
-    works(&bed.ward, "Ann").await;
+    add_nurse_on_duty(&bed.ward, "Ann").await;
     assert_eq!(
         bed.ward.monitoring().alarms()[0].call,
-        Some(Standing::Everybody {}),
+        Some(EscalationStage::Everybody {}),
         "Ann was not on duty yet when the alarm was released"
     );
 }
@@ -535,7 +548,7 @@ async fn first_clinician_receives_alarms_accepted_by_non_staff() {
 async fn concurrent_checks_raise_no_alarm_during_discharge() {
     let mut bed = Bed::new().await;
     bed.wait(600);
-    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
     let (ward, patient, by) = (&bed.ward, id("P001"), by());
     let mut discharge = std::pin::pin!(ward.admissions().discharge(&patient, &by));
     let looked_at = std::future::poll_fn(|context| {
@@ -544,17 +557,17 @@ async fn concurrent_checks_raise_no_alarm_during_discharge() {
         polled
     });
     looked_at.await.unwrap();
-    assert_eq!(noted(ward, |h| matches!(h, JournalEvent::Alarm { .. })).await, [""; 0]);
+    assert_eq!(journal_messages(ward, |h| matches!(h, JournalEvent::Alarm { .. })).await, [""; 0]);
 }
 
 #[tokio::test]
 async fn handover_lists_unread_emergencies_and_discharged_patients() {
     let mut bed = Bed::new().await;
-    bed.hear(BODY, &[NO_BEAT, NO_PULSE]).await;
+    bed.send_readings(BODY, &[NO_BEAT, NO_PULSE]).await;
     let (ward, by) = (&bed.ward, Actor::program("a test"));
     ward.admissions().discharge(&id("P001"), &by).await.unwrap();
     ward.write_journal().await.unwrap();
-    let other = enter(ward, "B").await.id;
+    let other = admit_patient(ward, "B").await.id;
     let own = [(Sign::SpO2, Some("82..".parse().unwrap()))];
     ward.monitoring().limit(&id(&other), None, own.into(), &by).await.unwrap();
     let (kind, expires_in) = (view::AlertKind::Emergency, Duration::from_secs(60));
@@ -582,13 +595,13 @@ async fn value_is_marked_beyond_limit_before_it_alarms() {
     use ::alarms::Sign;
     let mut bed = Bed::new().await;
     let seen = bed
-        .hear(
+        .send_readings(
             BODY,
             &[(HEART, Ok(70)), (KnownQuantity::SPO2, Ok(86)), (KnownQuantity::SKIN_TEMPERATURE, Ok(31))],
         )
         .await;
     assert_eq!((seen.beyond, seen.needs), (vec![Sign::SpO2], Vec::new()));
-    let seen = bed.hear(BODY, &[LEAD_OFF, (PULSE, Ok(130)), (KnownQuantity::SPO2, Ok(90))]).await;
+    let seen = bed.send_readings(BODY, &[LEAD_OFF, (PULSE, Ok(130)), (KnownQuantity::SPO2, Ok(90))]).await;
     assert_eq!(seen.beyond, [Sign::HeartRate]);
     bed.wait(60);
     assert_eq!(beds(&bed.ward).await[0].beyond, []);

@@ -6,7 +6,7 @@ use gateway_model::view::AlertKind;
 use super::*;
 use crate::{
     fixtures::{hold_disk, offer, open_offer, started},
-    journal::{DISK_LIMIT, while_committing},
+    journal::{DISK_TIMEOUT, while_committing},
     state::broadcasts::pending::PendingAlerts,
 };
 
@@ -29,16 +29,16 @@ async fn alert_is_sent_during_a_disk_stall_and_stored_once() {
     assert_eq!(reports.len(), 2);
     assert!(reports.iter().all(|report| !report.recorded), "{reports:?}");
     assert_eq!(reports[1].cancelled_by, Some(over.to_string()));
-    assert_ne!(ward.unrecorded(), Left::default());
+    assert_ne!(ward.unrecorded(), UnsavedWrites::default());
 
     drop(held);
     ward.broadcasts().write_pending().await;
-    assert_eq!(ward.unrecorded(), Left::default());
+    assert_eq!(ward.unrecorded(), UnsavedWrites::default());
     ward.broadcasts().write_pending().await;
     let reports = ward.broadcasts().alerts(10).await.unwrap();
     let said: Vec<_> = reports.iter().map(|report| (report.text.as_str(), report.recorded)).collect();
     assert_eq!(said, [("It is out", true), ("Fire", true)]);
-    assert_eq!(noted(&ward, |h| matches!(h, JournalEvent::Alert { .. })).await.len(), 2);
+    assert_eq!(journal_messages(&ward, |h| matches!(h, JournalEvent::Alert { .. })).await.len(), 2);
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn a_receipt_is_not_written_before_its_alert() {
     let receipt =
         Receipt::sign(&alert, Stage::Decrypted, UnixMillis(0), &patient, &key(1).verifying_key(), &key(2));
     let mut unwritten = PendingAlerts::default();
-    unwritten.keep(Raised {
+    unwritten.insert(RaisedAlert {
         alert: Arc::clone(&alert),
         recipients: [patient.clone()].into(),
         without: [].into(),
@@ -70,9 +70,9 @@ fn a_receipt_is_not_written_before_its_alert() {
         stage: Stage::Decrypted,
         after_ms: 0,
     };
-    unwritten.receive(patient, Received { receipt, at: UnixMillis(0), happenings: vec![happening] });
+    unwritten.receive(patient, ReceivedReceipt { receipt, at: UnixMillis(0), happenings: vec![happening] });
     assert_eq!(unwritten.receipts().len(), 0, "the store would discard a receipt for an unknown alert");
-    unwritten.is_written(alert.id());
+    unwritten.mark_alert_stored(alert.id());
     assert_eq!(unwritten.receipts().len(), 1);
 }
 
@@ -101,7 +101,7 @@ async fn report_includes_a_receipt_stored_concurrently() {
     ward.state()
         .broadcasts
         .pending_mut()
-        .receive(patient, Received { receipt, at: now, happenings: Vec::new() });
+        .receive(patient, ReceivedReceipt { receipt, at: now, happenings: Vec::new() });
 
     // Force the race: the report reads the store, then the receipt is written, then the report completes.
     let (hold, held) = std::sync::mpsc::channel::<()>();
@@ -111,7 +111,7 @@ async fn report_includes_a_receipt_stored_concurrently() {
     drop(hold);
     ward.store.read(|_| Ok(())).await.unwrap();
     ward.broadcasts().write_pending().await;
-    assert_eq!(ward.unrecorded(), Left::default());
+    assert_eq!(ward.unrecorded(), UnsavedWrites::default());
     assert_eq!(report.await.unwrap().decrypted, 1);
 }
 
@@ -122,7 +122,7 @@ async fn receipt_waits_for_a_busy_disk_but_not_a_stalled_one() {
         let (committed, seen) = tokio::sync::watch::channel(());
         let queue = async {
             for _ in 0..10 {
-                tokio::time::sleep(DISK_LIMIT / 3).await;
+                tokio::time::sleep(DISK_TIMEOUT / 3).await;
                 committed.send_if_modified(|()| commits);
             }
         };

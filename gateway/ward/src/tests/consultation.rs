@@ -8,14 +8,14 @@ use protocol::{
 };
 
 use super::{
-    alarms::{Bed, works},
+    alarms::{Bed, add_nurse_on_duty},
     people::id,
     *,
 };
 use crate::{
     consultation::ConsultError,
     fixtures::{DEVICE, by, restarted},
-    state::directory::Tie,
+    state::directory::AccessBasis,
 };
 
 const HOUR: u64 = 3_600;
@@ -30,7 +30,7 @@ fn nurse(name: &str) -> Actor {
 }
 
 /// Posts an entry from P001's client, signed for the patient `signed_for`.
-async fn says(ward: &Ward, signed_for: &str, body: Body) -> Result<Reply, Fault> {
+async fn post_entry(ward: &Ward, signed_for: &str, body: Body) -> Result<Reply, Fault> {
     let key = SigningKey::from_secret(&Secret::new([2; 32]));
     let content = Content { id: new_id(), time: UnixMillis(0), author: Author::Patient, body };
     let entry = content.sign(&ward.identity.alerts.verifying_key(), &id(signed_for), &key).unwrap();
@@ -39,18 +39,19 @@ async fn says(ward: &Ward, signed_for: &str, body: Body) -> Result<Reply, Fault>
         .await
 }
 
-async fn asks(ward: &Ward) -> MessageId {
-    let reply = says(ward, "P001", Body::Text { text: "Is this normal?".into(), attachment: None }).await;
+async fn post_question(ward: &Ward) -> MessageId {
+    let reply =
+        post_entry(ward, "P001", Body::Text { text: "Is this normal?".into(), attachment: None }).await;
     let Ok(Reply::Posted(id, _)) = reply else { panic!("{reply:?}") };
     id
 }
 
-async fn answers(ward: &Ward) -> u64 {
+async fn send_reply(ward: &Ward) -> u64 {
     ward.messaging().send_message(&id("P001"), new_id(), "Yes", None, &nurse("Ann")).await.unwrap()
 }
 
 /// Returns whether the bed shows an unanswered question, and whether it has raised an alarm.
-async fn waits(ward: &Ward) -> [bool; 2] {
+async fn question_state(ward: &Ward) -> [bool; 2] {
     let bed = ward.overview().patients().await.unwrap().remove(0);
     let alarm = bed.needs.iter().find(|alarm| alarm.condition == Condition::Question);
     assert!(alarm.is_none_or(|alarm| alarm.priority == Priority::Low));
@@ -60,9 +61,9 @@ async fn waits(ward: &Ward) -> [bool; 2] {
 #[tokio::test]
 async fn question_alarms_until_answered_across_restart_and_standby() {
     let (mut bed, patient) = (Bed::new().await, id("P001"));
-    asks(&bed.ward).await;
+    post_question(&bed.ward).await;
     bed.wait(4 * HOUR - 60);
-    assert_eq!(waits(&bed.ward).await, [true, false]);
+    assert_eq!(question_state(&bed.ward).await, [true, false]);
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     bed.ward
@@ -72,34 +73,38 @@ async fn question_alarms_until_answered_across_restart_and_standby() {
         .unwrap();
     bed.wait(60);
     bed.ward.messaging().messages(&patient, 9, None, &by()).await.unwrap();
-    answers(&bed.ward).await;
+    send_reply(&bed.ward).await;
     bed.ward.messaging().messages(&patient, 9, None, &nurse("Ann")).await.unwrap();
     bed.ward.monitoring().check_all();
     assert_eq!(
-        waits(&bed.ward).await,
+        question_state(&bed.ward).await,
         [true, true],
         "neither reading nor replying without reading answers the question"
     );
-    let answer = answers(&bed.ward).await;
-    assert_eq!(waits(&bed.ward).await, [false, false]);
+    let answer = send_reply(&bed.ward).await;
+    assert_eq!(question_state(&bed.ward).await, [false, false]);
     assert!(matches!(
         bed.ward.messaging().withdraw(&patient, answer, &nurse("Bob")).await,
         Err(ConsultError::NotOwn(_))
     ));
     assert_eq!(bed.ward.messaging().withdraw(&patient, answer, &nurse("Ann")).await.unwrap().text, None);
-    assert_eq!(waits(&bed.ward).await, [true, true], "a withdrawn reply does not answer the question");
+    assert_eq!(
+        question_state(&bed.ward).await,
+        [true, true],
+        "a withdrawn reply does not answer the question"
+    );
     assert_eq!(bed.ward.messaging().needs_no_answer(&patient, &by()).await.unwrap(), 1);
-    assert_eq!(waits(&bed.ward).await, [false, false]);
+    assert_eq!(question_state(&bed.ward).await, [false, false]);
 }
 
 #[tokio::test]
 async fn bed_shows_the_last_message_until_the_patient_reads_it() {
     let (mut bed, patient) = (Bed::new().await, id("P001"));
     let unread = async |ward: &Ward| ward.overview().patients().await.unwrap().remove(0).last_unread;
-    let first = answers(&bed.ward).await;
+    let first = send_reply(&bed.ward).await;
     let earlier = unread(&bed.ward).await;
     bed.wait(60);
-    let second = answers(&bed.ward).await;
+    let second = send_reply(&bed.ward).await;
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
     assert!(earlier.is_some() && unread(&bed.ward).await > earlier, "the newest unread message is reported");
@@ -112,7 +117,7 @@ async fn bed_shows_the_last_message_until_the_patient_reads_it() {
 #[tokio::test]
 async fn unread_message_survives_restart_and_readmission() {
     let (mut bed, patient) = (Bed::new().await, id("P001"));
-    answers(&bed.ward).await;
+    send_reply(&bed.ward).await;
     bed.ward.admissions().discharge(&patient, &by()).await.unwrap();
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
@@ -131,14 +136,14 @@ async fn unread_message_survives_restart_and_readmission() {
 #[tokio::test]
 async fn message_sent_without_reading_does_not_answer_a_question() {
     let bed = Bed::new().await;
-    let question = asks(&bed.ward).await;
-    answers(&bed.ward).await;
+    let question = post_question(&bed.ward).await;
+    send_reply(&bed.ward).await;
     assert!(matches!(
         bed.ward.messaging().needs_no_answer(&id("P001"), &by()).await,
         Err(ConsultError::Unread(_))
     ));
-    assert_eq!(waits(&bed.ward).await, [true, false]);
-    says(&bed.ward, "P001", Body::Withdrawal(question)).await.unwrap();
+    assert_eq!(question_state(&bed.ward).await, [true, false]);
+    post_entry(&bed.ward, "P001", Body::Withdrawal(question)).await.unwrap();
     bed.ward
         .messaging()
         .send_message(&id("P001"), new_id(), "take\n\u{202e}51 mg", None, &by())
@@ -150,8 +155,8 @@ async fn message_sent_without_reading_does_not_answer_a_question() {
         Some("take\n51 mg"),
         "a direction override must not reverse a dose"
     );
-    assert_eq!(waits(&bed.ward).await, [false, false]);
-    let anothers = says(&bed.ward, "P002", Body::Text { text: "x".into(), attachment: None }).await;
+    assert_eq!(question_state(&bed.ward).await, [false, false]);
+    let anothers = post_entry(&bed.ward, "P002", Body::Text { text: "x".into(), attachment: None }).await;
     assert!(matches!(anothers, Err(Fault::DeniedProof(_))));
 }
 
@@ -188,12 +193,12 @@ async fn resent_file_and_message_are_stored_once() {
 async fn patient_stays_restricted_when_all_grants_have_ended() {
     let (mut bed, patient, [ann, bob]) = (Bed::new().await, id("P001"), ["Ann", "Bob"].map(nurse));
     for name in ["Ann", "Bob"] {
-        works(&bed.ward, name).await;
+        add_nurse_on_duty(&bed.ward, name).await;
     }
     // Revoke the wearable so that no "no data" alarm grants access as time passes.
     bed.ward.pairing().revoke(ClientKind::Wearable, &DEVICE.to_string(), &by()).await.unwrap();
     let ties = |bed: &Bed| [&ann, &bob].map(|who| bed.ward.grants().tie(who, &patient));
-    assert_eq!(ties(&bed), [Tie::Ward; 2]);
+    assert_eq!(ties(&bed), [AccessBasis::Ward; 2]);
     bed.ward.grants().grant("ann", &patient, true, &by()).await.unwrap();
     assert!(matches!(
         bed.ward.grants().take_emergency_access(&patient, " x ", &bob).await,
@@ -201,27 +206,27 @@ async fn patient_stays_restricted_when_all_grants_have_ended() {
     ));
     bed.ward.grants().take_emergency_access(&patient, "found on the floor", &bob).await.unwrap();
     bed.ward = restarted(&bed.ward).await;
-    assert_eq!(ties(&bed), [Tie::Given, Tie::Emergency]);
+    assert_eq!(ties(&bed), [AccessBasis::Given, AccessBasis::Emergency]);
     assert!(matches!(bed.ward.messaging().withdraw(&patient, 1, &bob).await, Err(ConsultError::NotOwn(1))));
     bed.wait(HOUR);
-    assert_eq!(ties(&bed), [Tie::Given, Tie::None]);
+    assert_eq!(ties(&bed), [AccessBasis::Given, AccessBasis::None]);
     bed.ward.personnel().remove_member("Ann", &by()).await.unwrap();
-    assert_eq!(ties(&bed), [Tie::None; 2]);
+    assert_eq!(ties(&bed), [AccessBasis::None; 2]);
     bed.ward.grants().open_access(&patient, &by()).await.unwrap();
-    assert_eq!(ties(&bed), [Tie::Ward; 2]);
+    assert_eq!(ties(&bed), [AccessBasis::Ward; 2]);
 }
 
 #[tokio::test]
 async fn status_warns_of_a_question_no_on_duty_staff_can_read() {
     let (bed, patient) = (Bed::new().await, id("P001"));
     for name in ["Ann", "Bob"] {
-        works(&bed.ward, name).await;
+        add_nurse_on_duty(&bed.ward, name).await;
     }
     let worries = async || {
         bed.ward.overview().status_of(&bed.ward.overview().paired().await.unwrap()).all_worries().concat()
     };
     bed.ward.grants().grant("Ann", &patient, true, &by()).await.unwrap();
-    asks(&bed.ward).await;
+    post_question(&bed.ward).await;
     assert_eq!(worries().await, "");
     bed.ward.personnel().set_duty("Ann", false, None, &by()).await.unwrap();
     assert!(worries().await.starts_with("P001: a question or alarm is open"));

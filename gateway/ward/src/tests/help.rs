@@ -1,10 +1,10 @@
 //! Tests of patients' calls for help and the staff response.
 
-use ::alarms::{Condition, Priority, Standing, State};
+use ::alarms::{Condition, EscalationStage, Priority, State};
 use protocol::help::Help;
 
 use super::{
-    alarms::{BODY, Bed, HEART, works},
+    alarms::{BODY, Bed, HEART, add_nurse_on_duty},
     people::id,
     *,
 };
@@ -13,12 +13,12 @@ use crate::fixtures::{by, restarted};
 const CALL: (KnownQuantity, Result<i32, protocol::reading::Reason>) = (KnownQuantity::CALL_FOR_HELP, Ok(1));
 
 fn call(bed: &Bed, seconds_ago: u64) {
-    bed.ward.monitoring().take_help(&id("P001"), Help { is_needed: true, ms_ago: seconds_ago * 1_000 });
+    bed.ward.monitoring().handle_help(&id("P001"), Help { is_needed: true, ms_ago: seconds_ago * 1_000 });
 }
 
 fn take_back(bed: &Bed) {
     bed.wait(2);
-    bed.ward.monitoring().take_help(&id("P001"), Help { is_needed: false, ms_ago: 0 });
+    bed.ward.monitoring().handle_help(&id("P001"), Help { is_needed: false, ms_ago: 0 });
 }
 
 /// Returns the number, priority and state of the open call for help, if any.
@@ -38,7 +38,7 @@ async fn take(bed: &Bed, name: &str) {
 async fn asystole_sorts_before_older_alarms_of_equal_priority() {
     let mut bed = Bed::new().await;
     call(&bed, 0);
-    bed.hear(BODY, &[(HEART, Err(protocol::reading::Reason::NO_BEAT))]).await;
+    bed.send_readings(BODY, &[(HEART, Err(protocol::reading::Reason::NO_BEAT))]).await;
     let first: Vec<_> = bed
         .ward
         .monitoring()
@@ -61,7 +61,7 @@ async fn help_call_survives_standby_and_device_removal() {
     let until = bed.ward.now().wall + Duration::from_secs(7_200);
     bed.ward.admissions().standby(&id("P001"), Some(until), &by()).await.unwrap();
     bed.ward.with_alarms(|state, now| state.unassign_source(&id("P001"), BODY, None, now));
-    bed.hear(BODY, &[(HEART, Ok(70))]).await;
+    bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
     assert_eq!(found(&bed), Some((1, Priority::High, State::On)));
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
@@ -77,11 +77,11 @@ async fn help_call_survives_standby_and_device_removal() {
 async fn repeated_help_call_escalates_only_if_staff_do_not_arrive() {
     let mut bed = Bed::new().await;
     for name in ["Ann", "Bob"] {
-        works(&bed.ward, name).await;
+        add_nurse_on_duty(&bed.ward, name).await;
     }
     call(&bed, 0);
     let with = |bed: &Bed| bed.ward.monitoring().alarms()[0].call.clone().unwrap();
-    let taken = || Standing::Taken { by: "Ann".into() };
+    let taken = || EscalationStage::Taken { by: "Ann".into() };
     take(&bed, "Ann").await;
     bed.wait(50);
     call(&bed, 55);
@@ -93,7 +93,7 @@ async fn repeated_help_call_escalates_only_if_staff_do_not_arrive() {
     call(&bed, 75);
     assert_eq!(with(&bed), taken(), "the client repeats the old call after reconnecting");
     call(&bed, 0);
-    assert_eq!(with(&bed), Standing::Asked { who: "Bob".into() }, "Ann did not come");
+    assert_eq!(with(&bed), EscalationStage::Asked { who: "Bob".into() }, "Ann did not come");
     bed.wait(1_800);
     assert_eq!(found(&bed).unwrap().2, State::On, "an unaccepted call does not expire");
     take(&bed, "Bob").await;
@@ -120,7 +120,7 @@ async fn repeated_help_call_escalates_only_if_staff_do_not_arrive() {
 #[tokio::test]
 async fn late_help_call_from_a_wearable_alarms_once() {
     let mut bed = Bed::new().await;
-    works(&bed.ward, "Ann").await;
+    add_nurse_on_duty(&bed.ward, "Ann").await;
     let late = bed.sample(600, &[(HEART, Ok(70)), CALL]);
     let show = |bed: &Bed, sample: &Sample| {
         bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), std::slice::from_ref(sample), false);
@@ -132,7 +132,7 @@ async fn late_help_call_from_a_wearable_alarms_once() {
     take_back(&bed);
     show(&bed, &late);
     assert_eq!(found(&bed), None, "a resent sample raises no new alarm");
-    let seen = bed.hear(BODY, &[(HEART, Ok(70)), CALL]).await;
+    let seen = bed.send_readings(BODY, &[(HEART, Ok(70)), CALL]).await;
     assert!(found(&bed).is_some());
     assert!(
         !format!("{:?}{:?}", seen.readings, seen.last_vitals).contains("call for help"),
@@ -152,7 +152,7 @@ async fn late_cancellation_does_not_end_a_newer_call() {
     let bed = Bed::new().await;
     let take_back = |seconds: u64| {
         let help = Help { is_needed: false, ms_ago: seconds * 1_000 };
-        bed.ward.monitoring().take_help(&id("P001"), help);
+        bed.ward.monitoring().handle_help(&id("P001"), help);
     };
     // The patient cancelled while offline and later called from the wearable. The messages may arrive in either order.
     call(&bed, 60);
@@ -168,7 +168,7 @@ async fn late_cancellation_does_not_end_a_newer_call() {
 async fn alarm_shows_phone_for_help_calls_or_patients_without_a_room() {
     let mut bed = Bed::new().await;
     call(&bed, 0);
-    bed.hear(BODY, &[(HEART, Err(protocol::reading::Reason::NO_BEAT))]).await;
+    bed.send_readings(BODY, &[(HEART, Err(protocol::reading::Reason::NO_BEAT))]).await;
     for (room, of_the_heart) in [("", Some("030 1234")), ("12", None)] {
         let change =
             serde_json::from_value(serde_json::json!({ "room": room, "phone": "030 1234" })).unwrap();

@@ -7,7 +7,7 @@ use ::hospital::{
 use protocol::cadence::Cadence;
 
 use super::*;
-use crate::hospital::{KeyChange, Message, Source};
+use crate::mqtt_monitors::{KeyChange, Message, Source};
 
 #[tokio::test]
 async fn corrupt_device_rows_do_not_block_other_devices() {
@@ -33,7 +33,7 @@ async fn corrupt_device_rows_do_not_block_other_devices() {
             is_repeat: false,
             arrived,
         });
-        ward.mqtt().take_messages(&messages, &Source { url: "mqtt".into(), cadence: Cadence::UNTOLD }).await
+        ward.mqtt().ingest_messages(&messages, &Source { url: "mqtt".into(), cadence: Cadence::UNTOLD }).await
     };
     send(&before).await.unwrap();
     let damaged = before.mqtt().hospital().devices[&beds[0].device].stored.id;
@@ -48,7 +48,7 @@ async fn corrupt_device_rows_do_not_block_other_devices() {
     );
     drop(db);
     let after = ward(folder.path());
-    after.take_over(&Left::default()).await.unwrap();
+    after.take_over(&UnsavedWrites::default()).await.unwrap();
     send(&after).await.unwrap();
     assert_eq!(after.records().vitals(&beds[1].patient, None, 9).await.unwrap().len(), 2);
     assert_eq!(after.mqtt().keys(Some("h_a")).await.unwrap()[0].dropped, [(Refusal::NotStored, 1)].into());
@@ -66,7 +66,7 @@ async fn new_device_does_not_recreate_an_erased_patient() {
     let (topic, payload) = (bed.topic(), Envelope { content, sent: None }.write(&bed, Duration::ZERO));
     let message = Message { topic: topic.as_bytes(), payload: payload.as_bytes(), is_repeat: false, arrived };
     ward.mqtt()
-        .take_messages(&[message], &Source { url: "mqtt".into(), cadence: Cadence::UNTOLD })
+        .ingest_messages(&[message], &Source { url: "mqtt".into(), cadence: Cadence::UNTOLD })
         .await
         .unwrap();
     assert_eq!(

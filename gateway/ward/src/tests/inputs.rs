@@ -4,7 +4,7 @@ use gateway_model::journal::KeyStep;
 use protocol::cadence::Cadence;
 
 use super::{
-    people::{beds, enter, id},
+    people::{admit_patient, beds, id},
     *,
 };
 use crate::{
@@ -45,7 +45,7 @@ fn shock(ward: &Ward) -> Report {
 async fn new_input_alarms_before_its_sample_is_stored() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    enter(&ward, "A").await;
+    admit_patient(&ward, "A").await;
     let feed = attach(&ward, "P001").await;
     let sample = feed.submit(shock(&ward));
     assert_eq!(beds(&ward).await[0].needs[0].priority, ::alarms::Priority::High);
@@ -57,8 +57,8 @@ async fn new_input_alarms_before_its_sample_is_stored() {
 async fn numbering_continues_on_reconnect_and_resets_on_reassignment() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    enter(&ward, "A").await;
-    enter(&ward, "B").await;
+    admit_patient(&ward, "A").await;
+    admit_patient(&ward, "B").await;
     let first = attach(&ward, "P001").await.submit(shock(&ward)).seq;
     let feed = attach(&ward, "P001").await;
     assert_eq!(feed.next_seq().0, first.0 + 1);
@@ -74,7 +74,7 @@ async fn numbering_continues_on_reconnect_and_resets_on_reassignment() {
 async fn reading_that_arrives_during_shutdown_is_evaluated() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    enter(&ward, "A").await;
+    admit_patient(&ward, "A").await;
     let feed = attach(&ward, "P001").await;
     ward.shut_down(None);
     assert!(feed.ended().is_some());
@@ -86,10 +86,10 @@ async fn reading_that_arrives_during_shutdown_is_evaluated() {
 async fn numbers_continue_when_the_last_session_finishes_during_a_reassignment() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    enter(&ward, "A").await;
+    admit_patient(&ward, "A").await;
     let old = attach(&ward, "P001").await;
     let last = old.submit(shock(&ward)).seq;
-    enter(&ward, "B").await;
+    admit_patient(&ward, "B").await;
     ward.pairing().revoke(ClientKind::Wearable, "cuff", &by()).await.unwrap();
     assign(&ward, "P002").await;
     let (new, ()) = tokio::join!(ward.inputs().attach(CUFF, "test", Cadence::UNTOLD), async { drop(old) });

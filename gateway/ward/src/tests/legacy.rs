@@ -13,7 +13,7 @@ use crate::fixtures::by;
 const FEVER: Condition = Condition::TooHigh(Sign::Temperature);
 
 /// Gives P001 a wearable that never sends, and assigns a legacy device to `patient`.
-async fn with_box(patient: &str) -> Bed {
+async fn with_legacy_device(patient: &str) -> Bed {
     let bed = Bed::new().await;
     let (name, key) = (|| "box".parse().unwrap(), pico::Key::new([1; 16], [2; 16]));
     bed.ward
@@ -26,7 +26,13 @@ async fn with_box(patient: &str) -> Bed {
 
 /// Sends a temperature (in tenths of a degree) from the legacy device for `seconds`, with one 37 °C outlier per second.
 /// Returns the active alarm conditions.
-async fn hear(bed: &mut Bed, patient: &str, seconds: u32, tenths: i32, is_replayed: bool) -> Vec<Condition> {
+async fn send_temperature(
+    bed: &mut Bed,
+    patient: &str,
+    seconds: u32,
+    tenths: i32,
+    is_replayed: bool,
+) -> Vec<Condition> {
     let device = *bed.ward.legacy().watch_legacy().borrow().keys().next().unwrap();
     for _ in 0..seconds {
         bed.wait(1);
@@ -42,28 +48,28 @@ async fn hear(bed: &mut Bed, patient: &str, seconds: u32, tenths: i32, is_replay
 
 #[tokio::test]
 async fn noise_and_replayed_records_do_not_hide_fever() {
-    let mut bed = with_box("P002").await;
-    assert_eq!(hear(&mut bed, "P002", 400, 395, false).await, [FEVER]);
+    let mut bed = with_legacy_device("P002").await;
+    assert_eq!(send_temperature(&mut bed, "P002", 400, 395, false).await, [FEVER]);
     assert!(
-        hear(&mut bed, "P002", 100, 300, true).await.contains(&FEVER),
+        send_temperature(&mut bed, "P002", 100, 300, true).await.contains(&FEVER),
         "a replayed low value does not end the fever alarm"
     );
-    let replayed = hear(&mut bed, "P002", 400, 370, true).await;
+    let replayed = send_temperature(&mut bed, "P002", 400, 370, true).await;
     assert!(replayed.contains(&FEVER) && replayed.contains(&Condition::NoData), "{replayed:?}");
-    assert_eq!(hear(&mut bed, "P002", 10, 370, false).await, []);
+    assert_eq!(send_temperature(&mut bed, "P002", 10, 370, false).await, []);
 }
 
 #[tokio::test]
 async fn legacy_device_does_not_hide_a_missing_wearable() {
-    let mut bed = with_box("P001").await;
-    assert!(hear(&mut bed, "P001", 400, 370, false).await.contains(&Condition::NoData));
+    let mut bed = with_legacy_device("P001").await;
+    assert!(send_temperature(&mut bed, "P001", 400, 370, false).await.contains(&Condition::NoData));
 }
 
 #[tokio::test]
 async fn legacy_device_that_never_sends_raises_no_data() {
-    let mut bed = with_box("P002").await;
+    let mut bed = with_legacy_device("P002").await;
     bed.wait(60);
-    assert_eq!(hear(&mut bed, "P002", 0, 370, false).await, []);
+    assert_eq!(send_temperature(&mut bed, "P002", 0, 370, false).await, []);
     bed.wait(300);
-    assert_eq!(hear(&mut bed, "P002", 0, 370, false).await, [Condition::NoData]);
+    assert_eq!(send_temperature(&mut bed, "P002", 0, 370, false).await, [Condition::NoData]);
 }

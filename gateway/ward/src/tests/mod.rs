@@ -1,15 +1,15 @@
 //! Shared helpers for tests that call the ward directly, without network connections.
 
+mod acceptance;
 mod alarms;
 mod alerts;
-mod answering;
 mod consultation;
+mod failover;
 mod guarantees;
 mod help;
 mod hospital;
 mod inputs;
 mod legacy;
-mod lives;
 mod logins;
 mod observing;
 mod pairing;
@@ -43,8 +43,8 @@ use protocol::{
     handshake::resume::token_hash,
     id::{AlertId, BootId, ClientId, DeviceId, HardwareId, Seq},
     image::{Header, Refusal as Unfit},
-    life::Life,
-    message::{Farewell, Instruction},
+    incarnation::SignedIncarnation,
+    message::{DisconnectReason, Instruction},
     pairing::{code::Selector, network::NetworkCredentials},
     status::{DeviceStatus, LinkQuality},
     time::UnixMillis,
@@ -57,11 +57,11 @@ use crate::{
     alerts::AlertRequest,
     fixtures::ward,
     pairing::{Invitation, OFFER_LIFETIME, PeopleError},
-    state::broadcasts::pending::{Raised, Received},
+    state::broadcasts::pending::{RaisedAlert, ReceivedReceipt},
 };
 
 /// Drains the received events and counts those that match `wanted`.
-fn told(events: &mut broadcast::Receiver<WardEvent>, wanted: impl Fn(&WardEvent) -> bool) -> usize {
+fn count_events(events: &mut broadcast::Receiver<WardEvent>, wanted: impl Fn(&WardEvent) -> bool) -> usize {
     std::iter::from_fn(|| events.try_recv().ok()).filter(wanted).count()
 }
 
@@ -77,7 +77,7 @@ const fn is_about_samples(happening: &JournalEvent) -> bool {
 }
 
 /// Returns the messages of the journal events that match `wanted`, oldest first.
-async fn noted(ward: &Ward, wanted: impl Fn(&JournalEvent) -> bool) -> Vec<String> {
+async fn journal_messages(ward: &Ward, wanted: impl Fn(&JournalEvent) -> bool) -> Vec<String> {
     ward.write_journal().await.unwrap();
     let entries = ward.store.read(|view| view.journal_after(0, 99)).await.unwrap().into_iter();
     let said = |entry: Entry| entry.happening.sentence(|_| "W1".into()).1;

@@ -1,7 +1,7 @@
 //! Tests of pairing codes, re-pairing and wearable settings.
 
 use super::*;
-use crate::fixtures::{DEVICE, admitted, here, offer, pair_as, proved, restarted, started};
+use crate::fixtures::{DEVICE, admitted, connection_at, offer, pair_as, restarted, started, verified_login};
 
 #[tokio::test]
 async fn expired_offer_discards_its_code_and_network() {
@@ -61,19 +61,19 @@ async fn pairing_again_resets_intervals_to_the_default() {
     let _first = admitted(&ward, "ABC-DEF-GH2").await;
     let default = Ok(Some(Instruction::Settings(Settings::LIVE)));
     assert_eq!(
-        ward.devices().standing_instruction(id).await,
+        ward.devices().initial_settings(id).await,
         default,
         "defaults are sent, because another gateway may have changed them"
     );
     ward.devices().set(&DEVICE.to_string(), every(300), &Actor::program("a test")).await.unwrap();
     let _next = admitted(&ward, "BCD-EFG-HJ3").await;
     assert_eq!(
-        ward.devices().standing_instruction(id).await,
+        ward.devices().initial_settings(id).await,
         default,
         "defaults are sent, because the device may still have the old intervals"
     );
     assert_eq!(
-        noted(&ward, |h| matches!(h, JournalEvent::Settings { .. })).await,
+        journal_messages(&ward, |h| matches!(h, JournalEvent::Settings { .. })).await,
         [
             "W1 was set to measure every 300 s and upload every 300 s by a test",
             "W1 was set to measure every 1 s and upload every 1 s, after a new pairing"
@@ -89,7 +89,7 @@ async fn wearable_inherits_intervals_only_from_the_one_it_replaces() {
     // Pairs a wearable, sets it to 60 s intervals, and returns the intervals that it started with.
     let comes = async |n: u8| {
         let client = pair_as(&ward, &format!("AB{n}-DEF-GH2"), "P001", ClientId::Wearable(device(n))).await;
-        ward.sessions().admit(proved(&ward, client).await, here(1)).await.unwrap();
+        ward.sessions().admit(verified_login(&ward, client).await, connection_at(1)).await.unwrap();
         let told = ward.store.read(move |view| view.settings(device(n))).await.unwrap().unwrap();
         ward.devices().set(&device(n).to_string(), every(60), &by).await.unwrap();
         told
@@ -99,7 +99,7 @@ async fn wearable_inherits_intervals_only_from_the_one_it_replaces() {
     assert_eq!(comes(3).await, every(60));
     ward.devices().set(&device(3).to_string(), every(300), &by).await.unwrap();
     let again = pair_as(&ward, "BCD-EFG-HJ3", "P001", ClientId::Wearable(device(3))).await;
-    ward.sessions().admit(proved(&ward, again).await, here(2)).await.unwrap();
+    ward.sessions().admit(verified_login(&ward, again).await, connection_at(2)).await.unwrap();
     let told = ward.store.read(move |view| view.settings(device(3))).await.unwrap();
     assert_eq!(told, Some(Settings::LIVE), "a device that is paired again inherits nothing");
     assert_eq!(comes(4).await, Settings::LIVE, "an additional device inherits nothing");
@@ -156,7 +156,8 @@ async fn offer_is_logged_without_passphrase_and_cancelled_once() {
     ward.pairing().invite(invitation).await.unwrap();
     let said = "a pairing code for P001's device was issued with the network Ward 7 by a test";
     assert_eq!(
-        noted(&ward, |h| matches!(h, JournalEvent::Pairing { step: Step::Offered { .. }, .. })).await,
+        journal_messages(&ward, |h| matches!(h, JournalEvent::Pairing { step: Step::Offered { .. }, .. }))
+            .await,
         [said]
     );
     let selector = Selector::from_bytes(*b"BCD").unwrap();
@@ -164,5 +165,8 @@ async fn offer_is_logged_without_passphrase_and_cancelled_once() {
     assert!(!ward.pairing().cancel_offer(selector, &Actor::program("a test")).await.unwrap());
     let cancelled =
         |h: &JournalEvent| matches!(h, JournalEvent::Pairing { step: Step::Cancelled { .. }, .. });
-    assert_eq!(noted(&ward, cancelled).await, ["the pairing code for P001's device was cancelled by a test"]);
+    assert_eq!(
+        journal_messages(&ward, cancelled).await,
+        ["the pairing code for P001's device was cancelled by a test"]
+    );
 }

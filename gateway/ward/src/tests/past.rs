@@ -5,7 +5,7 @@ use gateway_model::{observation::Observation, view::AlertKind};
 use gateway_store::alarms::Episode;
 
 use super::{
-    people::{enter, id},
+    people::{admit_patient, id},
     *,
 };
 use crate::fixtures::{Clinic, by};
@@ -13,7 +13,7 @@ use crate::fixtures::{Clinic, by};
 /// P001 with an arrest that began ten days before it was raised, and `count` ended alarms after it.
 async fn arrest_and(count: u64, patient: &str, priority: Priority) -> Clinic {
     let clinic = Clinic::new().await;
-    enter(&clinic.ward, "A").await;
+    admit_patient(&clinic.ward, "A").await;
     let found = Finding { since: Some(Duration::from_secs(10 * 86_400)), ..Finding::of(Priority::High) };
     clinic.ward.with_alarms(|state, now| {
         state.monitor.alarms_mut().find(Some(&id("P001")), Condition::NoHeartbeat, Some(found), now);
@@ -25,7 +25,7 @@ async fn arrest_and(count: u64, patient: &str, priority: Priority) -> Clinic {
         (alarm.patient, alarm.condition, alarm.priority) = (Some(id(patient)), Condition::Help, priority);
         for _ in 0..count {
             alarm.number += 1;
-            state.journal.keep(Episode { alarm: alarm.clone(), ended: Some(now.wall) });
+            state.journal.push_alarm(Episode { alarm: alarm.clone(), ended: Some(now.wall) });
         }
     });
     clinic
@@ -94,7 +94,7 @@ async fn late_alarms_count_in_the_shift_that_was_notified() {
 #[tokio::test]
 async fn technical_events_do_not_push_an_alarm_out_of_the_feed() {
     let ward = &arrest_and(0, "P001", Priority::Low).await.ward;
-    (0..600).for_each(|_| ward.happened(JournalEvent::KeyRotated {}));
+    (0..600).for_each(|_| ward.log_event(JournalEvent::KeyRotated {}));
     ward.write_journal().await.unwrap();
     let events = ward.records().recent_events(2, JournalEvent::is_for_ward).await.unwrap();
     assert_eq!(events.len(), 2);

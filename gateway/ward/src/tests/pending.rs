@@ -15,7 +15,7 @@ async fn start(folder: &Path) -> (Arc<Ward>, DataDir, Pending) {
 async fn crash(ward: &Ward, data_dir: &DataDir) -> Arc<Ward> {
     let ward = Ward::new(Arc::clone(&ward.identity), ward.store.clone(), ward.clock);
     ward.recover(data_dir).await.unwrap();
-    ward.take_over(&Left::default()).await.unwrap();
+    ward.take_over(&UnsavedWrites::default()).await.unwrap();
     ward
 }
 

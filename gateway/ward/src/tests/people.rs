@@ -10,7 +10,7 @@ use protocol::alert::Alert;
 use super::*;
 use crate::fixtures::{admitted, by, hold_disk, offer, restarted, started};
 
-pub(super) async fn enter(ward: &Ward, name: &str) -> PersonView {
+pub(super) async fn admit_patient(ward: &Ward, name: &str) -> PersonView {
     let details = Details { name: Some(name.into()), ..Details::default() };
     ward.admissions().admit_person(None, details, &by()).await.unwrap()
 }
@@ -44,7 +44,7 @@ fn request(text: &str, to: Option<&str>) -> AlertRequest {
 async fn id_lookup_ignores_case_unless_ambiguous() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    assert_eq!([enter(&ward, "A").await.id, enter(&ward, "B").await.id], ["P001", "P002"]);
+    assert_eq!([admit_patient(&ward, "A").await.id, admit_patient(&ward, "B").await.id], ["P001", "P002"]);
     let found = async |typed: &str| ward.admissions().named(typed).await.map(|id| id.to_string());
     assert_eq!(found(" p001 ").await.unwrap(), "P001");
     assert_eq!(found("p009").await.unwrap(), "p009", "an unknown id is returned unchanged");
@@ -54,7 +54,7 @@ async fn id_lookup_ignores_case_unless_ambiguous() {
     let ward = restarted(&ward).await;
     let found = async |typed: &str| ward.admissions().named(typed).await.map(|id| id.to_string());
     assert_eq!([found("P002").await.unwrap(), found("p002").await.unwrap()], ["P002", "p002"]);
-    enter(&ward, "C").await;
+    admit_patient(&ward, "C").await;
     let upper = Person::new("Px".parse().unwrap(), ward.now().wall);
     let lower = Person::new("pX".parse().unwrap(), ward.now().wall);
     for twin in [upper, lower] {
@@ -67,7 +67,7 @@ async fn id_lookup_ignores_case_unless_ambiguous() {
 async fn patient_id_is_never_reused() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    let first = enter(&ward, "Patient A").await;
+    let first = admit_patient(&ward, "Patient A").await;
     let id = ward.admissions().named(&first.id).await.unwrap();
     let again = async |name: &str| {
         let details = Details { name: Some(name.into()), ..Details::default() };
@@ -76,7 +76,7 @@ async fn patient_id_is_never_reused() {
     assert_eq!(again("Patient A").await.unwrap_err().code(), "id_taken", "the patient is already admitted");
     ward.admissions().discharge(&id, &by()).await.unwrap();
     assert!(again("Patient B").await.unwrap_err().to_string().contains("belonged to Patient A"));
-    assert_eq!(enter(&ward, "Patient B").await.id, "P002");
+    assert_eq!(admit_patient(&ward, "Patient B").await.id, "P002");
     assert_eq!(again("patient a").await.unwrap().discharged, None, "the same patient can be readmitted");
 }
 
@@ -85,7 +85,7 @@ async fn patient_events_contain_no_personal_details() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
     let mut events = ward.subscribe();
-    let person = enter(&ward, "Secret").await;
+    let person = admit_patient(&ward, "Secret").await;
     let id = ward.admissions().named(&person.id).await.unwrap();
     let details =
         || Details { name: Some("Secret Too".into()), room: Some("Secret 12".into()), ..Details::default() };
@@ -96,7 +96,7 @@ async fn patient_events_contain_no_personal_details() {
     let told: Vec<String> = std::iter::from_fn(|| events.try_recv().ok())
         .map(|event| serde_json::to_string(&event).unwrap())
         .collect();
-    let noted = noted(&ward, |_| true).await;
+    let noted = journal_messages(&ward, |_| true).await;
     assert!(told.len() >= 5 && noted.len() >= 5, "{told:?} {noted:?}");
     assert!(!told.iter().chain(&noted).any(|said| said.contains("Secret")), "{told:?} {noted:?}");
 }
@@ -105,7 +105,7 @@ async fn patient_events_contain_no_personal_details() {
 async fn alerts_wait_for_patients_without_a_computer() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    enter(&ward, "A").await;
+    admit_patient(&ward, "A").await;
     let report = alert(&ward, "Fire", None).await;
     assert_eq!(
         (report.recipients, report.missing.len(), &report.no_computer[..]),
@@ -113,7 +113,7 @@ async fn alerts_wait_for_patients_without_a_computer() {
     );
     assert_eq!(alert(&ward, "You", Some("P001")).await.no_computer, ["P001"]);
     // A patient admitted later receives ward-wide alerts, but not those addressed to another patient.
-    enter(&ward, "B").await;
+    admit_patient(&ward, "B").await;
     let now = ward.now().wall;
     let due = ward.store.read(move |view| view.undelivered(&"P002".parse().unwrap(), now)).await.unwrap();
     assert_eq!(due.iter().map(|alert| alert.text()).collect::<Vec<_>>(), ["Fire"]);
@@ -123,7 +123,7 @@ async fn alerts_wait_for_patients_without_a_computer() {
 async fn discharge_frees_the_bed_and_disconnects_the_wearable() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    let person = enter(&ward, "A").await;
+    let person = admit_patient(&ward, "A").await;
     let session = admitted(&ward, "ABC-DEF-GH2").await;
     let beds = || async { beds(&ward).await.len() };
     assert_eq!((person.id.as_str(), beds().await), ("P001", 1));
@@ -139,8 +139,8 @@ async fn discharge_frees_the_bed_and_disconnects_the_wearable() {
 async fn emergency_can_be_cancelled_after_a_discharge() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    enter(&ward, "A").await;
-    enter(&ward, "B").await;
+    admit_patient(&ward, "A").await;
+    admit_patient(&ward, "B").await;
     let fire = alert(&ward, "Fire", None).await.alert.parse().unwrap();
     ward.admissions().discharge(&id("P002"), &by()).await.unwrap();
     let request = AlertRequest { cancels: Some(fire), ..request("All clear", None) };
@@ -160,7 +160,7 @@ async fn emergency_can_be_cancelled_after_a_discharge() {
 async fn cancellation_stays_valid_as_long_as_the_cancelled_alert() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    enter(&ward, "A").await;
+    admit_patient(&ward, "A").await;
     let week = AlertRequest { expires_in: Duration::from_hours(7 * 24), ..request("Stop the tablets", None) };
     let first = ward.broadcasts().raise_alert(week).await.unwrap();
     let cancellation = AlertRequest { cancels: Some(first), ..request("Sent in error", None) };
@@ -196,7 +196,7 @@ pub(super) async fn pair_computer(ward: &Ward, patient: &str) {
 async fn patient_admitted_during_a_disk_stall_gets_the_emergency() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    enter(&ward, "A").await;
+    admit_patient(&ward, "A").await;
     let held = hold_disk(&ward).await;
     let fire = async {
         let fire = ward.broadcasts().raise_alert(request("Fire", None)).await.unwrap();
@@ -204,7 +204,7 @@ async fn patient_admitted_during_a_disk_stall_gets_the_emergency() {
         fire
     };
     // The admission is queued first, so it commits before the alert when the disk resumes.
-    let (comes, fire) = tokio::join!(enter(&ward, "B"), fire);
+    let (comes, fire) = tokio::join!(admit_patient(&ward, "B"), fire);
     assert_eq!(comes.id, "P002");
     ward.broadcasts().write_pending().await;
     assert_eq!(ward.broadcasts().report(fire).await.unwrap().no_computer, ["P001", "P002"]);
@@ -214,7 +214,7 @@ async fn patient_admitted_during_a_disk_stall_gets_the_emergency() {
 async fn exact_id_wins_over_a_case_insensitive_match() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    enter(&ward, "A").await;
+    admit_patient(&ward, "A").await;
     let now = ward.now().wall;
     let twin = Person { discharged: Some(now), ..Person::new(id("p001"), now) };
     ward.store.write(move |ledger| ledger.keep_person(&twin)).await.unwrap();
@@ -225,7 +225,7 @@ async fn exact_id_wins_over_a_case_insensitive_match() {
 async fn pairing_code_is_refused_until_readmission() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    enter(&ward, "Patient A").await;
+    admit_patient(&ward, "Patient A").await;
     ward.admissions().discharge(&id("P001"), &by()).await.unwrap();
     let invite = || Invitation {
         kind: ClientKind::Wearable,
@@ -258,7 +258,7 @@ async fn patient_readmitted_by_pairing_retains_their_name() {
 async fn concurrent_edit_does_not_undo_a_discharge() {
     let folder = tempfile::tempdir().unwrap();
     let ward = started(folder.path()).await;
-    enter(&ward, "A").await;
+    admit_patient(&ward, "A").await;
     let edit = || Details { room: Some("2".into()), ..Details::default() };
     let (patient, by) = (id("P001"), by());
     let (gone, edited) = tokio::join!(

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use super::*;
 use crate::{
     fixtures::started,
-    state::{broadcasts::reach::Drill, sessions::roster::SessionHandle},
+    state::{broadcasts::reachability::Drill, sessions::roster::SessionHandle},
 };
 
 /// A patient client with an open session but no network connection.
@@ -94,7 +94,7 @@ async fn only_recent_probe_responses_count_as_reachable() {
     assert!(again.answer(&ward, &probe, at(41)));
     assert_eq!(counts(&ward, at(41)), (3, 1, 1));
     let probe = ask(51).unwrap();
-    ward.broadcasts().take_no_receipt(probe.id(), &again.patient, NoReceipt::NOT_KEPT);
+    ward.broadcasts().handle_no_receipt(probe.id(), &again.patient, NoReceipt::NOT_KEPT);
     assert_eq!(counts(&ward, at(51)), (3, 0, 2), "the client's disk is now full");
 }
 
@@ -107,7 +107,7 @@ async fn drill_ends_when_all_clients_have_responded() {
     let _full = enter(&ward, "P002", 2, true, now).await;
     let (probe, answered) = ward.broadcasts().begin_drill(ward.now()).unwrap();
     assert!(good.was_asked() && good.answer(&ward, &probe, now));
-    ward.broadcasts().take_no_receipt(probe.id(), &"P002".parse().unwrap(), NoReceipt::NOT_KEPT);
+    ward.broadcasts().handle_no_receipt(probe.id(), &"P002".parse().unwrap(), NoReceipt::NOT_KEPT);
     answered.notified().await;
     let Drill { receipts, cannot_keep, .. } = ward.state().broadcasts.end_drill(probe.id()).unwrap();
     assert!(receipts.keys().map(PatientId::as_str).eq(["P001"]));

@@ -1,6 +1,6 @@
 //! Rotas, in simulated time.
 
-use ::alarms::{Priority, Standing};
+use ::alarms::{EscalationStage, Priority};
 use gateway_model::view::{ChannelKind, HoursKind};
 
 use super::*;
@@ -18,7 +18,7 @@ async fn a_shift_change_does_not_wait_for_the_disk() {
     clinic.accept("Ann");
     let _held = hold_disk(&clinic.ward).await;
     clinic.wait_without_disk(1);
-    assert_eq!(clinic.ward.monitoring().alarms()[0].call, Some(Standing::Asked { who: "Bob".into() }));
+    assert_eq!(clinic.ward.monitoring().alarms()[0].call, Some(EscalationStage::Asked { who: "Bob".into() }));
     clinic.wait_without_disk(8 * 3_600);
     assert!(clinic.coverage().none_on_duty);
 }
@@ -36,7 +36,7 @@ async fn status_warns_of_settings_that_leave_no_one_to_call() {
     for part in ["no rota covers 14:00-06:00", "no one is on duty now", "alarms reach no phone"] {
         assert!(warnings().await.contains(part), "{part}");
     }
-    alarms::works(ward, "Bob").await;
+    alarms::add_nurse_on_duty(ward, "Bob").await;
     ward.notifications().add_contact("Bob", (ChannelKind::Ntfy, "topic".into()), false, &by()).await.unwrap();
     assert_eq!(warnings().await, "");
 }

@@ -7,13 +7,13 @@ use protocol::{
 };
 
 use super::{
-    alarms::{BODY, Bed, HEART, Said},
-    people::{enter, id},
+    alarms::{BODY, Bed, HEART, TestReading},
+    people::{admit_patient, id},
     *,
 };
-use crate::fixtures::{admitted, here, pair_for, proved, restarted};
+use crate::fixtures::{admitted, connection_at, pair_for, restarted, verified_login};
 
-const ANALYSED: Said = (KnownQuantity::RHYTHM, Ok(0));
+const ANALYSED: TestReading = (KnownQuantity::RHYTHM, Ok(0));
 
 fn is_asked(bed: &mut Bed) -> bool {
     bed.ward.monitoring().check_all();
@@ -55,7 +55,7 @@ fn strip(bed: &Bed, began_ago: u64) -> Vec<Waveform> {
 
 async fn deliver(bed: &mut Bed, strip: &[Waveform]) {
     assert!(is_asked(bed));
-    strip.iter().try_for_each(|batch| bed.ward.devices().take_waveform(BODY, batch)).unwrap();
+    strip.iter().try_for_each(|batch| bed.ward.devices().handle_waveform(BODY, batch)).unwrap();
     bed.wait(3);
     assert!((0..3).all(|_| !is_asked(bed)), "a request would confirm a strip that is not stored");
     bed.ward.write_journal().await.unwrap();
@@ -70,14 +70,14 @@ async fn ecg(bed: &Bed, alarm: u64) -> Option<EcgView> {
 async fn strips_require_rhythm_analysis_and_are_bounded() {
     let mut bed = Bed::new().await;
     let strip = strip(&bed, 30);
-    bed.hear(BODY, &[(HEART, Ok(70))]).await;
-    assert!(!is_asked(&mut bed) && bed.ward.devices().take_waveform(BODY, &strip[0]).is_err());
-    bed.hear(BODY, &[ANALYSED]).await;
+    bed.send_readings(BODY, &[(HEART, Ok(70))]).await;
+    assert!(!is_asked(&mut bed) && bed.ward.devices().handle_waveform(BODY, &strip[0]).is_err());
+    bed.send_readings(BODY, &[ANALYSED]).await;
     assert!(is_asked(&mut bed));
-    bed.ward.devices().take_waveform(BODY, &strip[30]).unwrap();
+    bed.ward.devices().handle_waveform(BODY, &strip[30]).unwrap();
     bed.wait(5);
     assert!(!is_asked(&mut bed), "the device has no stored strips");
-    assert_eq!((0..99).filter(|_| bed.ward.devices().take_waveform(BODY, &strip[0]).is_ok()).count(), 64);
+    assert_eq!((0..99).filter(|_| bed.ward.devices().handle_waveform(BODY, &strip[0]).is_ok()).count(), 64);
 }
 
 #[tokio::test]
@@ -90,7 +90,7 @@ async fn a_late_alarm_gets_the_strip_of_each_episode_also_after_a_restart() {
     deliver(&mut bed, &second).await;
     bed.ward = restarted(&bed.ward).await;
     bed.session = admitted(&bed.ward, "BBC-DEF-GH2").await;
-    bed.hear(BODY, &[ANALYSED]).await;
+    bed.send_readings(BODY, &[ANALYSED]).await;
     for strip in [second, first, unrelated] {
         deliver(&mut bed, &strip).await;
     }
@@ -104,11 +104,11 @@ async fn a_late_alarm_gets_the_strip_of_each_episode_also_after_a_restart() {
 #[tokio::test]
 async fn a_strip_is_never_attached_to_the_alarm_of_another_wearer() {
     let mut bed = Bed::new().await;
-    enter(&bed.ward, "B").await;
+    admit_patient(&bed.ward, "B").await;
     bed.wait(100);
     let former = episode(&mut bed, "P001", 0);
-    let established = proved(&bed.ward, pair_for(&bed.ward, "BBC-DEF-GH2", "P002").await).await;
-    bed.session = bed.ward.sessions().admit(established, here(2)).await.unwrap().0;
+    let established = verified_login(&bed.ward, pair_for(&bed.ward, "BBC-DEF-GH2", "P002").await).await;
+    bed.session = bed.ward.sessions().admit(established, connection_at(2)).await.unwrap().0;
     let [before, across] = [35, 10].map(|ago| strip(&bed, ago));
     bed.wait(30);
     let present = episode(&mut bed, "P002", 0);
@@ -125,7 +125,7 @@ async fn an_alarm_gets_the_strip_of_its_escalation() {
     for (seconds, spo2) in [(120, 87), (7, 70)] {
         for _ in 0..seconds {
             bed.wait(1);
-            bed.hear(BODY, &[(KnownQuantity::SPO2, Ok(spo2)), ANALYSED]).await;
+            bed.send_readings(BODY, &[(KnownQuantity::SPO2, Ok(spo2)), ANALYSED]).await;
         }
     }
     let (alarm, strip) = (bed.ward.monitoring().alarms()[0].alarm, strip(&bed, 30));

@@ -1,7 +1,7 @@
 //! Tests of samples: bed readings, history, and the journal events about uploads.
 
 use super::*;
-use crate::fixtures::{DEVICE, admitted, here, pair_for, proved};
+use crate::fixtures::{DEVICE, admitted, connection_at, pair_for, verified_login};
 
 #[tokio::test]
 async fn bed_with_a_wearable_is_listed_without_a_computer() {
@@ -18,7 +18,7 @@ async fn bed_with_a_wearable_is_listed_without_a_computer() {
         quantities: vec![KnownQuantity::HEART_RATE.measured(72, 0)],
     };
     let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
-    ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
+    ward.commit_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
     let beds = ward.overview().patients().await.unwrap();
     assert_eq!((beds.len(), beds[0].has_computer, beds[0].readings[0].current), (1, false, true));
     assert_eq!(beds[0].without, None, "the bed has a current reading");
@@ -121,7 +121,7 @@ async fn sample_history_is_read_in_bounded_pages() {
         quantities: Vec::new(),
     };
     let batch = VitalsBatch { previous: [0; 32], samples: (1..=8).map(sample).collect() };
-    ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
+    ward.commit_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
     let patient = "P001".parse().unwrap();
     let (mut parts, mut before) = (Vec::new(), None);
     while parts.len() < 3 {
@@ -141,7 +141,7 @@ async fn late_and_discarded_samples_are_logged_once_per_batch() {
     let _first = admitted(&ward, "ABC-DEF-GH2").await;
     let handed_on = ward.now().wall;
     let next = pair_for(&ward, "BCD-EFG-HJ3", "P002").await;
-    ward.sessions().admit(proved(&ward, next).await, here(1)).await.unwrap();
+    ward.sessions().admit(verified_login(&ward, next).await, connection_at(1)).await.unwrap();
     let sample = |seq, wall, since_boot_ms| Sample {
         seq: Seq(seq),
         boot: BootId(1),
@@ -156,10 +156,10 @@ async fn late_and_discarded_samples_are_logged_once_per_batch() {
     for _ in 0..2 {
         for samples in [vec![gone.clone(), taken.clone()], vec![conflict.clone()]] {
             let batch = VitalsBatch { previous: [0; 32], samples };
-            ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
+            ward.commit_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
         }
     }
-    let said = noted(&ward, is_about_samples).await;
+    let said = journal_messages(&ward, is_about_samples).await;
     assert_eq!(
         said,
         [
@@ -170,7 +170,7 @@ async fn late_and_discarded_samples_are_logged_once_per_batch() {
         ]
     );
     let late = |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::LateSamples { patient, count: 1, .. }) if patient.as_str() == "P001");
-    assert_eq!(told(&mut events, late), 2, "the renumbered sample is also reported");
+    assert_eq!(count_events(&mut events, late), 2, "the renumbered sample is also reported");
     assert!(ward.sessions().refusals(9)[0].reason.contains("sequence numbers restarted"));
 }
 
@@ -185,16 +185,16 @@ async fn broken_hash_chain_is_reported_once() {
         let taken = SampleTime { since_boot_ms: 1, wall: Some(ward.now().wall) };
         let sample = Sample { seq: Seq(1), boot: BootId(1), taken, simulated: true, quantities: Vec::new() };
         let batch = VitalsBatch { previous: [9; 32], samples: vec![sample] };
-        ward.take_vitals(device, Arc::new(vec![batch.clone()])).await.unwrap().unwrap();
-        ward.take_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
+        ward.commit_vitals(device, Arc::new(vec![batch.clone()])).await.unwrap().unwrap();
+        ward.commit_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
     }
     let is_told = |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::BrokenChain { .. }));
-    assert_eq!(told(&mut events, is_told), 1, "a resent batch is not reported again");
+    assert_eq!(count_events(&mut events, is_told), 1, "a resent batch is not reported again");
     let [listed] = &ward.sessions().refusals(9)[..] else {
         panic!("the error must also be listed in the refusals")
     };
     assert!(listed.reason.contains("hash") && listed.client == DEVICE.to_string(), "{listed:?}");
-    assert_eq!(noted(&ward, is_about_samples).await.len(), 1);
+    assert_eq!(journal_messages(&ward, is_about_samples).await.len(), 1);
 }
 
 #[tokio::test]
@@ -232,12 +232,12 @@ async fn trend_uses_hourly_summaries_and_includes_late_samples() {
         keep(first..180.min(first + 50), |seq| 60 + i32::try_from(seq % 50).unwrap()).await;
     }
     let read = heart(600_000).await;
-    ward.records().draw_hours().await.unwrap();
+    ward.records().summarise_hours().await.unwrap();
     assert_eq!(heart(600_000).await, read, "the summaries match the raw samples");
     assert_eq!(read[..3], [Some((61.0, 69.0)), Some((70.0, 79.0)), Some((80.0, 89.0))]);
     keep(180..181, |_| 200).await;
     assert_eq!(heart(600_000).await[0], Some((61.0, 200.0)), "a late sample appears immediately");
-    ward.records().draw_hours().await.unwrap();
+    ward.records().summarise_hours().await.unwrap();
     assert_eq!(heart(600_000).await[0], Some((61.0, 200.0)));
     let year = ward
         .records()

@@ -1,7 +1,7 @@
 //! Tests of wearable status reports, firmware updates and waveforms.
 
 use super::*;
-use crate::fixtures::{DEVICE, admitted, here, pair_as, proved, started};
+use crate::fixtures::{DEVICE, admitted, connection_at, pair_as, started, verified_login};
 
 #[tokio::test]
 async fn update_progress_is_throttled_without_losing_the_last() {
@@ -19,14 +19,14 @@ async fn update_progress_is_throttled_without_losing_the_last() {
     let of = |received| move |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::Firmware { update, .. }) if update.received == received);
     let begin = ward.now().mono;
     for received in 1..=1_000 {
-        ward.updates().take_firmware_status(device, update(received));
+        ward.updates().handle_firmware_status(device, update(received));
         ward.updates().publish_updates(begin).await;
     }
-    assert_eq!(told(&mut events, |_| true), 1);
+    assert_eq!(count_events(&mut events, |_| true), 1);
     ward.updates().publish_updates(begin + Duration::from_secs(1)).await;
-    assert_eq!(told(&mut events, of(1_000)), 1);
+    assert_eq!(count_events(&mut events, of(1_000)), 1);
     ward.updates().publish_updates(begin + Duration::from_secs(9)).await;
-    assert_eq!(told(&mut events, |_| true), 0);
+    assert_eq!(count_events(&mut events, |_| true), 0);
 }
 
 #[tokio::test]
@@ -37,11 +37,11 @@ async fn wearable_silent_after_login_is_reported_overdue() {
     let mut events = ward.subscribe();
     let overdue = |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::Overdue { .. }));
     ward.devices().find_overdue(ward.now().mono);
-    assert_eq!(told(&mut events, overdue), 0);
+    assert_eq!(count_events(&mut events, overdue), 0);
     for _ in 0..2 {
         ward.devices().find_overdue(ward.now().mono + Duration::from_secs(13));
     }
-    assert_eq!(told(&mut events, overdue), 1, "once");
+    assert_eq!(count_events(&mut events, overdue), 1, "once");
 }
 
 #[tokio::test]
@@ -52,7 +52,7 @@ async fn repeated_update_result_is_logged_once() {
     let mut now = ward.now().mono;
     let mut tell = async |state, refusal| {
         let update = FirmwareStatus { state, version: 2, received: 0, length: 9, refusal };
-        ward.updates().take_firmware_status(device, update);
+        ward.updates().handle_firmware_status(device, update);
         now = now + Duration::from_secs(1);
         ward.updates().publish_updates(now).await;
     };
@@ -64,7 +64,7 @@ async fn repeated_update_result_is_logged_once() {
     tell(UpdateState::CONFIRMED, None).await;
     let refused = format!("W1: firmware 2 refused: the image {}", Unfit::BATTERY);
     assert_eq!(
-        noted(&ward, |h| matches!(h, JournalEvent::Firmware { .. })).await,
+        journal_messages(&ward, |h| matches!(h, JournalEvent::Firmware { .. })).await,
         [&refused[..], "W1: firmware 2 confirmed"]
     );
 }
@@ -76,23 +76,26 @@ async fn update_result_is_retained_if_its_write_fails() {
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
     let mut events = ward.subscribe();
     let update = |state, version| FirmwareStatus { state, version, received: 0, length: 9, refusal: None };
-    ward.updates().take_firmware_status(device, update(UpdateState::ROLLED_BACK, 2));
-    ward.updates().take_firmware_status(device, update(UpdateState::RECEIVING, 3));
+    ward.updates().handle_firmware_status(device, update(UpdateState::ROLLED_BACK, 2));
+    ward.updates().handle_firmware_status(device, update(UpdateState::RECEIVING, 3));
     ward.updates().publish_updates(ward.now().mono).await;
     assert_eq!(
-        noted(&ward, |h| matches!(h, JournalEvent::Firmware { .. })).await,
+        journal_messages(&ward, |h| matches!(h, JournalEvent::Firmware { .. })).await,
         ["W1: firmware 2 rolled back"]
     );
     assert_eq!(
-        told(&mut events, |event| matches!(event, WardEvent::Happened(JournalEvent::Firmware { .. }))),
+        count_events(&mut events, |event| matches!(
+            event,
+            WardEvent::Happened(JournalEvent::Firmware { .. })
+        )),
         2,
         "both, in one tick"
     );
     ward.store.clone().close().await;
-    ward.updates().take_firmware_status(device, update(UpdateState::CONFIRMED, 3));
+    ward.updates().handle_firmware_status(device, update(UpdateState::CONFIRMED, 3));
     ward.updates().publish_updates(ward.now().mono + Duration::from_secs(2)).await;
-    assert_eq!(told(&mut events, |_| true), 0);
-    let again = ward.state().devices.entry(device, Monotonic(0)).update.poll_news(Monotonic(u64::MAX));
+    assert_eq!(count_events(&mut events, |_| true), 0);
+    let again = ward.state().devices.entry(device, Monotonic(0)).update.poll_progress(Monotonic(u64::MAX));
     assert_eq!(again, [update(UpdateState::CONFIRMED, 3)]);
 }
 
@@ -115,7 +118,7 @@ async fn waveform_request_is_logged_only_if_sent() {
     ward.sessions().leave(&leaving, &SessionEnd::Lost("gone".into())).await;
     ask(10).await.unwrap_err();
     assert_eq!(
-        noted(&ward, |h| matches!(h, JournalEvent::WaveformAsked { .. })).await,
+        journal_messages(&ward, |h| matches!(h, JournalEvent::WaveformAsked { .. })).await,
         [
             "a test watched the ECG of P001",
             "a test stopped watching the ECG of P001",
@@ -123,7 +126,7 @@ async fn waveform_request_is_logged_only_if_sent() {
         ]
     );
     assert_eq!(
-        noted(&ward, |h| h.shown_to().is_some()).await.len(),
+        journal_messages(&ward, |h| h.shown_to().is_some()).await.len(),
         1,
         "the patient's access log gets one row per hour"
     );
@@ -160,7 +163,7 @@ async fn update_refused_for_low_battery_is_offered_again() {
         firmware: Firmware { name: String::new(), version: 1, hardware: hardware.clone() },
         update: Some(refused),
     };
-    ward.devices().take_status(id, &"P001".parse().unwrap(), &status);
+    ward.devices().handle_status(id, &"P001".parse().unwrap(), &status);
     assert_eq!(ward.updates().firmware_offer(id, status.firmware).await, Ok(None));
     let maker = SigningKey::generate(&mut system_rng());
     let header = Header::sign(&[1, 2, 3], &hardware, 2, &maker).unwrap();
@@ -189,7 +192,9 @@ async fn trial_image_reaches_only_the_named_wearables() {
     let mut sessions = Vec::new();
     for (device, code) in [(named, "ABC-DEF-GH2"), (other, "JKM-NPQ-RS3")] {
         let client = pair_as(&ward, code, "P001", ClientId::Wearable(device)).await;
-        sessions.push(ward.sessions().admit(proved(&ward, client).await, here(1)).await.unwrap().0);
+        sessions.push(
+            ward.sessions().admit(verified_login(&ward, client).await, connection_at(1)).await.unwrap().0,
+        );
         let status = DeviceStatus {
             cadence: Settings::LIVE.cadence(),
             battery: None,
@@ -199,11 +204,11 @@ async fn trial_image_reaches_only_the_named_wearables() {
             firmware: runs.clone(),
             update: None,
         };
-        ward.devices().take_status(device, &"P001".parse().unwrap(), &status);
+        ward.devices().handle_status(device, &"P001".parse().unwrap(), &status);
     }
     let mut offers = || -> Vec<usize> {
         let is_offer = |said: &Outbound| matches!(said, Outbound::Instruction(Instruction::Offer(_)));
-        let count = |session: &mut Admitted| {
+        let count = |session: &mut ClientSession| {
             std::iter::from_fn(|| session.queue.try_recv().ok()).filter(|said| is_offer(said)).count()
         };
         sessions.iter_mut().map(count).collect()
@@ -261,7 +266,7 @@ async fn trial_image_reaches_only_the_named_wearables() {
             .to_string()
             .contains("already offered to all wearables")
     );
-    let said = noted(&ward, |h| matches!(h, JournalEvent::FirmwarePublished { .. })).await;
+    let said = journal_messages(&ward, |h| matches!(h, JournalEvent::FirmwarePublished { .. })).await;
     assert!(said[0].contains("is published to W1 only"), "{said:?}");
 }
 
@@ -285,7 +290,7 @@ async fn a_wearable_is_kept_live_while_its_patients_limits_are_narrower() {
         ward.devices().follow_limits().await;
         ward.devices().follow_limits().await;
         assert_eq!([sent(), sent()], [Some(expected), None]);
-        assert_eq!(ward.devices().standing_instruction(id).await, Ok(Some(Instruction::Settings(expected))));
+        assert_eq!(ward.devices().initial_settings(id).await, Ok(Some(Instruction::Settings(expected))));
         let set = ward.devices().set(&DEVICE.to_string(), every(300), &by).await.unwrap();
         assert_eq!((sent(), set.kept_live), (Some(expected), expected == Settings::LIVE));
     }

@@ -3,7 +3,7 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures_util::StreamExt;
 use gateway_model::{control, event::WardEvent};
-use host::control::Desk;
+use host::control::ControlHandler;
 use protocol::help::Help;
 use tokio::net::UnixStream;
 
@@ -26,48 +26,56 @@ async fn divided_ward(folder: &Path) -> (Arc<Api>, String) {
     let api = Arc::new(api(folder).await);
     let roles = Role::OF_STAFF.map(|role| [role.to_string(), role.to_string()]);
     for [name, role] in roles.iter().chain([&["other".to_owned(), "doctor".to_owned()]]) {
-        do_it(&api, json!({ "verb": "add_staff", "name": name, "role": role, "pin": "4071" })).await;
+        execute_as_owner(&api, json!({ "verb": "add_staff", "name": name, "role": role, "pin": "4071" }))
+            .await;
     }
-    do_it(&api, json!({ "verb": "duty", "name": "nurse", "on": true })).await;
-    let token = do_it(&api, json!({ "verb": "create_token", "role": "doctor", "valid_ms": 3_600_000 })).await;
+    execute_as_owner(&api, json!({ "verb": "duty", "name": "nurse", "on": true })).await;
+    let token =
+        execute_as_owner(&api, json!({ "verb": "create_token", "role": "doctor", "valid_ms": 3_600_000 }))
+            .await;
     for n in ALL {
         let (patient, data) = (format!("P00{n}"), STANDARD.encode(format!("FILE{n}")));
         let person = json!({ "name": format!("NAME{n}"), "notes": format!("NAME{n}") });
-        do_it(&api, json!({ "verb": "admit", "person": person })).await;
-        do_it(&api, json!({ "verb": "observe", "patient": patient, "observation": { "temperature": 37 } }))
-            .await;
-        do_it(&api, json!({ "verb": "attach", "patient": patient, "id": MESSAGE, "size": 5, "offset": 0, "data": data })).await;
+        execute_as_owner(&api, json!({ "verb": "admit", "person": person })).await;
+        execute_as_owner(
+            &api,
+            json!({ "verb": "observe", "patient": patient, "observation": { "temperature": 37 } }),
+        )
+        .await;
+        execute_as_owner(&api, json!({ "verb": "attach", "patient": patient, "id": MESSAGE, "size": 5, "offset": 0, "data": data })).await;
         let text = format!("WORDS{n}");
-        do_it(&api, json!({ "verb": "message", "patient": patient, "id": MESSAGE, "text": text, "attachment": "a.txt" })).await;
+        execute_as_owner(&api, json!({ "verb": "message", "patient": patient, "id": MESSAGE, "text": text, "attachment": "a.txt" })).await;
         if n > 1 {
-            do_it(&api, json!({ "verb": "grant_access", "name": "other", "patient": patient })).await;
+            execute_as_owner(&api, json!({ "verb": "grant_access", "name": "other", "patient": patient }))
+                .await;
         }
     }
     for name in ["doctor", "nurse", "technician", "administrator", "Token 1"] {
-        do_it(&api, json!({ "verb": "grant_access", "name": name, "patient": "P002" })).await;
+        execute_as_owner(&api, json!({ "verb": "grant_access", "name": name, "patient": "P002" })).await;
     }
     for name in ["doctor", "nurse"] {
         let reason = json!({ "verb": "emergency_access", "patient": "P003", "reason": "found on the floor" });
         at_socket(&api, &json!({ "name": name, "pin": "4071" }), reason).await.unwrap();
     }
     // Give P005 a past, resolved alarm.
-    api.ward.monitoring().take_help(&"P005".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
-    do_it(&api, json!({ "verb": "take_alarm", "alarm": 1, "name": "nurse" })).await;
-    do_it(&api, json!({ "verb": "discharge", "patient": "P005" })).await;
-    do_it(&api, json!({ "verb": "admit", "patient": "P005", "person": { "name": "NAME5" } })).await;
-    api.ward.monitoring().take_help(&"P004".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
+    api.ward.monitoring().handle_help(&"P005".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
+    execute_as_owner(&api, json!({ "verb": "take_alarm", "alarm": 1, "name": "nurse" })).await;
+    execute_as_owner(&api, json!({ "verb": "discharge", "patient": "P005" })).await;
+    execute_as_owner(&api, json!({ "verb": "admit", "patient": "P005", "person": { "name": "NAME5" } }))
+        .await;
+    api.ward.monitoring().handle_help(&"P004".parse().unwrap(), Help { is_needed: true, ms_ago: 0 });
     api.ward.write_journal().await.unwrap();
     (api, token["token"].as_str().unwrap().into())
 }
 
-fn asked(login: &Value, mut request: Value) -> (control::Asked, tokio::net::unix::UCred) {
+fn asked(login: &Value, mut request: Value) -> (control::ControlRequest, tokio::net::unix::UCred) {
     request["login"] = login.clone();
     (serde_json::from_value(request).unwrap(), UnixStream::pair().unwrap().0.peer_cred().unwrap())
 }
 
-async fn at_socket(api: &Api, login: &Value, request: Value) -> Result<Value, host::exit::Stop> {
+async fn at_socket(api: &Api, login: &Value, request: Value) -> Result<Value, host::exit::ExitError> {
     let (asked, caller) = asked(login, request);
-    Desk::carry_out(api, asked, &caller).await
+    ControlHandler::carry_out(api, asked, &caller).await
 }
 
 /// The first ward snapshot that a console with this login receives, as JSON.
@@ -87,7 +95,7 @@ async fn watched(api: &Api, login: &Value) -> String {
 impl Browser {
     /// Fetches a body, or a stream up to its first snapshot; `None` if access is denied.
     async fn text(&self, path: &str) -> Option<String> {
-        let ends = Ends {
+        let ends = ConnectionInfo {
             source: "127.0.0.1".parse().unwrap(),
             local: HERE.parse().unwrap(),
             is_known: Arc::default(),
@@ -123,7 +131,7 @@ async fn every_interface_enforces_the_access_matrix() {
     let (api, token) = divided_ward(folder.path()).await;
     let pictures = tokio::spawn({
         let api = Arc::clone(&api);
-        async move { api.keep_pictures().await }
+        async move { api.publish_snapshots().await }
     });
     for line in MATRIX.lines().skip(2) {
         let line: Vec<&str> = line.split_whitespace().collect();
@@ -218,13 +226,15 @@ async fn no_operation_reads_or_changes_an_inaccessible_patient() {
     let (api, _) = divided_ward(folder.path()).await;
     let offer =
         json!({ "verb": "pair", "kind": "patient", "patient": "P005", "replace": false, "code": null });
-    let code = do_it(&api, offer).await["code"].as_str().unwrap().to_owned();
-    let before = do_it(&api, json!({ "verb": "person", "patient": "P005" })).await;
+    let code = execute_as_owner(&api, offer).await["code"].as_str().unwrap().to_owned();
+    let before = execute_as_owner(&api, json!({ "verb": "person", "patient": "P005" })).await;
     for role in Role::OF_STAFF {
         let mut browser = Browser::new(&api);
         browser.post("/enter", &json!({ "name": role.to_string(), "pin": "4071" })).await;
         // Skip `open_access` for administrators, who may grant access to any patient.
-        for verb in verbs().into_iter().filter(|verb| verb != "open_access" || role != Role::Administrator) {
+        for verb in
+            operation_names().into_iter().filter(|verb| verb != "open_access" || role != Role::Administrator)
+        {
             let mut named = fields(&verb);
             named["patient"] = "P005".into();
             if verb == "revoke_access" {
@@ -258,14 +268,14 @@ async fn no_operation_reads_or_changes_an_inaccessible_patient() {
         }
     }
     api.ward.write_journal().await.unwrap();
-    let journal = do_it(&api, json!({ "verb": "journal", "last": 9_999 })).await;
+    let journal = execute_as_owner(&api, json!({ "verb": "journal", "last": 9_999 })).await;
     for role in Role::OF_STAFF {
         let is_refusal = |row: &Value| {
             row["step"] == "refused" && row["patient"] == "P005" && row["by"]["person"] == role.to_string()
         };
         assert!(journal.as_array().unwrap().iter().any(is_refusal), "{role}");
     }
-    let mut after = do_it(&api, json!({ "verb": "person", "patient": "P005" })).await;
+    let mut after = execute_as_owner(&api, json!({ "verb": "person", "patient": "P005" })).await;
     assert_eq!(
         after["wearables"].take(),
         json!(["h_p"]),
@@ -299,13 +309,13 @@ async fn large_ward_stream_omits_inaccessible_beds_and_samples() {
     let folder = tempfile::tempdir().unwrap();
     let (api, _) = divided_ward(folder.path()).await;
     for _ in 0..60 {
-        do_it(&api, json!({ "verb": "admit", "person": { "name": "A" } })).await;
+        execute_as_owner(&api, json!({ "verb": "admit", "person": { "name": "A" } })).await;
     }
-    do_it(&api, json!({ "verb": "grant_access", "name": "other", "patient": "P030" })).await;
+    execute_as_owner(&api, json!({ "verb": "grant_access", "name": "other", "patient": "P030" })).await;
     let (asked, caller) =
         asked(&json!({ "name": "doctor", "pin": "4071" }), json!({ "verb": "watch", "picture": true }));
     let (mut filter, mut events) = (api.may_watch(&asked, &caller).await.unwrap(), api.subscribe(&asked));
-    let mut parts = gateway_model::event::Parts::default();
+    let mut parts = gateway_model::event::SnapshotAssembler::default();
     let whole = async {
         loop {
             if let Some(WardEvent::Picture(picture)) =
@@ -317,7 +327,7 @@ async fn large_ward_stream_omits_inaccessible_beds_and_samples() {
     };
     tokio::select! {
         picture = whole => assert_eq!(picture.patients.len(), 63),
-        () = api.keep_pictures() => unreachable!(),
+        () = api.publish_snapshots() => unreachable!(),
     }
     let sample =
         json!({ "time": null, "received": "", "device": "", "seq": 1, "simulated": true, "quantities": [] });
@@ -345,7 +355,7 @@ async fn waveforms_require_access_to_the_patient() {
         let ask = json!({ "verb": "waveform", "name": device, "signal": "ecg", "seconds": 1 });
         assert_eq!(at_socket(&api, &login, ask).await.is_ok(), is_theirs);
         assert_eq!(filter(serde_json::from_value(signal.clone()).unwrap()).is_some(), is_theirs);
-        do_it(&api, json!({ "verb": "grant_access", "name": "other", "patient": "P001" })).await;
+        execute_as_owner(&api, json!({ "verb": "grant_access", "name": "other", "patient": "P001" })).await;
     }
 }
 
@@ -353,10 +363,14 @@ async fn waveforms_require_access_to_the_patient() {
 async fn handover_lists_scores_once_and_only_accessible_discharges() {
     let folder = tempfile::tempdir().unwrap();
     let (api, _) = divided_ward(folder.path()).await;
-    do_it(&api, json!({ "verb": "observe", "patient": "P001", "observation": { "systolic": 85 } })).await;
-    do_it(&api, json!({ "verb": "message", "patient": "P001", "text": "Stop the tablets", "id": "07070707-0707-4707-8707-070707070707" })).await;
+    execute_as_owner(
+        &api,
+        json!({ "verb": "observe", "patient": "P001", "observation": { "systolic": 85 } }),
+    )
+    .await;
+    execute_as_owner(&api, json!({ "verb": "message", "patient": "P001", "text": "Stop the tablets", "id": "07070707-0707-4707-8707-070707070707" })).await;
     for patient in ["P002", "P005"] {
-        do_it(&api, json!({ "verb": "discharge", "patient": patient })).await;
+        execute_as_owner(&api, json!({ "verb": "discharge", "patient": patient })).await;
     }
     let mut browser = Browser::new(&api);
     browser.post("/enter", &json!({ "name": "nurse", "pin": "4071" })).await;
@@ -376,5 +390,5 @@ async fn receipts_name_only_accessible_patients() {
     let (_, caller) = asked(&Value::Null, json!({ "verb": "status" }));
     let nurse = control::Login::Pin { name: "nurse".into(), pin: "4071".into() };
     let nurse = api.who(&caller, Some(&nurse)).await.unwrap();
-    assert_eq!(api.seen_report(&nurse, report).read, ["P002"]);
+    assert_eq!(api.filter_report(&nurse, report).read, ["P002"]);
 }

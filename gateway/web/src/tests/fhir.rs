@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use gateway_model::observation::Observation;
-use gateway_store::observations::Observed;
+use gateway_store::observations::ObservationRecord;
 use protocol::{
     id::{BootId, ClientId, DeviceId, Seq},
     time::UnixMillis,
@@ -15,11 +15,13 @@ use super::*;
 const NOON: u64 = 1_797_854_400_000;
 
 /// A simulated FHIR client with its bearer token.
-struct Program(Arc<Api>, String);
+struct FhirClient(Arc<Api>, String);
 
-impl Program {
+impl FhirClient {
     async fn new(api: &Arc<Api>, role: &str) -> Self {
-        let made = do_it(api, json!({ "verb": "create_token", "role": role, "valid_ms": 3_600_000 })).await;
+        let made =
+            execute_as_owner(api, json!({ "verb": "create_token", "role": role, "valid_ms": 3_600_000 }))
+                .await;
         Self(Arc::clone(api), format!("Bearer {}", made["token"].as_str().unwrap()))
     }
 
@@ -30,7 +32,7 @@ impl Program {
         header: [&str; 2],
         body: &str,
     ) -> (u16, HeaderMap, Value) {
-        let ends = Ends {
+        let ends = ConnectionInfo {
             source: "127.0.0.1".parse().unwrap(),
             local: HERE.parse().unwrap(),
             is_known: Arc::default(),
@@ -106,13 +108,13 @@ async fn send(api: &Api, device: DeviceId, numbers: std::ops::Range<u64>) {
 async fn paging_is_stable_while_samples_arrive_and_are_archived() {
     let folder = tempfile::tempdir().unwrap();
     let api = ward(folder.path()).await;
-    let (device, nurse) = (worn(&api).await, Program::new(&api, "nurse").await);
+    let (device, nurse) = (worn(&api).await, FhirClient::new(&api, "nurse").await);
     send(&api, device, 1..21).await;
     for second in [3, 3, 7] {
         let observation = Observation { temperature: Some(37.0), ..Observation::default() };
         let (patient, at) = ("P001".parse().unwrap(), UnixMillis(NOON + second * 1_000));
         let observed =
-            Observed { patient, at, by: "Ann".into(), observation, score: None, withdrawn_by: None };
+            ObservationRecord { patient, at, by: "Ann".into(), observation, score: None, withdrawn_by: None };
         api.ward.store().write(move |ledger| ledger.keep_observed(&observed)).await.unwrap();
     }
     let whole = nurse.all("Observation?patient=P001", async || {}).await;
@@ -153,23 +155,23 @@ async fn audit_events_need_permission_and_erased_patients_return_410() {
     let folder = tempfile::tempdir().unwrap();
     let api = ward(folder.path()).await;
     for _ in 0..4 {
-        do_it(&api, json!({ "verb": "admit", "person": { "name": "B" } })).await;
+        execute_as_owner(&api, json!({ "verb": "admit", "person": { "name": "B" } })).await;
     }
     for (role, patient, journal) in
         [("nurse", 200, 403), ("doctor", 200, 403), ("technician", 200, 403), ("scorer", 401, 401)]
     {
-        let program = Program::new(&api, role).await;
+        let program = FhirClient::new(&api, role).await;
         assert_eq!(
             [program.get("Patient/P001").await.0, program.get("AuditEvent/1").await.0],
             [patient, journal],
             "{role}"
         );
     }
-    let program = Program::new(&api, "administrator").await;
+    let program = FhirClient::new(&api, "administrator").await;
     assert_eq!(program.all("Patient?_count=2", async || {}).await.len(), 5);
-    do_it(&api, json!({ "verb": "discharge", "patient": "P002" })).await;
+    execute_as_owner(&api, json!({ "verb": "discharge", "patient": "P002" })).await;
     assert_eq!(program.get("Patient/P002").await.1["active"], false);
-    do_it(&api, json!({ "verb": "erase", "patient": "P002", "confirmed": true })).await;
+    execute_as_owner(&api, json!({ "verb": "erase", "patient": "P002", "confirmed": true })).await;
     for path in
         ["Patient/P002", "Observation?patient=P002", "Observation/P002.s1-1-0", "Communication?patient=P002"]
     {
@@ -187,7 +189,8 @@ async fn audit_events_need_permission_and_erased_patients_return_410() {
 async fn fhir_returns_standard_statuses_and_honours_etags() {
     let folder = tempfile::tempdir().unwrap();
     let api = ward(folder.path()).await;
-    let (nurse, stranger) = (Program::new(&api, "nurse").await, Program(Arc::clone(&api), "Bearer x".into()));
+    let (nurse, stranger) =
+        (FhirClient::new(&api, "nurse").await, FhirClient(Arc::clone(&api), "Bearer x".into()));
     assert_eq!([stranger.get("metadata").await.0, stranger.get("Patient").await.0], [200, 401]);
     let (_, lenient) = nurse.get("Device?colour=red&_count=5").await;
     assert_eq!(lenient["link"][0]["url"], format!("https://{HERE}/fhir/Device?_count=5"));
@@ -219,7 +222,8 @@ async fn fhir_returns_standard_statuses_and_honours_etags() {
     let again =
         || nurse.send(Method::GET, "Patient/P001", ["if-none-match", headers["etag"].to_str().unwrap()], "");
     assert_eq!(again().await.0, 304);
-    do_it(&api, json!({ "verb": "edit_patient", "patient": "P001", "person": { "name": "C" } })).await;
+    execute_as_owner(&api, json!({ "verb": "edit_patient", "patient": "P001", "person": { "name": "C" } }))
+        .await;
     assert_eq!(again().await.0, 200);
 }
 
@@ -227,9 +231,9 @@ async fn fhir_returns_standard_statuses_and_honours_etags() {
 async fn device_resource_hides_an_inaccessible_patient() {
     let folder = tempfile::tempdir().unwrap();
     let api = ward(folder.path()).await;
-    let (path, nurse) = (format!("Device/{}", worn(&api).await), Program::new(&api, "nurse").await);
+    let (path, nurse) = (format!("Device/{}", worn(&api).await), FhirClient::new(&api, "nurse").await);
     assert_eq!(nurse.get(&path).await.1["patient"]["reference"], "Patient/P001");
-    do_it(&api, json!({ "verb": "grant_access", "name": "doctor", "patient": "P001" })).await;
+    execute_as_owner(&api, json!({ "verb": "grant_access", "name": "doctor", "patient": "P001" })).await;
     let (status, device) = nurse.get(&path).await;
     assert!(status == 200 && device["patient"].is_null(), "{device}");
     assert_eq!(nurse.get("Observation/P001.s1-1-0").await.0, 403);

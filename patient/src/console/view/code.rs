@@ -1,6 +1,6 @@
 //! Renders the pairing code prompt.
 
-use host::exit::without_numbers;
+use host::exit::strip_os_error_codes;
 use protocol::time::Now;
 use ratatui::{Frame, layout::Rect, style::Style, text::Line};
 
@@ -16,10 +16,10 @@ pub(super) fn draw(
     now: Now,
 ) {
     let said = |text: &str| rows(text, area, Style::new());
-    let mut all = rows(&screen.named("Type the code that your clinic gave you:"), area, BOLD);
+    let mut all = rows(&screen.with_clinic_name("Type the code that your clinic gave you:"), area, BOLD);
     all.extend([Line::default(), Line::styled(format!("     {typed}_"), BOLD), Line::default()]);
     // Show the error directly below the typed code.
-    let hint = screen.hint(now).map(str::to_owned).or_else(|| why.map(without_numbers));
+    let hint = screen.hint(now).map(str::to_owned).or_else(|| why.map(strip_os_error_codes));
     if let Some(hint) = hint {
         all.extend(rows(&hint, area, BOLD));
         all.push(Line::default());

@@ -8,20 +8,20 @@ use ratatui::{
 };
 
 use super::{Palette, put, rows};
-use crate::{agent::Call, console::state::Question};
+use crate::{agent::HelpCallStatus, console::state::ConfirmPrompt};
 
 pub(super) fn draw(
     frame: &mut Frame<'_>,
     area: Rect,
-    question: Question,
-    call: Option<&Call>,
+    question: ConfirmPrompt,
+    call: Option<&HelpCallStatus>,
     palette: Palette,
 ) {
     let keys = match question {
-        Question::Close => "y\u{a0}close    N\u{a0}stay",
-        Question::Leave => "y\u{a0}pause    N\u{a0}keep\u{a0}receiving",
+        ConfirmPrompt::Close => "y\u{a0}close    N\u{a0}stay",
+        ConfirmPrompt::Leave => "y\u{a0}pause    N\u{a0}keep\u{a0}receiving",
     };
-    let text = format!("{}\n\n{keys}", question.said(call));
+    let text = format!("{}\n\n{keys}", question.prompt_text(call));
     let style = palette.warning();
     let rows: Vec<Line<'_>> = [Line::default()].into_iter().chain(rows(&text, area, style)).collect();
     let height = u16::try_from(rows.len() + 1).unwrap_or(u16::MAX).min(area.height);

@@ -1,6 +1,6 @@
 //! Renders the home page: connection status, the patient's device and the message list.
 
-use host::text::{KEPT_TOGETHER, begin, columns, wrap};
+use host::text::{NO_BREAK_SPACE, columns, truncate_to_width, wrap};
 use protocol::time::Now;
 use ratatui::{
     Frame,
@@ -9,18 +9,18 @@ use ratatui::{
     text::Line,
 };
 
-use super::{BOLD, Palette, foot, letters, put, rows, share};
+use super::{BOLD, Palette, allocate_rows, foot, large_font, put, rows};
 use crate::{
-    agent::Call,
+    agent::HelpCallStatus,
     console::{
+        chat::{heading, message_body, progress, unread_notice},
+        formatting::{device, orphan_cancellation_label},
         help,
         messages::Message,
-        state::{Screen, Standing},
-        talk::{heading, in_full, progress, waiting},
-        trouble::{aside, clinic, limits, nobody_sees, trouble},
-        words::{device, unknown_call_off},
+        problems::{active_warnings, clinic, connection_problem, info_notice, unmonitored_headline},
+        state::{ConnectionState, Screen},
     },
-    wording::{moment, shortly},
+    wording::{moment, short_time},
 };
 
 /// Left margin, in columns.
@@ -41,10 +41,10 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     let wanted = [status.len(), foot.len(), head.len(), device.len()];
     // The connection status has priority over the message list when rows are scarce.
     let spare = area.height.saturating_sub(SHORTEST);
-    let [status_rows, foot_rows, head_rows, device_rows] = share(spare, wanted);
+    let [status_rows, foot_rows, head_rows, device_rows] = allocate_rows(spare, wanted);
     // Hide the device readings if they do not all fit, because a partial set would mislead.
     let device_rows = if usize::from(device_rows) < device.len() { 0 } else { device_rows };
-    let aside = aside(screen).map(|said| indented(&said, area, Style::new())).unwrap_or_default();
+    let aside = info_notice(screen).map(|said| indented(&said, area, Style::new())).unwrap_or_default();
     let free = spare.saturating_sub(status_rows + foot_rows + head_rows + device_rows);
     let aside_rows = u16::try_from(aside.len()).ok().filter(|rows| *rows <= free).unwrap_or(0);
     let [head_area, status_area, device_area, aside_area, list, foot_area] = Layout::vertical([
@@ -97,7 +97,7 @@ fn head(screen: &Screen, area: Rect, now: Now) -> Vec<Line<'static>> {
 }
 
 fn together(blanks: usize) -> String {
-    std::iter::repeat_n(KEPT_TOGETHER, blanks).collect()
+    std::iter::repeat_n(NO_BREAK_SPACE, blanks).collect()
 }
 
 /// Builds the status area: any call for help, the connection state, unread messages and warnings.
@@ -105,30 +105,35 @@ fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
     let mut said: Vec<Line<'static>> = Vec::new();
     if let Some(call) = &screen.call {
         let style = match call {
-            Call::NotReached { .. } | Call::Unanswered { .. } => palette.emergency(),
-            Call::Coming { .. } => BOLD,
+            HelpCallStatus::NotReached { .. } | HelpCallStatus::Unanswered { .. } => palette.emergency(),
+            HelpCallStatus::Coming { .. } => BOLD,
             _ => palette.warning(),
         };
-        said.extend(large(&help::in_short(call), area, style));
-        said.extend(help::in_full(screen).into_iter().flat_map(|text| rows(&text, area, style)));
+        said.extend(large(&help::status_headline(call), area, style));
+        said.extend(help::status_text(screen).into_iter().flat_map(|text| rows(&text, area, style)));
     }
     // A failed call for help already shows the number to call, so omit the connection warning.
-    let is_said =
-        matches!((&screen.call, &screen.standing), (Some(Call::NotReached { .. }), Standing::Waiting { .. }));
-    if let Some(trouble) = trouble(screen, now).filter(|_| !is_said) {
+    let is_said = matches!(
+        (&screen.call, &screen.standing),
+        (Some(HelpCallStatus::NotReached { .. }), ConnectionState::Waiting { .. })
+    );
+    if let Some(trouble) = connection_problem(screen, now).filter(|_| !is_said) {
         said.extend(screen.call.is_some().then(Line::default));
-        let is_unseen = screen.is_unseen(now) && screen.call.is_none();
+        let is_unseen = screen.is_unmonitored(now) && screen.call.is_none();
         let style = if is_unseen { palette.emergency() } else { palette.warning() };
-        said.extend(is_unseen.then(|| large(&nobody_sees(screen), area, style)).into_iter().flatten());
-        if screen.is_shut_out() && screen.unheard.is_some() {
+        said.extend(
+            is_unseen.then(|| large(&unmonitored_headline(screen), area, style)).into_iter().flatten(),
+        );
+        if screen.is_revoked() && screen.unheard.is_some() {
             // Show the number in large letters: the patient was waiting for help, perhaps in bed.
-            let whom = help::in_short(&Call::NotReached { phone: screen.names.phone.clone() });
+            let whom =
+                help::status_headline(&HelpCallStatus::NotReached { phone: screen.names.phone.clone() });
             said.extend(large(&whom, area, style));
         }
         said.extend(rows(&trouble, area, style));
     } else if screen.call.is_some() {
         // The status of the call for help replaces the connection status.
-    } else if screen.standing == Standing::Connected {
+    } else if screen.standing == ConnectionState::Connected {
         let new = screen.messages.newest_first().filter(|message| message.is_new()).count();
         let chosen = screen.chosen().and_then(|id| screen.messages.get(id));
         let how = if chosen.is_some_and(Message::is_new) {
@@ -141,14 +146,14 @@ fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
             1 => format!("There is 1 new message. {how} to read it."),
             new => format!("There are {new} new messages. {how} to read them."),
         };
-        said.extend(indented(&screen.named("You are connected to your clinic."), area, BOLD));
+        said.extend(indented(&screen.with_clinic_name("You are connected to your clinic."), area, BOLD));
         if new > 0 || screen.talk.unread == 0 {
             said.extend(indented(&next, area, if new > 0 { BOLD } else { Style::new() }));
         }
     } else {
-        said.extend(indented(&screen.named("Connecting to your clinic .."), area, BOLD));
+        said.extend(indented(&screen.with_clinic_name("Connecting to your clinic .."), area, BOLD));
     }
-    if let Some((waiting, is_access)) = waiting(screen) {
+    if let Some((waiting, is_access)) = unread_notice(screen) {
         let waiting = format!("{waiting} Press\u{a0}m\u{a0}to\u{a0}read.");
         said.extend(if is_access {
             rows(&waiting, area, palette.warning())
@@ -156,7 +161,7 @@ fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
             indented(&waiting, area, BOLD)
         });
     }
-    said.extend(limits(screen).flat_map(|limit| rows(&limit, area, palette.warning())));
+    said.extend(active_warnings(screen).flat_map(|limit| rows(&limit, area, palette.warning())));
     said.push(Line::default());
     said
 }
@@ -164,7 +169,7 @@ fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
 /// Renders the first of `texts` that fits in large letters, readable from a bed.
 fn large(texts: &[String], area: Rect, style: Style) -> Vec<Line<'static>> {
     let width = usize::from(area.width);
-    let mut drawn = texts.iter().filter_map(|text| letters::write(text, width.saturating_sub(2)));
+    let mut drawn = texts.iter().filter_map(|text| large_font::write(text, width.saturating_sub(2)));
     let rows = drawn.find(|rows| rows.len() + BELOW <= area.height.into()).unwrap_or_default();
     rows.into_iter().map(|row| Line::styled(format!(" {row:<width$}"), style)).collect()
 }
@@ -190,8 +195,8 @@ fn conversation(screen: &Screen, area: Rect, now: Now) -> Vec<Line<'static>> {
     let width = usize::from(area.width);
     let last = screen.talk.letters.last().map(|letter| {
         let far = progress(letter);
-        let said = format!("{}: {}", heading(screen, letter, now), in_full(letter));
-        format!("{}   {far}", begin(&said, width.saturating_sub(columns(&far) + 7)))
+        let said = format!("{}: {}", heading(screen, letter, now), message_body(letter));
+        format!("{}   {far}", truncate_to_width(&said, width.saturating_sub(columns(&far) + 7)))
     });
     let unsent = (screen.can_write() && !screen.talk.typed.text.is_empty())
         .then(|| "You have begun a message. It is not sent yet.".to_owned());
@@ -233,21 +238,21 @@ fn row(screen: &Screen, message: &Message, is_chosen: bool, width: usize, now: N
     let read = match (notice.cancelled, notice.acknowledged, notice.read) {
         (true, ..) => "cancelled".to_owned(),
         (_, false, _) => "new".to_owned(),
-        (_, true, Some(read)) if width >= NARROW => format!("read {}", shortly(read, now.wall)),
+        (_, true, Some(read)) if width >= NARROW => format!("read {}", short_time(read, now.wall)),
         (_, true, _) => "read".to_owned(),
     };
     let read_width = if width < NARROW { 11 } else { 15 };
     let when_width = if width < NARROW { 0 } else { WHEN };
     let free = width.saturating_sub(3 + when_width + read_width + 1);
-    let text = match (notice.cancels, screen.messages.call_off(notice.id)) {
+    let text = match (notice.cancels, screen.messages.cancellation(notice.id)) {
         (Some(_), Some((Some(called_off), _))) => {
-            format!("Cancelled: \"{}\"", begin(&called_off.notice.text, free.saturating_sub(14)))
+            format!("Cancelled: \"{}\"", truncate_to_width(&called_off.notice.text, free.saturating_sub(14)))
         }
-        (Some(_), _) => unknown_call_off(&notice.text).to_owned(),
+        (Some(_), _) => orphan_cancellation_label(&notice.text).to_owned(),
         (None, _) if message.is_emergency() => format!("Emergency: {}", notice.text),
         (None, _) => notice.text.clone(),
     };
-    let text = begin(&text, free);
+    let text = truncate_to_width(&text, free);
     let gap = " ".repeat(free.saturating_sub(columns(&text)) + 1);
     let mark = if is_chosen { " > " } else { "   " };
     let style = match (message.is_new(), is_chosen) {
@@ -256,23 +261,23 @@ fn row(screen: &Screen, message: &Message, is_chosen: bool, width: usize, now: N
         (false, true) => Style::new().add_modifier(Modifier::REVERSED),
         (false, false) => Style::new(),
     };
-    let when = Some(shortly(notice.created, now.wall)).filter(|_| when_width > 0).unwrap_or_default();
+    let when = Some(short_time(notice.created, now.wall)).filter(|_| when_width > 0).unwrap_or_default();
     Line::styled(format!("{mark}{when:<when_width$}{text}{gap}{read:<read_width$}"), style)
 }
 
 fn keys(screen: &Screen) -> String {
-    let is_out = matches!(screen.standing, Standing::Out { .. });
+    let is_out = matches!(screen.standing, ConnectionState::Out { .. });
     // After revocation, hide the help and retry keys so that the patient telephones. They still work, in case access
     // is restored.
-    let is_let_in = !screen.is_shut_out();
-    let reaches_any = (is_let_in && screen.has_line()) || screen.others().any(|other| other.can_call);
+    let is_let_in = !screen.is_revoked();
+    let reaches_any = (is_let_in && screen.has_active_agent()) || screen.others().any(|other| other.can_call);
     let keys = [
         (screen.call.is_some(), "x no help needed"),
         (screen.call.is_none() && reaches_any, "h call for help"),
         (screen.can_write(), "m write"),
         (screen.messages.newest_first().next().is_some(), "Up Down Enter read"),
-        (screen.can_return() && is_let_in, if is_out { "r get messages again" } else { "r try now" }),
-        (screen.is_stopped() || screen.is_shut_out(), "d details"),
+        (screen.can_reconnect() && is_let_in, if is_out { "r get messages again" } else { "r try now" }),
+        (screen.is_stopped() || screen.is_revoked(), "d details"),
         (true, "? keys"),
         (true, "q close"),
     ];

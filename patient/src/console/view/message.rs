@@ -3,20 +3,20 @@
 
 use std::time::Duration;
 
-use host::text::{begin, wrap};
+use host::text::{truncate_to_width, wrap};
 use protocol::{
     alert::Priority,
     time::{Now, Readable},
 };
 use ratatui::{layout::Rect, style::Style, text::Line};
 
-use super::{BOLD, Palette, foot, letters, sheet::Sheet};
+use super::{BOLD, Palette, foot, large_font, scroll_page::ScrollPage};
 use crate::{
     console::{
+        formatting::{ago, cancellation_comment, orphan_cancellation_text},
         messages::Message,
-        state::{Screen, Standing},
-        trouble::clinic,
-        words::{ago, own_words, unknown_called_off},
+        problems::clinic,
+        state::{ConnectionState, Screen},
     },
     store::created,
     wording::moment,
@@ -36,9 +36,9 @@ const QUOTED: usize = 60;
 const OLD: Duration = Duration::from_secs(3_600);
 
 /// Returns a message's title, and its text followed by the sender.
-pub(in crate::console) fn said(screen: &Screen, message: &Message, now: Now) -> (String, String) {
-    let is_pressing = message.is_pressing();
-    let call_off = screen.messages.call_off(message.notice.id);
+pub(in crate::console) fn title_and_text(screen: &Screen, message: &Message, now: Now) -> (String, String) {
+    let is_pressing = message.is_unread_emergency();
+    let call_off = screen.messages.cancellation(message.notice.id);
     let title = match call_off {
         Some(_) => "CANCELLED".to_owned(),
         // Date an old emergency alert, so that the patient does not mistake it for a current one.
@@ -50,20 +50,20 @@ pub(in crate::console) fn said(screen: &Screen, message: &Message, now: Now) -> 
         None => "Message".to_owned(),
     };
     let text = match call_off {
-        Some((called_off, by)) => called_off_text(screen, called_off, by, now),
+        Some((called_off, by)) => cancellation_text(screen, called_off, by, now),
         None => format!("{}\n\n{}", message.notice.text, origin(screen, message, now)),
     };
     (title, text)
 }
 
-pub(super) fn sheet(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Sheet {
-    let Some(message) = screen.open_message() else { return Sheet::default() };
-    let is_pressing = message.is_pressing();
+pub(super) fn sheet(screen: &Screen, area: Rect, palette: Palette, now: Now) -> ScrollPage {
+    let Some(message) = screen.open_message() else { return ScrollPage::default() };
+    let is_pressing = message.is_unread_emergency();
     let style = if is_pressing { palette.emergency() } else { Style::new() };
-    let (title, text) = said(screen, message, now);
+    let (title, text) = title_and_text(screen, message, now);
     let title = title.replace(EMERGENCY, "E M E R G E N C Y  ");
     let large = (is_pressing && area.width >= WIDE).then(|| large(screen, message, area, now)).flatten();
-    Sheet {
+    ScrollPage {
         title: Line::styled(format!("    {title}"), BOLD),
         text: indented(&text, area),
         large,
@@ -86,7 +86,7 @@ fn keys(screen: &Screen, is_end: bool) -> String {
         false => Some("Esc\u{a0}back"),
     };
     let mut said = done.into_iter().chain(rest).collect::<Vec<_>>().join("    ");
-    if let Standing::Waiting { .. } = screen.standing {
+    if let ConnectionState::Waiting { .. } = screen.standing {
         said.push_str("    r try now");
     }
     said
@@ -103,10 +103,10 @@ fn origin(screen: &Screen, message: &Message, now: Now) -> String {
 }
 
 /// Builds the text of a cancellation: the cancelled alert and any explanation from the clinic.
-fn called_off_text(screen: &Screen, called_off: Option<&Message>, by: &Message, now: Now) -> String {
+fn cancellation_text(screen: &Screen, called_off: Option<&Message>, by: &Message, now: Now) -> String {
     // Shorten the cancelled text, so that reading it does not delay an emergency alert queued behind it.
     let is_short = screen.reading.came_by_itself;
-    let quoted = |text: &str| if is_short { begin(text, QUOTED) } else { text.trim().to_owned() };
+    let quoted = |text: &str| if is_short { truncate_to_width(text, QUOTED) } else { text.trim().to_owned() };
     let what = match called_off {
         Some(message) => format!(
             "This {} from {} no longer applies:\n\n\"{}\"",
@@ -123,8 +123,10 @@ fn called_off_text(screen: &Screen, called_off: Option<&Message>, by: &Message, 
         }
     };
     let said = match called_off {
-        Some(message) => own_words(&by.notice.text, &message.notice.text).map(|own| format!("\"{own}\"")),
-        None => unknown_called_off(&by.notice.text),
+        Some(message) => {
+            cancellation_comment(&by.notice.text, &message.notice.text).map(|own| format!("\"{own}\""))
+        }
+        None => orphan_cancellation_text(&by.notice.text),
     };
     let said = said.map_or_else(|| ".".to_owned(), |said| format!(":\n\n{said}"));
     let when = moment(by.notice.created, now.wall);
@@ -140,7 +142,7 @@ fn indented(text: &str, area: Rect) -> Vec<Line<'static>> {
 /// Renders the message in large letters, if the font supports its text.
 fn large(screen: &Screen, message: &Message, area: Rect, now: Now) -> Option<Vec<Line<'static>>> {
     let width = usize::from(area.width.saturating_sub(2 * MARGIN));
-    let rows = letters::write(&message.notice.text, width)?;
+    let rows = large_font::write(&message.notice.text, width)?;
     let drawn = rows.into_iter().map(|row| Line::from(format!("{}{row}", " ".repeat(MARGIN.into()))));
     let origin = indented(&origin(screen, message, now), area);
     Some(drawn.chain([Line::default()]).chain(origin).collect())

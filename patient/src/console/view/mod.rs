@@ -1,15 +1,15 @@
 //! Renders a [`Screen`] (the open page and any confirmation prompt) and reports how much text was visible. Colour is
 //! never the only carrier of information.
 
+mod chat;
 mod code;
 mod dialog;
 mod home;
-mod letters;
+mod large_font;
 mod message;
 mod pages;
+mod scroll_page;
 mod setup;
-mod sheet;
-mod talk;
 #[cfg(test)]
 mod tests;
 
@@ -23,14 +23,14 @@ use ratatui::{
     widgets::Paragraph,
 };
 
-pub(super) use self::{message::said, pages::detailed};
+pub(super) use self::{message::title_and_text, pages::detailed};
 use super::{
+    chat::VisibleMessages,
+    formatting::unread_summary,
     help,
-    reading::{Page, Shown},
-    state::{Screen, Standing},
-    talk::Seen,
-    trouble::trouble,
-    words::news,
+    problems::connection_problem,
+    reading::{Page, VisibleText},
+    state::{ConnectionState, Screen},
 };
 
 /// Whether to render with or without colours (<https://no-color.org>).
@@ -67,11 +67,11 @@ impl Palette {
 const BOLD: Style = Style::new().add_modifier(Modifier::BOLD);
 
 /// Draws the whole screen and returns which content was visible.
-pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now: Now) -> Shown {
+pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now: Now) -> VisibleText {
     let area = other_clinics(frame, screen, palette);
-    let mut talk = Seen::default();
+    let mut talk = VisibleMessages::default();
     let sheet = match (&screen.standing, screen.reading.page) {
-        (Standing::Asking { typed, why }, Page::Home) => {
+        (ConnectionState::Asking { typed, why }, Page::Home) => {
             code::draw(frame, area, screen, typed, why.as_deref(), now);
             None
         }
@@ -80,7 +80,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now
             None
         }
         (_, Page::Talk) => {
-            talk = talk::draw(frame, area, screen, palette, now);
+            talk = chat::draw(frame, area, screen, palette, now);
             None
         }
         (_, Page::Setup) => {
@@ -91,13 +91,19 @@ pub(super) fn draw(frame: &mut Frame<'_>, screen: &Screen, palette: Palette, now
         (_, Page::Keys) => Some(pages::keys(screen, area, palette, now)),
         (_, Page::Details) => Some(pages::details(screen, area, palette, now)),
     };
-    let shown = sheet.map_or_else(Shown::default, |sheet| {
-        sheet::draw(frame, area, &sheet, beside(screen, area, palette, now), screen.reading.top)
+    let shown = sheet.map_or_else(VisibleText::default, |sheet| {
+        scroll_page::draw(
+            frame,
+            area,
+            &sheet,
+            persistent_notices(screen, area, palette, now),
+            screen.reading.top,
+        )
     });
     if let Some(question) = screen.question {
         dialog::draw(frame, area, question, screen.call.as_ref(), palette);
     }
-    Shown { talk, ..shown }
+    VisibleText { talk, ..shown }
 }
 
 /// Draws a summary line for each of the other clinics and returns the remaining area.
@@ -110,18 +116,18 @@ fn other_clinics(frame: &mut Frame<'_>, screen: &Screen, palette: Palette) -> Re
         rows(&format!("Also {}: {}{how}", other.name, other.stands), area, style)
     });
     let said: Vec<_> = said.collect();
-    let [height] = share(area.height / 3, [said.len()]);
+    let [height] = allocate_rows(area.height / 3, [said.len()]);
     put(frame, Rect { height, ..area }, said);
     Rect { y: area.y + height, height: area.height - height, ..area }
 }
 
 /// Builds the notices shown on every page: call status, unread messages and connection problems.
-fn beside(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'static>> {
+fn persistent_notices(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'static>> {
     // While composing, x enters text, so the instruction must mention Esc first.
     let is_writing = screen.is_typing() && screen.reading.page == Page::Talk;
-    let call = help::in_full(screen)
+    let call = help::status_text(screen)
         .map(|said| if is_writing { said.replace("Press x", "Press Esc, then x") } else { said });
-    let beside = [call, news(screen), trouble(screen, now)].into_iter().flatten();
+    let beside = [call, unread_summary(screen), connection_problem(screen, now)].into_iter().flatten();
     beside.flat_map(|said| rows(&said, area, palette.warning())).collect()
 }
 
@@ -144,7 +150,7 @@ fn put(frame: &mut Frame<'_>, area: Rect, rows: Vec<Line<'_>>) {
 }
 
 /// Allocates the spare rows among sections, in priority order.
-fn share<const N: usize>(mut spare: u16, wanted: [usize; N]) -> [u16; N] {
+fn allocate_rows<const N: usize>(mut spare: u16, wanted: [usize; N]) -> [u16; N] {
     wanted.map(|rows| {
         let given = u16::try_from(rows).unwrap_or(u16::MAX).min(spare);
         spare -= given;

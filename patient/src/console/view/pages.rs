@@ -4,9 +4,9 @@
 use protocol::time::Now;
 use ratatui::{layout::Rect, style::Style, text::Line};
 
-use super::{BOLD, Palette, foot, rows, sheet::Sheet};
+use super::{BOLD, Palette, foot, rows, scroll_page::ScrollPage};
 use crate::{
-    console::state::{Screen, Standing},
+    console::state::{ConnectionState, Screen},
     wording::{local_time, time_of_day},
 };
 
@@ -29,23 +29,23 @@ q or 2       close this app and stop receiving messages
 Closing or pausing asks you to confirm; any key but y means no.
 To see who read your data, type this in another window:  patient audit";
 
-pub(super) fn keys(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Sheet {
+pub(super) fn keys(screen: &Screen, area: Rect, palette: Palette, now: Now) -> ScrollPage {
     page("Keys", &screen.offered(KEYS).join("\n"), area, |keys| foot(screen, keys, area, palette, now))
 }
 
-pub(super) fn details(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Sheet {
+pub(super) fn details(screen: &Screen, area: Rect, palette: Palette, now: Now) -> ScrollPage {
     page("Details", &detailed(screen), area, |keys| foot(screen, keys, area, palette, now))
 }
 
 /// Returns the connection details and recent events, for technical support.
 pub(in crate::console) fn detailed(screen: &Screen) -> String {
     let standing = match &screen.standing {
-        Standing::Asking { .. } => "waiting for a pairing code",
-        Standing::Connecting => "connecting",
-        Standing::Connected => "connected",
-        Standing::Waiting { .. } => "NOT connected",
-        Standing::Out { reason } => reason,
-        Standing::Stopped { .. } => "stopped",
+        ConnectionState::Asking { .. } => "waiting for a pairing code",
+        ConnectionState::Connecting => "connecting",
+        ConnectionState::Connected => "connected",
+        ConnectionState::Waiting { .. } => "NOT connected",
+        ConnectionState::Out { reason } => reason,
+        ConnectionState::Stopped { .. } => "stopped",
     };
     let unknown = || "none".to_owned();
     let events = screen.log.iter().rev().map(|(time, text)| format!("{}  {text}", time_of_day(*time)));
@@ -62,11 +62,11 @@ pub(in crate::console) fn detailed(screen: &Screen) -> String {
     )
 }
 
-fn page(title: &str, text: &str, area: Rect, foot: impl Fn(&str) -> Vec<Line<'static>>) -> Sheet {
-    Sheet {
+fn page(title: &str, text: &str, area: Rect, foot: impl Fn(&str) -> Vec<Line<'static>>) -> ScrollPage {
+    ScrollPage {
         title: Line::styled(format!(" {title}"), BOLD),
         text: rows(text, area, Style::new()),
         foot: [foot("Down\u{a0}shows\u{a0}the\u{a0}rest    Esc\u{a0}back"), foot("Esc\u{a0}back")],
-        ..Sheet::default()
+        ..ScrollPage::default()
     }
 }

@@ -70,13 +70,16 @@ impl Gateway {
     fn round(&self, witness: &mut Witness, is_whole: bool) {
         witness.begin(is_whole);
         while let Some(request) = witness.question() {
-            assert_ne!(witness.hear(self.answer(&request), &key(1).verifying_key(), NOW), Heard::Nothing);
+            assert_ne!(
+                witness.hear(self.answer(&request), &key(1).verifying_key(), NOW),
+                ReplyOutcome::Nothing
+            );
         }
     }
 }
 
-fn seen() -> (Gateway, Witness) {
-    let (gateway, mut witness) = (Gateway::with(10), Witness::new(ID, Memory::default()));
+fn audited_gateway() -> (Gateway, Witness) {
+    let (gateway, mut witness) = (Gateway::with(10), Witness::new(ID, WitnessState::default()));
     gateway.round(&mut witness, false);
     (gateway, witness)
 }
@@ -85,13 +88,13 @@ fn numbers(witness: &Witness) -> Vec<u64> {
     witness.memory.rows.iter().map(|(n, _)| *n).collect()
 }
 
-fn found(witness: &Witness) -> Vec<(u64, Fate)> {
+fn found(witness: &Witness) -> Vec<(u64, RowChange)> {
     witness.memory.findings.iter().map(|one| (one.n, one.fate)).collect()
 }
 
 #[test]
 fn growing_and_archived_journal_produces_no_findings() {
-    let (_, mut witness) = seen();
+    let (_, mut witness) = audited_gateway();
     let gateway = Gateway { archived: 12, ..Gateway::with(15) };
     for is_whole in [false, true, false] {
         gateway.round(&mut witness, is_whole);
@@ -102,36 +105,36 @@ fn growing_and_archived_journal_produces_no_findings() {
 
 #[test]
 fn altered_rows_are_reported_once_and_originals_retained() {
-    let (mut gateway, mut witness) = seen();
+    let (mut gateway, mut witness) = audited_gateway();
     gateway.rows[3].text = "other".into();
     gateway.gone.push(8);
     gateway.round(&mut witness, true);
     gateway.round(&mut witness, true);
-    assert_eq!(found(&witness), [(4, Fate::Changed), (8, Fate::Removed)]);
+    assert_eq!(found(&witness), [(4, RowChange::Changed), (8, RowChange::Removed)]);
     assert_eq!((&witness.memory.rows[1].1, witness.evidence().count()), (&row(4), 0));
 }
 
 #[test]
 fn rebuilt_tree_reveals_changed_removed_and_moved_rows() {
-    let (mut gateway, mut witness) = seen();
+    let (mut gateway, mut witness) = audited_gateway();
     let kept = witness.memory.head.clone().unwrap();
     gateway.rows[1].text = "other".into();
     gateway.rows[3] = row(99);
     gateway.rows.swap(5, 6);
     gateway.rebuild();
     gateway.round(&mut witness, false);
-    assert_eq!(found(&witness), [(2, Fate::Changed), (4, Fate::Removed), (6, Fate::Moved)]);
+    assert_eq!(found(&witness), [(2, RowChange::Changed), (4, RowChange::Removed), (6, RowChange::Moved)]);
     assert_eq!(witness.evidence().collect::<Vec<_>>(), [Request::Show(kept)]);
 }
 
 #[test]
 fn only_lost_tail_in_new_incarnation_counts_as_restore() {
     for (life, hole, fates) in [
-        (0, false, &[(8, Fate::Changed), (10, Fate::Removed)][..]),
-        (9, false, &[(8, Fate::Lost), (10, Fate::Lost)]),
-        (9, true, &[(2, Fate::Removed), (8, Fate::Lost), (10, Fate::Lost)]),
+        (0, false, &[(8, RowChange::Changed), (10, RowChange::Removed)][..]),
+        (9, false, &[(8, RowChange::Lost), (10, RowChange::Lost)]),
+        (9, true, &[(2, RowChange::Removed), (8, RowChange::Lost), (10, RowChange::Lost)]),
     ] {
-        let (mut gateway, mut witness) = seen();
+        let (mut gateway, mut witness) = audited_gateway();
         gateway.rows.truncate(7);
         gateway.rows.push(row(100));
         if hole {
@@ -148,20 +151,20 @@ fn only_lost_tail_in_new_incarnation_counts_as_restore() {
 
 #[test]
 fn interrupted_round_after_inconsistency_rechecks_all_rows() {
-    let (mut gateway, mut witness) = seen();
+    let (mut gateway, mut witness) = audited_gateway();
     gateway.rows[1].text = "other".into();
     gateway.rebuild();
     witness.begin(false);
     let head = gateway.answer(&witness.question().unwrap());
-    assert_eq!(witness.hear(head, &key(1).verifying_key(), NOW), Heard::Break);
+    assert_eq!(witness.hear(head, &key(1).verifying_key(), NOW), ReplyOutcome::Break);
     let mut witness = Witness::new(ID, witness.memory);
     gateway.round(&mut witness, false);
-    assert_eq!(found(&witness), [(2, Fate::Changed)]);
+    assert_eq!(found(&witness), [(2, RowChange::Changed)]);
 }
 
 #[test]
 fn unsolicited_or_wrongly_signed_replies_are_ignored() {
-    let (gateway, mut witness) = seen();
+    let (gateway, mut witness) = audited_gateway();
     let before = witness.memory.clone();
     witness.begin(true);
     for (asked, signer) in [
@@ -169,7 +172,10 @@ fn unsolicited_or_wrongly_signed_replies_are_ignored() {
         (Request::Prove { since: 10 }, 2),
         (Request::Rows { after: 0, size: 10 }, 1),
     ] {
-        assert_eq!(witness.hear(gateway.answer(&asked), &key(signer).verifying_key(), NOW), Heard::Nothing);
+        assert_eq!(
+            witness.hear(gateway.answer(&asked), &key(signer).verifying_key(), NOW),
+            ReplyOutcome::Nothing
+        );
     }
     assert_eq!(witness.memory, before);
 }

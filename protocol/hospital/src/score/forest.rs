@@ -1,7 +1,7 @@
 //! An isolation forest (Liu, Ting and Zhou, 2008): a reading is anomalous if few random splits separate it from the
 //! rest.
 
-use super::{Row, dice::Dice};
+use super::{Row, prng::SplitMix64};
 
 const TREES: usize = 200;
 /// The number of training rows per tree, which also sets the depth. The paper and scikit-learn use the same value.
@@ -18,9 +18,9 @@ struct Tree {
 }
 
 impl Tree {
-    const BARE: Self = Self { cuts: [(0, f64::INFINITY); SAMPLE], ends: [0.0; SAMPLE] };
+    const EMPTY: Self = Self { cuts: [(0, f64::INFINITY); SAMPLE], ends: [0.0; SAMPLE] };
 
-    fn grow(&mut self, node: usize, rows: Vec<&Row>, dice: &mut Dice) {
+    fn grow(&mut self, node: usize, rows: Vec<&Row>, dice: &mut SplitMix64) {
         let mut inputs: Vec<u8> = (0..11).collect();
         while let Some(cut) = self.cuts.get_mut(node)
             && let Some(input) = dice.draw(&mut inputs)
@@ -62,11 +62,11 @@ pub(super) struct Forest {
 }
 
 impl Forest {
-    pub(super) fn grow(set: &[Row], dice: &mut Dice) -> Self {
+    pub(super) fn grow(set: &[Row], dice: &mut SplitMix64) -> Self {
         let tree = |_| {
             let mut left = Vec::from_iter(set);
             let sample = (0..SAMPLE).filter_map(|_| dice.draw(&mut left)).collect();
-            let mut tree = Tree::BARE;
+            let mut tree = Tree::EMPTY;
             tree.grow(1, sample, dice);
             tree
         };

@@ -1,14 +1,14 @@
 //! Scores how unusual a reading is, using an isolation forest trained on SIMULATED readings at first use. Model card:
 //! docs/anomaly-score.md.
 
-mod dice;
 mod forest;
-mod set;
+mod prng;
+mod training_set;
 
 use std::sync::LazyLock;
 
-pub use self::set::simulated;
-use self::{dice::Dice, forest::Forest};
+pub use self::training_set::simulated;
+use self::{forest::Forest, prng::SplitMix64};
 
 /// The model version, stored with each score. Increase it with any change that affects scores.
 pub const VERSION: u16 = 1;
@@ -19,7 +19,7 @@ pub const NOTICE: &str =
     "The score replaces neither NEWS2 nor an alarm. Trained on SIMULATED data; not a medical device.";
 
 /// One in this many training rows exceeds the anomaly threshold, equivalent to scikit-learn's `contamination` of 0.2.
-const UNUSUAL: usize = 5;
+const ROWS_PER_ANOMALY: usize = 5;
 
 /// Values in the order of [`INPUTS`](crate::INPUTS).
 pub type Row = [f64; 11];
@@ -43,11 +43,11 @@ struct Model {
 
 static MODEL: LazyLock<Model> = LazyLock::new(|| {
     let set = simulated(SEED);
-    let forest = Forest::grow(&set, &mut Dice(SEED + 1));
+    let forest = Forest::grow(&set, &mut SplitMix64(SEED + 1));
     let mut all: Vec<f64> = set.iter().map(|row| forest.isolation(row)).collect();
     all.sort_by(f64::total_cmp);
     let at = |rank: usize| all.get(rank).copied().unwrap_or_default();
-    Model { forest, floor: at(0), border: at(all.len() - all.len() / UNUSUAL) }
+    Model { forest, floor: at(0), border: at(all.len() - all.len() / ROWS_PER_ANOMALY) }
 });
 
 /// Scores values given in the order of [`INPUTS`](crate::INPUTS). Returns `None` if any is missing or not finite.
@@ -73,7 +73,7 @@ mod tests {
     const RESTLESS: Row = [88.0, 96.0, 130.0, 85.0, 18.0, 41.0, 21.0, 37.2, 9.0, 1.5, 110.0];
     const SEPTIC: Row = [135.0, 86.0, 80.0, 45.0, 30.0, 26.0, 50.0, 39.5, 19.0, 5.0, 190.0];
 
-    fn well_but(input: usize, value: Option<f64>) -> Option<f64> {
+    fn score_with_input(input: usize, value: Option<f64>) -> Option<f64> {
         let mut values = WELL.map(Some);
         values[input] = value;
         of(&values).map(|score| score.normalized)
@@ -102,11 +102,11 @@ mod tests {
             (10, 400.0),
         ];
         for (input, value) in beyond {
-            assert!(well_but(input, Some(value)).unwrap() > 0.5, "{input}: {value}");
+            assert!(score_with_input(input, Some(value)).unwrap() > 0.5, "{input}: {value}");
         }
         // These dangerous values score below the threshold; the model card warns about them.
         for (input, value) in [(0, 30.0), (0, 0.0), (2, 60.0), (4, 4.0), (10, 30.0)] {
-            assert!((0.35..0.5).contains(&well_but(input, Some(value)).unwrap()), "{input}: {value}");
+            assert!((0.35..0.5).contains(&score_with_input(input, Some(value)).unwrap()), "{input}: {value}");
         }
     }
 
@@ -114,9 +114,9 @@ mod tests {
     fn score_requires_all_inputs_to_be_finite() {
         for input in 0..11 {
             for lacking in [None, Some(f64::NAN), Some(f64::INFINITY)] {
-                assert_eq!(well_but(input, lacking), None);
+                assert_eq!(score_with_input(input, lacking), None);
             }
-            assert!((0.0..1.0).contains(&well_but(input, Some(f64::MAX)).unwrap()));
+            assert!((0.0..1.0).contains(&score_with_input(input, Some(f64::MAX)).unwrap()));
         }
     }
 }

@@ -2,7 +2,7 @@
 //! verified [`Push`] to the device's program. The program stores the new configuration alongside the old one, tests it
 //! by logging in, and reports the result. Normal operation continues until then.
 
-mod answer;
+mod incoming;
 mod window;
 
 use std::{
@@ -13,7 +13,7 @@ use std::{
 };
 
 use crypto::identity::SigningKey;
-use host::{Clock, command_line::parse_duration, entropy::system_rng, nearby};
+use host::{Clock, command_line::parse_duration, discovery, entropy::system_rng};
 use protocol::{
     id::{ClientId, DoctorId},
     pairing::initiator::Granted,
@@ -35,9 +35,12 @@ use crate::{
     failure::Failure,
     message::Identity,
     rfc3339,
-    state::{Input, Machine, NotNow, State},
+    state::{Input, InvalidTransition, State, StateMachine},
     view::View,
 };
+
+#[doc(hidden)] // Released names.
+pub use self::ActiveConfiguration as Standing;
 
 /// Default validity period of a pairing code.
 pub const CODE_LIFETIME: Duration = Duration::from_secs(600);
@@ -98,7 +101,7 @@ impl Action {
 pub enum ActionError {
     /// The action is not allowed in the current state.
     #[error(transparent)]
-    NotNow(#[from] NotNow),
+    NotNow(#[from] InvalidTransition),
     /// The listening socket could not be opened.
     #[error("cannot listen on {0}: {1}; choose another address with --provision-listen")]
     Listen(SocketAddr, io::Error),
@@ -106,7 +109,7 @@ pub enum ActionError {
 
 /// A summary of the device's active configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Standing {
+pub struct ActiveConfiguration {
     /// The gateway URL that the device connects to.
     pub server_url: String,
     /// When the device's certificate expires, or `None` if it was paired without one.
@@ -115,7 +118,7 @@ pub struct Standing {
     pub timestamp: UnixMillis,
 }
 
-impl From<&Configuration> for Standing {
+impl From<&Configuration> for ActiveConfiguration {
     fn from(configuration: &Configuration) -> Self {
         Self {
             server_url: configuration.server_url.clone(),
@@ -157,10 +160,10 @@ struct Shared {
 #[derive(Debug)]
 struct Progress {
     identity: Identity,
-    machine: Machine,
+    machine: StateMachine,
     window: Option<Window>,
     failure: Option<Failure>,
-    standing: Option<Standing>,
+    standing: Option<ActiveConfiguration>,
 }
 
 impl Progress {
@@ -201,12 +204,12 @@ impl Provisioner {
     pub fn new(
         identity: Identity,
         doctor: Option<DoctorId>,
-        standing: Option<Standing>,
+        standing: Option<ActiveConfiguration>,
         flags: Flags,
         clock: Clock,
     ) -> (Self, mpsc::Receiver<Push>) {
         let (pushes, pushed) = mpsc::channel(1);
-        let machine = Machine::at_rest(standing.is_some());
+        let machine = StateMachine::at_rest(standing.is_some());
         let progress =
             watch::Sender::new(Progress { identity, machine, window: None, failure: None, standing });
         let shared = Arc::new(Shared { doctor, clock, pushes, progress });
@@ -222,12 +225,12 @@ impl Provisioner {
         self.shared.change(|progress| {
             // Validate the transition on a copy. The real state stays idle until the port is open.
             { progress.machine }.take(input)?;
-            progress.machine = Machine::at_rest(progress.machine.is_provisioned());
+            progress.machine = StateMachine::at_rest(progress.machine.is_provisioned());
             progress.window = None;
-            Ok::<_, NotNow>(())
+            Ok::<_, InvalidTransition>(())
         })?;
         // Stop the old listener first, because the new one may bind the same port.
-        self.listen_by(JoinSet::new()).shutdown().await;
+        self.replace_listener(JoinSet::new()).shutdown().await;
         if action != Action::Cancel {
             self.open().await?;
         }
@@ -241,20 +244,22 @@ impl Provisioner {
         let listen = listener.local_addr().map_err(refused)?;
         let alone =
             if listen.ip().is_unspecified() { (Ipv4Addr::LOCALHOST, listen.port()).into() } else { listen };
-        let (address, lifetime) =
-            (nearby::reached_at(listen).unwrap_or(alone), self.flags.code_lifetime.unwrap_or(CODE_LIFETIME));
+        let (address, lifetime) = (
+            discovery::reached_at(listen).unwrap_or(alone),
+            self.flags.code_lifetime.unwrap_or(CODE_LIFETIME),
+        );
         let window = Window::open(address, lifetime, self.shared.clock.now(), &mut system_rng());
         let code = window.code;
         self.shared.change(|progress| {
             progress.machine.take(Input::Start).map(|()| progress.window = Some(window))
         })?;
         let mut listening = JoinSet::new();
-        listening.spawn(answer::listen(Arc::clone(&self.shared), listener, listen, code));
-        self.listen_by(listening);
+        listening.spawn(incoming::listen(Arc::clone(&self.shared), listener, listen, code));
+        self.replace_listener(listening);
         Ok(())
     }
 
-    fn listen_by(&self, task: JoinSet<()>) -> JoinSet<()> {
+    fn replace_listener(&self, task: JoinSet<()>) -> JoinSet<()> {
         std::mem::replace(&mut self.listening.lock().unwrap_or_else(PoisonError::into_inner), task)
     }
 
@@ -262,7 +267,7 @@ impl Provisioner {
     /// paired by another method.
     pub fn close(&self) {
         self.shared.progress.send_modify(|progress| {
-            progress.machine = Machine::at_rest(progress.machine.is_provisioned());
+            progress.machine = StateMachine::at_rest(progress.machine.is_provisioned());
             progress.window = None;
         });
     }
@@ -277,7 +282,7 @@ impl Provisioner {
     /// Resumes validation of a stored configuration after a power cut or a failed connection test.
     pub fn resume(&self) {
         self.shared.progress.send_modify(|progress| {
-            progress.machine = Machine::validating(progress.machine.is_provisioned());
+            progress.machine = StateMachine::validating(progress.machine.is_provisioned());
             progress.window = None;
         });
     }
@@ -285,7 +290,7 @@ impl Provisioner {
     /// Records a successful login with the new configuration, which replaces the old one. Invalidates the pairing code.
     pub fn passed(&self, configuration: &Configuration) {
         self.shared.progress.send_modify(|progress| {
-            progress.machine = Machine::at_rest(true);
+            progress.machine = StateMachine::at_rest(true);
             progress.identity.id = Some(configuration.device_id.clone());
             (progress.window, progress.standing) = (None, Some(configuration.into()));
         });
@@ -299,7 +304,7 @@ impl Provisioner {
 
     /// Updates the active configuration after a change outside provisioning, such as pairing by invitation or
     /// certificate renewal. `None` means revoked or erased. Provisioning in progress continues.
-    pub fn stand(&self, standing: Option<Standing>) {
+    pub fn stand(&self, standing: Option<ActiveConfiguration>) {
         self.shared.progress.send_modify(|progress| {
             progress.machine = progress.machine.with(standing.is_some());
             progress.standing = standing;

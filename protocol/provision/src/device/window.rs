@@ -65,7 +65,7 @@ impl Window {
     }
 
     /// Checks that a gateway's request matches this pairing window, and consumes one attempt if it does.
-    pub(super) fn take(&mut self, call: &Call, now: Monotonic) -> Result<(), Failure> {
+    pub(super) fn consume_attempt(&mut self, call: &Call, now: Monotonic) -> Result<(), Failure> {
         if call.version != VERSION || call.selector != *self.code.selector.as_bytes() {
             return Err(Failure::CodeInvalid);
         }

@@ -5,10 +5,10 @@
 //! `run` is the control loop, `radio` drives the hardware, `page` serves the web page, and `storage` holds the
 //! credentials.
 
-mod kept;
 mod page;
 mod radio;
 mod run;
+mod storage;
 
 use std::{
     fmt,
@@ -21,16 +21,19 @@ use protocol::pairing::network::NetworkCredentials;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot, watch};
 
-pub use self::kept::Folder;
+pub use self::storage::HotspotDir;
 use self::{
-    radio::{Program, Simulated},
+    radio::{RadioProgram, Simulated},
     run::Setup,
 };
+
+#[doc(hidden)] // Released names.
+pub use self::HotspotDir as Folder;
 
 /// How long the hotspot stays open after a button press.
 pub const OPEN_FOR: Duration = Duration::from_secs(600);
 /// Capacity of the radio task's command queue. Further commands are dropped.
-const ORDERS: usize = 64;
+const COMMAND_QUEUE_CAPACITY: usize = 64;
 
 /// The state of the Wi-Fi radio.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,11 +81,11 @@ impl fmt::Display for View {
 }
 
 /// Reply channel for a button press. Carries the error if the hotspot cannot open, and is dropped on success.
-type Presser = oneshot::Sender<String>;
+type PressReply = oneshot::Sender<String>;
 
 #[derive(Debug)]
-enum Order {
-    Press(Presser),
+enum RadioCommand {
+    Press(PressReply),
     Close,
     Granted(Option<NetworkCredentials>),
     Forget,
@@ -92,7 +95,7 @@ enum Order {
 /// Handle to the Wi-Fi setup task. Clones share the task.
 #[derive(Debug, Clone)]
 pub struct Hotspot {
-    orders: mpsc::Sender<Order>,
+    orders: mpsc::Sender<RadioCommand>,
     view: watch::Receiver<View>,
     joined: watch::Receiver<Option<NetworkCredentials>>,
 }
@@ -108,19 +111,19 @@ impl Hotspot {
         clock: Clock,
         tell: impl Fn(&View) + Send + Sync + 'static,
     ) -> Self {
-        let (orders, taken) = mpsc::channel(ORDERS);
+        let (orders, taken) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
         let (shown, view) = watch::channel(View { simulated: radio.is_none(), ..View::default() });
         let (on_network, joined) = watch::channel(None);
         let setup = Setup {
             on_network,
-            folder: Folder::within(data_dir),
+            folder: HotspotDir::within(data_dir),
             granted,
             clock,
             shown,
             tell: Box::new(tell),
         };
         match radio {
-            Some(program) => tokio::spawn(setup.run(Program(program), taken)),
+            Some(program) => tokio::spawn(setup.run(RadioProgram(program), taken)),
             None => tokio::spawn(setup.run(Simulated, taken)),
         };
         Self { orders, view, joined }
@@ -136,13 +139,13 @@ impl Hotspot {
     /// message on failure, or closes once the hotspot is open.
     pub fn press(&self) -> oneshot::Receiver<String> {
         let (presser, refusal) = oneshot::channel();
-        self.order(Order::Press(presser));
+        self.send_command(RadioCommand::Press(presser));
         refusal
     }
 
     /// Closes the hotspot early.
     pub fn close(&self) {
-        self.order(Order::Close);
+        self.send_command(RadioCommand::Close);
     }
 
     /// Waits until the hotspot is closed.
@@ -152,17 +155,17 @@ impl Hotspot {
 
     /// Sets the Wi-Fi network received through pairing. It applies until the user enters another one.
     pub fn grant(&self, network: Option<NetworkCredentials>) {
-        self.order(Order::Granted(network));
+        self.send_command(RadioCommand::Granted(network));
     }
 
     /// Deletes the Wi-Fi network that the user entered.
     pub fn forget(&self) {
-        self.order(Order::Forget);
+        self.send_command(RadioCommand::Forget);
     }
 
     /// Closes the hotspot and stops the task. The device stays connected to its network.
     pub async fn stop(&self) {
-        self.orders.send(Order::Stop).await.ok();
+        self.orders.send(RadioCommand::Stop).await.ok();
         self.orders.closed().await;
     }
 
@@ -173,7 +176,7 @@ impl Hotspot {
         async move { drop(joined.wait_for(|joined| granted.is_none() || *joined == granted).await) }
     }
 
-    fn order(&self, order: Order) {
+    fn send_command(&self, order: RadioCommand) {
         if self.orders.try_send(order).is_err() {
             tracing::warn!("dropped a Wi-Fi command because the radio task is busy or has stopped");
         }

@@ -31,15 +31,16 @@ use crate::ATTEMPTS;
 
 const CONNECTIONS: usize = 16;
 /// Timeout for one HTTP request and its response.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often to check the hotspot's deadline. The clock is polled because timers stop during system suspend.
-const LOOK: Duration = Duration::from_millis(250);
+const DEADLINE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum size in bytes of a request's headers, and of its body.
-const LONGEST: usize = 8_192;
+const MAX_REQUEST_BYTES: usize = 8_192;
 const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; frame-ancestors 'none'";
-const OVER: &str = "The hotspot's ten minutes are over. Press the button again.";
-const GUESSED: &str = "The label's passphrase was wrong three times. Press the button again.";
+const EXPIRED_MESSAGE: &str = "The hotspot's ten minutes are over. Press the button again.";
+const TOO_MANY_ATTEMPTS_MESSAGE: &str =
+    "The label's passphrase was wrong three times. Press the button again.";
 
 /// The network that the user entered, or the reason for closing the hotspot.
 type Outcome = Result<NetworkCredentials, String>;
@@ -47,10 +48,10 @@ type Outcome = Result<NetworkCredentials, String>;
 /// The web server for one setup session. Dropping it closes the port.
 pub(super) struct Page {
     listener: TcpListener,
-    visit: Arc<Mutex<Visit>>,
+    visit: Arc<Mutex<SetupSession>>,
 }
 
-struct Visit {
+struct SetupSession {
     host: String,
     label: NetworkCredentials,
     /// Whether the radio is simulated. There is then no WPA2 check and all clients share one address, so the page asks
@@ -75,7 +76,7 @@ impl Page {
         rng: &mut impl CryptoRng,
     ) -> io::Result<Self> {
         let address = listener.local_addr()?;
-        let visit = Visit {
+        let visit = SetupSession {
             // Browsers omit the default port from the `Host` header.
             host: address.to_string().trim_end_matches(":80").into(),
             label,
@@ -97,7 +98,7 @@ impl Page {
 
     /// Serves the page until the user submits a network or the session ends. `failure` is the previous join error to
     /// display.
-    pub(super) async fn ask(&self, failure: Option<String>) -> Outcome {
+    pub(super) async fn wait_for_network(&self, failure: Option<String>) -> Outcome {
         locked(&self.visit).failure = failure;
         let mut connections = JoinSet::new();
         loop {
@@ -108,38 +109,38 @@ impl Page {
                 Some(served) = connections.join_next() => if let Ok(Some(outcome)) = served {
                     return outcome;
                 },
-                () = sleep(LOOK) => {}
+                () = sleep(DEADLINE_POLL_INTERVAL) => {}
             }
             if locked(&self.visit).left().is_zero() {
-                return Err(OVER.into());
+                return Err(EXPIRED_MESSAGE.into());
             }
         }
     }
 }
 
-fn locked(visit: &Mutex<Visit>) -> MutexGuard<'_, Visit> {
+fn locked(visit: &Mutex<SetupSession>) -> MutexGuard<'_, SetupSession> {
     visit.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Serves one request. Returns its outcome only after responding, because acting on the outcome closes the hotspot.
-async fn serve(stream: TcpStream, from: IpAddr, visit: Arc<Mutex<Visit>>) -> Option<Outcome> {
+async fn serve(stream: TcpStream, from: IpAddr, visit: Arc<Mutex<SetupSession>>) -> Option<Outcome> {
     let outcome = OnceLock::new();
     let service = service_fn(|request: Request<Incoming>| async {
         let (head, body) = request.into_parts();
-        let answer = match to_bytes(Body::new(body), LONGEST).await {
-            Ok(form) => locked(&visit).answer(&head, &form, from, &outcome),
+        let answer = match to_bytes(Body::new(body), MAX_REQUEST_BYTES).await {
+            Ok(form) => locked(&visit).respond(&head, &form, from, &outcome),
             Err(_) => locked(&visit)
                 .refusal(StatusCode::PAYLOAD_TOO_LARGE, "That is too long. Go back and type less."),
         };
         io::Result::Ok(answer)
     });
     let mut http = http1::Builder::new();
-    http.keep_alive(false).max_buf_size(LONGEST);
-    timeout(PATIENCE, http.serve_connection(TokioIo::new(stream), service)).await.ok();
+    http.keep_alive(false).max_buf_size(MAX_REQUEST_BYTES);
+    timeout(REQUEST_TIMEOUT, http.serve_connection(TokioIo::new(stream), service)).await.ok();
     outcome.into_inner()
 }
 
-impl Visit {
+impl SetupSession {
     fn origin(&self) -> String {
         format!("http://{}", self.host)
     }
@@ -148,7 +149,7 @@ impl Visit {
         self.until.saturating_sub(self.clock.elapsed())
     }
 
-    fn answer(&mut self, head: &Parts, form: &[u8], from: IpAddr, outcome: &OnceLock<Outcome>) -> Response {
+    fn respond(&mut self, head: &Parts, form: &[u8], from: IpAddr, outcome: &OnceLock<Outcome>) -> Response {
         let said = |name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         // Redirect other hosts and paths to the setup page. This handles captive-portal checks and prevents DNS
         // rebinding.
@@ -163,12 +164,13 @@ impl Visit {
             );
         }
         if self.left().is_zero() {
-            return self.refusal(StatusCode::GONE, OVER);
+            return self.refusal(StatusCode::GONE, EXPIRED_MESSAGE);
         }
         if self.simulated && self.station.is_none() {
-            return self.let_in(form, from, outcome);
+            return self.authenticate(form, from, outcome);
         }
-        let has_cookie = said(header::COOKIE).split("; ").any(|cookie| is_same(cookie, &self.cookie));
+        let has_cookie =
+            said(header::COOKIE).split("; ").any(|cookie| constant_time_eq(cookie, &self.cookie));
         if *self.station.get_or_insert(from) != from || self.simulated && !has_cookie {
             return self.refusal(
                 StatusCode::CONFLICT,
@@ -187,9 +189,9 @@ impl Visit {
     }
 
     /// Checks the label's passphrase, in place of a real hotspot's WPA2 authentication.
-    fn let_in(&mut self, form: Option<&[u8]>, from: IpAddr, outcome: &OnceLock<Outcome>) -> Response {
+    fn authenticate(&mut self, form: Option<&[u8]>, from: IpAddr, outcome: &OnceLock<Outcome>) -> Response {
         if let Some(form) = form.filter(|_| self.guesses < ATTEMPTS) {
-            if is_same(field(form, "label").trim(), self.label.expose()) {
+            if constant_time_eq(field(form, "label").trim(), self.label.expose()) {
                 self.station = Some(from);
                 let cookie = format!("{}; HttpOnly; SameSite=Strict", self.cookie);
                 return ([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response();
@@ -197,8 +199,8 @@ impl Visit {
             self.guesses += 1;
         }
         if self.guesses >= ATTEMPTS {
-            outcome.set(Err(GUESSED.into())).ok();
-            return self.refusal(StatusCode::FORBIDDEN, GUESSED);
+            outcome.set(Err(TOO_MANY_ATTEMPTS_MESSAGE.into())).ok();
+            return self.refusal(StatusCode::FORBIDDEN, TOO_MANY_ATTEMPTS_MESSAGE);
         }
         let content = html! {
             form method="post" {
@@ -271,7 +273,7 @@ fn field(form: &[u8], name: &str) -> Zeroizing<String> {
     found.map(|(_, value)| value.into_owned()).unwrap_or_default().into()
 }
 
-fn is_same(said: &str, secret: &str) -> bool {
+fn constant_time_eq(said: &str, secret: &str) -> bool {
     verify_slices_are_equal(said.as_bytes(), secret.as_bytes()).is_ok()
 }
 

@@ -21,7 +21,7 @@ use tokio::{
 use zeroize::Zeroizing;
 
 /// Timeout for the manufacturer's radio control program.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PROGRAM_TIMEOUT: Duration = Duration::from_secs(60);
 /// PBKDF2 iterations that derive a WPA2 key from a passphrase (IEEE 802.11, J.4).
 const ROUNDS: NonZeroU32 = NonZeroU32::MIN.saturating_add(4_095);
 const NOT_FOUND: &str = "The network was not found. Check its name, and that it is in range.";
@@ -31,19 +31,22 @@ const REFUSED: &str = "The network refused the passphrase. Type it again.";
 pub(super) trait Radio: Send + Sync {
     /// Whether the radio itself checks the hotspot's passphrase. Otherwise the setup page asks for it.
     const GUARDS: bool;
-    fn open(&self, hotspot: &NetworkCredentials) -> impl Future<Output = Result<Place, String>> + Send;
+    fn open(
+        &self,
+        hotspot: &NetworkCredentials,
+    ) -> impl Future<Output = Result<ListenAddress, String>> + Send;
     fn close(&self) -> impl Future<Output = Result<(), String>> + Send;
     fn join(&self, network: &NetworkCredentials) -> impl Future<Output = Result<(), String>> + Send;
     fn leave(&self) -> impl Future<Output = Result<(), String>> + Send;
 }
 
 /// The interface and address on which hotspot clients reach the device.
-pub(super) struct Place {
+pub(super) struct ListenAddress {
     interface: Option<String>,
     address: SocketAddrV4,
 }
 
-impl Place {
+impl ListenAddress {
     fn parse(said: &str) -> Option<Self> {
         let (interface, address) = said.lines().next()?.trim().split_once(' ')?;
         let address = address.parse().ok().filter(|address: &SocketAddrV4| !address.ip().is_unspecified())?;
@@ -70,8 +73,8 @@ pub(super) struct Simulated;
 impl Radio for Simulated {
     const GUARDS: bool = false;
 
-    async fn open(&self, _: &NetworkCredentials) -> Result<Place, String> {
-        Ok(Place { interface: None, address: SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0) })
+    async fn open(&self, _: &NetworkCredentials) -> Result<ListenAddress, String> {
+        Ok(ListenAddress { interface: None, address: SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0) })
     }
 
     async fn close(&self) -> Result<(), String> {
@@ -89,9 +92,9 @@ impl Radio for Simulated {
 
 /// The manufacturer's radio control program. Secrets are passed on standard input. Its output is never shown, because
 /// it may contain them.
-pub(super) struct Program(pub(super) PathBuf);
+pub(super) struct RadioProgram(pub(super) PathBuf);
 
-impl Program {
+impl RadioProgram {
     async fn run(&self, verb: &str, input: &str, output: Stdio) -> Result<Child, String> {
         let failed = |why: String| format!("The radio failed: {} {verb}: {why}.", self.0.display());
         let ran = async {
@@ -104,7 +107,7 @@ impl Program {
             }
             io::Result::Ok((child.wait().await?, child))
         };
-        let ran = timeout(PATIENCE, ran).await.map_err(|_| failed("no answer in a minute".into()))?;
+        let ran = timeout(PROGRAM_TIMEOUT, ran).await.map_err(|_| failed("no answer in a minute".into()))?;
         let (status, child) = ran.map_err(|why| failed(why.to_string()))?;
         match (verb, status.code()) {
             (_, Some(0)) => Ok(child),
@@ -115,16 +118,16 @@ impl Program {
     }
 }
 
-impl Radio for Program {
+impl Radio for RadioProgram {
     const GUARDS: bool = true;
 
-    async fn open(&self, hotspot: &NetworkCredentials) -> Result<Place, String> {
+    async fn open(&self, hotspot: &NetworkCredentials) -> Result<ListenAddress, String> {
         let mut said = Vec::with_capacity(128);
         if let Some(mut output) = self.run("open", &hostapd(hotspot), Stdio::piped()).await?.stdout.take() {
             // Read once instead of to end of file, because a daemon started by the program may keep the pipe open.
-            timeout(PATIENCE, output.read_buf(&mut said)).await.ok();
+            timeout(PROGRAM_TIMEOUT, output.read_buf(&mut said)).await.ok();
         }
-        Place::parse(&String::from_utf8_lossy(&said)).ok_or_else(|| {
+        ListenAddress::parse(&String::from_utf8_lossy(&said)).ok_or_else(|| {
             format!(
                 "The radio failed: {} open must print a line such as: wlan0 192.168.4.1:80",
                 self.0.display()

@@ -9,13 +9,15 @@ use tokio::{
     time::sleep,
 };
 
-use super::{Folder, Order, Presser, State, View, kept::Typed, page::Page, radio::Radio};
+use super::{
+    HotspotDir, PressReply, RadioCommand, State, View, page::Page, radio::Radio, storage::EnteredNetwork,
+};
 
 /// Delay between attempts to join a network. After a power cut, the device may start before its access point.
-const AGAIN: Duration = Duration::from_secs(10);
+const JOIN_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 pub(super) struct Setup {
-    pub(super) folder: Folder,
+    pub(super) folder: HotspotDir,
     pub(super) granted: Option<NetworkCredentials>,
     pub(super) clock: Clock,
     /// While the radio is connected, publishes the credentials last received through pairing.
@@ -32,22 +34,22 @@ struct Link {
 }
 
 impl Setup {
-    pub(super) async fn run(mut self, radio: impl Radio, mut orders: mpsc::Receiver<Order>) {
+    pub(super) async fn run(mut self, radio: impl Radio, mut orders: mpsc::Receiver<RadioCommand>) {
         let mut link = Link::default();
         // Close the hotspot in case a killed process left it open.
         let mut error = radio.close().await.err();
         loop {
             let mut order = tokio::select! {
                 biased;
-                order = orders.recv() => order.unwrap_or(Order::Stop),
-                never = self.stay(&radio, &mut link, error.take()) => match never {},
+                order = orders.recv() => order.unwrap_or(RadioCommand::Stop),
+                never = self.stay_connected(&radio, &mut link, error.take()) => match never {},
             };
             self.on_network.send_replace(None);
-            if let Order::Press(presser) = order {
+            if let RadioCommand::Press(presser) = order {
                 let mut presser = Some(presser);
                 (order, error) = tokio::select! {
                     order = other_than_press(&mut orders) => (order, None),
-                    ended = self.set_up(&radio, &mut link, &mut presser) => (Order::Close, ended.err()),
+                    ended = self.set_up(&radio, &mut link, &mut presser) => (RadioCommand::Close, ended.err()),
                 };
                 if let Some((presser, why)) = presser.zip(error.clone()) {
                     presser.send(why).ok();
@@ -58,24 +60,29 @@ impl Setup {
                 }
             }
             match order {
-                Order::Press(_) | Order::Close => {}
-                Order::Granted(network) => self.granted = network,
-                Order::Forget => {
+                RadioCommand::Press(_) | RadioCommand::Close => {}
+                RadioCommand::Granted(network) => self.granted = network,
+                RadioCommand::Forget => {
                     error = self
                         .folder
                         .forget()
                         .err()
                         .map(|why| format!("Cannot delete the saved network: {why}."));
                 }
-                Order::Stop => return,
+                RadioCommand::Stop => return,
             }
         }
     }
 
     /// Joins the user-entered network or the one received through pairing, whichever is newer, retrying until it
     /// succeeds.
-    async fn stay(&self, radio: &impl Radio, link: &mut Link, mut error: Option<String>) -> Infallible {
-        let typed = self.folder.typed().unwrap_or_else(|why| {
+    async fn stay_connected(
+        &self,
+        radio: &impl Radio,
+        link: &mut Link,
+        mut error: Option<String>,
+    ) -> Infallible {
+        let typed = self.folder.load_network().unwrap_or_else(|why| {
             error = Some(format!("Press the button and enter the network again: {why}."));
             None
         });
@@ -86,17 +93,17 @@ impl Setup {
                 error = radio.leave().await.err().or(error);
                 link.network = None;
             }
-            self.show(State::Waiting, None, None, error);
+            self.publish_status(State::Waiting, None, None, error);
             return pending().await;
         };
         if !link.is_up || link.network.as_ref() != Some(&network) {
-            self.show(State::Joining, Some(&network), None, error.clone());
+            self.publish_status(State::Joining, Some(&network), None, error.clone());
             while let Err(why) = link.join(radio, &network).await {
-                self.show(State::Joining, Some(&network), None, Some(why));
-                sleep(AGAIN).await;
+                self.publish_status(State::Joining, Some(&network), None, Some(why));
+                sleep(JOIN_RETRY_DELAY).await;
             }
         }
-        self.show(State::Joined, Some(&network), None, error);
+        self.publish_status(State::Joined, Some(&network), None, error);
         self.on_network.send_replace(self.granted.clone());
         pending().await
     }
@@ -106,7 +113,7 @@ impl Setup {
         &self,
         radio: &R,
         link: &mut Link,
-        presser: &mut Option<Presser>,
+        presser: &mut Option<PressReply>,
     ) -> Result<(), String> {
         let label = self.folder.label().map_err(|why| format!("No hotspot: {why}."))?;
         link.is_up = false;
@@ -118,22 +125,23 @@ impl Setup {
         })?;
         let mut error = None;
         loop {
-            self.show(State::Open, Some(&label), Some(page.url()), error.clone());
+            self.publish_status(State::Open, Some(&label), Some(page.url()), error.clone());
             *presser = None;
-            let network = page.ask(error).await?;
-            self.show(State::Joining, Some(&network), None, None);
+            let network = page.wait_for_network(error).await?;
+            self.publish_status(State::Joining, Some(&network), None, None);
             radio.close().await?;
             let joined = link.join(radio, &network).await;
-            let typed = Typed { network, instead_of: self.granted.clone() };
-            let keep =
-                |()| self.folder.keep(&typed).map_err(|why| format!("Cannot save the network: {why}."));
+            let typed = EnteredNetwork { network, instead_of: self.granted.clone() };
+            let keep = |()| {
+                self.folder.save_network(&typed).map_err(|why| format!("Cannot save the network: {why}."))
+            };
             let Err(why) = joined.and_then(keep) else { return Ok(()) };
             (error, link.is_up) = (Some(why), false);
             radio.open(&label).await?;
         }
     }
 
-    fn show(
+    fn publish_status(
         &self,
         state: State,
         network: Option<&NetworkCredentials>,
@@ -155,11 +163,11 @@ impl Link {
     }
 }
 
-async fn other_than_press(orders: &mut mpsc::Receiver<Order>) -> Order {
+async fn other_than_press(orders: &mut mpsc::Receiver<RadioCommand>) -> RadioCommand {
     loop {
         match orders.recv().await {
-            Some(Order::Press(_)) => {}
-            other => return other.unwrap_or(Order::Stop),
+            Some(RadioCommand::Press(_)) => {}
+            other => return other.unwrap_or(RadioCommand::Stop),
         }
     }
 }

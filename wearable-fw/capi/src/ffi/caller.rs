@@ -36,7 +36,7 @@ impl From<c_int> for StorageFailed {
     }
 }
 
-fn done(code: c_int) -> Result<(), StorageFailed> {
+fn check_status(code: c_int) -> Result<(), StorageFailed> {
     if code == 0 { Ok(()) } else { Err(code.into()) }
 }
 
@@ -49,7 +49,7 @@ impl ReadNorFlash for Storage {
 
     fn read(&mut self, offset: u32, bytes: &mut [u8]) -> Result<(), StorageFailed> {
         check_read(self, offset, bytes.len()).map_err(StorageFailed)?;
-        done((self.read)(self.context, offset, bytes.as_mut_ptr(), bytes.len()))
+        check_status((self.read)(self.context, offset, bytes.as_mut_ptr(), bytes.len()))
     }
 
     fn capacity(&self) -> usize {
@@ -63,12 +63,12 @@ impl NorFlash for Storage {
 
     fn erase(&mut self, from: u32, to: u32) -> Result<(), StorageFailed> {
         check_erase(self, from, to).map_err(StorageFailed)?;
-        (from..to).step_by(PAGE).try_for_each(|page| done((self.erase)(self.context, page)))
+        (from..to).step_by(PAGE).try_for_each(|page| check_status((self.erase)(self.context, page)))
     }
 
     fn write(&mut self, offset: u32, bytes: &[u8]) -> Result<(), StorageFailed> {
         check_write(self, offset, bytes.len()).map_err(StorageFailed)?;
-        done((self.write)(self.context, offset, bytes.as_ptr(), bytes.len()))
+        check_status((self.write)(self.context, offset, bytes.as_ptr(), bytes.len()))
     }
 }
 

@@ -5,10 +5,10 @@ use core::slice;
 use wearable_core::dsp::Stream;
 
 use super::{
-    MOST_BYTES, VW_E_ARGUMENT, VW_MOST_VALUES, VW_OK, VwConfig, VwDevice, VwSignals, VwValue, create,
-    guarded, read_values, record_error,
+    MAX_BUFFER_BYTES, VW_E_ARGUMENT, VW_MOST_VALUES, VW_OK, VwConfig, VwDevice, VwSignals, VwValue, create,
+    read_values, record_error, with_endpoint,
 };
-use crate::analysis::{Analysis, MOST_RESULTS};
+use crate::analysis::{Analysis, MAX_RESULTS};
 
 /// `vw_device_signal`: ECG samples in microvolts.
 pub const VW_SIGNAL_ECG: u32 = 0;
@@ -17,7 +17,7 @@ pub const VW_SIGNAL_PPG: u32 = 1;
 /// `vw_device_signal`: triples of x, y and z acceleration in mg.
 pub const VW_SIGNAL_ACCELERATION: u32 = 2;
 /// Maximum number of values that a caller may add in `vw_device_measure`.
-pub const VW_MOST_OWN_VALUES: usize = VW_MOST_VALUES - MOST_RESULTS;
+pub const VW_MOST_OWN_VALUES: usize = VW_MOST_VALUES - MAX_RESULTS;
 
 /// Like `vw_device_new`, for a device with rhythm analysis.
 ///
@@ -60,14 +60,16 @@ pub unsafe extern "C" fn vw_device_signal(
         VW_SIGNAL_ACCELERATION => Stream::Acceleration,
         _ => return VW_E_ARGUMENT,
     };
-    if numbers.is_null() || !numbers.is_aligned() || count > MOST_BYTES / size_of::<i32>() {
+    if numbers.is_null() || !numbers.is_aligned() || count > MAX_BUFFER_BYTES / size_of::<i32>() {
         return VW_E_ARGUMENT;
     }
     // SAFETY: `numbers` is non-null and aligned, and the caller guarantees `count` elements.
     let numbers = unsafe { slice::from_raw_parts(numbers, count) };
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe {
-        guarded(device, |endpoint| endpoint.signal(stream, numbers, now_ms).map_or(VW_E_ARGUMENT, |()| VW_OK))
+        with_endpoint(device, |endpoint| {
+            endpoint.signal(stream, numbers, now_ms).map_or(VW_E_ARGUMENT, |()| VW_OK)
+        })
     }
 }
 
@@ -78,7 +80,9 @@ pub unsafe extern "C" fn vw_device_signal(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn vw_device_electrodes(device: *mut VwDevice, on: u8) -> i32 {
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
-    unsafe { guarded(device, |endpoint| endpoint.set_electrodes(on != 0).map_or(VW_E_ARGUMENT, |()| VW_OK)) }
+    unsafe {
+        with_endpoint(device, |endpoint| endpoint.set_electrodes(on != 0).map_or(VW_E_ARGUMENT, |()| VW_OK))
+    }
 }
 
 /// Evaluates the signals; call it once per second. Returns 1 if a due or urgent sample was stored, and 0 if none was
@@ -103,7 +107,7 @@ pub unsafe extern "C" fn vw_device_measure(
     let Some(own) = own else { return VW_E_ARGUMENT };
     // SAFETY: the caller guarantees that `device` is null or a valid handle.
     unsafe {
-        guarded(device, |endpoint| match endpoint.measure(own, now_ms) {
+        with_endpoint(device, |endpoint| match endpoint.measure(own, now_ms) {
             Some(Ok(is_stored)) => is_stored.into(),
             Some(Err(error)) => record_error(&error),
             None => VW_E_ARGUMENT,

@@ -7,7 +7,7 @@ use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 use super::*;
 use crate::flash::ram::{Cut, RamFlash, RamFlashError};
 
-type Small = RamFlash<256>;
+type SmallFlash = RamFlash<256>;
 type Store = ConfigStore<(String, Vec<u8>)>;
 
 const RANGE: Range<u32> = 256..768;
@@ -21,7 +21,7 @@ fn rng() -> ChaCha20Rng {
     ChaCha20Rng::seed_from_u64(1)
 }
 
-fn open(flash: &mut Small) -> (Store, Found<(String, Vec<u8>)>) {
+fn open(flash: &mut SmallFlash) -> (Store, LoadedConfig<(String, Vec<u8>)>) {
     ConfigStore::open(flash, &RANGE, &key(), DEVICE).unwrap()
 }
 
@@ -29,10 +29,10 @@ fn content(number: u8) -> (String, Vec<u8>) {
     ("gateway".into(), alloc::vec![number; 40])
 }
 
-fn written(commits: u8) -> Small {
-    let mut flash = Small::new(4);
+fn flash_with_commits(commits: u8) -> SmallFlash {
+    let mut flash = SmallFlash::new(4);
     let (mut store, found) = open(&mut flash);
-    assert_eq!(found, Found::Nothing);
+    assert_eq!(found, LoadedConfig::Nothing);
     let mut rng = rng();
     (1..=commits).for_each(|number| store.commit(&mut flash, &content(number), &mut rng).unwrap());
     flash
@@ -40,37 +40,37 @@ fn written(commits: u8) -> Small {
 
 #[test]
 fn commits_alternate_slots_and_newest_is_loaded() {
-    let mut flash = written(5);
+    let mut flash = flash_with_commits(5);
     let (store, found) = open(&mut flash);
-    assert_eq!((found, store.version()), (Found::Record(content(5)), 5));
+    assert_eq!((found, store.version()), (LoadedConfig::Record(content(5)), 5));
     assert_eq!(flash.erases(), [0, 3, 2, 0]);
 }
 
 #[test]
 fn record_is_unreadable_with_wrong_key_or_device() {
-    let mut flash = written(2);
+    let mut flash = flash_with_commits(2);
     assert!(!flash.bytes().windows(7).any(|window| window == b"gateway"));
     let other_key = Secret::new([8; 32]);
-    assert_eq!(Store::open(&mut flash, &RANGE, &other_key, DEVICE).unwrap().1, Found::Unreadable);
+    assert_eq!(Store::open(&mut flash, &RANGE, &other_key, DEVICE).unwrap().1, LoadedConfig::Unreadable);
     let other = DeviceId::from_bytes([6; 16]);
-    assert_eq!(Store::open(&mut flash, &RANGE, &key(), other).unwrap().1, Found::Unreadable);
+    assert_eq!(Store::open(&mut flash, &RANGE, &key(), other).unwrap().1, LoadedConfig::Unreadable);
 }
 
 #[test]
 fn record_with_forged_version_is_rejected() {
-    let mut flash = written(1);
+    let mut flash = flash_with_commits(1);
     let mut record = read_record(&mut flash, &(256..512)).unwrap().unwrap();
     record[4] = 9;
     record.extend(CRC.checksum(&record).to_le_bytes());
     record.resize(record.len().next_multiple_of(4), 0xff);
     embedded_storage::nor_flash::NorFlash::write(&mut flash, 512, &record).unwrap();
     let (store, found) = open(&mut flash);
-    assert_eq!((found, store.version()), (Found::Record(content(1)), 1));
+    assert_eq!((found, store.version()), (LoadedConfig::Record(content(1)), 1));
 }
 
 #[test]
 fn power_cut_during_commit_leaves_old_or_new_record() {
-    let before = written(3);
+    let before = flash_with_commits(3);
     let cuts = (0..4).flat_map(|at| {
         let at = before.operations() + at;
         (0..=255).step_by(5).map(move |done| Cut::Within(at, done)).chain([Cut::Before(at)])
@@ -84,12 +84,12 @@ fn power_cut_during_commit_leaves_old_or_new_record() {
         flash.power_on();
         let (mut store, found) = open(&mut flash);
         assert!(
-            found == Found::Record(content(4)) || (!done && found == Found::Record(content(3))),
+            found == LoadedConfig::Record(content(4)) || (!done && found == LoadedConfig::Record(content(3))),
             "{cut:?}"
         );
         outcomes[usize::from(done)] += 1;
         store.commit(&mut flash, &content(5), &mut rng()).unwrap();
-        assert_eq!(open(&mut flash).1, Found::Record(content(5)));
+        assert_eq!(open(&mut flash).1, LoadedConfig::Record(content(5)));
     }
     assert!(outcomes.iter().all(|seen| *seen > 50), "{outcomes:?}");
 }
@@ -97,7 +97,7 @@ fn power_cut_during_commit_leaves_old_or_new_record() {
 #[test]
 fn power_cut_during_erase_leaves_newest_record_or_none() {
     for commits in [2, 3] {
-        let before = written(commits);
+        let before = flash_with_commits(commits);
         for operation in 0..3 {
             for done in (0..=255).step_by(5) {
                 let mut flash = before.clone();
@@ -107,7 +107,7 @@ fn power_cut_during_erase_leaves_newest_record_or_none() {
                 flash.power_on();
                 let found = open(&mut flash).1;
                 assert!(found.clone().record().is_none_or(|found| found == content(commits)), "{found:?}");
-                assert!(erased.is_err() || found == Found::Nothing);
+                assert!(erased.is_err() || found == LoadedConfig::Nothing);
             }
         }
     }
@@ -115,34 +115,34 @@ fn power_cut_during_erase_leaves_newest_record_or_none() {
 
 #[test]
 fn corrupt_record_falls_back_to_previous_one() {
-    let before = written(2);
+    let before = flash_with_commits(2);
     for address in 256..768 {
         for bits in [1, 0x80, 0xff] {
             let mut flash = before.clone();
             flash.flip(address, bits);
             let found = open(&mut flash).1;
-            let newest_hit = address >= 512 && before.bytes()[512..=address].len() <= HEAD + 4 + 65;
+            let newest_hit = address >= 512 && before.bytes()[512..=address].len() <= HEADER_LEN + 4 + 65;
             let expected = if newest_hit { content(1) } else { content(2) };
-            assert_eq!(found, Found::Record(expected), "{address} {bits}");
+            assert_eq!(found, LoadedConfig::Record(expected), "{address} {bits}");
         }
     }
-    let mut flash = written(1);
+    let mut flash = flash_with_commits(1);
     flash.flip(256 + 30, 1);
-    assert_eq!(open(&mut flash).1, Found::Unreadable);
+    assert_eq!(open(&mut flash).1, LoadedConfig::Unreadable);
 }
 
 /// A flash that fails the reads whose numbers are in `fail`.
-struct Flaky {
-    flash: Small,
+struct FlakyFlash {
+    flash: SmallFlash,
     reads: u32,
     fail: Range<u32>,
 }
 
-impl embedded_storage::nor_flash::ErrorType for Flaky {
+impl embedded_storage::nor_flash::ErrorType for FlakyFlash {
     type Error = RamFlashError;
 }
 
-impl embedded_storage::nor_flash::ReadNorFlash for Flaky {
+impl embedded_storage::nor_flash::ReadNorFlash for FlakyFlash {
     const READ_SIZE: usize = 4;
 
     fn read(&mut self, offset: u32, bytes: &mut [u8]) -> Result<(), RamFlashError> {
@@ -159,7 +159,7 @@ impl embedded_storage::nor_flash::ReadNorFlash for Flaky {
     }
 }
 
-impl embedded_storage::nor_flash::NorFlash for Flaky {
+impl embedded_storage::nor_flash::NorFlash for FlakyFlash {
     const WRITE_SIZE: usize = 4;
     const ERASE_SIZE: usize = 256;
 
@@ -172,30 +172,30 @@ impl embedded_storage::nor_flash::NorFlash for Flaky {
     }
 }
 
-impl embedded_storage::nor_flash::MultiwriteNorFlash for Flaky {}
+impl embedded_storage::nor_flash::MultiwriteNorFlash for FlakyFlash {}
 
 #[test]
 fn commit_that_fails_verification_is_discarded() {
     for failing in [1, 2] {
-        let mut flash = written(3);
+        let mut flash = flash_with_commits(3);
         let (mut store, _) = open(&mut flash);
-        let mut flaky = Flaky { flash, reads: 0, fail: failing..failing + 1 };
+        let mut flaky = FlakyFlash { flash, reads: 0, fail: failing..failing + 1 };
         let failed = store.commit(&mut flaky, &content(4), &mut rng());
         assert_eq!(failed, Err(RamFlashError::NoPower.into()), "{failing}");
-        assert_eq!((open(&mut flaky.flash).1, store.version()), (Found::Record(content(3)), 3));
+        assert_eq!((open(&mut flaky.flash).1, store.version()), (LoadedConfig::Record(content(3)), 3));
         store.commit(&mut flaky, &content(5), &mut rng()).unwrap();
-        assert_eq!(open(&mut flaky.flash).1, Found::Record(content(5)));
+        assert_eq!(open(&mut flaky.flash).1, LoadedConfig::Record(content(5)));
     }
 }
 
 #[test]
 fn oversized_record_bad_layout_and_flash_failure_are_errors() {
-    let mut flash = written(1);
+    let mut flash = flash_with_commits(1);
     let (mut store, _) = open(&mut flash);
     let long = (String::new(), alloc::vec![0; 300]);
     let refused = store.commit(&mut flash, &long, &mut rng());
     assert!(matches!(refused, Err(ConfigError::TooBig { slot: 256, .. })));
-    assert_eq!(open(&mut flash).1, Found::Record(content(1)));
+    assert_eq!(open(&mut flash).1, LoadedConfig::Record(content(1)));
     for range in [256..256, 256..512, 100..612] {
         assert_eq!(Store::open(&mut flash, &range, &key(), DEVICE).unwrap_err(), ConfigError::Layout);
     }

@@ -8,7 +8,7 @@ use protocol::{
     cadence::Settings,
     credential::{ClientIdentity, LoginKey, LoginVerifyingKey, PinnedGateway},
     id::{ClientId, DeviceId, DoctorId, GatewayId, Seq},
-    life::Life,
+    incarnation::SignedIncarnation,
     pairing::{initiator::Granted, network::NetworkCredentials},
     time::UnixMillis,
 };
@@ -34,7 +34,7 @@ impl From<Granted> for Binding {
 impl Binding {
     /// Returns a fingerprint that uniquely identifies this binding.
     #[cfg(feature = "provisioning")]
-    pub(super) fn mark(&self) -> [u8; 32] {
+    pub(super) fn fingerprint(&self) -> [u8; 32] {
         crypto::sha256("binding mark", &[self.login.expose()])
     }
 
@@ -59,7 +59,7 @@ pub(super) struct Configuration {
     /// The highest sequence number reserved for samples.
     pub(super) reserved: Option<Seq>,
     /// The newest known incarnation of the paired gateway.
-    pub(super) life: Life,
+    pub(super) life: SignedIncarnation,
     /// Opaque host data for each binding, keyed by the binding's fingerprint. Before appending another field, remove
     /// this field's feature gate so that all builds share one format.
     #[cfg(feature = "provisioning")]
@@ -133,13 +133,13 @@ mod tests {
 
     use super::*;
     use crate::{
-        config::{ConfigStore, Found},
+        config::{ConfigStore, LoadedConfig},
         flash::ram::RamFlash,
     };
 
     /// The configuration format of older firmware that did not reserve sequence numbers.
     #[derive(Debug, Serialize, Deserialize)]
-    struct Earlier {
+    struct OldConfiguration {
         bound: Option<Binding>,
         pending: Option<Binding>,
         settings: Option<Settings>,
@@ -148,7 +148,10 @@ mod tests {
     }
 
     /// Stores a configuration in format `W` and reads it back in format `R`, as after a firmware change.
-    fn handed_on<W: Serialize + serde::de::DeserializeOwned, R: Serialize + serde::de::DeserializeOwned>(
+    fn write_then_read<
+        W: Serialize + serde::de::DeserializeOwned,
+        R: Serialize + serde::de::DeserializeOwned,
+    >(
         written: &W,
     ) -> R {
         let (key, device) = (Secret::<StorageKey>::new([9; 32]), DeviceId::from_bytes([7; 16]));
@@ -156,8 +159,8 @@ mod tests {
         let (mut store, _) = ConfigStore::<W>::open(&mut flash, &(0..2048), &key, device).unwrap();
         store.commit(&mut flash, written, &mut ChaCha20Rng::seed_from_u64(1)).unwrap();
         match ConfigStore::<R>::open(&mut flash, &(0..2048), &key, device).unwrap().1 {
-            Found::Record(read) => read,
-            Found::Nothing | Found::Unreadable => panic!("the other firmware cannot read it"),
+            LoadedConfig::Record(read) => read,
+            LoadedConfig::Nothing | LoadedConfig::Unreadable => panic!("the other firmware cannot read it"),
         }
     }
 
@@ -177,18 +180,22 @@ mod tests {
     fn pairing_survives_upgrade_from_older_config_format() {
         let floor = Some(UnixMillis(1_800_000_000_000));
         let earlier =
-            Earlier { bound: Some(binding()), pending: None, settings: None, floor, erasing: false };
-        let now: Configuration = handed_on(&earlier);
+            OldConfiguration { bound: Some(binding()), pending: None, settings: None, floor, erasing: false };
+        let now: Configuration = write_then_read(&earlier);
         assert_eq!(now.bound.unwrap().gateway.doctor, earlier.bound.unwrap().gateway.doctor);
-        assert_eq!((now.floor, now.erasing, now.reserved, now.life), (floor, false, None, Life::default()));
+        assert_eq!(
+            (now.floor, now.erasing, now.reserved, now.life),
+            (floor, false, None, SignedIncarnation::default())
+        );
     }
 
     #[test]
     fn rollback_to_older_config_format_keeps_pairing() {
-        let life = Life::sign(UnixMillis(9), &identity::SigningKey::from_secret(&Secret::new([3; 32])));
+        let life =
+            SignedIncarnation::sign(UnixMillis(9), &identity::SigningKey::from_secret(&Secret::new([3; 32])));
         let now =
             Configuration { bound: Some(binding()), reserved: Some(Seq(4_096)), life, ..Default::default() };
-        let earlier: Earlier = handed_on(&now);
+        let earlier: OldConfiguration = write_then_read(&now);
         assert!(
             earlier.bound.is_some() && !earlier.erasing,
             "the older firmware must not start a factory reset"

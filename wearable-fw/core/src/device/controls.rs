@@ -11,16 +11,16 @@ pub const HOLD: Duration = Duration::from_secs(2);
 /// Holding the button this long with the switch in Configuration requests a factory reset.
 pub const RESET_HOLD: Duration = Duration::from_secs(10);
 /// Two short button presses within this time call for help.
-pub const TWICE: Duration = Duration::from_millis(1_500);
+pub const DOUBLE_PRESS_WINDOW: Duration = Duration::from_millis(1_500);
 /// The time allowed for confirming a factory reset.
-pub const RESET_QUESTION: Duration = Duration::from_secs(30);
+pub const RESET_CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A recognised button gesture.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Gesture {
     /// A short press.
     Short,
-    /// A second short press within [`TWICE`].
+    /// A second short press within [`DOUBLE_PRESS_WINDOW`].
     Twice,
     /// The button was held for at least [`HOLD`].
     Held,
@@ -68,7 +68,7 @@ impl Controls {
             Some(Gesture::Held)
         } else if self.confirm(now) {
             Some(Gesture::ResetConfirmed)
-        } else if before.is_some_and(|before| now.since(before) <= TWICE) {
+        } else if before.is_some_and(|before| now.since(before) <= DOUBLE_PRESS_WINDOW) {
             Some(Gesture::Twice)
         } else {
             self.short = Some(pressed);
@@ -94,7 +94,7 @@ impl Controls {
         self.question = self.question.filter(|until| now < *until);
         let asked = self.question.is_none() && self.poll_timeout().is_some_and(|due| now >= due);
         if asked {
-            self.question = Some(now + RESET_QUESTION);
+            self.question = Some(now + RESET_CONFIRM_TIMEOUT);
         }
         asked
     }

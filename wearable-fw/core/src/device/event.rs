@@ -14,7 +14,7 @@ use protocol::{
 use crate::{mode::Mode, uplink::Gap};
 
 /// Capacity of the event queue. Further events are dropped and counted.
-const MOST: usize = 32;
+const MAX_QUEUED_EVENTS: usize = 32;
 
 /// An event that the device reports to its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,8 +87,8 @@ pub(super) struct Events {
 }
 
 impl Events {
-    pub(super) fn tell(&mut self, event: Event) {
-        if self.waiting.len() < MOST {
+    pub(super) fn emit(&mut self, event: Event) {
+        if self.waiting.len() < MAX_QUEUED_EVENTS {
             self.waiting.push_back(event);
         } else {
             self.missed = self.missed.saturating_add(1);

@@ -65,7 +65,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             simulated,
             quantities,
         };
-        let mut sample = fit(sample).map_err(RecordError::Unfit)?;
+        let mut sample = validate_sample(sample).map_err(RecordError::Unfit)?;
         let before = self.uplink.taken();
         let gap = match self.uplink.take(&mut self.flash, &sample) {
             // The sample was stored; only freeing space for the next one failed.
@@ -74,7 +74,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
                 None
             }
             Err(error @ (StoreError::Damaged | StoreError::WornOut)) => {
-                self.reopen(error)?;
+                self.reopen_uplink(error)?;
                 sample.seq = self.next_seq();
                 self.uplink.take(&mut self.flash, &sample)?
             }
@@ -83,7 +83,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.sampled = Some(now);
         self.calls = false;
         if let Some(gap) = gap {
-            self.events.tell(Event::Lost(gap));
+            self.events.emit(Event::Lost(gap));
         }
         let change = self.rhythms.record(&sample.quantities, now);
         if change.is_some() || self.rhythms.is_unusable() || has_finding(&sample.quantities) {
@@ -101,10 +101,14 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     /// Returns the next sequence number, reserving a new block of numbers when needed. A failed reservation is retried
     /// only every 64 samples to limit flash wear; the sample store still tracks the number meanwhile.
     fn next_seq(&mut self) -> Seq {
-        const PATIENCE: u64 = 64;
+        const RESERVE_RETRY_SAMPLES: u64 = 64;
         let seq = self.uplink.next_seq();
         let reserved = self.configuration.reserved.unwrap_or(Seq(0));
-        if seq.0.checked_sub(reserved.0 + 1).is_some_and(|beyond| beyond.is_multiple_of(PATIENCE)) {
+        if seq
+            .0
+            .checked_sub(reserved.0 + 1)
+            .is_some_and(|beyond| beyond.is_multiple_of(RESERVE_RETRY_SAMPLES))
+        {
             self.try_commit();
         }
         seq
@@ -139,7 +143,10 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     /// Call it with every measurement, so that a long sample interval hides nothing.
     #[must_use]
     pub fn is_urgent(&self, quantities: &[Quantity], now: Monotonic) -> bool {
-        self.calls || now < self.urgent_until || has_finding(quantities) || self.rhythms.is_news(quantities)
+        self.calls
+            || now < self.urgent_until
+            || has_finding(quantities)
+            || self.rhythms.needs_report(quantities)
     }
 
     /// When the next sample is due: at once if the wearer calls for help, and every second after an abnormal finding.
@@ -152,6 +159,6 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
 }
 
 /// Validates a sample before it is stored, because an invalid one would be resent and rejected forever.
-fn fit(sample: Sample) -> Result<Sample, Fault> {
+fn validate_sample(sample: Sample) -> Result<Sample, Fault> {
     UnverifiedBatch::of(sample).verify()?.samples.pop().ok_or(Fault::LocalTooLong)
 }

@@ -22,7 +22,7 @@ use protocol::{
 };
 use rand_core::CryptoRng;
 
-use super::{CODE_INTERVAL, Device, Event, binding::Binding, line::State, refusal};
+use super::{CODE_INTERVAL, Device, Event, binding::Binding, connection::State, refusal};
 use crate::{flash::Flash, mode::Input, proximity::Proximity};
 
 /// The time allowed for the first successful login after a gateway grants a pairing.
@@ -48,7 +48,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     }
 
     pub(super) fn handle_outcome(&mut self, outcome: Outcome, code: PairingCode, now: Monotonic) {
-        let Some(window) = &mut self.window else { return self.leave(now) };
+        let Some(window) = &mut self.window else { return self.close_connection(now) };
         let refused = match outcome {
             Ok(granted) => return self.handle_grant(granted, now),
             // The user has not entered the device's code at the gateway yet.
@@ -60,29 +60,29 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             }
             Err(Fault::PeerFrame(_)) => Some(refusal::NO_WEARABLES_PORT.into()),
             Err(fault @ (Fault::Refused(Refusal::Busy | Refusal::Storage) | Fault::PeerSlow)) => {
-                self.events.tell(Event::Disconnected(fault.to_string()));
+                self.events.emit(Event::Disconnected(fault.to_string()));
                 None
             }
             Err(fault) => Some(fault.to_string()),
         };
-        self.end_try(refused, now);
+        self.end_pairing_attempt(refused, now);
     }
 
     /// Ends an unsuccessful pairing attempt. It counts towards the limit only if the peer could test a guess of the
     /// code.
-    pub(super) fn end_try(&mut self, refused: Option<String>, now: Monotonic) {
+    pub(super) fn end_pairing_attempt(&mut self, refused: Option<String>, now: Monotonic) {
         let could_guess = matches!(self.line.state, State::Pairing { frames: 2.., .. });
-        self.leave(now + CODE_INTERVAL);
+        self.close_connection(now + CODE_INTERVAL);
         if let Some(why) = refused
             && self.line.refusal.as_deref() != Some(&why)
         {
-            self.events.tell(Event::Refused(why.clone()));
+            self.events.emit(Event::Refused(why.clone()));
             self.line.refusal = Some(why);
         }
         if let Some(window) = &mut self.window {
             window.tries_left = window.tries_left.saturating_sub(could_guess.into());
             if window.is_over(now) {
-                self.fail(refusal::WINDOW_OVER, now);
+                self.abandon_pairing(refusal::WINDOW_OVER, now);
             }
         }
     }
@@ -94,32 +94,32 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         let before = self.configuration.pending.replace(Binding::from(granted));
         if !self.try_commit() {
             self.configuration.pending = before;
-            return self.fail(refusal::NOT_KEPT, now);
+            return self.abandon_pairing(refusal::BINDING_NOT_STORED, now);
         }
         self.window = None;
         self.ticket = None;
         self.line.refusal = None;
-        self.change(Input::Granted);
-        self.events.tell(Event::Granted { doctor, gateway });
+        self.transition(Input::Granted);
+        self.events.emit(Event::Granted { doctor, gateway });
         self.line.validating = now + VALIDATION_LIMIT;
         self.log_in(now);
     }
 
     /// Abandons pairing and falls back to the existing binding, if any. A pending binding stays in flash and is retried
     /// at the next boot or on request.
-    pub(super) fn fail(&mut self, why: &str, now: Monotonic) {
+    pub(super) fn abandon_pairing(&mut self, why: &str, now: Monotonic) {
         self.window = None;
-        self.leave(now);
+        self.close_connection(now);
         self.refuse(why);
         self.line.refusal = Some(why.into());
         let is_bound = self.configuration.bound.is_some();
-        self.change(if is_bound { Input::FellBack } else { Input::Failed });
+        self.transition(if is_bound { Input::FellBack } else { Input::Failed });
         self.line.try_at(now);
     }
 
     pub(super) fn validate_again(&mut self, now: Monotonic) {
         self.line.validating = now + VALIDATION_LIMIT;
-        self.change(Input::Retry);
+        self.transition(Input::Retry);
         self.line.try_at(now);
     }
 }

@@ -13,7 +13,7 @@ use protocol::{
 };
 use rand_core::CryptoRng;
 
-use super::{Device, Event, VALIDATION_LIMIT, binding::Binding, line::State, refusal};
+use super::{Device, Event, VALIDATION_LIMIT, binding::Binding, connection::State, refusal};
 use crate::{
     flash::Flash,
     mode::{Input, Link, Mode},
@@ -25,11 +25,11 @@ const ATTEMPTS: u8 = 3;
 /// Timeout for each test login, including connecting.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 /// Delay between test logins.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Extra login attempts for a device's first binding if a power cut interrupted its test.
-const CHANCES: u8 = 10;
+const EXTRA_ATTEMPTS: u8 = 10;
 /// Maximum provisioning commands queued for the host. Further commands get no reply.
-const ORDERS: usize = 4;
+const MAX_QUEUED_ORDERS: usize = 4;
 
 const TEST_FAILED: &str = "login with the new configuration failed; the previous one is kept";
 
@@ -52,8 +52,8 @@ impl Provisioning {
         if self.takes_orders { usual.and(Opcode::Provision) } else { usual }
     }
 
-    pub(super) fn hear(&mut self, order: &[u8]) {
-        if self.takes_orders && self.orders.len() < ORDERS {
+    pub(super) fn queue_order(&mut self, order: &[u8]) {
+        if self.takes_orders && self.orders.len() < MAX_QUEUED_ORDERS {
             self.orders.push_back(order.to_vec());
         }
     }
@@ -81,9 +81,9 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.window = None;
         self.line.refusal = None;
         // Disable the extra automatic attempts: a technician is present and decides whether to retry.
-        (self.provisioning.second_chance, self.provisioning.chances_spent) = (None, CHANCES);
+        (self.provisioning.second_chance, self.provisioning.chances_spent) = (None, EXTRA_ATTEMPTS);
         self.begin_test(ATTEMPTS, now);
-        self.events.tell(Event::Granted { doctor, gateway });
+        self.events.emit(Event::Granted { doctor, gateway });
         true
     }
 
@@ -116,7 +116,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
 
     /// Sends a PROVISION reply if a session is established.
     pub fn answer_order(&mut self, body: &[u8], now: Monotonic) {
-        self.say(&FromClient::Provision(body), now);
+        self.send_message(&FromClient::Provision(body), now);
     }
 
     /// Performs a factory reset on the gateway's command, without user confirmation. Sends `answer` only once the reset
@@ -136,7 +136,9 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     /// gateway may start later than the device.
     #[must_use]
     pub fn awaits_gateway(&self) -> bool {
-        self.mode == Mode::Error && self.pending_note().is_some() && self.provisioning.chances_spent < CHANCES
+        self.mode == Mode::Error
+            && self.pending_note().is_some()
+            && self.provisioning.chances_spent < EXTRA_ATTEMPTS
     }
 
     /// Returns when the pairing window closes, if it is open.
@@ -153,24 +155,24 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
         self.window = None;
         self.line.refusal = None;
-        self.break_off(now);
+        self.abort_connection(now);
         if self.configuration.bound.is_some() {
-            return self.change(Input::FellBack);
+            return self.transition(Input::FellBack);
         }
         if self.configuration.pending.take().is_some() {
             self.commit_notes([None, None]);
         }
-        self.change(Input::Cancelled);
+        self.transition(Input::Cancelled);
     }
 
-    /// Returns the next deadline for [`Self::watch_test`].
+    /// Returns the next deadline for [`Self::advance_binding_test`].
     pub(super) fn test_due(&self) -> Option<Monotonic> {
         let last = self.provisioning.second_chance.filter(|_| self.awaits_gateway());
         last.map(|last| last + self.setup.refused_wait).or(self.provisioning.until)
     }
 
     /// Counts and times out the login attempts of a binding test. Runs whenever the host polls the link.
-    pub(super) fn watch_test(&mut self, now: Monotonic) {
+    pub(super) fn advance_binding_test(&mut self, now: Monotonic) {
         // Retry the pending binding: if the gateway accepted it but its replies were lost, the old binding no longer
         // works.
         if (self.mode == Mode::Working(Link::Offline) || self.awaits_gateway())
@@ -192,7 +194,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             }
             (State::Waiting(_), Some(_)) => self.end_attempt(now),
             (_, Some(until)) if now >= until => {
-                self.events.tell(Event::Disconnected(refusal::NOBODY_ANSWERS.into()));
+                self.events.emit(Event::Disconnected(refusal::GATEWAY_UNREACHABLE.into()));
                 self.end_attempt(now);
             }
             _ => {}
@@ -200,21 +202,21 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     }
 
     fn begin_test(&mut self, attempts: u8, now: Monotonic) {
-        self.break_off(now);
+        self.abort_connection(now);
         self.ticket = None;
         (self.provisioning.attempts, self.provisioning.until) = (ATTEMPTS - attempts, None);
         self.line.validating = now + VALIDATION_LIMIT;
-        self.change(Input::Granted);
+        self.transition(Input::Granted);
     }
 
     fn end_attempt(&mut self, now: Monotonic) {
         self.provisioning.until = None;
-        self.break_off(now);
+        self.abort_connection(now);
         if self.provisioning.attempts < ATTEMPTS {
-            self.line.try_at(now + PAUSE);
+            self.line.try_at(now + RETRY_DELAY);
         } else {
             let tested = self.network().cloned();
-            self.fail(TEST_FAILED, now);
+            self.abandon_pairing(TEST_FAILED, now);
             if tested.as_ref() != self.network() {
                 // The radio needs time to return to the old network.
                 self.provisioning.second_chance = Some(now);
@@ -223,8 +225,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     }
 
     /// Closes the connection and cancels any dial, because the next one may use a different address.
-    fn break_off(&mut self, now: Monotonic) {
-        self.part(now);
+    fn abort_connection(&mut self, now: Monotonic) {
+        self.close_session(now);
         self.line.state = State::Waiting(now);
         self.line.hang_up = true;
     }
@@ -234,13 +236,14 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     }
 
     fn note_of(&self, binding: &Binding) -> Option<&[u8]> {
-        self.configuration.notes.iter().find(|(of, _)| *of == binding.mark()).map(|(_, note)| &**note)
+        self.configuration.notes.iter().find(|(of, _)| *of == binding.fingerprint()).map(|(_, note)| &**note)
     }
 
     /// Commits with these notes for the binding and the pending one.
     fn commit_notes(&mut self, notes: [Option<Vec<u8>>; 2]) -> bool {
         let both = [&self.configuration.bound, &self.configuration.pending].into_iter().zip(notes);
-        let notes = both.filter_map(|(binding, note)| Some((binding.as_ref()?.mark(), note?))).collect();
+        let notes =
+            both.filter_map(|(binding, note)| Some((binding.as_ref()?.fingerprint(), note?))).collect();
         let before = core::mem::replace(&mut self.configuration.notes, notes);
         let is_kept = self.try_commit();
         if !is_kept {

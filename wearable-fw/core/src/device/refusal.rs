@@ -31,9 +31,9 @@ pub(super) const SAME_KEYS: &str = "another device with the same keys is on: swi
 
 pub(super) const CLOSED: &str = "the gateway closed the connection";
 
-pub(super) const NOBODY_ANSWERS: &str = "no gateway answers at its address";
+pub(super) const GATEWAY_UNREACHABLE: &str = "no gateway answers at its address";
 
-pub(super) const NOBODY_NEAR: &str =
+pub(super) const NO_PROXIMITY: &str =
     "out of range: pairing needs a person or the gateway's tag nearby; move closer and try again";
 
 pub(super) const WORKING_SWITCH: &str =
@@ -51,9 +51,9 @@ pub(super) const WINDOW_OVER: &str = "pairing did not complete: the limit is ten
 pub(super) const NOT_VALIDATED: &str =
     "the new gateway accepted the pairing, but no login succeeded within ten minutes";
 
-pub(super) const NOT_KEPT: &str = "the new pairing could not be saved; nothing changed. Try again";
+pub(super) const BINDING_NOT_STORED: &str = "the new pairing could not be saved; nothing changed. Try again";
 
-pub(super) const FUTURE: &str =
+pub(super) const UNSENT_ACKNOWLEDGED: &str =
     "the gateway acknowledged samples that were never sent; no samples were deleted";
 
 pub(super) const UNREADABLE: &str =
@@ -69,7 +69,7 @@ pub(super) const NO_WEARABLES_PORT: &str =
     "what answers at this address is no gateway's port for wearables (usually 7301); check the address";
 
 /// Returns the message for a superseded primary: a gateway that another machine replaced at `since`.
-pub(super) fn old_copy(since: UnixMillis) -> String {
+pub(super) fn superseded_message(since: UnixMillis) -> String {
     format!(
         "this gateway is an old copy: the clinic has worked on another machine since {}; ask the clinic to switch \
          the old one off. The samples taken so far are kept.",
@@ -78,11 +78,11 @@ pub(super) fn old_copy(since: UnixMillis) -> String {
 }
 
 /// Returns the user-facing message for a refusal. `wall` is the device's wall-clock time, if known.
-pub(super) fn sentence(refusal: &Refusal, wall: Option<UnixMillis>) -> String {
+pub(super) fn refusal_message(refusal: &Refusal, wall: Option<UnixMillis>) -> String {
     match refusal {
         Refusal::OtherGateway => OTHER_GATEWAY.into(),
         Refusal::NotPaired => NOT_PAIRED.into(),
-        Refusal::OldCopy { since } => old_copy(*since),
+        Refusal::OldCopy { since } => superseded_message(*since),
         Refusal::Clock { gateway, tolerance_ms, .. } => {
             let allowed = Readable(Duration::from_millis(u64::from(*tolerance_ms)));
             let (own, by) = wall.map_or_else(
@@ -107,11 +107,11 @@ mod tests {
     fn clock_refusal_reports_times_difference_and_tolerance() {
         let gateway = UnixMillis(1_800_000_090_000);
         let refusal = |gateway| Refusal::Clock { client: UnixMillis(7), gateway, tolerance_ms: 30_000 };
-        let said = sentence(&refusal(gateway), Some(UnixMillis(1_800_000_000_000)));
+        let said = refusal_message(&refusal(gateway), Some(UnixMillis(1_800_000_000_000)));
         for part in ["by 90 s", "30 s are allowed", "2027-01-15 08:00:00 UTC", "2027-01-15 08:01:30 UTC"] {
             assert!(said.contains(part), "{part} in {said}");
         }
-        let forged = sentence(&refusal(UnixMillis(u64::MAX)), None);
+        let forged = refusal_message(&refusal(UnixMillis(u64::MAX)), None);
         assert!(forged.contains("an impossible time") && forged.contains("has no time"), "{forged}");
     }
 }

@@ -16,12 +16,12 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     /// Erases keys, bindings, samples and ECG strips, but preserves the device ID and sequence numbering. An
     /// interrupted reset resumes at the next boot.
     pub(super) fn reset(&mut self, now: Monotonic) {
-        self.part(now);
+        self.close_session(now);
         self.window = None;
         self.ticket = None;
         self.calls = false;
         self.configuration = Configuration { erasing: true, ..Configuration::default() };
-        self.change(Input::Reset(Switch::Configuration));
+        self.transition(Input::Reset(Switch::Configuration));
         self.erase();
     }
 
@@ -36,9 +36,9 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         match &erased {
             Ok(()) => {
                 self.configuration = Configuration::default();
-                self.events.tell(Event::ResetDone);
+                self.events.emit(Event::ResetDone);
             }
-            Err(error) => self.events.tell(Event::Storage(error.to_string())),
+            Err(error) => self.events.emit(Event::Storage(error.to_string())),
         }
         erased.is_ok()
     }

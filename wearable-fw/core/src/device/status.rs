@@ -11,7 +11,7 @@ use super::Device;
 use crate::{flash::Flash, proximity::Proximity};
 
 /// Status updates are deferred while this many frames are waiting to be sent.
-const MOST_WAITING: usize = 8;
+const MAX_OUTBOX_FRAMES: usize = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Status {
@@ -33,13 +33,13 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     /// Updates the battery state reported to the gateway.
     pub fn set_battery(&mut self, battery: Option<Battery>, now: Monotonic) {
         self.status.battery = battery;
-        self.say_change(now);
+        self.send_status_if_changed(now);
     }
 
     /// Updates the reported signal strength in dBm. Pass `None` if the link is not wireless.
     pub fn set_link_quality(&mut self, signal_dbm: Option<i8>, now: Monotonic) {
         self.status.signal_dbm = signal_dbm;
-        self.say_change(now);
+        self.send_status_if_changed(now);
     }
 
     /// Returns the current device status.
@@ -61,23 +61,23 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.status.battery
     }
 
-    pub(super) fn say_status(&mut self, now: Monotonic) {
+    pub(super) fn send_status(&mut self, now: Monotonic) {
         let status = self.status();
-        self.say(&FromClient::Status(&status), now);
+        self.send_message(&FromClient::Status(&status), now);
         self.status.told = Some(status);
     }
 
     /// Sends the status if it changed, unless the outbox is congested. The count of queued samples changes constantly,
     /// so it does not trigger a report by itself.
-    pub(super) fn say_change(&mut self, now: Monotonic) {
+    pub(super) fn send_status_if_changed(&mut self, now: Monotonic) {
         self.drain();
-        if !self.line.is_established() || self.outbox.len() >= MOST_WAITING {
+        if !self.line.is_established() || self.outbox.len() >= MAX_OUTBOX_FRAMES {
             return;
         }
         let status = self.status();
         let told = self.status.told.as_ref();
         if told.is_none_or(|told| *told != DeviceStatus { waiting: told.waiting, ..status }) {
-            self.say_status(now);
+            self.send_status(now);
         }
     }
 }

@@ -28,12 +28,12 @@ use crate::{flash::Flash, proximity::Proximity, uplink::StoreError};
 
 /// Delay from a rhythm onset to its follow-up ECG strip. To limit flash wear, only a more serious finding saves a strip
 /// meanwhile.
-const SEQUEL_AFTER: Duration = Duration::from_secs(15);
+const FOLLOW_UP_DELAY: Duration = Duration::from_secs(15);
 /// Maximum episodes saved per non-lethal rhythm in each [`QUOTA_PERIOD`], because such rhythms can recur for months.
 const QUOTA: u8 = 6;
 const QUOTA_PERIOD: Duration = Duration::from_secs(3_600);
 /// Samples in a follow-up ECG strip, enough to overlap the first strip.
-const SEQUEL_SAMPLES: usize = 1_600;
+const FOLLOW_UP_SAMPLES: usize = 1_600;
 /// ECG samples per batch. This many always fit in one message.
 const BATCH: u32 = 128;
 /// Delay between batches of an ECG strip, which leaves bandwidth for vital signs.
@@ -99,7 +99,7 @@ impl Strips {
         }
     }
 
-    pub(super) const fn are_kept(&self) -> bool {
+    pub(super) const fn is_enabled(&self) -> bool {
         self.slots > 0
     }
 
@@ -122,8 +122,9 @@ impl Strips {
 
     /// Returns the earliest sample stored with an ECG strip whose sequence number is in `numbers`.
     pub(super) fn finding<F: Flash>(&self, flash: &mut F, numbers: &Range<u64>) -> Option<Sample> {
-        let slot = self
-            .least(flash, 0, &|_, header| Some(header?.sample.seq.0).filter(|seq| numbers.contains(seq)))?;
+        let slot = self.min_slot_by_key(flash, 0, &|_, header| {
+            Some(header?.sample.seq.0).filter(|seq| numbers.contains(seq))
+        })?;
         Some(slot.header(flash)?.sample)
     }
 
@@ -132,7 +133,7 @@ impl Strips {
     }
 
     /// Returns the slot with the smallest key. Ties go to the first slot found, starting at index `from`.
-    fn least<F: Flash>(
+    fn min_slot_by_key<F: Flash>(
         &self,
         flash: &mut F,
         from: u16,
@@ -166,10 +167,10 @@ impl Strips {
             Transfer::Sending { slot, .. } | Transfer::Unconfirmed(slot) => Some(slot),
             _ => None,
         };
-        let (codes, level) = self.history.newest(if is_onset { usize::MAX } else { SEQUEL_SAMPLES });
+        let (codes, level) = self.history.newest(if is_onset { usize::MAX } else { FOLLOW_UP_SAMPLES });
         let checksum = slot::checksum(codes);
         // Start the search at a pseudo-random slot to spread flash wear.
-        let slot = self.least(flash, (checksum >> 16) as u16, &|slot, header| {
+        let slot = self.min_slot_by_key(flash, (checksum >> 16) as u16, &|slot, header| {
             let held = header.map_or(0, |header| header.rank);
             (held < rank && Some(slot) != busy).then_some(held.into())
         });
@@ -189,7 +190,7 @@ impl Strips {
 
     /// Chooses the strip to send: the most serious one, and of those the oldest.
     fn choose<F: Flash>(&self, flash: &mut F, acknowledged: Seq) -> Result<Transfer, F::Error> {
-        let slot = self.least(flash, 0, &|_, header| {
+        let slot = self.min_slot_by_key(flash, 0, &|_, header| {
             header.map(|header| u64::from(!header.rank) << 56 | header.sample.seq.0)
         });
         let Some(slot) = slot else { return Ok(Transfer::Idle) };
@@ -287,7 +288,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
 
     /// Adds ECG samples in microvolt, the last of them taken now, to the history for [strips](Self::keep_strips).
     pub fn push_ecg(&mut self, microvolts: &[i32], now: Monotonic) {
-        if self.strips.are_kept() && self.configuration.bound.is_some() {
+        if self.strips.is_enabled() && self.configuration.bound.is_some() {
             self.strips.history.push(microvolts, self.clock.since_boot_ms(now));
         }
     }
@@ -297,7 +298,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         let strips = &mut self.strips;
         let is_onset = onset > strips.episode && strips.admit(onset, now);
         if is_onset {
-            (strips.episode, strips.sequel_due) = (onset, now + SEQUEL_AFTER);
+            (strips.episode, strips.sequel_due) = (onset, now + FOLLOW_UP_DELAY);
         } else if strips.episode == Rhythm::NO_FINDING || now < strips.sequel_due {
             return;
         }
@@ -332,7 +333,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
                 if batch.taken.wall.is_none() && batch.boot == self.boot {
                     batch.taken = self.clock.sample_time(batch.taken.since_boot_ms);
                 }
-                self.say(&FromClient::Waveform(&batch), now);
+                self.send_message(&FromClient::Waveform(&batch), now);
             }
             Ok(None) => {}
             Err(error) => self.recover(StoreError::Flash(error.kind())),

@@ -40,7 +40,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             if let Some(sample) = newest.filter(|sample| !self.uplink.is_batched(sample.seq)) {
                 self.drain();
                 if self.outbox.is_empty() {
-                    self.say(&FromClient::LiveSample(sample), now);
+                    self.send_message(&FromClient::LiveSample(sample), now);
                 }
             }
         }
@@ -53,11 +53,11 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             let batch =
                 self.uplink.next_batch_with(&mut self.flash, &|flash, lost| self.strips.finding(flash, lost));
             if let Some(gap) = self.uplink.poll_unreadable() {
-                self.events.tell(Event::Storage(refusal::UNREADABLE.into()));
-                self.events.tell(Event::Lost(gap));
+                self.events.emit(Event::Storage(refusal::UNREADABLE.into()));
+                self.events.emit(Event::Lost(gap));
             }
             match batch {
-                Ok(Some(batch)) => self.say(&FromClient::Vitals(&batch), now),
+                Ok(Some(batch)) => self.send_message(&FromClient::Vitals(&batch), now),
                 Ok(None) => break,
                 Err(error) => return self.recover(error),
             }
@@ -73,15 +73,15 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         if self.outbox.is_empty()
             && let Some(waveform) = self.waveforms.poll(self.boot, |ms| self.clock.sample_time(ms))
         {
-            self.say(&FromClient::Waveform(&waveform), now);
+            self.send_message(&FromClient::Waveform(&waveform), now);
         }
     }
 
     pub(super) fn handle_acknowledgement(&mut self, seq: Seq, now: Monotonic) {
         match self.uplink.acknowledge(&mut self.flash, seq) {
-            Ok(Acknowledgement::Advanced { .. }) => self.events.tell(Event::Acknowledged(seq)),
+            Ok(Acknowledgement::Advanced { .. }) => self.events.emit(Event::Acknowledged(seq)),
             Ok(Acknowledgement::Old) => {}
-            Ok(Acknowledgement::Future { .. }) => self.refuse(refusal::FUTURE),
+            Ok(Acknowledgement::Future { .. }) => self.refuse(refusal::UNSENT_ACKNOWLEDGED),
             // The samples remain stored and will be resent.
             Err(error) => self.recover(error),
         }
@@ -92,51 +92,51 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     /// next sample.
     pub(super) fn recover(&mut self, error: StoreError) {
         let is_content = matches!(error, StoreError::Damaged | StoreError::WornOut);
-        let recovered = if is_content { self.reopen(error) } else { Err(error) };
+        let recovered = if is_content { self.reopen_uplink(error) } else { Err(error) };
         if let Err(error) = recovered {
-            self.events.tell(Event::Storage(error.to_string()));
+            self.events.emit(Event::Storage(error.to_string()));
         }
     }
 
-    pub(super) fn obey(&mut self, instruction: &Instruction, now: Monotonic) {
+    pub(super) fn handle_instruction(&mut self, instruction: &Instruction, now: Monotonic) {
         match instruction {
-            Instruction::Settings(settings) => self.set(*settings, now),
-            Instruction::Waveform(request) => self.show(*request, now),
+            Instruction::Settings(settings) => self.apply_settings(*settings, now),
+            Instruction::Waveform(request) => self.handle_waveform_request(*request, now),
             Instruction::Offer(offer) => self.handle_offer(offer, now),
             Instruction::Chunk(chunk) => self.handle_chunk(chunk, now),
             #[cfg(feature = "provisioning")]
-            Instruction::Provision(order) => self.provisioning.hear(order),
+            Instruction::Provision(order) => self.provisioning.queue_order(order),
             #[cfg(not(feature = "provisioning"))]
             Instruction::Provision(_) => {}
             Instruction::Clock(time) => {
                 self.clock.forget();
                 self.configuration.floor = None;
-                self.learn(*time, now);
+                self.sync_clock(*time, now);
             }
         }
     }
 
-    fn set(&mut self, settings: Settings, now: Monotonic) {
+    fn apply_settings(&mut self, settings: Settings, now: Monotonic) {
         let before = self.configuration.settings.replace(settings);
         if before != Some(settings) {
             if self.try_commit() {
                 self.upload = None;
-                self.events.tell(Event::Settings(settings));
+                self.events.emit(Event::Settings(settings));
             } else {
                 self.configuration.settings = before;
             }
         }
-        self.say_status(now);
+        self.send_status(now);
     }
 
-    fn show(&mut self, request: WaveformRequest, now: Monotonic) {
-        if request.signal == Signal::ECG_STRIPS && self.strips.are_kept() {
+    fn handle_waveform_request(&mut self, request: WaveformRequest, now: Monotonic) {
+        if request.signal == Signal::ECG_STRIPS && self.strips.is_enabled() {
             return if request.seconds == 0 { self.strips.stop() } else { self.handle_strip_request() };
         }
         if self.waveforms.request(request, now) {
-            return self.events.tell(Event::Waveform(request));
+            return self.events.emit(Event::Waveform(request));
         }
-        let none = Waveforms::none(request.signal, self.boot, self.sample_time(now));
-        self.say(&FromClient::Waveform(&none), now);
+        let none = Waveforms::unsupported(request.signal, self.boot, self.sample_time(now));
+        self.send_message(&FromClient::Waveform(&none), now);
     }
 }

@@ -24,10 +24,10 @@ pub const TRIAL_LIMIT: Duration = Duration::from_secs(3_600);
 
 /// Minimum battery percentage for accepting an update when not charging. This avoids repeated power loss during flash
 /// writes.
-pub const LEAST_CHARGE: u8 = 20;
+pub const MIN_UPDATE_CHARGE: u8 = 20;
 
 /// Bytes downloaded between progress reports.
-const TELL_EVERY: u32 = 16 * 1024;
+const PROGRESS_INTERVAL_BYTES: u32 = 16 * 1024;
 
 /// A board's firmware update settings.
 #[derive(Debug, Clone)]
@@ -105,14 +105,14 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         if refusal.is_none() {
             self.updates.trial_ends = None;
         }
-        self.tell_update(FirmwareStatus { state, version, received: 0, length: 0, refusal }, now);
+        self.report_update(FirmwareStatus { state, version, received: 0, length: 0, refusal }, now);
     }
 
     pub(super) fn handle_offer(&mut self, offer: &FirmwareOffer, now: Monotonic) {
         self.updates.image = None;
         let is_weak = self
             .battery()
-            .is_some_and(|battery| battery.percent < LEAST_CHARGE && battery.charging != Some(true));
+            .is_some_and(|battery| battery.percent < MIN_UPDATE_CHARGE && battery.charging != Some(true));
         let wanted = match &mut self.updates.updater {
             None => Err(Refusal::NO_MAKER),
             Some(_) if is_weak => Err(Refusal::BATTERY),
@@ -122,7 +122,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             Ok(offset) => {
                 self.updates.image = Some(offer.image);
                 self.updates.told_at = offset;
-                self.tell_progress(offset, now);
+                self.report_progress(offset, now);
                 self.fetch(offset, now);
             }
             Err(refusal) => {
@@ -149,9 +149,9 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
         match updater.write(&mut self.flash, chunk.offset, &chunk.bytes) {
             Ok(offset) => {
-                if offset.saturating_sub(self.updates.told_at) >= TELL_EVERY {
+                if offset.saturating_sub(self.updates.told_at) >= PROGRESS_INTERVAL_BYTES {
                     self.updates.told_at = offset;
-                    self.tell_progress(offset, now);
+                    self.report_progress(offset, now);
                 }
                 self.fetch(offset, now);
             }
@@ -170,40 +170,42 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         };
         if offset < length {
             let piece = u16::try_from(length - offset).unwrap_or(MAX_CHUNK).min(MAX_CHUNK);
-            return self
-                .say(&FromClient::FirmwareRequest(FirmwareRequest { image, offset, length: piece }), now);
+            return self.send_message(
+                &FromClient::FirmwareRequest(FirmwareRequest { image, offset, length: piece }),
+                now,
+            );
         }
         match updater.install(&mut self.flash) {
             Ok(version) => {
                 self.updates.image = None;
                 let state = UpdateState::VERIFIED;
-                self.tell_update(
+                self.report_update(
                     FirmwareStatus { state, version, received: length, length, refusal: None },
                     now,
                 );
-                self.events.tell(Event::Restart);
+                self.events.emit(Event::Restart);
             }
             Err(refusal) => self.refuse_image(version, refusal, now),
         }
     }
 
-    fn tell_progress(&mut self, received: u32, now: Monotonic) {
+    fn report_progress(&mut self, received: u32, now: Monotonic) {
         let receiving = self.updates.updater.as_ref().and_then(Updater::receiving);
         if let Some((version, length)) = receiving.map(|(header, _)| (header.version(), header.length())) {
             let state = UpdateState::RECEIVING;
-            self.tell_update(FirmwareStatus { state, version, received, length, refusal: None }, now);
+            self.report_update(FirmwareStatus { state, version, received, length, refusal: None }, now);
         }
     }
 
     fn refuse_image(&mut self, version: u32, refusal: Refusal, now: Monotonic) {
         self.updates.image = None;
         let (state, refusal) = (UpdateState::REFUSED, Some(refusal));
-        self.tell_update(FirmwareStatus { state, version, received: 0, length: 0, refusal }, now);
+        self.report_update(FirmwareStatus { state, version, received: 0, length: 0, refusal }, now);
     }
 
-    fn tell_update(&mut self, status: FirmwareStatus, now: Monotonic) {
+    fn report_update(&mut self, status: FirmwareStatus, now: Monotonic) {
         self.updates.last = Some(status);
-        self.events.tell(Event::Update(status));
-        self.say(&FromClient::FirmwareStatus(status), now);
+        self.events.emit(Event::Update(status));
+        self.send_message(&FromClient::FirmwareStatus(status), now);
     }
 }

@@ -61,7 +61,7 @@ const USABLE_AGAIN: Duration = Duration::from_secs(30);
 
 /// Tracks rhythm changes and periods of unusable ECG across recorded samples.
 #[derive(Debug)]
-pub(super) struct Rhythms {
+pub(super) struct RhythmTracker {
     /// The last result of a successful analysis.
     last: Rhythm,
     /// The number of samples in the current period of unusable ECG.
@@ -69,11 +69,11 @@ pub(super) struct Rhythms {
     spell_ends: Monotonic,
 }
 
-impl Rhythms {
+impl RhythmTracker {
     pub(super) const START: Self = Self { last: Rhythm::NO_FINDING, unusable: 0, spell_ends: Monotonic(0) };
 
     /// Whether the gateway needs this sample to time a change of rhythm or a spell of unusable ECG.
-    pub(super) fn is_news(&self, quantities: &[Quantity]) -> bool {
+    pub(super) fn needs_report(&self, quantities: &[Quantity]) -> bool {
         match Rhythm::of(quantities) {
             Some(Ok(rhythm)) => rhythm != self.last || self.unusable > 0,
             Some(Err(_)) => self.unusable < UNUSABLE.end,

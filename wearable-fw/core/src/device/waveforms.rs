@@ -31,7 +31,7 @@ impl Track {
 }
 
 #[derive(Debug)]
-struct Running {
+struct ActiveStream {
     until: Monotonic,
     /// The index of the first buffered sample.
     first: u64,
@@ -46,7 +46,7 @@ struct Channel {
     track: Track,
     /// Samples taken since boot, whether or not they were streamed.
     taken: u64,
-    running: Option<Running>,
+    running: Option<ActiveStream>,
 }
 
 #[derive(Debug)]
@@ -68,7 +68,8 @@ impl Waveforms {
             (Some(running), _) => running.until = until,
             (running @ None, _) => {
                 let first = channel.taken;
-                *running = Some(Running { until, first, last_ms: 0, simulated: false, waiting: Vec::new() });
+                *running =
+                    Some(ActiveStream { until, first, last_ms: 0, simulated: false, waiting: Vec::new() });
             }
         }
         true
@@ -139,7 +140,7 @@ impl Waveforms {
     }
 
     /// Returns the empty waveform that reports an unsupported signal.
-    pub(super) fn none(signal: Signal, boot: BootId, taken: SampleTime) -> Waveform {
+    pub(super) fn unsupported(signal: Signal, boot: BootId, taken: SampleTime) -> Waveform {
         let (samples, _) = Packed::pack(&[]);
         let scale = Decimal { mantissa: 1, exponent: 0 };
         Waveform {

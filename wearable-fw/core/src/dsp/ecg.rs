@@ -1,22 +1,22 @@
 //! Beat detection, heart rate and signal quality for one ECG lead.
 //!
-//! `signal` finds peaks in the samples, `chain` decides 1.5 s later which peaks are beats, and `shapes` holds the beat
+//! `signal` finds peaks in the samples, `beat_tracker` decides 1.5 s later which peaks are beats, and `templates` holds the beat
 //! templates. This module derives the rate, or the reason why none is available. The algorithms are implemented from
 //! the papers cited, not from existing code.
 
-mod chain;
-mod shapes;
+mod beat_tracker;
 mod signal;
 mod spikes;
+mod templates;
 #[cfg(test)]
 mod tests;
 
 use super::filter::Ring;
 use super::variability::{Tachogram, Variability};
 use super::{Measurement, Method, Quality, Rate, Reading, Reason, UnsupportedRate};
-use chain::{Chain, ONE};
+use beat_tracker::{BeatTracker, ONE};
 pub(super) use signal::HZ;
-use signal::{PLACE, Peak, Signal};
+use signal::{Peak, Signal, TIME_FRACTION_BITS};
 
 /// Input limit, +-1 V in microvolt: beyond the input range of any ECG front end, and far from overflow.
 const LIMIT: i32 = 1_000_000;
@@ -30,15 +30,15 @@ const REAPPLIED_SECONDS: u16 = 60;
 /// QRS.
 const RAILED: u16 = 8;
 /// Beat timing units (1/16 tick) per second.
-const UNITS_PER_SECOND: u32 = HZ << PLACE;
+const UNITS_PER_SECOND: u32 = HZ << TIME_FRACTION_BITS;
 /// Beats in the first 600 ms are counted but not reported, because the filters are still filling and a truncated wave
 /// can look like a QRS.
-const UNTOLD: u32 = 72;
+const WARM_UP_TICKS: u32 = 72;
 /// The heart rate is averaged over the last 10 s, as on bedside monitors, using at most [`INTERVALS`] intervals.
-const AVERAGED: u32 = 10 * UNITS_PER_SECOND;
+const AVERAGING_WINDOW: u32 = 10 * UNITS_PER_SECOND;
 const INTERVALS: usize = 24;
 /// Minimum beat intervals required for a heart rate, unless one of them is a pause.
-const FEWEST: u64 = 3;
+const MIN_INTERVALS: u64 = 3;
 /// A beat interval of 3 s or more is a pause. It counts towards the rate unless movement may have hidden beats in it.
 const PAUSE_SECONDS: u32 = 3;
 const PAUSE: u32 = PAUSE_SECONDS * UNITS_PER_SECOND;
@@ -141,7 +141,7 @@ pub struct Ecg {
     /// Intervals between the last beats, 1/16 tick.
     intervals: Ring<INTERVALS>,
     signal: Signal,
-    chain: Chain,
+    chain: BeatTracker,
     tachogram: Tachogram,
 }
 
@@ -171,7 +171,7 @@ impl Ecg {
             steady: 0,
             signal: Signal::new(rate_hz),
             started: 0,
-            chain: Chain::new(),
+            chain: BeatTracker::new(),
             last: None,
             intervals: Ring::new(),
             tachogram: Tachogram::new(),
@@ -181,8 +181,8 @@ impl Ecg {
 
     /// Sets the tick counter, to simulate a detector that has been running for a long time.
     #[cfg(test)]
-    pub(super) const fn wake_at(&mut self, tick: u32) {
-        self.signal.wake_at(tick);
+    pub(super) const fn set_tick(&mut self, tick: u32) {
+        self.signal.set_tick(tick);
         self.started = tick;
     }
 
@@ -202,7 +202,7 @@ impl Ecg {
 
     /// Lowers the minimum beat height if the patient has a pulse but no beat was detected for a long time.
     pub(super) fn compare_with_pulse(&mut self, has_pulse: impl FnOnce() -> bool) {
-        if self.silence() > PULSE_OUTLASTS && has_pulse() {
+        if self.ticks_without_beat() > PULSE_OUTLASTS && has_pulse() {
             self.chain.lower_floor();
         }
     }
@@ -230,12 +230,13 @@ impl Ecg {
         let now = self.signal.now();
         if now.is_multiple_of(HZ) {
             let beating = self.chain.is_beating(now);
-            self.signal.follow_swing(beating && self.silence() < PAUSE_SECONDS * HZ && !self.is_slow());
+            self.signal
+                .follow_swing(beating && self.ticks_without_beat() < PAUSE_SECONDS * HZ && !self.is_slow());
             let calm = self.chain.is_calm(&self.signal);
             self.calm_seconds = if calm { self.calm_seconds.saturating_add(1) } else { 0 };
             self.rested |= calm && !beating;
         }
-        if self.silence() > RELEARN_SECONDS * HZ
+        if self.ticks_without_beat() > RELEARN_SECONDS * HZ
             && self.chain.may_miss_beats()
             && self.chain.has_learnt()
             && now.wrapping_sub(self.started) > RELEARN_SECONDS * HZ
@@ -286,7 +287,8 @@ impl Ecg {
         if self.steady == OWN_SWING {
             self.signal.adopt_swing();
         }
-        (peak.middle > UNTOLD).then(|| Beat { samples_ago: self.signal.samples_since(peak.place()), trusted })
+        (peak.middle > WARM_UP_TICKS)
+            .then(|| Beat { samples_ago: self.signal.samples_since(peak.place()), trusted })
     }
 
     /// Adds a beat interval to the rate average and returns whether it was used. `missed` means that it contains a
@@ -324,16 +326,17 @@ impl Ecg {
         let (mut count, mut sum, mut enough) = (0, 0, false);
         let quality = self.state()?;
         for interval in self.intervals.iter().rev().map(i32::unsigned_abs) {
-            if enough && sum + interval > AVERAGED {
+            if enough && sum + interval > AVERAGING_WINDOW {
                 break;
             }
             (count, sum) = (count + 1, sum + interval);
-            enough |= count >= FEWEST || interval >= PAUSE;
+            enough |= count >= MIN_INTERVALS || interval >= PAUSE;
         }
         if !enough {
             return Err(Reason::Settling);
         }
-        let since = self.last.map_or(0, |last| (self.signal.now() << PLACE).wrapping_sub(last.place()));
+        let since =
+            self.last.map_or(0, |last| (self.signal.now() << TIME_FRACTION_BITS).wrapping_sub(last.place()));
         Ok(Measurement {
             value: Rate::clamped(
                 u64::from(600 * UNITS_PER_SECOND) * count / u64::from(sum.max(1)),
@@ -371,7 +374,7 @@ impl Ecg {
         if self.chain.awaits_qrs(self.signal.now()) {
             return Err(Reason::Settling);
         }
-        let silence = self.silence();
+        let silence = self.ticks_without_beat();
         if silence > NO_BEAT_SECONDS * HZ {
             // Electrode movement or amplifier recovery can hide beats, so report asystole only on a calm signal.
             let calm = u32::from(self.calm_seconds) >= NO_BEAT_SECONDS
@@ -389,7 +392,7 @@ impl Ecg {
     }
 
     /// Ticks without a beat: from the last beat (or start-up) to the oldest undecided peak.
-    pub(super) fn silence(&self) -> u32 {
+    pub(super) fn ticks_without_beat(&self) -> u32 {
         let last = self.last.map_or(0, |last| last.middle);
         self.chain.decided_until(self.signal.now()).wrapping_sub(last)
     }

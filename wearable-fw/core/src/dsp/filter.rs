@@ -84,7 +84,7 @@ pub(super) fn sort<T: Ord>(values: &mut [T]) {
 }
 
 /// Returns the `part`/8 quantile of the newest eight values (4 is the median), or 0 if there are none.
-pub(super) fn eighths<const N: usize>(ring: &Ring<N>, part: usize) -> i32 {
+pub(super) fn octile<const N: usize>(ring: &Ring<N>, part: usize) -> i32 {
     let mut sorted = [0; 8];
     let mut filled = 0;
     for (slot, value) in sorted.iter_mut().zip(ring.iter().rev()) {

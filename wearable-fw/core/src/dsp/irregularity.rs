@@ -3,9 +3,9 @@
 //! Sinus arrhythmia and ectopic beats also make intervals uneven, but their patterns recur, and a pause compensates for
 //! each premature beat. A beat counts as irregular only if neither holds over the last 32 intervals.
 
-/// The number of beat intervals retained. Analysis needs at least `FEWEST` of them.
+/// The number of beat intervals retained. Analysis needs at least `MIN_INTERVALS` of them.
 const WINDOW: usize = 32;
-const FEWEST: usize = 12;
+const MIN_INTERVALS: usize = 12;
 /// Consecutive intervals that form a pattern.
 const PATTERN: usize = 4;
 /// Two interval patterns match if their total difference is at most 1/7 of the mean interval (3.6 % per interval).
@@ -40,7 +40,7 @@ impl Irregularity {
             self.intervals[0] = interval;
             self.len = WINDOW.min(self.len + 1);
         }
-        if trusted && self.len >= FEWEST && self.is_irregular() {
+        if trusted && self.len >= MIN_INTERVALS && self.is_irregular() {
             self.irregular_ms = EPISODE_MS.min(self.irregular_ms + interval);
             self.fibrillation |= self.irregular_ms == EPISODE_MS;
         } else {

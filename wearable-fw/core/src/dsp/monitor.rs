@@ -17,7 +17,7 @@ use super::{Method, PerfusionIndex, Quality, Rate, Reading, Reason, Saturation, 
 const SILENT_SECONDS: u16 = 3;
 /// A respiratory rate within 1/20 of the heart rate is treated as a cardiac artefact. Monitors measure heart rate to 5
 /// %.
-const SAME_ORIGIN: u16 = 20;
+const CARDIOGENIC_TOLERANCE_DIVISOR: u16 = 20;
 /// A pulse below this rate (in 0.1 /min) does not contradict an ECG without beats: it implies long pauses, or comes
 /// from ventilation.
 const SLOW_PULSE: u16 = 290;
@@ -83,7 +83,7 @@ pub enum Stream {
 #[derive(Clone, Debug)]
 #[repr(C)] // Small fields first: short offsets save flash.
 pub struct Monitor {
-    silences: Silences,
+    silences: StallDetector,
     ecg: Ecg,
     optics: Optics,
     analysis: Analysis,
@@ -111,7 +111,7 @@ impl Monitor {
             pulse_respiration: PulseRespiration::new(),
             accelerometer: Accelerometer::new(rates.acceleration_hz)?,
             impedance: ImpedanceRespiration::new(rates.impedance_hz)?,
-            silences: Silences::new(rates),
+            silences: StallDetector::new(rates),
         })
     }
 
@@ -131,7 +131,7 @@ impl Monitor {
             && self.analysis.push_ecg(tick, &self.ecg)
         {
             if self.silences.is_silent(Stream::Ppg) {
-                self.analysis.lose_light(Reason::NoSignal);
+                self.analysis.reset_ppg(Reason::NoSignal);
             }
             self.analysis.step(&self.ecg);
         }
@@ -142,13 +142,14 @@ impl Monitor {
     pub fn push_ppg(&mut self, red: i32, infrared: i32) {
         if self.silences.end(Stream::Ppg) {
             self.optics.restart();
-            self.lose_light(Reason::NoSignal);
+            self.reset_ppg(Reason::NoSignal);
         }
         match self.optics.push(red, infrared) {
             None => {}
-            Some(Err(reason)) => self.lose_light(reason),
+            Some(Err(reason)) => self.reset_ppg(reason),
             Some(Ok(light)) => {
-                let accelerometer = self.heard(Stream::Acceleration).is_ok().then_some(&self.accelerometer);
+                let accelerometer =
+                    self.require_signal(Stream::Acceleration).is_ok().then_some(&self.accelerometer);
                 self.pulse.push(light, accelerometer);
 
                 self.ecg.compare_with_pulse(|| {
@@ -156,13 +157,13 @@ impl Monitor {
                         pulse.method == Method::PulsePeriod && pulse.value.tenths() >= SLOW_PULSE
                     })
                 });
-                let is_moving = accelerometer.is_some_and(Accelerometer::moves_much);
+                let is_moving = accelerometer.is_some_and(Accelerometer::is_vigorous);
                 self.analysis.push_light(light.infrared, &self.pulse, is_moving);
                 self.oximeter.push(light, is_moving);
                 if accelerometer.is_some_and(Accelerometer::came_to_rest) {
                     // After movement, restarting the respiration window is faster than waiting for the artefacts to
                     // leave it.
-                    self.pulse_respiration.lose(Reason::Motion);
+                    self.pulse_respiration.invalidate(Reason::Motion);
                 }
                 self.pulse_respiration.push(light);
             }
@@ -194,8 +195,8 @@ impl Monitor {
     #[must_use]
     #[inline(never)] // Not inlining saves flash.
     pub fn readings(&self) -> Readings {
-        let ecg = self.heard(Stream::Ecg);
-        let light = self.heard(Stream::Ppg);
+        let ecg = self.require_signal(Stream::Ecg);
+        let light = self.require_signal(Stream::Ppg);
         let rhythm = ecg.and_then(|()| self.analysis.rhythm(&self.ecg));
         let is_arrest = rhythm.is_ok_and(|rhythm| rhythm >= Rhythm::Asystole);
         let heart_rate = self.analysis.heart_rate(rhythm, ecg.and_then(|()| self.ecg.heart_rate()));
@@ -203,7 +204,7 @@ impl Monitor {
         // life.
         let circulation = if is_arrest { Err(Reason::LowPerfusion) } else { Ok(()) };
         let impedance =
-            self.heard(Stream::Impedance).and_then(|()| self.impedance.rate()).and_then(|breaths| {
+            self.require_signal(Stream::Impedance).and_then(|()| self.impedance.rate()).and_then(|breaths| {
                 let from_heart = heart_rate.is_ok_and(|heart| is_near(breaths.value, heart.value));
                 if from_heart { Err(Reason::LowQuality) } else { Ok(breaths) }
             });
@@ -222,7 +223,7 @@ impl Monitor {
                     .and_then(|rate| circulation.and(Ok(rate))),
                 reading => reading,
             },
-            motion: match self.heard(Stream::Acceleration) {
+            motion: match self.require_signal(Stream::Acceleration) {
                 Ok(()) => self.accelerometer.motion(),
                 Err(_) => Motion::Unknown,
             },
@@ -232,33 +233,33 @@ impl Monitor {
         }
     }
 
-    fn lose_light(&mut self, reason: Reason) {
-        self.analysis.lose_light(reason);
-        self.pulse.lose(reason);
-        self.oximeter.lose(reason);
-        self.pulse_respiration.lose(reason);
+    fn reset_ppg(&mut self, reason: Reason) {
+        self.analysis.reset_ppg(reason);
+        self.pulse.invalidate(reason);
+        self.oximeter.invalidate(reason);
+        self.pulse_respiration.invalidate(reason);
     }
 
-    const fn heard(&self, stream: Stream) -> Result<(), Reason> {
+    const fn require_signal(&self, stream: Stream) -> Result<(), Reason> {
         if self.silences.is_silent(stream) { Err(Reason::NoSignal) } else { Ok(()) }
     }
 }
 
 /// Whether the respiratory rate matches the heart rate, which indicates cardiogenic oscillation rather than breathing.
 const fn is_near(breaths: Rate, heart: Rate) -> bool {
-    breaths.tenths().abs_diff(heart.tenths()) <= heart.tenths() / SAME_ORIGIN
+    breaths.tenths().abs_diff(heart.tenths()) <= heart.tenths() / CARDIOGENIC_TOLERANCE_DIVISOR
 }
 
 /// Detects stalled sensor streams by counting the samples that arrive on the others.
 #[derive(Clone, Debug)]
-struct Silences {
+struct StallDetector {
     rates_hz: [u16; 4],
     /// `since[stream][other]`: samples of `other` since the last one of `stream`.
     since: [[u16; 4]; 4],
 }
 
 #[expect(clippy::indexing_slicing, reason = "a stream is 0..=3")]
-impl Silences {
+impl StallDetector {
     const fn new(rates: SampleRates) -> Self {
         let SampleRates { ecg_hz, ppg_hz, acceleration_hz, impedance_hz } = rates;
         // All streams start as stalled.

@@ -7,14 +7,14 @@
 use super::UnsupportedRate;
 use super::filter::{Resampler, Ring};
 use super::optics::{PulseBand, RATE_HZ};
-use super::spectrum::{LENGTH, Span, Spectrum, spectra};
+use super::spectrum::{DecimatedBuffer, LENGTH, Spectrum, spectra};
 
 /// Acceleration (mg rms over one second) above which the wearer is moving. Sedentary wrists stay below 45 mg
 /// (Hildebrand et al. 2014, "Age group comparability of raw accelerometer output", Med Sci Sports Exerc 46:1816).
 const MOVING_MILLI_G: i64 = 45;
 /// Acceleration (mg rms over one second) above which oximetry is unreliable: a wrist in moderate activity (101 mg in
 /// Hildebrand et al. 2014). A hand held still against a sensor produces 25 to 100 mg.
-const MUCH_MILLI_G: i64 = 100;
+const VIGOROUS_MILLI_G: i64 = 100;
 /// Input limit in mg, far above any body movement.
 const LIMIT_MILLI_G: i32 = 1 << 15;
 /// Seconds of history behind [`Motion`], equal to the analysis windows that movement corrupts.
@@ -35,7 +35,7 @@ pub enum Motion {
 #[derive(Clone, Debug)]
 struct Axis {
     band: PulseBand,
-    span: Span<LENGTH>,
+    span: DecimatedBuffer<LENGTH>,
 }
 
 /// Streaming motion state.
@@ -76,7 +76,7 @@ impl Accelerometer {
         let (Some([x, y]), Some([z, _])) = (first.push([x, y]), second.push([z, z])) else { return };
         let values = [x, y, z].map(|value| i32::try_from(value >> Resampler::FRACTION).unwrap_or(0));
         let axes = self.axes.get_or_insert_with(|| {
-            values.map(|value| Axis { band: PulseBand::new(value), span: Span::new() })
+            values.map(|value| Axis { band: PulseBand::new(value), span: DecimatedBuffer::new() })
         });
         for (axis, value) in axes.iter_mut().zip(values) {
             let movement = axis.band.push(value);
@@ -107,14 +107,17 @@ impl Accelerometer {
     }
 
     /// Whether the last second contained vigorous movement.
-    pub(super) fn moves_much(&self) -> bool {
-        self.seconds.iter().next_back().is_some_and(|second| i64::from(second) > MUCH_MILLI_G * MUCH_MILLI_G)
+    pub(super) fn is_vigorous(&self) -> bool {
+        self.seconds
+            .iter()
+            .next_back()
+            .is_some_and(|second| i64::from(second) > VIGOROUS_MILLI_G * VIGOROUS_MILLI_G)
     }
 
     /// Whether sustained vigorous movement ended in the last second.
     pub(super) fn came_to_rest(&self) -> bool {
-        let is_much = |second: i32| i64::from(second) > MUCH_MILLI_G * MUCH_MILLI_G;
-        self.seconds.is_full() && !self.moves_much() && self.seconds.iter().take(SECONDS - 1).all(is_much)
+        let is_much = |second: i32| i64::from(second) > VIGOROUS_MILLI_G * VIGOROUS_MILLI_G;
+        self.seconds.is_full() && !self.is_vigorous() && self.seconds.iter().take(SECONDS - 1).all(is_much)
     }
 
     /// Returns the summed power spectrum of the three axes, or `None` until the window is full.

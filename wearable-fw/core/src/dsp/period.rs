@@ -14,10 +14,10 @@
 //! because arm swing is periodic too.
 
 use super::filter::{sort, sqrt};
-use super::spectrum::{LENGTH, Span};
+use super::spectrum::{DecimatedBuffer, LENGTH};
 
 /// Window length for the resting pulse rate: 19.2 s at 12.5 Hz. Oximeters average over 8 to 20 s.
-pub(super) const REST: usize = 240;
+pub(super) const REST_WINDOW: usize = 240;
 /// The range of autocorrelation lags searched, covering 250 down to 29 /min.
 const LAGS: [usize; 2] = [3, 26];
 const FIRST_MAXIMUM_PERCENT: i32 = 85;
@@ -33,14 +33,14 @@ const BEAT: i32 = 45;
 const DOUBTFUL: core::ops::Range<i32> = 30..60;
 /// A wave below this percentage of both neighbours, within 0.45 s of the preceding beat, may be its reflected wave. In
 /// a finger, that comes after 0.2 to 0.4 s (Millasseau 2002, Clin Sci 103:371).
-const SECOND: i32 = 90;
-const SECOND_WITHIN: i32 = 256 * 45 / 8;
+const SECONDARY_WAVE_PERCENT: i32 = 90;
+const SECONDARY_WAVE_DELAY: i32 = 256 * 45 / 8;
 /// Minimum autocorrelation (per mille) for using the period to separate beats from secondary waves. Only the strongest
 /// wave within `ALONE` percent of a period is a beat, because a secondary wave follows within half a period.
 const CLEARLY_PERIODIC: i32 = 550;
 const ALONE: i32 = 60;
 /// More waves than this in 19 s are noise.
-const MOST_WAVES: usize = 80;
+const MAX_WAVES: usize = 80;
 /// Rates (0.1 /min) beyond which the methods for extreme rates apply.
 const SLOW: u64 = 320;
 const FAST: u64 = 1650;
@@ -56,7 +56,7 @@ const QUIET: i32 = 5;
 
 /// A pulse rate estimate for a wearer at rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Rhythm {
+pub(super) struct RestingPulse {
     /// The rate in tenths per minute.
     pub(super) tenths: u64,
     /// Correlation between successive periods in percent, or 30 for an arrhythmic pulse.
@@ -65,12 +65,12 @@ pub(super) struct Rhythm {
 
 /// Estimates the resting pulse rate, or returns `None` if it cannot be confirmed. `still` means that the accelerometer
 /// rules out periodic movement.
-pub(super) fn rhythm(span: &Span<REST>, still: bool) -> Option<Rhythm> {
-    let mut values = [0; REST];
-    for (slot, value) in values.iter_mut().zip(span.newest(REST)) {
+pub(super) fn rhythm(span: &DecimatedBuffer<REST_WINDOW>, still: bool) -> Option<RestingPulse> {
+    let mut values = [0; REST_WINDOW];
+    for (slot, value) in values.iter_mut().zip(span.newest(REST_WINDOW)) {
         *slot = value;
     }
-    let values = values.split_at(REST - span.len()).1;
+    let values = values.split_at(REST_WINDOW - span.len()).1;
     let newest = values.split_at(values.len() - LENGTH).1;
     let ordinary = ordinary(values, newest, still);
     // At extreme rates, the ordinary method may skip every second beat or count the filter's rebound as a beat.
@@ -82,7 +82,7 @@ pub(super) fn rhythm(span: &Span<REST>, still: bool) -> Option<Rhythm> {
 }
 
 /// Estimates a pulse rate above [`FAST`] from zero crossings, because the band-pass reduces such a pulse to a sine.
-fn very_fast(values: &[i32]) -> Option<Rhythm> {
+fn very_fast(values: &[i32]) -> Option<RestingPulse> {
     // Subtracting a seven-sample mean removes breathing but still passes a pulse at half the rate.
     let mut levelled = [0; LENGTH - 6];
     for (slot, near) in levelled.iter_mut().zip(values.windows(7)) {
@@ -95,12 +95,12 @@ fn very_fast(values: &[i32]) -> Option<Rhythm> {
         .filter(|tenths| *tenths > FAST)?;
     // A pure sine has cos 2x = 2 cos^2 x - 1.
     let [first, second] = [1, 2].map(|lag| autocorrelation(values, lag));
-    (second - (2 * first * first / 1000 - 1000) < IMPURE).then_some(Rhythm { tenths, percent: 30 })
+    (second - (2 * first * first / 1000 - 1000) < IMPURE).then_some(RestingPulse { tenths, percent: 30 })
 }
 
 /// Estimates a pulse rate below [`SLOW`], where there are too few beats for autocorrelation. The beats must be steep,
 /// regular and separated by a quiet baseline.
-fn very_slow(values: &[i32]) -> Option<Rhythm> {
+fn very_slow(values: &[i32]) -> Option<RestingPulse> {
     let rises = values.iter().zip(values.iter().skip(2)).map(|(a, b)| b - a);
     let steepest = rises.clone().max()?;
     let (mut first, mut last, mut count, mut shortest, mut longest) = (None, 0, 0, i32::MAX, 0);
@@ -125,7 +125,7 @@ fn very_slow(values: &[i32]) -> Option<Rhythm> {
     let regular = longest.max(edge) * 2 <= shortest * 3;
     let quiet = between * if count > 1 { QUIET } else { 2 * QUIET } < steepest;
     let steep = steepest * STEEP >= values.iter().max()? - values.iter().min()?;
-    (tenths < SLOW && regular && quiet && steep).then_some(Rhythm { tenths, percent: 30 })
+    (tenths < SLOW && regular && quiet && steep).then_some(RestingPulse { tenths, percent: 30 })
 }
 
 /// Converts a beat interval, in 1/256 sample at 12.5 Hz, to a rate in tenths per minute.
@@ -133,7 +133,7 @@ fn tenths(interval: i32) -> Option<u64> {
     u64::try_from(600 * 25 * 128 / interval).ok()
 }
 
-fn ordinary(values: &[i32], newest: &[i32], still: bool) -> Option<Rhythm> {
+fn ordinary(values: &[i32], newest: &[i32], still: bool) -> Option<RestingPulse> {
     let period = period(newest);
     let agreeing = |interval: i32| {
         period
@@ -142,18 +142,18 @@ fn ordinary(values: &[i32], newest: &[i32], still: bool) -> Option<Rhythm> {
     };
     let clear_period = period.filter(|(_, likeness)| *likeness >= CLEARLY_PERIODIC);
     let counted = beats(values, 0).and_then(|Beats { interval, clear }| {
-        let doubled =
-            interval < SECOND_WITHIN && clear_period.is_some_and(|(period, _)| period * 2 > interval * 3);
+        let doubled = interval < SECONDARY_WAVE_DELAY
+            && clear_period.is_some_and(|(period, _)| period * 2 > interval * 3);
         Some((interval, agreeing(interval).or_else(|| (clear && !doubled).then_some(30))?))
     });
     let (interval, percent) = counted.or_else(|| {
         // Fallback for strong secondary waves: count only the strongest wave in each period, and require a regular
         // result.
         let (period, _) = clear_period.filter(|_| still)?;
-        let Beats { interval, clear } = beats(values, SECOND_WITHIN.min(period * ALONE / 100))?;
+        let Beats { interval, clear } = beats(values, SECONDARY_WAVE_DELAY.min(period * ALONE / 100))?;
         Some((interval, agreeing(interval).filter(|_| clear)?))
     })?;
-    Some(Rhythm { tenths: tenths(interval)?, percent })
+    Some(RestingPulse { tenths: tenths(interval)?, percent })
 }
 
 /// Period in 1/256 sample and its autocorrelation.
@@ -192,9 +192,9 @@ struct Beats {
 
 /// Finds the beats and their mean interval, ignoring any wave within `alone` (1/256 sample) of a stronger one.
 fn beats(values: &[i32], alone: i32) -> Option<Beats> {
-    let mut waves = [Wave::default(); MOST_WAVES];
+    let mut waves = [Wave::default(); MAX_WAVES];
     let waves = find_waves(values, &mut waves)?;
-    let mut rises = [0; MOST_WAVES];
+    let mut rises = [0; MAX_WAVES];
     let rises = rises.get_mut(..waves.len())?;
     for (rise, wave) in rises.iter_mut().zip(waves.iter()) {
         *rise = wave.rise;
@@ -204,7 +204,7 @@ fn beats(values: &[i32], alone: i32) -> Option<Beats> {
     let share = |wave: &Wave| wave.rise * 100 / strong;
     let doubtful = waves.iter().filter(|wave| DOUBTFUL.contains(&share(wave))).count();
 
-    let mut intervals = [0; MOST_WAVES];
+    let mut intervals = [0; MAX_WAVES];
     let mut count = 0;
     let mut last = None;
     let (mut near, mut small) = ([Wave::default(); 3], 0);
@@ -214,8 +214,8 @@ fn beats(values: &[i32], alone: i32) -> Option<Beats> {
     for wave in waves.iter().filter(|wave| share(wave) >= BEAT && !hidden(wave)) {
         near = [near[1], near[2], *wave];
         let [before, middle, after] = near;
-        let smaller = middle.rise * 100 < before.rise.min(after.rise) * SECOND;
-        small += usize::from(smaller && middle.time - before.time < SECOND_WITHIN);
+        let smaller = middle.rise * 100 < before.rise.min(after.rise) * SECONDARY_WAVE_PERCENT;
+        small += usize::from(smaller && middle.time - before.time < SECONDARY_WAVE_DELAY);
         if let (Some(last), Some(interval)) = (last.replace(wave.time), intervals.get_mut(count)) {
             *interval = wave.time - last;
             count += 1;
@@ -246,7 +246,7 @@ struct Wave {
 }
 
 /// Maxima that rise by more than 0.4 rms and fall by as much after; `None` when there are too many.
-fn find_waves<'a>(values: &[i32], waves: &'a mut [Wave; MOST_WAVES]) -> Option<&'a [Wave]> {
+fn find_waves<'a>(values: &[i32], waves: &'a mut [Wave; MAX_WAVES]) -> Option<&'a [Wave]> {
     let least = i32::try_from(sqrt(energy(values) * 4 / (25 * i64::try_from(values.len()).ok()?))).ok()?;
     let mut found = 0;
     let mut lowest = i32::MAX;

@@ -5,13 +5,13 @@
 
 use super::motion::{Accelerometer, Motion};
 use super::optics::{Light, PulseBand, RATE_HZ};
-use super::period::{REST, Rhythm, rhythm};
-use super::spectrum::{LENGTH, Span, spectra};
+use super::period::{REST_WINDOW, RestingPulse, rhythm};
+use super::spectrum::{DecimatedBuffer, LENGTH, spectra};
 use super::tracker::{Estimate, Tracker};
 use super::{Measurement, Method, Quality, Rate, Reading, Reason};
 
 const SETTLING: u8 = 50; // 2 s, four time constants of the high-pass
-/// Right shift from Q20 to the 16 bits of a [`Span`], leaving room for a perfusion index of 20 %.
+/// Right shift from Q20 to the 16 bits of a [`DecimatedBuffer`], leaving room for a perfusion index of 20 %.
 const SPAN_SHIFT: u32 = 2;
 /// Signal energy over 8 s at the perfusion index limits of 0.3 % and 20 % (peak-to-peak AC/DC, taken as 2 sqrt(2) rms).
 const FAINT: i64 = energy_at_perfusion(3);
@@ -27,12 +27,12 @@ const fn energy_at_perfusion(per_mille: i64) -> i64 {
 struct Window {
     settling: u8,
     bands: [PulseBand; 2],
-    red: Span<LENGTH>,
-    infrared: Span<REST>,
+    red: DecimatedBuffer<LENGTH>,
+    infrared: DecimatedBuffer<REST_WINDOW>,
     /// Samples since the last step.
     samples: u32,
     motion: Motion,
-    rhythm: Option<Rhythm>,
+    rhythm: Option<RestingPulse>,
     tracker: Tracker,
 }
 
@@ -41,8 +41,8 @@ impl Window {
         Self {
             settling: SETTLING,
             bands: [PulseBand::new(light.red), PulseBand::new(light.infrared)],
-            red: Span::new(),
-            infrared: Span::new(),
+            red: DecimatedBuffer::new(),
+            infrared: DecimatedBuffer::new(),
             samples: 0,
             motion: Motion::Unknown,
             rhythm: None,
@@ -84,7 +84,7 @@ impl Window {
     }
 
     fn at_rest(&self) -> Reading<Rate> {
-        let Rhythm { tenths, percent } = self.rhythm.ok_or(Reason::LowQuality)?;
+        let RestingPulse { tenths, percent } = self.rhythm.ok_or(Reason::LowQuality)?;
         let value = Rate::clamped(tenths, 30..=3000);
         // The delay is half the window, at 80 ms per sample.
         let delay = u32::try_from(self.infrared.len()).unwrap_or(0) * 40;
@@ -123,7 +123,7 @@ impl Pulse {
     }
 
     /// Resets the pulse analysis because the PPG signal is unusable for `reason`.
-    pub(super) const fn lose(&mut self, reason: Reason) {
+    pub(super) const fn invalidate(&mut self, reason: Reason) {
         self.window = Err(reason);
     }
 

@@ -3,9 +3,9 @@
 
 mod baseline;
 mod beats;
+mod estimators;
 mod impedance;
 mod modulation;
-mod rhythm;
 #[cfg(test)]
 mod tests;
 

@@ -28,7 +28,7 @@ pub(super) const fn tenths(bin: u64) -> u64 {
 
 /// A ring buffer that decimates a 25 Hz signal to 12.5 Hz and holds the last `N` values.
 #[derive(Clone, Debug)]
-pub(super) struct Span<const N: usize> {
+pub(super) struct DecimatedBuffer<const N: usize> {
     before: [i32; 2],
     odd: bool,
     next: u8,
@@ -36,7 +36,7 @@ pub(super) struct Span<const N: usize> {
     values: [i16; N],
 }
 
-impl<const N: usize> Span<N> {
+impl<const N: usize> DecimatedBuffer<N> {
     pub(super) const fn new() -> Self {
         Self { before: [0; 2], odd: false, next: 0, filled: 0, values: [0; N] }
     }
@@ -72,7 +72,10 @@ impl<const N: usize> Span<N> {
 }
 
 /// Computes the power spectra of two signals with one FFT.
-pub(super) fn spectra<const N: usize, const M: usize>(first: &Span<N>, second: &Span<M>) -> [Spectrum; 2] {
+pub(super) fn spectra<const N: usize, const M: usize>(
+    first: &DecimatedBuffer<N>,
+    second: &DecimatedBuffer<M>,
+) -> [Spectrum; 2] {
     let mut points = [[0; 2]; POINTS];
     for (point, (real, imaginary)) in points.iter_mut().zip(first.windowed().zip(second.windowed())) {
         *point = [real, imaginary];
@@ -106,7 +109,7 @@ fn transform(points: &mut [[i32; 2]; POINTS]) {
     while half < POINTS {
         for offset in 0..half {
             let at = offset * (POINTS / 2 / half);
-            let (cosine, sine) = (-i64::from(TURNS[at]), -i64::from(TURNS[at.abs_diff(POINTS / 4)]));
+            let (cosine, sine) = (-i64::from(TWIDDLES[at]), -i64::from(TWIDDLES[at.abs_diff(POINTS / 4)]));
             for upper in (offset..POINTS).step_by(2 * half) {
                 let lower = upper + half;
                 let [real, imaginary] = points[lower].map(i64::from);
@@ -122,13 +125,13 @@ fn transform(points: &mut [[i32; 2]; POINTS]) {
 }
 
 /// FFT twiddle factors: `cos(2 pi at / 256)` in Q15, negated so that 1 fits in 16 bits.
-const TURNS: [i16; POINTS / 2] = {
+const TWIDDLES: [i16; POINTS / 2] = {
     let mut turns = [0; POINTS / 2];
     let mut point = [1 << 30, 0];
     let mut at = 0;
     while at < turns.len() {
         turns[at] = -((point[0] + (1 << 14)) >> 15) as i16;
-        point = turn(point, [1_073_418_433, 26_350_943]); // rotate by 2 pi / 256
+        point = rotate(point, [1_073_418_433, 26_350_943]); // rotate by 2 pi / 256
         at += 1;
     }
     turns
@@ -141,14 +144,14 @@ const HANN: [i16; LENGTH] = {
     let mut at = 0;
     while at < hann.len() {
         hann[at] = (((1 << 30) - point[0]) >> 16) as i16;
-        point = turn(point, [1_071_623_040, 67_420_807]); // rotate by 2 pi / 100
+        point = rotate(point, [1_071_623_040, 67_420_807]); // rotate by 2 pi / 100
         at += 1;
     }
     hann
 };
 
 /// Rotates `point` by the angle whose cosine and sine are `by`. All values are Q30.
-const fn turn(point: [i64; 2], by: [i64; 2]) -> [i64; 2] {
+const fn rotate(point: [i64; 2], by: [i64; 2]) -> [i64; 2] {
     [(point[0] * by[0] - point[1] * by[1]) >> 30, (point[0] * by[1] + point[1] * by[0]) >> 30]
 }
 
@@ -157,8 +160,8 @@ mod tests {
     use super::*;
 
     /// Returns a sum of sines, each given as a rate per minute and an amplitude.
-    fn sines(parts: &[(f64, f64)]) -> Span<LENGTH> {
-        let mut span = Span::new();
+    fn sines(parts: &[(f64, f64)]) -> DecimatedBuffer<LENGTH> {
+        let mut span = DecimatedBuffer::new();
         for sample in 0..300 {
             let turns = f64::from(sample) / 1500.0 * std::f64::consts::TAU;
             let value: f64 = parts.iter().map(|(rate, amplitude)| amplitude * (turns * rate).sin()).sum();
@@ -183,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_full_scale_signal_does_not_overflow() {
-        let mut span = Span::<LENGTH>::new();
+        let mut span = DecimatedBuffer::<LENGTH>::new();
         (0..300).for_each(|sample| span.push(if sample % 12 < 6 { i32::MAX } else { i32::MIN }));
         for spectrum in spectra(&span, &span) {
             assert!(strongest(&spectrum).abs_diff(1250) < 20, "{spectrum:?}");

@@ -44,7 +44,7 @@ const SETTLING: usize = 5;
 const SEGMENT: i64 = RATE_HZ as i64;
 const SEGMENTS: usize = 8;
 /// Minimum samples for a reading: 1.6 s, which covers one beat at 38 bpm.
-const FEWEST: i64 = 40;
+const MIN_SAMPLES: i64 = 40;
 /// A segment with this multiple of the usual energy (1.7 times the height) is an artefact. Breathing and extrasystoles
 /// change the height by only half, and even a slow heart has an upstroke in two of three segments.
 const OUTLIER: i64 = 3;
@@ -56,7 +56,7 @@ const LASTING: u32 = 15;
 /// The lowest saturation reported, in 0.1 %. Lower values are clamped to it.
 const LOWEST: i64 = 500;
 /// A ratio of ratios (Q16) this high is impossible, even for fully deoxygenated blood.
-const NO_BLOOD: i64 = 5 << 16;
+const MAX_PLAUSIBLE_RATIO: i64 = 5 << 16;
 /// Squared correlation of red and infrared, percent, below which they do not show the same pulse.
 const SAME_PULSE: i64 = 50;
 /// Maximum standard error of a saturation reading, in 0.1 %. Combined with the calibration's 3.1 %, it stays within the
@@ -250,24 +250,24 @@ impl Contact {
         if changes.iter().any(|change| change.abs() > JUMP) {
             let jumped = core::mem::take(newest);
             self.steady = 1;
-            self.lose(jumped.count + 1);
+            self.invalidate(jumped.count + 1);
             return;
         }
         if self.steady < SETTLING + LAG {
             self.steady += 1;
-            self.lose(1);
+            self.invalidate(1);
             return;
         }
         let slope = Light { red: light.red - oldest.red, infrared: light.infrared - oldest.infrared };
         newest.push(slope, i64::from(light.infrared - self.first_infrared) >> 4, moving);
         if newest.count == SEGMENT {
             let energy = newest.slopes().energy();
-            self.learn(energy);
+            self.update_usual_energy(energy);
             self.next_segment();
         }
     }
 
-    fn lose(&mut self, samples: i64) {
+    fn invalidate(&mut self, samples: i64) {
         self.lost += samples;
         if self.lost >= SEGMENT {
             self.lost -= SEGMENT;
@@ -281,7 +281,7 @@ impl Contact {
     }
 
     /// Updates the usual pulse energy from a completed segment.
-    const fn learn(&mut self, energy: i64) {
+    const fn update_usual_energy(&mut self, energy: i64) {
         let is_outlier = energy > OUTLIER * self.usual_energy;
         self.outliers = (self.outliers << 1 | is_outlier as u32) & 0xff_ffff;
         self.usual_energy += match self.usual_energy {
@@ -298,7 +298,7 @@ impl Contact {
             return Err(Reason::Motion);
         }
         let segments = self.segments.iter().filter(|segment| segment.count > 0 && !segment.moving);
-        if segments.clone().map(|segment| segment.count).sum::<i64>() >= FEWEST {
+        if segments.clone().map(|segment| segment.count).sum::<i64>() >= MIN_SAMPLES {
             return Ok(segments);
         }
         let moved = self.segments.iter().any(|segment| segment.moving);
@@ -349,7 +349,7 @@ impl Contact {
             parts.fold(Slopes::default(), |sum, part| sum.plus(1, *part))
         };
         let (all, whole) = (sum(&mut parts.iter()), sum(&mut kept()));
-        if whole.count < FEWEST.max(all.count / 2) {
+        if whole.count < MIN_SAMPLES.max(all.count / 2) {
             return Err(Reason::LowQuality);
         }
         let noise = noise_ratio(self.recent[LAG - 1]);
@@ -398,7 +398,7 @@ impl Oximeter {
     }
 
     /// Resets the oximeter because the PPG signal is unusable for `reason`.
-    pub(super) const fn lose(&mut self, reason: Reason) {
+    pub(super) const fn invalidate(&mut self, reason: Reason) {
         self.contact = Err(reason);
     }
 
@@ -412,7 +412,7 @@ impl Oximeter {
         }
         let Estimate { ratio, error } = contact.estimate()?;
         let (value, fall) =
-            self.calibration.at(ratio).filter(|_| ratio < NO_BLOOD).ok_or(Reason::LowQuality)?;
+            self.calibration.at(ratio).filter(|_| ratio < MAX_PLAUSIBLE_RATIO).ok_or(Reason::LowQuality)?;
         let error = (error * fall) >> 24;
         let value = (value + 128) >> 8;
         // The error grows as saturation falls. Tolerate more of it far below every alarm limit, where it cannot change

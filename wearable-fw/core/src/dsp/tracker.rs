@@ -23,7 +23,7 @@ const ONE: u32 = 1 << 20;
 const NEAR: usize = 3;
 
 /// Movement power below this level (-10 dB from its peak) is ignored.
-const MOVES: u32 = 0xffff / 10;
+const MOVEMENT_FLOOR: u32 = 0xffff / 10;
 /// Minimum percentage of PPG power at the pulse rate, outside the movement's peaks. In recordings of running, artefacts
 /// alone (the pulse replaced by functions of the acceleration) give 0 to 2, and real pulses 5 to 40.
 const CLEAR_PERCENT: i32 = 5;
@@ -31,7 +31,7 @@ const CLEAR_PERCENT: i32 = 5;
 /// 10, and noise peaks rarely reach 30.
 const LONE_PERCENT: i32 = 30;
 /// Minimum probability, in percent, for reporting a rate.
-const BELIEVED_PERCENT: i32 = 60;
+const MIN_PROBABILITY_PERCENT: i32 = 60;
 /// If a slower pulse's harmonics reach this percentage of the tracked peak's power, the tracked rate may itself be a
 /// harmonic.
 const HARMONICS_PERCENT: i32 = 6;
@@ -71,7 +71,7 @@ impl Tracker {
     /// Updates the tracker with the latest second's spectra.
     pub(super) fn step(&mut self, lights: &[Spectrum; 2], movement: &Spectrum) {
         let (lights, movement) = (lights.each_ref().map(relative), relative(movement));
-        let rests = lights.map(|light| rest(&light, &movement));
+        let rests = lights.map(|light| residual(&light, &movement));
         self.update(&likelihood(&lights, &rests));
         let best = self.best();
         if best.abs_diff(self.best) > NEAR {
@@ -82,7 +82,8 @@ impl Tracker {
         let near = near(best);
         let [mut clear, mut lone, mut others] = [0; 3];
         for (light, rest) in lights.iter().zip(&rests) {
-            let stands = near.clone().filter(|bin| movement[*bin] < MOVES).map(|bin| light[bin]).sum::<u32>();
+            let stands =
+                near.clone().filter(|bin| movement[*bin] < MOVEMENT_FLOOR).map(|bin| light[bin]).sum::<u32>();
             clear += share(stands, light) / 2;
             lone += share(rest[near.clone()].iter().sum(), rest) / 2;
             others += harmonics(light, &movement, best) / 2;
@@ -135,7 +136,10 @@ impl Tracker {
         let (clear, lone) = (self.clear >> 8, self.lone >> 8);
         let tenths = tenths(weighted * 256 / mass);
         let hides_slow_pulse = tenths >= SLOW && self.harmonics >> 8 >= HARMONICS_PERCENT;
-        (believed >= BELIEVED_PERCENT && clear >= CLEAR_PERCENT && lone >= LONE_PERCENT && !hides_slow_pulse)
+        (believed >= MIN_PROBABILITY_PERCENT
+            && clear >= CLEAR_PERCENT
+            && lone >= LONE_PERCENT
+            && !hides_slow_pulse)
             .then(|| Estimate { tenths, percent: believed.min(lone) })
     }
 
@@ -169,8 +173,8 @@ fn near(bin: usize) -> core::ops::Range<usize> {
 }
 
 /// Returns the PPG power spectrum left after subtracting the movement's normalised amplitudes.
-fn rest(light: &[u32; BINS], movement: &[u32; BINS]) -> [u32; BINS] {
-    core::array::from_fn(|bin| less(light[bin], movement[bin]))
+fn residual(light: &[u32; BINS], movement: &[u32; BINS]) -> [u32; BINS] {
+    core::array::from_fn(|bin| subtract_amplitudes(light[bin], movement[bin]))
 }
 
 /// Returns the likelihood of each rate given the spectra with movement removed, in Q14 (at most 1.25).
@@ -188,7 +192,7 @@ fn share(part: u32, powers: &[u32; BINS]) -> i32 {
 }
 
 /// Subtracts two powers as amplitudes, and returns the remaining power or 0.
-const fn less(light: u32, movement: u32) -> u32 {
+const fn subtract_amplitudes(light: u32, movement: u32) -> u32 {
     if light <= movement {
         0
     } else {

@@ -14,7 +14,7 @@ const UNITS_PER_SECOND: u32 = 1600;
 const BLOCKS: usize = 10;
 const BLOCK: u32 = 30 * UNITS_PER_SECOND;
 /// Minimum total duration of normal intervals for a reading.
-const LEAST: u32 = 60 * UNITS_PER_SECOND;
+const MIN_DURATION: u32 = 60 * UNITS_PER_SECOND;
 
 /// Variability of the intervals between normal beats over the last 5 min.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -95,8 +95,12 @@ impl Tachogram {
         let total = |part: fn(&Block) -> u64| self.blocks.iter().map(part).sum::<u64>();
         let elapsed = total(|block| block.elapsed.into());
         let (count, sum) = (total(|block| block.count.into()), total(|block| block.sum.into()));
-        if sum < LEAST.into() {
-            return Err(if elapsed < 2 * u64::from(LEAST) { Reason::Settling } else { Reason::LowQuality });
+        if sum < MIN_DURATION.into() {
+            return Err(if elapsed < 2 * u64::from(MIN_DURATION) {
+                Reason::Settling
+            } else {
+                Reason::LowQuality
+            });
         }
         let spread = (total(|block| block.squares.into()) * count).saturating_sub(sum * sum);
         // One interval unit is 6.25 tenths of a millisecond, so squares scale by 625/16.

@@ -174,11 +174,11 @@ impl<const PAGE: usize, const WORD: usize> MultiwriteNorFlash for RamFlash<PAGE,
 mod tests {
     use super::*;
 
-    type Small = RamFlash<16, 4>;
+    type SmallFlash = RamFlash<16, 4>;
 
     #[test]
     fn a_write_only_clears_bits_and_an_erase_sets_a_page() {
-        let mut flash = Small::new(2);
+        let mut flash = SmallFlash::new(2);
         flash.write(4, &[0xf0; 4]).unwrap();
         flash.write(4, &[0x3f; 4]).unwrap();
         assert_eq!(flash.bytes()[3..9], [0xff, 0x30, 0x30, 0x30, 0x30, 0xff]);
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn power_cut_leaves_partial_write_or_erase() {
-        let mut flash = Small::new(1);
+        let mut flash = SmallFlash::new(1);
         flash.cut_at(Cut::Within(1, 128));
         flash.write(0, &[0; 4]).unwrap();
         assert_eq!(flash.write(4, &[0; 4]), Err(RamFlashError::NoPower));

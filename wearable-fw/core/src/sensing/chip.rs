@@ -2,7 +2,7 @@
 
 use wearable_drivers::{Drained, Fault};
 
-use super::Trouble;
+use super::SensorError;
 use crate::dsp::Reason;
 
 /// A sensor that delivers no samples for this many seconds is restarted. One empty second could just be a late poll.
@@ -17,13 +17,13 @@ pub(super) struct Chip {
 
 #[derive(Clone, Copy, Debug)]
 enum State {
-    Off(Trouble),
+    Off(SensorError),
     On { has_brought: bool, quiet_seconds: u8 },
 }
 
 /// The result of draining a sensor's FIFO.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Taken {
+pub(super) struct FifoBatch {
     pub(super) count: usize,
     /// Whether samples were lost after this batch.
     pub(super) gap: bool,
@@ -31,7 +31,7 @@ pub(super) struct Taken {
 
 impl Chip {
     pub(super) const fn new() -> Self {
-        Self { state: State::Off(Trouble::Starting), overflows: 0 }
+        Self { state: State::Off(SensorError::Starting), overflows: 0 }
     }
 
     /// Starts the sensor if it is off.
@@ -46,21 +46,21 @@ impl Chip {
 
     /// Reads one value if the sensor is on.
     pub(super) fn read<T>(&mut self, read: impl FnOnce() -> Result<T, Fault>) -> Option<T> {
-        let value = self.ask(read)?;
+        let value = self.query(read)?;
         self.state = State::On { has_brought: true, quiet_seconds: 0 };
         Some(value)
     }
 
     /// Drains the sensor's FIFO if it is on.
-    pub(super) fn drain(&mut self, drain: impl FnOnce() -> Result<Drained, Fault>) -> Taken {
-        let Some(Drained { count, lost }) = self.ask(drain) else {
-            return Taken { count: 0, gap: true };
+    pub(super) fn drain(&mut self, drain: impl FnOnce() -> Result<Drained, Fault>) -> FifoBatch {
+        let Some(Drained { count, lost }) = self.query(drain) else {
+            return FifoBatch { count: 0, gap: true };
         };
         if count > 0 || lost > 0 {
             self.state = State::On { has_brought: true, quiet_seconds: 0 };
         }
         self.overflows = self.overflows.saturating_add(u32::from(lost > 0));
-        Taken { count, gap: lost > 0 }
+        FifoBatch { count, gap: lost > 0 }
     }
 
     /// Advances by one second, and returns whether the sensor has just timed out.
@@ -69,15 +69,15 @@ impl Chip {
         *quiet_seconds += 1;
         let is_silent = *quiet_seconds > QUIET_SECONDS;
         if is_silent {
-            self.state = State::Off(Trouble::Silent);
+            self.state = State::Off(SensorError::Silent);
         }
         is_silent
     }
 
-    pub(super) const fn state(&self) -> Result<(), Trouble> {
+    pub(super) const fn state(&self) -> Result<(), SensorError> {
         match self.state {
             State::On { has_brought: true, .. } => Ok(()),
-            State::On { .. } => Err(Trouble::Starting),
+            State::On { .. } => Err(SensorError::Starting),
             State::Off(trouble) => Err(trouble),
         }
     }
@@ -95,7 +95,7 @@ impl Chip {
     }
 
     /// Queries the sensor if it is on. A reply does not count as a sample, so it does not reset the timeout.
-    pub(super) fn ask<T>(&mut self, ask: impl FnOnce() -> Result<T, Fault>) -> Option<T> {
+    pub(super) fn query<T>(&mut self, ask: impl FnOnce() -> Result<T, Fault>) -> Option<T> {
         match self.state {
             State::On { .. } => ask().map_err(|fault| self.state = State::Off(fault.into())).ok(),
             State::Off(_) => None,

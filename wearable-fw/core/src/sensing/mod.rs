@@ -16,17 +16,20 @@ use wearable_drivers::{
     tmp10x,
 };
 
-use self::chip::{Chip, Taken};
+use self::chip::{Chip, FifoBatch};
 #[cfg(feature = "link")]
 pub use self::quantities::quantities;
 use crate::dsp::{
     Monitor, Readings, Reason, SampleRates, Stream, UnsupportedRate, ecg::Electrodes, spo2::Calibration,
 };
 
+#[doc(hidden)] // Released names.
+pub use self::SensorError as Trouble;
+
 /// Maximum time between polls, in milliseconds. The ECG's FIFO fills in 125 ms.
 pub const POLL_MS: u32 = 100;
 /// The number of reads needed to drain the motion sensor's full FIFO.
-const PARTS: usize = 6;
+const MOTION_FIFO_READS: usize = 6;
 
 /// Settings for all of a device's sensors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,7 +58,7 @@ pub enum MotionAddress {
 
 /// The reason why a sensor delivers no samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
-pub enum Trouble {
+pub enum SensorError {
     /// The sensor has not been polled yet, or its first measurement is not ready.
     #[error("sensor starting")]
     Starting,
@@ -73,13 +76,13 @@ pub enum Trouble {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Health {
     /// Status of the MAX30102 optical sensor.
-    pub light: Result<(), Trouble>,
+    pub light: Result<(), SensorError>,
     /// Status of the MPU-6050 accelerometer.
-    pub motion: Result<(), Trouble>,
+    pub motion: Result<(), SensorError>,
     /// Status of the `TMP10x` thermometer.
-    pub temperature: Result<(), Trouble>,
+    pub temperature: Result<(), SensorError>,
     /// Status of the MAX30003 ECG front end.
-    pub ecg: Result<(), Trouble>,
+    pub ecg: Result<(), SensorError>,
     /// The number of FIFO overflows across all sensors.
     pub overflows: u32,
 }
@@ -152,7 +155,7 @@ pub struct Sensors {
     ecg: Chip,
     /// Set at the start of each second, so that the next poll reads the temperatures and restarts failed sensors.
     fresh: bool,
-    newest: Newest,
+    newest: LatestValues,
     microvolts: [i32; max30003::DEPTH],
     red: [i32; max30102::DEPTH],
     infrared: [i32; max30102::DEPTH],
@@ -160,7 +163,7 @@ pub struct Sensors {
 
 /// The latest raw sensor values in the current second.
 #[derive(Clone, Copy, Debug, Default)]
-struct Newest {
+struct LatestValues {
     body: Option<Celsius>,
     imu: Option<Celsius>,
     acceleration: Option<[i16; 3]>,
@@ -187,7 +190,7 @@ impl Sensors {
             temperature: Chip::new(),
             ecg: Chip::new(),
             fresh: true,
-            newest: Newest::default(),
+            newest: LatestValues::default(),
             microvolts: [0; max30003::DEPTH],
             red: [0; max30102::DEPTH],
             infrared: [0; max30102::DEPTH],
@@ -225,7 +228,7 @@ impl Sensors {
                 self.monitor.interrupt(stream);
             }
         }
-        let Newest { body, imu, acceleration, infrared } = core::mem::take(&mut self.newest);
+        let LatestValues { body, imu, acceleration, infrared } = core::mem::take(&mut self.newest);
         Second {
             readings: self.monitor.readings(),
             body: body.ok_or_else(|| self.temperature.reason()),
@@ -261,16 +264,16 @@ impl Sensors {
         let Config { motion_address, temperature, .. } = self.config;
         let body = self.temperature.read(|| Tmp10x::new(&mut *i2c, temperature).temperature());
         self.newest.body = body.map(Celsius::from_sixteenths);
-        let imu = self.motion.ask(|| Mpu6050::new(i2c, motion_address as u8).temperature());
+        let imu = self.motion.query(|| Mpu6050::new(i2c, motion_address as u8).temperature());
         self.newest.imu = imu.map(Celsius);
     }
 
     /// Reads acceleration and PPG samples, interleaving them so that each movement is processed before the PPG sample
     /// it disturbs.
-    fn read_motion_and_light(&mut self, i2c: &mut impl I2c) -> Taken {
+    fn read_motion_and_light(&mut self, i2c: &mut impl I2c) -> FifoBatch {
         let mut lights = [Light::default(); max30102::DEPTH];
         let light = self.light.drain(|| Max30102::new(&mut *i2c).drain(&mut lights));
-        let mut counts = [mpu6050::Counts::default(); mpu6050::AT_ONCE];
+        let mut counts = [mpu6050::Counts::default(); mpu6050::SAMPLES_PER_READ];
         let mut motion = self.read_motion(i2c, &mut counts);
         let mut moves = counts.into_iter().take(motion.count);
         let places = self.red.iter_mut().zip(&mut self.infrared);
@@ -285,8 +288,8 @@ impl Sensors {
             self.newest.infrared = Some(sample.infrared);
         }
         moves.for_each(|counts| push_acceleration(&mut self.monitor, &mut self.newest, counts));
-        for _ in 1..PARTS {
-            if motion.count < mpu6050::AT_ONCE {
+        for _ in 1..MOTION_FIFO_READS {
+            if motion.count < mpu6050::SAMPLES_PER_READ {
                 break;
             }
             motion = self.read_motion(i2c, &mut counts);
@@ -299,7 +302,11 @@ impl Sensors {
         light
     }
 
-    fn read_motion(&mut self, i2c: &mut impl I2c, into: &mut [mpu6050::Counts; mpu6050::AT_ONCE]) -> Taken {
+    fn read_motion(
+        &mut self,
+        i2c: &mut impl I2c,
+        into: &mut [mpu6050::Counts; mpu6050::SAMPLES_PER_READ],
+    ) -> FifoBatch {
         let address = self.config.motion_address;
         let taken = self.motion.drain(|| Mpu6050::new(i2c, address as u8).drain(into));
         if taken.gap {
@@ -308,7 +315,7 @@ impl Sensors {
         taken
     }
 
-    fn read_ecg(&mut self, spi: &mut impl SpiDevice) -> Taken {
+    fn read_ecg(&mut self, spi: &mut impl SpiDevice) -> FifoBatch {
         let config = self.config.ecg;
         let mut leads_off = false;
         let taken = self.ecg.drain(|| {
@@ -329,7 +336,7 @@ impl Sensors {
     }
 }
 
-fn push_acceleration(monitor: &mut Monitor, newest: &mut Newest, counts: mpu6050::Counts) {
+fn push_acceleration(monitor: &mut Monitor, newest: &mut LatestValues, counts: mpu6050::Counts) {
     let acceleration = counts.map(milli_g);
     monitor.push_acceleration(acceleration.map(i32::from));
     newest.acceleration = Some(acceleration);

@@ -9,18 +9,18 @@ use super::*;
 #[derive(Default)]
 struct Bus {
     thermometer: Option<Thermometer>,
-    sleeper: Option<Sleeper>,
+    sleeper: Option<StalledMotionSensor>,
     held: bool,
 }
 
 /// A mock MPU-6050 that responds but takes no samples, as after a brownout.
 #[derive(Default)]
-struct Sleeper {
+struct StalledMotionSensor {
     register: u8,
     starts: u32,
 }
 
-impl Sleeper {
+impl StalledMotionSensor {
     fn answer(&mut self, operation: &mut i2c::Operation<'_>) {
         match operation {
             i2c::Operation::Write([register, values @ ..]) => {
@@ -81,13 +81,13 @@ impl I2c for Bus {
 }
 
 /// A mock SPI bus with no chip attached.
-struct OpenLine;
+struct FloatingSpi;
 
-impl spi::ErrorType for OpenLine {
+impl spi::ErrorType for FloatingSpi {
     type Error = spi::ErrorKind;
 }
 
-impl SpiDevice for OpenLine {
+impl SpiDevice for FloatingSpi {
     fn transaction(&mut self, operations: &mut [spi::Operation<'_, u8>]) -> Result<(), spi::ErrorKind> {
         for operation in operations {
             if let spi::Operation::Read(bytes) = operation {
@@ -106,7 +106,7 @@ fn seconds(sensors: &mut Sensors, bus: &mut Bus, count: usize) -> Vec<Second> {
     let mut second = || {
         for _ in 0..10 {
             assert_eq!(
-                sensors.poll(bus, &mut OpenLine),
+                sensors.poll(bus, &mut FloatingSpi),
                 Waves { ecg_gap: true, light_gap: true, ..Waves::default() }
             );
         }
@@ -132,7 +132,7 @@ fn missing_sensors_report_no_signal() {
         (Err(Reason::NoSignal), Err(Reason::NoSignal), Err(Reason::NoSignal))
     );
     assert_eq!((second.acceleration, second.raw_pulse), (Err(Reason::NoSignal), Err(Reason::NoSignal)));
-    let absent = Err(Trouble::Fault(Fault::Absent));
+    let absent = Err(SensorError::Fault(Fault::Absent));
     let expected = Health { light: absent, motion: absent, temperature: absent, ecg: absent, overflows: 0 };
     assert_eq!(sensors.health(), expected);
 }
@@ -147,7 +147,7 @@ fn thermometer_is_read_each_second_and_recovers() {
     assert_eq!(sensors.health().temperature, Ok(()));
     bus.held = true;
     assert_eq!(body(seconds(&mut sensors, &mut bus, 2)), [Err(Reason::NoSignal); 2]);
-    let held = Err(Trouble::Fault(Fault::I2c(i2c::ErrorKind::Bus)));
+    let held = Err(SensorError::Fault(Fault::I2c(i2c::ErrorKind::Bus)));
     assert_eq!(sensors.health().temperature, held);
     bus.held = false;
     assert_eq!(body(seconds(&mut sensors, &mut bus, 2)), [Err(Reason::Settling), warm]);
@@ -167,16 +167,16 @@ fn sensor_without_samples_is_restarted() {
         chip.drain(|| Ok(wearable_drivers::Drained::default()));
         chip.end_second();
     }
-    assert_eq!((starts, chip.state()), (3, Err(Trouble::Silent)));
+    assert_eq!((starts, chip.state()), (3, Err(SensorError::Silent)));
 }
 
 #[test]
 fn motion_sensor_reporting_only_temperature_is_restarted() {
     let mut sensors = sensors();
-    let mut bus = Bus { sleeper: Some(Sleeper::default()), ..Bus::default() };
+    let mut bus = Bus { sleeper: Some(StalledMotionSensor::default()), ..Bus::default() };
     let last = seconds(&mut sensors, &mut bus, 9)[8];
     assert_eq!(bus.sleeper.unwrap().starts, 3);
-    assert_eq!(sensors.health().motion, Err(Trouble::Silent));
+    assert_eq!(sensors.health().motion, Err(SensorError::Silent));
     assert_eq!(last.acceleration, Err(Reason::NoSignal));
 }
 
@@ -196,7 +196,7 @@ fn unsupported_sample_rate_is_rejected() {
 }
 
 #[cfg(feature = "link")]
-mod travelling {
+mod wire_format {
     use protocol::{
         reading::{Method as Means, Reason as Why},
         vitals::{KnownQuantity, Quantity},
@@ -205,7 +205,7 @@ mod travelling {
     use super::*;
     use crate::dsp::{Measurement, Method, Quality, motion::Motion};
 
-    fn of(quantities: &[Quantity], known: KnownQuantity) -> Quantity {
+    fn find_quantity(quantities: &[Quantity], known: KnownQuantity) -> Quantity {
         let found = quantities.iter().find(|quantity| quantity.code == known.code).unwrap();
         assert_eq!(found.unit, known.unit);
         found.clone()
@@ -241,7 +241,7 @@ mod travelling {
         second.readings.motion = Motion::Still;
         second.readings.pulse_rate = Err(Reason::FingerOff);
         let all = quantities(&second);
-        let value = |known| of(&all, known).reading.unwrap().value.to_f64();
+        let value = |known| find_quantity(&all, known).reading.unwrap().value.to_f64();
         assert_eq!(value(KnownQuantity::SKIN_TEMPERATURE), 37.12);
         assert_eq!(value(KnownQuantity::MCU_TEMPERATURE), 40.01);
         assert_eq!(value(KnownQuantity::IMU_TEMPERATURE), -0.05);
@@ -251,11 +251,11 @@ mod travelling {
         assert_eq!(value(KnownQuantity::RAW_PULSE), 90_000.0);
         assert_eq!(value(KnownQuantity::MOTION), 0.0);
         assert_eq!(value(KnownQuantity::HEART_RATE), 72.3);
-        let heart = of(&all, KnownQuantity::HEART_RATE).reading.unwrap();
+        let heart = find_quantity(&all, KnownQuantity::HEART_RATE).reading.unwrap();
         assert_eq!((heart.method, heart.quality, heart.calibration), (Means::ECG_BEATS, Some(80), 0));
-        let body = of(&all, KnownQuantity::SKIN_TEMPERATURE).reading.unwrap();
+        let body = find_quantity(&all, KnownQuantity::SKIN_TEMPERATURE).reading.unwrap();
         assert_eq!((body.quality, body.method), (None, Means::DIRECT));
-        let quality = |known| of(&all, known).reading;
+        let quality = |known| find_quantity(&all, known).reading;
         assert_eq!(quality(KnownQuantity::ECG_QUALITY), Err(Why::SETTLING));
         assert_eq!(quality(KnownQuantity::PPG_QUALITY), Err(Why::FINGER_OFF));
     }
@@ -275,7 +275,7 @@ mod travelling {
     #[test]
     fn unknown_motion_reports_settling_or_no_signal() {
         let settling = Second { acceleration: Ok([0, 0, 1000]), ..absent() };
-        let motion = |second: &Second| of(&quantities(second), KnownQuantity::MOTION).reading;
+        let motion = |second: &Second| find_quantity(&quantities(second), KnownQuantity::MOTION).reading;
         assert_eq!([motion(&settling), motion(&absent())], [Err(Why::SETTLING), Err(Why::NO_SIGNAL)]);
     }
 }

@@ -3,7 +3,7 @@
 use embedded_storage::nor_flash::NorFlash;
 use protocol::image::{Header, Refusal};
 
-use super::{ATTEMPTS, Area, Layout, LayoutError, Record, Slot, Trust};
+use super::{ATTEMPTS, BootRecord, Layout, LayoutError, Slot, SlotRegion, Trust};
 
 /// The firmware image selected for booting.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Boot {
 /// [`LayoutError`].
 pub fn boot<F: NorFlash>(flash: &mut F, layout: &Layout, trust: &Trust) -> Result<Option<Boot>, LayoutError> {
     layout.check(flash)?;
-    let Some(mut record) = Record::load(flash, layout).or_else(|| recover(flash, layout, trust)) else {
+    let Some(mut record) = BootRecord::load(flash, layout).or_else(|| recover(flash, layout, trust)) else {
         return Ok(None);
     };
     let mut given_up = None;
@@ -37,7 +37,7 @@ pub fn boot<F: NorFlash>(flash: &mut F, layout: &Layout, trust: &Trust) -> Resul
         let slot = record.runs.other();
         match verified(flash, layout, trust, slot) {
             Ok(boot) if attempts < ATTEMPTS => {
-                let counted = Record { trial: Some(attempts + 1), ..record }.save(flash, layout);
+                let counted = BootRecord { trial: Some(attempts + 1), ..record }.save(flash, layout);
                 if counted.is_ok() {
                     return Ok(Some(Boot { trial: true, ..boot }));
                 }
@@ -46,7 +46,7 @@ pub fn boot<F: NorFlash>(flash: &mut F, layout: &Layout, trust: &Trust) -> Resul
             Ok(boot) => {
                 let version = boot.header.version();
                 given_up = Some((version, Refusal::ROLLED_BACK));
-                record = Record { trial: None, rolled_back: record.rolled_back.max(version), ..record };
+                record = BootRecord { trial: None, rolled_back: record.rolled_back.max(version), ..record };
                 // Ignore a failed write: the next boot reaches the same decision.
                 record.save(flash, layout).ok();
             }
@@ -61,7 +61,7 @@ pub fn boot<F: NorFlash>(flash: &mut F, layout: &Layout, trust: &Trust) -> Resul
         Ok(boot) => Ok(Some(Boot { given_up, ..boot })),
         Err(refused) => {
             let Ok(boot) = verified(flash, layout, trust, record.runs.other()) else { return Ok(None) };
-            record = Record { runs: boot.slot, trial: None, ..record };
+            record = BootRecord { runs: boot.slot, trial: None, ..record };
             record.save(flash, layout).ok();
             Ok(Some(Boot { given_up: Some(refused), ..boot }))
         }
@@ -69,14 +69,14 @@ pub fn boot<F: NorFlash>(flash: &mut F, layout: &Layout, trust: &Trust) -> Resul
 }
 
 /// Rebuilds the boot record from the slots, on a new device or when both copies are damaged.
-fn recover<F: NorFlash>(flash: &mut F, layout: &Layout, trust: &Trust) -> Option<Record> {
+fn recover<F: NorFlash>(flash: &mut F, layout: &Layout, trust: &Trust) -> Option<BootRecord> {
     let mut version = |slot| verified(flash, layout, trust, slot).ok().map(|boot| boot.header.version());
     let mut record = match (version(Slot::A), version(Slot::B)) {
         (None, None) => return None,
-        (Some(a), None) => Record::new(Slot::A, None, a),
-        (None, Some(b)) => Record::new(Slot::B, None, b),
-        (Some(a), Some(b)) if b > a => Record::new(Slot::A, Some(0), a),
-        (Some(_), Some(b)) => Record::new(Slot::B, Some(0), b),
+        (Some(a), None) => BootRecord::new(Slot::A, None, a),
+        (None, Some(b)) => BootRecord::new(Slot::B, None, b),
+        (Some(a), Some(b)) if b > a => BootRecord::new(Slot::A, Some(0), a),
+        (Some(_), Some(b)) => BootRecord::new(Slot::B, Some(0), b),
     };
     record.save(flash, layout).ok();
     Some(record)
@@ -88,7 +88,7 @@ fn verified<F: NorFlash>(
     trust: &Trust,
     slot: Slot,
 ) -> Result<Boot, (u32, Refusal)> {
-    let area = Area::new::<F>(layout, slot);
+    let area = SlotRegion::new::<F>(layout, slot);
     match area.verify(flash, trust) {
         Ok(header) => Ok(Boot { slot, header, body: area.body(), trial: false, given_up: None }),
         Err(refusal) => Err((area.header(flash).map_or(0, |header| header.version()), refusal)),

@@ -13,7 +13,7 @@ const CRC: Crc<u32, NoTable> = Crc::<u32, NoTable>::new(&CRC_32_ISO_HDLC);
 
 /// The persistent firmware update state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Record {
+pub(super) struct BootRecord {
     /// Incremented on every write, to identify the newer copy.
     pub(super) sequence: u32,
     /// The slot whose image is confirmed.
@@ -26,7 +26,7 @@ pub(super) struct Record {
     pub(super) rolled_back: u32,
 }
 
-impl Record {
+impl BootRecord {
     pub(super) const fn new(runs: Slot, trial: Option<u8>, floor: u32) -> Self {
         Self { sequence: 0, runs, trial, floor, rolled_back: 0 }
     }

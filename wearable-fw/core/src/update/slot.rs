@@ -7,7 +7,7 @@ use super::{BLOCK, Layout, Slot, Trust};
 
 /// The addresses and geometry of one image slot.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Area {
+pub(super) struct SlotRegion {
     start: u32,
     end: u32,
     /// The flash address of the image's body.
@@ -19,10 +19,10 @@ pub(super) struct Area {
 const BLOCK_U32: u32 = 256;
 const _: () = assert!(BLOCK_U32 as usize == BLOCK && HEADER <= BLOCK);
 
-impl Area {
+impl SlotRegion {
     /// Computes a slot's addresses from a validated layout.
     pub(super) fn new<F: NorFlash>(layout: &Layout, slot: Slot) -> Self {
-        let range = layout.of(slot);
+        let range = layout.slot_range(slot);
         let size = |bytes: usize| u32::try_from(bytes).unwrap_or(u32::MAX);
         let (page, word) = (size(F::ERASE_SIZE), size(F::WRITE_SIZE));
         let length = range.end.saturating_sub(range.start);
@@ -37,7 +37,7 @@ impl Area {
     }
 
     /// Returns the maximum size of an image body.
-    pub(super) const fn room(&self) -> u32 {
+    pub(super) const fn max_body_len(&self) -> u32 {
         self.end.saturating_sub(self.body)
     }
 
@@ -51,8 +51,8 @@ impl Area {
     /// Verifies the slot's entire image and returns its header.
     pub(super) fn verify<F: NorFlash>(&self, flash: &mut F, trust: &Trust) -> Result<Header, Refusal> {
         let header = self.header(flash)?;
-        trust.judge(&header)?;
-        if header.length() > self.room() {
+        trust.verify_header(&header)?;
+        if header.length() > self.max_body_len() {
             return Err(Refusal::TOO_LARGE);
         }
         let mut check = header.body();
@@ -93,7 +93,10 @@ impl Area {
         }
         flash.write(self.body + offset, block)?;
         if last || offset + BLOCK_U32 == page + self.page {
-            flash.write(self.word_of(page), [0; BLOCK].get(..F::WRITE_SIZE).unwrap_or_default())?;
+            flash.write(
+                self.progress_word_address(page),
+                [0; BLOCK].get(..F::WRITE_SIZE).unwrap_or_default(),
+            )?;
         }
         Ok(())
     }
@@ -104,7 +107,7 @@ impl Area {
         let mut word = [0; BLOCK];
         while page < header.length() {
             let word = word.get_mut(..F::WRITE_SIZE).unwrap_or_default();
-            flash.read(self.word_of(page), word)?;
+            flash.read(self.progress_word_address(page), word)?;
             if word.iter().all(|byte| *byte == 0xff) {
                 return Ok(page);
             }
@@ -113,7 +116,7 @@ impl Area {
         Ok(header.length())
     }
 
-    const fn word_of(&self, page: u32) -> u32 {
+    const fn progress_word_address(&self, page: u32) -> u32 {
         self.start + BLOCK_U32 + page / self.page * self.word
     }
 }

@@ -46,14 +46,14 @@ fn image(version: u32) -> Vec<u8> {
 }
 
 /// Returns the flash of a new device that has booted version 1 from slot A once.
-fn fresh() -> Flash {
+fn factory_flash() -> Flash {
     let mut flash = Flash::new(19);
     assert_eq!(factory(&mut flash, &layout(), &trust(), &image(1)), Ok(1));
-    assert_eq!(started(&mut flash).header.version(), 1);
+    assert_eq!(boot_once(&mut flash).header.version(), 1);
     flash
 }
 
-fn started(flash: &mut Flash) -> Boot {
+fn boot_once(flash: &mut Flash) -> Boot {
     boot(flash, &layout(), &trust()).unwrap().expect("bootable")
 }
 
@@ -74,9 +74,9 @@ fn send(updater: &mut Updater, flash: &mut Flash, image: &[u8], piece: usize) ->
 
 /// Installs, boots and confirms an image.
 fn update(flash: &mut Flash, image: &[u8]) -> Boot {
-    let before = started(flash);
+    let before = boot_once(flash);
     send(&mut updater(flash, before.slot), flash, image, 300).unwrap();
-    let after = started(flash);
+    let after = boot_once(flash);
     assert!(after.trial);
     updater(flash, after.slot).confirm(flash).unwrap();
     after
@@ -84,8 +84,8 @@ fn update(flash: &mut Flash, image: &[u8]) -> Boot {
 
 #[test]
 fn confirmed_update_persists_across_boots() {
-    let mut flash = fresh();
-    let first = started(&mut flash);
+    let mut flash = factory_flash();
+    let first = boot_once(&mut flash);
     assert_eq!((first.slot, first.trial, first.given_up), (Slot::A, false, None));
 
     let mut old = updater(&mut flash, Slot::A);
@@ -93,7 +93,7 @@ fn confirmed_update_persists_across_boots() {
     assert_eq!(send(&mut old, &mut flash, &image(2), 100), Ok(2));
     assert!(old.is_installed() && !old.on_trial());
 
-    let second = started(&mut flash);
+    let second = boot_once(&mut flash);
     assert_eq!((second.slot, second.header.version(), second.trial), (Slot::B, 2, true));
     let area = second.body as usize;
     assert_eq!(flash.bytes()[area..area + 1_700], body(2, 1_700));
@@ -102,24 +102,24 @@ fn confirmed_update_persists_across_boots() {
     new.confirm(&mut flash).unwrap();
     assert!(!new.on_trial());
     for _ in 0..5 {
-        let again = started(&mut flash);
+        let again = boot_once(&mut flash);
         assert_eq!((again.slot, again.header.version(), again.trial), (Slot::B, 2, false));
     }
     assert_eq!(update(&mut flash, &image(3)).slot, Slot::A);
-    assert_eq!(started(&mut flash).header.version(), 3);
+    assert_eq!(boot_once(&mut flash).header.version(), 3);
 }
 
 #[test]
 fn unconfirmed_image_is_rolled_back_and_refused() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     send(&mut updater(&mut flash, Slot::A), &mut flash, &image(2), 256).unwrap();
     for _ in 0..ATTEMPTS {
-        assert_eq!(started(&mut flash).header.version(), 2);
+        assert_eq!(boot_once(&mut flash).header.version(), 2);
     }
-    let back = started(&mut flash);
+    let back = boot_once(&mut flash);
     assert_eq!((back.slot, back.header.version(), back.trial), (Slot::A, 1, false));
     assert_eq!(back.given_up, Some((2, Refusal::ROLLED_BACK)));
-    assert_eq!(started(&mut flash).given_up, None, "the rollback is reported only once");
+    assert_eq!(boot_once(&mut flash).given_up, None, "the rollback is reported only once");
     let mut old = updater(&mut flash, Slot::A);
     assert_eq!(old.rolled_back(), Some(2));
     assert_eq!(old.offer(&mut flash, &image(2)), Err(Refusal::ROLLED_BACK));
@@ -128,11 +128,11 @@ fn unconfirmed_image_is_rolled_back_and_refused() {
 
 #[test]
 fn all_rolled_back_versions_stay_refused() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     for version in [5, 6] {
         send(&mut updater(&mut flash, Slot::A), &mut flash, &image(version), 256).unwrap();
-        (0..ATTEMPTS).for_each(|_| assert_eq!(started(&mut flash).header.version(), version));
-        assert_eq!(started(&mut flash).header.version(), 1);
+        (0..ATTEMPTS).for_each(|_| assert_eq!(boot_once(&mut flash).header.version(), version));
+        assert_eq!(boot_once(&mut flash).header.version(), 1);
     }
     let mut old = updater(&mut flash, Slot::A);
     for version in [5, 6, 4] {
@@ -144,9 +144,9 @@ fn all_rolled_back_versions_stay_refused() {
 
 #[test]
 fn offers_are_refused_during_trial() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     send(&mut updater(&mut flash, Slot::A), &mut flash, &image(2), 256).unwrap();
-    let running = started(&mut flash).slot;
+    let running = boot_once(&mut flash).slot;
     let mut new = updater(&mut flash, running);
     let before = flash.clone();
     assert_eq!(new.offer(&mut flash, &image(3)), Err(Refusal::BUSY));
@@ -157,7 +157,7 @@ fn offers_are_refused_during_trial() {
 
 #[test]
 fn invalid_header_is_refused_without_writing_flash() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     update(&mut flash, &image(5));
     let mut device = updater(&mut flash, Slot::B);
     let before = flash.clone();
@@ -189,31 +189,31 @@ fn invalid_header_is_refused_without_writing_flash() {
         Ok(6),
         "an image that exactly fills the slot fits"
     );
-    assert_eq!(started(&mut flash).header.version(), 6);
+    assert_eq!(boot_once(&mut flash).header.version(), 6);
 }
 
 #[test]
 fn an_altered_truncated_or_longer_body_is_never_installed() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     let mut device = updater(&mut flash, Slot::A);
     let mut altered = image(2);
     *altered.last_mut().unwrap() ^= 1;
     assert_eq!(send(&mut device, &mut flash, &altered, 128), Err(Refusal::ALTERED));
     assert_eq!(device.receiving(), None);
-    assert_eq!(started(&mut flash).header.version(), 1);
+    assert_eq!(boot_once(&mut flash).header.version(), 1);
 
     let good = image(2);
     assert_eq!(device.offer(&mut flash, &good), Ok(0), "the altered image was discarded");
     assert_eq!(device.write(&mut flash, 0, &good[HEADER..good.len() - 1]), Ok(1_699));
     assert_eq!(device.install(&mut flash), Err(Refusal::INCOMPLETE));
     assert_eq!(device.write(&mut flash, 1_699, b"ab"), Err(Refusal::INCOMPLETE), "one byte too many");
-    assert_eq!(started(&mut flash).header.version(), 1);
+    assert_eq!(boot_once(&mut flash).header.version(), 1);
     assert_eq!(send(&mut device, &mut flash, &good, 1), Ok(2), "a valid image still installs");
 }
 
 #[test]
 fn chunks_at_wrong_offset_are_ignored() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     let mut device = updater(&mut flash, Slot::A);
     let image = image(2);
     let body = &image[HEADER..];
@@ -230,7 +230,7 @@ fn chunks_at_wrong_offset_are_ignored() {
 
 #[test]
 fn download_resumes_at_incomplete_page_after_power_cut() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     let image = image(2);
     let body = &image[HEADER..];
     for (sent, kept) in [(0, 0), (511, 0), (512, 512), (700, 512), (1_699, 1_536), (1_700, 1_700)] {
@@ -245,7 +245,7 @@ fn download_resumes_at_incomplete_page_after_power_cut() {
 
 #[test]
 fn new_offer_replaces_partial_or_installed_image() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     let mut device = updater(&mut flash, Slot::A);
     device.offer(&mut flash, &image(2)).unwrap();
     device.write(&mut flash, 0, &image(2)[HEADER..][..600]).unwrap();
@@ -253,48 +253,48 @@ fn new_offer_replaces_partial_or_installed_image() {
     assert!(device.is_installed());
     assert_eq!(device.offer(&mut flash, &image(4)), Ok(0));
     assert!(!device.is_installed(), "the boot record must not refer to the slot being overwritten");
-    assert_eq!(started(&mut flash).header.version(), 1);
+    assert_eq!(boot_once(&mut flash).header.version(), 1);
     assert_eq!(send(&mut device, &mut flash, &image(4), 500), Ok(4));
-    assert_eq!(started(&mut flash).header.version(), 4);
+    assert_eq!(boot_once(&mut flash).header.version(), 4);
 }
 
 #[test]
 fn installed_image_can_be_offered_again() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     let mut device = updater(&mut flash, Slot::A);
     assert_eq!(send(&mut device, &mut flash, &image(2), 500), Ok(2));
     assert_eq!(send(&mut device, &mut flash, &image(2), 500), Ok(2));
-    assert_eq!(started(&mut flash).header.version(), 2);
+    assert_eq!(boot_once(&mut flash).header.version(), 2);
 }
 
 /// Slot B runs version 5 and slot A holds version 1. After a bit flip in B, A boots and versions below 5 are still
 /// refused.
 #[test]
 fn corrupt_image_falls_back_without_allowing_downgrade() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     update(&mut flash, &image(5));
-    let slot = layout().of(Slot::B).start as usize;
+    let slot = layout().slot_range(Slot::B).start as usize;
     for address in (slot..slot + HEADER).chain(slot + PAGE..slot + PAGE + 1_700).step_by(17) {
         let mut damaged = flash.clone();
         damaged.flip(address, 1 << (address % 8));
-        let back = started(&mut damaged);
+        let back = boot_once(&mut damaged);
         assert_eq!((back.slot, back.header.version(), back.trial), (Slot::A, 1, false), "{address:#x}");
         assert!(back.given_up.is_some());
-        assert_eq!(started(&mut damaged).given_up, None, "slot A is now the confirmed slot");
+        assert_eq!(boot_once(&mut damaged).given_up, None, "slot A is now the confirmed slot");
         let mut device = updater(&mut damaged, Slot::A);
         assert_eq!(device.offer(&mut damaged, &image(4)), Err(Refusal::NOT_NEWER));
         assert_eq!(send(&mut device, &mut damaged, &image(5), 700), Ok(5));
-        assert_eq!(started(&mut damaged).header.version(), 5);
+        assert_eq!(boot_once(&mut damaged).header.version(), 5);
     }
 }
 
 #[test]
 fn corrupt_pending_image_is_not_booted() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     send(&mut updater(&mut flash, Slot::A), &mut flash, &image(2), 256).unwrap();
-    let slot = layout().of(Slot::B).start as usize;
+    let slot = layout().slot_range(Slot::B).start as usize;
     flash.flip(slot + PAGE + 77, 4);
-    let back = started(&mut flash);
+    let back = boot_once(&mut flash);
     assert_eq!((back.header.version(), back.given_up), (1, Some((2, Refusal::ALTERED))));
     let mut device = updater(&mut flash, Slot::A);
     assert_eq!(device.offer(&mut flash, &image(2)), Ok(0), "a damaged download restarts from the beginning");
@@ -303,10 +303,10 @@ fn corrupt_pending_image_is_not_booted() {
 
 #[test]
 fn nothing_boots_if_both_images_are_corrupt() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     update(&mut flash, &image(2));
     for slot in [Slot::A, Slot::B] {
-        flash.flip(layout().of(slot).start as usize + PAGE, 1);
+        flash.flip(layout().slot_range(slot).start as usize + PAGE, 1);
     }
     assert_eq!(boot(&mut flash, &layout(), &trust()), Ok(None));
     assert_eq!(boot(&mut Flash::new(19), &layout(), &trust()), Ok(None), "an empty flash does not boot");
@@ -315,11 +315,11 @@ fn nothing_boots_if_both_images_are_corrupt() {
 /// Booting an image that was rolled back is better than booting none.
 #[test]
 fn only_valid_image_boots_even_if_rolled_back() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     send(&mut updater(&mut flash, Slot::A), &mut flash, &image(2), 256).unwrap();
-    (0..=ATTEMPTS).for_each(|_| assert!(started(&mut flash).header.version() > 0));
-    flash.flip(layout().of(Slot::A).start as usize + PAGE, 1);
-    assert_eq!(started(&mut flash).header.version(), 2);
+    (0..=ATTEMPTS).for_each(|_| assert!(boot_once(&mut flash).header.version() > 0));
+    flash.flip(layout().slot_range(Slot::A).start as usize + PAGE, 1);
+    assert_eq!(boot_once(&mut flash).header.version(), 2);
 }
 
 /// After losing either or both copies of the boot record, a confirmed image still boots and an unconfirmed one is still
@@ -333,38 +333,38 @@ fn lost_boot_record_preserves_version_and_rollback() {
         flash
     };
     for copies in [&[0][..], &[1], &[0, 1]] {
-        let mut confirmed = fresh();
+        let mut confirmed = factory_flash();
         update(&mut confirmed, &image(2));
         let mut confirmed = lost(&confirmed, copies);
-        let boot = started(&mut confirmed);
+        let boot = boot_once(&mut confirmed);
         assert_eq!(boot.header.version(), 2, "{copies:?}");
         let mut device = updater(&mut confirmed, boot.slot);
         device.confirm(&mut confirmed).unwrap();
         assert_eq!(device.offer(&mut confirmed, &image(2)), Err(Refusal::NOT_NEWER), "{copies:?}");
-        assert_eq!(started(&mut confirmed).header.version(), 2);
+        assert_eq!(boot_once(&mut confirmed).header.version(), 2);
 
-        let mut trial = fresh();
+        let mut trial = factory_flash();
         send(&mut updater(&mut trial, Slot::A), &mut trial, &image(2), 256).unwrap();
-        started(&mut trial);
+        boot_once(&mut trial);
         let mut trial = lost(&trial, copies);
-        let tried = (0..2 * ATTEMPTS).filter(|_| started(&mut trial).header.version() == 2).count();
+        let tried = (0..2 * ATTEMPTS).filter(|_| boot_once(&mut trial).header.version() == 2).count();
         assert!(tried <= usize::from(ATTEMPTS), "{copies:?}: {tried}");
-        assert_eq!(started(&mut trial).header.version(), 1);
+        assert_eq!(boot_once(&mut trial).header.version(), 1);
     }
 }
 
 /// After a fallback, both copies of the boot record hold the minimum version, so losing one does not allow a downgrade.
 #[test]
 fn minimum_version_survives_loss_of_one_record_copy() {
-    let mut flash = fresh();
+    let mut flash = factory_flash();
     update(&mut flash, &image(5));
-    let slot = layout().of(Slot::B).start as usize;
+    let slot = layout().slot_range(Slot::B).start as usize;
     flash.flip(slot + PAGE, 1);
-    assert_eq!(started(&mut flash).header.version(), 1);
+    assert_eq!(boot_once(&mut flash).header.version(), 1);
     for copy in layout().record {
         let mut flash = flash.clone();
         flash.flip(copy.start as usize, 1);
-        let boot = started(&mut flash);
+        let boot = boot_once(&mut flash);
         assert_eq!(updater(&mut flash, boot.slot).offer(&mut flash, &image(4)), Err(Refusal::NOT_NEWER));
     }
 }
@@ -427,6 +427,6 @@ fn factory_install_rejects_unbootable_images() {
     assert_eq!(install(&image_by(&maker(1), HARDWARE, 1, &body(1, 6 * PAGE))), Err(Refusal::TOO_LARGE));
     assert!(vec![0_u8; 5 * PAGE].len() < MAX_BODY as usize);
     assert_eq!(install(&image(1)), Ok(1));
-    let said = format!("{:?}", started(&mut flash));
+    let said = format!("{:?}", boot_once(&mut flash));
     assert!(said.contains("test-board version 1"), "{said}");
 }

@@ -3,7 +3,7 @@
 use embedded_storage::nor_flash::NorFlash;
 use protocol::image::{Header, Refusal};
 
-use super::{Area, BLOCK, Layout, LayoutError, Record, Slot, Trust};
+use super::{BLOCK, BootRecord, Layout, LayoutError, Slot, SlotRegion, Trust};
 
 /// Writes firmware images to the inactive slot.
 #[derive(Debug)]
@@ -12,13 +12,13 @@ pub struct Updater {
     trust: Trust,
     running: Slot,
     version: u32,
-    record: Record,
-    receiving: Option<Receiving>,
+    record: BootRecord,
+    receiving: Option<Download>,
 }
 
 /// A firmware download in progress.
 #[derive(Debug)]
-struct Receiving {
+struct Download {
     header: Header,
     /// Body bytes received so far.
     offset: u32,
@@ -38,8 +38,10 @@ impl Updater {
         running: Slot,
     ) -> Result<Self, LayoutError> {
         layout.check(flash)?;
-        let version = Area::new::<F>(&layout, running).header(flash).map_or(0, |header| header.version());
-        let record = Record::load(flash, &layout).unwrap_or_else(|| Record::new(running, None, version));
+        let version =
+            SlotRegion::new::<F>(&layout, running).header(flash).map_or(0, |header| header.version());
+        let record =
+            BootRecord::load(flash, &layout).unwrap_or_else(|| BootRecord::new(running, None, version));
         Ok(Self { layout, trust, running, version, record, receiving: None })
     }
 
@@ -83,7 +85,7 @@ impl Updater {
     /// The reason for refusing the image. Nothing has changed, except after [`Refusal::FLASH`].
     pub fn offer<F: NorFlash>(&mut self, flash: &mut F, header: &[u8]) -> Result<u32, Refusal> {
         let header = Header::parse(header)?;
-        self.trust.judge(&header)?;
+        self.trust.verify_header(&header)?;
         let area = self.area::<F>();
         if self.on_trial() {
             return Err(Refusal::BUSY);
@@ -96,7 +98,7 @@ impl Updater {
         if header.version() <= self.record.rolled_back {
             return Err(Refusal::ROLLED_BACK);
         }
-        if header.length() > area.room() {
+        if header.length() > area.max_body_len() {
             return Err(Refusal::TOO_LARGE);
         }
         if let Some(receiving) = self.receiving.as_ref().filter(|receiving| receiving.header == header) {
@@ -107,11 +109,11 @@ impl Updater {
         let mut offset = if stored { area.received(flash, &header).map_err(|_| Refusal::FLASH)? } else { 0 };
         // Verify a completed download again, because it may have been corrupted since.
         if !stored || (offset == header.length() && area.verify(flash, &self.trust).is_err()) {
-            self.forget_installed(flash)?;
+            self.cancel_pending_trial(flash)?;
             area.begin(flash, &header).map_err(|_| Refusal::FLASH)?;
             offset = 0;
         }
-        self.receiving = Some(Receiving { header, offset, block: [0xff; BLOCK] });
+        self.receiving = Some(Download { header, offset, block: [0xff; BLOCK] });
         Ok(offset)
     }
 
@@ -147,7 +149,7 @@ impl Updater {
             .verify(flash, &self.trust)
             .and_then(|header| if header == wanted { Ok(header.version()) } else { Err(Refusal::ALTERED) });
         match verified {
-            Ok(_) => self.save(flash, Record { runs: self.running, trial: Some(0), ..self.record })?,
+            Ok(_) => self.save(flash, BootRecord { runs: self.running, trial: Some(0), ..self.record })?,
             Err(_) => area.clear(flash).map_err(|_| Refusal::FLASH)?,
         }
         verified
@@ -162,30 +164,30 @@ impl Updater {
             return Ok(());
         }
         let floor = self.record.floor.max(self.version);
-        self.save(flash, Record { runs: self.running, trial: None, floor, ..self.record })
+        self.save(flash, BootRecord { runs: self.running, trial: None, floor, ..self.record })
     }
 
     /// Cancels a pending trial before its image is overwritten.
-    fn forget_installed<F: NorFlash>(&mut self, flash: &mut F) -> Result<(), Refusal> {
+    fn cancel_pending_trial<F: NorFlash>(&mut self, flash: &mut F) -> Result<(), Refusal> {
         if self.record.trial.is_none() {
             return Ok(());
         }
-        self.save(flash, Record { runs: self.running, trial: None, ..self.record })
+        self.save(flash, BootRecord { runs: self.running, trial: None, ..self.record })
     }
 
-    fn save<F: NorFlash>(&mut self, flash: &mut F, mut record: Record) -> Result<(), Refusal> {
+    fn save<F: NorFlash>(&mut self, flash: &mut F, mut record: BootRecord) -> Result<(), Refusal> {
         record.save(flash, &self.layout).map_err(|_| Refusal::FLASH)?;
         self.record = record;
         Ok(())
     }
 
-    fn area<F: NorFlash>(&self) -> Area {
-        Area::new::<F>(&self.layout, self.running.other())
+    fn area<F: NorFlash>(&self) -> SlotRegion {
+        SlotRegion::new::<F>(&self.layout, self.running.other())
     }
 }
 
-impl Receiving {
-    fn take<F: NorFlash>(&mut self, flash: &mut F, area: Area, bytes: &[u8]) -> Result<u32, Refusal> {
+impl Download {
+    fn take<F: NorFlash>(&mut self, flash: &mut F, area: SlotRegion, bytes: &[u8]) -> Result<u32, Refusal> {
         let length = self.header.length();
         if bytes.len() > (length - self.offset) as usize {
             return Err(Refusal::INCOMPLETE);
@@ -218,18 +220,18 @@ pub fn factory<F: NorFlash>(
     image: &[u8],
 ) -> Result<u32, Refusal> {
     let (header, body) = protocol::image::split(image)?;
-    trust.judge(&header)?;
+    trust.verify_header(&header)?;
     layout.check(flash).map_err(|_| Refusal::FLASH)?;
-    let area = Area::new::<F>(layout, Slot::A);
-    if header.length() > area.room() {
+    let area = SlotRegion::new::<F>(layout, Slot::A);
+    if header.length() > area.max_body_len() {
         return Err(Refusal::TOO_LARGE);
     }
     for range in &layout.record {
         flash.erase(range.start, range.end).map_err(|_| Refusal::FLASH)?;
     }
-    Area::new::<F>(layout, Slot::B).clear(flash).map_err(|_| Refusal::FLASH)?;
+    SlotRegion::new::<F>(layout, Slot::B).clear(flash).map_err(|_| Refusal::FLASH)?;
     area.begin(flash, &header).map_err(|_| Refusal::FLASH)?;
-    let mut receiving = Receiving { header, offset: 0, block: [0xff; BLOCK] };
+    let mut receiving = Download { header, offset: 0, block: [0xff; BLOCK] };
     receiving.take(flash, area, body)?;
     area.verify(flash, trust).map(|header| header.version())
 }

@@ -4,19 +4,19 @@ use protocol::{id::Seq, vitals::Sample};
 
 use super::{
     StoreError,
-    item::{Item, Mark},
-    queue::{Queue, Then},
+    item::{Checkpoint, Item},
+    queue::{Queue, VisitAction},
 };
 use crate::flash::Flash;
 
 /// The oldest item of a queue.
-pub(super) enum Front {
+pub(super) enum OldestItem {
     /// A sample's sequence number, and its contents if they can be decoded.
     Sample(Seq, Option<Sample>),
-    Mark(Mark),
+    Mark(Checkpoint),
 }
 
-impl Front {
+impl OldestItem {
     /// Returns the queue's oldest item if it is on `page`.
     pub(super) fn of<F: Flash>(
         queue: &mut Queue,
@@ -31,7 +31,7 @@ impl Front {
                     Item::Mark(mark) => Self::Mark(mark),
                 });
             }
-            Then::Stop
+            VisitAction::Stop
         })?;
         Ok(front)
     }

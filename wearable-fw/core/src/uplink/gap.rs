@@ -15,9 +15,9 @@ pub struct Gap {
 
 /// Accumulates lost sequence numbers into one gap.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Lost(Option<Gap>);
+pub(super) struct GapBuilder(Option<Gap>);
 
-impl Lost {
+impl GapBuilder {
     /// Records `first..=last` as lost.
     pub(super) fn add(&mut self, first: Seq, last: Seq) {
         let samples = (last.0 - first.0).saturating_add(1);

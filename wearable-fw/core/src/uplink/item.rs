@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 const SAMPLE: u8 = 0;
 const MARK: u8 = 1;
 /// Maximum size of an encoded checkpoint: a tag, four numbers of up to 10 bytes and a hash.
-pub(super) const MAX_MARK: usize = 1 + 4 * 10 + 32;
+pub(super) const MAX_CHECKPOINT_LEN: usize = 1 + 4 * 10 + 32;
 
 /// A checkpoint of upload progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Mark {
+pub(super) struct Checkpoint {
     /// Incremented for each checkpoint written.
     pub(super) serial: u64,
     /// The highest sequence number that the gateway has acknowledged.
@@ -26,7 +26,7 @@ pub(super) struct Mark {
     pub(super) previous: [u8; 32],
 }
 
-impl Mark {
+impl Checkpoint {
     /// The checkpoint before the first sample.
     pub(super) const START: Self =
         Self { serial: 0, acknowledged: Seq(0), taken: Seq(0), lost: 0, previous: [0; 32] };
@@ -38,15 +38,15 @@ impl Mark {
 
 /// The two newest checkpoints in flash. The older one is a fallback in case the newest is corrupted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Marks {
-    pub(super) newest: Option<Mark>,
-    before: Option<Mark>,
+pub(super) struct Checkpoints {
+    pub(super) newest: Option<Checkpoint>,
+    before: Option<Checkpoint>,
 }
 
-impl Marks {
+impl Checkpoints {
     /// Records a checkpoint that was written or read. Duplicates are ignored.
-    pub(super) fn add(&mut self, mark: Mark) {
-        let serial = |mark: Option<Mark>| mark.map_or(0, |mark| mark.serial);
+    pub(super) fn add(&mut self, mark: Checkpoint) {
+        let serial = |mark: Option<Checkpoint>| mark.map_or(0, |mark| mark.serial);
         if mark.serial > serial(self.newest) {
             self.before = self.newest.replace(mark);
         } else if mark.serial > serial(self.before) && mark.serial < serial(self.newest) {
@@ -55,7 +55,7 @@ impl Marks {
     }
 
     /// Whether `mark` is not one of the two newest checkpoints.
-    pub(super) fn outdates(&self, mark: Mark) -> bool {
+    pub(super) fn outdates(&self, mark: Checkpoint) -> bool {
         [self.newest, self.before].iter().flatten().all(|kept| kept.serial != mark.serial)
     }
 
@@ -68,13 +68,13 @@ impl Marks {
 /// A sample or checkpoint read from a queue.
 #[derive(Debug)]
 pub(super) enum Item<'a> {
-    Sample(Stored<'a>),
-    Mark(Mark),
+    Sample(StoredSample<'a>),
+    Mark(Checkpoint),
 }
 
 /// A stored sample with only its sequence number decoded.
 #[derive(Debug)]
-pub(super) struct Stored<'a> {
+pub(super) struct StoredSample<'a> {
     pub(super) seq: Seq,
     bytes: &'a [u8],
 }
@@ -86,7 +86,7 @@ impl<'a> Item<'a> {
         match *tag {
             SAMPLE => {
                 let (seq, _) = postcard::take_from_bytes(bytes).ok()?;
-                Some(Self::Sample(Stored { seq, bytes }))
+                Some(Self::Sample(StoredSample { seq, bytes }))
             }
             MARK => postcard::from_bytes(bytes).ok().map(Self::Mark),
             _ => None,
@@ -94,7 +94,7 @@ impl<'a> Item<'a> {
     }
 }
 
-impl Stored<'_> {
+impl StoredSample<'_> {
     /// Returns the sample's encoded size, which is the same in a batch.
     pub(super) const fn len(&self) -> usize {
         self.bytes.len()
@@ -106,7 +106,7 @@ impl Stored<'_> {
 }
 
 pub(crate) fn decode_sample(bytes: &[u8]) -> Option<Sample> {
-    Stored { seq: Seq(0), bytes: bytes.strip_prefix(&[SAMPLE])? }.decode()
+    StoredSample { seq: Seq(0), bytes: bytes.strip_prefix(&[SAMPLE])? }.decode()
 }
 
 pub(crate) fn encode_sample(sample: &Sample) -> Vec<u8> {

@@ -23,12 +23,12 @@ use sequential_storage::{
 
 use super::{
     StoreError,
-    item::{Item, MAX_MARK},
+    item::{Item, MAX_CHECKPOINT_LEN},
 };
 use crate::flash::Flash;
 
 type PageCache = Cache<HeapPageStates, HeapPagePointers, Uncached>;
-type Storage<'a, F> = QueueStorage<Noting<'a, F>, PageCache>;
+type Storage<'a, F> = QueueStorage<TrackingFlash<'a, F>, PageCache>;
 
 /// A queue needs one free page, one being emptied and at least one holding data.
 const MIN_PAGES: usize = 3;
@@ -42,7 +42,7 @@ const TRIES: usize = 4;
 
 /// The action to take after visiting a queue item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Then {
+pub(super) enum VisitAction {
     Keep,
     TakeOut,
     Stop,
@@ -50,7 +50,7 @@ pub(super) enum Then {
 
 /// An item's location in flash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct ItemLocation {
     /// The page, counted from the start of the region.
     pub(super) page: usize,
     /// The address just past the item.
@@ -60,7 +60,7 @@ pub(super) struct Place {
 /// The result of appending an item to the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
-pub(super) enum Pushed {
+pub(super) enum PushOutcome {
     /// The item was stored on this page.
     On(usize),
     /// The queue is full: this page must be emptied first.
@@ -82,7 +82,7 @@ impl Queue {
     /// # Errors
     /// [`StoreError::Layout`] if the region is misaligned or too small.
     pub(super) fn new<F: Flash>(range: &Range<u32>) -> Result<Self, StoreError> {
-        QueueConfig::<Noting<'_, F>>::try_new(range.clone()).map_err(|_| StoreError::Layout)?;
+        QueueConfig::<TrackingFlash<'_, F>>::try_new(range.clone()).map_err(|_| StoreError::Layout)?;
         let pages = range.len() / F::ERASE_SIZE;
         if pages < MIN_PAGES || F::ERASE_SIZE < MIN_PAGE_SIZE {
             return Err(StoreError::Layout);
@@ -98,7 +98,7 @@ impl Queue {
 
     /// Returns the maximum item size in bytes that leaves room for two checkpoints on the same page.
     pub(super) const fn longest<F: Flash>(&self) -> usize {
-        let marks = 2 * (padded::<F>(HEADER) + padded::<F>(MAX_MARK));
+        let marks = 2 * (padded::<F>(HEADER) + padded::<F>(MAX_CHECKPOINT_LEN));
         self.page_size.saturating_sub(2 * word::<F>() + marks + padded::<F>(HEADER))
     }
 
@@ -107,17 +107,24 @@ impl Queue {
     }
 
     /// Appends an item. If the next page holds only unreadable data, it is erased first.
-    pub(super) fn push<F: Flash>(&mut self, flash: &mut F, item: &[u8]) -> Result<Pushed, StoreError> {
+    pub(super) fn push<F: Flash>(&mut self, flash: &mut F, item: &[u8]) -> Result<PushOutcome, StoreError> {
         match self.try_push(flash, item, false)? {
-            Pushed::Full(page) if self.front_page(flash)? != Some(page) => self.try_push(flash, item, true),
+            PushOutcome::Full(page) if self.front_page(flash)? != Some(page) => {
+                self.try_push(flash, item, true)
+            }
             pushed => Ok(pushed),
         }
     }
 
     /// Appends an item, retrying at the next position if the write fails verification.
-    fn try_push<F: Flash>(&mut self, flash: &mut F, item: &[u8], erase: bool) -> Result<Pushed, StoreError> {
+    fn try_push<F: Flash>(
+        &mut self,
+        flash: &mut F,
+        item: &[u8],
+        erase: bool,
+    ) -> Result<PushOutcome, StoreError> {
         for _ in 0..TRIES {
-            let notes = Notes::default();
+            let notes = AccessLog::default();
             let pushed =
                 self.with(flash, &notes, async |storage, _| match storage.push(item, erase).await {
                     Ok(()) => Ok(true),
@@ -127,8 +134,8 @@ impl Queue {
             // The last address accessed is in the new item or, if the queue is full, in the page that blocked it.
             let page = self.page_of(notes.last.get());
             match (pushed, notes.unlike.get()) {
-                (false, _) => return Ok(Pushed::Full(page)),
-                (true, false) => return Ok(Pushed::On(page)),
+                (false, _) => return Ok(PushOutcome::Full(page)),
+                (true, false) => return Ok(PushOutcome::On(page)),
                 (true, true) => {}
             }
         }
@@ -140,9 +147,9 @@ impl Queue {
     pub(super) fn visit<F: Flash>(
         &mut self,
         flash: &mut F,
-        on: &mut dyn FnMut(Item<'_>, Place) -> Then,
+        on: &mut dyn FnMut(Item<'_>, ItemLocation) -> VisitAction,
     ) -> Result<(), StoreError> {
-        let notes = Notes::default();
+        let notes = AccessLog::default();
         let (start, page_size) = (self.range.start, self.page_size);
         self.with(flash, &notes, async |storage, buffer| {
             let mut items = storage.iter().await?;
@@ -157,16 +164,16 @@ impl Queue {
                     Err(error) => return Err(error),
                 };
                 let length = u32::try_from(padded::<F>(item.len())).unwrap_or(u32::MAX);
-                let place = Place {
+                let place = ItemLocation {
                     page: notes.last.get().saturating_sub(start) as usize / page_size,
                     end: notes.last.get().saturating_add(length),
                 };
-                match Item::parse(&item).map_or(Then::TakeOut, |item| on(item, place)) {
-                    Then::Keep => {}
-                    Then::TakeOut => {
+                match Item::parse(&item).map_or(VisitAction::TakeOut, |item| on(item, place)) {
+                    VisitAction::Keep => {}
+                    VisitAction::TakeOut => {
                         item.pop().await?;
                     }
-                    Then::Stop => return Ok(()),
+                    VisitAction::Stop => return Ok(()),
                 }
             }
         })
@@ -177,15 +184,15 @@ impl Queue {
         let mut page = None;
         self.visit(flash, &mut |_, place| {
             page = Some(place.page);
-            Then::Stop
+            VisitAction::Stop
         })?;
         Ok(page)
     }
 
     /// Removes the oldest item.
-    pub(super) fn take_out_front<F: Flash>(&mut self, flash: &mut F) -> Result<(), StoreError> {
-        let mut then = Then::TakeOut;
-        self.visit(flash, &mut |_, _| core::mem::replace(&mut then, Then::Stop))
+    pub(super) fn remove_front<F: Flash>(&mut self, flash: &mut F) -> Result<(), StoreError> {
+        let mut then = VisitAction::TakeOut;
+        self.visit(flash, &mut |_, _| core::mem::replace(&mut then, VisitAction::Stop))
     }
 
     /// Erases every page.
@@ -203,7 +210,7 @@ impl Queue {
     /// is open. Otherwise, newly appended items might not be found.
     ///
     /// Erases half-erased pages, and opened pages without items, which could hide newer ones.
-    pub(super) fn mend<F: Flash>(&mut self, flash: &mut F) -> Result<bool, StoreError> {
+    pub(super) fn repair<F: Flash>(&mut self, flash: &mut F) -> Result<bool, StoreError> {
         let (mut first, mut before) = (None, None);
         let (mut ends, mut with_room) = (0, 0);
         for page in 0..self.pages {
@@ -239,14 +246,14 @@ impl Queue {
     pub(super) fn unreadable<F: Flash>(
         &mut self,
         flash: &mut F,
-        newest: Option<Place>,
+        newest: Option<ItemLocation>,
         front: Option<usize>,
     ) -> Result<u64, StoreError> {
         let mut bytes = 0;
         let (mut page, mut from) = newest.map_or((0, 0), |place| (place.page, place.end));
         for _ in 0..self.pages {
             let [start, end] = self.body::<F>(page);
-            let from_here = self.behind_torn(flash, from.max(start), end)?;
+            let from_here = self.skip_torn_items(flash, from.max(start), end)?;
             let until = self.written_until(flash, from_here..end)?;
             bytes += u64::from(until.map_or(0, |until| until - from_here));
             let closed = self.written_until(flash, end..end + word_u32::<F>())?.is_some();
@@ -261,7 +268,7 @@ impl Queue {
 
     /// Skips items that a power cut left without their last word, and returns the next address. Such items were never
     /// sent.
-    fn behind_torn<F: Flash>(&mut self, flash: &mut F, mut at: u32, end: u32) -> Result<u32, StoreError> {
+    fn skip_torn_items<F: Flash>(&mut self, flash: &mut F, mut at: u32, end: u32) -> Result<u32, StoreError> {
         let behind = |at: u32, length: usize| {
             at.saturating_add(u32::try_from(padded::<F>(length)).unwrap_or(u32::MAX))
         };
@@ -317,15 +324,15 @@ impl Queue {
     fn with<F: Flash, T>(
         &mut self,
         flash: &mut F,
-        notes: &Notes,
+        notes: &AccessLog,
         work: impl AsyncFnOnce(&mut Storage<'_, F>, &mut Vec<u8>) -> Result<T, Error<F::Error>>,
     ) -> Result<T, StoreError> {
         let config = QueueConfig::try_new(self.range.clone()).map_err(|_| StoreError::Layout)?;
         let cache = self.cache.take().unwrap_or_else(|| {
             Cache::new(HeapPageStates::new(self.pages), HeapPagePointers::new(self.pages), Uncached)
         });
-        let mut storage = QueueStorage::new(Noting { flash, notes }, config, cache);
-        let done = at_once(work(&mut storage, &mut self.buffer));
+        let mut storage = QueueStorage::new(TrackingFlash { flash, notes }, config, cache);
+        let done = poll_once(work(&mut storage, &mut self.buffer));
         self.cache = Some(storage.destroy().1);
         done.unwrap_or(Err(Error::LogicBug {})).map_err(|error| match error {
             Error::Storage { value } => StoreError::Flash(value.kind()),
@@ -372,7 +379,7 @@ fn length_check(length: [u8; 2]) -> [u8; 2] {
 }
 
 /// Polls a future once. With a blocking flash, it always completes immediately.
-fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
+fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(done) => Some(done),
         Poll::Pending => None,
@@ -394,7 +401,7 @@ const fn padded<F: Flash>(length: usize) -> usize {
 }
 
 #[derive(Debug, Default)]
-struct Notes {
+struct AccessLog {
     /// The last address read or written.
     last: Cell<u32>,
     /// Whether a write failed verification.
@@ -403,16 +410,16 @@ struct Notes {
 
 /// Adapts a blocking flash for `sequential-storage`, with words of at least 4 bytes. Verifies writes and records the
 /// last address accessed.
-struct Noting<'a, F> {
+struct TrackingFlash<'a, F> {
     flash: &'a mut F,
-    notes: &'a Notes,
+    notes: &'a AccessLog,
 }
 
-impl<F: Flash> wait::ErrorType for Noting<'_, F> {
+impl<F: Flash> wait::ErrorType for TrackingFlash<'_, F> {
     type Error = F::Error;
 }
 
-impl<F: Flash> wait::ReadNorFlash for Noting<'_, F> {
+impl<F: Flash> wait::ReadNorFlash for TrackingFlash<'_, F> {
     const READ_SIZE: usize = word::<F>();
 
     async fn read(&mut self, offset: u32, bytes: &mut [u8]) -> Result<(), F::Error> {
@@ -425,7 +432,7 @@ impl<F: Flash> wait::ReadNorFlash for Noting<'_, F> {
     }
 }
 
-impl<F: Flash> wait::NorFlash for Noting<'_, F> {
+impl<F: Flash> wait::NorFlash for TrackingFlash<'_, F> {
     const WRITE_SIZE: usize = word::<F>();
     const ERASE_SIZE: usize = F::ERASE_SIZE;
 
@@ -449,4 +456,4 @@ impl<F: Flash> wait::NorFlash for Noting<'_, F> {
     }
 }
 
-impl<F: Flash> wait::MultiwriteNorFlash for Noting<'_, F> {}
+impl<F: Flash> wait::MultiwriteNorFlash for TrackingFlash<'_, F> {}

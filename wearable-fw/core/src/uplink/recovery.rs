@@ -7,9 +7,9 @@ use protocol::id::Seq;
 
 use super::{
     Gap, Limits, RESERVE, StoreError, Uplink,
-    gap::Lost,
-    item::{Item, Mark, Marks},
-    queue::{Place, Queue, Then},
+    gap::GapBuilder,
+    item::{Checkpoint, Checkpoints, Item},
+    queue::{ItemLocation, Queue, VisitAction},
     thinning::Thinning,
 };
 use crate::flash::{Flash, Layout};
@@ -31,15 +31,15 @@ pub struct Recovery {
 
 /// A summary of a queue's contents.
 struct Scan {
-    marks: Marks,
+    marks: Checkpoints,
     samples: u64,
     first: Option<Seq>,
     last: Seq,
-    missing: Lost,
+    missing: GapBuilder,
     /// Bytes of the shortest sample.
     shortest: Option<usize>,
     front: Option<usize>,
-    newest: Option<Place>,
+    newest: Option<ItemLocation>,
     /// The maximum number of samples that were in pages erased during repair.
     erased: u64,
 }
@@ -47,11 +47,11 @@ struct Scan {
 impl Scan {
     fn new() -> Self {
         Self {
-            marks: Marks::default(),
+            marks: Checkpoints::default(),
             samples: 0,
             first: None,
             last: Seq(0),
-            missing: Lost::default(),
+            missing: GapBuilder::default(),
             shortest: None,
             front: None,
             newest: None,
@@ -61,7 +61,7 @@ impl Scan {
 
     /// Scans a queue, and erases it if its pages are inconsistent.
     fn of<F: Flash>(queue: &mut Queue, flash: &mut F) -> Result<Self, StoreError> {
-        let mended = queue.mend(flash)?;
+        let mended = queue.repair(flash)?;
         match Self::try_of(queue, flash) {
             Ok(scan) if mended => Ok(scan),
             Ok(_) | Err(StoreError::Damaged) => {
@@ -81,7 +81,7 @@ impl Scan {
                 Item::Mark(mark) => scan.marks.add(mark),
                 Item::Sample(stored) => scan.sample(stored.seq, stored.len()),
             }
-            Then::Keep
+            VisitAction::Keep
         })?;
         Ok(scan)
     }
@@ -116,32 +116,32 @@ impl Uplink {
             samples: Queue::new::<F>(&layout.samples)?,
             thinned: Queue::new::<F>(&layout.thinned)?,
             thinning: Thinning::START,
-            mark: Mark::START,
-            written: Marks::default(),
+            mark: Checkpoint::START,
+            written: Checkpoints::default(),
             waiting: 0,
             formed: Seq(0),
             in_flight: Vec::new(),
             sent: 0,
-            unreadable: Lost::default(),
+            unreadable: GapBuilder::default(),
         };
         let mut thinned = Scan::of(&mut uplink.thinned, flash)?;
         let mut samples = Scan::of(&mut uplink.samples, flash)?;
-        uplink.restore_mark(&thinned, &samples, reserved);
+        uplink.restore_checkpoint(&thinned, &samples, reserved);
         uplink.restore_thinning(flash, thinned.last)?;
         let skipped = uplink.skip(flash, &thinned, &samples, reserved)?;
         let had = uplink.mark.acknowledged;
         let interrupted = thinned.first.is_some_and(|first| first <= had)
-            || samples.first.is_some_and(|first| !uplink.counts(first));
+            || samples.first.is_some_and(|first| !uplink.is_pending(first));
         if interrupted {
-            uplink.let_go(flash)?;
-            uplink.take_out_thinned(flash)?;
+            uplink.remove_acknowledged(flash)?;
+            uplink.remove_thinned(flash)?;
             thinned = Scan::of(&mut uplink.thinned, flash)?;
             samples = Scan::of(&mut uplink.samples, flash)?;
         }
         uplink.waiting = thinned.samples + samples.samples;
         if uplink.written.newest.is_none() {
             // Write a first checkpoint, so that a missing checkpoint later indicates corruption.
-            uplink.write(flash, uplink.next_mark())?;
+            uplink.write(flash, uplink.next_checkpoint())?;
         }
         let (waiting, lost) = (uplink.waiting, uplink.lost());
         Ok((uplink, Recovery { waiting, lost, missing: samples.missing.gap(), skipped }))
@@ -149,12 +149,12 @@ impl Uplink {
 
     /// Restores the newest checkpoint. If there is none, all numbers before the first stored sample (or up to
     /// `reserved`) count as acknowledged.
-    fn restore_mark(&mut self, thinned: &Scan, samples: &Scan, reserved: Seq) {
+    fn restore_checkpoint(&mut self, thinned: &Scan, samples: &Scan, reserved: Seq) {
         self.written = thinned.marks.merge(samples.marks);
         self.mark = self.written.newest.unwrap_or_else(|| {
             let first = thinned.first.or(samples.first);
             let acknowledged = first.map_or(reserved, |first| Seq(first.0.saturating_sub(1)));
-            Mark { acknowledged, ..Mark::START }
+            Checkpoint { acknowledged, ..Checkpoint::START }
         });
         self.mark.taken = self.mark.taken.max(thinned.last).max(samples.last).max(self.mark.acknowledged);
         // Any stored sample may have been sent before the restart.
@@ -169,7 +169,7 @@ impl Uplink {
             {
                 *thinning = Thinning::after(last, stored.decode().as_ref());
             }
-            Then::Keep
+            VisitAction::Keep
         })
     }
 
@@ -203,12 +203,12 @@ impl Uplink {
     }
 
     /// Removes samples from the main queue that had already been downsampled when a power cut occurred.
-    fn take_out_thinned<F: Flash>(&mut self, flash: &mut F) -> Result<(), StoreError> {
+    fn remove_thinned<F: Flash>(&mut self, flash: &mut F) -> Result<(), StoreError> {
         let kept = self.thinning.kept();
         self.samples.visit(flash, &mut |item, _| match item {
-            Item::Mark(_) => Then::Keep,
-            Item::Sample(stored) if stored.seq > kept => Then::Stop,
-            Item::Sample(_) => Then::TakeOut,
+            Item::Mark(_) => VisitAction::Keep,
+            Item::Sample(stored) if stored.seq > kept => VisitAction::Stop,
+            Item::Sample(_) => VisitAction::TakeOut,
         })
     }
 }

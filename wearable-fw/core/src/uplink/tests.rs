@@ -23,13 +23,13 @@ mod world;
 use world::Step;
 
 /// A flash whose pages hold five small samples each.
-type Small = RamFlash<256>;
+type SmallFlash = RamFlash<256>;
 
 const LAYOUT: Layout = Layout { config: 0..1024, samples: 1024..3072, thinned: 3072..4096 };
 const LIMITS: Limits = Limits { in_flight: 3, samples_per_batch: 4, batch_bytes: 1024 };
 
-fn flash() -> Small {
-    Small::new(16)
+fn flash() -> SmallFlash {
+    SmallFlash::new(16)
 }
 
 /// Creates a sample that carries `tag` as its timestamp, to identify it.
@@ -43,14 +43,14 @@ fn sample(seq: Seq, tag: u64) -> Sample {
     }
 }
 
-fn opened() -> (Small, Uplink) {
+fn opened() -> (SmallFlash, Uplink) {
     let mut flash = flash();
     let (uplink, recovery) = Uplink::open(&mut flash, &LAYOUT, LIMITS, Seq(0)).unwrap();
     assert_eq!(recovery, Recovery { waiting: 0, lost: 0, missing: None, skipped: None });
     (flash, uplink)
 }
 
-fn take(flash: &mut Small, uplink: &mut Uplink, samples: u64) -> Vec<Gap> {
+fn take(flash: &mut SmallFlash, uplink: &mut Uplink, samples: u64) -> Vec<Gap> {
     let taken = (0..samples).map(|_| {
         let seq = uplink.next_seq();
         uplink.take(flash, &sample(seq, seq.0)).unwrap()
@@ -58,7 +58,7 @@ fn take(flash: &mut Small, uplink: &mut Uplink, samples: u64) -> Vec<Gap> {
     taken.collect::<Vec<_>>().into_iter().flatten().collect()
 }
 
-fn send(flash: &mut Small, uplink: &mut Uplink) -> Vec<VitalsBatch> {
+fn send(flash: &mut SmallFlash, uplink: &mut Uplink) -> Vec<VitalsBatch> {
     let mut sent = Vec::new();
     while let Some(batch) = uplink.next_batch(flash).unwrap() {
         sent.push(batch);
@@ -71,7 +71,7 @@ fn numbers(batches: &[VitalsBatch]) -> Vec<Vec<u64>> {
 }
 
 /// Sends and acknowledges all queued samples, and returns their sequence numbers.
-fn drained(flash: &mut Small, uplink: &mut Uplink) -> Vec<u64> {
+fn drained(flash: &mut SmallFlash, uplink: &mut Uplink) -> Vec<u64> {
     let mut all = Vec::new();
     uplink.reconnected();
     loop {
@@ -82,7 +82,7 @@ fn drained(flash: &mut Small, uplink: &mut Uplink) -> Vec<u64> {
     }
 }
 
-fn reopened(flash: &mut Small) -> (Uplink, Recovery) {
+fn reopened(flash: &mut SmallFlash) -> (Uplink, Recovery) {
     Uplink::open(flash, &LAYOUT, LIMITS, Seq(0)).unwrap()
 }
 

@@ -31,7 +31,7 @@ impl Thinning {
     }
 
     /// Whether to retain `sample`. Samples must be checked in sequence order.
-    pub(super) fn keeps(&self, sample: &Sample) -> bool {
+    pub(super) fn should_retain(&self, sample: &Sample) -> bool {
         sample.seq.0 >= self.kept.0.saturating_add(KEEP_ONE_IN) || states(sample) != self.states
     }
 

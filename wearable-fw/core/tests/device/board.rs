@@ -44,9 +44,9 @@ impl MultiwriteNorFlash for SharedFlash {}
 
 /// A proximity sensor that the test controls while the device uses it.
 #[derive(Debug, Clone)]
-pub(crate) struct Near(pub(crate) Rc<RefCell<ShortRange>>);
+pub(crate) struct SharedProximity(pub(crate) Rc<RefCell<ShortRange>>);
 
-impl Proximity for Near {
+impl Proximity for SharedProximity {
     fn is_near(&self) -> bool {
         self.0.borrow().is_near()
     }

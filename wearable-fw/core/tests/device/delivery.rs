@@ -21,7 +21,7 @@ use wearable_core::{
 
 use crate::world::{Wearable, World, layout};
 
-const MOMENT: Duration = Duration::from_secs(30);
+const SETTLE_TIME: Duration = Duration::from_secs(30);
 
 pub(crate) fn settings(sample_s: u32, upload_s: u32) -> Settings {
     let interval = |seconds: u32| Interval::try_from(seconds * 1_000).unwrap();
@@ -52,10 +52,10 @@ fn backlog_is_uploaded_oldest_first_after_outage() {
     world.sample_for(100);
     assert_eq!(world.device().uplink().waiting(), 100);
     world.set_network(true);
-    assert!(world.run_until(MOMENT, World::is_online));
-    world.run(MOMENT);
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
+    world.run(SETTLE_TIME);
     let all: Vec<u64> = (1..=103).collect();
-    assert_eq!((world.stored_at(0), world.heard_by(0)), (all.clone(), all));
+    assert_eq!((world.stored_at(0), world.received_by(0)), (all.clone(), all));
     assert_eq!(world.device().uplink().waiting(), 0);
 }
 
@@ -71,8 +71,8 @@ fn full_gateway_disk_gets_live_samples_and_loses_none() {
     world.gateways[0].full = false;
     world.set_network(false);
     world.set_network(true);
-    assert!(world.run_until(MOMENT, World::is_online));
-    world.run(MOMENT);
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
+    world.run(SETTLE_TIME);
     world.sample_for(1);
     assert_eq!(world.stored_at(0), (1..=24).collect::<Vec<_>>());
     assert_eq!(world.gateways[0].live.len(), shown.len(), "live samples stop once the backlog clears");
@@ -123,7 +123,7 @@ fn long_outage_thins_oldest_samples_and_reports_loss() {
     world.set_network(true);
     world.run(Duration::from_secs(120));
     assert_eq!(world.stored_at(0).len() as u64, waiting);
-    let heard = world.heard_by(0);
+    let heard = world.received_by(0);
     assert!(heard.is_sorted() && *heard.last().unwrap() == taken);
     let told = world.gateways[0].statuses.last().unwrap().lost;
     assert_eq!(told, lost, "the gateway knows of the gap");
@@ -138,7 +138,7 @@ fn unreliable_network_delivers_all_samples_in_order() {
         world.cut_one_in = 0;
         world.run(Duration::from_secs(60));
         let all: Vec<u64> = (1..=120).collect();
-        assert_eq!((world.stored_at(0), world.heard_by(0)), (all.clone(), all), "seed {seed}");
+        assert_eq!((world.stored_at(0), world.received_by(0)), (all.clone(), all), "seed {seed}");
         assert_eq!(world.device().uplink().waiting(), 0);
     }
 }
@@ -157,7 +157,7 @@ fn pairing_survives_a_bad_network() {
             }
         }
         world.cut_one_in = 0;
-        assert!(world.run_until(MOMENT, World::is_online), "seed {seed}: {:?}", world.mode());
+        assert!(world.run_until(SETTLE_TIME, World::is_online), "seed {seed}: {:?}", world.mode());
         world.sample_for(3);
         assert_eq!(world.stored_at(0), [1, 2, 3], "seed {seed}");
     }
@@ -173,7 +173,7 @@ fn nothing_is_deleted_before_the_gateway_has_committed() {
         world.set_network(false);
         assert!(world.device().uplink().waiting() > 0);
         world.set_network(true);
-        assert!(world.run_until(MOMENT, World::is_online));
+        assert!(world.run_until(SETTLE_TIME, World::is_online));
         world.run(Duration::from_secs(2));
         assert_eq!(world.device().uplink().waiting(), 0);
     }
@@ -187,7 +187,7 @@ fn upload_interval_is_applied_reported_and_persisted() {
     instruct(&mut world, &Instruction::Settings(wanted));
     assert!(world.events.contains(&Event::Settings(wanted)));
     assert_eq!(world.gateways[0].statuses.last().unwrap().cadence, wanted.cadence());
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     world.sample_for(20);
     let waiting = world.device().uplink().waiting();
     assert!(waiting >= 10, "{waiting}");
@@ -206,13 +206,13 @@ fn upload_interval_is_applied_reported_and_persisted() {
 fn asystole_bypasses_upload_interval() {
     let mut world = World::bound(56);
     instruct(&mut world, &Instruction::Settings(settings(1, 300)));
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     world.sample_for(20);
     assert!(world.device().uplink().waiting() >= 10);
     let now = world.now();
     let stopped = KnownQuantity::HEART_RATE.reading(Err(Reason::NO_BEAT));
     world.device().record(vec![stopped], true, now).unwrap();
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert_eq!(world.device().uplink().waiting(), 0);
 }
 
@@ -226,7 +226,7 @@ pub(crate) fn arrives_at_once(world: &mut World, quantity: Quantity) -> bool {
     }
     world.settle();
     world.run(Duration::from_secs(1));
-    world.heard_by(0).contains(&seq)
+    world.received_by(0).contains(&seq)
 }
 
 #[test]
@@ -356,8 +356,8 @@ fn call_for_help_survives_outage_and_reboot() {
     world.sample_for(3);
     world.boot();
     world.set_network(true);
-    assert!(world.run_until(MOMENT, World::is_online));
-    world.run(MOMENT);
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
+    world.run(SETTLE_TIME);
     assert_eq!(calls(&world), [1]);
 }
 
@@ -377,7 +377,7 @@ fn status_is_sent_after_login_and_on_change() {
     world.device().set_link_quality(Some(-71), now);
     world.set_network(false);
     world.set_network(true);
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     world.run(Duration::from_secs(1));
     let status = world.gateways[0].statuses.last().unwrap();
     assert_eq!((status.link.reconnects, status.link.signal_dbm), (1, Some(-71)));
@@ -434,11 +434,11 @@ fn session_resumes_after_reconnect_but_not_after_reboot() {
     world.run(Duration::from_secs(1));
     world.set_network(false);
     world.set_network(true);
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     assert_eq!(last(&world), Some(true));
     world.run(Duration::from_secs(1));
     world.boot();
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     assert_eq!(last(&world), Some(false), "a restart logs in fully");
 }
 
@@ -462,9 +462,9 @@ fn running_device_survives_flash_corruption() {
             world.sample().unwrap();
         }
         world.set_network(true);
-        world.run(MOMENT);
+        world.run(SETTLE_TIME);
         world.sample_for(3);
-        world.run(MOMENT);
+        world.run(SETTLE_TIME);
         let (stored, taken) = (world.stored_at(0), world.device().uplink().taken().0);
         assert!((taken - 2..=taken).all(|seq| stored.contains(&seq)), "seed {seed}: {taken}");
         assert!(stored.len() > 250, "seed {seed}: {} of 363", stored.len());
@@ -478,14 +478,14 @@ fn running_device_survives_flash_corruption() {
 fn wiped_sample_store_does_not_reuse_numbers() {
     let mut world = World::bound(222);
     world.sample_for(5);
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert_eq!(world.stored_at(0), [1, 2, 3, 4, 5]);
     let Layout { samples, thinned, .. } = layout();
     world.flash.borrow_mut().erase(samples.start, thinned.end).unwrap();
     world.boot();
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     world.sample_for(3);
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     let stored = world.stored_at(0);
     assert_eq!(stored.len(), 8, "no sample may be treated as a duplicate: {stored:?}");
     assert_eq!(world.device().uplink().waiting(), 0);
@@ -534,7 +534,7 @@ fn record_succeeds_exactly_when_sample_is_stored() {
 }
 
 /// Feeds `seconds` of ECG in quarter-second chunks.
-fn show(world: &mut World, seconds: u32) {
+fn feed_ecg(world: &mut World, seconds: u32) {
     for second in 0..seconds {
         for piece in 0..4 {
             let now = world.now();
@@ -549,11 +549,11 @@ fn show(world: &mut World, seconds: u32) {
 #[test]
 fn waveform_streams_without_gaps_only_while_requested() {
     let mut world = World::bound(57);
-    show(&mut world, 2);
+    feed_ecg(&mut world, 2);
     assert_eq!(world.gateways[0].waveforms.len(), 0);
     instruct(&mut world, &Instruction::Waveform(WaveformRequest { signal: Signal::ECG, seconds: 3 }));
     assert!(world.device().is_wanted(Signal::ECG));
-    show(&mut world, 5);
+    feed_ecg(&mut world, 5);
     assert!(!world.device().is_wanted(Signal::ECG));
     let waveforms = &world.gateways[0].waveforms;
     assert!(waveforms.iter().all(|waveform| waveform.simulated && waveform.taken.wall.is_some()));

@@ -9,13 +9,13 @@ use protocol::{
     pairing::network::NetworkCredentials,
 };
 use wearable_core::{
-    device::{Event, HOLD, RESET_HOLD, RESET_QUESTION, RecordError, TRIES, VALIDATION_LIMIT, WINDOW},
+    device::{Event, HOLD, RESET_CONFIRM_TIMEOUT, RESET_HOLD, RecordError, TRIES, VALIDATION_LIMIT, WINDOW},
     mode::{Link, Mode, Switch},
 };
 
 use crate::world::World;
 
-const MOMENT: Duration = Duration::from_secs(30);
+const SETTLE_TIME: Duration = Duration::from_secs(30);
 
 fn states(world: &World) -> Vec<Mode> {
     let changes = world.events.iter().filter_map(|event| match event {
@@ -25,7 +25,7 @@ fn states(world: &World) -> Vec<Mode> {
     changes.collect()
 }
 
-fn was_told(world: &World, text: &str) -> bool {
+fn has_refusal(world: &World, text: &str) -> bool {
     world.events.iter().any(|event| matches!(event, Event::Refused(why) if why.contains(text)))
 }
 
@@ -38,7 +38,7 @@ fn button_and_code_pair_device_and_samples_arrive() {
     assert_eq!(world.mode(), Mode::PairingOpen);
     assert!(world.events.contains(&Event::Code(code)));
     world.enter_at_gateway(0, code);
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     assert_eq!(states(&world), [Mode::PairingOpen, Mode::Validating, Mode::Working(Link::Online)]);
     world.sample_for(5);
     assert_eq!(world.stored_at(0), [1, 2, 3, 4, 5]);
@@ -52,13 +52,13 @@ fn gateway_code_requires_open_pairing_window() {
     let code = world.offer(0);
     let now = world.now();
     world.device().enter_code(code, now);
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert_eq!((world.mode(), world.dials), (Mode::Unprovisioned, 0));
-    assert!(was_told(&world, "no pairing window is open"));
+    assert!(has_refusal(&world, "no pairing window is open"));
     world.open_window();
     let now = world.now();
     world.device().enter_code(code, now);
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn a_code_may_come_over_a_short_range_channel() {
     let code = world.offer(0);
     world.near.borrow_mut().code = Some(code);
     world.open_window();
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
 }
 
 #[test]
@@ -95,8 +95,8 @@ fn pairing_window_requires_hold_and_proximity() {
     world.near.borrow_mut().near = false;
     world.hold(HOLD);
     assert_eq!((world.mode(), world.device().code()), (Mode::Unprovisioned, None));
-    assert!(was_told(&world, "out of range"));
-    world.run(MOMENT);
+    assert!(has_refusal(&world, "out of range"));
+    world.run(SETTLE_TIME);
     assert_eq!(world.dials, 0, "an unpaired device does not connect");
 }
 
@@ -109,7 +109,7 @@ fn unused_pairing_window_closes_after_ten_minutes() {
     world.run(Duration::from_secs(2));
     assert_eq!((world.mode(), world.device().code()), (Mode::Error, None));
     let dials = world.dials;
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert_eq!(world.dials, dials);
     // The user can start pairing again immediately.
     world.pair();
@@ -123,11 +123,11 @@ fn peer_gets_three_guesses_at_pairing_code() {
     let mut wrong = world.offer(0);
     wrong.selector = shown.selector;
     world.enter_at_gateway(0, wrong);
-    assert!(world.run_until(MOMENT, |world| world.mode() == Mode::Error));
+    assert!(world.run_until(SETTLE_TIME, |world| world.mode() == Mode::Error));
     let guesses =
         world.gateways[0].refusals.iter().filter(|fault| matches!(fault, Fault::DeniedCodeWrong { .. }));
     assert_eq!(guesses.count(), usize::from(TRIES));
-    assert!(was_told(&world, "another code was entered"));
+    assert!(has_refusal(&world, "another code was entered"));
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn aborted_pairing_attempt_counts_as_guess() {
         world.enter_at_gateway(0, wrong);
         // The peer tests its guess against the device's confirmation, then disconnects without sending a refusal.
         let before = guesses(&world);
-        assert!(world.run_until(MOMENT, |world| guesses(world) > before));
+        assert!(world.run_until(SETTLE_TIME, |world| guesses(world) > before));
         world.set_network(false);
         world.set_network(true);
         world.run(Duration::from_millis(1));
@@ -156,7 +156,7 @@ fn aborted_pairing_attempt_counts_as_guess() {
 fn re_pairing_requires_configuration_switch() {
     let mut world = World::bound(8);
     world.hold(HOLD);
-    assert!(world.is_online() && was_told(&world, "slide the switch to Configuration"));
+    assert!(world.is_online() && has_refusal(&world, "slide the switch to Configuration"));
     world.slide(Switch::Configuration);
     assert!(world.open_window().is_some());
     assert_eq!(world.mode(), Mode::PairingOpen);
@@ -176,7 +176,7 @@ fn old_binding_and_samples_remain_until_validation() {
     // The code is never entered, so the device returns to its old gateway.
     world.set_network(true);
     world.run(WINDOW);
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     assert_eq!(world.stored_at(0), [1, 2, 3, 4, 5, 6, 7]);
     // Pair with a new gateway, which receives the samples recorded in the meantime.
     world.set_network(false);
@@ -186,9 +186,9 @@ fn old_binding_and_samples_remain_until_validation() {
     assert_ne!(world.open_window().unwrap(), code);
     let code = world.device().code().unwrap();
     world.enter_at_gateway(1, code);
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     assert_ne!(world.device().gateway().cloned(), old);
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert_eq!(world.stored_at(1), [8, 9, 10]);
 }
 
@@ -200,7 +200,7 @@ fn failed_validation_falls_back_to_old_binding() {
     world.answers = 1;
     let code = world.open_window().unwrap();
     world.enter_at_gateway(1, code);
-    assert!(world.run_until(MOMENT, |world| world.mode() == Mode::Validating));
+    assert!(world.run_until(SETTLE_TIME, |world| world.mode() == Mode::Validating));
     // The new gateway forgets the binding before the login.
     world.set_network(false);
     world.gateways[1].clients.clear();
@@ -219,15 +219,15 @@ fn failed_first_validation_waits_for_manual_retry() {
     let mut world = World::new(11);
     let code = world.open_window().unwrap();
     world.enter_at_gateway(0, code);
-    assert!(world.run_until(MOMENT, |world| world.mode() == Mode::Validating));
+    assert!(world.run_until(SETTLE_TIME, |world| world.mode() == Mode::Validating));
     world.set_network(false);
     world.run(VALIDATION_LIMIT + Duration::from_secs(1));
     assert_eq!(world.mode(), Mode::Error);
     world.set_network(true);
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert_eq!(world.mode(), Mode::Error);
     world.hold(Duration::from_millis(200));
-    assert!(world.run_until(MOMENT, World::is_online), "a short press tries the granted binding again");
+    assert!(world.run_until(SETTLE_TIME, World::is_online), "a short press tries the granted binding again");
 }
 
 #[test]
@@ -261,7 +261,7 @@ fn confirmed_factory_reset_erases_all_but_identity() {
     world.slide(Switch::Configuration);
     world.hold(RESET_HOLD);
     assert!(world.events.contains(&Event::ResetAsked));
-    world.run(RESET_QUESTION + Duration::from_secs(1));
+    world.run(RESET_CONFIRM_TIMEOUT + Duration::from_secs(1));
     let now = world.now();
     world.device().confirm(now);
     assert_eq!(world.device().uplink().waiting(), 4, "too late");
@@ -302,8 +302,8 @@ fn code_issued_for_another_device_is_refused() {
     let code = world.open_window().unwrap();
     let other = ClientId::Wearable(protocol::id::DeviceId::from_random([3; 16]));
     world.gateways[0].offer_code(other, code);
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert!(!world.is_online());
     let refusal = Refusal::CodeForAnother.to_string();
-    assert!(was_told(&world, &refusal) || was_told(&world, "another code"), "{:?}", world.events);
+    assert!(has_refusal(&world, &refusal) || has_refusal(&world, "another code"), "{:?}", world.events);
 }

@@ -16,7 +16,7 @@ use wearable_core::{
 
 use crate::world::World;
 
-const MOMENT: Duration = Duration::from_secs(30);
+const SETTLE_TIME: Duration = Duration::from_secs(30);
 
 /// Lists a power cut before and during each flash operation that the scenario `life` performs.
 pub(crate) fn cuts(life: impl Fn(&mut World), start: impl Fn() -> World) -> impl Iterator<Item = Cut> {
@@ -35,7 +35,7 @@ fn first_pairing_is_atomic_under_power_cuts() {
     let pair = |world: &mut World| {
         if let Some(code) = world.open_window() {
             world.enter_at_gateway(0, code);
-            world.run_until(MOMENT, |world| !world.has_power() || world.is_online());
+            world.run_until(SETTLE_TIME, |world| !world.has_power() || world.is_online());
             // Recording fails while the device is unpaired or has no power.
             drop(world.sample());
         }
@@ -51,7 +51,7 @@ fn first_pairing_is_atomic_under_power_cuts() {
         match found.mode {
             Mode::Unprovisioned => {
                 seen[0] += 1;
-                world.run(MOMENT);
+                world.run(SETTLE_TIME);
                 assert!(!world.is_online(), "no keys, no session");
                 world.pair();
             }
@@ -59,7 +59,7 @@ fn first_pairing_is_atomic_under_power_cuts() {
             Mode::Working(Link::Connecting) => seen[2] += 1,
             other => panic!("{cut:?}: {other:?}"),
         }
-        assert!(world.run_until(MOMENT, World::is_online), "{cut:?}: {:?}", world.events);
+        assert!(world.run_until(SETTLE_TIME, World::is_online), "{cut:?}: {:?}", world.events);
         let kept = world.stored_at(0).len() as u64 + world.device().uplink().waiting();
         world.sample_for(2);
         assert_eq!(world.stored_at(0).len() as u64, kept + 2, "{cut:?}");
@@ -82,7 +82,7 @@ fn re_pairing_is_atomic_under_power_cuts() {
     let pair = |world: &mut World| {
         let code = world.open_window().unwrap();
         world.enter_at_gateway(1, code);
-        world.run_until(MOMENT, |world| !world.has_power() || world.stored_at(1).len() == 3);
+        world.run_until(SETTLE_TIME, |world| !world.has_power() || world.stored_at(1).len() == 3);
     };
     let mut gateways = [0; 2];
     for cut in cuts(pair, start) {
@@ -99,7 +99,7 @@ fn re_pairing_is_atomic_under_power_cuts() {
         }
         let answers = world.answers;
         gateways[answers] += 1;
-        assert!(world.run_until(MOMENT, World::is_online), "{cut:?}: {:?}", world.events);
+        assert!(world.run_until(SETTLE_TIME, World::is_online), "{cut:?}: {:?}", world.events);
         world.run(Duration::from_secs(5));
         assert_eq!(world.device().uplink().waiting(), 0, "{cut:?}");
         // After a cut during an acknowledgement, a sample may be resent to whichever gateway is now paired.
@@ -199,12 +199,12 @@ fn power_cut_during_delivery_loses_no_sample() {
         let taken = live(&mut world);
         assert!(!world.has_power(), "{cut:?}");
         world.boot();
-        assert!(world.run_until(MOMENT, World::is_online), "{cut:?}");
+        assert!(world.run_until(SETTLE_TIME, World::is_online), "{cut:?}");
         world.sample_for(2);
         world.run(Duration::from_secs(5));
         let stored = world.stored_at(0);
         assert!((1..=taken).all(|seq| stored.contains(&seq)), "{number} {cut:?}: {stored:?} of {taken}");
-        assert!(world.heard_by(0).is_sorted(), "{cut:?}");
+        assert!(world.received_by(0).is_sorted(), "{cut:?}");
         assert_eq!(world.device().uplink().waiting(), 0);
         assert!(!world.events.iter().any(|event| matches!(event, Event::Lost(_))), "{cut:?}");
     }
@@ -218,7 +218,7 @@ fn corrupt_configuration_leaves_device_unprovisioned() {
     }
     let found = world.boot();
     assert_eq!((found.mode, found.configuration_damaged), (Mode::Unprovisioned, true));
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert!(!world.is_online());
     world.pair();
 }
@@ -233,7 +233,7 @@ fn key_rotation_is_atomic_under_power_cuts() {
         let (next, id, now) =
             (NextKeys::sign(&world.gateways[0].identity, &keys(world)[0]), world.id(), world.gateway_now());
         assert!(world.gateways[0].tell(&id, &FromGateway::Keys(&next), now));
-        world.run_until(MOMENT, |world| !world.has_power() || !world.is_online());
+        world.run_until(SETTLE_TIME, |world| !world.has_power() || !world.is_online());
     };
     let mut world = World::bound(108);
     hand_over(&mut world);

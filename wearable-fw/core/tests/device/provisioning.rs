@@ -12,10 +12,10 @@ use wearable_core::mode::{Link, Mode};
 
 use crate::{power::cuts, world::World};
 
-const MOMENT: Duration = Duration::from_secs(35);
+const SETTLE_TIME: Duration = Duration::from_secs(35);
 
 /// Provisions the device with a new key, which replaces any previous one at `gateway`.
-pub(crate) fn push(world: &mut World, gateway: usize, note: &[u8]) {
+pub(crate) fn push_binding(world: &mut World, gateway: usize, note: &[u8]) {
     let login = LoginKey::Ed25519(SigningKey::generate(&mut world.rng));
     let identity = ClientIdentity { id: world.id(), login, receipts: None };
     world.gateways[gateway].enrol(&identity);
@@ -25,8 +25,8 @@ pub(crate) fn push(world: &mut World, gateway: usize, note: &[u8]) {
 
 fn provisioned() -> World {
     let mut world = World::new(210);
-    push(&mut world, 0, b"old");
-    assert!(world.run_until(MOMENT, World::is_online), "{:?}", world.events);
+    push_binding(&mut world, 0, b"old");
+    assert!(world.run_until(SETTLE_TIME, World::is_online), "{:?}", world.events);
     world
 }
 
@@ -40,8 +40,8 @@ fn provisioning_is_atomic_under_power_cuts() {
         world
     };
     let life = |world: &mut World| {
-        push(world, 1, b"new");
-        world.run(MOMENT);
+        push_binding(world, 1, b"new");
+        world.run(SETTLE_TIME);
     };
     let mut seen = [0; 2];
     for cut in cuts(life, start) {
@@ -55,7 +55,7 @@ fn provisioning_is_atomic_under_power_cuts() {
         let note = device.tested_note().or_else(|| device.note()).unwrap().to_vec();
         world.answers = usize::from(note == b"new");
         seen[world.answers] += 1;
-        world.run(MOMENT);
+        world.run(SETTLE_TIME);
         assert!(world.is_online(), "{cut:?}: {:?}", world.events);
         assert_eq!(world.device().note().unwrap(), note, "{cut:?}");
         assert_eq!(world.stored_at(world.answers), [1, 2, 3], "{cut:?}");
@@ -68,9 +68,9 @@ fn binding_test_stops_after_three_attempts() {
     for (network, stranger, seconds) in [(false, None, 2), (true, None, 3), (true, Some(Vec::new()), 32)] {
         let mut world = World::new(211);
         (world.network, world.stranger) = (network, stranger);
-        push(&mut world, 1, b"new");
+        push_binding(&mut world, 1, b"new");
         assert!(world.run_until(Duration::from_secs(seconds), |world| world.mode() == Mode::Error));
-        world.run(10 * MOMENT);
+        world.run(10 * SETTLE_TIME);
         assert_eq!(world.dials, 3);
 
         let now = world.now();
@@ -82,7 +82,7 @@ fn binding_test_stops_after_three_attempts() {
 #[test]
 fn failed_binding_test_keeps_old_binding_and_help_call() {
     let mut world = provisioned();
-    push(&mut world, 1, b"new");
+    push_binding(&mut world, 1, b"new");
     let now = world.now();
     [true, false, true, false].into_iter().for_each(|down| world.device().button(down, now));
     assert!(world.device().is_calling());
@@ -96,11 +96,11 @@ fn failed_binding_test_keeps_old_binding_and_help_call() {
 fn device_retries_new_binding_when_old_one_stops_working() {
     let mut world = provisioned();
     world.set_network(false);
-    push(&mut world, 0, b"new");
-    world.run(MOMENT);
+    push_binding(&mut world, 0, b"new");
+    world.run(SETTLE_TIME);
     assert_eq!(world.mode(), Mode::Working(Link::Offline));
     world.set_network(true);
-    assert!(world.run_until(3 * MOMENT, World::is_online), "{:?}", world.events);
+    assert!(world.run_until(3 * SETTLE_TIME, World::is_online), "{:?}", world.events);
     assert_eq!(world.device().note().unwrap(), b"new");
 }
 
@@ -109,8 +109,8 @@ fn revoking_old_session_does_not_affect_new_binding() {
     let mut world = provisioned();
     let (id, at) = (world.id(), world.gateway_now());
     world.gateways[0].revoke(&id, at);
-    push(&mut world, 0, b"new");
-    assert!(world.run_until(MOMENT, World::is_online), "{:?}", world.events);
+    push_binding(&mut world, 0, b"new");
+    assert!(world.run_until(SETTLE_TIME, World::is_online), "{:?}", world.events);
     assert_eq!(world.device().note().unwrap(), b"new");
 }
 
@@ -124,7 +124,7 @@ fn provisioning_orders_require_host_opt_in() {
         world.pair();
         let (id, at) = (world.id(), world.gateway_now());
         world.gateways[0].instruct(&id, &Instruction::Provision(vec![7]), at);
-        world.run(MOMENT);
+        world.run(SETTLE_TIME);
         assert_eq!(world.device().poll_order(), takes.then(|| vec![7]));
     }
 }
@@ -133,9 +133,9 @@ fn provisioning_orders_require_host_opt_in() {
 fn first_binding_waits_for_late_gateway_after_power_cut() {
     let mut world = World::new(213);
     world.network = false;
-    push(&mut world, 0, b"new");
+    push_binding(&mut world, 0, b"new");
     world.boot();
-    world.run(3 * MOMENT);
+    world.run(3 * SETTLE_TIME);
     world.set_network(true);
-    assert!(world.run_until(3 * MOMENT, World::is_online), "{:?}", world.events);
+    assert!(world.run_until(3 * SETTLE_TIME, World::is_online), "{:?}", world.events);
 }

@@ -71,7 +71,7 @@ fn only_prolonged_unusable_ecg_is_sent_live() {
             sent_at_once(&mut world, Ok(NONE), 1);
             sent_at_once(&mut world, Err(why), 3);
         }
-        assert!(world.heard_by(0).contains(&(before + 19)), "the gateway has every second of the spell");
+        assert!(world.received_by(0).contains(&(before + 19)), "the gateway has every second of the spell");
         assert_eq!(sent_at_once(&mut world, Err(why), 670), 670);
         assert!(sent_at_once(&mut world, Err(why), 100) < 15, "the intervals resume");
         assert_eq!(sent_at_once(&mut world, Ok(NONE), 30), 30);

@@ -6,7 +6,7 @@ use protocol::{
     credential::{ClientIdentity, LoginKey},
     error::{Fault, Refusal},
     frame,
-    life::Life,
+    incarnation::SignedIncarnation,
     opcode::Opcode,
     testkit::WALL_START,
     time::UnixMillis,
@@ -20,10 +20,10 @@ use wearable_core::{
 
 use crate::world::{World, now_at};
 
-const MOMENT: Duration = Duration::from_secs(30);
+const SETTLE_TIME: Duration = Duration::from_secs(30);
 const REFUSED_WAIT: Duration = Duration::from_secs(60);
 
-fn was_told(world: &World, text: &str) -> bool {
+fn has_refusal(world: &World, text: &str) -> bool {
     world.events.iter().any(|event| matches!(event, Event::Refused(why) if why.contains(text)))
 }
 
@@ -35,7 +35,7 @@ fn samples_go_only_to_the_paired_gateway() {
     world.set_network(true);
     world.sample_for(5);
     assert_eq!(world.mode(), Mode::Working(Link::Offline));
-    assert!(was_told(&world, "NOT the gateway that you paired with"));
+    assert!(has_refusal(&world, "NOT the gateway that you paired with"));
     assert!(world.device().refusal().is_some());
     let dials = world.dials;
     world.sample_for(30);
@@ -43,16 +43,17 @@ fn samples_go_only_to_the_paired_gateway() {
     world.answers = 0;
     assert!(world.run_until(REFUSED_WAIT, World::is_online));
     assert_eq!(world.device().refusal(), None);
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert_eq!(world.stored_at(0), (1..=35).collect::<Vec<u64>>());
 }
 
 #[test]
 fn superseded_gateway_is_notified_and_gets_no_samples() {
     let mut world = World::bound(27);
-    let began =
-        [7, 8].map(|began| Life::sign(UnixMillis(WALL_START + began), &world.gateways[0].identity.alerts));
-    let restart = |world: &mut World, life: &Life| {
+    let began = [7, 8].map(|began| {
+        SignedIncarnation::sign(UnixMillis(WALL_START + began), &world.gateways[0].identity.alerts)
+    });
+    let restart = |world: &mut World, life: &SignedIncarnation| {
         world.set_network(false);
         world.gateways[0].life = life.clone();
         world.boot();
@@ -60,30 +61,30 @@ fn superseded_gateway_is_notified_and_gets_no_samples() {
     };
     // The gateway is restored on a new machine, and then the old machine is switched on again.
     restart(&mut world, &began[1]);
-    assert!(world.run_until(MOMENT, World::is_online));
-    world.run(MOMENT);
-    for copy in [&Life::default(), &began[0]] {
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
+    world.run(SETTLE_TIME);
+    for copy in [&SignedIncarnation::default(), &began[0]] {
         restart(&mut world, copy);
         let waiting = world.device().uplink().waiting();
         world.sample_for(3);
-        assert!(!world.is_online() && was_told(&world, "is an old copy"));
+        assert!(!world.is_online() && has_refusal(&world, "is an old copy"));
         assert!(world.device().refusal().unwrap().contains("since 20"));
         assert_eq!(world.device().uplink().waiting(), waiting + 3, "samples stay queued");
         assert_eq!(world.gateways[0].later_lives.pop().as_ref(), Some(&began[1]));
         let dials = world.dials;
-        world.run(MOMENT);
+        world.run(SETTLE_TIME);
         assert_eq!(world.dials, dials, "the device backs off");
     }
     world.gateways[0].life = began[1].clone();
     assert!(world.run_until(REFUSED_WAIT, World::is_online));
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert_eq!((world.device().uplink().waiting(), world.device().refusal()), (0, None));
     // Pairing again makes the device accept the incarnation that the user chose.
-    world.gateways[0].life = Life::default();
+    world.gateways[0].life = SignedIncarnation::default();
     world.slide(Switch::Configuration);
     world.pair();
     world.boot();
-    assert!(world.run_until(MOMENT, World::is_online), "{:?}", world.events);
+    assert!(world.run_until(SETTLE_TIME, World::is_online), "{:?}", world.events);
 }
 
 #[test]
@@ -99,7 +100,7 @@ fn device_with_right_id_but_wrong_key_is_refused() {
     world.boot();
     world.set_network(true);
     world.sample_for(5);
-    assert!(!world.is_online() && was_told(&world, "not paired (any more)"));
+    assert!(!world.is_online() && has_refusal(&world, "not paired (any more)"));
     assert!(world.gateways[0].refusals.contains(&Fault::DeniedKey));
     assert_eq!((world.gateways[0].batches.len(), world.device().uplink().waiting()), (0, 5));
     assert!(world.device().gateway().is_some(), "an unauthenticated refusal must not remove the binding");
@@ -129,8 +130,8 @@ fn busy_refusal_after_displacement_reports_clone() {
     world.displace();
     assert_eq!(world.device().refusal(), None);
     world.stranger = Some(error_frame(&Refusal::Busy));
-    let is_told = |world: &World| was_told(world, "another device with the same keys is on");
-    assert!(world.run_until(MOMENT, is_told) && world.device().refusal().is_some());
+    let is_told = |world: &World| has_refusal(world, "another device with the same keys is on");
+    assert!(world.run_until(SETTLE_TIME, is_told) && world.device().refusal().is_some());
     world.stranger = None;
     assert!(world.run_until(REFUSED_WAIT, World::is_online) && world.device().refusal().is_none());
 }
@@ -173,7 +174,7 @@ fn unauthenticated_refusals_change_no_state() {
         assert_eq!(world.device().uplink().waiting(), 3);
         world.stranger = None;
         assert!(world.run_until(REFUSED_WAIT * 2, World::is_online), "{refusal:?}");
-        world.run(MOMENT);
+        world.run(SETTLE_TIME);
         assert_eq!(world.stored_at(0), [1, 2, 3]);
     }
 }
@@ -205,10 +206,10 @@ fn authenticated_revocation_removes_binding() {
     world.gateways[0].revoke(&id, now);
     world.run(Duration::from_secs(1));
     assert_eq!((world.mode(), world.device().gateway().is_none()), (Mode::Unprovisioned, true));
-    assert!(was_told(&world, "revoked"));
+    assert!(has_refusal(&world, "revoked"));
     assert_eq!(world.boot().mode, Mode::Unprovisioned);
     let dials = world.dials;
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert_eq!(world.dials, dials);
 }
 
@@ -226,7 +227,7 @@ fn revoked_device_sends_backlog_to_next_gateway() {
     let waiting = world.device().uplink().waiting();
     world.answers = 1;
     world.pair();
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert_eq!(world.stored_at(1).len() as u64, waiting);
 }
 
@@ -246,7 +247,7 @@ fn samples_have_no_wall_time_until_clock_is_set() {
     world.boot();
     world.sample_for(1);
     world.set_network(true);
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     world.sample_for(1);
     let dated: Vec<bool> = samples(&world).iter().map(|sample| sample.taken.wall.is_some()).collect();
     assert_eq!(dated[..4], [true, false, false, false]);
@@ -266,8 +267,8 @@ fn gateway_time_far_in_the_past_is_rejected() {
     world.boot();
     world.wall_skew_ms = -365 * 24 * 3_600_000;
     world.set_network(true);
-    assert!(world.run_until(MOMENT, World::is_online), "{:?}", world.events);
-    assert!(was_told(&world, "check the gateway's clock"));
+    assert!(world.run_until(SETTLE_TIME, World::is_online), "{:?}", world.events);
+    assert!(has_refusal(&world, "check the gateway's clock"));
     let now = world.now();
     assert_eq!(world.device().wall(now), None);
 }
@@ -285,9 +286,9 @@ fn re_pairing_accepts_corrected_gateway_clock() {
     world.wall_skew_ms = 0;
     world.set_network(true);
     assert!(world.run_until(REFUSED_WAIT * 3, World::is_online), "{:?}", world.events);
-    assert!(was_told(&world, "pair this device again"));
+    assert!(has_refusal(&world, "pair this device again"));
     world.sample_for(3);
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     assert!(samples(&world).iter().rev().take(3).all(|sample| sample.taken.wall.is_none()));
     world.slide(Switch::Configuration);
     world.pair();
@@ -295,7 +296,7 @@ fn re_pairing_accepts_corrected_gateway_clock() {
     assert!(world.device().wall(now).unwrap().abs_diff(world.gateway_now().wall) < Duration::from_secs(1));
     // The corrected time is still accepted after a restart.
     world.boot();
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     let now = world.now();
     assert!(world.device().wall(now).is_some());
 }
@@ -306,7 +307,7 @@ fn device_resynchronises_after_clock_refusal() {
     world.set_network(false);
     world.wall_skew_ms = 120_000;
     world.set_network(true);
-    world.run(MOMENT);
+    world.run(SETTLE_TIME);
     // The first login is refused for its outdated time. The next one claims no time and succeeds.
     assert!(world.run_until(REFUSED_WAIT * 2, World::is_online));
     let (now, right) = (world.now(), world.gateway_now().wall);

@@ -18,7 +18,7 @@ use wearable_core::{
 use crate::world::World;
 
 const PAGE: u32 = 4096;
-const MOMENT: Duration = Duration::from_secs(30);
+const SETTLE_TIME: Duration = Duration::from_secs(30);
 
 fn maker(seed: u64) -> SigningKey {
     SigningKey::generate(&mut ChaCha20Rng::seed_from_u64(seed))
@@ -96,14 +96,14 @@ fn update_downloads_alongside_vitals_and_is_confirmed() {
     world.set_network(false);
     world.gateways[0].firmware_requests.clear();
     world.set_network(true);
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     offer(&mut world, &new);
     let rest = serve(&mut world, &new, 100);
     assert_eq!((rest[0].offset, rest.len()), (3 * 1024, 6));
     assert_eq!(last_status(&world), (UpdateState::VERIFIED, 2, None));
     assert!(world.events.contains(&Event::Restart));
     assert_eq!(restart(&mut world), Slot::B);
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     world.run(Duration::from_secs(1));
     assert_eq!(last_status(&world), (UpdateState::CONFIRMED, 2, None));
     assert_eq!(world.gateways[0].statuses.last().unwrap().update.unwrap().state, UpdateState::TRYING);
@@ -148,7 +148,7 @@ fn image_that_cannot_reach_gateway_is_rolled_back() {
     }
     assert_eq!(restart(&mut world), Slot::A);
     world.set_network(true);
-    assert!(world.run_until(MOMENT, World::is_online));
+    assert!(world.run_until(SETTLE_TIME, World::is_online));
     world.run(Duration::from_secs(1));
     let told = world.gateways[0].statuses.last().unwrap().update.unwrap();
     assert_eq!((told.state, told.version), (UpdateState::ROLLED_BACK, 2));

@@ -14,10 +14,10 @@ use protocol::{
     firmware::Firmware,
     handshake::Channel,
     id::{ClientId, DeviceId},
-    message::Farewell,
+    message::DisconnectReason,
     opcode::Opcode,
     pairing::code::PairingCode,
-    testkit::{ConnId, GatewayEnd, WALL_START},
+    testkit::{ConnId, ProtocolTestGateway, WALL_START},
     time::{Monotonic, Now, UnixMillis},
     vitals::KnownQuantity,
 };
@@ -34,13 +34,13 @@ use wearable_core::{
     uplink::{Gap, Limits},
 };
 
-use crate::board::{Chip, Near, SharedFlash};
+use crate::board::{Chip, SharedFlash, SharedProximity};
 
 const PAGE: u32 = 4096;
 const PAGES: usize = 32;
 const DELAY: u64 = 40;
 
-pub(crate) type Wearable = Device<SharedFlash, Near, ChaCha20Rng>;
+pub(crate) type Wearable = Device<SharedFlash, SharedProximity, ChaCha20Rng>;
 
 #[derive(Debug)]
 struct Wire {
@@ -53,7 +53,7 @@ struct Wire {
 }
 
 pub(crate) struct World {
-    pub(crate) gateways: Vec<GatewayEnd>,
+    pub(crate) gateways: Vec<ProtocolTestGateway>,
     /// The index of the gateway that accepts connections.
     pub(crate) answers: usize,
     pub(crate) network: bool,
@@ -98,7 +98,7 @@ impl World {
     pub(crate) fn new(seed: u64) -> Self {
         let mut rng = ChaCha20Rng::seed_from_u64(seed);
         let time = 1_000;
-        let gateways = (0..2).map(|_| GatewayEnd::new(now_at(time), &mut rng)).collect();
+        let gateways = (0..2).map(|_| ProtocolTestGateway::new(now_at(time), &mut rng)).collect();
         let mut random = [0; 16];
         rng.fill_bytes(&mut random);
         let mut world = Self {
@@ -181,7 +181,7 @@ impl World {
         self.booted += 1;
         let rng = ChaCha20Rng::seed_from_u64(self.seed * 1_000 + self.booted);
         let flash = SharedFlash(Rc::clone(&self.flash));
-        let near = Near(Rc::clone(&self.near));
+        let near = SharedProximity(Rc::clone(&self.near));
         let (device, report) = Device::boot(flash, near, rng, self.setup(), Monotonic(self.time))?;
         self.device = Some(device);
         Ok(report)
@@ -292,13 +292,13 @@ impl World {
 
     /// Returns the sorted sequence numbers of the samples that a gateway has stored.
     pub(crate) fn stored_at(&self, gateway: usize) -> Vec<u64> {
-        let mut numbers = self.heard_by(gateway);
+        let mut numbers = self.received_by(gateway);
         numbers.sort_unstable();
         numbers
     }
 
     /// Returns the sample sequence numbers in the order in which a gateway first received them.
-    pub(crate) fn heard_by(&self, gateway: usize) -> Vec<u64> {
+    pub(crate) fn received_by(&self, gateway: usize) -> Vec<u64> {
         let samples = self.gateways[gateway].batches.iter().flat_map(|batch| &batch.samples);
         let mut seen = BTreeSet::new();
         samples.map(|sample| sample.seq.0).filter(|seq| seen.insert(*seq)).collect()
@@ -307,7 +307,7 @@ impl World {
     /// Ends the session as if another device with the same keys had logged in.
     pub(crate) fn displace(&mut self) {
         let (wire, now) = (self.wire.as_ref().unwrap(), self.gateway_now());
-        let why = postcard::to_allocvec(&Farewell::Displaced).unwrap();
+        let why = postcard::to_allocvec(&DisconnectReason::Displaced).unwrap();
         self.gateways[wire.gateway].say_bytes(wire.id, Opcode::Disconnect, &why, now);
         assert!(self.run_until(Duration::from_secs(1), |world| !world.is_online()));
     }
@@ -347,7 +347,7 @@ impl World {
 
     fn next_time(&self) -> u64 {
         let device = self.device.as_ref().and_then(Device::poll_timeout).map(|due| due.0);
-        let gateways = self.gateways.iter().filter_map(GatewayEnd::next_time);
+        let gateways = self.gateways.iter().filter_map(ProtocolTestGateway::next_time);
         let wires = self
             .wire
             .iter()
@@ -377,14 +377,14 @@ impl World {
             while let Some(event) = device.poll_event() {
                 self.events.push(event);
             }
-            let moved = self.obey() | self.carry();
+            let moved = self.handle_link_request() | self.deliver_bytes();
             if !moved {
                 return;
             }
         }
     }
 
-    fn obey(&mut self) -> bool {
+    fn handle_link_request(&mut self) -> bool {
         let (now, at) = (self.now(), self.gateway_now());
         let Some(device) = &mut self.device else { return false };
         match device.poll_link(now) {
@@ -425,7 +425,7 @@ impl World {
         }
     }
 
-    fn carry(&mut self) -> bool {
+    fn deliver_bytes(&mut self) -> bool {
         let (now, time, at) = (self.now(), self.time, self.gateway_now());
         let mut moved = false;
         let Some(device) = &mut self.device else { return false };

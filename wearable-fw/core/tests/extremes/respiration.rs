@@ -31,7 +31,7 @@ fn rates(patient: &mut Patient, seconds: usize) -> Vec<Option<f64>> {
 
 /// Applies the gateway's alarm delay: abnormal seconds must add up to `delay`, and each normal second subtracts half a
 /// second.
-fn lasts(mut seconds: impl Iterator<Item = bool>, delay: u32) -> bool {
+fn outlasts_alarm_delay(mut seconds: impl Iterator<Item = bool>, delay: u32) -> bool {
     let mut halves = 0_u32;
     seconds.any(|is_bad| {
         halves = if is_bad { halves + 2 } else { halves.saturating_sub(1) };
@@ -46,7 +46,12 @@ fn dangerous_rate(patient: &mut Patient, seed: u64) -> f64 {
 
 /// The rates during 3 minutes of dangerous breathing, which follows normal breathing for odd seeds. A rate beyond the
 /// opposite limit is a failure, and so is a normal one once the earlier breathing has left the window.
-fn endanger(patient: &mut Patient, seed: u64, truth: f64, failures: &mut Failures) -> Vec<Option<f64>> {
+fn run_dangerous_breathing(
+    patient: &mut Patient,
+    seed: u64,
+    truth: f64,
+    failures: &mut Failures,
+) -> Vec<Option<f64>> {
     let healthy = if seed.is_multiple_of(2) { 0 } else { 50 };
     patient.run(healthy);
     patient.respiration = truth;
@@ -84,7 +89,7 @@ fn dangerous_breathing_alarms_unless_masked_by_pulse() {
     for seed in (0..PATIENTS).chain([50_200]) {
         let mut patient = patient(seed);
         let truth = dangerous_rate(&mut patient, seed);
-        let seen = endanger(&mut patient, seed, truth, &mut failures);
+        let seen = run_dangerous_breathing(&mut patient, seed, truth, &mut failures);
         // Near an alarm limit, allow a measurement error of 1 /min.
         let is_far = |rate: &f64| {
             if truth < 10.0 {
@@ -93,10 +98,10 @@ fn dangerous_breathing_alarms_unless_masked_by_pulse() {
                 *rate > (truth - 1.0).clamp(34.0, 35.0)
             }
         };
-        if lasts(seen.iter().flatten().map(is_far), 15) {
+        if outlasts_alarm_delay(seen.iter().flatten().map(is_far), 15) {
             right += u64::from(seed < PATIENTS);
         } else if let Some(limit) = limit(&patient, seed)
-            && lasts(seen.iter().map(Option::is_none), 60)
+            && outlasts_alarm_delay(seen.iter().map(Option::is_none), 60)
         {
             *withheld.entry(limit).or_insert(0) += 1;
         } else {
@@ -115,7 +120,7 @@ fn breathing_in_step_with_the_pulse_never_reads_as_slow() {
         let mut patient = patient(seed);
         patient.heart_rate = patient.between(40.0, 100.0);
         let truth = patient.heart_rate + patient.between(-5.0, 5.0);
-        endanger(&mut patient, seed, truth, &mut failures);
+        run_dangerous_breathing(&mut patient, seed, truth, &mut failures);
     }
     failures.assert_none();
 }
@@ -127,7 +132,7 @@ fn dangerous_breathing_never_reads_as_normal_in_af() {
     for seed in (0..PATIENTS / 2).chain([1570, 50_121]) {
         let mut patient = fibrillating(seed);
         let truth = dangerous_rate(&mut patient, seed);
-        endanger(&mut patient, seed, truth, &mut failures);
+        run_dangerous_breathing(&mut patient, seed, truth, &mut failures);
     }
     failures.assert_none();
 }

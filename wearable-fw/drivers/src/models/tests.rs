@@ -9,13 +9,13 @@ use super::*;
 use crate::{Drained, Max30003, Max30102, Mpu6050, Tmp10x, max30102::Light, tmp10x};
 
 /// A mock I2C bus on which one chip answers every address. The second field is its register pointer.
-struct Alone<C>(C, u8);
+struct SingleChipBus<C>(C, u8);
 
-impl<C> i2c::ErrorType for Alone<C> {
+impl<C> i2c::ErrorType for SingleChipBus<C> {
     type Error = i2c::ErrorKind;
 }
 
-impl<C: Registers> I2c for Alone<C> {
+impl<C: Registers> I2c for SingleChipBus<C> {
     fn transaction(&mut self, _: u8, operations: &mut [i2c::Operation<'_>]) -> Result<(), i2c::ErrorKind> {
         for operation in operations {
             match operation {
@@ -32,13 +32,13 @@ impl<C: Registers> I2c for Alone<C> {
     }
 }
 
-struct Selected(max30003::Max30003);
+struct EcgSpi(max30003::Max30003);
 
-impl spi::ErrorType for Selected {
+impl spi::ErrorType for EcgSpi {
     type Error = spi::ErrorKind;
 }
 
-impl SpiDevice for Selected {
+impl SpiDevice for EcgSpi {
     fn transaction(&mut self, operations: &mut [spi::Operation<'_, u8>]) -> Result<(), spi::ErrorKind> {
         let mut transfer = self.0.select();
         for operation in operations {
@@ -55,7 +55,7 @@ impl SpiDevice for Selected {
 #[test]
 fn ppg_fifo_keeps_oldest_unless_rollover_is_enabled() {
     for (configuration, first, lost) in [(0x00, 0, 8), (0x10, 8, 0)] {
-        let mut bus = Alone(max30102::Max30102::default(), 0);
+        let mut bus = SingleChipBus(max30102::Max30102::default(), 0);
         Max30102::new(&mut bus).start(&crate::max30102::Config::default()).unwrap();
         bus.write(0x57, &[0x08, configuration]).unwrap();
         assert_eq!(bus.0.hz(), 100);
@@ -70,7 +70,7 @@ fn ppg_fifo_keeps_oldest_unless_rollover_is_enabled() {
 
 #[test]
 fn ppg_sensor_does_not_sample_while_off() {
-    let mut bus = Alone(max30102::Max30102::default(), 0);
+    let mut bus = SingleChipBus(max30102::Max30102::default(), 0);
     assert_eq!(bus.0.hz(), 0);
     Max30102::new(&mut bus).start(&crate::max30102::Config::default()).unwrap();
     Max30102::new(&mut bus).shut_down().unwrap();
@@ -79,12 +79,12 @@ fn ppg_sensor_does_not_sample_while_off() {
 
 #[test]
 fn overflowed_motion_fifo_is_discarded() {
-    let mut bus = Alone(mpu6050::Mpu6050::default(), 0);
+    let mut bus = SingleChipBus(mpu6050::Mpu6050::default(), 0);
     assert_eq!(bus.0.hz(), 0, "it sleeps after power-up");
     Mpu6050::new(&mut bus, 0x68).start(&crate::mpu6050::Config::default()).unwrap();
     assert_eq!(bus.0.hz(), 100);
     let mut counts = [[0; 3]; 32];
-    let mut drain = |bus: &mut Alone<_>| Mpu6050::new(bus, 0x68).drain(&mut counts).unwrap();
+    let mut drain = |bus: &mut SingleChipBus<_>| Mpu6050::new(bus, 0x68).drain(&mut counts).unwrap();
     (0..170).for_each(|_| bus.0.convert([0, -500, 1000]));
     assert_eq!((drain(&mut bus).count, drain(&mut bus).count), (32, 32));
     (0..200).for_each(|_| bus.0.convert([0, -500, 1000]));
@@ -96,7 +96,7 @@ fn overflowed_motion_fifo_is_discarded() {
 
 #[test]
 fn motion_sensor_temperature_round_trips() {
-    let mut bus = Alone(mpu6050::Mpu6050::default(), 0);
+    let mut bus = SingleChipBus(mpu6050::Mpu6050::default(), 0);
     for hundredths in -4000..=8500 {
         bus.0.warm(hundredths);
         assert_eq!(Mpu6050::new(&mut bus, 0x68).temperature(), Ok(hundredths));
@@ -105,7 +105,7 @@ fn motion_sensor_temperature_round_trips() {
 
 #[test]
 fn thermometer_supports_continuous_and_one_shot_modes() {
-    let mut bus = Alone(tmp105::Tmp105::default(), 0);
+    let mut bus = SingleChipBus(tmp105::Tmp105::default(), 0);
     let mut run = |conversion| {
         let config = tmp10x::Config { conversion, ..tmp10x::Config::default() };
         bus.0.feel(2500);
@@ -121,7 +121,7 @@ fn thermometer_supports_continuous_and_one_shot_modes() {
 
 #[test]
 fn overflowed_ecg_fifo_stops_until_reset() {
-    let mut bus = Selected(max30003::Max30003::default());
+    let mut bus = EcgSpi(max30003::Max30003::default());
     let config = crate::max30003::Config::default();
     Max30003::new(&mut bus, config).start().unwrap();
     assert_eq!(bus.0.hz(), 256);

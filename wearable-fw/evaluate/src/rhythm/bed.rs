@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use alarms::{Alarms, Change, Condition, Heard, Limits, Priority, Step, Watch};
+use alarms::{Alarms, Change, Condition, Limits, Priority, ReceivedSample, SignEvaluator, Step};
 use protocol::{
     cadence::Settings,
     id::{BootId, DeviceId, PatientId, Seq},
@@ -17,7 +17,7 @@ use wearable_core::sensing::quantities;
 
 /// One alarm, from its start or recurrence until its condition ends. Times are seconds into the record.
 #[derive(Debug, Clone, Serialize)]
-pub(super) struct Raised {
+pub(super) struct RaisedAlarm {
     #[serde(skip)]
     pub(super) number: u64,
     pub(super) condition: Condition,
@@ -27,7 +27,7 @@ pub(super) struct Raised {
     pub(super) ended_s: Option<f64>,
 }
 
-impl Raised {
+impl RaisedAlarm {
     /// Returns the time at which the alarm first reached at least `priority`.
     pub(super) const fn reached(&self, priority: Priority) -> Option<f64> {
         match priority {
@@ -45,7 +45,7 @@ impl Raised {
 /// The alarms and rhythm findings produced while playing a case.
 #[derive(Debug, Default)]
 pub(super) struct Log {
-    pub(super) alarms: Vec<Raised>,
+    pub(super) alarms: Vec<RaisedAlarm>,
     /// The device's rhythm finding at the end of each second.
     pub(super) findings: Vec<Result<Rhythm, Reason>>,
 }
@@ -61,7 +61,7 @@ pub(super) fn play(
     scenario.recordings = recordings;
     let mut wearer = Wearer::new(Patient::new(None, scenario, None)?)?;
     let (patient, device) = (&"P001".parse::<PatientId>()?, DeviceId::from_random([0; 16]));
-    let (mut alarms, mut watch) = (Alarms::default(), Watch::new(Limits::default()));
+    let (mut alarms, mut watch) = (Alarms::default(), SignEvaluator::new(Limits::default()));
     let limit = Settings::LIVE.cadence().age_limit();
     let (mut log, mut felt) = (Log::default(), None);
     for second in 1..=seconds {
@@ -76,7 +76,7 @@ pub(super) fn play(
             quantities: quantities(&wearer.next_second().1.sensed.second),
         };
         felt = alarms
-            .hear(&mut watch, &Heard { patient, device, sample, taken: Some(now.wall), limit }, now)
+            .hear(&mut watch, &ReceivedSample { patient, device, sample, taken: Some(now.wall), limit }, now)
             .or(felt);
         alarms.advance(patient, &mut watch, now);
         if !watch.is_in_arrest(now.mono) {
@@ -86,7 +86,7 @@ pub(super) fn play(
         }
         alarms.judge_again(patient, Some(&watch), felt, now);
         log.findings.push(Rhythm::of(&sample.quantities).unwrap_or(Err(Reason::NO_SIGNAL)));
-        alarms.take_changes().iter().for_each(|change| log.note(change, second.into()));
+        alarms.take_changes().iter().for_each(|change| log.record_change(change, second.into()));
         // Accept latched alarms immediately, so that a recurrence counts as a new alarm with its own priority.
         let latched: Vec<u64> =
             alarms.iter().filter(|alarm| alarm.gone.is_some()).map(|alarm| alarm.number).collect();
@@ -98,13 +98,13 @@ pub(super) fn play(
 }
 
 impl Log {
-    fn note(&mut self, Change { alarm, step }: &Change, time: f64) {
+    fn record_change(&mut self, Change { alarm, step }: &Change, time: f64) {
         let (number, condition) = (alarm.number, alarm.condition);
-        let is_open = |raised: &Raised| raised.number == number && raised.ended_s.is_none();
+        let is_open = |raised: &RaisedAlarm| raised.number == number && raised.ended_s.is_none();
         if matches!(step, Some(Step::Began {} | Step::Again {} | Step::Worse {}))
             && !self.alarms.iter().any(is_open)
         {
-            self.alarms.push(Raised {
+            self.alarms.push(RaisedAlarm {
                 number,
                 condition,
                 began_s: time,
@@ -124,7 +124,7 @@ impl Log {
     }
 
     /// The cardiac alarms that reached a priority, each with the time at which it did.
-    pub(super) fn cardiac(&self, priority: Priority) -> impl Iterator<Item = (&Raised, f64)> {
+    pub(super) fn cardiac(&self, priority: Priority) -> impl Iterator<Item = (&RaisedAlarm, f64)> {
         let cardiac = self.alarms.iter().filter(|raised| raised.condition.is_cardiac());
         cardiac.filter_map(move |raised| Some((raised, raised.reached(priority)?)))
     }

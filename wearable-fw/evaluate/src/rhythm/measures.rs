@@ -4,7 +4,7 @@ use alarms::{Arrhythmia, Condition, Priority, Sign};
 use protocol::rhythm::Rhythm;
 
 use super::{
-    bed::Raised,
+    bed::RaisedAlarm,
     cases::{Group, Outcome},
 };
 use crate::{
@@ -38,7 +38,7 @@ enum Method {
     ArrestsHigh,
     FalseHigh,
     /// Alarms per hour of ordinary ECG.
-    Hourly(Group, fn(&Outcome, &Raised) -> bool),
+    Hourly(Group, fn(&Outcome, &RaisedAlarm) -> bool),
     /// Sensitivity to atrial fibrillation, over episodes lasting at least the given number of seconds.
     AfSensitivity(f64),
     AfSpecificity,
@@ -116,13 +116,13 @@ pub(super) struct Row {
 }
 
 /// One record's contribution to a metric's numerator and denominator.
-struct Share {
+struct Contribution {
     part: usize,
     whole: usize,
     failure: Option<String>,
 }
 
-impl Share {
+impl Contribution {
     fn of_case(counts: bool, failure: Option<String>) -> Self {
         Self { part: counts.into(), whole: 1, failure }
     }
@@ -149,7 +149,7 @@ pub(super) fn rows(outcomes: &[Outcome]) -> Vec<Row> {
 
 impl Method {
     /// Returns a record's contribution to this metric, or `None` if the metric does not apply to it.
-    fn share(self, outcome: &Outcome) -> Option<Share> {
+    fn share(self, outcome: &Outcome) -> Option<Contribution> {
         let Outcome { case, log, .. } = outcome;
         let alarm = |priority| {
             let found = log.cardiac(priority).find(|(raised, _)| raised.outlasts(case.onset));
@@ -158,32 +158,34 @@ impl Method {
         Some(match (self, case.group) {
             (Self::Within(group, credit, limit), _) if group == case.group => match delay(outcome, credit) {
                 Some(delay) => {
-                    Share::of_case(delay <= limit, (delay > limit).then(|| format!("{delay:.1} s")))
+                    Contribution::of_case(delay <= limit, (delay > limit).then(|| format!("{delay:.1} s")))
                 }
                 None if matches!(credit, Credit::New) && delay(outcome, Credit::Any).is_some() => {
-                    Share::of_case(false, Some("already ringing".into()))
+                    Contribution::of_case(false, Some("already ringing".into()))
                 }
-                None => Share::of_case(false, Some("never".into())),
+                None => Contribution::of_case(false, Some("never".into())),
             },
             (Self::MedianDelay(group), _) if group == case.group => {
-                delay(outcome, Credit::New).map(|_| Share::of_case(true, None))?
+                delay(outcome, Credit::New).map(|_| Contribution::of_case(true, None))?
             }
             (Self::ChallengeScore { is_long: wanted }, Group::Challenge { is_true, is_long, .. })
                 if is_long == wanted =>
             {
                 match (is_true, alarm(Priority::Medium)) {
-                    (true, None) => Share { part: 0, whole: MISS_WEIGHT, failure: Some("missed".into()) },
-                    (false, Some(condition)) => Share::of_case(false, Some(condition)),
-                    _ => Share::of_case(true, None),
+                    (true, None) => {
+                        Contribution { part: 0, whole: MISS_WEIGHT, failure: Some("missed".into()) }
+                    }
+                    (false, Some(condition)) => Contribution::of_case(false, Some(condition)),
+                    _ => Contribution::of_case(true, None),
                 }
             }
             (Self::ArrestsHigh, Group::Challenge { is_true: true, is_arrest: true, is_long: true }) => {
                 let is_high = alarm(Priority::High).is_some();
-                Share::of_case(is_high, (!is_high).then(|| "never".into()))
+                Contribution::of_case(is_high, (!is_high).then(|| "never".into()))
             }
             (Self::FalseHigh, Group::Challenge { is_true: false, is_long: true, .. }) => {
                 let high = alarm(Priority::High);
-                Share::of_case(high.is_some(), high)
+                Contribution::of_case(high.is_some(), high)
             }
             (Self::Hourly(group, counts), _) if group == case.group => {
                 let counted = log.alarms.iter().filter(|raised| counts(outcome, raised));
@@ -191,7 +193,7 @@ impl Method {
                     .map(|raised| format!("{} at {} s", String::from(raised.condition), raised.began_s))
                     .collect();
                 let failure = (!counted.is_empty()).then(|| counted.join(", "));
-                Share { part: counted.len(), whole: log.findings.len(), failure }
+                Contribution { part: counted.len(), whole: log.findings.len(), failure }
             }
             (Self::AfSensitivity(least), Group::Ordinary) => {
                 af_agreement(outcome, true, |label, seconds| label == "(AFIB" && seconds >= least)?
@@ -207,7 +209,7 @@ impl Method {
 
 /// Seconds from an episode's onset to its first high-priority cardiac alarm.
 pub(super) fn delay(Outcome { case, log, .. }: &Outcome, credit: Credit) -> Option<f64> {
-    let counts = |(raised, at): &(&Raised, f64)| {
+    let counts = |(raised, at): &(&RaisedAlarm, f64)| {
         let is_new = *at > case.onset;
         let rings = is_new || raised.outlasts(case.onset + STILL_RINGING);
         *at <= case.end
@@ -234,7 +236,11 @@ fn median_delay(outcomes: &[Outcome], group: Group) -> Option<f64> {
 
 /// Counts the seconds in which the device's atrial fibrillation finding equals `expected`, within the annotated
 /// episodes that `counts` selects.
-fn af_agreement(outcome: &Outcome, expected: bool, counts: impl Fn(&str, f64) -> bool) -> Option<Share> {
+fn af_agreement(
+    outcome: &Outcome,
+    expected: bool,
+    counts: impl Fn(&str, f64) -> bool,
+) -> Option<Contribution> {
     let (mut part, mut whole) = (0, 0);
     for (second, finding) in (1_u32..).zip(&outcome.log.findings) {
         let (label, seconds) = outcome.reference.rhythm_at(second.into());
@@ -244,31 +250,31 @@ fn af_agreement(outcome: &Outcome, expected: bool, counts: impl Fn(&str, f64) ->
         }
     }
     let failure = (part < whole).then(|| format!("{} of {whole} s", whole - part));
-    (whole > 0).then_some(Share { part, whole, failure })
+    (whole > 0).then_some(Contribution { part, whole, failure })
 }
 
-fn is_false(outcome: &Outcome, raised: &Raised, priority: Priority) -> bool {
+fn is_false(outcome: &Outcome, raised: &RaisedAlarm, priority: Priority) -> bool {
     raised.condition.is_cardiac()
         && raised
             .reached(priority)
             .is_some_and(|at| !outcome.reference.justifies(raised.condition, priority, at))
 }
 
-fn is_false_high(outcome: &Outcome, raised: &Raised) -> bool {
+fn is_false_high(outcome: &Outcome, raised: &RaisedAlarm) -> bool {
     is_false(outcome, raised, Priority::High)
 }
 
 /// Whether a medium- or high-priority alarm is false, evaluated at the highest priority that it reached.
-fn is_false_call(outcome: &Outcome, raised: &Raised) -> bool {
+fn is_false_call(outcome: &Outcome, raised: &RaisedAlarm) -> bool {
     is_false(outcome, raised, raised.high_s.map_or(Priority::Medium, |_| Priority::High))
 }
 
-fn is_false_low(outcome: &Outcome, raised: &Raised) -> bool {
+fn is_false_low(outcome: &Outcome, raised: &RaisedAlarm) -> bool {
     raised.medium_s.is_none() && is_false(outcome, raised, Priority::Low)
 }
 
 /// Whether this is a respiration alarm. These are always false, because the synthetic pulse contains no breathing.
-const fn is_respiration(_: &Outcome, raised: &Raised) -> bool {
+const fn is_respiration(_: &Outcome, raised: &RaisedAlarm) -> bool {
     matches!(raised.condition, Condition::TooLow(Sign::Respiration) | Condition::TooHigh(Sign::Respiration))
 }
 
@@ -283,7 +289,7 @@ mod tests {
 
     /// Builds an episode from second 60 to 100, with high-priority alarms during the given intervals.
     fn outcome(group: Group, alarms: &[(f64, f64)]) -> Outcome {
-        let raised = |&(from, to): &(f64, f64)| Raised {
+        let raised = |&(from, to): &(f64, f64)| RaisedAlarm {
             number: 1,
             condition: Condition::NoHeartbeat,
             began_s: from,

@@ -101,7 +101,7 @@ impl Reference {
             Condition::Rhythm(Arrhythmia::Pause) => paused(4.0),
             Condition::NoHeartbeat | Condition::NoPulse => paused(7.0),
             Condition::TooLow(Sign::HeartRate) | Condition::TooHigh(Sign::HeartRate) => {
-                passes_limit(&beats, condition, is_high)
+                violates_limit(&beats, condition, is_high)
             }
             _ => false,
         }
@@ -109,7 +109,7 @@ impl Reference {
 }
 
 /// Whether the mean heart rate violated the default alarm limit for as long as that limit's delay.
-fn passes_limit(beats: &[Beat], condition: Condition, is_high: bool) -> bool {
+fn violates_limit(beats: &[Beat], condition: Condition, is_high: bool) -> bool {
     let Some(rule) = Limits::default().rule(Sign::HeartRate) else { return false };
     let (range, delay) = if is_high { (rule.far(), rule.held_far) } else { (rule.range, rule.held) };
     let stretch = |from: usize| {

@@ -6,8 +6,8 @@
     reason = "test helpers may panic"
 )]
 
+mod controls;
 mod device;
-mod hands;
-mod home;
+mod helpers;
+mod mock_gateway;
 mod program;
-mod ward;

@@ -8,7 +8,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::ward::Ward;
+use crate::mock_gateway::MockGateway;
 
 const CODE: &str = "ABC-DEF-GH2";
 
@@ -56,7 +56,7 @@ impl Running {
                 }
             }
         });
-        tokio::time::timeout(crate::ward::PATIENCE, reading).await.expect(event).unwrap()
+        tokio::time::timeout(crate::mock_gateway::WAIT_TIMEOUT, reading).await.expect(event).unwrap()
     }
 }
 
@@ -93,7 +93,7 @@ async fn invalid_arguments_and_unknown_names_exit_64() {
 
 #[tokio::test]
 async fn events_report_pairing_session_and_acknowledgements() {
-    let (ward, home) = (Ward::open().await, tempfile::tempdir().unwrap());
+    let (ward, home) = (MockGateway::open().await, tempfile::tempdir().unwrap());
     ward.memory().offers.push(CODE.parse().unwrap());
     let line = format!("--gateway {} --pair {CODE} --speed 0 --samples 100 --headless", ward.address);
     let output = output(wearable(home.path(), &line)).await;
@@ -116,7 +116,7 @@ async fn events_report_pairing_session_and_acknowledgements() {
 
 #[tokio::test]
 async fn pairing_code_is_printed_as_an_event() {
-    let (ward, home) = (Ward::open().await, tempfile::tempdir().unwrap());
+    let (ward, home) = (MockGateway::open().await, tempfile::tempdir().unwrap());
     let line = format!("--gateway {} --show-code --speed 0 --headless", ward.address);
     let (device, shown) = Running::start(wearable(home.path(), &line)).line("code").await;
     ward.memory().offers.push(shown["code"].as_str().unwrap().parse().unwrap());
@@ -125,7 +125,7 @@ async fn pairing_code_is_printed_as_an_event() {
 
 #[tokio::test]
 async fn repeated_kills_neither_lose_nor_duplicate_samples() {
-    let (mut ward, home) = (Ward::open().await, tempfile::tempdir().unwrap());
+    let (mut ward, home) = (MockGateway::open().await, tempfile::tempdir().unwrap());
     ward.memory().offers.push(CODE.parse().unwrap());
     let plain = format!("--gateway {} --speed 0 --headless", ward.address);
     let mut arguments = format!("{plain} --pair {CODE}");

@@ -23,8 +23,8 @@ use wearable_core::{
 
 use super::DeviceError;
 use crate::{
-    flash::{Durable, FileFlash, PAGE, Trouble},
-    identity::{FLASH, Identity, IdentityError, MAKER, forget_gateway, keep_gateway, parse_maker, seal_keys},
+    flash::{Durable, FaultInjector, FileFlash, PAGE},
+    identity::{FLASH, Identity, IdentityError, MAKER, forget_gateway, parse_maker, save_gateway, seal_keys},
 };
 
 /// The simulator's hardware ID in firmware images.
@@ -103,13 +103,13 @@ pub fn install_first(dir: &DataDir, maker: VerifyingKey, image: &[u8]) -> io::Re
 /// The simulated hardware, which persists across reboots.
 pub(super) struct Board {
     dir: DataDir,
-    made: Made,
-    trouble: Trouble,
+    made: BoardSettings,
+    trouble: FaultInjector,
 }
 
 /// The fixed settings of a simulated board.
 #[derive(Debug)]
-pub(super) struct Made {
+pub(super) struct BoardSettings {
     pub(super) name: WearableName,
     pub(super) size: FlashSize,
     pub(super) suites: Vec<Suite>,
@@ -118,15 +118,15 @@ pub(super) struct Made {
 
 impl Board {
     /// Opens the board in a data directory, creating its identity if needed.
-    pub(super) fn open(dir: DataDir, made: Made) -> Result<Self, DeviceError> {
+    pub(super) fn open(dir: DataDir, made: BoardSettings) -> Result<Self, DeviceError> {
         Identity::open(&dir)?;
         let flash = FileFlash::open(&dir.path().join(FLASH), made.size.capacity(), made.size.durable)?;
         Ok(Self { dir, made, trouble: flash.trouble() })
     }
 
     /// Saves the gateway's address.
-    pub(super) fn keep_gateway(&self, address: &str) {
-        keep_gateway(&self.dir, address);
+    pub(super) fn save_gateway(&self, address: &str) {
+        save_gateway(&self.dir, address);
     }
 
     /// Deletes the saved gateway address.
@@ -140,7 +140,7 @@ impl Board {
     }
 
     /// Returns the flash fault injector.
-    pub(super) const fn trouble(&self) -> &Trouble {
+    pub(super) const fn fault_injector(&self) -> &FaultInjector {
         &self.trouble
     }
 

@@ -7,17 +7,17 @@
 
 mod board;
 mod clock;
+mod publisher;
 mod run;
 mod state;
 mod wake;
-mod wires;
 
 use std::{io, path::PathBuf, str::FromStr, time::Duration};
 
 use host::{
     control::ControlSocket,
     datadir::{DataDir, DataDirError},
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
 };
 use protocol::{
     credential::{ClientKind, Suite},
@@ -37,10 +37,10 @@ use wearable_core::{device::BootError, mode::Mode};
 
 pub use self::{
     board::{FlashSize, HARDWARE, install_first},
-    state::{DeviceEvent, DeviceState, Order},
+    state::{CommandRequest, DeviceEvent, DeviceState},
 };
 use crate::{
-    act::Act,
+    act::SimCommand,
     identity::IdentityError,
     patient::Patient,
     radio::Radio,
@@ -49,13 +49,16 @@ use crate::{
     scenario::Scenario,
 };
 
+#[doc(hidden)] // Released names.
+pub use self::{CommandRequest as Order, StopReason as Ended};
+
 /// The default gateway address: the wearable port on this machine.
 pub const DEFAULT_GATEWAY: &str = "127.0.0.1:7301";
 /// Delay before reconnecting after the gateway refuses the device.
 pub const REFUSED_WAIT: Duration = Duration::from_secs(60);
 
-const EVENTS: usize = 1_024;
-const ORDERS: usize = 16;
+const EVENT_QUEUE_CAPACITY: usize = 1_024;
+const COMMAND_QUEUE_CAPACITY: usize = 16;
 
 /// Simulation speed, as a multiple of real time.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -169,7 +172,7 @@ impl DeviceConfig {
 
 /// Why a device stopped normally.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ended {
+pub enum StopReason {
     /// The user stopped the device.
     Stopped,
     /// All requested samples have been acknowledged.
@@ -201,7 +204,7 @@ pub enum DeviceError {
     NoImage,
     /// The control socket cannot be opened.
     #[error(transparent)]
-    Control(Stop),
+    Control(ExitError),
     /// The recording cannot be replayed.
     #[error(transparent)]
     Replay(#[from] ReplayError),
@@ -242,7 +245,7 @@ impl DeviceError {
     pub fn exit(&self) -> Exit {
         match self {
             Self::Folder(error) => error.exit(),
-            Self::Control(stop) => Stop::exit_of(stop),
+            Self::Control(stop) => ExitError::exit_of(stop),
             Self::Identity(_)
             | Self::Boot(_)
             | Self::NoImage
@@ -270,14 +273,14 @@ pub struct Device {
     /// The device's latest state.
     pub state: watch::Receiver<DeviceState>,
     /// Sends commands to the device, which stops when all senders are dropped.
-    pub orders: mpsc::Sender<Order>,
+    pub orders: mpsc::Sender<CommandRequest>,
     /// The task that runs the device.
-    pub task: JoinHandle<Result<Ended, DeviceError>>,
+    pub task: JoinHandle<Result<StopReason, DeviceError>>,
 }
 
 impl Device {
     /// Sends a command without waiting for its result. Does nothing if the device has stopped.
-    pub async fn order(&self, act: Act) {
+    pub async fn order(&self, act: SimCommand) {
         self.orders.send(act.into()).await.ok();
     }
 }
@@ -295,7 +298,7 @@ pub fn start(config: DeviceConfig) -> Result<Device, DeviceError> {
     let dir = DataDir::open(&config.data_dir)?;
     let is_new = dir.is_new();
     let (clock, name, speed) = (clock::BoardClock::start(), config.name.clone(), config.speed);
-    let made = board::Made {
+    let made = board::BoardSettings {
         name: config.name,
         size: config.flash,
         suites: config.suites,
@@ -309,16 +312,16 @@ pub fn start(config: DeviceConfig) -> Result<Device, DeviceError> {
     }
     let socket = config.control.then(|| ControlSocket::bind(&config.data_dir)).transpose();
     let socket = socket.map_err(DeviceError::Control)?;
-    let (events, receiver) = mpsc::channel(EVENTS);
-    let (orders, taken) = mpsc::channel(ORDERS);
+    let (events, receiver) = mpsc::channel(EVENT_QUEUE_CAPACITY);
+    let (orders, taken) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
     let id = device.id();
     let scenario = wearer.patient().scenario().name.clone();
     let (publisher, state) = watch::channel(DeviceState::new(name, id, report.mode, scenario, speed));
-    let wires = wires::Wires::new(events, publisher);
-    let counter = wires.counter(orders.downgrade(), state.clone());
+    let wires = publisher::EventPublisher::new(events, publisher);
+    let counter = wires.control_handler(orders.downgrade(), state.clone());
     let settings = run::Settings {
         gateway: config.gateway,
-        radio: Radio::start(&config.data_dir, config.radio, device.network(), wires.for_radio()),
+        radio: Radio::start(&config.data_dir, config.radio, device.network(), wires.radio_callback()),
         is_gateway_chosen: config.is_gateway_chosen,
         provision: config.provision,
         speed,
@@ -336,7 +339,7 @@ pub fn start(config: DeviceConfig) -> Result<Device, DeviceError> {
         };
         tokio::select! {
             ended = runner.run(report, taken) => ended,
-            () = serving => Ok(Ended::Stopped),
+            () = serving => Ok(StopReason::Stopped),
         }
     }));
     Ok(Device { id, is_new, events: receiver, state, orders, task })

@@ -20,18 +20,18 @@ use wearable_core::{
 
 use self::provisioning::Provisioning;
 use super::{
-    DeviceError, DeviceEvent, Ended, Order, Pairing, Speed,
+    CommandRequest, DeviceError, DeviceEvent, Pairing, Speed, StopReason,
     board::{Board, Wearable},
     clock::BoardClock,
+    publisher::EventPublisher,
     wake::{Sampling, Wake},
-    wires::Wires,
 };
 use crate::{
-    act::{Act, Board as Trouble, Person, Wire},
-    cable::{Arrival, Cable},
+    act::{Board as Trouble, NetworkFault, SimCommand, UserInput},
     radio::Radio,
     sampling::{Step, Wearer},
     scenario::Scenario,
+    transport::{GatewayTransport, TransportEvent},
 };
 
 /// At unlimited speed, sampling pauses when this many samples are unacknowledged.
@@ -56,25 +56,25 @@ pub(super) struct Settings {
     pub(super) attended: bool,
 }
 
-type Done = Option<oneshot::Sender<Result<(), String>>>;
+type ReplySender = Option<oneshot::Sender<Result<(), String>>>;
 
 /// A button press in progress.
 struct Pressed {
     until: Monotonic,
-    done: Done,
+    done: ReplySender,
 }
 
 pub(super) struct Runner {
     settings: Settings,
     board: Board,
     device: Wearable,
-    cable: Cable,
+    cable: GatewayTransport,
     provisioning: Provisioning,
     /// The error to exit with once pending messages have been sent.
     over: Option<DeviceError>,
     farewells: JoinSet<()>,
     wearer: Wearer,
-    wires: Wires,
+    wires: EventPublisher,
     clock: BoardClock,
     switch: Switch,
     pressed: Option<Pressed>,
@@ -94,14 +94,14 @@ impl Runner {
         board: Board,
         device: Wearable,
         wearer: Wearer,
-        wires: Wires,
+        wires: EventPublisher,
         clock: BoardClock,
     ) -> Self {
         let name = wires.state.borrow().name.clone();
         Self {
             provisioning: Provisioning::new(device.id(), name, settings.provision),
             over: None,
-            cable: Cable::new(settings.gateway.clone()),
+            cable: GatewayTransport::new(settings.gateway.clone()),
             settings,
             board,
             device,
@@ -123,18 +123,18 @@ impl Runner {
     pub(super) async fn run(
         mut self,
         report: BootReport,
-        mut orders: mpsc::Receiver<Order>,
-    ) -> Result<Ended, DeviceError> {
-        self.wires.tell(DeviceEvent::Found(report));
+        mut orders: mpsc::Receiver<CommandRequest>,
+    ) -> Result<StopReason, DeviceError> {
+        self.wires.emit(DeviceEvent::Found(report));
         self.set_battery(100);
         self.begin_provisioning();
         self.press_to_pair();
         let mut sampling = Sampling::at(self.settings.speed);
         loop {
-            self.settle()?;
+            self.drain_core()?;
             self.provision().await?;
             self.publish();
-            if let Some(error) = self.over.take().or_else(|| self.dead_end()) {
+            if let Some(error) = self.over.take().or_else(|| self.fatal_provisioning_error()) {
                 self.settings.radio.hotspot.stop().await;
                 self.farewells.join_all().await;
                 return Err(error);
@@ -143,18 +143,18 @@ impl Runner {
                 sampling = Sampling::at(self.settings.speed);
             }
             if self.is_delivered() {
-                return self.end(Ended::Delivered).await;
+                return self.end(StopReason::Delivered).await;
             }
             let due = self.due().map(|due| self.clock.until(due));
             let sample = self.may_sample().then_some(&mut sampling);
             // Handle the wake-up outside `select!`, so that handlers are never cancelled.
             let wake = Wake::next(&mut orders, &mut self.cable, due, sample, self.provisioning.next()).await;
             match wake {
-                Wake::Order(None | Some(Order { act: Act::Stop, .. })) => {
-                    return self.end(Ended::Stopped).await;
+                Wake::Order(None | Some(CommandRequest { act: SimCommand::Stop, .. })) => {
+                    return self.end(StopReason::Stopped).await;
                 }
-                Wake::Order(Some(Order { act, done })) => self.carry_out(act, done)?,
-                Wake::Network(arrival) => self.arrive(arrival),
+                Wake::Order(Some(CommandRequest { act, done })) => self.execute(act, done)?,
+                Wake::Network(arrival) => self.handle_network_event(arrival),
                 Wake::Provisioning(Some(push)) => self.adopt(*push),
                 Wake::Provisioning(None) => {}
                 Wake::TimeOut => self.time_out()?,
@@ -200,9 +200,9 @@ impl Runner {
         self.device.poll_timeout().into_iter().chain(released).chain(self.provisioning_due()).min()
     }
 
-    async fn end(mut self, ended: Ended) -> Result<Ended, DeviceError> {
+    async fn end(mut self, ended: StopReason) -> Result<StopReason, DeviceError> {
         self.device.shut_down(self.clock.now());
-        self.settle()?;
+        self.drain_core()?;
         self.publish();
         self.settings.radio.hotspot.stop().await;
         self.farewells.join_all().await;
@@ -212,17 +212,17 @@ impl Runner {
     // Firmware core output.
 
     /// Processes the firmware core's events, commands and I/O requests until none remain.
-    fn settle(&mut self) -> Result<(), DeviceError> {
+    fn drain_core(&mut self) -> Result<(), DeviceError> {
         loop {
-            if self.board.trouble().is_off() {
+            if self.board.fault_injector().is_off() {
                 self.reboot("power cut")?;
             }
             if let Some(event) = self.device.poll_event() {
-                self.hear(event)?;
+                self.handle_event(event)?;
                 continue;
             }
             if let Some(order) = self.device.poll_order() {
-                self.obey(&order);
+                self.handle_gateway_command(&order);
                 continue;
             }
             match self.device.poll_link(self.clock.now()) {
@@ -245,19 +245,19 @@ impl Runner {
         }
     }
 
-    fn hear(&mut self, event: Event) -> Result<(), DeviceError> {
-        self.settings.radio.hear(&event, self.device.network());
-        self.follow(&event);
-        self.over = self.over.take().or_else(|| self.end_by(&event));
+    fn handle_event(&mut self, event: Event) -> Result<(), DeviceError> {
+        self.settings.radio.handle_event(&event, self.device.network());
+        self.update_provisioning(&event);
+        self.over = self.over.take().or_else(|| self.fatal_error_for(&event));
         match &event {
             Event::Session { .. } => {
                 self.lost_because = None;
-                self.board.keep_gateway(self.cable.is_right());
+                self.board.save_gateway(self.cable.confirm_peer());
             }
             Event::Disconnected(why) => self.lost_because = Some(why.clone()),
             Event::ResetDone if self.over.is_some() => self.over = Some(DeviceError::Erased),
             Event::Restart => {
-                self.wires.tell(DeviceEvent::Device(event));
+                self.wires.emit(DeviceEvent::Device(event));
                 self.device.shut_down(self.clock.now());
                 self.send();
                 return self.reboot("update");
@@ -267,12 +267,12 @@ impl Runner {
         if matches!(event, Event::Bound { .. }) {
             self.settings.pairing = None;
         }
-        self.wires.tell(DeviceEvent::Device(event));
+        self.wires.emit(DeviceEvent::Device(event));
         Ok(())
     }
 
     /// Returns an error if this event leaves an unattended device unable to continue.
-    fn end_by(&self, event: &Event) -> Option<DeviceError> {
+    fn fatal_error_for(&self, event: &Event) -> Option<DeviceError> {
         if self.settings.attended || self.provisioning.is_open() {
             return None;
         }
@@ -292,12 +292,12 @@ impl Runner {
         }
     }
 
-    fn arrive(&mut self, arrival: Arrival) {
+    fn handle_network_event(&mut self, arrival: TransportEvent) {
         let now = self.clock.now();
         match arrival {
-            Arrival::Connected => self.device.handle_connected(now),
-            Arrival::Bytes(bytes) => self.device.handle_bytes(&bytes, now),
-            Arrival::Closed(why) => {
+            TransportEvent::Connected => self.device.handle_connected(now),
+            TransportEvent::Bytes(bytes) => self.device.handle_bytes(&bytes, now),
+            TransportEvent::Closed(why) => {
                 self.device.handle_closed(now);
                 self.lost_because = Some(why);
             }
@@ -308,9 +308,9 @@ impl Runner {
         let now = self.clock.now();
         if let Some(Pressed { done, .. }) = self.pressed.take_if(|pressed| now >= pressed.until) {
             self.device.button(false, now);
-            self.settle()?;
+            self.drain_core()?;
             self.publish();
-            answer(done, Ok(()));
+            send_reply(done, Ok(()));
         }
         self.device.handle_timeout(now);
         Ok(())
@@ -320,17 +320,17 @@ impl Runner {
     fn reboot(&mut self, why: &'static str) -> Result<(), DeviceError> {
         self.cable.cut();
         if let Some(Pressed { done, .. }) = self.pressed.take() {
-            answer(done, Err(format!("the device restarted ({why}) while its button was held")));
+            send_reply(done, Err(format!("the device restarted ({why}) while its button was held")));
         }
         self.lost_because = None;
         let (device, report) = self.board.boot(self.switch, self.clock.now())?;
         self.device = device;
         self.settings.radio.hotspot.close();
-        self.settings.radio.follow(self.device.network());
-        self.power_provisioning();
+        self.settings.radio.set_granted(self.device.network());
+        self.reset_provisioning();
         self.wearer.restart()?;
         self.set_battery(self.battery);
-        self.wires.tell(DeviceEvent::Booted { why, report });
+        self.wires.emit(DeviceEvent::Booted { why, report });
         Ok(())
     }
 
@@ -340,7 +340,7 @@ impl Runner {
     fn sample(&mut self) -> Result<bool, DeviceError> {
         let (acts, step) = self.wearer.next_second();
         for act in acts {
-            self.carry_out(act, None)?;
+            self.execute(act, None)?;
         }
         self.device.push_ecg(&step.sensed.ecg, self.clock.now());
         self.unsampled_ms += STEP_MS;
@@ -361,11 +361,11 @@ impl Runner {
             if self.device.is_wanted(signal) {
                 // Flush first. A waveform chunk is sent only when the send queue is empty, so the second signal would
                 // otherwise be delayed or lost.
-                self.settle()?;
+                self.drain_core()?;
             }
             self.device.waveform(signal, samples, true, now);
         }
-        self.wires.state.send_modify(|state| state.pass(step));
+        self.wires.state.send_modify(|state| state.push_step(step));
         self.seconds += 1;
         // The simulated battery drains over 16 hours and stops at 5 %.
         if self.seconds.is_multiple_of(SECONDS_PER_PERCENT) && self.battery > 5 {
@@ -379,16 +379,16 @@ impl Runner {
         match self.device.record(measured.clone(), true, self.clock.now()) {
             Ok(_) => {
                 self.taken += 1;
-                self.wires.tell(DeviceEvent::Taken(self.device.uplink().taken(), measured));
+                self.wires.emit(DeviceEvent::Taken(self.device.uplink().taken(), measured));
             }
             // Samples taken before pairing have no patient and are discarded. A power cut is reported by the next
             // boot.
             Err(RecordError::NotBound) => {}
-            Err(_) if self.board.trouble().is_off() => {}
+            Err(_) if self.board.fault_injector().is_off() => {}
             Err(error) => {
                 tracing::error!(%error, "a sample was not stored");
                 self.not_stored += 1;
-                self.wires.tell(DeviceEvent::NotStored(chain(&error)));
+                self.wires.emit(DeviceEvent::NotStored(error_chain(&error)));
                 return false;
             }
         }
@@ -402,83 +402,86 @@ impl Runner {
 
     // Simulator commands.
 
-    fn carry_out(&mut self, act: Act, done: Done) -> Result<(), DeviceError> {
-        if let Act::Provision(action) = act {
+    fn execute(&mut self, act: SimCommand, done: ReplySender) -> Result<(), DeviceError> {
+        if let SimCommand::Provision(action) = act {
             self.provisioning.asked.push_back((action, done));
             return Ok(());
         }
-        if let Act::Person(Person::Press(millis)) = act {
+        if let SimCommand::Person(UserInput::Press(millis)) = act {
             let now = self.clock.now();
             if let Some(pressed) = &self.pressed {
                 let left = self.clock.until(pressed.until).as_secs_f32();
-                answer(done, Err(format!("the button is already held; it will be released in {left:.1} s")));
+                send_reply(
+                    done,
+                    Err(format!("the button is already held; it will be released in {left:.1} s")),
+                );
                 return Ok(());
             }
             self.device.button(true, now);
             self.pressed = Some(Pressed { until: now + Duration::from_millis(millis.into()), done });
-            self.wires.tell(DeviceEvent::Did(act));
+            self.wires.emit(DeviceEvent::Did(act));
             return Ok(());
         }
         let outcome = self.act(&act)?;
-        self.settle()?;
+        self.drain_core()?;
         self.publish();
         if outcome.is_ok() {
-            self.wires.tell(DeviceEvent::Did(act));
+            self.wires.emit(DeviceEvent::Did(act));
         }
-        answer(done, outcome);
+        send_reply(done, outcome);
         Ok(())
     }
 
     /// Applies a command. The outer error stops the device, and the inner one is reported to the user.
-    fn act(&mut self, act: &Act) -> Result<Result<(), String>, DeviceError> {
+    fn act(&mut self, act: &SimCommand) -> Result<Result<(), String>, DeviceError> {
         let now = self.clock.now();
         match act {
-            Act::Body(body) => self.wearer.act(*body),
-            Act::Nack { sensor, on } => self.wearer.faults().nack(*sensor, *on),
-            Act::Bus { stuck } => self.wearer.faults().stuck = *stuck,
-            Act::Reads { late } => self.wearer.faults().late = *late,
-            Act::Scenario(name) => match Scenario::named(name) {
+            SimCommand::Body(body) => self.wearer.act(*body),
+            SimCommand::Nack { sensor, on } => self.wearer.faults().nack(*sensor, *on),
+            SimCommand::Bus { stuck } => self.wearer.faults().stuck = *stuck,
+            SimCommand::Reads { late } => self.wearer.faults().late = *late,
+            SimCommand::Scenario(name) => match Scenario::named(name) {
                 Ok(scenario) => self.wearer.set_scenario(scenario)?,
                 Err(error) => return Ok(Err(error.to_string())),
             },
-            Act::Person(Person::Press(_)) | Act::Provision(_) | Act::Stop => {}
-            Act::Person(Person::Twice) => {
+            SimCommand::Person(UserInput::Press(_)) | SimCommand::Provision(_) | SimCommand::Stop => {}
+            SimCommand::Person(UserInput::Twice) => {
                 [true, false, true, false].into_iter().for_each(|down| self.device.button(down, now));
             }
-            Act::Person(Person::Slide { configuration }) => {
+            SimCommand::Person(UserInput::Slide { configuration }) => {
                 self.switch = if *configuration { Switch::Configuration } else { Switch::Working };
                 self.device.slide(self.switch, now);
             }
-            Act::Person(Person::Code(code)) => self.device.enter_code(*code, now),
-            Act::Person(Person::Confirm) => self.device.confirm(now),
-            Act::Wire(wire) => {
+            SimCommand::Person(UserInput::Code(code)) => self.device.enter_code(*code, now),
+            SimCommand::Person(UserInput::Confirm) => self.device.confirm(now),
+            SimCommand::Wire(wire) => {
                 self.cable.act(*wire);
-                if *wire == Wire::Network(true) && self.device.gateway().is_some() {
+                if *wire == NetworkFault::Network(true) && self.device.gateway().is_some() {
                     self.device.retry(now);
                 }
             }
-            Act::Board(Trouble::Flip(bit)) => {
+            SimCommand::Board(Trouble::Flip(bit)) => {
                 if let Err(error) = self.board.flip(*bit) {
                     return Ok(Err(format!("no bit was flipped: {error}")));
                 }
             }
-            Act::Board(Trouble::PowerCut(write)) => self.board.trouble().cut_at(*write),
-            Act::Board(Trouble::ClockSkew(seconds)) => {
+            SimCommand::Board(Trouble::PowerCut(write)) => self.board.fault_injector().cut_at(*write),
+            SimCommand::Board(Trouble::ClockSkew(seconds)) => {
                 self.clock.jump(Duration::from_secs((*seconds).into()));
                 self.device.handle_timeout(self.clock.now());
             }
-            Act::Board(Trouble::Reboot) => self.reboot("reboot")?,
-            Act::Board(Trouble::Battery(percent)) => self.set_battery(*percent),
-            Act::Hotspot => return Ok(self.settings.radio.press()),
-            Act::Retry => self.device.retry(now),
-            Act::Finish => self.settings.samples = Some(self.taken),
+            SimCommand::Board(Trouble::Reboot) => self.reboot("reboot")?,
+            SimCommand::Board(Trouble::Battery(percent)) => self.set_battery(*percent),
+            SimCommand::Hotspot => return Ok(self.settings.radio.press()),
+            SimCommand::Retry => self.device.retry(now),
+            SimCommand::Finish => self.settings.samples = Some(self.taken),
         }
         Ok(Ok(()))
     }
 
     /// Publishes the device's current state.
     fn publish(&mut self) {
-        let provisioning = self.tell_provisioning();
+        let provisioning = self.publish_provisioning();
         let faults = *self.wearer.faults();
         let (device, uplink) = (&self.device, self.device.uplink());
         self.wires.state.send_modify(|state| {
@@ -504,7 +507,7 @@ impl Runner {
     }
 }
 
-fn answer(done: Done, outcome: Result<(), String>) {
+fn send_reply(done: ReplySender, outcome: Result<(), String>) {
     if let Some(done) = done {
         // The requester may no longer be waiting for the reply.
         done.send(outcome).ok();
@@ -512,7 +515,7 @@ fn answer(done: Done, outcome: Result<(), String>) {
 }
 
 /// Formats an error followed by its causes.
-fn chain(error: &dyn std::error::Error) -> String {
+fn error_chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |error| error.source());
     causes.fold(error.to_string(), |said, cause| format!("{said}: {cause}"))
 }

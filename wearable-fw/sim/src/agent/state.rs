@@ -15,11 +15,11 @@ use wearable_core::{
 
 use super::Speed;
 use crate::{
-    act::{Act, Name},
-    cable::Condition,
+    act::{Name, SimCommand},
     chips::Faults,
     recording::Contact,
     sampling::Step,
+    transport::NetworkCondition,
 };
 
 /// An event from a simulated device.
@@ -40,7 +40,7 @@ pub enum DeviceEvent {
     /// The provisioning status, sent at start-up and whenever anything but the countdown changes.
     Provisioning(Box<View>),
     /// A simulator command was executed.
-    Did(Act),
+    Did(SimCommand),
     /// This many events were dropped because the queue was full.
     Missed(u64),
 }
@@ -72,7 +72,7 @@ pub struct DeviceState {
     /// The sampling and upload intervals.
     pub settings: Settings,
     /// The simulated network conditions.
-    pub condition: Condition,
+    pub condition: NetworkCondition,
     /// The simulated patient's heartbeat, movement and sensor contact.
     pub contact: Contact,
     /// The injected sensor faults.
@@ -111,7 +111,7 @@ impl DeviceState {
             switch: Switch::Working,
             pressed: false,
             settings: Settings::LIVE,
-            condition: Condition::GOOD,
+            condition: NetworkCondition::GOOD,
             contact: Contact::GOOD,
             faults: Faults::default(),
             scenario,
@@ -127,7 +127,7 @@ impl DeviceState {
     }
 
     /// Records one second of measurements and extends the ECG trace.
-    pub(crate) fn pass(&mut self, step: Step) {
+    pub(crate) fn push_step(&mut self, step: Step) {
         self.trace.extend(&step.sensed.ecg);
         self.trace.drain(..self.trace.len().saturating_sub(TRACE));
         self.step = Some(step);
@@ -136,14 +136,14 @@ impl DeviceState {
 
 /// A command for a device, with an optional reply channel.
 #[derive(Debug)]
-pub struct Order {
-    pub act: Act,
+pub struct CommandRequest {
+    pub act: SimCommand,
     /// Receives the result when the command completes.
     pub done: Option<oneshot::Sender<Result<(), String>>>,
 }
 
-impl From<Act> for Order {
-    fn from(act: Act) -> Self {
+impl From<SimCommand> for CommandRequest {
+    fn from(act: SimCommand) -> Self {
         Self { act, done: None }
     }
 }

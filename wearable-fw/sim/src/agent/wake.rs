@@ -9,13 +9,13 @@ use tokio::{
     time::{Interval, MissedTickBehavior, sleep},
 };
 
-use super::{Order, Speed};
-use crate::cable::{Arrival, Cable};
+use super::{CommandRequest, Speed};
+use crate::transport::{GatewayTransport, TransportEvent};
 
 pub(super) enum Wake {
     /// A command, or `None` if all senders have been dropped.
-    Order(Option<Order>),
-    Network(Arrival),
+    Order(Option<CommandRequest>),
+    Network(TransportEvent),
     /// A pushed configuration, or `None` for a status change or pending action.
     Provisioning(Option<Box<Push>>),
     SampleDue,
@@ -25,8 +25,8 @@ pub(super) enum Wake {
 impl Wake {
     /// Waits for the next wake-up, choosing randomly if several are ready. Cancel-safe.
     pub(super) async fn next(
-        orders: &mut mpsc::Receiver<Order>,
-        cable: &mut Cable,
+        orders: &mut mpsc::Receiver<CommandRequest>,
+        cable: &mut GatewayTransport,
         due: Option<Duration>,
         sampling: Option<&mut Sampling>,
         provisioning: impl Future<Output = Self>,
@@ -83,10 +83,10 @@ mod tests {
     async fn network_flood_does_not_starve_sampling_or_commands() {
         const EACH: usize = 200;
         let (give, mut orders) = mpsc::channel(EACH);
-        let mut cable = Cable::flooded(EACH);
+        let mut cable = GatewayTransport::flooded(EACH);
         let (mut seen, mut sampling) = ([0; 4], Sampling::Unlimited);
         for _ in 0..EACH {
-            give.try_send(crate::act::Act::Retry.into()).unwrap();
+            give.try_send(crate::act::SimCommand::Retry.into()).unwrap();
             let wake = Wake::next(
                 &mut orders,
                 &mut cable,

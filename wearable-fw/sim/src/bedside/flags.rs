@@ -8,10 +8,10 @@ use std::{
 use clap::{Args, value_parser};
 use hospital::Bed;
 use host::{
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     file,
 };
-use mqtt::Login;
+use mqtt::BrokerSettings;
 
 use crate::agent::Speed;
 
@@ -79,7 +79,7 @@ pub struct BedsideFlags {
 #[derive(Debug)]
 pub struct Config {
     pub(super) patients: Vec<Patient>,
-    pub(super) login: Login,
+    pub(super) login: BrokerSettings,
     pub(super) keys: PathBuf,
     pub(super) is_encrypted: bool,
     pub(super) interval: Duration,
@@ -120,14 +120,14 @@ impl BedsideFlags {
     /// Builds the configuration from these flags and the ones shared with other protocols.
     ///
     /// # Errors
-    /// A [`Stop`] that names the invalid flag or file.
+    /// A [`ExitError`] that names the invalid flag or file.
     pub fn into_config(
         self,
         keys: Option<PathBuf>,
         speed: Speed,
         samples: Option<u64>,
-    ) -> Result<Config, Stop> {
-        let usage = |said: &str| Stop::new(Exit::Usage, said);
+    ) -> Result<Config, ExitError> {
+        let usage = |said: &str| ExitError::new(Exit::Usage, said);
         let interval =
             speed.interval().ok_or_else(|| usage("with --protocol ascon, --speed must be 0.1 to 1000"))?;
         let (count, ill) = (self.patients.unwrap_or(1), self.deteriorate.unwrap_or(0));
@@ -147,7 +147,7 @@ impl BedsideFlags {
         let Self { broker, broker_dir, ca, user, password_file, certificate, certificate_key, .. } = self;
         let folder = broker_dir.unwrap_or_else(|| "config/mosquitto".into());
         let login = match broker {
-            Some(broker) => Login { broker, ca, user, password_file, certificate, certificate_key },
+            Some(broker) => BrokerSettings { broker, ca, user, password_file, certificate, certificate_key },
             None if ca.is_some() || user.is_some() || certificate.is_some() => {
                 return Err(usage(
                     "--broker-dir has its own login; to use other credentials, specify --broker",
@@ -155,31 +155,31 @@ impl BedsideFlags {
             }
             None => login_of(&folder)?,
         };
-        login.read().map_err(|why| Stop::new(Exit::Configuration, why))?;
+        login.read().map_err(|why| ExitError::new(Exit::Configuration, why))?;
         let keys = keys.unwrap_or_else(|| folder.join("device_keys.json"));
         Ok(Config { patients, login, keys, is_encrypted: !self.unencrypted, interval, samples })
     }
 }
 
-fn login_of(folder: &Path) -> Result<Login, Stop> {
+fn login_of(folder: &Path) -> Result<BrokerSettings, ExitError> {
     let path = folder.join("gateway.toml");
     let stop = |why: &str| {
         let mend = format!(
             "run first: gateway broker setup {}; or specify --broker-dir or --broker",
             folder.display()
         );
-        Stop::new(Exit::Configuration, format!("{}: {why}; {mend}", path.display()))
+        ExitError::new(Exit::Configuration, format!("{}: {why}; {mend}", path.display()))
     };
     let text = file::read_text(&path, MAX_SETTINGS).map_err(|error| stop(&error.to_string()))?;
     let broker = text.parse::<toml::Table>().ok().and_then(|settings| {
         let read = settings.get("mqtt")?.as_array()?.iter().find(|table| table.get("subscribe").is_some())?;
         Some(read.get("broker")?.as_str()?.to_owned())
     });
-    Ok(Login {
+    Ok(BrokerSettings {
         broker: broker.ok_or_else(|| stop("it has no [[mqtt]] with broker and subscribe"))?,
         ca: Some(folder.join("certs/ca.crt")),
         user: Some("simulator".into()),
         password_file: Some(folder.join("simulator.password")),
-        ..Login::default()
+        ..BrokerSettings::default()
     })
 }

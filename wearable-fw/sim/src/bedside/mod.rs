@@ -1,9 +1,9 @@
 //! SIMULATED MQTT bedside monitors. Each takes one reading per second, encrypts it with its own key and publishes it.
 //! They share one broker connection, and one backlog while the broker is unreachable.
 
-mod course;
 mod flags;
 mod keys;
+mod synthetic;
 
 use std::{
     cell::{Cell, RefCell},
@@ -18,13 +18,13 @@ use hospital::{
     score,
 };
 use host::{
-    BoxedHere, Clock,
+    Clock, LocalBoxed,
     entropy::system_rng,
     events::EventLines,
-    exit::{Exit, Stop},
+    exit::{Exit, ExitError},
     signals::Signals,
 };
-use mqtt::{Delivery, Link, Trouble};
+use mqtt::{BrokerError, Delivery, Link};
 use protocol::time::UnixMillis;
 use rand_core::Rng;
 use serde_json::{Value, json};
@@ -42,11 +42,11 @@ use self::{
 /// Maximum queued readings per patient. Beyond this, the oldest are dropped.
 const BACKLOG: usize = 300;
 /// Number of readings to publish before waiting for the broker's acknowledgement.
-const TOGETHER: usize = 200;
+const BATCH_SIZE: usize = 200;
 /// Delay before reconnecting to the broker.
-const PAUSE: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// Time allowed after Ctrl-C for sending queued readings.
-const FAREWELL: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
 struct Reading<'a> {
@@ -58,7 +58,7 @@ struct Reading<'a> {
 impl Reading<'_> {
     fn vitals(self) -> Vitals {
         Vitals {
-            values: course::values(self.patient.number, self.second, self.patient.deteriorates),
+            values: synthetic::values(self.patient.number, self.second, self.patient.deteriorates),
             time: Some(self.time),
             patient: Some(self.patient.bed.patient.to_string()),
             simulated: true,
@@ -85,33 +85,33 @@ struct Devices<'a> {
 /// Runs the monitors until all requested readings are delivered or a termination signal arrives.
 ///
 /// # Errors
-/// A [`Stop`] if the keys are unusable, or either side rejects the first connection.
+/// A [`ExitError`] if the keys are unusable, or either side rejects the first connection.
 #[must_use]
-pub fn run<'a>(config: &'a Config, lines: &'a EventLines) -> BoxedHere<'a, anyhow::Result<()>> {
+pub fn run<'a>(config: &'a Config, lines: &'a EventLines) -> LocalBoxed<'a, anyhow::Result<()>> {
     Box::pin(async move {
         let mut signals = Signals::listen(false)?;
         let devices = Devices::start(config, lines)?;
-        let mut sending = pin!(devices.keep_sending());
+        let mut sending = pin!(devices.send_loop());
         tokio::select! {
             sent = &mut sending => sent?,
-            () = devices.keep_measuring() => {}
+            () = devices.measure_loop() => {}
             () = signals.next() => {
                 devices.finish();
-                timeout(FAREWELL, sending).await.unwrap_or(Ok(()))?;
+                timeout(SHUTDOWN_TIMEOUT, sending).await.unwrap_or(Ok(()))?;
             }
         }
         let (sent, lost) = (devices.sent.get(), devices.taken.get() - devices.sent.get());
         let said = format!("SIMULATED readings: {sent} confirmed by the broker, {lost} not");
-        devices.tell(&json!({"event": "ended", "sent": sent, "lost": lost}), &said);
+        devices.report(&json!({"event": "ended", "sent": sent, "lost": lost}), &said);
         Ok(())
     })
 }
 
 impl<'a> Devices<'a> {
-    fn start(config: &'a Config, lines: &'a EventLines) -> Result<Self, Stop> {
+    fn start(config: &'a Config, lines: &'a EventLines) -> Result<Self, ExitError> {
         let (clock, count, path) = (Clock::start(), config.patients.len(), config.keys.display());
         let (keys, made) = KeyFile::open(config, clock.now().wall)
-            .map_err(|why| Stop::new(Exit::Configuration, format!("{path}: {why}")))?;
+            .map_err(|why| ExitError::new(Exit::Configuration, format!("{path}: {why}")))?;
         let (backlog, news, is_over, taken, sent) = Default::default();
         let devices =
             Self { config, lines, clock, keys: RefCell::new(keys), backlog, news, is_over, taken, sent };
@@ -125,17 +125,17 @@ impl<'a> Devices<'a> {
                 .then(|| "Without a login, a broker may confirm readings and throw them away.".into()),
         ];
         let said = notes.into_iter().flatten().collect::<Vec<_>>().join(" ");
-        devices.tell(&json!({"event": "started", "patients": count, "simulated": true}), &said);
-        devices.tell_keys(made);
+        devices.report(&json!({"event": "started", "patients": count, "simulated": true}), &said);
+        devices.report_keys(made);
         Ok(devices)
     }
 
-    fn tell(&self, event: &Value, sentence: &str) {
+    fn report(&self, event: &Value, sentence: &str) {
         tracing::info!(target: "hospital", "{sentence}");
         self.lines.emit(event);
     }
 
-    fn tell_keys(&self, made: usize) {
+    fn report_keys(&self, made: usize) {
         let (keys, path) = (self.keys.borrow(), self.config.keys.display());
         let revoked = self.config.patients.iter().filter(|patient| keys.of(&patient.bed).is_none()).count();
         let mut said = format!("Keys are read from {path}.");
@@ -147,7 +147,7 @@ impl<'a> Devices<'a> {
                 " New keys: {made}. A gateway that has no keys yet loads its `keys` file at start-up; otherwise run: gateway keys import {path}"
             );
         }
-        self.tell(&json!({"event": "keys", "made": made, "revoked": revoked}), &said);
+        self.report(&json!({"event": "keys", "made": made, "revoked": revoked}), &said);
     }
 
     fn finish(&self) {
@@ -156,7 +156,7 @@ impl<'a> Devices<'a> {
     }
 
     /// Adds readings to the backlog at each interval. Never returns.
-    async fn keep_measuring(&self) {
+    async fn measure_loop(&self) {
         let Config { patients, samples, .. } = self.config;
         let mut ticks = interval(self.config.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -170,7 +170,7 @@ impl<'a> Devices<'a> {
                 let said = format!(
                     "The backlog is full ({BACKLOG} readings per patient); the oldest readings are now being dropped."
                 );
-                self.tell(&json!({"event": "backlog_full"}), &said);
+                self.report(&json!({"event": "backlog_full"}), &said);
             }
             was_full = spare > 0 || was_full && !backlog.is_empty();
             backlog.drain(..spare);
@@ -183,7 +183,7 @@ impl<'a> Devices<'a> {
     }
 
     /// Publishes readings, reconnecting as needed, until sampling has ended and the backlog is empty.
-    async fn keep_sending(&self) -> Result<(), Stop> {
+    async fn send_loop(&self) -> Result<(), ExitError> {
         let (login, broker) = (&self.config.login, &self.config.login.broker);
         let id = format!("bedside{:016x}", system_rng().next_u64());
         let (mut unconfirmed, mut was_in, mut told) = (Unconfirmed::new(), false, String::new());
@@ -192,25 +192,32 @@ impl<'a> Devices<'a> {
                 Ok(link) => {
                     was_in = true;
                     told.clear();
-                    self.tell(&json!({"event": "mqtt", "connected": true}), &format!("{broker}: connected"));
+                    self.report(
+                        &json!({"event": "mqtt", "connected": true}),
+                        &format!("{broker}: connected"),
+                    );
                     let Err(trouble) = self.send(link, &mut unconfirmed).await else { return Ok(()) };
                     trouble
                 }
-                Err(trouble @ (Trouble::Unreachable(_) | Trouble::Silent | Trouble::NoWelcome)) => trouble,
+                Err(
+                    trouble @ (BrokerError::Unreachable(_) | BrokerError::Silent | BrokerError::NoWelcome),
+                ) => trouble,
                 Err(trouble) if was_in => trouble,
-                Err(trouble) => return Err(Stop::new(Exit::Configuration, format!("{broker}: {trouble}"))),
+                Err(trouble) => {
+                    return Err(ExitError::new(Exit::Configuration, format!("{broker}: {trouble}")));
+                }
             };
             let trouble = trouble.to_string();
             if trouble != told {
                 let event = json!({"event": "mqtt", "connected": false, "trouble": trouble});
-                self.tell(&event, &format!("Queueing readings until {broker} is available: {trouble}"));
+                self.report(&event, &format!("Queueing readings until {broker} is available: {trouble}"));
                 told = trouble;
             }
-            sleep(PAUSE).await;
+            sleep(RECONNECT_DELAY).await;
         }
     }
 
-    async fn send(&self, mut link: Link, unconfirmed: &mut Unconfirmed<'a>) -> Result<(), Trouble> {
+    async fn send(&self, mut link: Link, unconfirmed: &mut Unconfirmed<'a>) -> Result<(), BrokerError> {
         loop {
             for (reading, payload) in &*unconfirmed {
                 link.publish(reading.patient.bed.topic(), payload.as_str(), Delivery::Queued);
@@ -236,17 +243,17 @@ impl<'a> Devices<'a> {
         let refreshed = self.keys.borrow_mut().refresh();
         match refreshed {
             Ok(false) => {}
-            Ok(true) => self.tell_keys(0),
+            Ok(true) => self.report_keys(0),
             Err(why) => {
                 let said =
                     format!("Keeping the current keys; cannot reload {}: {why}", self.config.keys.display());
-                self.tell(&json!({"event": "keys_unread", "trouble": why.to_string()}), &said);
+                self.report(&json!({"event": "keys_unread", "trouble": why.to_string()}), &said);
             }
         }
         let (keys, mut backlog) = (self.keys.borrow(), self.backlog.borrow_mut());
         let seal =
             |reading: Reading<'a>| Some((reading, self.payload(reading, keys.of(&reading.patient.bed)?)));
-        std::iter::from_fn(|| backlog.pop_front()).filter_map(seal).take(TOGETHER).collect()
+        std::iter::from_fn(|| backlog.pop_front()).filter_map(seal).take(BATCH_SIZE).collect()
     }
 
     fn payload(&self, reading: Reading<'_>, key: &Key) -> String {
@@ -267,7 +274,7 @@ impl<'a> Devices<'a> {
         let score = score::of(&reading.vitals().values).map(|score| score.normalized);
         let shown = score.map_or_else(|| "no score".into(), |score| format!("{score:.2}"));
         let form = if is_encrypted { "encrypted" } else { "plain" };
-        self.tell(
+        self.report(
             &json!({"event": "sent", "device": device, "encrypted": is_encrypted, "score": score}),
             &format!("{form} | {device} | Score: {shown} | SIMULATED"),
         );

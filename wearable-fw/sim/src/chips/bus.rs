@@ -13,7 +13,7 @@ use super::Faults;
 
 /// The I2C bus.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Wires {
+pub(super) struct SimI2cBus {
     pub(super) light: Max30102,
     pub(super) motion: Mpu6050,
     pub(super) thermometer: Tmp105,
@@ -22,11 +22,11 @@ pub(super) struct Wires {
     pointers: [u8; 3],
 }
 
-impl i2c::ErrorType for Wires {
+impl i2c::ErrorType for SimI2cBus {
     type Error = i2c::ErrorKind;
 }
 
-impl I2c for Wires {
+impl I2c for SimI2cBus {
     fn transaction(&mut self, address: u8, operations: &mut [Operation<'_>]) -> Result<(), i2c::ErrorKind> {
         if self.faults.stuck {
             return Err(i2c::ErrorKind::Bus);
@@ -59,17 +59,17 @@ impl I2c for Wires {
 
 /// The SPI bus and the chip select of the ECG front end.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Line {
+pub(super) struct SimSpiDevice {
     pub(super) chip: Max30003,
     /// Whether the chip is disconnected, so that the pulled-up data line reads 0xFF.
     pub(super) is_open: bool,
 }
 
-impl spi::ErrorType for Line {
+impl spi::ErrorType for SimSpiDevice {
     type Error = spi::ErrorKind;
 }
 
-impl SpiDevice for Line {
+impl SpiDevice for SimSpiDevice {
     fn transaction(&mut self, operations: &mut [spi::Operation<'_, u8>]) -> Result<(), spi::ErrorKind> {
         let mut transfer = (!self.is_open).then(|| self.chip.select());
         let mut pass = |sent| transfer.as_mut().map_or(0xff, |transfer| transfer.byte(sent));

@@ -1,7 +1,7 @@
 //! Simulated sensor chips, which expose signals through the registers and FIFOs that the firmware's drivers read.
 //!
 //! This module provides the buses, fault injection and resampling. The chips are the drivers'
-//! [`models`](wearable_drivers::models). [`Bench`] feeds [`Signals`] to the chips, and the firmware's [`Sensors`] read
+//! [`models`](wearable_drivers::models). [`SensorRig`] feeds [`Signals`] to the chips, and the firmware's [`Sensors`] read
 //! them as on a real board. The output is deterministic.
 //!
 //! The ECG is resampled to 256 Hz and the PPG to 100 Hz by linear interpolation, which adds a delay of one input
@@ -18,10 +18,13 @@ use wearable_core::{
 };
 
 use self::{
-    bus::{Line, Wires},
+    bus::{SimI2cBus, SimSpiDevice},
     resample::Resampler,
 };
 use crate::{act::Sensor, recording::Signals};
+
+#[doc(hidden)] // Released names.
+pub use self::SensorRig as Bench;
 
 /// Sensor polls per second.
 const POLLS: usize = 10;
@@ -79,19 +82,19 @@ pub struct Sensed {
 
 /// The simulated sensor chips and buses, with the firmware that reads them.
 #[derive(Clone, Debug)]
-pub struct Bench {
+pub struct SensorRig {
     /// The faults to inject from the next second on.
     pub faults: Faults,
     /// Boxed to keep its 10 KB out of the futures that own the simulation.
     sensors: Box<Sensors>,
-    wires: Wires,
-    line: Line,
+    wires: SimI2cBus,
+    line: SimSpiDevice,
     ecg: Resampler<1>,
     light: Resampler<2>,
     motion: Resampler<3>,
 }
 
-impl Bench {
+impl SensorRig {
     /// Creates freshly powered sensors for input signals at these sample rates.
     ///
     /// # Errors
@@ -100,8 +103,8 @@ impl Bench {
         let mut bench = Self {
             faults: Faults::default(),
             sensors: Box::new(Sensors::new(Config::default(), Calibration::V1)?),
-            wires: Wires::default(),
-            line: Line::default(),
+            wires: SimI2cBus::default(),
+            line: SimSpiDevice::default(),
             ecg: Resampler::new(ecg_hz),
             light: Resampler::new(ppg_hz),
             motion: Resampler::new(acceleration_hz),
@@ -123,7 +126,7 @@ impl Bench {
             .load(signals.acceleration.iter().map(|motion| [motion.x, motion.y, motion.z].map(i32::from)));
         let (mut ecg, mut red, mut infrared) = (Vec::new(), Vec::new(), Vec::new());
         for step in 0..POLLS {
-            self.pass(step);
+            self.feed_chips(step);
             if self.faults.late && step + 1 < POLLS {
                 continue;
             }
@@ -137,7 +140,7 @@ impl Bench {
     }
 
     /// Feeds a tenth of a second of samples to the chips.
-    fn pass(&mut self, step: usize) {
+    fn feed_chips(&mut self, step: usize) {
         for [microvolt] in self.ecg.part(self.line.chip.hz(), step, POLLS) {
             self.line.chip.convert(microvolt);
         }

@@ -2,7 +2,7 @@
 
 use wearable_core::{
     dsp::{Monitor, Readings, Reason, SampleRates, motion::Motion},
-    sensing::Trouble,
+    sensing::SensorError,
 };
 use wearable_drivers::Fault;
 
@@ -20,8 +20,8 @@ fn patient(scenario: &str) -> Patient {
     Patient::new(None, scenario, Some(3)).unwrap()
 }
 
-fn bench() -> Bench {
-    Bench::new(360, 100, ACCELERATION_HZ).unwrap()
+fn bench() -> SensorRig {
+    SensorRig::new(360, 100, ACCELERATION_HZ).unwrap()
 }
 
 /// The reference path, which feeds signals directly to the signal processing.
@@ -103,7 +103,7 @@ fn simulation_is_deterministic() {
 fn resampling_preserves_heart_rate() {
     // Play the 360 Hz ECG at 300 Hz and the 100 Hz PPG at 125 Hz, which scales their rates accordingly.
     let mut patient = patient("normal");
-    let mut bench = Bench::new(300, 125, ACCELERATION_HZ).unwrap();
+    let mut bench = SensorRig::new(300, 125, ACCELERATION_HZ).unwrap();
     let mut signals = Vec::new();
     let mut rates = Vec::new();
     for _ in 0..200 {
@@ -123,7 +123,7 @@ fn resampling_preserves_heart_rate() {
 }
 
 /// Simulates three phases of the given lengths: before, during and after a fault.
-fn with(set: impl Fn(&mut Faults), seconds: [usize; 3]) -> [Vec<Sensed>; 3] {
+fn run_with_fault(set: impl Fn(&mut Faults), seconds: [usize; 3]) -> [Vec<Sensed>; 3] {
     let (mut patient, mut bench) = (patient("normal"), bench());
     let mut part = 0;
     seconds.map(|seconds| {
@@ -140,13 +140,13 @@ const NO_SIGNAL: Reason = Reason::NoSignal;
 
 #[test]
 fn optical_failure_reports_no_signal_then_recovers() {
-    let [before, mute, after] = with(|faults| faults.nack(Sensor::Optical, true), [40, 5, 40]);
+    let [before, mute, after] = run_with_fault(|faults| faults.nack(Sensor::Optical, true), [40, 5, 40]);
     assert!(before[39].second.readings.spo2.is_ok());
     for Sensed { second, health, infrared, .. } in &mute {
         assert_eq!(second.readings.pulse_rate, Err(NO_SIGNAL));
         assert_eq!(second.readings.spo2, Err(NO_SIGNAL));
         assert_eq!(second.raw_pulse, Err(NO_SIGNAL));
-        assert_eq!(health.light, Err(Trouble::Fault(Fault::Absent)));
+        assert_eq!(health.light, Err(SensorError::Fault(Fault::Absent)));
         assert!(infrared.is_empty() && second.readings.heart_rate.is_ok() && second.acceleration.is_ok());
     }
     assert_eq!(after[0].second.readings.spo2, Err(Reason::Settling));
@@ -156,11 +156,11 @@ fn optical_failure_reports_no_signal_then_recovers() {
 
 #[test]
 fn disconnected_ecg_chip_is_not_asystole() {
-    let [before, open, after] = with(|faults| faults.nack(Sensor::Ecg, true), [30, 10, 30]);
+    let [before, open, after] = run_with_fault(|faults| faults.nack(Sensor::Ecg, true), [30, 10, 30]);
     assert!(before[29].second.readings.heart_rate.is_ok());
     for Sensed { second, health, .. } in &open {
         assert_eq!(second.readings.heart_rate, Err(NO_SIGNAL));
-        assert_eq!((second.readings.ecg_quality, health.ecg), (None, Err(Trouble::Fault(Fault::Absent))));
+        assert_eq!((second.readings.ecg_quality, health.ecg), (None, Err(SensorError::Fault(Fault::Absent))));
     }
     assert_eq!(after[0].second.readings.heart_rate, Err(Reason::Settling));
     assert!(after[29].second.readings.heart_rate.is_ok());
@@ -169,7 +169,7 @@ fn disconnected_ecg_chip_is_not_asystole() {
 #[test]
 fn failed_motion_and_temperature_sensors_give_no_values() {
     let mute = |faults: &mut Faults| (faults.motion, faults.temperature) = (true, true);
-    let [_, mute, after] = with(mute, [20, 3, 12]);
+    let [_, mute, after] = run_with_fault(mute, [20, 3, 12]);
     for Sensed { second, .. } in &mute {
         assert_eq!(
             (second.acceleration, second.imu, second.body),
@@ -187,13 +187,13 @@ fn failed_motion_and_temperature_sensors_give_no_values() {
 
 #[test]
 fn stuck_i2c_bus_disables_all_sensors_except_ecg() {
-    let [_, stuck, after] = with(|faults| faults.stuck = true, [30, 4, 40]);
+    let [_, stuck, after] = run_with_fault(|faults| faults.stuck = true, [30, 4, 40]);
     for Sensed { second, health, .. } in &stuck {
         assert_eq!(
             (second.body, second.raw_pulse, second.acceleration),
             (Err(NO_SIGNAL), Err(NO_SIGNAL), Err(NO_SIGNAL))
         );
-        assert!(matches!(health.light, Err(Trouble::Fault(Fault::I2c(_)))), "{health:?}");
+        assert!(matches!(health.light, Err(SensorError::Fault(Fault::I2c(_)))), "{health:?}");
         assert!(second.readings.heart_rate.is_ok());
     }
     assert!(after[39].second.readings.spo2.is_ok() && after[39].health.temperature.is_ok());
@@ -201,7 +201,7 @@ fn stuck_i2c_bus_disables_all_sensors_except_ecg() {
 
 #[test]
 fn fifo_overflow_is_reported_and_yields_no_reading() {
-    let [before, late, after] = with(|faults| faults.late = true, [30, 10, 40]);
+    let [before, late, after] = run_with_fault(|faults| faults.late = true, [30, 10, 40]);
     assert_eq!(before[29].health.overflows, 0);
     for (Sensed { second, health, ecg, infrared, .. }, seconds) in late.iter().zip(1..) {
         // After an overflow, 32 PPG samples per second remain and no ECG samples. The motion FIFO holds 1.7 s, so it
@@ -222,7 +222,7 @@ fn patient_changes_reach_the_sensor_registers() {
     (0..3).for_each(|_| _ = second(&mut patient));
     let usual = second(&mut patient);
     for act in ["temperature +0.5", "mcu -0.5", "mpu +0.5", "x +0.1", "y -0.1", "z +0.1"] {
-        let crate::act::Act::Body(body) = act.parse().unwrap() else { panic!("{act}") };
+        let crate::act::SimCommand::Body(body) = act.parse().unwrap() else { panic!("{act}") };
         let _: Body = body;
         patient.act(body);
     }

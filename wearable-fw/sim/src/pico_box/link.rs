@@ -17,9 +17,9 @@ use tokio::{
 use super::PicoBox;
 
 /// Delay before reconnecting.
-const PAUSE: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// Timeout for opening or closing a connection.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Amplitude of the pulse signal's random noise, in thousandths. Without it, a second run would look like a replay of
 /// the first.
 const NOISE: i32 = 3;
@@ -34,38 +34,45 @@ pub(super) struct Server {
 
 impl PicoBox {
     /// Sends records, reconnecting as needed, until the requested number has been sent.
-    pub(super) async fn work(&self, Server { address, network }: &Server, key: &Key) -> anyhow::Result<()> {
+    pub(super) async fn send_records(
+        &self,
+        Server { address, network }: &Server,
+        key: &Key,
+    ) -> anyhow::Result<()> {
         if let Some(network) = network {
             let line = json!({"event": "joined", "network": network, "simulated": true});
-            self.tell(line, &format!("Joined the network {network} (SIMULATED)."));
+            self.emit(line, &format!("Joined the network {network} (SIMULATED)."));
         }
         let mut stream = loop {
             match self.send(address, key).await {
                 Ok(stream) => break stream,
-                Err(why) => self.begin(
+                Err(why) => self.set_activity(
                     json!({"event": "disconnected", "reason": why.to_string()}),
                     &format!("Reconnecting to {address}: {why}."),
                 ),
             }
-            sleep(PAUSE).await;
+            sleep(RECONNECT_DELAY).await;
         };
         // The protocol has no acknowledgement, so wait for the close: a clean close means that the gateway read
         // everything, and a reset that it did not.
         let closed = async { stream.shutdown().await.and(stream.read(&mut [0]).await) };
-        timeout(PATIENCE, closed)
+        timeout(CONNECTION_TIMEOUT, closed)
             .await
             .unwrap_or(Ok(0))
             .ok()
             .with_context(|| format!("{address}: {HUNG_UP}"))?;
         let sent = self.state.borrow().sensors.sent;
-        self.tell(json!({"event": "sent", "records": sent}), &format!("{sent} records sent."));
+        self.emit(json!({"event": "sent", "records": sent}), &format!("{sent} records sent."));
         Ok(())
     }
 
     async fn send(&self, address: &str, key: &Key) -> io::Result<TcpStream> {
-        let mut stream = timeout(PATIENCE, TcpStream::connect(address)).await??;
+        let mut stream = timeout(CONNECTION_TIMEOUT, TcpStream::connect(address)).await??;
         stream.set_nodelay(true)?;
-        self.begin(json!({"event": "connected", "gateway": address}), &format!("Sending to {address}."));
+        self.set_activity(
+            json!({"event": "connected", "gateway": address}),
+            &format!("Sending to {address}."),
+        );
         // Use a fixed schedule, so that a late tick does not delay the following ones.
         let mut pace =
             self.config.speed.interval().map(|second| interval(PERIOD.mul_f64(second.as_secs_f64())));

@@ -12,7 +12,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
-use host::{control::ControlSocket, datadir::DataDir, exit::Stop};
+use host::{control::ControlSocket, datadir::DataDir, exit::ExitError};
 use pico::{Key, record::FIELDS};
 use protocol::id::WearableName;
 use serde::Serialize;
@@ -24,14 +24,14 @@ use tokio::{
 
 use self::{link::Server, sensors::Sensors};
 use crate::{
-    act::{Act, Person},
-    agent::{Order, Speed},
-    control::{Counter, Status},
+    act::{SimCommand, UserInput},
+    agent::{CommandRequest, Speed},
+    control::{RequestHandler, Status},
 };
 
 /// Capacity of the command and event queues.
-const WAITING: usize = 256;
-const ONLY: &str = "a Pico box supports only: temperature, mcu, mpu, x, y, z, slide, stop";
+const QUEUE_CAPACITY: usize = 256;
+const UNSUPPORTED_COMMAND: &str = "a Pico box supports only: temperature, mcu, mpu, x, y, z, slide, stop";
 
 /// The slide switch's position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ValueEnum)]
@@ -99,7 +99,7 @@ impl Status for State {
 /// Handle to a running legacy device, for [`crate::screen::pico_box::show`].
 #[derive(Debug)]
 pub struct Running {
-    pub(crate) orders: mpsc::Sender<Order>,
+    pub(crate) orders: mpsc::Sender<CommandRequest>,
     pub(crate) state: watch::Receiver<State>,
     /// JSON events, each with a readable message in its `text` field.
     pub(crate) lines: broadcast::Receiver<Value>,
@@ -122,26 +122,26 @@ enum Mode {
 /// Starts a simulated legacy device.
 ///
 /// # Errors
-/// A [`Stop`] that names the unusable directory or file.
+/// A [`ExitError`] that names the unusable directory or file.
 pub fn start(config: Config) -> anyhow::Result<Running> {
     let name = config.name.clone();
     let listed = config.flags.keys.as_deref().map(|file| files::listed_key(file, &name)).transpose()?;
-    let folder = DataDir::open(&config.data_dir).map_err(Stop::from)?;
+    let folder = DataDir::open(&config.data_dir).map_err(ExitError::from)?;
     let has_server = config.gateway.is_some() || folder.path().join(files::CONF).exists();
     let slide = config.flags.slide.unwrap_or(if has_server { Slide::Working } else { Slide::Configuration });
     let sensors = Sensors::new().context("cannot load the bundled ECG")?;
     let first = State { name: name.clone(), slide, doing: String::new(), advice: None, sensors, url: None };
-    let ((shown, state), (told, lines)) = (watch::channel(first), broadcast::channel(WAITING));
+    let ((shown, state), (told, lines)) = (watch::channel(first), broadcast::channel(QUEUE_CAPACITY));
     let pico = Arc::new(PicoBox { config, folder, state: shown, lines: told.clone() });
-    pico.tell(
+    pico.emit(
         json!({"event": "started", "name": name.as_str(), "protocol": "pico", "new": pico.folder.is_new(), "simulated": true}),
         &format!("SIMULATED Pico box {name}. Not a medical device."),
     );
     let key = listed.map_or_else(|| pico.own_key(), Ok)?;
     let mode = pico.mode(slide, pico.config.gateway.as_deref())?;
     let socket = ControlSocket::bind(pico.folder.path())?;
-    let (orders, taken) = mpsc::channel(WAITING);
-    let counter = Counter::new(orders.downgrade(), state.clone(), told);
+    let (orders, taken) = mpsc::channel(QUEUE_CAPACITY);
+    let counter = RequestHandler::new(orders.downgrade(), state.clone(), told);
     let task = tokio::spawn(async move {
         tokio::select! {
             ended = Box::pin(pico.run(mode, &key, taken)) => ended,
@@ -156,14 +156,14 @@ impl PicoBox {
         self: &Arc<Self>,
         mut mode: Mode,
         key: &Key,
-        mut orders: mpsc::Receiver<Order>,
+        mut orders: mpsc::Receiver<CommandRequest>,
     ) -> anyhow::Result<()> {
         let mut gateway = self.config.gateway.as_deref();
         loop {
             let slide = if matches!(mode, Mode::Working(_)) { Slide::Working } else { Slide::Configuration };
             self.state.send_modify(|state| (state.slide, state.url) = (slide, None));
-            self.begin(json!({"event": "mode", "to": slide}), &format!("The switch is at {slide:?}."));
-            let obeying = self.obey(&mut orders, gateway);
+            self.set_activity(json!({"event": "mode", "to": slide}), &format!("The switch is at {slide:?}."));
+            let obeying = self.handle_commands(&mut orders, gateway);
             let next = match &mode {
                 Mode::Configuration(keys) => tokio::select! {
                     next = obeying => next,
@@ -175,7 +175,7 @@ impl PicoBox {
                 },
                 Mode::Working(server) => tokio::select! {
                     next = obeying => next,
-                    ended = self.work(server, key) => return ended,
+                    ended = self.send_records(server, key) => return ended,
                 },
             };
             let Some(next) = next else { return Ok(()) };
@@ -184,21 +184,27 @@ impl PicoBox {
     }
 
     /// Executes commands until one moves the switch (returns the new mode) or stops the device (returns `None`).
-    async fn obey(&self, orders: &mut mpsc::Receiver<Order>, gateway: Option<&str>) -> Option<Mode> {
+    async fn handle_commands(
+        &self,
+        orders: &mut mpsc::Receiver<CommandRequest>,
+        gateway: Option<&str>,
+    ) -> Option<Mode> {
         loop {
-            let Order { act, done } = orders.recv().await?;
+            let CommandRequest { act, done } = orders.recv().await?;
             let mut next = None;
             let outcome = match act {
-                Act::Stop => return None,
-                Act::Body(body) if self.state.send_if_modified(|state| state.sensors.act(body)) => Ok(()),
-                Act::Person(Person::Slide { configuration }) => {
+                SimCommand::Stop => return None,
+                SimCommand::Body(body) if self.state.send_if_modified(|state| state.sensors.act(body)) => {
+                    Ok(())
+                }
+                SimCommand::Person(UserInput::Slide { configuration }) => {
                     let slide = if configuration { Slide::Configuration } else { Slide::Working };
                     self.mode(slide, gateway).map(|mode| next = Some(mode)).map_err(|why| why.to_string())
                 }
-                _ => Err(ONLY.to_owned()),
+                _ => Err(UNSUPPORTED_COMMAND.to_owned()),
             };
             if outcome.is_ok() {
-                self.tell(json!({"event": "did", "what": act}), &act.to_string());
+                self.emit(json!({"event": "did", "what": act}), &act.to_string());
             }
             if let Some(done) = done {
                 done.send(outcome).ok();
@@ -209,7 +215,7 @@ impl PicoBox {
         }
     }
 
-    fn mode(&self, slide: Slide, gateway: Option<&str>) -> Result<Mode, Stop> {
+    fn mode(&self, slide: Slide, gateway: Option<&str>) -> Result<Mode, ExitError> {
         Ok(match (slide, gateway) {
             (Slide::Configuration, _) => Mode::Configuration(self.key(files::PAGE_KEYS)?),
             (Slide::Working, Some(address)) => {
@@ -222,7 +228,7 @@ impl PicoBox {
         })
     }
 
-    fn tell(&self, mut line: Value, text: &str) {
+    fn emit(&self, mut line: Value, text: &str) {
         if let Some(fields) = line.as_object_mut() {
             fields.insert("text".into(), text.into());
         }
@@ -230,9 +236,9 @@ impl PicoBox {
     }
 
     /// Sets the current activity, and emits an event if it changed.
-    fn begin(&self, line: Value, text: &str) {
+    fn set_activity(&self, line: Value, text: &str) {
         if self.state.send_if_modified(|state| std::mem::replace(&mut state.doing, text.into()) != text) {
-            self.tell(line, text);
+            self.emit(line, text);
         }
     }
 }

@@ -14,7 +14,7 @@ use axum::{
     http::{Request, StatusCode, header, request::Parts},
     response::{Html, IntoResponse, Redirect, Response},
 };
-use host::{Clock, exit::Stop};
+use host::{Clock, exit::ExitError};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use pico::Key;
@@ -34,16 +34,16 @@ use super::{
 const NETWORK: &str = "IoT_Med";
 const CONNECTIONS: usize = 16;
 /// Timeout for one HTTP request and its response.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size in bytes of a request's headers, and of its body.
-const LONGEST: usize = 8_192;
+const MAX_REQUEST_BYTES: usize = 8_192;
 /// The stylesheet, shared with the wearable's Wi-Fi setup page.
 const STYLE: &str = include_str!("../../../../protocol/provision/src/hotspot/page.css");
 const TAKEN: &str = "Another browser is already setting up this device. Continue there, or slide the switch to Configuration again.";
 const NO_OLD_FORM: &str = "The old form is disabled because it can be replayed. Use the setup page, or start the device with --allow-old-form.";
 
 /// One setup session, from entering Configuration mode until the form is saved.
-struct Visit {
+struct SetupSession {
     pico: Arc<PicoBox>,
     keys: Key,
     host: String,
@@ -69,7 +69,7 @@ enum Served {
 pub(super) async fn until_saved(pico: &Arc<PicoBox>, keys: &Key) -> io::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let address = listener.local_addr()?;
-    let visit = Arc::new(Visit {
+    let visit = Arc::new(SetupSession {
         pico: Arc::clone(pico),
         keys: keys.clone(),
         host: address.to_string(),
@@ -78,7 +78,7 @@ pub(super) async fn until_saved(pico: &Arc<PicoBox>, keys: &Key) -> io::Result<(
         stage: Mutex::new(Stage::Free),
     });
     let (url, file) = (format!("http://{address}"), pico.path_of(PAGE_KEYS));
-    pico.begin(
+    pico.set_activity(
         json!({"event": "access_point", "network": NETWORK, "url": url, "keys": file, "simulated": true}),
         &format!("SIMULATED access point {NETWORK}: open {url} and enter the keys of {file}"),
     );
@@ -96,22 +96,22 @@ pub(super) async fn until_saved(pico: &Arc<PicoBox>, keys: &Key) -> io::Result<(
     }
 }
 
-impl Visit {
+impl SetupSession {
     async fn serve(self: Arc<Self>, stream: TcpStream) -> Option<Served> {
         let (served, clock) = (OnceLock::new(), Clock::start());
         let service = service_fn(|request: Request<Incoming>| async {
             let (head, body) = request.into_parts();
-            io::Result::Ok(match to_bytes(Body::new(body), LONGEST).await {
-                Ok(form) => self.answer(&head, &form, &served),
+            io::Result::Ok(match to_bytes(Body::new(body), MAX_REQUEST_BYTES).await {
+                Ok(form) => self.respond(&head, &form, &served),
                 Err(_) => self.refuse(StatusCode::PAYLOAD_TOO_LARGE, "That is too long. Type less."),
             })
         });
         let mut http = http1::Builder::new();
-        http.keep_alive(false).max_buf_size(LONGEST);
-        timeout(PATIENCE, http.serve_connection(TokioIo::new(stream), service)).await.ok();
+        http.keep_alive(false).max_buf_size(MAX_REQUEST_BYTES);
+        timeout(REQUEST_TIMEOUT, http.serve_connection(TokioIo::new(stream), service)).await.ok();
         if let Some(Served::Page { bytes }) = served.get() {
             let ms = clock.now().mono.0;
-            self.pico.tell(
+            self.pico.emit(
                 json!({"event": "page", "bytes": bytes, "ms": ms}),
                 &format!("The page was loaded: {bytes} bytes in {ms} ms."),
             );
@@ -119,7 +119,7 @@ impl Visit {
         served.into_inner()
     }
 
-    fn answer(&self, head: &Parts, form: &[u8], served: &OnceLock<Served>) -> Response {
+    fn respond(&self, head: &Parts, form: &[u8], served: &OnceLock<Served>) -> Response {
         let said = |name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         // Redirect other host names to prevent DNS rebinding.
         if said(header::HOST) != self.host {
@@ -149,14 +149,13 @@ impl Visit {
         match conf.map(|conf| self.pico.folder.write(CONF, conf.json().as_bytes())) {
             Err(why @ BadForm::Keys) => self.refuse(StatusCode::FORBIDDEN, &why.to_string()),
             Err(why) => self.refuse(StatusCode::UNPROCESSABLE_ENTITY, &why.to_string()),
-            Ok(Err(why)) => {
-                self.refuse(StatusCode::INTERNAL_SERVER_ERROR, &format!("Not saved: {}.", Stop::from(why)))
-            }
+            Ok(Err(why)) => self
+                .refuse(StatusCode::INTERNAL_SERVER_ERROR, &format!("Not saved: {}.", ExitError::from(why))),
             Ok(Ok(())) => {
                 *stage = Stage::Saved;
                 served.set(Served::Saved).ok();
                 let file = self.pico.path_of(CONF);
-                self.pico.tell(json!({"event": "saved", "file": file}), &format!("Saved in {file}"));
+                self.pico.emit(json!({"event": "saved", "file": file}), &format!("Saved in {file}"));
                 "Saved. The box closes its access point and goes to Working.".into_response()
             }
         }
@@ -187,7 +186,7 @@ impl Visit {
 
     fn refuse(&self, status: StatusCode, why: &str) -> Response {
         self.pico
-            .tell(json!({"event": "refused", "reason": why}), &format!("Rejected a setup request: {why}"));
+            .emit(json!({"event": "refused", "reason": why}), &format!("Rejected a setup request: {why}"));
         (status, why.to_owned()).into_response()
     }
 }

@@ -12,9 +12,9 @@ use crate::{
 };
 
 /// ECG downsampling factor, from 360 Hz to 72 Hz.
-const THINNED: usize = 5;
+const DOWNSAMPLE_FACTOR: usize = 5;
 /// Offset added to the ECG, in thousandths of the record's unit.
-const RAISED: i32 = 2_000;
+const ECG_OFFSET: i32 = 2_000;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Sensors {
@@ -27,13 +27,13 @@ pub(crate) struct Sensors {
 
 impl Sensors {
     pub(super) fn new() -> Result<Self, Fault> {
-        let length = usize::try_from(SIMULATOR_CYCLE).unwrap_or_default() * THINNED;
+        let length = usize::try_from(SIMULATOR_CYCLE).unwrap_or_default() * DOWNSAMPLE_FACTOR;
         let recorded: Vec<i32> = Recording::shipped_ecg()?.values().take(length).collect();
         let mut sorted = recorded.clone();
         let baseline = *sorted.select_nth_unstable(length / 2).1;
         // Keep each group's most extreme sample, because plain decimation would miss the tip of most R peaks.
         let farthest = |some: &[i32]| some.iter().copied().max_by_key(|value| value.abs_diff(baseline));
-        let ecg = recorded.chunks(THINNED).filter_map(farthest).collect();
+        let ecg = recorded.chunks(DOWNSAMPLE_FACTOR).filter_map(farthest).collect();
         Ok(Self { sent: 0, levels: [3_660, 2_370, 2_340, 0, 0, 0].map(Level::new), ecg })
     }
 
@@ -53,7 +53,7 @@ impl Sensors {
     /// Builds the next record, adding `noise` thousandths to its pulse signal.
     pub(crate) fn record(&self, noise: i32) -> Record {
         let [body, mcu, mpu, x, y, z] = self.levels.map(|level| level.at(self.second()));
-        let pulse = self.coming_ecg().next().unwrap_or_default() + RAISED + noise;
+        let pulse = self.coming_ecg().next().unwrap_or_default() + ECG_OFFSET + noise;
         Record(
             [body * 10, mcu * 10, pulse, x, y, z, mpu * 10]
                 .map(|mantissa| Decimal { mantissa, exponent: -3 }),

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use host::table::BadTable;
+use host::table::TableError;
 
 /// A file that cannot be used, and why.
 #[derive(Debug, thiserror::Error)]
@@ -49,12 +49,12 @@ pub enum Fault {
     Header(String),
 }
 
-impl From<BadTable> for Fault {
-    fn from(table: BadTable) -> Self {
+impl From<TableError> for Fault {
+    fn from(table: TableError) -> Self {
         match table {
-            BadTable::NoColumn(name) => Self::NoColumn(name),
-            BadTable::Line { line, what } => Self::Line { line, what },
-            BadTable::None(why) => Self::Header(why),
+            TableError::NoColumn(name) => Self::NoColumn(name),
+            TableError::Line { line, what } => Self::Line { line, what },
+            TableError::None(why) => Self::Header(why),
         }
     }
 }

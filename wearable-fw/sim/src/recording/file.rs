@@ -22,7 +22,7 @@ const FIRST_LINE: &str = "vitalward-recording 1";
 const MAX_HEADER: usize = 4096;
 /// Maximum recording length: six hours at 360 Hz, or 16 MB.
 const MAX_SAMPLES: usize = 8_000_000;
-const LEAST_SECONDS: usize = 10;
+const MIN_SECONDS: usize = 10;
 
 /// The type of signal in a recording.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,8 +78,8 @@ impl Recording {
     }
 
     /// Whether a file starts with the signature of Vitalward's recording format.
-    pub(super) fn is_its_form(bytes: &[u8]) -> bool {
-        without_mark(bytes).starts_with(b"vitalward-recording")
+    pub(super) fn has_signature(bytes: &[u8]) -> bool {
+        strip_bom(bytes).starts_with(b"vitalward-recording")
     }
 
     /// Parses a file in Vitalward's recording format.
@@ -90,7 +90,7 @@ impl Recording {
         let not_one = || {
             Fault::Header(format!("is not a recording: no `{FIRST_LINE}` header within {MAX_HEADER} bytes"))
         };
-        let bytes = without_mark(bytes);
+        let bytes = strip_bom(bytes);
         let window = bytes.get(..MAX_HEADER).unwrap_or(bytes);
         let end = |end: &[u8]| Some(window.windows(end.len()).position(|here| here == end)? + end.len());
         let end = [end(b"\n\n"), end(b"\n\r\n")].into_iter().flatten().min().ok_or_else(not_one)?;
@@ -100,7 +100,7 @@ impl Recording {
             return Err(not_one());
         }
         let fields = Fields::parse(header.trim_end())?;
-        let (declared, least) = (fields.samples, LEAST_SECONDS * usize::from(fields.rate_hz));
+        let (declared, least) = (fields.samples, MIN_SECONDS * usize::from(fields.rate_hz));
         if declared < least || declared.checked_mul(2) != Some(data.len()) {
             let held = data.len();
             return Err(Fault::Header(format!(
@@ -124,15 +124,15 @@ impl Recording {
             let said = format!("has {rate_hz:.1} samples a second; this signal needs at least {least}");
             return Err(Fault::Header(said));
         }
-        if seconds < LEAST_SECONDS as f64 {
-            let said = format!("is {seconds:.1} s long; looped playback needs at least {LEAST_SECONDS} s");
+        if seconds < MIN_SECONDS as f64 {
+            let said = format!("is {seconds:.1} s long; looped playback needs at least {MIN_SECONDS} s");
             return Err(Fault::Header(said));
         }
         // Round a rate that is within 0.1 % of an integer, which is less than a recorder's clock error.
         let rate_hz =
             if (rate_hz.round() - rate_hz).abs() > rate_hz / 1_000.0 { rate_hz } else { rate_hz.round() };
         if (taken_hz - rate_hz).abs() > f64::EPSILON {
-            values = at_another_rate(&values, rate_hz / taken_hz);
+            values = resample(&values, rate_hz / taken_hz);
         }
         let is_invalid = |values: &[f64]| values.iter().all(|value| value.is_nan());
         if is_invalid(&values) {
@@ -218,12 +218,12 @@ impl Recording {
     }
 }
 
-fn without_mark(bytes: &[u8]) -> &[u8] {
+fn strip_bom(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)
 }
 
 /// Resamples by linear interpolation, advancing `step` input samples per output sample.
-fn at_another_rate(values: &[f64], step: f64) -> Vec<f64> {
+fn resample(values: &[f64], step: f64) -> Vec<f64> {
     let places = (0_u32..).map(|at| f64::from(at) * step);
     let value = |place: f64| {
         #[expect(
@@ -239,7 +239,7 @@ fn at_another_rate(values: &[f64], step: f64) -> Vec<f64> {
 }
 
 /// Normalises a pulse wave, unless its amplitude and offset already resemble those of the bundled recording.
-pub(super) fn make_ordinary(pulse: &mut [f64]) {
+pub(super) fn normalise_if_needed(pulse: &mut [f64]) {
     const ORDINARY: RangeInclusive<f64> = 50.0..=400.0;
     let (mean, rms) = mean_and_rms(pulse);
     if !ORDINARY.contains(&rms) || mean.abs() > 1_000.0 {

@@ -11,9 +11,9 @@ use host::{
 
 use super::{
     fault::{BadFile, Fault},
-    file::{Kind, Recording, make_ordinary},
-    named::{Named, choose},
+    file::{Kind, Recording, normalise_if_needed},
     record::{Record, header_of},
+    signal_label::{SignalLabel, choose},
 };
 
 /// Maximum file size in bytes, enough for hours of CSV or a day of WFDB.
@@ -38,7 +38,7 @@ impl Recording {
             return Record::of_wfdb(&header, hints).map(|record| record.main);
         }
         let opened = read(path, MAX_FILE).map_err(Fault::from).and_then(|bytes| {
-            if Self::is_its_form(&bytes) {
+            if Self::has_signature(&bytes) {
                 return Self::parse(&bytes);
             }
             let text = text(&bytes).map_err(|error| {
@@ -60,27 +60,27 @@ type Row = (usize, StringRecord);
 fn of_table(text: &str, title: String, hints: &Hints) -> Result<Recording, Fault> {
     let table = Table::parse(text)?;
     let remarks: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix('#')).take(20).collect();
-    let remarks = Named::new(&remarks);
+    let remarks = SignalLabel::new(&remarks);
     // Rows before the first numeric row are headers, with titles, column names or units.
     let has_number = |(_, row): &Row| row.iter().any(|cell| number(cell).is_some());
     let begin = table.rows().iter().position(has_number).unwrap_or_else(|| table.rows().len());
     let (head, rows) = table.rows().split_at(begin);
     let width = rows.first().map_or(0, |(_, row)| row.len());
-    let name = |place: usize| -> Named {
+    let name = |place: usize| -> SignalLabel {
         let heads = head.iter().filter(|(_, row)| row.len() == width);
-        Named::new(&heads.filter_map(|(_, row)| row.get(place)).collect::<Vec<_>>())
+        SignalLabel::new(&heads.filter_map(|(_, row)| row.get(place)).collect::<Vec<_>>())
     };
     let column = |place: usize| -> Result<Vec<f64>, Fault> {
         rows.iter().map(|(line, row)| Ok(finite(*line, row.get(place).unwrap_or_default())?)).collect()
     };
-    let names: Vec<(usize, Named)> = (0..width).map(|place| (place, name(place))).collect();
+    let names: Vec<(usize, SignalLabel)> = (0..width).map(|place| (place, name(place))).collect();
     let (about, mut signals): (Vec<_>, Vec<_>) =
         names.into_iter().partition(|(_, name)| name.is_time() || name.is_number());
     if let [(_, only)] = signals.as_mut_slice() {
-        *only = only.and(&remarks).and(&Named::new(&[hints.signal.as_deref().unwrap_or_default()]));
+        *only = only.and(&remarks).and(&SignalLabel::new(&[hints.signal.as_deref().unwrap_or_default()]));
     }
     for (place, _) in about.iter().filter(|(_, name)| name.is_number()) {
-        no_number_is_missing(rows, &column(*place)?)?;
+        check_consecutive(rows, &column(*place)?)?;
     }
     // Skip time columns that are not numeric, such as formatted dates.
     let times = about.iter().filter(|(_, name)| name.is_time()).find_map(|(place, _)| column(*place).ok());
@@ -90,19 +90,19 @@ fn of_table(text: &str, title: String, hints: &Hints) -> Result<Recording, Fault
     };
     let chosen = choose(&signals.iter().map(|(_, name)| name).collect::<Vec<_>>(), hints.signal.as_deref());
     let (Some(rate_hz), Ok((chosen, kind))) = (rate_hz, &chosen) else {
-        return Err(missing(rate_hz, chosen.err()));
+        return Err(missing_metadata(rate_hz, chosen.err()));
     };
     let Some((place, named)) = signals.get(*chosen) else { return Err(Fault::Empty) };
     let scale = named.scale(*kind)?;
     let mut values: Vec<f64> = column(*place)?.into_iter().map(|value| value * scale).collect();
     if *kind == Kind::Ppg {
-        make_ordinary(&mut values);
+        normalise_if_needed(&mut values);
     }
     Recording::of(title, *kind, rate_hz, values)
 }
 
 /// Builds the error that asks for a table's missing sample rate or signal type.
-fn missing(rate_hz: Option<f64>, signal: Option<Fault>) -> Fault {
+fn missing_metadata(rate_hz: Option<f64>, signal: Option<Fault>) -> Fault {
     let rate = "has neither a sample rate nor a time column: add --recording-rate HZ";
     let all = [signal.map(|fault| fault.to_string()), rate_hz.is_none().then(|| rate.to_owned())];
     let all = all.into_iter().flatten().collect::<Vec<_>>().join("; it ");
@@ -132,7 +132,7 @@ fn rate_of(rows: &[Row], times: &[f64]) -> Result<f64, Fault> {
     }
 }
 
-fn no_number_is_missing(rows: &[Row], numbers: &[f64]) -> Result<(), Fault> {
+fn check_consecutive(rows: &[Row], numbers: &[f64]) -> Result<(), Fault> {
     let gap = numbers.windows(2).position(|pair| matches!(pair, [one, next] if next - one != 1.0));
     match gap.and_then(|at| Some((rows.get(at + 1)?, numbers.get(at)?))) {
         Some(((line, _), before)) => Err(Fault::Line {

@@ -14,10 +14,10 @@ use std::sync::{Arc, OnceLock};
 use wearable_core::dsp::{UnsupportedRate, ecg::Electrodes, spo2::Calibration};
 
 use super::{
-    calm::{self, Breathing},
-    course::{ACCELERATION_HZ, Contact, Course, Motion, Random, Temperatures},
+    baseline::{self, Breathing},
     fault::Fault,
     file::{Kind, Recording},
+    physiology::{ACCELERATION_HZ, Contact, Motion, Physiology, Random, Temperatures},
     player::Player,
     synthetic::Heart,
 };
@@ -124,7 +124,7 @@ pub struct Replay {
     ecg: Player,
     ppg: Player,
     second: u32,
-    course: Course,
+    course: Physiology,
     breathing: Option<Breathing>,
     /// The pulse wave's mean, used as the flat signal when there is no pulse.
     mean_amplitude: i32,
@@ -148,8 +148,8 @@ impl Replay {
         let mut random = Random::new(options.seed);
         let shipped = Recordings::shipped()?;
         let is_free = options.start.is_none() && options.length.is_none();
-        let calm_ecg = (is_free && Arc::ptr_eq(ecg, &shipped.ecg)).then_some(calm::ECG);
-        let calm_ppg = (is_free && Arc::ptr_eq(ppg, &shipped.ppg)).then_some(calm::PPG);
+        let calm_ecg = (is_free && Arc::ptr_eq(ecg, &shipped.ecg)).then_some(baseline::ECG);
+        let calm_ppg = (is_free && Arc::ptr_eq(ppg, &shipped.ppg)).then_some(baseline::PPG);
         let breathing = calm_ppg.is_some().then_some(Breathing::of(options.seed));
         let lacks_pulse = !Arc::ptr_eq(ecg, &shipped.ecg) && Arc::ptr_eq(ppg, &shipped.ppg);
         let [ecg, ppg] = [(ecg, shipped.ecg, calm_ecg), (ppg, shipped.ppg, calm_ppg)].map(
@@ -170,7 +170,7 @@ impl Replay {
             ecg,
             ppg,
             second: 0,
-            course: Course::new(random),
+            course: Physiology::new(random),
             breathing,
             mean_amplitude,
             seed,
@@ -214,7 +214,7 @@ impl Replay {
             breathing.shape(self.second, &mut amplitudes);
         }
         if !contact.beats {
-            ecg.fill_with(|| self.course.hiss());
+            ecg.fill_with(|| self.course.amplifier_noise());
         }
         if !contact.beats || self.synthetic.as_ref().is_some_and(|heart| !heart.pumps()) {
             amplitudes.fill(self.mean_amplitude);

@@ -4,9 +4,9 @@
 use wearable_core::dsp::ecg::Ecg;
 
 use super::{
-    course::Random,
     fault::Fault,
     file::{Kind, Recording},
+    physiology::Random,
 };
 use crate::act::Rhythm;
 

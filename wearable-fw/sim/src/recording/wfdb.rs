@@ -8,7 +8,7 @@ use std::path::{Component, Path};
 use super::{
     fault::Fault,
     file::{Kind, hold_invalid},
-    named::{Named, choose},
+    signal_label::{SignalLabel, choose},
 };
 
 /// Maximum signals per record, more than any known database uses.
@@ -74,7 +74,7 @@ impl Header {
         let (line, record) = lines.next().ok_or_else(|| Fault::Header("is an empty header".into()))?;
         let mut fields = record.split_whitespace();
         if fields.next().is_some_and(|name| name.contains('/')) {
-            return Err(wrong(
+            return Err(line_error(
                 line,
                 "a record of several segments is not supported; give the header of one segment",
             ));
@@ -82,16 +82,16 @@ impl Header {
         let count = fields.next().and_then(|field| field.parse().ok());
         let count: usize = count
             .filter(|count| (1..=MAX_SIGNALS).contains(count))
-            .ok_or_else(|| wrong(line, "the number of signals is not 1 to 64"))?;
+            .ok_or_else(|| line_error(line, "the number of signals is not 1 to 64"))?;
         // The sample rate defaults to 250 Hz. Any counter frequency after it is ignored.
         let rate = fields.next().map_or(Some(250.0), |field| field.split(['/', '(']).next()?.parse().ok());
         let rate_hz = rate
             .filter(|rate: &f64| (1.0..=10_000.0).contains(rate))
-            .ok_or_else(|| wrong(line, "the sample rate is not 1 to 10000 Hz"))?;
+            .ok_or_else(|| line_error(line, "the sample rate is not 1 to 10000 Hz"))?;
         let samples = match fields.next() {
             None | Some("0") => None,
             Some(field) => {
-                Some(field.parse().map_err(|_| wrong(line, "the number of samples is not a number"))?)
+                Some(field.parse().map_err(|_| line_error(line, "the number of samples is not a number"))?)
             }
         };
         let described = lines.take(count).map(|(line, described)| Signal::parse(line, described, rate_hz));
@@ -116,7 +116,7 @@ impl Header {
     /// # Errors
     /// [`Fault::Header`], listing the available signals.
     pub fn signal(&self, wanted: Option<&str>) -> Result<(&Signal, Kind), Fault> {
-        let names: Vec<Named> = self.signals.iter().map(Signal::named).collect();
+        let names: Vec<SignalLabel> = self.signals.iter().map(Signal::named).collect();
         let (place, kind) = choose(&names.iter().collect::<Vec<_>>(), wanted)?;
         self.signals.get(place).map(|signal| (signal, kind)).ok_or(Fault::Empty)
     }
@@ -183,29 +183,31 @@ impl Signal {
 
     /// Returns the value that [`Header::values`] yields for one physical unit of this signal.
     pub(super) fn per_unit(&self) -> f64 {
-        Named::new(&[&self.unit]).microvolts().unwrap_or(self.gain)
+        SignalLabel::new(&[&self.unit]).microvolts().unwrap_or(self.gain)
     }
 
-    fn named(&self) -> Named {
-        Named::new(&[&self.name, &self.unit])
+    fn named(&self) -> SignalLabel {
+        SignalLabel::new(&[&self.name, &self.unit])
     }
 
     fn parse(line: usize, described: &str, record_hz: f64) -> Result<Self, Fault> {
         let field = |place| described.split_whitespace().nth(place);
         let file = field(0).filter(|file| is_plain_name(file));
         let file = file
-            .ok_or_else(|| wrong(line, "the signal file must be a plain file name, without a directory"))?
+            .ok_or_else(|| {
+                line_error(line, "the signal file must be a plain file name, without a directory")
+            })?
             .to_owned();
         let (format, each, skew, begin) = field(1).and_then(layout).ok_or_else(|| {
             let format = field(1).unwrap_or_default();
-            wrong(line, &format!("format {format:?} is not supported; 16, 80 and 212 are read"))
+            line_error(line, &format!("format {format:?} is not supported; 16, 80 and 212 are read"))
         })?;
         let (gain, baseline, unit) = gain_baseline_and_unit(field(2))
-            .ok_or_else(|| wrong(line, "the gain is not a number from 0.001 to 1e9"))?;
+            .ok_or_else(|| line_error(line, "the gain is not a number from 0.001 to 1e9"))?;
         let integer = |place| field(place).and_then(|field| field.parse::<i32>().ok());
         let baseline = baseline.or_else(|| integer(4)).unwrap_or(0);
         if baseline.unsigned_abs() > 1 << 16 {
-            return Err(wrong(line, "the signal's zero level exceeds 16 bits"));
+            return Err(line_error(line, "the signal's zero level exceeds 16 bits"));
         }
         let name = described.split_whitespace().skip(8).collect::<Vec<_>>().join(" ");
         let checksum = field(6).and_then(|field| field.parse().ok());
@@ -305,7 +307,7 @@ fn is_plain_name(name: &str) -> bool {
     matches!((parts.next(), parts.next()), (Some(Component::Normal(_)), None))
 }
 
-fn wrong(line: usize, what: &str) -> Fault {
+fn line_error(line: usize, what: &str) -> Fault {
     Fault::Line { line, what: what.into() }
 }
 
@@ -313,7 +315,7 @@ fn wrong(line: usize, what: &str) -> Fault {
 const CODES: &str = " NLRaVFJASEj/Q~ | sT*D\"=pB^t+u?![]en@xf()r";
 /// Pseudo-annotation codes: a time skip before the next annotation, and attributes or text for the previous one.
 const SKIP: u16 = 59;
-const ABOUT_IT: std::ops::RangeInclusive<u16> = 60..=62;
+const ATTRIBUTE_CODES: std::ops::RangeInclusive<u16> = 60..=62;
 const TEXT: u16 = 63;
 
 /// Parses an annotation file such as `100.atr` into sample numbers and symbols (`N` is a normal beat).
@@ -350,7 +352,7 @@ pub fn annotations_with_text(bytes: &[u8]) -> Result<Vec<(u64, char, String)>, F
                     *text = String::from_utf8_lossy(bytes).trim_end_matches('\0').to_owned();
                 }
             }
-            code if ABOUT_IT.contains(&code) => {}
+            code if ATTRIBUTE_CODES.contains(&code) => {}
             code => {
                 at += i64::from(number);
                 let letter = CODES.chars().nth(code.into()).unwrap_or(' ');

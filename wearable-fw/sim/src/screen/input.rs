@@ -4,16 +4,16 @@ use host::terminal::Input;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use super::Menu;
-use crate::act::Act;
+use crate::act::SimCommand;
 
 /// Maximum length of a typed command.
-const LONGEST: usize = 60;
+const MAX_COMMAND_LEN: usize = 60;
 
 /// The result of interpreting user input.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Wish {
+pub enum InputAction {
     /// A command to send to the device.
-    Act(Act),
+    Act(SimCommand),
     /// Invalid input, with the error message to show.
     Wrong(String),
     /// No action other than redrawing the screen.
@@ -22,16 +22,16 @@ pub enum Wish {
 
 /// The input buffer: a menu number, or a colon followed by a command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Typed(pub(super) String);
+pub struct InputBuffer(pub(super) String);
 
-impl Typed {
+impl InputBuffer {
     /// Processes one input event and returns the resulting action.
-    pub fn take(&mut self, input: &Input, state: &impl Menu) -> Wish {
-        let Input::Key(KeyEvent { code, modifiers, .. }) = input else { return Wish::Nothing };
+    pub fn take(&mut self, input: &Input, state: &impl Menu) -> InputAction {
+        let Input::Key(KeyEvent { code, modifiers, .. }) = input else { return InputAction::Nothing };
         if modifiers.contains(KeyModifiers::CONTROL) {
             return match code {
-                KeyCode::Char('c' | 'd') => Wish::Act(Act::Stop),
-                _ => wrong(&format!("Ctrl-{code}")),
+                KeyCode::Char('c' | 'd') => InputAction::Act(SimCommand::Stop),
+                _ => unknown_key(&format!("Ctrl-{code}")),
             };
         }
         let words = self.0.starts_with(':');
@@ -39,41 +39,43 @@ impl Typed {
             KeyCode::Esc => self.0.clear(),
             KeyCode::Backspace => drop(self.0.pop()),
             KeyCode::Enter => return self.enter(state),
-            KeyCode::Char(letter) if words && self.0.len() < LONGEST && letter.is_ascii() => {
+            KeyCode::Char(letter) if words && self.0.len() < MAX_COMMAND_LEN && letter.is_ascii() => {
                 self.0.push(*letter);
             }
             KeyCode::Char(_) if words => {}
             KeyCode::Char(digit @ '0'..='9') if self.0.len() < 3 => self.0.push(*digit),
             KeyCode::Char(':') => self.0 = ":".into(),
-            KeyCode::Char('q') => return Wish::Act(Act::Stop),
+            KeyCode::Char('q') => return InputAction::Act(SimCommand::Stop),
             KeyCode::Char(letter) => {
                 self.0.clear();
                 let option = state.letter(letter.to_ascii_lowercase());
-                return option.map_or_else(|| wrong(&letter.to_string()), Wish::Act);
+                return option.map_or_else(|| unknown_key(&letter.to_string()), InputAction::Act);
             }
-            other => return wrong(&other.to_string()),
+            other => return unknown_key(&other.to_string()),
         }
-        Wish::Nothing
+        InputAction::Nothing
     }
 
-    fn enter<M: Menu>(&mut self, state: &M) -> Wish {
+    fn enter<M: Menu>(&mut self, state: &M) -> InputAction {
         let typed = std::mem::take(&mut self.0);
         if let Some(words) = typed.strip_prefix(':') {
-            return words.parse().map_or_else(|unclear| Wish::Wrong(format!("{unclear}")), Wish::Act);
+            return words
+                .parse()
+                .map_or_else(|unclear| InputAction::Wrong(format!("{unclear}")), InputAction::Act);
         }
         if typed.is_empty() {
-            return Wish::Nothing;
+            return InputAction::Nothing;
         }
         let act = typed.parse().ok().and_then(|number| state.number(number));
         act.map_or_else(
-            || Wish::Wrong(format!("there is no option {typed}; choose 1 to {}", M::NUMBERS)),
-            Wish::Act,
+            || InputAction::Wrong(format!("there is no option {typed}; choose 1 to {}", M::NUMBERS)),
+            InputAction::Act,
         )
     }
 }
 
-fn wrong(key: &str) -> Wish {
-    Wish::Wrong(format!("{key} is not an option; type a menu letter, a number and Enter, or :command"))
+fn unknown_key(key: &str) -> InputAction {
+    InputAction::Wrong(format!("{key} is not an option; type a menu letter, a number and Enter, or :command"))
 }
 
 #[cfg(test)]
@@ -92,9 +94,9 @@ mod tests {
         DeviceState::new(name, id, Mode::Unprovisioned, Name::of("normal"), Speed::REAL)
     }
 
-    fn type_in(text: &str) -> Wish {
+    fn type_in(text: &str) -> InputAction {
         let state = unpaired();
-        let mut typed = Typed::default();
+        let mut typed = InputBuffer::default();
         let keys = text.chars().map(|letter| match letter {
             '\n' => KeyCode::Enter,
             '<' => KeyCode::Backspace,
@@ -106,13 +108,13 @@ mod tests {
         wishes.last().unwrap()
     }
 
-    fn act(words: &str) -> Wish {
-        Wish::Act(words.parse().unwrap())
+    fn act(words: &str) -> InputAction {
+        InputAction::Act(words.parse().unwrap())
     }
 
     #[test]
     fn numbers_letters_and_commands_are_accepted() {
-        assert_eq!(type_in("1"), Wish::Nothing);
+        assert_eq!(type_in("1"), InputAction::Nothing);
         assert_eq!(type_in("1\n"), act("temperature +0.5"));
         assert_eq!(type_in("12\n"), act("z -0.1"));
         assert_eq!(type_in("19<2\n"), act("z -0.1"));
@@ -127,17 +129,17 @@ mod tests {
         for (text, said) in
             [("99\n", "no option 99"), ("?", "? is not an option"), (":fly\n", "not a valid command")]
         {
-            let Wish::Wrong(told) = type_in(text) else { panic!("{text}") };
+            let InputAction::Wrong(told) = type_in(text) else { panic!("{text}") };
             assert!(told.contains(said), "{told}");
         }
-        assert_eq!(type_in("\n"), Wish::Nothing);
-        assert_eq!(type_in(&format!(":{}\u{1b}\n", "x".repeat(200))), Wish::Nothing);
+        assert_eq!(type_in("\n"), InputAction::Nothing);
+        assert_eq!(type_in(&format!(":{}\u{1b}\n", "x".repeat(200))), InputAction::Nothing);
     }
 
     #[test]
     fn ctrl_c_stops_the_device() {
         let state = unpaired();
         let interrupt = Input::Key(KeyEvent::new(KeyCode::Char('c'), KeyModifiers::CONTROL));
-        assert_eq!(Typed::default().take(&interrupt, &state), Wish::Act(Act::Stop));
+        assert_eq!(InputBuffer::default().take(&interrupt, &state), InputAction::Act(SimCommand::Stop));
     }
 }

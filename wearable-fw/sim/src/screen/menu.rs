@@ -5,7 +5,7 @@ use provision::device::Action;
 use wearable_core::mode::Switch;
 
 use crate::{
-    act::{Act, Board, Body, Change, Name, Person, Sensor, Wire},
+    act::{Board, Body, Change, Name, NetworkFault, Sensor, SimCommand, UserInput},
     agent::DeviceState,
     scenario,
 };
@@ -31,11 +31,11 @@ const LETTERS: [char; 23] = [
     'k', 'e',
 ];
 /// Number of shortcuts per menu row.
-const IN_A_ROW: usize = 3;
+const SHORTCUTS_PER_ROW: usize = 3;
 /// Menu hint for the keys that the screen handles itself.
-pub(super) const OWN: &str = ":command  q quit";
+pub(super) const SCREEN_KEYS: &str = ":command  q quit";
 /// Charge set by the "battery low" option, in percent.
-const LOW: u8 = 9;
+const LOW_BATTERY_PERCENT: u8 = 9;
 const DELAY_MS: u32 = 500;
 const SKEW_SECONDS: u32 = 90;
 
@@ -44,19 +44,19 @@ pub trait Menu {
     /// The highest menu number.
     const NUMBERS: usize;
 
-    fn number(&self, number: usize) -> Option<Act>;
+    fn number(&self, number: usize) -> Option<SimCommand>;
 
-    fn letter(&self, letter: char) -> Option<Act>;
+    fn letter(&self, letter: char) -> Option<SimCommand>;
 }
 
 impl Menu for DeviceState {
     const NUMBERS: usize = 2 * NUMBERED.len() + Sensor::ALL.len();
 
-    fn number(&self, number: usize) -> Option<Act> {
+    fn number(&self, number: usize) -> Option<SimCommand> {
         act_of_number(number, self)
     }
 
-    fn letter(&self, letter: char) -> Option<Act> {
+    fn letter(&self, letter: char) -> Option<SimCommand> {
         option(letter, self).map(|(_, act)| act)
     }
 }
@@ -82,74 +82,93 @@ pub(super) fn lines(state: &DeviceState) -> Vec<String> {
     };
     // "e call for help" fills its cell, so the entry after it needs its own gap.
     let cells: Vec<String> = LETTERS.iter().map(cell).chain(["  q quit".to_owned()]).collect();
-    lines.extend(cells.chunks(IN_A_ROW).map(|row| row.concat().trim_end().to_owned()));
+    lines.extend(cells.chunks(SHORTCUTS_PER_ROW).map(|row| row.concat().trim_end().to_owned()));
     lines
 }
 
 /// Returns the command for a menu number.
-fn act_of_number(number: usize, state: &DeviceState) -> Option<Act> {
+fn act_of_number(number: usize, state: &DeviceState) -> Option<SimCommand> {
     if let Some(sensor) = number.checked_sub(2 * NUMBERED.len() + 1).and_then(|at| Sensor::ALL.get(at)) {
-        return Some(Act::Nack { sensor: *sensor, on: state.faults.mute().all(|mute| mute != *sensor) });
+        return Some(SimCommand::Nack {
+            sensor: *sensor,
+            on: state.faults.mute().all(|mute| mute != *sensor),
+        });
     }
     step(number)
 }
 
 /// Returns the label and command that move the slide switch to Configuration or Working.
-pub(super) const fn slide(configuration: bool) -> (&'static str, Act) {
+pub(super) const fn slide(configuration: bool) -> (&'static str, SimCommand) {
     (
         if configuration { "slide: Conf." } else { "slide: Work." },
-        Act::Person(Person::Slide { configuration }),
+        SimCommand::Person(UserInput::Slide { configuration }),
     )
 }
 
 /// Returns the command for an option number in [`NUMBERED`].
-pub(super) fn step(number: usize) -> Option<Act> {
+pub(super) fn step(number: usize) -> Option<SimCommand> {
     let (_, _, body) = NUMBERED.get(number.checked_sub(1)? / 2)?;
-    Some(Act::Body(body(if number % 2 == 1 { 1 } else { -1 })))
+    Some(SimCommand::Body(body(if number % 2 == 1 { 1 } else { -1 })))
 }
 
 /// Returns a shortcut's current label and command. The input handler deals with `:` and `q`.
-fn option(letter: char, state: &DeviceState) -> Option<(&'static str, Act)> {
+fn option(letter: char, state: &DeviceState) -> Option<(&'static str, SimCommand)> {
     let contact = state.contact;
     let choose = |now: bool, if_so: &'static str, if_not: &'static str| if now { if_so } else { if_not };
-    let board = |trouble| Act::Board(trouble);
+    let board = |trouble| SimCommand::Board(trouble);
     Some(match letter {
-        'h' => (choose(contact.beats, "heart stops", "heart beats"), Act::Body(Body::Heart(!contact.beats))),
-        'f' => (choose(contact.finger, "finger off", "finger on"), Act::Body(Body::Finger(!contact.finger))),
-        'l' => (choose(contact.leads, "lead off", "lead on"), Act::Body(Body::Leads(!contact.leads))),
-        'm' => (choose(contact.shakes, "arm still", "arm shakes"), Act::Body(Body::Shake(!contact.shakes))),
-        'c' => ("new scenario", Act::Scenario(next_scenario(&state.scenario))),
-        'b' => ("button press", Act::Person(Person::Press(200))),
-        'e' => ("call for help", Act::Person(Person::Twice)),
-        'j' => ("hold 2.5 s", Act::Person(Person::Press(2_500))),
-        'z' => ("hold 10.5 s", Act::Person(Person::Press(10_500))),
+        'h' => (
+            choose(contact.beats, "heart stops", "heart beats"),
+            SimCommand::Body(Body::Heart(!contact.beats)),
+        ),
+        'f' => (
+            choose(contact.finger, "finger off", "finger on"),
+            SimCommand::Body(Body::Finger(!contact.finger)),
+        ),
+        'l' => (choose(contact.leads, "lead off", "lead on"), SimCommand::Body(Body::Leads(!contact.leads))),
+        'm' => (
+            choose(contact.shakes, "arm still", "arm shakes"),
+            SimCommand::Body(Body::Shake(!contact.shakes)),
+        ),
+        'c' => ("new scenario", SimCommand::Scenario(next_scenario(&state.scenario))),
+        'b' => ("button press", SimCommand::Person(UserInput::Press(200))),
+        'e' => ("call for help", SimCommand::Person(UserInput::Twice)),
+        'j' => ("hold 2.5 s", SimCommand::Person(UserInput::Press(2_500))),
+        'z' => ("hold 10.5 s", SimCommand::Person(UserInput::Press(10_500))),
         's' => slide(state.switch == Switch::Working),
-        'y' => ("confirm", Act::Person(Person::Confirm)),
-        super::provisioning::KEY => ("provisioning", Act::Provision(Action::Show)),
-        'r' => ("retry now", Act::Retry),
+        'y' => ("confirm", SimCommand::Person(UserInput::Confirm)),
+        super::provisioning::KEY => ("provisioning", SimCommand::Provision(Action::Show)),
+        'r' => ("retry now", SimCommand::Retry),
         'n' => {
             let plugged = state.condition.plugged;
-            (choose(plugged, "network off", "network on"), Act::Wire(Wire::Network(!plugged)))
+            (choose(plugged, "network off", "network on"), SimCommand::Wire(NetworkFault::Network(!plugged)))
         }
-        'd' if state.condition.delay.is_zero() => ("delay 500 ms", Act::Wire(Wire::Delay(DELAY_MS))),
-        'd' => ("no delay", Act::Wire(Wire::Delay(0))),
-        'x' => ("corrupt", Act::Wire(Wire::Corrupt)),
+        'd' if state.condition.delay.is_zero() => {
+            ("delay 500 ms", SimCommand::Wire(NetworkFault::Delay(DELAY_MS)))
+        }
+        'd' => ("no delay", SimCommand::Wire(NetworkFault::Delay(0))),
+        'x' => ("corrupt", SimCommand::Wire(NetworkFault::Corrupt)),
         'w' => {
             let wrong = state.condition.wrong_gateway;
-            (choose(wrong, "true gateway", "fake gateway"), Act::Wire(Wire::WrongGateway(!wrong)))
+            (
+                choose(wrong, "true gateway", "fake gateway"),
+                SimCommand::Wire(NetworkFault::WrongGateway(!wrong)),
+            )
         }
         'u' => {
             let stuck = !state.faults.stuck;
-            (choose(stuck, "bus stuck", "bus free"), Act::Bus { stuck })
+            (choose(stuck, "bus stuck", "bus free"), SimCommand::Bus { stuck })
         }
         'k' => {
             let late = !state.faults.late;
-            (choose(late, "reads late", "reads prompt"), Act::Reads { late })
+            (choose(late, "reads late", "reads prompt"), SimCommand::Reads { late })
         }
         'i' => ("flip a bit", board(Board::Flip(None))),
         'p' => ("power cut", board(Board::PowerCut(1))),
         't' => ("clock +90 s", board(Board::ClockSkew(SKEW_SECONDS))),
-        'v' if state.battery > LOW => ("battery low", board(Board::Battery(LOW))),
+        'v' if state.battery > LOW_BATTERY_PERCENT => {
+            ("battery low", board(Board::Battery(LOW_BATTERY_PERCENT)))
+        }
         'v' => ("battery full", board(Board::Battery(100))),
         'o' => ("reboot", board(Board::Reboot)),
         _ => return None,

@@ -13,9 +13,9 @@ use std::io;
 
 use anyhow::Context;
 use host::{
-    plain::{Form, is_terminal},
+    plain::{OutputMode, is_terminal},
     signals::Signals,
-    terminal::{Input, Page, has_colours, keys},
+    terminal::{FullScreen, Input, has_colours, keys},
 };
 use provision::device::Action;
 use tokio::sync::{mpsc::Receiver, oneshot};
@@ -23,18 +23,21 @@ use wearable_core::device::Event;
 
 use self::plain::Plain;
 pub use self::{
-    input::{Typed, Wish},
+    input::{InputAction, InputBuffer},
     menu::Menu,
     view::{Screen, draw},
 };
 use crate::{
-    act::{Act, Person},
-    agent::{Device, DeviceError, DeviceEvent, DeviceState, Ended, Order},
+    act::{SimCommand, UserInput},
+    agent::{CommandRequest, Device, DeviceError, DeviceEvent, DeviceState, StopReason},
 };
 
+#[doc(hidden)] // Released names.
+pub use self::{InputAction as Wish, InputBuffer as Typed};
+
 /// The user interface: full-screen or plain text.
-enum Face {
-    Picture(Page, Receiver<Input>),
+enum Frontend {
+    Picture(FullScreen, Receiver<Input>),
     Plain(Plain),
 }
 
@@ -44,19 +47,19 @@ enum Entry {
     Line(String),
 }
 
-impl Face {
-    fn open(form: Form) -> io::Result<Self> {
-        Ok(if form == Form::Plain {
+impl Frontend {
+    fn open(form: OutputMode) -> io::Result<Self> {
+        Ok(if form == OutputMode::Plain {
             Self::Plain(Plain::open())
         } else {
-            Self::Picture(Page::open()?, keys())
+            Self::Picture(FullScreen::open()?, keys())
         })
     }
 
     fn show(&mut self, screen: &Screen, news: Option<&str>) -> io::Result<()> {
         match self {
             Self::Picture(page, _) => page.draw(|frame| draw(frame, screen)),
-            Self::Plain(plain) => plain.tell(screen, news),
+            Self::Plain(plain) => plain.print_changes(screen, news),
         }
     }
 
@@ -72,12 +75,12 @@ impl Face {
 ///
 /// # Errors
 /// Fails on a terminal error. The inner result is the device's own outcome.
-pub async fn show(mut device: Device, form: Form) -> anyhow::Result<Result<Ended, DeviceError>> {
-    let mut face = Face::open(form).context("cannot use this terminal; try --plain or --headless")?;
+pub async fn show(mut device: Device, form: OutputMode) -> anyhow::Result<Result<StopReason, DeviceError>> {
+    let mut face = Frontend::open(form).context("cannot use this terminal; try --plain or --headless")?;
     let mut signals = Signals::listen(is_terminal()).context("cannot wait for signals")?;
     let colours = has_colours();
     let mut message = if device.is_new { "created a new wearable".to_owned() } else { String::new() };
-    let mut typed = Typed::default();
+    let mut typed = InputBuffer::default();
     let mut stopping = false;
     let mut events_open = true;
     let mut is_news = true;
@@ -103,7 +106,7 @@ pub async fn show(mut device: Device, form: Form) -> anyhow::Result<Result<Ended
                     is_provisioning &= shown_code.take().is_none();
                     message = view.error_message.unwrap_or(message);
                 },
-                Some(event) => if let Some(said) = news(&event, screen.state.refusal.as_deref()) {
+                Some(event) => if let Some(said) = event_message(&event, screen.state.refusal.as_deref()) {
                     is_provisioning &= !matches!(event, DeviceEvent::Device(Event::Bound { .. }));
                     (message, is_news) = (said, true);
                 },
@@ -113,22 +116,22 @@ pub async fn show(mut device: Device, form: Form) -> anyhow::Result<Result<Ended
                 let wish = match entry {
                     Some(Entry::Input(key)) => match &screen.state.provisioning {
                         Some(view) if is_provisioning => {
-                            let wish = provisioning::take(&key, view);
+                            let wish = provisioning::handle_key(&key, view);
                             is_provisioning = wish.is_some();
-                            wish.unwrap_or(Wish::Nothing)
+                            wish.unwrap_or(InputAction::Nothing)
                         }
                         _ => typed.take(&key, &screen.state),
                     },
-                    Some(Entry::Line(line)) => Plain::take(&line, &screen)?,
-                    None => Wish::Act(Act::Stop),
+                    Some(Entry::Line(line)) => Plain::handle_line(&line, &screen)?,
+                    None => InputAction::Act(SimCommand::Stop),
                 };
-                is_news = !matches!(wish, Wish::Nothing);
+                is_news = !matches!(wish, InputAction::Nothing);
                 match wish {
-                    Wish::Act(Act::Stop) => stopping = true,
-                    Wish::Act(Act::Provision(Action::Show)) => is_provisioning = true,
-                    Wish::Act(act) => message = order(&device, act).await,
-                    Wish::Wrong(said) => message = said,
-                    Wish::Nothing => {}
+                    InputAction::Act(SimCommand::Stop) => stopping = true,
+                    InputAction::Act(SimCommand::Provision(Action::Show)) => is_provisioning = true,
+                    InputAction::Act(act) => message = send_command(&device, act).await,
+                    InputAction::Wrong(said) => message = said,
+                    InputAction::Nothing => {}
                 }
             }
             () = signals.next(), if !stopping => stopping = true,
@@ -137,17 +140,17 @@ pub async fn show(mut device: Device, form: Form) -> anyhow::Result<Result<Ended
             let said = format!("stopping; {} unsent samples remain stored", screen.state.waiting);
             is_news |= said != message;
             message = said;
-            device.order(Act::Stop).await;
+            device.order(SimCommand::Stop).await;
         }
     }
 }
 
 /// Sends a command and returns the message to show. Does not wait for a button press to finish.
-async fn order(device: &Device, act: Act) -> String {
-    let holds = matches!(act, Act::Person(Person::Press(_)));
+async fn send_command(device: &Device, act: SimCommand) -> String {
+    let holds = matches!(act, SimCommand::Person(UserInput::Press(_)));
     let (done, outcome) = oneshot::channel();
     let said = act.to_string();
-    if holds || device.orders.send(Order { act: act.clone(), done: Some(done) }).await.is_err() {
+    if holds || device.orders.send(CommandRequest { act: act.clone(), done: Some(done) }).await.is_err() {
         device.order(act).await;
         return said;
     }
@@ -158,7 +161,7 @@ async fn order(device: &Device, act: Act) -> String {
 }
 
 /// Returns the status message for an event, if it needs one. `refusal` is already on screen and is not repeated.
-fn news(event: &DeviceEvent, refusal: Option<&str>) -> Option<String> {
+fn event_message(event: &DeviceEvent, refusal: Option<&str>) -> Option<String> {
     let DeviceEvent::Device(event) = event else {
         return match event {
             DeviceEvent::Hotspot(view) => Some(view.to_string()),

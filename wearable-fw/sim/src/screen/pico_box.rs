@@ -6,9 +6,9 @@ use anyhow::Context;
 use host::{
     Clock,
     events::{EventLines, lines_lost},
-    plain::{Form, Lines, Teller, is_terminal, print},
+    plain::{Lines, OutputMode, TimestampedPrinter, is_terminal, print},
     signals::Signals,
-    terminal::{Input, Page, has_colours, keys},
+    terminal::{FullScreen, Input, has_colours, keys},
     text::wrap,
 };
 use ratatui::{
@@ -25,15 +25,15 @@ use tokio::{
 };
 
 use super::{
-    Typed, Wish,
+    InputAction, InputBuffer,
     menu::{self, Menu},
-    plain::{HELP, wish},
+    plain::{HELP, parse_line},
     trace::trace,
-    view::LEAST_CURVE,
+    view::MIN_TRACE_HEIGHT,
 };
 use crate::{
-    act::Act,
-    agent::Order,
+    act::SimCommand,
+    agent::CommandRequest,
     pico_box::{Running, Slide, State},
 };
 
@@ -43,18 +43,18 @@ const REDRAW: Duration = Duration::from_millis(200);
 impl Menu for State {
     const NUMBERS: usize = 12;
 
-    fn number(&self, number: usize) -> Option<Act> {
+    fn number(&self, number: usize) -> Option<SimCommand> {
         menu::step(number).filter(|_| number <= Self::NUMBERS)
     }
 
-    fn letter(&self, letter: char) -> Option<Act> {
+    fn letter(&self, letter: char) -> Option<SimCommand> {
         (letter == 's').then(|| menu::slide(self.slide == Slide::Working).1)
     }
 }
 
-enum Face {
-    Picture { page: Page, keys: Receiver<Input>, typed: Typed, message: String },
-    Plain(Lines, Teller),
+enum Frontend {
+    Picture { page: FullScreen, keys: Receiver<Input>, typed: InputBuffer, message: String },
+    Plain(Lines, TimestampedPrinter),
     Json(EventLines),
 }
 
@@ -62,58 +62,63 @@ enum Face {
 ///
 /// # Errors
 /// Fails on a terminal or device error.
-pub async fn show(Running { orders, state, mut lines, mut task }: Running, form: Form) -> anyhow::Result<()> {
+pub async fn show(
+    Running { orders, state, mut lines, mut task }: Running,
+    form: OutputMode,
+) -> anyhow::Result<()> {
     let mut signals =
-        Signals::listen(form != Form::Json && is_terminal()).context("cannot wait for signals")?;
-    let mut face = Face::open(form).context("cannot use this terminal; try --plain or --headless")?;
+        Signals::listen(form != OutputMode::Json && is_terminal()).context("cannot wait for signals")?;
+    let mut face = Frontend::open(form).context("cannot use this terminal; try --plain or --headless")?;
     loop {
         // The select is biased so that all events are shown before the device's exit is handled.
         let wish = tokio::select! {
             biased;
-            () = signals.next() => Wish::Act(Act::Stop),
+            () = signals.next() => InputAction::Act(SimCommand::Stop),
             line @ (Ok(_) | Err(RecvError::Lagged(_))) = lines.recv() => {
-                face.tell(&if let Err(RecvError::Lagged(count)) = line { lines_lost(count) } else { line? })?;
+                face.show_event(&if let Err(RecvError::Lagged(count)) = line { lines_lost(count) } else { line? })?;
                 continue;
             }
             ended = &mut task => return ended.context("the box failed")?,
-            wish = face.wish(&state) => wish?,
+            wish = face.next_action(&state) => wish?,
         };
         match wish {
-            Wish::Act(act) => {
+            InputAction::Act(act) => {
                 let (done, outcome) = oneshot::channel();
-                orders.send(Order { act, done: Some(done) }).await.ok();
+                orders.send(CommandRequest { act, done: Some(done) }).await.ok();
                 if let Ok(Err(why)) = outcome.await {
-                    face.say(&why)?;
+                    face.show_message(&why)?;
                 }
             }
-            Wish::Wrong(why) => face.say(&why)?,
-            Wish::Nothing => {}
+            InputAction::Wrong(why) => face.show_message(&why)?,
+            InputAction::Nothing => {}
         }
     }
 }
 
-impl Face {
-    fn open(form: Form) -> io::Result<Self> {
+impl Frontend {
+    fn open(form: OutputMode) -> io::Result<Self> {
         Ok(match form {
-            Form::Screen => Self::Picture {
-                page: Page::open()?,
+            OutputMode::Screen => Self::Picture {
+                page: FullScreen::open()?,
                 keys: keys(),
-                typed: Typed::default(),
+                typed: InputBuffer::default(),
                 message: String::new(),
             },
-            Form::Plain => print(HELP).map(|()| Self::Plain(Lines::typed(), Teller::default()))?,
-            Form::Json => Self::Json(EventLines::to_stdout()),
+            OutputMode::Plain => {
+                print(HELP).map(|()| Self::Plain(Lines::typed(), TimestampedPrinter::default()))?
+            }
+            OutputMode::Json => Self::Json(EventLines::to_stdout()),
         })
     }
 
-    fn tell(&mut self, line: &Value) -> io::Result<()> {
+    fn show_event(&mut self, line: &Value) -> io::Result<()> {
         if let Self::Json(lines) = self {
             lines.emit(line);
         }
-        line.get("text").and_then(Value::as_str).map_or(Ok(()), |text| self.say(text))
+        line.get("text").and_then(Value::as_str).map_or(Ok(()), |text| self.show_message(text))
     }
 
-    fn say(&mut self, text: &str) -> io::Result<()> {
+    fn show_message(&mut self, text: &str) -> io::Result<()> {
         match self {
             Self::Picture { message, .. } => text.clone_into(message),
             Self::Plain(_, teller) => teller.say(Clock::start().now().wall, text)?,
@@ -123,20 +128,21 @@ impl Face {
     }
 
     /// Waits for user input and returns the resulting action. Cancel-safe.
-    async fn wish(&mut self, state: &watch::Receiver<State>) -> io::Result<Wish> {
+    async fn next_action(&mut self, state: &watch::Receiver<State>) -> io::Result<InputAction> {
         let now = || state.borrow().clone();
-        let tell = |lines: Vec<String>| lines.iter().try_for_each(|line| print(line)).map(|()| Wish::Nothing);
+        let tell =
+            |lines: Vec<String>| lines.iter().try_for_each(|line| print(line)).map(|()| InputAction::Nothing);
         match self {
             Self::Picture { page, keys, typed, message } => {
                 page.draw(|frame| draw(frame, &now(), message, typed))?;
-                let Ok(key) = timeout(REDRAW, keys.recv()).await else { return Ok(Wish::Nothing) };
-                Ok(key.map_or(Wish::Act(Act::Stop), |key| typed.take(&key, &now())))
+                let Ok(key) = timeout(REDRAW, keys.recv()).await else { return Ok(InputAction::Nothing) };
+                Ok(key.map_or(InputAction::Act(SimCommand::Stop), |key| typed.take(&key, &now())))
             }
             Self::Plain(lines, _) => match lines.next().await.as_deref() {
-                None | Some("quit") => Ok(Wish::Act(Act::Stop)),
+                None | Some("quit") => Ok(InputAction::Act(SimCommand::Stop)),
                 Some("") => tell([head(&now()), numbers(&now())].concat()),
                 Some("?" | "help") => tell(options(&now())),
-                Some(line) => Ok(wish(line, &now())),
+                Some(line) => Ok(parse_line(line, &now())),
             },
             Self::Json(_) => pending().await,
         }
@@ -156,10 +162,13 @@ fn numbers(state: &State) -> Vec<String> {
 
 fn options(state: &State) -> Vec<String> {
     let (slide, _) = menu::slide(state.slide == Slide::Working);
-    (0..3).map(|at| menu::steps(at, at + 3)).chain([format!("  s {slide:<21}{}", menu::OWN)]).collect()
+    (0..3)
+        .map(|at| menu::steps(at, at + 3))
+        .chain([format!("  s {slide:<21}{}", menu::SCREEN_KEYS)])
+        .collect()
 }
 
-fn draw(frame: &mut Frame<'_>, state: &State, message: &str, typed: &Typed) {
+fn draw(frame: &mut Frame<'_>, state: &State, message: &str, typed: &InputBuffer) {
     let colour = |colour| if has_colours() { colour } else { Color::Reset };
     let title = format!(" SIMULATED Pico box {} - not a medical device ", state.name);
     let block = Block::bordered().title(Line::styled(title, Style::new().bold().fg(colour(Color::Yellow))));
@@ -175,7 +184,7 @@ fn draw(frame: &mut Frame<'_>, state: &State, message: &str, typed: &Typed) {
     frame.render_widget(head, top);
     frame.render_widget(Text::from_iter(numbers(state)), left);
     frame.render_widget(Text::from_iter(options(state)), right);
-    if state.slide == Slide::Working && curve.height >= LEAST_CURVE {
+    if state.slide == Slide::Working && curve.height >= MIN_TRACE_HEIGHT {
         frame.render_widget(
             trace(&state.sensors.coming_ecg().collect::<Vec<_>>(), colour(Color::Green)),
             curve,

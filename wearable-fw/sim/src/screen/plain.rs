@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use host::{
     Clock,
-    plain::{Lines, Teller, print},
+    plain::{Lines, TimestampedPrinter, print},
 };
 use provision::{device::Action, view::View};
 use ratatui::{
@@ -12,8 +12,8 @@ use ratatui::{
     text::Line,
 };
 
-use super::{Input, Menu, Screen, Typed, Wish, menu, provisioning};
-use crate::act::Act;
+use super::{Input, InputAction, InputBuffer, Menu, Screen, menu, provisioning};
+use crate::act::SimCommand;
 
 pub(super) const HELP: &str =
     "Press Enter for the status. Type ? for the options, or q to quit; then press Enter.";
@@ -21,7 +21,7 @@ pub(super) const HELP: &str =
 /// The plain-text interface's input, and the output it printed last.
 pub(super) struct Plain {
     pub(super) lines: Lines,
-    teller: Teller,
+    teller: TimestampedPrinter,
     clock: Clock,
     /// The notices printed last, or `None` before the first output.
     notice: Option<Vec<String>>,
@@ -33,7 +33,7 @@ impl Plain {
     pub(super) fn open() -> Self {
         Self {
             lines: Lines::typed(),
-            teller: Teller::default(),
+            teller: TimestampedPrinter::default(),
             clock: Clock::start(),
             notice: None,
             provisioning: None,
@@ -41,7 +41,7 @@ impl Plain {
     }
 
     /// Prints `message`, if any, and whatever has changed since the last call.
-    pub(super) fn tell(&mut self, screen: &Screen, message: Option<&str>) -> io::Result<()> {
+    pub(super) fn print_changes(&mut self, screen: &Screen, message: Option<&str>) -> io::Result<()> {
         let now = self.clock.now().wall;
         if self.notice.is_none() {
             print(&format!("SIMULATED wearable {}. Not a medical device.", screen.state.name))?;
@@ -54,32 +54,36 @@ impl Plain {
             let lasting = View { expiration_time: 0, qr_code_data: None, ..view.clone() };
             // Skip pairing by button, which has its own notice.
             if self.provisioning.replace(lasting.clone()) != Some(lasting) && screen.state.code.is_none() {
-                provisioning::sentences(view).iter().try_for_each(|line| self.teller.say(now, line))?;
+                provisioning::plain_lines(view).iter().try_for_each(|line| self.teller.say(now, line))?;
             }
         }
-        let notice: Vec<String> = screen.notice().iter().map(sentence).collect();
+        let notice: Vec<String> = screen.notice().iter().map(unpadded).collect();
         let said = self.notice.replace(notice.clone()).unwrap_or_default();
         notice.iter().filter(|line| !said.contains(line)).try_for_each(|line| self.teller.say(now, line))
     }
 
     /// Interprets an input line as a menu number, a shortcut letter or a command.
-    pub(super) fn take(line: &str, screen: &Screen) -> io::Result<Wish> {
+    pub(super) fn handle_line(line: &str, screen: &Screen) -> io::Result<InputAction> {
         match line {
             "" => {
                 let all = screen.head().into_iter().chain(screen.numbers()).chain(screen.rhythm());
-                all.map(|line| sentence(&line)).try_for_each(|line: String| print(&line))?;
-                Ok(Wish::Nothing)
+                all.map(|line| unpadded(&line)).try_for_each(|line: String| print(&line))?;
+                Ok(InputAction::Nothing)
             }
             "?" | "help" => {
                 menu::lines(&screen.state).iter().try_for_each(|line| print(line))?;
-                screen.state.provisioning.iter().try_for_each(|view| print(&provisioning::offer(view)))?;
+                screen
+                    .state
+                    .provisioning
+                    .iter()
+                    .try_for_each(|view| print(&provisioning::menu_hint(view)))?;
                 print("Type a number, a letter or a command such as: finger off")?;
-                Ok(Wish::Nothing)
+                Ok(InputAction::Nothing)
             }
-            "quit" => Ok(Wish::Act(Act::Stop)),
-            line => match (wish(line, &screen.state), &screen.state.provisioning) {
-                (Wish::Act(Act::Provision(Action::Show)), Some(view)) => {
-                    writeln!(io::stdout(), "{}", view.printed()).map(|()| Wish::Nothing)
+            "quit" => Ok(InputAction::Act(SimCommand::Stop)),
+            line => match (parse_line(line, &screen.state), &screen.state.provisioning) {
+                (InputAction::Act(SimCommand::Provision(Action::Show)), Some(view)) => {
+                    writeln!(io::stdout(), "{}", view.printed()).map(|()| InputAction::Nothing)
                 }
                 (wish, _) => Ok(wish),
             },
@@ -87,18 +91,18 @@ impl Plain {
     }
 }
 
-pub(super) fn wish(line: &str, state: &impl Menu) -> Wish {
+pub(super) fn parse_line(line: &str, state: &impl Menu) -> InputAction {
     let is_key =
         line.chars().count() == 1 || line.starts_with(':') || line.chars().all(|c| c.is_ascii_digit());
     let keys = if is_key { line.to_owned() } else { format!(":{line}") };
-    let mut typed = Typed::default();
+    let mut typed = InputBuffer::default();
     let press = |code| typed.take(&Input::Key(KeyEvent::new(code, KeyModifiers::NONE)), state);
     let mut wishes = keys.chars().map(KeyCode::Char).chain([KeyCode::Enter]).map(press);
-    wishes.find(|wish| *wish != Wish::Nothing).unwrap_or(Wish::Nothing)
+    wishes.find(|wish| *wish != InputAction::Nothing).unwrap_or(InputAction::Nothing)
 }
 
 /// Converts a screen line to plain text without column padding.
-fn sentence(line: &Line<'_>) -> String {
+fn unpadded(line: &Line<'_>) -> String {
     line.to_string().split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -121,8 +125,8 @@ mod tests {
         for (line, words) in
             [("12", "z -0.1"), ("n", "network off"), ("finger off", "finger off"), ("q", "stop")]
         {
-            assert_eq!(wish(line, &state), Wish::Act(words.parse().unwrap()), "{line}");
+            assert_eq!(parse_line(line, &state), InputAction::Act(words.parse().unwrap()), "{line}");
         }
-        assert!(matches!(wish("fly", &state), Wish::Wrong(_)));
+        assert!(matches!(parse_line("fly", &state), InputAction::Wrong(_)));
     }
 }

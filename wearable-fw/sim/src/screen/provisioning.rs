@@ -9,14 +9,14 @@ use ratatui::{
     widgets::{Block, Borders},
 };
 
-use super::{Screen, Wish};
-use crate::act::{Act, Person};
+use super::{InputAction, Screen};
+use crate::act::{SimCommand, UserInput};
 
 /// The key that opens and closes the provisioning page.
 pub(super) const KEY: char = 'g';
 
 /// Returns the menu hint for the provisioning page.
-pub(super) fn offer(view: &View) -> String {
+pub(super) fn menu_hint(view: &View) -> String {
     if view.provisioning_state == State::Provisioned && view.certificate_status == Status::None {
         format!("{KEY} provisioning: paired without a certificate; add one there")
     } else {
@@ -33,22 +33,26 @@ pub(super) fn draw(frame: &mut Frame<'_>, title: Line<'_>, screen: &Screen, view
 }
 
 /// Handles a key on the provisioning page. `None` means return to the menu.
-pub(super) fn take(input: &Input, view: &View) -> Option<Wish> {
-    let Input::Key(key) = input else { return Some(Wish::Nothing) };
+pub(super) fn handle_key(input: &Input, view: &View) -> Option<InputAction> {
+    let Input::Key(key) = input else { return Some(InputAction::Nothing) };
     let button = view.buttons().into_iter().find(|(letter, ..)| key.code.is_char(*letter));
     match key.code {
         KeyCode::Esc | KeyCode::Char(KEY) => None,
-        KeyCode::Char('c' | 'd') if !key.modifiers.is_empty() => Some(Wish::Act(Act::Stop)),
-        KeyCode::Char('e') => Some(Wish::Act(Act::Person(Person::Twice))),
-        KeyCode::Char('q') => Some(Wish::Act(Act::Stop)),
-        _ => Some(button.map_or(Wish::Nothing, |(.., action)| Wish::Act(Act::Provision(action)))),
+        KeyCode::Char('c' | 'd') if !key.modifiers.is_empty() => Some(InputAction::Act(SimCommand::Stop)),
+        KeyCode::Char('e') => Some(InputAction::Act(SimCommand::Person(UserInput::Twice))),
+        KeyCode::Char('q') => Some(InputAction::Act(SimCommand::Stop)),
+        _ => Some(
+            button
+                .map_or(InputAction::Nothing, |(.., action)| InputAction::Act(SimCommand::Provision(action))),
+        ),
     }
 }
 
 /// Returns the page as plain text, suitable for screen readers. The QR code is printed only on request.
-pub(super) fn sentences(view: &View) -> Vec<String> {
+pub(super) fn plain_lines(view: &View) -> Vec<String> {
     let qr = view.qr_code_data.as_ref().map(|_| (KEY, "Print the QR code", Action::Show));
     let buttons = qr.into_iter().chain(view.buttons());
-    let buttons = buttons.map(|(_, words, action)| format!("{words}: type {}", Act::Provision(action)));
+    let buttons =
+        buttons.map(|(_, words, action)| format!("{words}: type {}", SimCommand::Provision(action)));
     view.sentences().into_iter().chain(buttons).collect()
 }

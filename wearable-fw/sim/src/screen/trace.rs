@@ -11,12 +11,12 @@ use ratatui::{
 };
 
 /// Minimum vertical range in microvolts, so that small signals are not magnified.
-const LEAST_SPAN: i32 = 1_000;
+const MIN_SPAN: i32 = 1_000;
 
 /// Returns a widget that plots the ECG, with the oldest sample on the left.
 pub(super) fn trace(microvolts: &[i32], colour: Color) -> impl Widget {
     let low = microvolts.iter().copied().min().unwrap_or_default();
-    let high = microvolts.iter().copied().max().unwrap_or_default().max(low.saturating_add(LEAST_SPAN));
+    let high = microvolts.iter().copied().max().unwrap_or_default().max(low.saturating_add(MIN_SPAN));
     let said = format!(
         "ECG, the last {} samples, {:.1} to {:.1} mV ",
         microvolts.len(),

@@ -22,7 +22,7 @@ use wearable_core::{
     sensing::quantities,
 };
 
-use super::{input::Typed, menu, provisioning, trace::trace};
+use super::{input::InputBuffer, menu, provisioning, trace::trace};
 use crate::agent::DeviceState;
 
 /// All the state needed to draw the screen.
@@ -32,7 +32,7 @@ pub struct Screen {
     /// The latest status message, or empty if there is none.
     pub message: String,
     /// The user's unfinished input.
-    pub typed: Typed,
+    pub typed: InputBuffer,
     /// Whether the provisioning page is open.
     pub is_provisioning: bool,
     /// Whether to use colours.
@@ -40,18 +40,18 @@ pub struct Screen {
 }
 
 /// Minimum height in rows of a legible ECG trace.
-pub(super) const LEAST_CURVE: u16 = 6;
+pub(super) const MIN_TRACE_HEIGHT: u16 = 6;
 /// Width of the readings column.
-const NUMBERS: u16 = 34;
+const READINGS_WIDTH: u16 = 34;
 /// Height of the menu in rows.
-const MENU: u16 = 13;
+const MENU_HEIGHT: u16 = 13;
 
 pub fn draw(frame: &mut Frame<'_>, screen: &Screen) {
     let title = format!(" SIMULATED wearable {} - not a medical device ", screen.state.name);
     let title = Line::styled(title, screen.style(Color::Yellow));
     let offer = match &screen.state.provisioning {
         Some(view) if screen.is_provisioning => return provisioning::draw(frame, title, screen, view),
-        Some(view) => format!(" {} ", provisioning::offer(view)),
+        Some(view) => format!(" {} ", provisioning::menu_hint(view)),
         None => String::new(),
     };
     let block = Block::bordered().title(title).title_bottom(offer);
@@ -64,8 +64,8 @@ pub fn draw(frame: &mut Frame<'_>, screen: &Screen) {
     let heights = [
         Constraint::Length(3),
         Constraint::Length(notice_height),
-        Constraint::Length(u16::from(inner.height > 5 + notice_height + MENU || screen.has_finding())),
-        Constraint::Max(MENU),
+        Constraint::Length(u16::from(inner.height > 5 + notice_height + MENU_HEIGHT || screen.has_finding())),
+        Constraint::Max(MENU_HEIGHT),
         Constraint::Min(0),
         Constraint::Length(2),
     ];
@@ -73,11 +73,12 @@ pub fn draw(frame: &mut Frame<'_>, screen: &Screen) {
     frame.render_widget(Paragraph::new(screen.head()), head);
     frame.render_widget(notice, middle);
     frame.render_widget(screen.rhythm().unwrap_or_default(), rhythm);
-    let [numbers, menu] = Layout::horizontal([Constraint::Length(NUMBERS), Constraint::Min(0)]).areas(body);
+    let [numbers, menu] =
+        Layout::horizontal([Constraint::Length(READINGS_WIDTH), Constraint::Min(0)]).areas(body);
     frame.render_widget(Paragraph::new(screen.numbers()), numbers);
     let lines = menu::lines(&screen.state).into_iter().map(Line::from).collect::<Vec<_>>();
     frame.render_widget(Paragraph::new(lines), menu);
-    if curve.height >= LEAST_CURVE && !screen.state.trace.is_empty() {
+    if curve.height >= MIN_TRACE_HEIGHT && !screen.state.trace.is_empty() {
         frame.render_widget(trace(&screen.state.trace, screen.colour(Color::Green)), curve);
     }
     frame.render_widget(Paragraph::new(screen.foot()), foot);
@@ -138,7 +139,7 @@ impl Screen {
                 Span::raw(format!("  scenario {}", state.scenario.as_str())),
             ]),
             Line::from(counts),
-            Line::from(format!("device  {}{}", state.id, self.wire())),
+            Line::from(format!("device  {}{}", state.id, self.active_faults())),
         ]
     }
 
@@ -161,7 +162,7 @@ impl Screen {
     }
 
     /// Lists the active network and sensor faults for the status line.
-    fn wire(&self) -> String {
+    fn active_faults(&self) -> String {
         let condition = self.state.condition;
         let mut said = String::new();
         if !condition.plugged {
@@ -254,7 +255,7 @@ impl Screen {
                 measured.quality.map_or_else(String::new, |quality| format!(" q{quality}")),
                 known.map_or(Color::White, colour_of),
             ),
-            Err(reason) => ("--".into(), format!(" {}", in_words(reason)), Color::Yellow),
+            Err(reason) => ("--".into(), format!(" {}", reason_text(reason)), Color::Yellow),
         };
         Line::from(vec![
             Span::raw(format!("{named:<17}")),
@@ -264,7 +265,7 @@ impl Screen {
     }
 
     fn foot(&self) -> Vec<Line<'static>> {
-        let Typed(typed) = &self.typed;
+        let InputBuffer(typed) = &self.typed;
         vec![
             Line::from(vec![
                 Span::raw("Insert your option (number, Enter; letter; :command): "),
@@ -310,7 +311,7 @@ fn colour_of(known: &KnownQuantity) -> Color {
     }
 }
 
-fn in_words(reason: Reason) -> String {
+fn reason_text(reason: Reason) -> String {
     match reason {
         Reason::NO_BEAT => "NO BEAT 4 s".into(),
         reason => reason.to_string(),
@@ -329,7 +330,7 @@ mod tests {
         patient::Patient,
         sampling::Wearer,
         scenario::Scenario,
-        screen::{Input, Wish},
+        screen::{Input, InputAction},
     };
 
     fn screen(scenario: &str, seconds: usize) -> Screen {
@@ -344,11 +345,11 @@ mod tests {
             doctor: Some("D001".parse().unwrap()),
             ..DeviceState::new("W001".parse().unwrap(), id, mode, Name::of("normal"), Speed::REAL)
         };
-        (0..seconds).for_each(|_| state.pass(wearer.next_second().1));
+        (0..seconds).for_each(|_| state.push_step(wearer.next_second().1));
         Screen {
             state,
             message: String::new(),
-            typed: Typed::default(),
+            typed: InputBuffer::default(),
             is_provisioning: false,
             colours: true,
         }
@@ -448,7 +449,7 @@ mod tests {
         screen.state.pressed = true;
         screen.state.code = Some("ABC-DEF-GH2".parse().unwrap());
         screen.message = "z means nothing here".into();
-        screen.typed = Typed("12".into());
+        screen.typed = InputBuffer("12".into());
         let (text, _) = drawn(&screen, 100, 24);
         for expected in [
             "no gateway there; samples are kept",
@@ -464,7 +465,7 @@ mod tests {
         ] {
             assert!(text.contains(expected), "{expected:?} in\n{text}");
         }
-        screen.state.condition = crate::cable::Condition::GOOD;
+        screen.state.condition = crate::transport::NetworkCondition::GOOD;
         (screen.state.faults.stuck, screen.state.faults.late) = (true, true);
         let (text, _) = drawn(&screen, 100, 24);
         assert!(text.contains("ecg NACKS  BUS STUCK  READS LATE"), "{text}");
@@ -510,10 +511,13 @@ mod tests {
         assert!(drawn(&screen, 80, 24).0.contains("g provisioning: paired without a certificate"));
         screen.is_provisioning = true;
         assert!(drawn(&screen, 80, 24).0.contains("[s]"));
-        let press = |letter| provisioning::take(&Input::Key(KeyCode::Char(letter).into()), &view);
-        let start = Wish::Act("provision start".parse().unwrap());
-        assert_eq!(press('e'), Some(Wish::Act(crate::act::Act::Person(crate::act::Person::Twice))));
-        assert_eq!(['s', 'c', 'g'].map(press), [Some(start), Some(Wish::Nothing), None]);
+        let press = |letter| provisioning::handle_key(&Input::Key(KeyCode::Char(letter).into()), &view);
+        let start = InputAction::Act("provision start".parse().unwrap());
+        assert_eq!(
+            press('e'),
+            Some(InputAction::Act(crate::act::SimCommand::Person(crate::act::UserInput::Twice)))
+        );
+        assert_eq!(['s', 'c', 'g'].map(press), [Some(start), Some(InputAction::Nothing), None]);
     }
 
     #[test]

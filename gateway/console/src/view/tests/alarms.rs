@@ -7,10 +7,10 @@ use super::*;
 use crate::view::ward;
 
 /// Twelve beds with three alarms (asystole, high heart rate and SpO2 sensor off), all assigned to Ben.
-fn called() -> State {
-    use ::alarms::{Sign, Standing};
+fn ward_with_alarms() -> State {
+    use ::alarms::{EscalationStage, Sign};
     let mut beds = beds(12);
-    let asked = Some(Standing::Asked { who: "Ben".into() });
+    let asked = Some(EscalationStage::Asked { who: "Ben".into() });
     let found = [
         (2, Condition::NoHeartbeat, "NO HEARTBEAT"),
         (6, Condition::TooHigh(Sign::HeartRate), "HR 132 > 120"),
@@ -20,7 +20,7 @@ fn called() -> State {
         bed.needs.clear();
     }
     for (at, condition, text) in found {
-        beds.patients[at].needs = vec![AlarmView { call: asked.clone(), ..need(condition, text) }];
+        beds.patients[at].needs = vec![AlarmView { call: asked.clone(), ..alarm_fixture(condition, text) }];
     }
     let mut list = gateway_model::fixtures::calls(&beds.patients);
     list.staff = [
@@ -29,14 +29,14 @@ fn called() -> State {
     ]
     .into();
     list.on_duty = vec!["Ben".into()];
-    beds.see(WardEvent::Alarms(list), START);
-    beds.read_line(protocol::time::Monotonic(0));
+    beds.apply_event(WardEvent::Alarms(list), START);
+    beds.track_banner(protocol::time::Monotonic(0));
     beds
 }
 
 #[test]
 fn three_alarms_are_legible_at_any_size() {
-    let mut ward = called();
+    let mut ward = ward_with_alarms();
     let beds = ["!!! Name 3", "!!  Name 7", "NO HEARTBEAT", "HR 132 > 120", "!   Name 9", "SpO2 sensor off"];
     for size in [(60, 16), (80, 24), (120, 40)] {
         let screen = drawn(&mut ward, size, START);
@@ -60,7 +60,7 @@ fn three_alarms_are_legible_at_any_size() {
 
 #[test]
 fn accepted_alarm_shows_its_owner_without_highlight() {
-    let mut ward = called();
+    let mut ward = ward_with_alarms();
     let grounds = |ward: &mut State| {
         let buffer = buffer(ward, (120, 40), Palette::Colours, START);
         [Color::Red, Color::Yellow].map(|colour| buffer.content().iter().any(|cell| cell.bg == colour))
@@ -69,10 +69,10 @@ fn accepted_alarm_shows_its_owner_without_highlight() {
     let mut list = ward.calls.list.clone();
     for alarm in &mut list.alarms {
         alarm.owner = Some("Ann".into());
-        alarm.call = Some(::alarms::Standing::Taken { by: "Ann".into() });
+        alarm.call = Some(::alarms::EscalationStage::Taken { by: "Ann".into() });
     }
     let silent = gateway_model::view::AlarmList { silent_ms: Some(114_000), ..list };
-    ward.see(WardEvent::Alarms(silent), START);
+    ward.apply_event(WardEvent::Alarms(silent), START);
     assert_eq!(grounds(&mut ward), [false, false]);
     let said = ["Ann has it: room 3, Name 3: NO HEARTBEAT for 7 min", "silent 1:54"];
     assert_shows(&drawn(&mut ward, (80, 24), START), &said);
@@ -82,7 +82,7 @@ fn accepted_alarm_shows_its_owner_without_highlight() {
 
 #[test]
 fn bed_screen_shows_a_more_urgent_alarm_elsewhere() {
-    let mut ward = called();
+    let mut ward = ward_with_alarms();
     keys(&mut ward, "/name 7\n");
     let screen = drawn(&mut ward, (80, 24), START);
     let line = screen.lines().nth(1).unwrap();
@@ -95,7 +95,7 @@ fn bed_screen_shows_a_more_urgent_alarm_elsewhere() {
 #[test]
 fn w_shows_alarm_statistics() {
     let mut ward = ward();
-    assert_eq!(keys(&mut ward, "w"), Act::Ask(Ask::call(op::Shifts {})));
+    assert_eq!(keys(&mut ward, "w"), KeyOutcome::Ask(ConsoleRequest::call(op::Shifts {})));
     let calls = CallsView { alarms: 12, urgent: 3, unanswered: 1, taken_after_ms: Some(34_000) };
     let shifts = ShiftsView {
         total: calls,
@@ -108,7 +108,7 @@ fn w_shows_alarm_statistics() {
         }],
         conditions: vec![ConditionCallsView { condition: Condition::NoPulse, alarms: 7 }],
     };
-    ward.hear(Answer::Shifts(shifts), START);
+    ward.apply_response(ConsoleResponse::Shifts(shifts), START);
     let screen = drawn(&mut ward, (80, 24), START);
     assert_shows(&screen, &["SHIFT", "12.0", "TAKEN AFTER", "34 s", "Anna Berg", "no pulse found"]);
     keys(&mut ward, "\u{1b}");
@@ -118,7 +118,8 @@ fn w_shows_alarm_statistics() {
 #[test]
 fn hidden_alarm_count_keeps_its_priority_mark() {
     use ::alarms::Sign;
-    let grave = |sign, text| AlarmView { priority: Priority::High, ..need(Condition::TooLow(sign), text) };
+    let grave =
+        |sign, text| AlarmView { priority: Priority::High, ..alarm_fixture(Condition::TooLow(sign), text) };
     let mut ward = beds(2);
     ward.patients[0].name = Some("Maximiliana Theodora".into());
     ward.patients[0].needs = vec![
@@ -127,7 +128,7 @@ fn hidden_alarm_count_keeps_its_priority_mark() {
         grave(Sign::Respiration, "RESP 6 < 10"),
     ];
     assert_shows(&drawn(&mut ward, (80, 24), START), &["HR low; SpO2 low; RESP low"]);
-    ward.patients[0].needs.insert(0, need(Condition::NoHeartbeat, "NO HEARTBEAT"));
+    ward.patients[0].needs.insert(0, alarm_fixture(Condition::NoHeartbeat, "NO HEARTBEAT"));
     assert_shows(&drawn(&mut ward, (80, 24), START), &["NO HEARTBEAT; HR low; SpO2 low;+1!!!"]);
     let coloured = buffer(&mut ward, (80, 24), Palette::Colours, START);
     let is_oxygen = |cells: &&[ratatui::buffer::Cell]| cells.iter().map(|cell| cell.symbol()).eq(["9", "8"]);
@@ -137,8 +138,13 @@ fn hidden_alarm_count_keeps_its_priority_mark() {
 #[test]
 fn accepted_help_call_shows_timeout_and_hand_back_key() {
     let (state, owner) = (::alarms::State::Ack, Some("Ann".into()));
-    let help = AlarmView { state, owner, priority: Priority::High, ..need(Condition::Help, "CALL FOR HELP") };
-    let mut ward = crate::fixtures::state(picture(
+    let help = AlarmView {
+        state,
+        owner,
+        priority: Priority::High,
+        ..alarm_fixture(Condition::Help, "CALL FOR HELP")
+    };
+    let mut ward = crate::fixtures::state(snapshot_event(
         vec![PatientView { needs: vec![help], ..patient("P001") }],
         Vec::new(),
     ));
@@ -149,7 +155,7 @@ fn accepted_help_call_shows_timeout_and_hand_back_key() {
 
 #[test]
 fn low_alarm_never_displaces_an_accepted_high_one() {
-    let mut ward = called();
+    let mut ward = ward_with_alarms();
     ward.calls.list.alarms[0].owner = Some("Ann".into());
     assert_shows(&drawn(&mut ward, (80, 24), START), &["2 ALARMS", "Name 7: HR 132", "1 more"]);
     ward.calls.list.alarms.remove(1);
@@ -161,17 +167,22 @@ fn low_alarm_never_displaces_an_accepted_high_one() {
 
 #[test]
 fn discharged_patients_alarm_can_be_accepted() {
-    let mut alarm =
-        need(Condition::NoHeartbeat, "NO HEARTBEAT, discharged by the night nurse: check the patient");
+    let mut alarm = alarm_fixture(
+        Condition::NoHeartbeat,
+        "NO HEARTBEAT, discharged by the night nurse: check the patient",
+    );
     (alarm.patient, alarm.name) = (Some("P009".into()), Some("Patient Z".into()));
     (alarm.state, alarm.since) = (::alarms::State::Latched, rfc3339(START.wall));
     alarm.course.latch = Some(::alarms::Latch::Discharge);
-    let mut ward = state(picture(Vec::new(), Vec::new()));
+    let mut ward = state(snapshot_event(Vec::new(), Vec::new()));
     ward.calls.list.alarms = vec![alarm];
-    ward.read_line(protocol::time::Monotonic(0));
+    ward.track_banner(protocol::time::Monotonic(0));
     let banner = format!("Patient Z: at {} NO HEARTBEAT, discharged", time::clock(START.wall));
     assert_shows(&drawn(&mut ward, (80, 24), START), &[&banner]);
-    assert_eq!(keys(&mut ward, "a"), Act::Ask(Ask::call(op::TakeAlarm { alarm: 1, name: None })));
+    assert_eq!(
+        keys(&mut ward, "a"),
+        KeyOutcome::Ask(ConsoleRequest::call(op::TakeAlarm { alarm: 1, name: None }))
+    );
 }
 
 #[test]
@@ -185,11 +196,11 @@ fn reduced_monitoring_and_spot_readings_are_shown_on_the_bed() {
     });
     let mut bed = measured(named("P001", "Patient A", "1"), sample(1, START));
     bed.monitoring = serde_json::from_value(monitoring).unwrap();
-    let mut typed_only = state(picture(vec![bed.clone()], Vec::new()));
+    let mut typed_only = state(snapshot_event(vec![bed.clone()], Vec::new()));
     assert_shows(&drawn(&mut typed_only, (80, 24), START), &["36.8   60/30!"]);
     bed.readings[2].quantity = QuantityView::new(&KnownQuantity::SYSTOLIC.measured(60, 0));
     bed.readings[2].current = false;
-    let mut ward = state(picture(vec![bed], Vec::new()));
+    let mut ward = state(snapshot_event(vec![bed], Vec::new()));
     assert_shows(&drawn(&mut ward, (40, 12), START), &["#Patient A"]);
     assert_shows(&drawn(&mut ward, (80, 24), START), &["SpO2 RISKY limits 58..", "36.8   60/30!"]);
     keys(&mut ward, "\n");
@@ -203,7 +214,7 @@ fn an_extreme_value_is_marked_as_beyond_its_limit() {
     let mut bed = measured(patient("P001"), sample(1, START));
     bed.readings[0].quantity = QuantityView::new(&KnownQuantity::HEART_RATE.measured(28, 0));
     bed.beyond = vec![::alarms::Sign::HeartRate];
-    assert_shows(&drawn(&mut state(picture(vec![bed], Vec::new())), (80, 24), START), &["28!"]);
+    assert_shows(&drawn(&mut state(snapshot_event(vec![bed], Vec::new())), (80, 24), START), &["28!"]);
 }
 
 #[test]
@@ -211,16 +222,16 @@ fn a_count_of_hidden_alarms_does_not_read_as_a_score() {
     let score = AlarmView {
         value: Some(9.0),
         priority: Priority::High,
-        ..need(Condition::Score, "NEWS2 9: critical care NOW")
+        ..alarm_fixture(Condition::Score, "NEWS2 9: critical care NOW")
     };
-    let words = [score, need(Condition::NoPulse, "no pulse found")]
-        .map(|alarm| gateway_model::bed::Word::of(&alarm, std::time::Duration::ZERO));
+    let words = [score, alarm_fixture(Condition::NoPulse, "no pulse found")]
+        .map(|alarm| gateway_model::bed::BedLabel::of(&alarm, std::time::Duration::ZERO));
     assert_eq!(ward::fitting(&words, 20), "NEWS2 9; 1 more!!");
 }
 
 #[test]
 fn fibrillation_replaces_the_heart_rate_until_it_is_stale() {
-    let mut ward = state(picture(vec![gateway_model::fixtures::fibrillating()], Vec::new()));
+    let mut ward = state(snapshot_event(vec![gateway_model::fixtures::fibrillating()], Vec::new()));
     for typed in ["", "\n"] {
         keys(&mut ward, typed);
         assert_shows(&drawn(&mut ward, (80, 24), START), &["  VF ", "rhythm: ventricular fibrillation"]);
@@ -236,14 +247,15 @@ fn bed_explains_missing_rhythm_analysis() {
         (KnownQuantity::RHYTHM.reading(Err(Reason::NO_SIGNAL)), "ECG OFF"),
         (KnownQuantity::RHYTHM.reading(Err(Reason::MOTION)), "cannot analyse ECG"),
     ] {
-        let mut ward = state(picture(vec![gateway_model::fixtures::analysed(&[quantity])], Vec::new()));
+        let mut ward =
+            state(snapshot_event(vec![gateway_model::fixtures::analysed(&[quantity])], Vec::new()));
         assert_shows(&drawn(&mut ward, (80, 24), START), &[text]);
     }
 }
 
 #[test]
 fn banner_drops_the_asystole_term_during_fibrillation() {
-    let mut ward = called();
+    let mut ward = ward_with_alarms();
     assert_shows(&drawn(&mut ward, (120, 40), START), &["NO HEARTBEAT for 7 min (asystole)"]);
     let alarms = &mut ward.calls.list.alarms;
     alarms.push(AlarmView {
@@ -256,15 +268,15 @@ fn banner_drops_the_asystole_term_during_fibrillation() {
 
 #[test]
 fn banner_counts_the_unanswered_alarms_behind_the_first() {
-    let mut ward = called();
-    ward.calls.list.alarms[1].call = Some(::alarms::Standing::Unanswered {});
+    let mut ward = ward_with_alarms();
+    ward.calls.list.alarms[1].call = Some(::alarms::EscalationStage::Unanswered {});
     assert_shows(&drawn(&mut ward, (80, 24), START), &["Name 3: NO HEARTBEAT", "; +1 UNANSWERED"]);
     assert_shows(&drawn(&mut ward, (120, 40), START), &["and 1 more: 1 UNANSWERED"]);
 }
 
 #[test]
 fn standby_is_shown_before_a_long_alarm_text() {
-    let mut ward = called();
+    let mut ward = ward_with_alarms();
     ward.patients[2].standby_until = Some("2030-01-01T12:00:00.000Z".into());
     ward.patients[2].needs[0].text += " for 20 s, put on standby by Ann";
     ward.patients[2].needs[0].course.latch = Some(::alarms::Latch::Standby);
@@ -275,12 +287,12 @@ fn standby_is_shown_before_a_long_alarm_text() {
 fn abbreviated_alarms_keep_their_owner() {
     let alarm = |condition: &str, text| AlarmView {
         priority: Priority::High,
-        ..need(condition.parse().unwrap(), text)
+        ..alarm_fixture(condition.parse().unwrap(), text)
     };
     let vf = alarm("ventricular_fibrillation", "VENTRICULAR FIBRILLATION");
     let vf = AlarmView { owner: Some("Night Nurse A".into()), state: ::alarms::State::Ack, ..vf };
     let words = [vf, alarm("ventricular_tachycardia", "ventricular tachycardia 180 /min")]
-        .map(|alarm| gateway_model::bed::Word::of(&alarm, std::time::Duration::ZERO));
+        .map(|alarm| gateway_model::bed::BedLabel::of(&alarm, std::time::Duration::ZERO));
     assert_eq!(ward::fitting(&words, 26), "VF (Night Nurse A); VT");
     assert_eq!(ward::fitting(&words, 20), "VF (Night …); VT");
     assert_eq!(ward::fitting(&words, 10), "VF; VT", "an owner never hides an alarm");
@@ -288,8 +300,8 @@ fn abbreviated_alarms_keep_their_owner() {
 
 #[test]
 fn banner_never_cuts_the_count_of_other_alarms() {
-    let mut ward = called();
-    ward.calls.list.alarms[1].call = Some(::alarms::Standing::Unanswered {});
+    let mut ward = ward_with_alarms();
+    ward.calls.list.alarms[1].call = Some(::alarms::EscalationStage::Unanswered {});
     ward.calls.list.alarms[0].text =
         "NO HEARTBEAT for 20 s, put on standby by Nurse A: check the patient".into();
     for (size, end) in [((80, 24), "…; +1 UNANSWERED"), ((60, 16), "…; +1"), ((40, 12), "…")] {

@@ -11,7 +11,7 @@ use super::*;
 
 fn hospital(ids: &[&str], method: Method) -> State {
     let beds = ids.iter().map(|id| hospital_bed(id, method, Some(0.97))).collect();
-    state(picture(beds, ids.iter().copied().map(hospital_device).collect()))
+    state(snapshot_event(beds, ids.iter().copied().map(hospital_device).collect()))
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn ward_shows_current_pressure_and_uncoloured_anomaly_score() {
 #[test]
 fn alarm_text_displaces_the_anomaly_column() {
     let mut state = hospital(&["patient_1"], Method::DIRECT);
-    state.patients[0].needs = vec![need(Condition::NoHeartbeat, "NO HEARTBEAT")];
+    state.patients[0].needs = vec![alarm_fixture(Condition::NoHeartbeat, "NO HEARTBEAT")];
     let screen = drawn(&mut state, (70, 24), START);
     assert_shows(&screen, &["121/78", "NO HEARTBEAT 7 min"]);
     assert!(!screen.contains("ANOM"), "{screen}");
@@ -46,7 +46,7 @@ fn mqtt_bed_shows_all_values_and_no_waveforms() {
     for method in [Method::DIRECT, Method::INSECURE_LINK] {
         let mut state = hospital(&["patient_1"], method);
         keys(&mut state, "\n");
-        assert_eq!(state.all_looked_at(), [None, None]);
+        assert_eq!(state.viewed_devices(), [None, None]);
         let screen = drawn(&mut state, (80, 24), START).split_whitespace().collect::<Vec<_>>().join(" ");
         assert_shows(&screen, &["121/78 mmHg", "EtCO2 38 mmHg", "7.2 10^9/L", "glucose 95 mg/dL"]);
         assert_shows(&screen, &["anomaly 0.97", "never replaces NEWS2 or an alarm"]);
@@ -60,9 +60,9 @@ fn mqtt_bed_shows_all_values_and_no_waveforms() {
 #[test]
 fn wearable_beside_an_mqtt_monitor_keeps_its_waveforms() {
     let bed = hospital_bed("P001", Method::DIRECT, None);
-    let mut state = state(picture(vec![bed], vec![hospital_device("P001"), wearable("P001")]));
+    let mut state = state(snapshot_event(vec![bed], vec![hospital_device("P001"), wearable("P001")]));
     keys(&mut state, "\n");
-    assert_eq!(state.looked_at(), Some(WORN.to_string().as_str()));
+    assert_eq!(state.viewed_wearable(), Some(WORN.to_string().as_str()));
     assert_shows(&drawn(&mut state, (80, 24), START), &["ECG", "121/78", "no score"]);
 }
 

@@ -3,7 +3,7 @@
 use ::alarms::Sign;
 use gateway_model::{
     actor::Role,
-    fixtures::{OLD, old_bed, old_device},
+    fixtures::{OLD, legacy_bed, legacy_device_view},
     view::LegacyStatus,
 };
 
@@ -11,8 +11,8 @@ use super::*;
 
 /// A ward where one patient has a legacy device, another has none, and the device `box2` is unassigned.
 fn old_ward(needs: Vec<AlarmView>) -> State {
-    let beds = vec![PatientView { needs, ..old_bed() }, named("P002", "Name B", "2")];
-    let mut state = state(picture(beds, vec![old_device()]));
+    let beds = vec![PatientView { needs, ..legacy_bed() }, named("P002", "Name B", "2")];
+    let mut state = state(snapshot_event(beds, vec![legacy_device_view()]));
     let (listen, waiting) = (Some("127.0.0.1:9998".into()), vec!["box2".into()]);
     state.status.as_mut().unwrap().legacy = Some(LegacyStatus { listen, waiting, ..LegacyStatus::default() });
     state
@@ -35,8 +35,8 @@ fn legacy_bed_shows_its_readings_and_insecure_link() {
         &["36.6~", "only TEMP  insecure link", "~ insecure link"],
     );
     keys(&mut state, "\n");
-    assert_eq!((state.looked_at(), state.old_device().unwrap().id.as_str()), (None, OLD));
-    state.see_signal(pulse(), START);
+    assert_eq!((state.viewed_wearable(), state.viewed_legacy_device().unwrap().id.as_str()), (None, OLD));
+    state.apply_waveform(pulse(), START);
     let screen = drawn(&mut state, (80, 24), START);
     let values = "signal 2.01 V, x -0.25 y +0.10 z +0.98 g, MCU 27.0 °C, IMU 26.5 °C";
     assert_shows(&screen, &["Only temperature is monitored", "not measured", values]);
@@ -49,8 +49,8 @@ fn legacy_bed_shows_its_readings_and_insecure_link() {
 
 #[test]
 fn alarm_names_the_insecure_link() {
-    let fever = need(Condition::TooHigh(Sign::Temperature), "TEMP 39.5 > 38.5");
-    let mut state = old_ward(vec![AlarmView { origin: old_device().origin, ..fever }]);
+    let fever = alarm_fixture(Condition::TooHigh(Sign::Temperature), "TEMP 39.5 > 38.5");
+    let mut state = old_ward(vec![AlarmView { origin: legacy_device_view().origin, ..fever }]);
     assert_shows(
         &drawn(&mut state, (80, 24), START),
         &["(insecure link)", "TEMP 39.5 > 38.5  insecure link"],
@@ -60,12 +60,12 @@ fn alarm_names_the_insecure_link() {
 
 #[test]
 fn bed_shows_wearable_and_legacy_waveforms_together() {
-    let mut bed = old_bed();
+    let mut bed = legacy_bed();
     bed.readings.extend(measured(patient("P001"), sample(1, START)).readings.into_iter().take(3));
-    let mut state = state(picture(vec![bed], vec![old_device(), wearable("P001")]));
+    let mut state = state(snapshot_event(vec![bed], vec![legacy_device_view(), wearable("P001")]));
     keys(&mut state, "\n");
-    state.see_signal(pulse(), START);
-    state.see_signal(ecg(&WORN.to_string()), START);
+    state.apply_waveform(pulse(), START);
+    state.apply_waveform(ecg(&WORN.to_string()), START);
     assert!(!state.waves.old.samples.is_empty() && !state.waves.ecg.samples.is_empty());
     let screen = drawn(&mut state, (80, 24), START);
     assert_shows(&screen, &["ECG", "pulse signal, insecure link"]);
@@ -76,21 +76,28 @@ fn bed_shows_wearable_and_legacy_waveforms_together() {
 fn legacy_device_assignment_needs_an_explicit_patient() {
     let mut state = old_ward(Vec::new());
     assert_shows(&drawn(&mut state, (80, 24), START), &["box2 is sending but unassigned", "press g"]);
-    assert_eq!(keys(&mut state, "g\n\n\n"), Act::Nothing);
+    assert_eq!(keys(&mut state, "g\n\n\n"), KeyOutcome::Nothing);
     assert_shows(&drawn(&mut state, (80, 24), START), &["Who wears box2?"]);
     keys(&mut state, "p002\n");
     assert_shows(&drawn(&mut state, (80, 24), START), &["Assign box2 to Name B (room 2)? y/N"]);
     assert_eq!(
         keys(&mut state, "y"),
-        Act::Ask(Ask::call(op::LegacyAssign { name: "box2".into(), patient: "P002".into() }))
+        KeyOutcome::Ask(ConsoleRequest::call(op::LegacyAssign {
+            name: "box2".into(),
+            patient: "P002".into()
+        }))
     );
     keys(&mut state, "g");
     key(&mut state, crossterm::event::KeyCode::Down);
     assert_eq!(
         keys(&mut state, "\ny"),
-        Act::Ask(Ask::call(op::Revoke { kind: "wearable".into(), name: OLD.into(), lost: false }))
+        KeyOutcome::Ask(ConsoleRequest::call(op::Revoke {
+            kind: "wearable".into(),
+            name: OLD.into(),
+            lost: false
+        }))
     );
     state.calls.list.staff.insert("Nurse A".into(), Role::Nurse);
-    assert_eq!(keys(&mut state, "g\np002\ny"), Act::Nothing);
+    assert_eq!(keys(&mut state, "g\np002\ny"), KeyOutcome::Nothing);
     assert!(matches!(state.screens.last(), Some(Screen::Who { .. })));
 }

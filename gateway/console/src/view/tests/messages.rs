@@ -22,23 +22,23 @@ fn broadcasts_list_unread_recipients() {
 #[test]
 fn broadcast_shows_as_unsent_until_the_gateway_confirms() {
     let mut beds = beds(12);
-    let Act::Ask(ask) = keys(&mut beds, "eFire on floor 2\ny") else { panic!() };
+    let KeyOutcome::Ask(ask) = keys(&mut beds, "eFire on floor 2\ny") else { panic!() };
     keys(&mut beds, "?");
-    beds.say(Tone::Warning, "something else", START);
+    beds.show_notice(Tone::Warning, "something else", START);
     for size in SIZES {
         assert_shows(&drawn(&mut beds, size, after(4)), &["NOT SENT YET: \"Fire on floor 2\""]);
         assert_shows(&drawn(&mut beds, size, after(12)), &["NOT SENT YET after 12 s: telephone"]);
     }
-    beds.answered(&ask, Answer::Sent(Box::new(report(3, &["P002"]))), after(12));
+    beds.answered(&ask, ConsoleResponse::Sent(Box::new(report(3, &["P002"]))), after(12));
     assert!(!drawn(&mut beds, (80, 24), after(12)).contains("NOT SENT"));
     // The gateway stops before it confirms the next broadcast.
-    let Act::Ask(ask) = keys(&mut beds, "eFlood\ny") else { panic!() };
-    beds.hear(Answer::Gone, after(13));
+    let KeyOutcome::Ask(ask) = keys(&mut beds, "eFlood\ny") else { panic!() };
+    beds.apply_response(ConsoleResponse::Gone, after(13));
     assert_shows(
         &drawn(&mut beds, (80, 24), after(13)),
         &["Lost the connection", "NOT SENT YET", "\"Flood\""],
     );
-    beds.answered(&ask, Answer::Refused("gone".into()), after(13));
+    beds.answered(&ask, ConsoleResponse::Refused("gone".into()), after(13));
     assert_shows(&drawn(&mut beds, (80, 24), after(13)), &["Perhaps NOT SENT: \"Flood\""]);
 }
 

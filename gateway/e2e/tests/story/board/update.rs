@@ -10,7 +10,7 @@ use std::{
 
 use serde_json::Value;
 
-use super::{Bench, Board, said};
+use super::{Bench, Board, line_text};
 use crate::support::{Program, Ward};
 
 /// Length of a firmware image's header, in bytes.
@@ -21,18 +21,18 @@ const HARDWARE: &str = "qemu-lm3s6965";
 /// The publicly known test signing key that the firmware was built to trust.
 const KEY: &str = include_str!("../../../../../wearable-fw/boards/qemu-lm3s6965/test-only-maker");
 /// An address at which no gateway listens.
-const NOBODY: &str = "127.0.0.1:1";
+const NO_GATEWAY: &str = "127.0.0.1:1";
 
 /// The loader's boot decision, parsed from its output.
 #[derive(Debug, PartialEq, Eq)]
-struct Start {
+struct BootDecision {
     slot: char,
     version: u32,
     on_trial: bool,
     given_up: Option<String>,
 }
 
-impl Start {
+impl BootDecision {
     const fn of(slot: char, version: u32) -> Self {
         Self { slot, version, on_trial: false, given_up: None }
     }
@@ -74,7 +74,7 @@ impl Bench {
         fs::write(&file, body).unwrap();
         let line = ["firmware", "sign", &file, "--key", &key, "--hardware", HARDWARE];
         let more = ["--version", &version.to_string(), "--out", &signed];
-        self.place.run("wearable", &[&line[..], &more].concat()).ended(0, &[]);
+        self.place.run("wearable", &[&line[..], &more].concat()).assert_exit(0, &[]);
         signed.into()
     }
 
@@ -88,12 +88,12 @@ impl Bench {
 
     /// Runs the loader and copies the image that it selects into the chip's flash.
     #[track_caller]
-    fn load(&self) -> Start {
+    fn load(&self) -> BootDecision {
         let mut command = self.machine(&self.image.with_file_name("loader"));
         command.args(["-serial", "null", "-serial", "stdio"]);
         let lines = Program::start(command, None).end().lines;
         let mut lines: Vec<&str> =
-            lines.iter().filter_map(|line| said(line).strip_prefix("loader: ")).collect();
+            lines.iter().filter_map(|line| line_text(line).strip_prefix("loader: ")).collect();
         let line = lines.pop().unwrap();
         let words: Vec<&str> = line.split([' ', ',']).filter(|word| !word.is_empty()).collect();
         let ["start", "slot", slot, "version", version, length, "bytes", "at", body, ref trial @ ..] =
@@ -103,7 +103,7 @@ impl Bench {
         };
         let [length, body] = [length, body].map(|number| number.parse::<usize>().unwrap());
         fs::write(self.flash(), &fs::read(self.card()).unwrap()[body..body + length]).unwrap();
-        Start {
+        BootDecision {
             slot: slot.parse().unwrap(),
             version: version.parse().unwrap(),
             on_trial: !trial.is_empty(),
@@ -120,26 +120,26 @@ impl Board {
     /// Waits for the next update progress line and returns the bytes received.
     #[track_caller]
     fn received(&self, version: u32) -> u32 {
-        let told = self.says(&format!("update: receiving, version {version}, "));
+        let told = self.wait_for_line(&format!("update: receiving, version {version}, "));
         told.split(' ').next().unwrap().parse().unwrap()
     }
 
     /// Waits until the board resets itself.
     #[track_caller]
-    fn starts_again(self) {
-        self.says("starting again");
-        self.console.end().ended(0, &[]);
+    fn wait_for_reset(self) {
+        self.wait_for_line("starting again");
+        self.console.end().assert_exit(0, &[]);
     }
 }
 
 #[track_caller]
 fn publish(ward: &Ward, file: &Path) {
-    ward.verb(&["firmware", "publish", file.to_str().unwrap()]).ended(0, &[]);
+    ward.cli(&["firmware", "publish", file.to_str().unwrap()]).assert_exit(0, &[]);
 }
 
 /// Returns the status that the wearable last reported to the gateway.
-fn told(ward: &Ward) -> Value {
-    ward.ask(&["wearables"])[0]["status"].clone()
+fn reported_status(ward: &Ward) -> Value {
+    ward.cli_json(&["wearables"])[0]["status"].clone()
 }
 
 #[test]
@@ -148,12 +148,12 @@ fn update_survives_power_loss_and_rolls_back_a_bad_image() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     bench.fill_card(&fs::read(bench.sign(&bench.application("0.1.0"), 1)).unwrap());
-    assert_eq!(bench.load(), Start::of('A', 1));
+    assert_eq!(bench.load(), BootDecision::of('A', 1));
     let mut board = bench.run(&ward.wearables);
-    board.says("image: version 1");
+    board.wait_for_line("image: version 1");
     board.pair(&ward);
-    board.acknowledges(1);
-    assert_eq!(told(&ward)["firmware_version"], 1);
+    board.wait_for_acks(1);
+    assert_eq!(reported_status(&ward)["firmware_version"], 1);
 
     // After each power cut, the old firmware boots and the transfer resumes where it stopped.
     let length = u32::try_from(bench.application("0.2.0").len()).unwrap();
@@ -165,33 +165,33 @@ fn update_survives_power_loss_and_rolls_back_a_bad_image() {
             before = board.received(2);
         }
         board.power_off();
-        assert_eq!(bench.load(), Start::of('A', 1));
+        assert_eq!(bench.load(), BootDecision::of('A', 1));
         board = bench.run(&ward.wearables);
     }
     assert!(board.received(2) >= before);
-    board.says(&format!("update: verified, version 2, {length} of"));
+    board.wait_for_line(&format!("update: verified, version 2, {length} of"));
     board.power_off();
 
     // Cut the power again during the new image's trial boot.
-    assert_eq!(bench.load(), Start::trial('B', 2));
-    let board = bench.run(NOBODY);
-    board.says("vitalward-board 0.2.0");
-    board.says("image: version 2");
-    board.says("memory: ");
+    assert_eq!(bench.load(), BootDecision::trial('B', 2));
+    let board = bench.run(NO_GATEWAY);
+    board.wait_for_line("vitalward-board 0.2.0");
+    board.wait_for_line("image: version 2");
+    board.wait_for_line("memory: ");
     board.power_off();
-    assert_eq!(bench.load(), Start::trial('B', 2));
+    assert_eq!(bench.load(), BootDecision::trial('B', 2));
     let board = bench.run(&ward.wearables);
-    board.says("update: confirmed, version 2");
-    board.acknowledges(3);
-    let status = told(&ward);
+    board.wait_for_line("update: confirmed, version 2");
+    board.wait_for_acks(3);
+    let status = reported_status(&ward);
     assert_eq!((&status["firmware_version"], &status["update"]["state"]), (&2.into(), &"confirmed".into()));
 
     // Publish a correctly signed image that contains no valid code.
     publish(&ward, &bench.sign(&[0xa5; 8 * 1024], 3));
-    board.says("update: verified, version 3");
-    board.starts_again();
+    board.wait_for_line("update: verified, version 3");
+    board.wait_for_reset();
     for _ in 0..3 {
-        assert_eq!(bench.load(), Start::trial('A', 3));
+        assert_eq!(bench.load(), BootDecision::trial('A', 3));
         let code = Program::start(bench.machine(&bench.flash()), None).end().code;
         assert_ne!(code, Some(0), "the image must fault at once");
     }
@@ -199,7 +199,7 @@ fn update_survives_power_loss_and_rolls_back_a_bad_image() {
     assert_eq!((started.slot, started.version), ('B', 2));
     assert!(started.given_up.unwrap().contains("failed on this device"));
     let board = bench.run(&ward.wearables);
-    board.says("update: refused, version 3 or a higher one failed on this device");
+    board.wait_for_line("update: refused, version 3 or a higher one failed on this device");
 
     // Alter the version number after signing.
     let image = bench.sign(&bench.application("0.4.0"), 4);
@@ -207,15 +207,15 @@ fn update_survives_power_loss_and_rolls_back_a_bad_image() {
     altered[51] = 9;
     fs::write(&image, altered).unwrap();
     publish(&ward, &image);
-    board.says("update: refused, version 9 was altered");
-    board.acknowledges(2);
-    assert_eq!(told(&ward)["update"]["state"], "refused");
+    board.wait_for_line("update: refused, version 9 was altered");
+    board.wait_for_acks(2);
+    assert_eq!(reported_status(&ward)["update"]["state"], "refused");
     board.power_off();
 
     // The loader's boot record is valid for one boot only.
-    let board = bench.run(NOBODY);
-    board.says("image: no loader started this one");
-    board.says("memory: ");
+    let board = bench.run(NO_GATEWAY);
+    board.wait_for_line("image: no loader started this one");
+    board.wait_for_line("memory: ");
     board.power_off();
-    assert_eq!(bench.load(), Start::of('B', 2));
+    assert_eq!(bench.load(), BootDecision::of('B', 2));
 }

@@ -12,38 +12,38 @@ use host::Clock;
 use serde_json::Value;
 
 use super::{
-    account::{Account, Answer, Emergency, joined},
-    judge::Record,
-    plan::{BEDS, Cycle, Fault, Harm, Who},
+    evaluation::GatewayRecord,
+    history::{AlertOutcome, Emergency, ExpectedHistory, joined},
+    plan::{BEDS, Cycle, Fault, FaultKind, Target},
 };
-use crate::support::{Disk, Program, SetClock, Spot, Ward};
+use crate::support::{AdjustableClock, Disk, Program, TestHost, Ward};
 
 /// Timeout for recovery from faults. A refused wearable backs off for a minute, and the machine may be busy.
-const RECOVERY: Duration = Duration::from_secs(150);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(150);
 /// How long to wait for the gateway to accept an alert before injecting the fault anyway.
-const TAKEN: Duration = Duration::from_secs(3);
+const ALERT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The longest interval between reads of the programs' output. Gateway output triggers a read sooner.
-const LOOK: Duration = Duration::from_millis(40);
+const POLL_INTERVAL: Duration = Duration::from_millis(40);
 /// Samples per second from each wearable.
 const SPEED: &str = "2";
 
 /// One program's simulated machine, with its own clock and disk.
 struct Computer {
-    spot: Spot,
+    spot: TestHost,
     /// `None` for a wearable, which has no wall clock of its own.
-    clock: Option<SetClock>,
+    clock: Option<AdjustableClock>,
     disk: Disk,
 }
 
 impl Computer {
-    fn new(home: &Spot, who: Who) -> Self {
-        let clock = (!matches!(who, Who::Wearable(_))).then(SetClock::new);
+    fn new(home: &TestHost, who: Target) -> Self {
+        let clock = (!matches!(who, Target::Wearable(_))).then(AdjustableClock::new);
         let disk = Disk::new(home, &format!("disk-{who}"));
         let spot = clock.as_ref().map_or_else(|| home.clone(), |clock| home.with(clock)).on(&disk);
         Self { spot, clock, disk }
     }
 
-    fn mend_disk(&self) {
+    fn clear_disk_faults(&self) {
         for switch in ["full", "crammed", "slow", "stalled"] {
             fs::remove_file(self.disk.switch(switch)).ok();
         }
@@ -51,13 +51,13 @@ impl Computer {
 }
 
 pub(crate) struct Clinic {
-    home: Spot,
+    home: TestHost,
     ward: Ward,
-    computers: BTreeMap<Who, Computer>,
+    computers: BTreeMap<Target, Computer>,
     /// The running client processes.
-    clients: BTreeMap<Who, Program>,
+    clients: BTreeMap<Target, Program>,
     /// Running `gateway alert` commands: alert text, process and outcome so far.
-    raising: Vec<(String, Program, Answer)>,
+    raising: Vec<(String, Program, AlertOutcome)>,
     /// Text of the last alert that the gateway accepted.
     taken: String,
     recovery_key: String,
@@ -66,24 +66,24 @@ pub(crate) struct Clinic {
     cycle: u32,
     time: Clock,
     log: File,
-    account: Account,
-    record: Record,
+    account: ExpectedHistory,
+    record: GatewayRecord,
 }
 
-fn clients() -> impl Iterator<Item = Who> {
-    (0..BEDS).flat_map(|bed| [Who::Patient(bed), Who::Wearable(bed)])
+fn clients() -> impl Iterator<Item = Target> {
+    (0..BEDS).flat_map(|bed| [Target::Patient(bed), Target::Wearable(bed)])
 }
 
 impl Clinic {
     /// Starts a ward, pairs all clients, copies their data directories and makes a first backup.
-    pub(crate) fn open(home: &Spot, cycle: u32) -> Self {
-        let computers = clients().chain([Who::Gateway]).map(|who| (who, Computer::new(home, who)));
+    pub(crate) fn open(home: &TestHost, cycle: u32) -> Self {
+        let computers = clients().chain([Target::Gateway]).map(|who| (who, Computer::new(home, who)));
         let computers: BTreeMap<_, _> = computers.collect();
-        let ward = Ward::launched(computers[&Who::Gateway].spot.clone(), &[], &["--web", "off"]);
+        let ward = Ward::launched(computers[&Target::Gateway].spot.clone(), &[], &["--web", "off"]);
         fs::create_dir(home.path().join("stick")).unwrap();
         let mut clinic = Self {
             home: home.clone(),
-            recovery_key: ward.ask(&["recovery-key"])["words"].as_str().unwrap().into(),
+            recovery_key: ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().into(),
             ward,
             computers,
             clients: BTreeMap::new(),
@@ -94,18 +94,18 @@ impl Clinic {
             cycle,
             time: Clock::start(),
             log: File::create(home.path().join("campaign.log")).unwrap(),
-            account: Account::default(),
-            record: Record::default(),
+            account: ExpectedHistory::default(),
+            record: GatewayRecord::default(),
         };
         for bed in 0..BEDS {
-            let patient = Who::Patient(bed).to_string();
+            let patient = Target::Patient(bed).to_string();
             clinic.ward.pair(&patient, &[]).kill();
             let code = clinic.ward.code(&["--wearable", "--patient", &patient]);
-            clinic.start(Who::Wearable(bed), &["--pair", &code, "--create"]);
+            clinic.start(Target::Wearable(bed), &["--pair", &code, "--create"]);
         }
-        clinic.rest();
+        clinic.settle();
         for who in clients() {
-            clinic.begin(Fault(Harm::Kill, who));
+            clinic.begin(Fault(FaultKind::Kill, who));
             clinic.start(who, &[]);
         }
         clinic.back_up();
@@ -115,11 +115,11 @@ impl Clinic {
     /// Runs a cycle: an alert, the first fault, a second alert, then the other faults. Faults end in reverse order.
     pub(crate) fn play(&mut self, cycle: &Cycle) {
         self.cycle = cycle.number;
-        self.note("campaign", &cycle.to_string());
+        self.write_log("campaign", &cycle.to_string());
         let text = self.raise("before");
         if let Some(after) = cycle.after {
-            self.listen(TAKEN, |clinic| clinic.taken == text);
-            self.listen(after, |_| false);
+            self.collect_output(ALERT_TIMEOUT, |clinic| clinic.taken == text);
+            self.collect_output(after, |_| false);
         }
         let share = cycle.lasts / u32::try_from(cycle.faults.len()).unwrap();
         for (at, fault) in cycle.faults.iter().enumerate() {
@@ -127,11 +127,11 @@ impl Clinic {
             if at == 0 {
                 self.raise("amid");
             }
-            self.listen(share, |_| false);
+            self.collect_output(share, |_| false);
         }
         cycle.faults.iter().rev().for_each(|fault| self.end(*fault));
         if cycle.rests {
-            self.rest();
+            self.settle();
         }
         if self.lacks_backup || cycle.rests && cycle.backs_up {
             self.back_up();
@@ -139,28 +139,28 @@ impl Clinic {
     }
 
     /// Lets the wearables finish uploading, then reads the gateway's samples and journal.
-    pub(crate) fn close(mut self) -> (Account, Record) {
-        self.rest();
+    pub(crate) fn close(mut self) -> (ExpectedHistory, GatewayRecord) {
+        self.settle();
         // Once this final alert has arrived, any duplicate of an earlier one has arrived too.
         self.raise("after");
-        self.rest();
+        self.settle();
         for bed in 0..BEDS {
-            let who = Who::Wearable(bed);
+            let who = Target::Wearable(bed);
             // The wearable may exit before it replies, so check its own exit status instead of the command's.
             self.home.run("wearable", &["ctl", "--name", &who.to_string(), "finish"]);
             let said = self.clients.remove(&who).unwrap().end();
-            said.lines.iter().for_each(|line| self.hear(who, line));
-            said.ended(0, &[]);
+            said.lines.iter().for_each(|line| self.record_event(who, line));
+            said.assert_exit(0, &[]);
             self.record.samples[bed] = self.stored(bed);
         }
         self.record.journal = self.ask(&["follow", "--reader", "campaign", "--after", "0", "--once"]);
-        clients().chain([Who::Gateway]).for_each(|who| self.kill(who));
+        clients().chain([Target::Gateway]).for_each(|who| self.kill(who));
         (self.account, self.record)
     }
 
     /// Returns the sequence number and values of a bed's samples, in storage order.
     fn stored(&self, bed: usize) -> Vec<(u64, String)> {
-        let patient = Who::Patient(bed).to_string();
+        let patient = Target::Patient(bed).to_string();
         let stored = self.ask(&["vitals", &patient, "--last", "1000000", "--json"]).remove(0);
         let mut stored: Vec<&Value> = stored.as_array().unwrap().iter().collect();
         stored.sort_by_key(|sample| sample["cursor"].as_u64().unwrap());
@@ -174,20 +174,20 @@ impl Clinic {
     // Fault injection.
 
     fn begin(&mut self, Fault(harm, who): Fault) {
-        self.note("campaign", &format!("{harm:?} of {who} begins"));
+        self.write_log("campaign", &format!("{harm:?} of {who} begins"));
         let computer = &self.computers[&who];
         let switch = |name| drop(File::create(computer.disk.switch(name)).unwrap());
         match harm {
-            Harm::Stop => self.program(who).into_iter().for_each(|program| program.signal("STOP")),
-            Harm::FullDisk => ["full", "crammed"].into_iter().for_each(switch),
-            Harm::SlowDisk => switch("slow"),
-            Harm::StalledDisk => switch("stalled"),
-            Harm::Clock(by) => computer.clock.as_ref().unwrap().set(by, 0),
-            Harm::Kill => {
+            FaultKind::Stop => self.program(who).into_iter().for_each(|program| program.signal("STOP")),
+            FaultKind::FullDisk => ["full", "crammed"].into_iter().for_each(switch),
+            FaultKind::SlowDisk => switch("slow"),
+            FaultKind::StalledDisk => switch("stalled"),
+            FaultKind::Clock(by) => computer.clock.as_ref().unwrap().set(by, 0),
+            FaultKind::Kill => {
                 self.kill(who);
                 self.copy(who);
             }
-            Harm::Restore => {
+            FaultKind::Restore => {
                 self.kill(who);
                 self.restore(who);
             }
@@ -195,38 +195,40 @@ impl Clinic {
     }
 
     fn end(&mut self, Fault(harm, who): Fault) {
-        self.note("campaign", &format!("{harm:?} of {who} ends"));
+        self.write_log("campaign", &format!("{harm:?} of {who} ends"));
         let computer = &self.computers[&who];
         match harm {
-            Harm::Stop => self.program(who).into_iter().for_each(|program| program.signal("CONT")),
-            Harm::FullDisk | Harm::SlowDisk | Harm::StalledDisk => computer.mend_disk(),
-            Harm::Clock(_) => computer.clock.as_ref().unwrap().set(0, 0),
-            Harm::Kill | Harm::Restore if self.program(who).is_some() => {}
-            Harm::Kill | Harm::Restore => self.start(who, &[]),
+            FaultKind::Stop => self.program(who).into_iter().for_each(|program| program.signal("CONT")),
+            FaultKind::FullDisk | FaultKind::SlowDisk | FaultKind::StalledDisk => {
+                computer.clear_disk_faults()
+            }
+            FaultKind::Clock(_) => computer.clock.as_ref().unwrap().set(0, 0),
+            FaultKind::Kill | FaultKind::Restore if self.program(who).is_some() => {}
+            FaultKind::Kill | FaultKind::Restore => self.start(who, &[]),
         }
     }
 
-    fn program(&self, who: Who) -> Option<&Program> {
-        if who == Who::Gateway { self.ward.running() } else { self.clients.get(&who) }
+    fn program(&self, who: Target) -> Option<&Program> {
+        if who == Target::Gateway { self.ward.running() } else { self.clients.get(&who) }
     }
 
-    fn folder(&self, who: Who) -> PathBuf {
+    fn folder(&self, who: Target) -> PathBuf {
         self.home.path().join(format!("{}-{who}", who.program()))
     }
 
-    fn start(&mut self, who: Who, more: &[&str]) {
+    fn start(&mut self, who: Target, more: &[&str]) {
         let (computer, name) = (&self.computers[&who], who.to_string());
         // Use a new simulation seed at each start, so that samples with the same sequence number differ in value.
         self.starts += 1;
         let seed = self.starts.to_string();
         let program = match who {
-            Who::Gateway => {
+            Target::Gateway => {
                 // The gateway cannot start on a full disk; in production its service would retry until there is space.
-                computer.mend_disk();
+                computer.clear_disk_faults();
                 return self.ward.start();
             }
-            Who::Patient(_) => self.ward.patient_at(&computer.spot, &name, more),
-            Who::Wearable(_) => {
+            Target::Patient(_) => self.ward.patient_at(&computer.spot, &name, more),
+            Target::Wearable(_) => {
                 let line =
                     ["--name", &name, "--gateway", &self.ward.wearables, "--headless", "--tell-samples"];
                 computer
@@ -237,65 +239,65 @@ impl Clinic {
         self.clients.insert(who, program);
     }
 
-    fn kill(&mut self, who: Who) {
+    fn kill(&mut self, who: Target) {
         let gateway =
-            (who == Who::Gateway && self.ward.running().is_some()).then(|| self.ward.take_gateway());
+            (who == Target::Gateway && self.ward.running().is_some()).then(|| self.ward.take_gateway());
         let Some(program) = gateway.or_else(|| self.clients.remove(&who)) else { return };
         let said = program.kill();
-        said.lines.iter().for_each(|line| self.hear(who, line));
-        said.err.lines().for_each(|line| self.note(&format!("{who} (standard error)"), line));
+        said.lines.iter().for_each(|line| self.record_event(who, line));
+        said.err.lines().for_each(|line| self.write_log(&format!("{who} (standard error)"), line));
         assert_eq!(said.code, None, "{who} exited unexpectedly: {}", said.err);
         match who {
-            Who::Gateway => self.account.gateway_is_killed(),
-            Who::Patient(bed) => self.account.patients[bed].is_killed(),
-            Who::Wearable(bed) => self.account.wearables[bed].is_killed(),
+            Target::Gateway => self.account.record_gateway_kill(),
+            Target::Patient(bed) => self.account.patients[bed].record_kill(),
+            Target::Wearable(bed) => self.account.wearables[bed].record_kill(),
         }
     }
 
     /// Copies a killed client's data directory, for a later rollback.
-    fn copy(&mut self, who: Who) {
+    fn copy(&mut self, who: Target) {
         match who {
-            Who::Gateway => return,
-            Who::Patient(bed) => self.account.patients[bed].is_copied(),
-            Who::Wearable(bed) => self.account.wearables[bed].is_copied(),
+            Target::Gateway => return,
+            Target::Patient(bed) => self.account.patients[bed].record_copy(),
+            Target::Wearable(bed) => self.account.wearables[bed].record_copy(),
         }
         self.replace(&self.home.path().join(format!("copy-{who}")), &self.folder(who));
     }
 
-    fn restore(&mut self, who: Who) {
+    fn restore(&mut self, who: Target) {
         match who {
-            Who::Gateway => return self.restore_gateway(),
-            Who::Patient(bed) => self.account.patients[bed].is_set_back(),
-            Who::Wearable(bed) => self.account.wearables[bed].is_set_back(self.cycle),
+            Target::Gateway => return self.restore_gateway(),
+            Target::Patient(bed) => self.account.patients[bed].record_rollback(),
+            Target::Wearable(bed) => self.account.wearables[bed].record_rollback(self.cycle),
         }
         self.replace(&self.folder(who), &self.home.path().join(format!("copy-{who}")));
     }
 
     fn replace(&self, folder: &Path, by: &Path) {
         fs::remove_dir_all(folder).ok();
-        self.home.run("cp", &["-a", by.to_str().unwrap(), folder.to_str().unwrap()]).ended(0, &[]);
+        self.home.run("cp", &["-a", by.to_str().unwrap(), folder.to_str().unwrap()]).assert_exit(0, &[]);
     }
 
     fn restore_gateway(&mut self) {
         if std::mem::replace(&mut self.lacks_backup, true) {
             return;
         }
-        self.computers[&Who::Gateway].mend_disk();
+        self.computers[&Target::Gateway].clear_disk_faults();
         // Read the gateway's samples before discarding it, isolated from its clients and its backup.
         let (stick, away) = (self.home.path().join("stick"), self.home.path().join("stick away"));
         fs::rename(&stick, &away).unwrap();
         let ports = ["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0", "--web", "off"];
         let alone = self.ward.spot.start("gateway", &[&["--id", "D001", "--headless"], &ports[..]].concat());
-        alone.wait_within(RECOVERY, &serde_json::json!({"event": "listening"}));
+        alone.wait_within(RECOVERY_TIMEOUT, &serde_json::json!({"event": "listening"}));
         let had = std::array::from_fn(|bed| self.stored(bed));
         alone.kill();
         fs::rename(&away, &stick).unwrap();
-        fs::remove_dir_all(self.folder(Who::Gateway)).unwrap();
+        fs::remove_dir_all(self.folder(Target::Gateway)).unwrap();
         let restore =
             self.ward.spot.command("gateway", &["restore", stick.to_str().unwrap(), "--recovery-key", "-"]);
-        Program::start(restore, Some(&self.recovery_key)).end().ended(0, &[]);
-        self.listen(Duration::ZERO, |_| false);
-        self.account.gateway_is_restored(&had);
+        Program::start(restore, Some(&self.recovery_key)).end().assert_exit(0, &[]);
+        self.collect_output(Duration::ZERO, |_| false);
+        self.account.record_gateway_restore(&had);
     }
 
     // Staff actions.
@@ -304,23 +306,23 @@ impl Clinic {
     fn ask(&self, arguments: &[&str]) -> Vec<Value> {
         let begun = self.time.now().mono;
         loop {
-            let said = self.ward.verb(arguments);
+            let said = self.ward.cli(arguments);
             if !said.err.contains("is running but does not answer")
-                || self.time.now().mono.since(begun) > RECOVERY
+                || self.time.now().mono.since(begun) > RECOVERY_TIMEOUT
             {
-                said.ended(0, &[]);
+                said.assert_exit(0, &[]);
                 return said.lines;
             }
         }
     }
 
     fn back_up(&mut self) {
-        self.account.is_backed_up();
+        self.account.record_backup();
         let stick = self.home.path().join("stick");
         let place = if std::mem::take(&mut self.lacks_backup) { stick.to_str().unwrap() } else { "--now" };
         let backup = self.ask(&["backup", place, "--json"]).remove(0);
         assert!(backup["trouble"].is_null(), "the backup failed: {backup}");
-        self.note("campaign", "backed up");
+        self.write_log("campaign", "backed up");
     }
 
     fn raise(&mut self, when: &str) -> String {
@@ -330,86 +332,97 @@ impl Clinic {
             .home
             .start("gateway", &["alert", &text, "--yes", "--json", "--wait", "0ms", "--expires", "7d"]);
         self.account.emergencies.insert(text.clone(), Emergency::raised(self.cycle));
-        self.raising.push((text.clone(), verb, Answer::Failed));
+        self.raising.push((text.clone(), verb, AlertOutcome::Failed));
         text
     }
 
     // Output processing.
 
     /// Waits until each wearable has delivered a new sample and each patient has received every alert.
-    fn rest(&mut self) {
+    fn settle(&mut self) {
         let now = self.account.wearables.each_ref().map(|wearable| wearable.samples.len());
-        let silent = |account: &Account| -> Vec<String> {
+        let silent = |account: &ExpectedHistory| -> Vec<String> {
             let beds = (0..BEDS).filter(|bed| !account.wearables[*bed].has_delivered(now[*bed]));
-            beds.map(|bed| Who::Wearable(bed).to_string()).collect()
+            beds.map(|bed| Target::Wearable(bed).to_string()).collect()
         };
-        self.listen(RECOVERY, |clinic| {
+        self.collect_output(RECOVERY_TIMEOUT, |clinic| {
             silent(&clinic.account).is_empty() && clinic.account.awaited().is_empty()
         });
         // Missing alerts do not fail here; the final evaluation counts them.
         let silent = silent(&self.account);
-        assert!(silent.is_empty(), "no new samples from {silent:?} were acknowledged within {RECOVERY:?}");
-        self.account.has_rested();
+        assert!(
+            silent.is_empty(),
+            "no new samples from {silent:?} were acknowledged within {RECOVERY_TIMEOUT:?}"
+        );
+        self.account.record_settled();
     }
 
     /// Records the programs' output until `is_enough` returns true or `limit` elapses.
-    fn listen(&mut self, limit: Duration, is_enough: impl Fn(&Self) -> bool) {
+    fn collect_output(&mut self, limit: Duration, is_enough: impl Fn(&Self) -> bool) {
         let begun = self.time.now().mono;
         loop {
             let left = limit.saturating_sub(self.time.now().mono.since(begun));
-            let mut patience = left.min(LOOK);
-            for who in std::iter::once(Who::Gateway).chain(clients()) {
+            let mut patience = left.min(POLL_INTERVAL);
+            for who in std::iter::once(Target::Gateway).chain(clients()) {
                 match self.program(who).map(|program| program.drain(std::mem::take(&mut patience))) {
-                    Some(Some(lines)) => lines.iter().for_each(|line| self.hear(who, line)),
+                    Some(Some(lines)) => lines.iter().for_each(|line| self.record_event(who, line)),
                     Some(None) => self.kill(who),
                     None => {}
                 }
             }
-            self.hear_answers();
+            self.collect_alert_outcomes();
             if left.is_zero() || is_enough(self) {
                 return;
             }
         }
     }
 
-    fn hear_answers(&mut self) {
+    fn collect_alert_outcomes(&mut self) {
         for (text, verb, answer) in std::mem::take(&mut self.raising) {
             if let Some(lines) = verb.drain(Duration::ZERO) {
                 let said = |report: &Value| {
-                    if report["recorded"] == true { Answer::Recorded } else { Answer::NotRecorded }
+                    if report["recorded"] == true {
+                        AlertOutcome::Recorded
+                    } else {
+                        AlertOutcome::NotRecorded
+                    }
                 };
                 self.raising.push((text, verb, lines.first().map_or(answer, said)));
                 continue;
             }
             let said = verb.end();
-            self.note("campaign", &format!("{text}: {answer:?} {}", said.err.trim()));
+            self.write_log("campaign", &format!("{text}: {answer:?} {}", said.err.trim()));
             // An alert may fail only because the gateway is unavailable (status 69).
-            assert!(answer != Answer::Failed || said.code == Some(69), "{text} is refused: {}", said.err);
+            assert!(
+                answer != AlertOutcome::Failed || said.code == Some(69),
+                "{text} is refused: {}",
+                said.err
+            );
             self.account.emergencies.get_mut(&text).unwrap().answer = answer;
         }
     }
 
-    fn hear(&mut self, who: Who, line: &Value) {
+    fn record_event(&mut self, who: Target, line: &Value) {
         if line["event"] == "vitals" {
             return;
         }
-        self.note(&who.to_string(), &line.to_string());
+        self.write_log(&who.to_string(), &line.to_string());
         assert!(line["event"] != "lines_lost" && line["event"] != "missed", "{who} lost lines");
         match who {
-            Who::Patient(bed) => self.account.patients[bed].hear(self.cycle, line),
-            Who::Wearable(bed) => self.account.wearables[bed].hear(self.cycle, line),
-            Who::Gateway if line["event"] == "alert" => {
+            Target::Patient(bed) => self.account.patients[bed].record_event(self.cycle, line),
+            Target::Wearable(bed) => self.account.wearables[bed].record_event(self.cycle, line),
+            Target::Gateway if line["event"] == "alert" => {
                 self.taken = line["text"].as_str().unwrap_or_default().into();
             }
-            Who::Gateway if line["event"] == "renumbered" => {
-                let bed = (0..BEDS).find(|bed| line["patient"] == Who::Patient(*bed).to_string());
+            Target::Gateway if line["event"] == "renumbered" => {
+                let bed = (0..BEDS).find(|bed| line["patient"] == Target::Patient(*bed).to_string());
                 self.record.renumbered[bed.unwrap()].push(self.cycle);
             }
-            Who::Gateway => {}
+            Target::Gateway => {}
         }
     }
 
-    fn note(&mut self, who: &str, what: &str) {
+    fn write_log(&mut self, who: &str, what: &str) {
         self.log.write_all(format!("{} {who} {what}\n", self.time.now().mono.0).as_bytes()).unwrap();
     }
 }

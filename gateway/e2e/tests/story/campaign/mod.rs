@@ -2,9 +2,9 @@
 //! `tests/campaign.rs` is its command line; [`crashes`](super::crashes) runs a short campaign with the end-to-end
 //! tests.
 
-pub(crate) mod account;
 mod clinic;
-pub(crate) mod judge;
+pub(crate) mod evaluation;
+pub(crate) mod history;
 pub(crate) mod plan;
 
 use std::{
@@ -20,12 +20,12 @@ use host::Clock;
 use serde::Serialize;
 
 use self::{
-    account::Account,
     clinic::Clinic,
-    judge::{Count, Finding, Record, judge},
+    evaluation::{Count, Finding, GatewayRecord, find_discrepancies},
+    history::ExpectedHistory,
     plan::Cycle,
 };
-use crate::support::Spot;
+use crate::support::TestHost;
 
 /// The most cycles in a round. Each round uses a new ward, whose data is checked at the end.
 const ROUND: u32 = 25;
@@ -73,7 +73,10 @@ pub(crate) struct Failure {
 impl Campaign {
     /// Runs the campaign. The callback runs after each round, with its expected and stored data unless the ward got
     /// stuck.
-    pub(crate) fn run(&self, told: impl Fn(&Report, Option<&(Account, Record)>) + Sync) -> Report {
+    pub(crate) fn run(
+        &self,
+        told: impl Fn(&Report, Option<&(ExpectedHistory, GatewayRecord)>) + Sync,
+    ) -> Report {
         let length = (self.cycles.end - self.cycles.start).div_ceil(self.jobs).min(ROUND);
         let rounds = Mutex::new(self.cycles.clone().step_by(length as usize));
         let next = || rounds.lock().unwrap().next();
@@ -97,20 +100,20 @@ impl Campaign {
 }
 
 struct Round {
-    home: Spot,
+    home: TestHost,
     numbers: Range<u32>,
     /// The cycles that were started.
     cycles: Vec<Cycle>,
     /// The expected and stored data, or the reason why the ward got stuck.
-    ended: Result<(Account, Record), String>,
+    ended: Result<(ExpectedHistory, GatewayRecord), String>,
 }
 
 impl Round {
     fn play(seed: u64, numbers: Range<u32>) -> Self {
-        let (home, mut cycles) = (Spot::new(), Vec::new());
+        let (home, mut cycles) = (TestHost::new(), Vec::new());
         let ended = catch_unwind(AssertUnwindSafe(|| {
             let mut clinic = Clinic::open(&home, numbers.start);
-            for cycle in numbers.clone().map(|number| Cycle::drawn(seed, number)) {
+            for cycle in numbers.clone().map(|number| Cycle::generate(seed, number)) {
                 cycles.push(cycle.clone());
                 clinic.play(&cycle);
             }
@@ -128,8 +131,8 @@ impl Report {
                 self.cycles += numbers.end - numbers.start;
                 self.samples +=
                     account.wearables.iter().map(|wearable| wearable.samples.len()).sum::<usize>();
-                self.emergencies += account.emergencies.keys().filter(|text| account.is_out(text)).count();
-                judge(account, record)
+                self.emergencies += account.emergencies.keys().filter(|text| account.was_sent(text)).count();
+                find_discrepancies(account, record)
             }
             Err(why) => {
                 let cycle = cycles.last().map_or(numbers.start, |cycle| cycle.number);

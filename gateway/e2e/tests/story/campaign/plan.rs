@@ -12,7 +12,7 @@ pub(crate) const BEDS: usize = 2;
 
 /// The process that a fault targets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Who {
+pub(crate) enum Target {
     Gateway,
     Patient(usize),
     Wearable(usize),
@@ -20,7 +20,7 @@ pub(crate) enum Who {
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Harm {
+pub(crate) enum FaultKind {
     Kill,
     Stop,
     FullDisk,
@@ -33,12 +33,12 @@ pub(crate) enum Harm {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Fault(pub(crate) Harm, pub(crate) Who);
+pub(crate) struct Fault(pub(crate) FaultKind, pub(crate) Target);
 
 /// All combinations of fault and program. Wearables have no wall clock to set and no disk to fill.
 pub(crate) const KINDS: [Fault; 21] = {
-    use Harm::{Clock, FullDisk, Kill, Restore, SlowDisk, StalledDisk, Stop};
-    let (gateway, patient, wearable) = (Who::Gateway, Who::Patient(0), Who::Wearable(0));
+    use FaultKind::{Clock, FullDisk, Kill, Restore, SlowDisk, StalledDisk, Stop};
+    let (gateway, patient, wearable) = (Target::Gateway, Target::Patient(0), Target::Wearable(0));
     [
         Fault(Kill, gateway),
         Fault(Kill, patient),
@@ -83,9 +83,9 @@ pub(crate) struct Cycle {
     pub(crate) backs_up: bool,
 }
 
-struct Dice(ChaCha8Rng);
+struct FaultRng(ChaCha8Rng);
 
-impl Dice {
+impl FaultRng {
     fn new(seed: u64, stream: u64) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(stream);
@@ -104,11 +104,11 @@ impl Dice {
     fn fault(&mut self, kind: usize) -> Fault {
         let Fault(harm, who) = KINDS[kind];
         let (bed, step) = (self.below(BEDS), STEPS[self.below(STEPS.len())]);
-        let harm = if let Harm::Clock(way) = harm { Harm::Clock(way * step) } else { harm };
+        let harm = if let FaultKind::Clock(way) = harm { FaultKind::Clock(way * step) } else { harm };
         let who = match who {
-            Who::Gateway => Who::Gateway,
-            Who::Patient(_) => Who::Patient(bed),
-            Who::Wearable(_) => Who::Wearable(bed),
+            Target::Gateway => Target::Gateway,
+            Target::Patient(_) => Target::Patient(bed),
+            Target::Wearable(_) => Target::Wearable(bed),
         };
         Fault(harm, who)
     }
@@ -116,12 +116,12 @@ impl Dice {
 
 impl Cycle {
     /// Plans cycle `number`, counting from 1. Each block of 21 cycles has every kind of fault once as its first fault.
-    pub(crate) fn drawn(seed: u64, number: u32) -> Self {
+    pub(crate) fn generate(seed: u64, number: u32) -> Self {
         let (deal, card) = ((number as usize - 1) / KINDS.len(), (number as usize - 1) % KINDS.len());
-        let mut dealer = Dice::new(seed, 1 << 32 | deal as u64);
+        let mut dealer = FaultRng::new(seed, 1 << 32 | deal as u64);
         let mut deck: Vec<usize> = (0..KINDS.len()).collect();
         deck.sort_by_cached_key(|_| dealer.0.next_u64());
-        let mut dice = Dice::new(seed, number.into());
+        let mut dice = FaultRng::new(seed, number.into());
         let mut faults = vec![dice.fault(deck[card])];
         for _ in 0..dice.below(3) {
             let kind = dice.below(KINDS.len());
@@ -143,20 +143,20 @@ impl Fault {
     /// Describes the kind of fault, such as "full disk: gateway".
     pub(crate) fn kind(self) -> String {
         let harm = match self.0 {
-            Harm::Kill => "kill -9",
-            Harm::Stop => "SIGSTOP",
-            Harm::FullDisk => "full disk",
-            Harm::SlowDisk => "slow disk",
-            Harm::StalledDisk => "stalled disk",
-            Harm::Clock(1..) => "clock ahead",
-            Harm::Clock(_) => "clock back",
-            Harm::Restore => "restored copy",
+            FaultKind::Kill => "kill -9",
+            FaultKind::Stop => "SIGSTOP",
+            FaultKind::FullDisk => "full disk",
+            FaultKind::SlowDisk => "slow disk",
+            FaultKind::StalledDisk => "stalled disk",
+            FaultKind::Clock(1..) => "clock ahead",
+            FaultKind::Clock(_) => "clock back",
+            FaultKind::Restore => "restored copy",
         };
         format!("{harm}: {}", self.1.program())
     }
 }
 
-impl Who {
+impl Target {
     pub(crate) const fn program(self) -> &'static str {
         match self {
             Self::Gateway => "gateway",
@@ -166,7 +166,7 @@ impl Who {
     }
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Gateway => write!(f, "D001"),
@@ -181,7 +181,7 @@ impl fmt::Display for Cycle {
         write!(f, "cycle {}, {} ms", self.number, self.lasts.as_millis())?;
         for fault in &self.faults {
             write!(f, "; {} {}", fault.kind(), fault.1)?;
-            if let Harm::Clock(by) = fault.0 {
+            if let FaultKind::Clock(by) = fault.0 {
                 write!(f, " by {} s", by.abs())?;
             }
         }

@@ -2,13 +2,13 @@
 
 use std::{fs, io::Read, net::TcpListener, time::Duration};
 
-use super::{SETTINGS, address, ask, connect, get};
-use crate::support::{Spot, Ward};
+use super::{SETTINGS, address, connect, get, http_request};
+use crate::support::{TestHost, Ward};
 
 pub(super) const TOKEN: &str = "9f3c71e0b5d8246a07ce";
 
 /// Writes the configuration and token files, and returns the configuration file's path.
-pub(super) fn write(spot: &Spot, settings: &str, token: &str) -> String {
+pub(super) fn write(spot: &TestHost, settings: &str, token: &str) -> String {
     let file = spot.path().join("gateway.toml");
     fs::write(&file, settings).unwrap();
     fs::write(spot.path().join("token"), format!("{token}\n")).unwrap();
@@ -16,17 +16,17 @@ pub(super) fn write(spot: &Spot, settings: &str, token: &str) -> String {
 }
 
 pub(super) fn open(settings: &str, options: &[&str]) -> Ward {
-    let spot = Spot::new();
+    let spot = TestHost::new();
     let file = write(&spot, settings, TOKEN);
     Ward::launched(spot, &[], &[&["--config", &file], options].concat())
 }
 
 #[test]
 fn port_is_opt_in_and_serves_only_get_for_localhost() {
-    assert!(Ward::open().ask(&["status"]).get("metrics").is_none());
+    assert!(Ward::open().cli_json(&["status"]).get("metrics").is_none());
     let ward = open(SETTINGS, &[]);
     let address = address(&ward);
-    assert!(ward.verb(&["status"]).text().contains(&format!("http://{address}/metrics")));
+    assert!(ward.cli(&["status"]).text().contains(&format!("http://{address}/metrics")));
     let long = format!("Host: localhost\r\nCookie: {}", "x".repeat(40_000));
     for (request, headers, status) in [
         ("GET /metrics", "Host: localhost:8000", 200),
@@ -37,7 +37,7 @@ fn port_is_opt_in_and_serves_only_get_for_localhost() {
         ("GET /", "Host: localhost", 404),
         ("GET /metrics", &long, 431),
     ] {
-        assert_eq!(ask(&address, request, headers).0, status, "{request} {headers:.40}");
+        assert_eq!(http_request(&address, request, headers).0, status, "{request} {headers:.40}");
     }
 }
 
@@ -62,7 +62,7 @@ fn configured_token_is_required_on_every_path() {
     let address = address(&ward);
     for path in ["/metrics", "/health"] {
         let with = |token| {
-            ask(
+            http_request(
                 &address,
                 &format!("GET {path}"),
                 &format!("Host: ward.example\r\nAuthorization: Bearer {token}"),
@@ -75,17 +75,18 @@ fn configured_token_is_required_on_every_path() {
 
 #[test]
 fn unsafe_or_unusable_metrics_settings_are_refused() {
-    let (spot, taken) = (Spot::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (spot, taken) = (TestHost::new(), TcpListener::bind("127.0.0.1:0").unwrap());
     let run = |profile, listen: &str, more: &str, token| {
         let file = write(&spot, &format!("[metrics]\nlisten = '{listen}'\n{more}"), token);
         let line = "--id D001 --headless --listen 127.0.0.1:0 --wearable-listen 127.0.0.1:0 --profile";
         spot.run("gateway", &Vec::from_iter(line.split(' ').chain([profile, "--config", &file])))
     };
-    run("development", "0.0.0.0:0", "", "").ended(78, &["or set token_file"]);
-    run("development", "127.0.0.1:0", "token_file = 'token'", "short").ended(78, &["16 ASCII characters"]);
-    run("development", "127.0.0.1:0", "token_file = 'none'", "").ended(78, &["none: ", "openssl rand"]);
+    run("development", "0.0.0.0:0", "", "").assert_exit(78, &["or set token_file"]);
+    run("development", "127.0.0.1:0", "token_file = 'token'", "short")
+        .assert_exit(78, &["16 ASCII characters"]);
+    run("development", "127.0.0.1:0", "token_file = 'none'", "").assert_exit(78, &["none: ", "openssl rand"]);
     run("development", &taken.local_addr().unwrap().to_string(), "", "")
-        .ended(69, &["another [metrics] listen"]);
+        .assert_exit(69, &["another [metrics] listen"]);
     run("production", "0.0.0.0:0", "token_file = 'token'", "change-me-before-use")
-        .ended(78, &["line 2: listen", "line 3: token_file"]);
+        .assert_exit(78, &["line 2: listen", "line 3: token_file"]);
 }

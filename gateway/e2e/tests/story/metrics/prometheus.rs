@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use super::{Page, address, get, later, open, port::TOKEN};
 use crate::support::{
-    Program, Spot,
+    Program, TestHost,
     hospital::{Device, vitals},
-    program::PATIENCE,
+    program::WAIT_TIMEOUT,
 };
 
 const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
@@ -40,7 +40,7 @@ struct Prometheus {
 
 impl Prometheus {
     /// Starts Prometheus with the shipped configuration, changed to use shorter intervals and the token.
-    fn start(spot: &Spot, gateway: &str) -> Self {
+    fn start(spot: &TestHost, gateway: &str) -> Self {
         let settings = shipped("prometheus/prometheus.yml")
             .replace("127.0.0.1:8000", gateway)
             // The scrape interval is also the scrape timeout, so it cannot be much shorter.
@@ -73,9 +73,9 @@ impl Prometheus {
         clippy::disallowed_methods,
         reason = "Prometheus does not signal a scrape, so it must be polled"
     )]
-    fn finds(&self, query: &str) {
+    fn wait_for_result(&self, query: &str) {
         let escaped = query.bytes().map(|byte| format!("%{byte:02x}")).collect::<Vec<_>>().concat();
-        for _ in 0..PATIENCE.as_millis() / POLL.as_millis() {
+        for _ in 0..WAIT_TIMEOUT.as_millis() / POLL.as_millis() {
             if list(&self.api(&format!("query?query={escaped}"))["result"])
                 .any(|one| one["value"][1] != "NaN")
             {
@@ -120,7 +120,9 @@ fn promtool_accepts_configuration_and_rule_tests() {
         ["check", "rules", "alert.rules.yml"],
         ["test", "rules", "alert.rules.test.yml"],
     ] {
-        Spot::new().run("promtool", &[verb, what, &format!("{DEPLOY}/prometheus/{file}")]).ended(0, &[]);
+        TestHost::new()
+            .run("promtool", &[verb, what, &format!("{DEPLOY}/prometheus/{file}")])
+            .assert_exit(0, &[]);
     }
     let tests = shipped("prometheus/alert.rules.test.yml");
     for name in
@@ -134,8 +136,8 @@ fn promtool_accepts_configuration_and_rule_tests() {
 fn promtool_flags_only_the_established_hospital_metric_names() {
     let device = Device::new(1);
     let Some((hospital, _clock)) = is_installed().then(|| open(&[&device], "")).flatten() else { return };
-    hospital.drops("auth_failed", Device::new(1).sealed(&vitals(1)));
-    hospital.stores("patient_1", device.sealed(&vitals(25)));
+    hospital.publish_and_expect_dropped("auth_failed", Device::new(1).sealed(&vitals(1)));
+    hospital.publish_and_expect_stored("patient_1", device.sealed(&vitals(25)));
     let check = hospital.ward.spot.command("promtool", &["check", "metrics"]);
     let said = Program::start(check, Some(&Page::of(&hospital.ward).0)).end();
     let units = ["decryption", "end_to_end", "mqtt_receive", "processing"]
@@ -149,7 +151,7 @@ fn promtool_flags_only_the_established_hospital_metric_names() {
 
 #[test]
 fn every_rule_triggers_and_every_dashboard_query_has_data() {
-    let (spot, devices) = (Spot::new(), [1, 2, 3].map(Device::new));
+    let (spot, devices) = (TestHost::new(), [1, 2, 3].map(Device::new));
     let token = spot.path().join("metrics-token.txt");
     fs::write(&token, TOKEN).unwrap();
     let opened =
@@ -157,36 +159,39 @@ fn every_rule_triggers_and_every_dashboard_query_has_data() {
     let Some((mut hospital, clock)) = opened.flatten() else { return };
     let prometheus = Prometheus::start(&spot, &address(&hospital.ward));
     for device in &devices {
-        hospital.stores(device.bed.patient.as_str(), device.sealed(&vitals(70)));
+        hospital.publish_and_expect_stored(device.bed.patient.as_str(), device.sealed(&vitals(70)));
     }
-    prometheus.finds("count(heart_rate_bpm == 70) == 3");
-    prometheus.finds("absent(ALERTS)");
+    prometheus.wait_for_result("count(heart_rate_bpm == 70) == 3");
+    prometheus.wait_for_result("absent(ALERTS)");
 
     // Patient 1 has low values, patient 2 has high values and no oximeter, and patient 3 stops sending.
     clock.set(0, 300);
     let (mut low, mut high) = (later(300, Vitals { simulated: true, ..vitals(25) }), later(300, vitals(130)));
     low.values[1..6].copy_from_slice(&[85.0, 80.0, 50.0, 8.0, 25.0].map(Some));
     high.values[1..6].copy_from_slice(&[None, Some(150.0), Some(100.0), Some(30.0), Some(50.0)]);
-    hospital.stores("patient_1", devices[0].sealed(&low));
-    hospital.stores("patient_2", devices[1].sealed(&high));
-    hospital.drops("auth_failed", Device::new(1).sealed(&vitals(1)));
+    hospital.publish_and_expect_stored("patient_1", devices[0].sealed(&low));
+    hospital.publish_and_expect_stored("patient_2", devices[1].sealed(&high));
+    hospital.publish_and_expect_dropped("auth_failed", Device::new(1).sealed(&vitals(1)));
     hospital.broker.kill();
-    prometheus.finds(r#"heart_rate_bpm == 25 and on () absent(heart_rate_bpm{patient="patient_3"})"#);
-    prometheus.finds(r#"ALERTS{alertname="AnomalousHeartRate",patient="patient_1",simulated="SIMULATED"}"#);
-    prometheus.finds(r#"count(ALERTS{alertname=~"Anomalous.*"}) == 8"#);
+    prometheus
+        .wait_for_result(r#"heart_rate_bpm == 25 and on () absent(heart_rate_bpm{patient="patient_3"})"#);
+    prometheus.wait_for_result(
+        r#"ALERTS{alertname="AnomalousHeartRate",patient="patient_1",simulated="SIMULATED"}"#,
+    );
+    prometheus.wait_for_result(r#"count(ALERTS{alertname=~"Anomalous.*"}) == 8"#);
 
     let queries = dashboard_queries();
     assert!(queries.len() > 30, "{queries:?}");
     for query in &queries {
         // Check each side of an `or` too, because a fallback to 0 would hide a misspelt metric.
-        query.split(" or ").chain([query.as_str()]).for_each(|part| prometheus.finds(part));
+        query.split(" or ").chain([query.as_str()]).for_each(|part| prometheus.wait_for_result(part));
     }
     let groups = prometheus.api("rules");
     let mut rules: Vec<_> =
         list(&groups["groups"]).flat_map(|group| list(&group["rules"])).map(|rule| &rule["name"]).collect();
     assert_eq!(rules.pop().unwrap(), "GatewayDown");
     assert_eq!(rules.pop().unwrap(), "SecondMachineBehind", "needs a replica, so only promtool tests it");
-    rules.iter().for_each(|name| prometheus.finds(&format!("ALERTS{{alertname={name}}}")));
+    rules.iter().for_each(|name| prometheus.wait_for_result(&format!("ALERTS{{alertname={name}}}")));
     hospital.ward.take_gateway().kill();
-    prometheus.finds(r#"ALERTS{alertname="GatewayDown"} and on () absent(heart_rate_bpm)"#);
+    prometheus.wait_for_result(r#"ALERTS{alertname="GatewayDown"} and on () absent(heart_rate_bpm)"#);
 }

@@ -1,6 +1,6 @@
 //! Replication to a replica, and manual failover.
 
-mod bad_days;
+mod failures;
 mod network;
 
 use std::collections::BTreeSet;
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::{
-    support::{Program, Spot, Ward, fits, until, ward::in_group},
+    support::{Program, TestHost, Ward, json_includes, until, ward::wait_for_group_key},
     vitals::{acknowledged, more_acknowledgements, numbers},
 };
 
@@ -17,7 +17,7 @@ const HEART_STOPS: &str = "format = \"vitalward-scenario 1\"\ntitle = \"The hear
 
 /// Runs a gateway command with `--json` on a machine and returns its output.
 #[track_caller]
-fn ask(spot: &Spot, arguments: &[&str]) -> Value {
+fn ask(spot: &TestHost, arguments: &[&str]) -> Value {
     let said = spot.run("gateway", &[arguments, &["--json"]].concat());
     assert_eq!(said.code, Some(0), "{arguments:?}: {said:?}");
     said.json().clone()
@@ -28,21 +28,21 @@ fn step(step: &str) -> Value {
 }
 
 /// A replica on loopback. The same process becomes the primary after a failover.
-struct Second {
-    spot: Spot,
+struct Replica {
+    spot: TestHost,
     program: Program,
 }
 
-impl Second {
+impl Replica {
     /// Starts a replica that waits to be added. After a failover, it listens on the given addresses.
-    fn waiting(spot: Spot, [patients, wearables]: [&str; 2]) -> Self {
+    fn waiting(spot: TestHost, [patients, wearables]: [&str; 2]) -> Self {
         let on = format!("127.0.0.1:{}", crate::support::site::free_port());
         let follow = ["second", "follow", "--id", "D001", "--on", &on, "--no-start"];
         ask(&spot, &[&follow[..], &["--listen", patients, "--wearable-listen", wearables]].concat());
         Self::start(spot)
     }
 
-    fn start(spot: Spot) -> Self {
+    fn start(spot: TestHost) -> Self {
         let program = spot.start("gateway", &["--headless"]);
         program.wait(&json!({"event": "following"}));
         Self { spot, program }
@@ -50,26 +50,26 @@ impl Second {
 
     /// Starts a replica in sync with `ward`, which takes over the ward's addresses on failover.
     fn of(ward: &Ward) -> Self {
-        let second = Self::waiting(Spot::new(), [&ward.patients, &ward.wearables]);
-        second.is_added(&ward.spot, ward.gateway());
+        let second = Self::waiting(TestHost::new(), [&ward.patients, &ward.wearables]);
+        second.add_to(&ward.spot, ward.gateway());
         second
     }
 
     /// Starts a replica in sync with `ward`, which uses its own addresses on failover.
     fn beside(ward: &Ward) -> Self {
-        let second = Self::waiting(Spot::new(), ["127.0.0.1:0"; 2]);
-        second.is_added(&ward.spot, ward.gateway());
+        let second = Self::waiting(TestHost::new(), ["127.0.0.1:0"; 2]);
+        second.add_to(&ward.spot, ward.gateway());
         second
     }
 
     /// Returns the replica's address and a pairing code for `gateway second add`.
-    fn shows(&self) -> [String; 2] {
+    fn address_and_code(&self) -> [String; 2] {
         let shown = ask(&self.spot, &["second", "follow"]);
         ["address", "code"].map(|field| shown[field].as_str().unwrap().to_owned())
     }
 
-    fn is_added(&self, first: &Spot, gateway: &Program) {
-        let [address, code] = self.shows();
+    fn add_to(&self, first: &TestHost, gateway: &Program) {
+        let [address, code] = self.address_and_code();
         assert_eq!(ask(first, &["second", "add", &address, &code])["state"], "in_step");
         gateway.wait(&step("in_step"));
     }
@@ -78,7 +78,7 @@ impl Second {
 /// Asserts that `vitals` has each acknowledged sample exactly once, and prints the counts.
 #[track_caller]
 #[expect(clippy::print_stdout, reason = "the test prints its counts")]
-fn none_is_lost(story: &str, acknowledged: u64, vitals: &Value) {
+fn assert_none_lost(story: &str, acknowledged: u64, vitals: &Value) {
     let found = numbers(vitals);
     let once: BTreeSet<u64> = found.iter().copied().collect();
     let (lost, doubled) =
@@ -95,7 +95,7 @@ fn acknowledged_to(wearable: &Program) -> u64 {
 }
 
 /// Admits P001, puts Ann on duty, and returns the path of a cardiac arrest scenario.
-fn with_an_alarm_to_come(ask: &dyn Fn(&[&str]) -> Value, spot: &Spot) -> String {
+fn prepare_arrest_scenario(ask: &dyn Fn(&[&str]) -> Value, spot: &TestHost) -> String {
     ask(&["patient", "add", "Patient A", "--room", "9"]);
     ask(&["staff", "add", "Ann", "--role", "nurse"]);
     ask(&["duty", "Ann", "on"]);
@@ -105,12 +105,12 @@ fn with_an_alarm_to_come(ask: &dyn Fn(&[&str]) -> Value, spot: &Spot) -> String 
 }
 
 /// Waits for the asystole alarm, accepts it as Ann and returns its number.
-fn ann_takes_it(ask: &dyn Fn(&[&str]) -> Value, gateway: &Program) -> Value {
+fn accept_alarm_as_ann(ask: &dyn Fn(&[&str]) -> Value, gateway: &Program) -> Value {
     let asked = json!({"event": "alarm", "condition": "no_heartbeat", "with": "asked", "who": "Ann"});
     let number = gateway.wait(&asked)["alarm"].clone();
     assert_eq!(ask(&["alarm", "accept", &number.to_string(), "--as", "Ann"])["state"], "ack");
     // Accepting can return before its write commits. The later `clinic` command waits for both servers' disks.
-    let is_taken = |row: &Value| fits(row, &json!({"alarm": number, "with": "taken"}));
+    let is_taken = |row: &Value| json_includes(row, &json!({"alarm": number, "with": "taken"}));
     until(
         "the acceptance is recorded",
         || ask(&["journal"]),
@@ -121,7 +121,7 @@ fn ann_takes_it(ask: &dyn Fn(&[&str]) -> Value, gateway: &Program) -> Value {
 }
 
 #[track_caller]
-fn ann_has_it(alarms: &Value, number: &Value) {
+fn assert_ann_owns_alarm(alarms: &Value, number: &Value) {
     let alarm = alarms.as_array().unwrap().iter().find(|alarm| alarm["condition"] == "no_heartbeat");
     let alarm = alarm.unwrap_or_else(|| panic!("the asystole alarm is missing: {alarms}"));
     assert_eq!((&alarm["alarm"], &alarm["owner"], &alarm["state"]), (number, &json!("Ann"), &json!("ack")));
@@ -130,68 +130,68 @@ fn ann_has_it(alarms: &Value, number: &Value) {
 #[test]
 fn alarm_keeps_its_owner_after_failover() {
     let mut ward = Ward::open();
-    let second = Second::of(&ward);
-    let stops = with_an_alarm_to_come(&|line| ward.ask(line), &ward.spot);
+    let second = Replica::of(&ward);
+    let stops = prepare_arrest_scenario(&|line| ward.cli_json(line), &ward.spot);
     let patient = ward.pair("P001", &[]);
     let wearable = ward.pair_wearable("W1", "P001", &["--scenario", &stops]);
     more_acknowledgements(&wearable, 1);
-    second.spot.run("gateway", &["alarms"]).ended(69, &["this is the replica of D001", "in sync"]);
-    let number = ann_takes_it(&|line| ward.ask(line), ward.gateway());
-    let nurse = Program::attended(ward.spot.command("gateway", &["console", "--plain"]));
-    nurse.says("Press Enter for the status of every bed");
+    second.spot.run("gateway", &["alarms"]).assert_exit(69, &["this is the replica of D001", "in sync"]);
+    let number = accept_alarm_as_ann(&|line| ward.cli_json(line), ward.gateway());
+    let nurse = Program::interactive(ward.spot.command("gateway", &["console", "--plain"]));
+    nurse.wait_for_text("Press Enter for the status of every bed");
     ward.take_gateway().kill();
-    nurse.says("If that fails, run on the replica (127.");
+    nurse.wait_for_text("If that fails, run on the replica (127.");
 
     let took = ask(&second.spot, &["take-over"]);
     assert_eq!((&took["was_in_step"], &took["patients"]), (&json!(true), &json!(ward.patients)));
-    ann_has_it(&ask(&second.spot, &["alarms"]), &number);
-    in_group(&patient);
+    assert_ann_owns_alarm(&ask(&second.spot, &["alarms"]), &number);
+    wait_for_group_key(&patient);
     wearable.wait(&json!({"event": "session"}));
     more_acknowledgements(&wearable, 2);
-    ann_has_it(&ask(&second.spot, &["alarms"]), &number);
+    assert_ann_owns_alarm(&ask(&second.spot, &["alarms"]), &number);
     ask(&second.spot, &["alert", "We go on", "--yes"]);
     patient.wait(&json!({"event": "alert", "text": "We go on"}));
-    none_is_lost("killed in an alarm", acknowledged_to(&wearable), &ask(&second.spot, &ALL_VITALS));
+    assert_none_lost("killed in an alarm", acknowledged_to(&wearable), &ask(&second.spot, &ALL_VITALS));
     ask(&second.spot, &["audit", "verify"]);
 }
 
 #[test]
 fn replica_follows_only_its_paired_primary_until_removed() {
     let (ward, stranger) = (Ward::open(), Ward::open());
-    let second = Second::waiting(Spot::new(), ["127.0.0.1:0"; 2]);
-    assert_eq!(ward.ask(&["second"]), Value::Null);
-    assert!(ward.verb(&["second"]).text().contains("gateway second follow --id D001"));
-    second.spot.run("gateway", &["take-over"]).ended(1, &["no complete copy yet"]);
-    ward.verb(&["second", "follow", "--no-start"]).ended(69, &["first: gateway stop"]);
-    let [address, code] = second.shows();
+    let second = Replica::waiting(TestHost::new(), ["127.0.0.1:0"; 2]);
+    assert_eq!(ward.cli_json(&["second"]), Value::Null);
+    assert!(ward.cli(&["second"]).text().contains("gateway second follow --id D001"));
+    second.spot.run("gateway", &["take-over"]).assert_exit(1, &["no complete copy yet"]);
+    ward.cli(&["second", "follow", "--no-start"]).assert_exit(69, &["first: gateway stop"]);
+    let [address, code] = second.address_and_code();
     for (tried, said) in [
         ("ABC-DEF-GH2", "2 tries are left"),
         ("ABC-DEF-GH3", "1 try is left"),
         ("ABC-DEF-GH4", "is wrong; for a new one"),
         (&code, "no valid pairing code"),
     ] {
-        stranger.verb(&["second", "add", &address, tried]).ended(1, &[said]);
+        stranger.cli(&["second", "add", &address, tried]).assert_exit(1, &[said]);
     }
-    ward.verb(&["second", "add", &ward.patients, &code]).ended(1, &["was not added"]);
+    ward.cli(&["second", "add", &ward.patients, &code]).assert_exit(1, &["was not added"]);
 
-    let [_, code] = second.shows();
-    ward.ask(&["second", "add", &address, &code]);
+    let [_, code] = second.address_and_code();
+    ward.cli_json(&["second", "add", &address, &code]);
     ward.gateway().wait(&step("in_step"));
-    stranger.verb(&["second", "add", &address, &code]).ended(1, &["no valid pairing code"]);
+    stranger.cli(&["second", "add", &address, &code]).assert_exit(1, &["no valid pairing code"]);
     assert!(second.spot.run("gateway", &["second", "follow"]).text().contains("already the replica of D001"));
-    assert_eq!(stranger.ask(&["second"]), Value::Null);
-    assert!(ward.verb(&["status"]).text().contains(&format!("second      {address}: in sync")));
+    assert_eq!(stranger.cli_json(&["second"]), Value::Null);
+    assert!(ward.cli(&["status"]).text().contains(&format!("second      {address}: in sync")));
 
     // Even with a valid code, another gateway cannot overwrite the replica's data.
-    let [_, code] = second.shows();
-    let said = stranger.verb(&["second", "add", &address, &code]);
+    let [_, code] = second.address_and_code();
+    let said = stranger.cli(&["second", "add", &address, &code]);
     assert!(said.code == Some(3) && said.text().contains("it has data that this gateway lacks"), "{said:?}");
     ward.gateway().wait(&step("behind"));
-    second.is_added(&ward.spot, ward.gateway());
+    second.add_to(&ward.spot, ward.gateway());
 
-    assert_eq!(ward.ask(&["second", "remove", "--yes"])["was_told"], true);
-    assert_eq!(ward.ask(&["status"])["second"], Value::Null);
+    assert_eq!(ward.cli_json(&["second", "remove", "--yes"])["was_told"], true);
+    assert_eq!(ward.cli_json(&["status"])["second"], Value::Null);
     second.program.wait(&json!({"second": {"state": "removed"}}));
     ask(&second.spot, &["stop", "--yes"]);
-    second.program.end().ended(0, &[]);
+    second.program.end().assert_exit(0, &[]);
 }

@@ -3,11 +3,12 @@
 use serde_json::{Value, json};
 
 use super::{
-    ALL_VITALS, acknowledged_to, ann_has_it, ann_takes_it, none_is_lost, step, with_an_alarm_to_come,
+    ALL_VITALS, accept_alarm_as_ann, acknowledged_to, assert_ann_owns_alarm, assert_none_lost,
+    prepare_arrest_scenario, step,
 };
 use crate::{
-    second_day::Machine,
-    support::{Program, ward::in_group},
+    support::{Program, ward::wait_for_group_key},
+    unattended::Machine,
     vitals::more_acknowledgements,
 };
 
@@ -22,7 +23,7 @@ struct Clinic {
 
 #[track_caller]
 fn run(machine: &Machine, script: &str) {
-    machine.start("sh", &["-ec", script]).end().ended(0, &[]);
+    machine.start("sh", &["-ec", script]).end().assert_exit(0, &[]);
 }
 
 impl Clinic {
@@ -71,13 +72,13 @@ impl Clinic {
         let pair =
             ["--gateway", "192.0.2.1:7301", "--pair", &code(&["pair", "--wearable", "--patient", "P001"])];
         let wearable = self.home.start("wearable", &[&pair, options].concat());
-        in_group(&patient);
+        wait_for_group_key(&patient);
         more_acknowledgements(&wearable, 1);
         [patient, wearable]
     }
 }
 
-fn both_come_to(gateway: &Program) {
+fn wait_for_both_clients(gateway: &Program) {
     for kind in ["patient", "wearable"] {
         gateway.wait(&json!({"event": "session", "kind": kind}));
     }
@@ -86,17 +87,17 @@ fn both_come_to(gateway: &Program) {
 #[test]
 fn clients_discover_the_new_primary_after_failover() {
     let Some(clinic) = Clinic::open() else { return };
-    let stops = with_an_alarm_to_come(&|line| clinic.first.ask(line), clinic.home.spot());
+    let stops = prepare_arrest_scenario(&|line| clinic.first.ask(line), clinic.home.spot());
     let [patient, wearable] = clinic.patient_and_wearable(&["--scenario", &stops]);
-    let number = ann_takes_it(&|line| clinic.first.ask(line), &clinic.gateway);
+    let number = accept_alarm_as_ann(&|line| clinic.first.ask(line), &clinic.gateway);
     clinic.gateway.kill();
 
     assert_eq!(clinic.second.ask(&["take-over"])["patients"], "0.0.0.0:7300");
-    both_come_to(&clinic.follower);
-    in_group(&patient);
+    wait_for_both_clients(&clinic.follower);
+    wait_for_group_key(&patient);
     more_acknowledgements(&wearable, 2);
-    ann_has_it(&clinic.second.ask(&["alarms"]), &number);
-    none_is_lost("at another address", acknowledged_to(&wearable), &clinic.second.ask(&ALL_VITALS));
+    assert_ann_owns_alarm(&clinic.second.ask(&["alarms"]), &number);
+    assert_none_lost("at another address", acknowledged_to(&wearable), &clinic.second.ask(&ALL_VITALS));
 }
 
 #[test]
@@ -107,10 +108,10 @@ fn clients_leave_a_frozen_primary_after_failover() {
     clinic.gateway.signal("STOP");
     clinic.second.ask(&["take-over"]);
     let since = host::Clock::start();
-    both_come_to(&clinic.follower);
+    wait_for_both_clients(&clinic.follower);
     println!("hanging: both clients reached the new primary after {:.0?}", since.elapsed());
     more_acknowledgements(&wearable, 1);
-    none_is_lost("hanging", acknowledged_to(&wearable), &clinic.second.ask(&ALL_VITALS));
+    assert_none_lost("hanging", acknowledged_to(&wearable), &clinic.second.ask(&ALL_VITALS));
 }
 
 #[test]
@@ -139,13 +140,13 @@ fn partitioned_primary_continues_until_it_learns_of_failover() {
         took["whole_until"].as_str() < first.ask(&["journal", "--last", "1"])[0]["time"].as_str(),
         "{took}"
     );
-    none_is_lost("partition, up to the last sync", in_step, &second.ask(&ALL_VITALS));
+    assert_none_lost("partition, up to the last sync", in_step, &second.ask(&ALL_VITALS));
     assert_eq!(first.ask(&["status"])["replaced_since"], Value::Null, "the partition must hide the failover");
     run(second, "nft delete table inet split");
     gateway.wait(&json!({"event": "replaced"}));
     // The clients must move although the old primary is still running and responding.
-    both_come_to(&clinic.follower);
-    in_group(&patient);
+    wait_for_both_clients(&clinic.follower);
+    wait_for_group_key(&patient);
     more_acknowledgements(&wearable, 2);
     second.ask(&["audit", "verify"]);
 }

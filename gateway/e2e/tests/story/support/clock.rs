@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 /// C source of an `LD_PRELOAD` shim for `clock_gettime`. The file named by `STORY_CLOCK` holds the wall clock offset
 /// and the time spent in suspend, in seconds.
-const BEFORE_THE_CLOCKS: &str = r#"
+const CLOCK_SHIM_SOURCE: &str = r#"
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <stdio.h>
@@ -27,13 +27,13 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 
 /// A clock that follows the system clock, plus adjustable offsets.
 #[derive(Debug)]
-pub(crate) struct SetClock(TempDir);
+pub(crate) struct AdjustableClock(TempDir);
 
-impl SetClock {
+impl AdjustableClock {
     pub(crate) fn new() -> Self {
         let clock = Self(tempfile::tempdir().unwrap());
         let source = clock.0.path().join("clock.c");
-        fs::write(&source, BEFORE_THE_CLOCKS).unwrap();
+        fs::write(&source, CLOCK_SHIM_SOURCE).unwrap();
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-O1", "-o"]).arg(clock.library()).arg(&source).arg("-ldl");
         assert!(compiler.status().expect("a C compiler is installed").success());

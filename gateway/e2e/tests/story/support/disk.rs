@@ -6,7 +6,7 @@ use std::{
     process::Command,
 };
 
-use super::Spot;
+use super::TestHost;
 
 /// A fault-injecting disk. Each fault is enabled by creating a switch file; see `gateway/tests/store/disk.c`.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(crate) struct Disk {
 
 impl Disk {
     /// Creates a disk. `name` must be unique within the home directory.
-    pub(crate) fn new(spot: &Spot, name: &str) -> Self {
+    pub(crate) fn new(spot: &TestHost, name: &str) -> Self {
         let disk =
             Self { library: spot.path().join("disk.so"), log: spot.path().join(format!("{name}.log")) };
         if !disk.library.exists() {

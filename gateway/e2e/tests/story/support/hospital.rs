@@ -8,7 +8,7 @@ use ::hospital::{
     keyfile::{self, Entry, Keys},
 };
 use host::{Clock, entropy::system_rng};
-use mqtt::{Delivery, Link, Login};
+use mqtt::{BrokerSettings, Delivery, Link};
 use protocol::time::UnixMillis;
 use serde_json::{Value, json};
 
@@ -71,7 +71,7 @@ pub(crate) fn key_file(devices: &[&Device]) -> String {
 pub(crate) struct Hospital {
     pub(crate) ward: Ward,
     pub(crate) broker: Mosquitto,
-    login: Login,
+    login: BrokerSettings,
 }
 
 impl Hospital {
@@ -112,7 +112,11 @@ impl Hospital {
         Some(Self {
             ward,
             broker,
-            login: Login { broker: url, ca: Some(folder.join("ca.crt")), ..Login::default() },
+            login: BrokerSettings {
+                broker: url,
+                ca: Some(folder.join("ca.crt")),
+                ..BrokerSettings::default()
+            },
         })
     }
 
@@ -132,14 +136,14 @@ impl Hospital {
 
     /// Publishes a message and waits for the patient's next `vitals` event, which it returns.
     #[track_caller]
-    pub(crate) fn stores(&self, patient: &str, message: Message) -> Value {
+    pub(crate) fn publish_and_expect_stored(&self, patient: &str, message: Message) -> Value {
         self.publish([message]);
         self.ward.gateway().wait(&json!({"event": "vitals", "patient": patient}))
     }
 
     /// Publishes a message and waits for its `dropped` event. Use it only for the first drop with each reason.
     #[track_caller]
-    pub(crate) fn drops(&self, reason: &str, message: Message) -> Value {
+    pub(crate) fn publish_and_expect_dropped(&self, reason: &str, message: Message) -> Value {
         self.publish([message]);
         self.ward.gateway().wait(&json!({"event": "dropped", "reason": reason}))
     }

@@ -14,7 +14,7 @@ pub(crate) struct Https<'a> {
 
 impl<'a> Https<'a> {
     pub(crate) fn to(ward: &'a Ward) -> Self {
-        Self { ward, url: ward.ask(&["web"])["url"].as_str().unwrap().to_owned() }
+        Self { ward, url: ward.cli_json(&["web"])["url"].as_str().unwrap().to_owned() }
     }
 
     /// Returns a request's HTTP status and body. Cookies persist between calls.
@@ -39,5 +39,8 @@ impl<'a> Https<'a> {
 }
 
 pub(crate) fn token(ward: &Ward, role: &str, expires: &str) -> String {
-    ward.ask(&["token", "create", "--role", role, "--expires", expires])["token"].as_str().unwrap().to_owned()
+    ward.cli_json(&["token", "create", "--role", role, "--expires", expires])["token"]
+        .as_str()
+        .unwrap()
+        .to_owned()
 }

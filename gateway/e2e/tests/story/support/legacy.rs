@@ -5,7 +5,7 @@ use std::{fs, io::Write, net::TcpStream, ops::Range, path::Path};
 use pico::{Encoding, Key, stream::encode};
 use serde_json::json;
 
-use super::{Spot, Ward, fits};
+use super::{TestHost, Ward, json_includes};
 
 const IV: &str = "h3Nc8sYd1mQe5uJa";
 
@@ -33,7 +33,7 @@ pub(crate) fn record(temperature: &str, n: u32) -> String {
     )
 }
 
-impl Spot {
+impl TestHost {
     /// Writes a key file and a configuration file, and returns the configuration file's path.
     pub(crate) fn legacy_settings(&self, keys: &str, settings: &str) -> String {
         let file = self.path().join("gateway.toml");
@@ -47,7 +47,7 @@ impl Spot {
 impl Ward {
     /// Starts a gateway with a legacy port and these keys. `settings` is appended to `[legacy]`.
     pub(crate) fn with_legacy(keys: &str, settings: &str) -> Self {
-        let spot = Spot::new();
+        let spot = TestHost::new();
         let file = spot.legacy_settings(keys, settings);
         Self::launched(spot, &[], &["--config", &file])
     }
@@ -67,11 +67,13 @@ impl Ward {
 
     /// Waits until the gateway has stored `count` samples for the patient since it last started.
     #[track_caller]
-    pub(crate) fn has_stored(&self, patient: &str, count: u64) {
+    pub(crate) fn wait_for_samples(&self, patient: &str, count: u64) {
         let wanted = json!({"event": "vitals", "patient": patient});
         self.gateway().wait_until(&format!("{count} samples of {patient}"), |lines| {
-            let stored =
-                lines.iter().filter(|line| fits(line, &wanted)).filter_map(|line| line["count"].as_u64());
+            let stored = lines
+                .iter()
+                .filter(|line| json_includes(line, &wanted))
+                .filter_map(|line| line["count"].as_u64());
             (stored.sum::<u64>() >= count).then_some(())
         });
     }

@@ -5,21 +5,21 @@ pub(crate) mod disk;
 pub(crate) mod hospital;
 pub(crate) mod https;
 pub(crate) mod legacy;
+pub(crate) mod mock_server;
 pub(crate) mod mosquitto;
 pub(crate) mod program;
 pub(crate) mod proxy;
 pub(crate) mod region;
 pub(crate) mod site;
-pub(crate) mod stand_in;
 pub(crate) mod telegram;
 pub(crate) mod ward;
 
 pub(crate) use self::{
-    clock::SetClock,
+    clock::AdjustableClock,
     disk::Disk,
-    program::{Program, Said, fits, until},
+    program::{Program, ProgramOutput, json_includes, until},
     proxy::Proxy,
-    ward::{Spot, Ward},
+    ward::{TestHost, Ward},
 };
 
 /// Returns the directory of the third-party validators for FHIR and the Telegram Bot API, or prints SKIP.

@@ -16,11 +16,11 @@ use std::{
 
 use serde_json::Value;
 
-use super::{Program, Spot};
+use super::{Program, TestHost};
 
 pub(crate) struct Mosquitto {
     process: Option<Program>,
-    pub(crate) spot: Spot,
+    pub(crate) spot: TestHost,
     pub(crate) port: u16,
     program: PathBuf,
     /// The number of bytes after which the proxy cuts each new connection; 0 blocks connections.
@@ -45,7 +45,7 @@ impl Mosquitto {
     /// called.
     pub(crate) fn new() -> Option<Self> {
         let program = installed()?;
-        let (spot, door) = (Spot::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+        let (spot, door) = (TestHost::new(), TcpListener::bind("127.0.0.1:0").unwrap());
         let (port, inside) = (door.local_addr().unwrap().port(), spot.path().join("gateways"));
         let lets_through = Arc::new(AtomicU64::new(0));
         let limit = Arc::clone(&lets_through);
@@ -55,13 +55,13 @@ impl Mosquitto {
                 let Ok(broker) = UnixStream::connect(&inside) else { continue };
                 let (from, mut to) = (client.try_clone().unwrap(), broker.try_clone().unwrap());
                 thread::spawn(move || {
-                    carry(&mut (&from).take(limit), &mut to);
+                    forward(&mut (&from).take(limit), &mut to);
                     to.shutdown(Shutdown::Write).ok();
                     // Drain the socket: closing it with unread data would reset it and lose the broker's last reply.
-                    carry(&mut &from, &mut io::sink());
+                    forward(&mut &from, &mut io::sink());
                 });
                 thread::spawn(move || {
-                    carry(&mut &broker, &mut &client);
+                    forward(&mut &broker, &mut &client);
                     client.shutdown(Shutdown::Write).ok();
                 });
             }
@@ -79,7 +79,7 @@ impl Mosquitto {
              log_type subscribe\nlistener 0 subscribers\nallow_anonymous true\nlistener 0 gateways\n{settings}\n"
         );
         fs::write(self.spot.path().join("settings"), all).unwrap();
-        let process = self.here(
+        let process = self.start_in_directory(
             "sh",
             &["-c", "OPENSSL_CONF=openssl.cnf exec \"$0\" -c settings 2>&1", self.program.to_str().unwrap()],
         );
@@ -93,7 +93,7 @@ impl Mosquitto {
     }
 
     /// Starts a program in the broker's directory.
-    pub(crate) fn here(&self, program: &str, arguments: &[&str]) -> Program {
+    pub(crate) fn start_in_directory(&self, program: &str, arguments: &[&str]) -> Program {
         let mut command = self.spot.command(program, arguments);
         command.current_dir(self.spot.path());
         Program::start(command, None)
@@ -117,14 +117,14 @@ impl Mosquitto {
 
     pub(crate) fn subscribe(&self, filter: &str) -> Subscriber {
         let line = format!("--unix subscribers -V 5 --retain-as-published -q 1 -F %t|%p|q%q|r%r -t {filter}");
-        let subscriber = self.here("mosquitto_sub", &line.split(' ').collect::<Vec<_>>());
+        let subscriber = self.start_in_directory("mosquitto_sub", &line.split(' ').collect::<Vec<_>>());
         self.process.as_ref().unwrap().wait_for(filter, |line| text(line).ends_with(&format!(" 1 {filter}")));
         Subscriber(subscriber)
     }
 }
 
 /// Copies bytes until either side closes.
-fn carry(from: &mut dyn Read, to: &mut dyn io::Write) {
+fn forward(from: &mut dyn Read, to: &mut dyn io::Write) {
     io::copy(from, to).ok();
 }
 
@@ -152,7 +152,8 @@ impl Subscriber {
     pub(crate) fn json(&self, topic: &str, wanted: &Value) -> Value {
         let payload =
             |line: &Value| serde_json::from_str(text(line).strip_prefix(topic)?.split('|').nth(1)?).ok();
-        let is_it = |line: &Value| payload(line).is_some_and(|payload| super::fits(&payload, wanted));
+        let is_it =
+            |line: &Value| payload(line).is_some_and(|payload| super::json_includes(&payload, wanted));
         payload(&self.0.wait_for(&format!("{topic} {wanted}"), is_it)).unwrap()
     }
 }

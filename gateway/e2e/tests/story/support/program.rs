@@ -13,7 +13,7 @@ use std::{
 use serde_json::Value;
 
 /// The default timeout for any wait in an end-to-end test.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(45);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The directory of the programs under test; `VITALWARD_PROGRAMS` overrides it.
 ///
@@ -21,11 +21,11 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(45);
 /// same features as `cargo test --workspace`, so nothing is compiled twice.
 static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| match std::env::var_os("VITALWARD_PROGRAMS") {
     Some(folder) => folder.into(),
-    None => built(&["--workspace", "--bins", "--test", "story"]),
+    None => cargo_build(&["--workspace", "--bins", "--test", "story"]),
 });
 
 /// Runs `cargo build` with this test's profile and returns the output directory.
-pub(crate) fn built(what: &[&str]) -> PathBuf {
+pub(crate) fn cargo_build(what: &[&str]) -> PathBuf {
     let test = std::env::current_exe().unwrap();
     let folder = test.parent().and_then(Path::parent).expect("the test executable is in TARGET/PROFILE/deps");
     let profile = match folder.file_name().and_then(|name| name.to_str()).unwrap() {
@@ -62,7 +62,7 @@ pub(crate) struct Program {
 
 /// The exit status and output of a finished program.
 #[derive(Debug)]
-pub(crate) struct Said {
+pub(crate) struct ProgramOutput {
     /// The exit status, or `None` if a signal ended the program.
     pub(crate) code: Option<i32>,
     /// The stdout lines, parsed as JSON where possible and otherwise stored as strings.
@@ -71,7 +71,7 @@ pub(crate) struct Said {
     pub(crate) err: String,
 }
 
-impl Said {
+impl ProgramOutput {
     /// Returns stdout as text.
     pub(crate) fn text(&self) -> String {
         let line = |line: &Value| line.as_str().map_or_else(|| line.to_string(), str::to_owned);
@@ -86,7 +86,7 @@ impl Said {
 
     /// Asserts the exit status, and that stderr contains all of `parts`.
     #[track_caller]
-    pub(crate) fn ended(&self, code: i32, parts: &[&str]) {
+    pub(crate) fn assert_exit(&self, code: i32, parts: &[&str]) {
         assert_eq!(self.code, Some(code), "{self:?}");
         for part in parts {
             assert!(self.err.contains(part), "{part:?} is not in {self:?}");
@@ -95,10 +95,10 @@ impl Said {
 }
 
 /// Whether `line` has every field of `wanted` with the same value, recursively.
-pub(crate) fn fits(line: &Value, wanted: &Value) -> bool {
+pub(crate) fn json_includes(line: &Value, wanted: &Value) -> bool {
     match (line, wanted) {
         (Value::Object(line), Value::Object(wanted)) => {
-            wanted.iter().all(|(key, value)| line.get(key).is_some_and(|found| fits(found, value)))
+            wanted.iter().all(|(key, value)| line.get(key).is_some_and(|found| json_includes(found, value)))
         }
         _ => line == wanted,
     }
@@ -114,7 +114,7 @@ pub(crate) fn fits(line: &Value, wanted: &Value) -> bool {
     reason = "tests need a real deadline, and sleep between polls to save CPU"
 )]
 pub(crate) fn until<T: Debug>(what: &str, mut ask: impl FnMut() -> T, is: impl Fn(&T) -> bool) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let answer = ask();
         if is(&answer) {
@@ -136,12 +136,12 @@ impl Program {
     }
 
     /// Starts a command and keeps its stdin open for interactive input.
-    pub(crate) fn attended(command: Command) -> Self {
+    pub(crate) fn interactive(command: Command) -> Self {
         Self::begin(command, Stdio::piped())
     }
 
     /// Writes a line to the program's stdin.
-    pub(crate) fn types(&mut self, line: &str) {
+    pub(crate) fn type_line(&mut self, line: &str) {
         writeln!(self.child.stdin.as_mut().unwrap(), "{line}").unwrap();
     }
 
@@ -216,19 +216,19 @@ impl Program {
     /// Waits for a line that includes the fields of `wanted`. Lines matched by earlier waits are skipped.
     #[track_caller]
     pub(crate) fn wait(&self, wanted: &Value) -> Value {
-        self.wait_for(&wanted.to_string(), |line| fits(line, wanted))
+        self.wait_for(&wanted.to_string(), |line| json_includes(line, wanted))
     }
 
     /// Like `wait`, with a specific time limit.
     #[track_caller]
     pub(crate) fn wait_within(&self, limit: Duration, wanted: &Value) -> Value {
-        self.take(&wanted.to_string(), limit, |line| fits(line, wanted))
+        self.take(&wanted.to_string(), limit, |line| json_includes(line, wanted))
     }
 
     /// Waits for a line that satisfies `is`. Lines matched by earlier waits are skipped.
     #[track_caller]
     pub(crate) fn wait_for(&self, what: &str, is: impl Fn(&Value) -> bool) -> Value {
-        self.take(what, PATIENCE, is)
+        self.take(what, WAIT_TIMEOUT, is)
     }
 
     #[track_caller]
@@ -243,7 +243,7 @@ impl Program {
     /// Waits until `pick`, given all lines so far, returns a value.
     #[track_caller]
     pub(crate) fn wait_until<T>(&self, what: &str, mut pick: impl FnMut(&[Value]) -> Option<T>) -> T {
-        self.wait_with(what, PATIENCE, |lines| {
+        self.wait_with(what, WAIT_TIMEOUT, |lines| {
             let lines: Vec<Value> = lines.iter().map(|(line, _)| line.clone()).collect();
             pick(&lines)
         })
@@ -251,7 +251,12 @@ impl Program {
 
     /// Returns all lines so far that include the fields of `wanted`, even those that a wait has matched.
     pub(crate) fn all(&self, wanted: &Value) -> Vec<Value> {
-        self.log().lines.iter().filter(|(line, _)| fits(line, wanted)).map(|(line, _)| line.clone()).collect()
+        self.log()
+            .lines
+            .iter()
+            .filter(|(line, _)| json_includes(line, wanted))
+            .map(|(line, _)| line.clone())
+            .collect()
     }
 
     /// Removes and returns all lines, waiting up to `limit` for the first. Returns `None` once the program has exited
@@ -265,11 +270,11 @@ impl Program {
 
     /// Waits for the program to exit and returns its output.
     #[track_caller]
-    pub(crate) fn end(mut self) -> Said {
+    pub(crate) fn end(mut self) -> ProgramOutput {
         // Wait for stdout to close, which allows a timeout; the exit follows immediately.
         let log = Arc::clone(&self.log);
         let (guard, waited) =
-            log.1.wait_timeout_while(log.0.lock().unwrap(), PATIENCE, |log| !log.closed).unwrap();
+            log.1.wait_timeout_while(log.0.lock().unwrap(), WAIT_TIMEOUT, |log| !log.closed).unwrap();
         let said = Self::everything(&guard);
         drop(guard);
         assert!(!waited.timed_out(), "{}\ndid not exit. Output:\n{said}", self.name);
@@ -279,7 +284,7 @@ impl Program {
         }
         let mut log = self.log();
         let lines = std::mem::take(&mut log.lines).into_iter().map(|(line, _)| line).collect();
-        Said { code, lines, err: std::mem::take(&mut log.stderr) }
+        ProgramOutput { code, lines, err: std::mem::take(&mut log.stderr) }
     }
 
     /// Sends a signal by name, for instance `TERM`.
@@ -300,7 +305,7 @@ impl Program {
     }
 
     /// Kills the program with SIGKILL and returns its output.
-    pub(crate) fn kill(mut self) -> Said {
+    pub(crate) fn kill(mut self) -> ProgramOutput {
         self.child.kill().unwrap();
         self.end()
     }

@@ -13,24 +13,24 @@ use std::{
 use socket2::{Domain, Socket, Type};
 
 /// Modifies bytes in transit. Its arguments are the direction, the offset in that stream, and the bytes.
-type Tamper = Box<dyn FnMut(Way, usize, &mut [u8]) + Send>;
+type Tamper = Box<dyn FnMut(Direction, usize, &mut [u8]) + Send>;
 
 /// The direction of traffic through the proxy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Way {
+pub(crate) enum Direction {
     ToGateway,
     ToClient,
 }
 
 /// The bytes forwarded in one connection.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Heard {
+pub(crate) struct Capture {
     pub(crate) to_gateway: Vec<u8>,
     pub(crate) to_client: Vec<u8>,
 }
 
-struct Inside {
-    heard: Mutex<Vec<Heard>>,
+struct ProxyState {
+    heard: Mutex<Vec<Capture>>,
     tamper: Mutex<Tamper>,
     /// While set, the proxy stops reading and forwarding data from the gateway.
     deaf: AtomicBool,
@@ -43,7 +43,7 @@ struct Inside {
 /// A running proxy. Its threads end with their connections, at the latest with the test.
 pub(crate) struct Proxy {
     pub(crate) address: SocketAddr,
-    inside: Arc<Inside>,
+    inside: Arc<ProxyState>,
 }
 
 impl Proxy {
@@ -55,7 +55,7 @@ impl Proxy {
     /// Starts a proxy to `gateway` that passes all traffic through `tamper`.
     pub(crate) fn tampering(
         gateway: &str,
-        tamper: impl FnMut(Way, usize, &mut [u8]) + Send + 'static,
+        tamper: impl FnMut(Direction, usize, &mut [u8]) + Send + 'static,
     ) -> Self {
         Self::start(gateway, tamper, |address| TcpStream::connect(address))
     }
@@ -78,12 +78,12 @@ impl Proxy {
 
     fn start(
         gateway: &str,
-        tamper: impl FnMut(Way, usize, &mut [u8]) + Send + 'static,
+        tamper: impl FnMut(Direction, usize, &mut [u8]) + Send + 'static,
         connect: impl Fn(&str) -> io::Result<TcpStream> + Send + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let inside = Arc::new(Inside {
+        let inside = Arc::new(ProxyState {
             heard: Mutex::default(),
             tamper: Mutex::new(Box::new(tamper)),
             deaf: AtomicBool::new(false),
@@ -97,14 +97,15 @@ impl Proxy {
                 let Ok(server) = connect(&gateway) else { continue };
                 let number = {
                     let mut heard = shared.heard.lock().unwrap();
-                    heard.push(Heard::default());
+                    heard.push(Capture::default());
                     heard.len() - 1
                 };
-                for (way, from, to) in [(Way::ToGateway, &client, &server), (Way::ToClient, &server, &client)]
+                for (way, from, to) in
+                    [(Direction::ToGateway, &client, &server), (Direction::ToClient, &server, &client)]
                 {
                     let (from, to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
                     let shared = Arc::clone(&shared);
-                    thread::spawn(move || carry(&shared, number, way, from, to));
+                    thread::spawn(move || forward(&shared, number, way, from, to));
                 }
             }
         });
@@ -116,7 +117,7 @@ impl Proxy {
     }
 
     /// Returns the traffic recorded so far, per connection.
-    pub(crate) fn heard(&self) -> Vec<Heard> {
+    pub(crate) fn captures(&self) -> Vec<Capture> {
         self.inside.heard.lock().unwrap().clone()
     }
 
@@ -131,7 +132,7 @@ impl Proxy {
     }
 
     /// Keeps the gateway's side open when a client disconnects, as after the client's power fails.
-    pub(crate) fn hide_ends(&self) {
+    pub(crate) fn hide_disconnects(&self) {
         self.inside.hides_ends.store(true, Ordering::SeqCst);
     }
 
@@ -141,11 +142,11 @@ impl Proxy {
     }
 }
 
-fn carry(inside: &Inside, number: usize, way: Way, mut from: TcpStream, mut to: TcpStream) {
+fn forward(inside: &ProxyState, number: usize, way: Direction, mut from: TcpStream, mut to: TcpStream) {
     let mut buffer = [0; 16 * 1024];
     let mut before = 0;
     while let Ok(count @ 1..) = from.read(&mut buffer) {
-        if way == Way::ToClient && inside.deaf.load(Ordering::SeqCst) {
+        if way == Direction::ToClient && inside.deaf.load(Ordering::SeqCst) {
             // Hold the socket open without reading from it. The other direction continues.
             thread::park();
         }
@@ -158,14 +159,15 @@ fn carry(inside: &Inside, number: usize, way: Way, mut from: TcpStream, mut to: 
         {
             let mut heard = inside.heard.lock().unwrap();
             let heard = &mut heard[number];
-            let kept = if way == Way::ToGateway { &mut heard.to_gateway } else { &mut heard.to_client };
+            let kept = if way == Direction::ToGateway { &mut heard.to_gateway } else { &mut heard.to_client };
             kept.extend_from_slice(bytes);
         }
         if to.write_all(bytes).is_err() {
             break;
         }
     }
-    if inside.cut.load(Ordering::SeqCst) || way == Way::ToGateway && inside.hides_ends.load(Ordering::SeqCst)
+    if inside.cut.load(Ordering::SeqCst)
+        || way == Direction::ToGateway && inside.hides_ends.load(Ordering::SeqCst)
     {
         thread::park();
     }

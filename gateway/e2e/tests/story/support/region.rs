@@ -3,35 +3,35 @@
 
 use std::{fs, io::Write as _};
 
-use central::stage::Stage;
+use central::local_cluster::LocalCluster;
 use serde_json::{Value, json};
 
-use super::{Program, Spot, Ward};
+use super::{Program, TestHost, Ward};
 use crate::vitals::more_acknowledgements;
 
 /// Timeout in sample acknowledgements, about one a second. A NATS leader election alone takes up to 10 s.
-const PATIENCE: usize = 90;
+const MAX_POLLS: usize = 90;
 
 /// Writes a line to stderr directly, because the test harness captures `eprintln!`.
-pub(crate) fn say(line: &str) {
+pub(crate) fn print_uncaptured(line: &str) {
     std::io::stderr().write_all(format!("{line}\n").as_bytes()).unwrap();
 }
 
 pub(crate) fn is_installed() -> bool {
-    Stage::needs().inspect_err(|why| say(&format!("SKIP: {why}"))).is_ok()
+    LocalCluster::needs().inspect_err(|why| print_uncaptured(&format!("SKIP: {why}"))).is_ok()
 }
 
 /// A central server with NATS and PostgreSQL, and accounts for the clinics `north` and `south`.
 pub(crate) struct Region {
     pub(crate) central: Option<Program>,
-    pub(crate) stage: Stage,
-    pub(crate) spot: Spot,
+    pub(crate) stage: LocalCluster,
+    pub(crate) spot: TestHost,
 }
 
 impl Region {
     pub(crate) fn open() -> Option<Self> {
-        let stage = is_installed().then(|| Stage::open(&["north", "south"]).unwrap())?;
-        let mut region = Self { central: None, stage, spot: Spot::new() };
+        let stage = is_installed().then(|| LocalCluster::open(&["north", "south"]).unwrap())?;
+        let mut region = Self { central: None, stage, spot: TestHost::new() };
         region.start_central();
         Some(region)
     }
@@ -46,7 +46,7 @@ impl Region {
     }
 
     /// Appends a line to the central server's configuration and restarts it.
-    pub(crate) fn set(&mut self, line: &str) {
+    pub(crate) fn restart_with(&mut self, line: &str) {
         fs::write(self.stage.settings(), fs::read_to_string(self.stage.settings()).unwrap() + line).unwrap();
         self.central = None;
         self.start_central();
@@ -57,7 +57,7 @@ impl Region {
         let said = self
             .spot
             .run("central", &["status", "--json", "--config", self.stage.settings().to_str().unwrap()]);
-        said.ended(0, &[]);
+        said.assert_exit(0, &[]);
         said.json().clone()
     }
 
@@ -68,26 +68,26 @@ impl Region {
 
     /// Starts the `north` gateway and waits until it is connected. P001's wearable sends continuously; P002's only on
     /// demand.
-    pub(crate) fn north(&self, spot: Spot) -> Clinic {
+    pub(crate) fn north(&self, spot: TestHost) -> Clinic {
         let ward =
             Ward::launched(spot, &[], &["--config", self.stage.settings_of("north").to_str().unwrap()]);
         for name in ["Quirinus", "Quentin"] {
-            ward.ask(&["patient", "add", name, "--room", "Quokka"]);
+            ward.cli_json(&["patient", "add", name, "--room", "Quokka"]);
         }
         let live = Some(ward.pair_wearable("W1", "P001", &[]));
         let first =
             ward.pair_wearable("W2", "P002", &["--speed", "0", "--samples", "1", "--tell-samples"]).end();
         let mut clinic = Clinic { ward, live, acknowledged: 0 };
         clinic.note(&first.lines);
-        clinic.is_connected(true);
+        clinic.wait_for_connection(true);
         clinic
     }
 
     /// Asserts that the central server gets each of P002's acknowledged samples and each journal row exactly once.
     /// Prints the counts.
     #[track_caller]
-    pub(crate) fn has_all_once(&self, clinic: &Clinic, day: &str) {
-        let rows = clinic.ward.verb(&["follow", "--reader", "story", "--after", "0", "--once"]).lines;
+    pub(crate) fn assert_received_once(&self, clinic: &Clinic, day: &str) {
+        let rows = clinic.ward.cli(&["follow", "--reader", "story", "--after", "0", "--once"]).lines;
         let rows: Vec<_> = rows
             .iter()
             .map(|row| format!("({}, {}::timestamptz)", row["n"], row["time"]).replace('"', "'"))
@@ -116,12 +116,12 @@ impl Region {
                 all - different
             )
         });
-        say(&format!("{day}: samples {}; journal {}", counts[0], counts[1]));
+        print_uncaptured(&format!("{day}: samples {}; journal {}", counts[0], counts[1]));
         assert_eq!(
             found,
             wanted.map(|count| [count; 2]),
             "{}\n{}",
-            clinic.centre(),
+            clinic.central_status(),
             json!(self.central().all(&json!({})))
         );
     }
@@ -141,7 +141,7 @@ impl Clinic {
         wearable.wait(&json!({"event": "acknowledged"}));
         happens();
         let said = wearable.end();
-        said.ended(0, &[]);
+        said.assert_exit(0, &[]);
         self.note(&said.lines);
     }
 
@@ -156,14 +156,14 @@ impl Clinic {
     }
 
     /// Returns the `central` section of the gateway's status.
-    pub(crate) fn centre(&self) -> Value {
-        self.ward.ask(&["status"])["central"].clone()
+    pub(crate) fn central_status(&self) -> Value {
+        self.ward.cli_json(&["status"])["central"].clone()
     }
 
     #[track_caller]
-    pub(crate) fn is_connected(&self, connected: bool) -> Value {
+    pub(crate) fn wait_for_connection(&self, connected: bool) -> Value {
         self.until("the central server connects or disconnects", || {
-            Some(self.centre())
+            Some(self.central_status())
                 .filter(|centre| centre["connected"] == connected && centre["trouble"].is_null() == connected)
         })
     }
@@ -176,11 +176,13 @@ impl Clinic {
             found = ask();
             found.is_some()
         });
-        found.unwrap_or_else(|| panic!("timed out waiting for: {what}; gateway status: {}", self.centre()))
+        found.unwrap_or_else(|| {
+            panic!("timed out waiting for: {what}; gateway status: {}", self.central_status())
+        })
     }
 
     fn wait(&self, mut is_so: impl FnMut() -> bool) {
-        for _ in 0..PATIENCE {
+        for _ in 0..MAX_POLLS {
             if is_so() {
                 return;
             }

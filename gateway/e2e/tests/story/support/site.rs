@@ -10,7 +10,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use super::{Program, Said, Spot, Ward, mosquitto::installed};
+use super::{Program, ProgramOutput, TestHost, Ward, mosquitto::installed};
 
 /// Returns a free port below the ephemeral range, so that it stays free while its server restarts.
 pub(crate) fn free_port() -> u16 {
@@ -20,13 +20,13 @@ pub(crate) fn free_port() -> u16 {
     ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).unwrap()
 }
 
-pub(crate) struct Site {
+pub(crate) struct BrokerSetup {
     broker: Option<Program>,
-    pub(crate) spot: Spot,
+    pub(crate) spot: TestHost,
     pub(crate) port: u16,
 }
 
-impl Site {
+impl BrokerSetup {
     /// Sets up and starts a broker. Returns `None` if mosquitto is not installed.
     pub(crate) fn open(flags: &str) -> Option<Self> {
         installed()?;
@@ -36,10 +36,10 @@ impl Site {
     }
 
     pub(crate) fn set_up(flags: &str) -> Self {
-        let site = Self { broker: None, spot: Spot::new(), port: free_port() };
+        let site = Self { broker: None, spot: TestHost::new(), port: free_port() };
         // Make the directory accessible, so that a mosquitto started as root can drop its privileges.
         fs::set_permissions(site.spot.path(), Permissions::from_mode(0o755)).unwrap();
-        site.does(&format!("gateway broker setup DIR --port PORT {flags}"));
+        site.run_ok(&format!("gateway broker setup DIR --port PORT {flags}"));
         fs::write(site.file("gateway.toml"), site.read("gateway.toml").replace(":8000\"", ":0\"")).unwrap();
         site
     }
@@ -62,15 +62,15 @@ impl Site {
     }
 
     #[track_caller]
-    pub(crate) fn run(&self, line: &str) -> Said {
+    pub(crate) fn run(&self, line: &str) -> ProgramOutput {
         self.start(line).end()
     }
 
     /// Runs a command line and asserts that it succeeds.
     #[track_caller]
-    pub(crate) fn does(&self, line: &str) -> Said {
+    pub(crate) fn run_ok(&self, line: &str) -> ProgramOutput {
         let said = self.run(line);
-        said.ended(0, &[]);
+        said.assert_exit(0, &[]);
         said
     }
 
@@ -79,14 +79,14 @@ impl Site {
         let mut command = self.spot.command("sh", &["-c", "exec \"$0\" -c \"$1\" 2>&1"]);
         command.args([installed().unwrap(), self.file("mosquitto.conf")]);
         self.broker = Some(Program::start(command, None));
-        self.logs(" running");
+        self.wait_for_log(" running");
     }
 
     /// Stops the broker. Call this only after it has served a client, because it can miss a signal just after starting.
     pub(crate) fn stop_broker(&mut self) {
         let broker = self.broker.take().unwrap();
         broker.signal("TERM");
-        broker.end().ended(0, &[]);
+        broker.end().assert_exit(0, &[]);
     }
 
     /// Reloads the broker with SIGHUP, as the `gateway broker` commands instruct.
@@ -94,12 +94,12 @@ impl Site {
         let broker = self.broker.as_ref().unwrap();
         assert_eq!(self.read("data/mosquitto.pid").trim(), broker.id().to_string());
         broker.signal("HUP");
-        self.logs("Reloading config");
+        self.wait_for_log("Reloading config");
     }
 
     /// Waits for the next broker log line that ends with `end`, ignoring final punctuation.
     #[track_caller]
-    pub(crate) fn logs(&self, end: &str) {
+    pub(crate) fn wait_for_log(&self, end: &str) {
         let is_it =
             |line: &Value| line.as_str().is_some_and(|line| line.trim_end_matches([')', '.']).ends_with(end));
         self.broker.as_ref().unwrap().wait_for(end, is_it);
@@ -115,7 +115,7 @@ impl Site {
 
     /// Provisions or rotates the key of `hospital_1_patient_1` and writes it to the key file.
     pub(crate) fn key(&self, ward: &Ward, verb: &str) {
-        ward.ask(&[
+        ward.cli_json(&[
             "keys",
             verb,
             "hospital_1_patient_1",

@@ -6,11 +6,11 @@ use std::{collections::BTreeMap, sync::LazyLock, time::Duration};
 use host::Clock;
 use serde_json::{Value, json};
 
-use super::stand_in::{Asked, StandIn};
+use super::mock_server::{MockRequest, MockServer};
 
 pub(crate) const TOKEN: &str = "4071:SIMULATED-token_of_a_story";
 
-pub(crate) type Telegram = StandIn<State>;
+pub(crate) type Telegram = MockServer<State>;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Message {
@@ -57,7 +57,10 @@ fn ok(result: &Value) -> (u16, Value) {
     (200, json!({"ok": true, "result": result}))
 }
 
-pub(crate) fn answer(server: &Telegram, Asked { path, body, .. }: &Asked) -> (u16, Value) {
+pub(crate) fn handle_request(
+    server: &Telegram,
+    MockRequest { path, body, .. }: &MockRequest,
+) -> (u16, Value) {
     let Some(method) = path.strip_prefix(&format!("/bot{TOKEN}/")) else { return error(401, "Unauthorized") };
     server.with(|state| state.traffic.push((format!("Opts<never>[{method:?}]"), body.clone())));
     // Echo the path, which contains the token, in the error, as a careless proxy might.
@@ -150,7 +153,7 @@ impl State {
 }
 
 /// Builds a Telegram `Chat` object. Negative ids are groups.
-fn place(chat: i64) -> Value {
+fn chat_object(chat: i64) -> Value {
     if chat < 0 {
         json!({"id": chat, "type": "group", "title": "Group"})
     } else {
@@ -158,13 +161,13 @@ fn place(chat: i64) -> Value {
     }
 }
 
-fn person(id: i64) -> Value {
+fn user_object(id: i64) -> Value {
     json!({"id": id, "is_bot": false, "first_name": "Somebody"})
 }
 
 impl Telegram {
     /// Queues an update for the bot and returns its id. `what` builds the content from that id.
-    fn happens(&self, kind: &str, what: impl FnOnce(u64) -> Value) -> u64 {
+    fn push_update(&self, kind: &str, what: impl FnOnce(u64) -> Value) -> u64 {
         self.with(|state| {
             state.last_update += 1;
             let update = json!({"update_id": state.last_update, kind: what(state.last_update)});
@@ -174,10 +177,10 @@ impl Telegram {
         })
     }
 
-    pub(crate) fn types(&self, kind: &str, chat: i64, text: &str) {
-        self.happens(kind, |id| {
+    pub(crate) fn send_text(&self, kind: &str, chat: i64, text: &str) {
+        self.push_update(kind, |id| {
             let mut message =
-                json!({"message_id": id, "date": 1, "chat": place(chat), "from": person(chat.abs()), "text": text});
+                json!({"message_id": id, "date": 1, "chat": chat_object(chat), "from": user_object(chat.abs()), "text": text});
             if kind == "edited_message" {
                 message["edit_date"] = 2.into();
             }
@@ -187,16 +190,16 @@ impl Telegram {
 
     /// Presses a button and returns the bot's reply.
     #[track_caller]
-    pub(crate) fn presses(&self, chat: i64, user: i64, data: &str) -> String {
-        let message = json!({"message_id": 1, "date": 1, "chat": place(chat)});
-        let press = |id: u64| json!({"id": id.to_string(), "message": message, "from": person(user), "chat_instance": "1", "data": data});
-        let id = self.happens("callback_query", press).to_string();
+    pub(crate) fn press_button(&self, chat: i64, user: i64, data: &str) -> String {
+        let message = json!({"message_id": 1, "date": 1, "chat": chat_object(chat)});
+        let press = |id: u64| json!({"id": id.to_string(), "message": message, "from": user_object(user), "chat_instance": "1", "data": data});
+        let id = self.push_update("callback_query", press).to_string();
         self.wait("an answer to a button", |state| state.answers.get(&id).cloned())
     }
 
     /// Waits for a message in the chat that contains `part`, and returns the newest match.
     #[track_caller]
-    pub(crate) fn shows(&self, chat: i64, part: &str) -> Message {
+    pub(crate) fn wait_for_message(&self, chat: i64, part: &str) -> Message {
         self.wait(part, |state| {
             state.messages.iter().rfind(|one| one.chat == chat && one.text.contains(part)).cloned()
         })

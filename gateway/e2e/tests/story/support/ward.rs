@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{
-    Disk, Said, SetClock,
+    AdjustableClock, Disk, ProgramOutput,
     program::{Program, path_of},
 };
 
@@ -27,18 +27,18 @@ fn own_address() -> String {
 
 /// A simulated computer: a temporary home directory, optionally with an adjustable clock and a fault-injecting disk.
 #[derive(Debug, Clone)]
-pub(crate) struct Spot {
+pub(crate) struct TestHost {
     home: Arc<TempDir>,
     variables: Vec<(&'static str, PathBuf)>,
 }
 
-impl Spot {
+impl TestHost {
     pub(crate) fn new() -> Self {
         Self { home: Arc::new(tempfile::tempdir().unwrap()), variables: Vec::new() }
     }
 
     /// Returns a copy that shares this home directory and runs programs with `clock`.
-    pub(crate) fn with(&self, clock: &SetClock) -> Self {
+    pub(crate) fn with(&self, clock: &AdjustableClock) -> Self {
         Self { home: Arc::clone(&self.home), variables: clock.variables() }
     }
 
@@ -81,14 +81,14 @@ impl Spot {
 
     /// Runs a program and waits for it to exit.
     #[track_caller]
-    pub(crate) fn run(&self, program: &str, arguments: &[&str]) -> Said {
+    pub(crate) fn run(&self, program: &str, arguments: &[&str]) -> ProgramOutput {
         self.start(program, arguments).end()
     }
 }
 
 /// A gateway with the id D001, and the home directory that it shares with its clients.
 pub(crate) struct Ward {
-    pub(crate) spot: Spot,
+    pub(crate) spot: TestHost,
     gateway: Option<Program>,
     pub(crate) patients: String,
     pub(crate) wearables: String,
@@ -105,11 +105,11 @@ impl Ward {
     }
 
     pub(crate) fn open_with(options: &[&str]) -> Self {
-        Self::launched(Spot::new(), &[], options)
+        Self::launched(TestHost::new(), &[], options)
     }
 
     /// Starts a gateway through a wrapper command, such as `prlimit --nofile=1024`.
-    pub(crate) fn launched(spot: Spot, launcher: &[&str], options: &[&str]) -> Self {
+    pub(crate) fn launched(spot: TestHost, launcher: &[&str], options: &[&str]) -> Self {
         let any = format!("{}:0", own_address());
         let words = |words: &[&str]| words.iter().map(ToString::to_string).collect();
         let mut ward = Self {
@@ -126,7 +126,7 @@ impl Ward {
     }
 
     /// Makes later commands reach the data directory inside the gateway's mount namespace.
-    pub(crate) fn look_inside(&mut self) {
+    pub(crate) fn use_mount_namespace(&mut self) {
         let inside = format!("/proc/{}/root{}", self.gateway().id(), self.folder().display());
         self.seen_from_outside = Some(inside);
     }
@@ -179,7 +179,7 @@ impl Ward {
 
     /// Waits until the journal has a matching event. An alarm's event line is printed before it is stored.
     #[track_caller]
-    pub(crate) fn has_recorded(&self, wanted: &Value) {
+    pub(crate) fn wait_for_journal(&self, wanted: &Value) {
         self.spot.start("gateway", &["follow", "--reader", "story", "--after", "0"]).wait(wanted);
     }
 
@@ -195,7 +195,7 @@ impl Ward {
 
     /// Runs a `gateway` command and returns its exit status and output.
     #[track_caller]
-    pub(crate) fn verb(&self, arguments: &[&str]) -> Said {
+    pub(crate) fn cli(&self, arguments: &[&str]) -> ProgramOutput {
         let folder = self.seen_from_outside.as_deref();
         let folder: Vec<&str> = folder.map_or_else(Vec::new, |folder| vec!["--data-dir", folder]);
         self.spot.run("gateway", &[arguments, &folder].concat())
@@ -203,8 +203,8 @@ impl Ward {
 
     /// Runs a `gateway` command with `--json`, asserts that it succeeds and returns its output.
     #[track_caller]
-    pub(crate) fn ask(&self, arguments: &[&str]) -> Value {
-        let said = self.verb(&[arguments, &["--json"]].concat());
+    pub(crate) fn cli_json(&self, arguments: &[&str]) -> Value {
+        let said = self.cli(&[arguments, &["--json"]].concat());
         assert_eq!(said.code, Some(0), "{arguments:?}: {said:?}");
         said.json().clone()
     }
@@ -212,11 +212,11 @@ impl Ward {
     /// Runs `gateway pair` and returns the pairing code.
     #[track_caller]
     pub(crate) fn code(&self, arguments: &[&str]) -> String {
-        self.ask(&[&["pair"], arguments].concat())["code"].as_str().unwrap().to_owned()
+        self.cli_json(&[&["pair"], arguments].concat())["code"].as_str().unwrap().to_owned()
     }
 
     /// Starts a patient client on the given computer, with `more` as extra arguments.
-    pub(crate) fn patient_at(&self, spot: &Spot, id: &str, more: &[&str]) -> Program {
+    pub(crate) fn patient_at(&self, spot: &TestHost, id: &str, more: &[&str]) -> Program {
         spot.start("patient", &self.patient_line(id, more))
     }
 
@@ -235,7 +235,7 @@ impl Ward {
     pub(crate) fn pair(&self, id: &str, more: &[&str]) -> Program {
         let code = self.code(&["--patient", id]);
         let patient = self.patient(id, &[&["--pair", &code, "--create"], more].concat());
-        in_group(&patient);
+        wait_for_group_key(&patient);
         patient
     }
 
@@ -257,14 +257,14 @@ impl Ward {
     /// Runs `gateway alert` and returns its exit status and delivery report.
     #[track_caller]
     pub(crate) fn alert(&self, arguments: &[&str]) -> (i32, Value) {
-        let said = self.verb(&[&["alert"], arguments, &["--yes", "--json"]].concat());
+        let said = self.cli(&[&["alert"], arguments, &["--yes", "--json"]].concat());
         (said.code.unwrap(), said.json().clone())
     }
 }
 
 /// Waits until a patient client has logged in and has the group key for broadcasts.
 #[track_caller]
-pub(crate) fn in_group(patient: &Program) {
+pub(crate) fn wait_for_group_key(patient: &Program) {
     patient.wait(&json!({"event": "session"}));
     patient.wait(&json!({"event": "group"}));
 }

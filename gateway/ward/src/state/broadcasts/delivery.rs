@@ -18,16 +18,16 @@ use protocol::{
 /// If a connected patient sends no receipt within this time, the alert is resent over that patient's own session.
 const RESEND_AFTER: Duration = Duration::from_secs(3);
 /// The resend interval for a patient client that displays an alert but cannot store it.
-const SHOWN_AGAIN_AFTER: Duration = Duration::from_secs(60);
+const UNSTORED_RESEND_AFTER: Duration = Duration::from_secs(60);
 /// Maximum time that a resend is postponed while other patients' receipts are still arriving.
-const RECEIPTS_LIMIT: Duration = Duration::from_secs(30);
+const MAX_RESEND_DELAY: Duration = Duration::from_secs(30);
 
 /// Maximum number of tracked alerts. Fully delivered alerts are evicted first.
-const REMEMBERED: usize = 1_024;
+const MAX_TRACKED_ALERTS: usize = 1_024;
 
 /// An alert's delivery state for a recipient who has not sent a receipt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Waiting {
+enum DeliveryState {
     /// The patient is offline; the alert is sent when they reconnect.
     Absent,
     /// The patient has reconnected, but their outbound queue was full.
@@ -46,7 +46,7 @@ struct InFlight {
     since: Monotonic,
     /// When the last receipt arrived, or when tracking began if none has.
     heard: Monotonic,
-    waiting: BTreeMap<PatientId, Waiting>,
+    waiting: BTreeMap<PatientId, DeliveryState>,
     /// Recipients who have not confirmed reading the alert.
     unread: BTreeSet<PatientId>,
     /// The reasons that patient clients gave for sending no receipt.
@@ -88,14 +88,15 @@ impl Deliveries {
         epoch: Option<Epoch>,
         now: Monotonic,
     ) {
-        while self.alerts.len() >= REMEMBERED {
+        while self.alerts.len() >= MAX_TRACKED_ALERTS {
             let complete = self.alerts.iter().find(|(_, on)| on.waiting.is_empty()).map(|(id, _)| *id);
             match complete {
                 Some(id) => drop(self.alerts.remove(&id)),
                 None => drop(self.alerts.pop_first()),
             }
         }
-        let waits = |patient| if sent.contains(patient) { Waiting::Sent(now) } else { Waiting::Absent };
+        let waits =
+            |patient| if sent.contains(patient) { DeliveryState::Sent(now) } else { DeliveryState::Absent };
         let waiting = recipients.iter().map(|patient| (patient.clone(), waits(patient))).collect();
         // A cancelled alert no longer waits to be read.
         if let Some(cancelled) = alert.cancels().and_then(|id| self.alerts.get_mut(&id)) {
@@ -123,13 +124,18 @@ impl Deliveries {
             no_receipts: BTreeMap::new(),
             latencies: Vec::new(),
         });
-        let waiting = if sent { Waiting::Sent(now) } else { Waiting::NoRoom };
+        let waiting = if sent { DeliveryState::Sent(now) } else { DeliveryState::NoRoom };
         on_its_way.unread.insert(patient.clone());
         on_its_way.waiting.insert(patient.clone(), waiting);
     }
 
     /// Records a receipt's arrival, before it is stored. Returns the alert's age if the alert is tracked.
-    pub(crate) fn hear(&mut self, alert: AlertId, patient: &PatientId, now: Monotonic) -> Option<Duration> {
+    pub(crate) fn receipt_arrived(
+        &mut self,
+        alert: AlertId,
+        patient: &PatientId,
+        now: Monotonic,
+    ) -> Option<Duration> {
         let on_its_way = self.alerts.get_mut(&alert)?;
         // A duplicate receipt must not postpone resends to other patients.
         if on_its_way.waiting.contains_key(patient) {
@@ -139,7 +145,7 @@ impl Deliveries {
     }
 
     /// Records a patient client's reason for sending no receipt.
-    pub(crate) fn explain(&mut self, alert: AlertId, patient: &PatientId, why: NoReceipt) {
+    pub(crate) fn record_no_receipt(&mut self, alert: AlertId, patient: &PatientId, why: NoReceipt) {
         let on_its_way = self.alerts.get_mut(&alert);
         if let Some(on_its_way) = on_its_way.filter(|on| on.waiting.contains_key(patient)) {
             on_its_way.no_receipts.insert(patient.clone(), why);
@@ -173,21 +179,21 @@ impl Deliveries {
     ) {
         for on_its_way in self.alerts.values_mut().filter(|on| on.alert.expires() > wall) {
             let are_coming = now.since(on_its_way.heard) < RESEND_AFTER;
-            let patience = if are_coming { RECEIPTS_LIMIT } else { RESEND_AFTER };
+            let patience = if are_coming { MAX_RESEND_DELAY } else { RESEND_AFTER };
             for (patient, waiting) in &mut on_its_way.waiting {
                 let patience = match on_its_way.no_receipts.get(patient) {
                     // The client already displays the alert. Resend less often, so that it can store the alert once
                     // disk space is freed.
-                    Some(&NoReceipt::NOT_KEPT) => SHOWN_AGAIN_AFTER,
+                    Some(&NoReceipt::NOT_KEPT) => UNSTORED_RESEND_AFTER,
                     _ => patience,
                 };
                 let is_due = match waiting {
-                    Waiting::Absent => false,
-                    Waiting::NoRoom => true,
-                    Waiting::Sent(sent) => now.since(*sent) >= patience,
+                    DeliveryState::Absent => false,
+                    DeliveryState::NoRoom => true,
+                    DeliveryState::Sent(sent) => now.since(*sent) >= patience,
                 };
                 if is_due && send(patient, &on_its_way.alert) {
-                    *waiting = Waiting::Sent(now);
+                    *waiting = DeliveryState::Sent(now);
                 }
             }
         }
@@ -262,7 +268,7 @@ mod tests {
         let back = Now { wall: UnixMillis(50_000), mono: Monotonic(100) };
         deliveries.catch_up(&alert(1), &patient, true, back);
         let id = AlertId::from_bytes([1; 16]);
-        let after = deliveries.hear(id, &patient, Monotonic(300));
+        let after = deliveries.receipt_arrived(id, &patient, Monotonic(300));
         deliveries.confirm(id, &patient, Stage::Decrypted, Monotonic(300));
         assert_eq!(
             (after, deliveries.latencies(id).last),
@@ -305,7 +311,7 @@ mod tests {
         let both = BTreeSet::from([slow.clone(), quick.clone()]);
         deliveries.raise(alert(1), &both, &both, None, Monotonic(0));
         let mut sent = |ms: u64, heard: u64| {
-            deliveries.hear(AlertId::from_bytes([1; 16]), &quick, Monotonic(heard));
+            deliveries.receipt_arrived(AlertId::from_bytes([1; 16]), &quick, Monotonic(heard));
             let mut count = 0;
             deliveries.send_due(Monotonic(ms), UnixMillis(ms), |_, _| {
                 count += 1;

@@ -2,7 +2,7 @@
 
 pub(crate) mod delivery;
 pub(crate) mod pending;
-pub(crate) mod reach;
+pub(crate) mod reachability;
 pub(crate) mod report;
 
 use std::{
@@ -22,8 +22,8 @@ use protocol::{
 
 use self::{
     delivery::Deliveries,
-    pending::{PendingAlerts, Raised},
-    reach::{Drill, Probe},
+    pending::{PendingAlerts, RaisedAlert},
+    reachability::{Drill, Probe},
 };
 use super::sessions::roster::Roster;
 
@@ -85,8 +85,13 @@ impl Broadcasts {
     }
 
     /// Records a receipt's arrival. Returns the time since the alert was sent, if known.
-    pub(crate) fn hear(&mut self, alert: AlertId, patient: &PatientId, now: Monotonic) -> Option<Duration> {
-        self.deliveries.hear(alert, patient, now)
+    pub(crate) fn receipt_arrived(
+        &mut self,
+        alert: AlertId,
+        patient: &PatientId,
+        now: Monotonic,
+    ) -> Option<Duration> {
+        self.deliveries.receipt_arrived(alert, patient, now)
     }
 
     /// Updates an alert's delivery state after a receipt has been stored or queued for storage.
@@ -108,9 +113,9 @@ impl Broadcasts {
     }
 
     /// Holds an alert until it is stored.
-    pub(crate) fn queue(&mut self, raised: Raised) {
+    pub(crate) fn queue(&mut self, raised: RaisedAlert) {
         self.last_sequence = self.last_sequence.max(raised.alert.sequence());
-        self.pending.keep(raised);
+        self.pending.insert(raised);
     }
 
     pub(crate) const fn pending(&self) -> &PendingAlerts {

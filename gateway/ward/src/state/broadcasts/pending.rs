@@ -15,7 +15,7 @@ use protocol::{
 
 /// An alert with its recipients and sender.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Raised {
+pub(crate) struct RaisedAlert {
     pub(crate) alert: Arc<Alert>,
     pub(crate) recipients: BTreeSet<PatientId>,
     /// Addressed patients who have no paired computer.
@@ -25,7 +25,7 @@ pub(crate) struct Raised {
 
 /// A receipt received from a patient client.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Received {
+pub(crate) struct ReceivedReceipt {
     pub(crate) receipt: Receipt,
     /// When the receipt arrived.
     pub(crate) at: UnixMillis,
@@ -35,9 +35,9 @@ pub(crate) struct Received {
 
 #[derive(Debug, Default)]
 pub(crate) struct PendingAlerts {
-    alerts: BTreeMap<AlertId, Raised>,
+    alerts: BTreeMap<AlertId, RaisedAlert>,
     /// The most advanced unstored receipt for each alert and patient.
-    receipts: BTreeMap<(AlertId, PatientId), Received>,
+    receipts: BTreeMap<(AlertId, PatientId), ReceivedReceipt>,
 }
 
 impl PendingAlerts {
@@ -45,21 +45,21 @@ impl PendingAlerts {
         Unrecorded { alerts: self.alerts.len(), receipts: self.receipts.len(), events: 0 }
     }
 
-    pub(crate) fn keep(&mut self, raised: Raised) {
+    pub(crate) fn insert(&mut self, raised: RaisedAlert) {
         self.alerts.insert(raised.alert.id(), raised);
     }
 
-    pub(crate) fn alert(&self, id: AlertId) -> Option<&Raised> {
+    pub(crate) fn alert(&self, id: AlertId) -> Option<&RaisedAlert> {
         self.alerts.get(&id)
     }
 
     /// The unstored alerts, newest first.
-    pub(crate) fn alerts(&self) -> impl DoubleEndedIterator<Item = &Raised> {
+    pub(crate) fn alerts(&self) -> impl DoubleEndedIterator<Item = &RaisedAlert> {
         self.alerts.values().rev()
     }
 
     /// Queues a receipt for storage and returns whether it is new or a duplicate.
-    pub(crate) fn receive(&mut self, patient: PatientId, mut received: Received) -> ReceiptOutcome {
+    pub(crate) fn receive(&mut self, patient: PatientId, mut received: ReceivedReceipt) -> ReceiptOutcome {
         let key = (received.receipt.alert(), patient);
         let known = self.receipts.get(&key);
         if known.is_some_and(|known| known.receipt.stage() >= received.receipt.stage()) {
@@ -72,10 +72,10 @@ impl PendingAlerts {
 
     /// Whether an alert no longer needs sending to a patient, because they received it or it was cancelled.
     pub(crate) fn is_settled(&self, id: AlertId, patient: &PatientId) -> bool {
-        self.receipts.contains_key(&(id, patient.clone())) || self.is_called_off(id)
+        self.receipts.contains_key(&(id, patient.clone())) || self.is_cancelled(id)
     }
 
-    pub(crate) fn is_called_off(&self, id: AlertId) -> bool {
+    pub(crate) fn is_cancelled(&self, id: AlertId) -> bool {
         self.alerts.values().any(|later| later.alert.cancels() == Some(id))
     }
 
@@ -86,13 +86,14 @@ impl PendingAlerts {
 
     /// Returns the unstored, unexpired alerts to send to a patient who has just connected.
     pub(crate) fn undelivered(&self, patient: &PatientId, now: UnixMillis) -> Vec<Arc<Alert>> {
-        let is_due = |raised: &&Raised| raised.recipients.contains(patient) && raised.alert.expires() > now;
+        let is_due =
+            |raised: &&RaisedAlert| raised.recipients.contains(patient) && raised.alert.expires() > now;
         self.alerts.values().filter(is_due).map(|raised| Arc::clone(&raised.alert)).collect()
     }
 
     /// Builds the delivery progress of an alert that has not been stored yet.
     pub(crate) fn progress(&self, id: AlertId) -> Option<AlertProgress> {
-        let Raised { recipients, without, .. } = self.alerts.get(&id)?;
+        let RaisedAlert { recipients, without, .. } = self.alerts.get(&id)?;
         let recipient = |patient: &PatientId| RecipientProgress {
             patient: patient.clone(),
             decrypted: None,
@@ -116,7 +117,9 @@ impl PendingAlerts {
     /// Adds an alert's unstored receipts to its delivery progress.
     pub(crate) fn complete(&self, id: AlertId, progress: &mut AlertProgress) {
         for recipient in &mut progress.recipients {
-            if let Some(Received { receipt, at, .. }) = self.receipts.get(&(id, recipient.patient.clone())) {
+            if let Some(ReceivedReceipt { receipt, at, .. }) =
+                self.receipts.get(&(id, recipient.patient.clone()))
+            {
                 recipient.decrypted.get_or_insert(*at);
                 if receipt.stage() == Stage::Acknowledged {
                     recipient.acknowledged.get_or_insert(*at);
@@ -126,17 +129,17 @@ impl PendingAlerts {
     }
 
     /// Returns the pending receipts whose alerts are stored. The store would reject the others as unknown.
-    pub(crate) fn receipts(&self) -> Vec<(PatientId, Received)> {
+    pub(crate) fn receipts(&self) -> Vec<(PatientId, ReceivedReceipt)> {
         let due = self.receipts.iter().filter(|((alert, _), _)| !self.alerts.contains_key(alert));
         due.map(|((_, patient), received)| (patient.clone(), received.clone())).collect()
     }
 
-    pub(crate) fn is_written(&mut self, id: AlertId) {
+    pub(crate) fn mark_alert_stored(&mut self, id: AlertId) {
         self.alerts.remove(&id);
     }
 
     /// Removes receipts that have been stored, retaining any newer ones that arrived during the write.
-    pub(crate) fn are_written(&mut self, written: &[(PatientId, Received)]) {
+    pub(crate) fn mark_receipts_stored(&mut self, written: &[(PatientId, ReceivedReceipt)]) {
         for (patient, received) in written {
             let key = (received.receipt.alert(), patient.clone());
             if self.receipts.get(&key) == Some(received) {

@@ -18,11 +18,11 @@ use protocol::{
     vitals::Sample,
 };
 
-use super::{copies::Copies, strips::Transfer, update::Update, uptime::Uptime, waveforms::Waveforms};
+use super::{clones::CloneDetector, strips::Transfer, update::Update, uptime::Uptime, waveforms::Waveforms};
 
 /// A wearable's status report and its arrival time.
 #[derive(Debug)]
-struct Told {
+struct ReportedStatus {
     status: DeviceStatus,
     at: Monotonic,
 }
@@ -30,7 +30,7 @@ struct Told {
 /// A wearable's state since the gateway started.
 #[derive(Debug)]
 pub(crate) struct Device {
-    told: Option<Told>,
+    told: Option<ReportedStatus>,
     /// The sampling and upload intervals assumed until the device reports its own.
     pub(crate) expected: Cadence,
     /// When the last samples arrived, or when the session began if it has sent none.
@@ -54,7 +54,7 @@ pub(crate) struct Device {
     numbering: Option<(KeyId, Arc<AtomicU64>)>,
     /// The time at which the device's latest samples count as delayed by the disk, unless they are stored by then.
     pub(crate) late_from: Option<Monotonic>,
-    pub(crate) copies: Copies,
+    pub(crate) copies: CloneDetector,
     pub(crate) update: Update,
     pub(crate) waveforms: Waveforms,
     pub(crate) strips: Transfer,
@@ -77,7 +77,7 @@ impl Device {
             unassigned: BTreeSet::new(),
             numbering: None,
             late_from: None,
-            copies: Copies::default(),
+            copies: CloneDetector::default(),
             update: Update::default(),
             waveforms: Waveforms::default(),
             strips: Transfer::default(),
@@ -86,11 +86,11 @@ impl Device {
 
     /// Resets the state for a new session. Requests from earlier sessions are dropped, and the upload deadline
     /// restarts.
-    pub(crate) fn enter(&mut self, takes_clock: bool, wearers: Wearers, now: Monotonic) {
+    pub(crate) fn start_session(&mut self, takes_clock: bool, wearers: Wearers, now: Monotonic) {
         self.wearers = wearers;
         self.uploaded = now;
         self.takes_clock = takes_clock;
-        self.uptime.enter();
+        self.uptime.start_session();
         self.waveforms = Waveforms::default();
         self.strips = Transfer::default();
     }
@@ -115,12 +115,12 @@ impl Device {
     pub(crate) fn upload(&mut self, samples: &[Sample], is_live: bool, now: Monotonic) {
         self.uploaded = now;
         self.heard = samples.last().map(|sample| (now, sample.simulated)).or(self.heard);
-        self.uptime.hear(samples, is_live, now);
+        self.uptime.record_upload(samples, is_live, now);
         if let Some(sample) = samples.last() {
             if self.rhythm_boot != Some(sample.boot) {
                 self.rhythm_boot = Rhythm::of(&sample.quantities).map(|_| sample.boot);
             }
-            self.strips.hear(sample);
+            self.strips.detect_support(sample);
         }
     }
 
@@ -130,10 +130,10 @@ impl Device {
     }
 
     /// Records the device's status report.
-    pub(crate) fn tell(&mut self, status: DeviceStatus, now: Monotonic) {
-        self.update.hear(status.update, now);
-        self.uptime.expect(status.waiting);
-        self.told = Some(Told { status, at: now });
+    pub(crate) fn record_status(&mut self, status: DeviceStatus, now: Monotonic) {
+        self.update.record_status(status.update, now);
+        self.uptime.set_backlog(status.waiting);
+        self.told = Some(ReportedStatus { status, at: now });
     }
 
     /// The device's sampling and upload intervals.
@@ -164,7 +164,7 @@ impl Device {
 
     /// The device's last status report, formatted for display.
     pub(crate) fn view(&self, now: Monotonic) -> Option<StatusView> {
-        let Told { status, at } = self.told.as_ref()?;
+        let ReportedStatus { status, at } = self.told.as_ref()?;
         let DeviceStatus { cadence: Cadence { sample_ms, upload_ms }, battery, link, firmware, .. } = status;
         Some(StatusView {
             sample_ms: *sample_ms,
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn upload_is_overdue_once_its_values_are_stale() {
         let mut device = Device::new(Monotonic(1_000));
-        device.tell(status(Cadence { sample_ms: 1_000, upload_ms: 300_000 }), Monotonic(0));
+        device.record_status(status(Cadence { sample_ms: 1_000, upload_ms: 300_000 }), Monotonic(0));
         assert!(!device.is_overdue(Monotonic(301_000)), "one upload interval is not overdue");
         assert!(!device.is_overdue(Monotonic(613_000)));
         assert!(device.is_overdue(Monotonic(613_001)));
@@ -222,7 +222,7 @@ mod tests {
     fn upload_deadline_restarts_after_reconnecting() {
         let mut device = Device::new(Monotonic(0));
         device.upload(&[], false, Monotonic(5_000));
-        device.enter(false, Wearers::default(), Monotonic(3_600_000));
+        device.start_session(false, Wearers::default(), Monotonic(3_600_000));
         assert!(!device.is_overdue(Monotonic(3_612_000)));
         assert!(device.is_overdue(Monotonic(3_612_001)));
     }

@@ -22,7 +22,7 @@ pub(crate) const SECONDS: u16 = 30;
 /// Extra time after a recording ends, for batches still in transit.
 const SLACK: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent ECG recordings. Each uses a few kilobytes.
-const MOST: usize = 1_000;
+const MAX_RECORDINGS: usize = 1_000;
 
 #[derive(Debug)]
 struct Recording {
@@ -38,13 +38,13 @@ pub(crate) struct Recordings(Vec<Recording>);
 
 impl Recordings {
     pub(crate) fn begin(&mut self, alarm: u64, device: DeviceId, now: Monotonic) {
-        if self.0.len() < MOST {
+        if self.0.len() < MAX_RECORDINGS {
             let until = now + Duration::from_secs(SECONDS.into());
             self.0.push(Recording { alarm, device, until, batches: Vec::new() });
         }
     }
 
-    pub(crate) fn hear(&mut self, device: DeviceId, batch: &Waveform, now: Monotonic) {
+    pub(crate) fn add_batch(&mut self, device: DeviceId, batch: &Waveform, now: Monotonic) {
         let wanted =
             |recording: &&mut Recording| recording.device == device && now <= recording.until + SLACK;
         for recording in self.0.iter_mut().filter(wanted).filter(|_| batch.signal == Signal::ECG) {
@@ -71,8 +71,8 @@ impl Devices {
         if waveform.signal == Signal::ECG_STRIPS {
             return self.entry(device, now).strips.receive(waveform, now).map(|()| false);
         }
-        self.entry(device, now).waveforms.take(waveform, now)?;
-        self.recordings.hear(device, waveform, now);
+        self.entry(device, now).waveforms.accept_batch(waveform, now)?;
+        self.recordings.add_batch(device, waveform, now);
         Ok(true)
     }
 
@@ -85,18 +85,18 @@ impl Devices {
         let needs_ecg =
             alarm.condition.is_of_body() || alarm.condition == alarms::Condition::HeartbeatUnconfirmed;
         if is_live && needs_ecg && alarm.is_called() {
-            self.ask_ecg(sessions, alarm, now);
+            self.request_ecg(sessions, alarm, now);
         }
     }
 
     /// Hands finished recordings and strips to the store, and requests further strips.
     pub(crate) fn collect_ecgs(&mut self, sessions: &Sessions, journal: &mut JournalQueue, now: Now) {
         for (alarm, ecg) in self.recordings.take_done(now.mono) {
-            journal.keep_ecg(Source::Live(alarm), ecg);
+            journal.push_ecg(Source::Live(alarm), ecg);
         }
         for (id, device) in &mut self.known {
             if let Some(strip) = device.strips.take_strip(now.mono) {
-                journal.keep_ecg(Source::Strip(*id), strip);
+                journal.push_ecg(Source::Strip(*id), strip);
             } else if matches!(device.strips, Transfer::Due) && !journal.has_ecg(Source::Strip(*id)) {
                 device.strips = Transfer::Receiving(Vec::new());
                 let request = WaveformRequest { signal: Signal::ECG_STRIPS, seconds: MAX_SECONDS };
@@ -106,13 +106,13 @@ impl Devices {
     }
 
     /// Requests the live ECG from a connected device of the alarm's patient.
-    fn ask_ecg(&mut self, sessions: &Sessions, alarm: &Alarm, now: Now) {
+    fn request_ecg(&mut self, sessions: &Sessions, alarm: &Alarm, now: Now) {
         let worn = alarm.patient.iter().flat_map(|patient| self.worn_by(patient)).map(|worn| worn.device);
         let here = |device: &DeviceId| !self.only_sends(*device) && sessions.is_connected(*device);
         let Some(device) = alarm.device.into_iter().chain(worn).find(here) else { return };
         let request = WaveformRequest { signal: Signal::ECG, seconds: SECONDS };
         let by = Actor::program(&format!("alarm {}", alarm.number));
-        let request = self.entry(device, now.mono).waveforms.ask(request, &by, now.mono);
+        let request = self.entry(device, now.mono).waveforms.update_request(request, &by, now.mono);
         if sessions.instruct(device, Instruction::Waveform(request)) {
             self.recordings.begin(alarm.number, device, now.mono);
         }
@@ -180,10 +180,10 @@ mod tests {
     fn recording_preserves_gaps_and_stops_after_30_seconds() {
         let mut recordings = Recordings::default();
         recordings.begin(7, DEVICE, Monotonic(0));
-        recordings.hear(DEVICE, &batch(105, &[4, 5]), Monotonic(2_000));
-        recordings.hear(DEVICE, &batch(100, &[1, 2, 3]), Monotonic(3_000));
-        recordings.hear(DeviceId::from_bytes([2; 16]), &batch(103, &[9]), Monotonic(3_000));
-        recordings.hear(DEVICE, &batch(107, &[6]), Monotonic(36_000));
+        recordings.add_batch(DEVICE, &batch(105, &[4, 5]), Monotonic(2_000));
+        recordings.add_batch(DEVICE, &batch(100, &[1, 2, 3]), Monotonic(3_000));
+        recordings.add_batch(DeviceId::from_bytes([2; 16]), &batch(103, &[9]), Monotonic(3_000));
+        recordings.add_batch(DEVICE, &batch(107, &[6]), Monotonic(36_000));
         assert!(recordings.take_done(Monotonic(35_000)).is_empty());
         let done = recordings.take_done(Monotonic(35_001));
         assert_eq!(done[0].0, 7);

@@ -1,7 +1,7 @@
 //! Sources of readings: what each has reported about itself, what it can do, and which patient wears it.
 
 pub(crate) mod capabilities;
-mod copies;
+mod clones;
 pub(crate) mod device;
 pub(crate) mod ecg;
 mod strips;
@@ -30,19 +30,19 @@ use self::{
 use super::sessions::Sessions;
 
 /// A device without a login counts as missing if it has sent nothing this long after being assigned to a patient.
-const EXPECTED: Duration = Duration::from_secs(300);
+const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A device that is assigned to a patient.
 #[derive(Debug, Clone)]
-pub(crate) struct Worn {
+pub(crate) struct AssignedDevice {
     pub(crate) device: DeviceId,
     name: Option<String>,
     /// Whether the device has ever connected, or is overdue for its first connection.
     pub(crate) was_here: bool,
 }
 
-impl Worn {
-    pub(crate) fn called(&self) -> String {
+impl AssignedDevice {
+    pub(crate) fn display_name(&self) -> String {
         self.name.clone().unwrap_or_else(|| self.device.to_string().chars().take(8).collect())
     }
 }
@@ -54,7 +54,7 @@ pub(crate) struct Devices {
     known: BTreeMap<DeviceId, Device>,
     /// The capabilities of all sources other than Vitalward wearables.
     capabilities: BTreeMap<DeviceId, Capabilities>,
-    worn: BTreeMap<PatientId, Vec<Worn>>,
+    worn: BTreeMap<PatientId, Vec<AssignedDevice>>,
     is_loaded: bool,
     overdue: BTreeSet<DeviceId>,
     recordings: Recordings,
@@ -114,7 +114,7 @@ impl Devices {
         &self.overdue - &before
     }
 
-    pub(crate) fn worn_by(&self, patient: &PatientId) -> &[Worn] {
+    pub(crate) fn worn_by(&self, patient: &PatientId) -> &[AssignedDevice] {
         self.worn.get(patient).map_or(&[], Vec::as_slice)
     }
 
@@ -137,7 +137,11 @@ impl Devices {
 
     pub(super) fn assign(&mut self, patient: &PatientId, device: DeviceId, name: Option<String>) {
         if !self.wears(patient, device) {
-            self.worn.entry(patient.clone()).or_default().push(Worn { device, name, was_here: false });
+            self.worn.entry(patient.clone()).or_default().push(AssignedDevice {
+                device,
+                name,
+                was_here: false,
+            });
         }
     }
 
@@ -161,10 +165,14 @@ impl Devices {
             if !removed.remove(&assignment) && self.is_loaded {
                 added.insert(assignment);
             }
-            let was_here =
-                client.last_seen.is_some() || client.only_sends() && now.since(client.paired_at) > EXPECTED;
+            let was_here = client.last_seen.is_some()
+                || client.only_sends() && now.since(client.paired_at) > FIRST_CONTACT_TIMEOUT;
             let name = client.name.as_ref().map(ToString::to_string);
-            self.worn.entry(client.patient.clone()).or_default().push(Worn { device, name, was_here });
+            self.worn.entry(client.patient.clone()).or_default().push(AssignedDevice {
+                device,
+                name,
+                was_here,
+            });
         }
         self.is_loaded = true;
         [added, removed]

@@ -24,7 +24,7 @@ pub(crate) enum Transfer {
 }
 
 impl Transfer {
-    pub(crate) fn hear(&mut self, sample: &Sample) {
+    pub(crate) fn detect_support(&mut self, sample: &Sample) {
         if matches!(self, Self::Unsupported) && Rhythm::of(&sample.quantities).is_some() {
             *self = Self::Due;
         }

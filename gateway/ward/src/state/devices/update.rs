@@ -10,11 +10,11 @@ use protocol::{
 };
 
 /// Minimum interval between progress events for one wearable's update.
-const PACE: Duration = Duration::from_secs(1);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of update results waiting to be published. The oldest is dropped first.
-const ENDS: usize = 4;
+const MAX_QUEUED_RESULTS: usize = 4;
 /// Delay before repeating a firmware offer that a wearable deferred because it was busy or its battery was low.
-pub const OFFER_AGAIN: Duration = Duration::from_secs(10 * 60);
+pub const OFFER_RETRY_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// The state of a wearable's most recent firmware update.
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ pub(crate) struct Update {
 }
 
 /// Whether this status is final: confirmed, rolled back or refused.
-pub(crate) fn is_end(update: &FirmwareStatus) -> bool {
+pub(crate) fn is_final_status(update: &FirmwareStatus) -> bool {
     [UpdateState::CONFIRMED, UpdateState::ROLLED_BACK, UpdateState::REFUSED].contains(&update.state)
 }
 
@@ -52,14 +52,14 @@ impl Update {
     }
 
     /// Records a wearable's update status. `None` means that it reports no update.
-    pub(crate) fn hear(&mut self, update: Option<FirmwareStatus>, now: Monotonic) {
+    pub(crate) fn record_status(&mut self, update: Option<FirmwareStatus>, now: Monotonic) {
         self.newest = update;
         let Some(update) = update else { return };
         let runs = [UpdateState::TRYING, UpdateState::CONFIRMED].contains(&update.state);
         self.unannounced += u64::from(self.was_receiving && runs);
         self.was_receiving = update.state == UpdateState::RECEIVING;
-        if is_end(&update) && self.told != Some(update) && !self.ends.contains(&update) {
-            if self.ends.len() == ENDS {
+        if is_final_status(&update) && self.told != Some(update) && !self.ends.contains(&update) {
+            if self.ends.len() == MAX_QUEUED_RESULTS {
                 self.ends.pop_front();
             }
             self.ends.push_back(update);
@@ -74,9 +74,9 @@ impl Update {
     }
 
     /// Returns the statuses to publish, at most once a second: all final results, then the latest progress.
-    /// Intermediate progress is skipped. The statuses are returned again until they are passed to [`Self::told`].
-    pub(crate) fn poll_news(&mut self, now: Monotonic) -> Vec<FirmwareStatus> {
-        if self.polled.is_some_and(|at| now.since(at) < PACE) {
+    /// Intermediate progress is skipped. The statuses are returned again until they are passed to [`Self::mark_published`].
+    pub(crate) fn poll_progress(&mut self, now: Monotonic) -> Vec<FirmwareStatus> {
+        if self.polled.is_some_and(|at| now.since(at) < PROGRESS_INTERVAL) {
             return Vec::new();
         }
         let mut news: Vec<FirmwareStatus> = self.ends.iter().copied().collect();
@@ -89,14 +89,14 @@ impl Update {
     }
 
     /// Marks these update statuses as published.
-    pub(crate) fn told(&mut self, news: &[FirmwareStatus]) {
+    pub(crate) fn mark_published(&mut self, news: &[FirmwareStatus]) {
         self.ends.retain(|end| !news.contains(end));
         self.told = news.last().copied().or(self.told);
     }
 
     /// Whether a deferred firmware offer should be repeated now.
     pub(crate) fn poll_offer(&mut self, now: Monotonic) -> bool {
-        let due = self.put_off.as_mut().filter(|(_, since)| now.since(*since) >= OFFER_AGAIN);
+        let due = self.put_off.as_mut().filter(|(_, since)| now.since(*since) >= OFFER_RETRY_INTERVAL);
         due.map(|(_, since)| *since = now).is_some()
     }
 }
@@ -109,9 +109,9 @@ mod tests {
         FirmwareStatus { state: UpdateState::RECEIVING, version: 2, received, length: 9_999, refusal: None }
     }
 
-    fn tell(update: &mut Update, ms: u64) -> Vec<FirmwareStatus> {
-        let news = update.poll_news(Monotonic(ms));
-        update.told(&news);
+    fn publish_due(update: &mut Update, ms: u64) -> Vec<FirmwareStatus> {
+        let news = update.poll_progress(Monotonic(ms));
+        update.mark_published(&news);
         news
     }
 
@@ -120,35 +120,35 @@ mod tests {
         let mut update = Update::default();
         let mut told = Vec::new();
         for ms in 0..2_500 {
-            update.hear(Some(received(ms)), Monotonic(ms.into()));
-            told.extend(tell(&mut update, ms.into()).iter().map(|news| news.received));
+            update.record_status(Some(received(ms)), Monotonic(ms.into()));
+            told.extend(publish_due(&mut update, ms.into()).iter().map(|news| news.received));
         }
         assert_eq!(told, [0, 1_000, 2_000]);
-        assert_eq!(tell(&mut update, 2_999), []);
-        assert_eq!(tell(&mut update, 3_000), [received(2_499)]);
-        update.hear(Some(received(2_499)), Monotonic(9_000));
-        assert_eq!(tell(&mut update, 9_000), [], "nothing changed");
+        assert_eq!(publish_due(&mut update, 2_999), []);
+        assert_eq!(publish_due(&mut update, 3_000), [received(2_499)]);
+        update.record_status(Some(received(2_499)), Monotonic(9_000));
+        assert_eq!(publish_due(&mut update, 9_000), [], "nothing changed");
     }
 
     #[test]
     fn update_result_is_retained_until_published() {
         let end = |version| FirmwareStatus { state: UpdateState::ROLLED_BACK, version, ..received(0) };
         let mut update = Update::default();
-        update.hear(Some(end(2)), Monotonic(0));
-        update.hear(Some(received(7)), Monotonic(0));
-        let news = update.poll_news(Monotonic(0));
+        update.record_status(Some(end(2)), Monotonic(0));
+        update.record_status(Some(received(7)), Monotonic(0));
+        let news = update.poll_progress(Monotonic(0));
         assert_eq!(news, [end(2), received(7)]);
-        assert_eq!(update.poll_news(Monotonic(1_000)), news, "unpublished statuses are returned again");
-        update.told(&news);
+        assert_eq!(update.poll_progress(Monotonic(1_000)), news, "unpublished statuses are returned again");
+        update.mark_published(&news);
         for version in 0..99 {
-            update.hear(Some(end(version)), Monotonic(1_500));
+            update.record_status(Some(end(version)), Monotonic(1_500));
         }
         assert_eq!(
-            tell(&mut update, 2_000),
+            publish_due(&mut update, 2_000),
             [95, 96, 97, 98].map(end),
             "the number of queued results is bounded"
         );
-        assert_eq!(tell(&mut update, 9_000), []);
+        assert_eq!(publish_due(&mut update, 9_000), []);
     }
 
     #[test]
@@ -163,10 +163,10 @@ mod tests {
             })
         };
         let (minute, mut update) = (60_000, Update::default());
-        update.hear(refused(3, Refusal::BUSY), Monotonic(0));
-        update.hear(refused(3, Refusal::BUSY), Monotonic(5 * minute));
+        update.record_status(refused(3, Refusal::BUSY), Monotonic(0));
+        update.record_status(refused(3, Refusal::BUSY), Monotonic(5 * minute));
         // The device finishes the older update that made it busy.
-        update.hear(
+        update.record_status(
             Some(FirmwareStatus { state: UpdateState::CONFIRMED, ..received(0) }),
             Monotonic(6 * minute),
         );
@@ -174,10 +174,10 @@ mod tests {
         assert!(update.poll_offer(Monotonic(10 * minute)));
         assert!(!update.poll_offer(Monotonic(11 * minute)));
         assert!(update.poll_offer(Monotonic(20 * minute)));
-        update.hear(refused(3, Refusal::OTHER_MAKER), Monotonic(20 * minute));
+        update.record_status(refused(3, Refusal::OTHER_MAKER), Monotonic(20 * minute));
         assert!(!update.poll_offer(Monotonic(99 * minute)), "a permanent refusal is not retried");
-        update.hear(refused(3, Refusal::BATTERY), Monotonic(100 * minute));
-        update.hear(Some(FirmwareStatus { version: 4, ..received(0) }), Monotonic(101 * minute));
+        update.record_status(refused(3, Refusal::BATTERY), Monotonic(100 * minute));
+        update.record_status(Some(FirmwareStatus { version: 4, ..received(0) }), Monotonic(101 * minute));
         assert!(!update.poll_offer(Monotonic(199 * minute)), "the device is downloading a newer version");
     }
 }

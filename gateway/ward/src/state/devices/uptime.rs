@@ -18,7 +18,7 @@ const UPLOAD: Duration = Duration::from_secs(1);
 
 /// The uptime reported by a freshly measured sample, used as the reference for timestamps.
 #[derive(Debug)]
-struct Newest {
+struct UptimeReference {
     boot: BootId,
     since_boot_ms: u64,
     has_time: bool,
@@ -27,7 +27,7 @@ struct Newest {
     counts: Monotonic,
 }
 
-impl Newest {
+impl UptimeReference {
     fn uptime(&self, now: Monotonic) -> Duration {
         Duration::from_millis(self.since_boot_ms).saturating_add(now.since(self.at))
     }
@@ -36,7 +36,7 @@ impl Newest {
 /// How long a device has been running.
 #[derive(Debug)]
 pub(crate) struct Uptime {
-    newest: Option<Newest>,
+    newest: Option<UptimeReference>,
     /// The size of the device's backlog, or `u64::MAX` until it is reported. Uploads count as fresh only after the
     /// backlog has arrived.
     waiting: u64,
@@ -48,27 +48,28 @@ impl Uptime {
     }
 
     /// Resets the backlog size for a new session. The uptime reference stays, because the device may not have rebooted.
-    pub(crate) const fn enter(&mut self) {
+    pub(crate) const fn start_session(&mut self) {
         self.waiting = u64::MAX;
     }
 
     /// Records the backlog size reported by the device.
-    pub(crate) const fn expect(&mut self, waiting: u64) {
+    pub(crate) const fn set_backlog(&mut self, waiting: u64) {
         self.waiting = waiting;
     }
 
     /// Updates the uptime estimate from an upload, ordered oldest first. `is_live` marks a new sample sent ahead of the
     /// backlog.
-    pub(crate) fn hear(&mut self, samples: &[Sample], is_live: bool, now: Monotonic) {
+    pub(crate) fn record_upload(&mut self, samples: &[Sample], is_live: bool, now: Monotonic) {
         let count = u64::try_from(samples.len()).unwrap_or(u64::MAX);
         if let Some(newest) = samples.last().filter(|_| is_live || count > self.waiting) {
             let before = self.newest.as_ref().filter(|before| before.boot == newest.boot);
             let since_boot = Duration::from_millis(newest.taken.since_boot_ms);
             // A sample that trails the known uptime was delayed, and must not become the reference.
-            let lag = |before: &Newest| LAG + now.since(before.at) / 1_000;
-            let is_new = |before: &Newest| since_boot.saturating_add(lag(before)) >= before.uptime(now);
+            let lag = |before: &UptimeReference| LAG + now.since(before.at) / 1_000;
+            let is_new =
+                |before: &UptimeReference| since_boot.saturating_add(lag(before)) >= before.uptime(now);
             if is_live || before.is_none_or(is_new) {
-                self.newest = Some(Newest {
+                self.newest = Some(UptimeReference {
                     boot: newest.boot,
                     since_boot_ms: newest.taken.since_boot_ms,
                     has_time: newest.taken.wall.is_some(),
@@ -125,13 +126,13 @@ mod tests {
     #[test]
     fn samples_are_dated_by_uptime_after_the_backlog() {
         let mut uptime = Uptime::new();
-        uptime.hear(&[sample(1, 1)], false, at(100).mono);
+        uptime.record_upload(&[sample(1, 1)], false, at(100).mono);
         assert_eq!(date(&uptime, &sample(1, 1), at(100)), None, "the sample may be hours old");
-        uptime.expect(20);
+        uptime.set_backlog(20);
         let backlog: Vec<Sample> = (1..=20).map(|second| sample(1, second)).collect();
-        uptime.hear(&backlog, false, at(101).mono);
+        uptime.record_upload(&backlog, false, at(101).mono);
         assert_eq!(date(&uptime, &sample(1, 20), at(101)), None);
-        uptime.hear(&[sample(1, 90)], false, at(102).mono);
+        uptime.record_upload(&[sample(1, 90)], false, at(102).mono);
         assert!(uptime.has_no_time());
         assert_eq!(date(&uptime, &sample(1, 90), at(102)), None, "more batches of this upload may follow");
         assert_eq!(date(&uptime, &sample(1, 90), at(110)), Some(at(102).wall));
@@ -146,10 +147,10 @@ mod tests {
     #[test]
     fn each_batch_of_an_upload_gets_its_own_time() {
         let mut uptime = Uptime::new();
-        uptime.hear(&[sample(1, 300)], true, at(300).mono);
-        uptime.expect(0);
+        uptime.record_upload(&[sample(1, 300)], true, at(300).mono);
+        uptime.set_backlog(0);
         for last in [364, 428, 600] {
-            uptime.hear(&[sample(1, last)], false, at(600).mono);
+            uptime.record_upload(&[sample(1, last)], false, at(600).mono);
             assert_eq!(date(&uptime, &sample(1, last), at(600)), Some(at(last).wall));
         }
     }
@@ -157,8 +158,8 @@ mod tests {
     #[test]
     fn live_sample_dates_the_backlog() {
         let mut uptime = Uptime::new();
-        uptime.hear(&[sample(1, 90)], true, at(102).mono);
-        uptime.enter();
+        uptime.record_upload(&[sample(1, 90)], true, at(102).mono);
+        uptime.start_session();
         assert_eq!(date(&uptime, &sample(1, 50), at(200)), Some(at(62).wall));
     }
 
@@ -166,7 +167,7 @@ mod tests {
     fn impossible_uptime_gives_no_timestamp() {
         let mut uptime = Uptime::new();
         let taken = SampleTime { since_boot_ms: u64::MAX, wall: None };
-        uptime.hear(&[Sample { taken, ..sample(1, 1) }], true, at(1).mono);
+        uptime.record_upload(&[Sample { taken, ..sample(1, 1) }], true, at(1).mono);
         assert_eq!(date(&uptime, &sample(1, 1), at(2)), None);
     }
 }

@@ -14,13 +14,13 @@ use protocol::{
 /// How long a waveform may continue after its request expires, and how far it may run ahead of real time.
 const SLACK: Duration = Duration::from_secs(5);
 /// Divisor for the clock tolerance: a sensor's clock may run up to one tenth fast.
-const FAST: u32 = 10;
+const CLOCK_DRIFT_DIVISOR: u32 = 10;
 /// Minimum duration counted per batch, so that a flood of tiny batches is also limited. A full batch at the highest
 /// sample rate is longer than this.
-const SHORTEST: Duration = Duration::from_millis(50);
+const MIN_BATCH_DURATION: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
-struct Asked {
+struct WaveformSubscription {
     /// The waveform's viewers, each with the time at which their request expires.
     viewers: Vec<(Actor, Monotonic)>,
     since: Monotonic,
@@ -31,22 +31,23 @@ struct Asked {
 
 /// The waveforms requested from one wearable in its current session.
 #[derive(Debug, Default)]
-pub(crate) struct Waveforms(BTreeMap<Signal, Asked>);
+pub(crate) struct Waveforms(BTreeMap<Signal, WaveformSubscription>);
 
 impl Waveforms {
     /// Starts or stops (zero seconds) a viewer's waveform, and returns the combined request to send to the device.
     /// Batches in transit are still accepted. A stop from a viewer with no request cancels the same person's requests
     /// from other interfaces.
-    pub(crate) fn ask(
+    pub(crate) fn update_request(
         &mut self,
         WaveformRequest { signal, seconds }: WaveformRequest,
         by: &Actor,
         now: Monotonic,
     ) -> WaveformRequest {
-        let none = Asked { viewers: Vec::new(), since: now, until: now, taken: Duration::ZERO };
+        let none =
+            WaveformSubscription { viewers: Vec::new(), since: now, until: now, taken: Duration::ZERO };
         let asked = self.0.entry(signal).or_insert(none);
         let has_asked = asked.viewers.iter().any(|(viewer, _)| viewer == by);
-        let is_same = |viewer: &Actor| viewer == by || (!has_asked && viewer.is_person_of(by));
+        let is_same = |viewer: &Actor| viewer == by || (!has_asked && viewer.is_same_person(by));
         asked.viewers.retain(|(viewer, until)| {
             *until > now && !(if seconds == 0 { is_same(viewer) } else { viewer == by })
         });
@@ -70,7 +71,7 @@ impl Waveforms {
     /// # Errors
     /// [`Fault::PeerOutOfOrder`] if the waveform was not requested; [`Fault::PeerLimit`] if it arrives faster than its
     /// sample rate.
-    pub(crate) fn take(&mut self, waveform: &Waveform, now: Monotonic) -> Result<(), Fault> {
+    pub(crate) fn accept_batch(&mut self, waveform: &Waveform, now: Monotonic) -> Result<(), Fault> {
         const UNASKED: Fault = Fault::PeerOutOfOrder {
             opcode: Opcode::Waveform,
             state: "in session, where this signal was not requested",
@@ -79,9 +80,9 @@ impl Waveforms {
         let asked = asked.ok_or(UNASKED)?;
         let samples = u64::from(u32::try_from(waveform.samples.len()).unwrap_or(u32::MAX));
         let length = samples * 1_000_000_000 / u64::from(waveform.rate_millihertz.max(1));
-        let taken = asked.taken + Duration::from_micros(length).max(SHORTEST);
+        let taken = asked.taken + Duration::from_micros(length).max(MIN_BATCH_DURATION);
         let elapsed = now.since(asked.since);
-        if taken > elapsed + elapsed / FAST + SLACK {
+        if taken > elapsed + elapsed / CLOCK_DRIFT_DIVISOR + SLACK {
             return Err(Fault::PeerLimit("a signal comes faster than it is sampled"));
         }
         asked.taken = taken;
@@ -115,30 +116,34 @@ mod tests {
 
     fn asked(seconds: u16) -> Waveforms {
         let mut waveforms = Waveforms::default();
-        waveforms.ask(WaveformRequest { signal: Signal::ECG, seconds }, &Actor::program("a"), Monotonic(0));
+        waveforms.update_request(
+            WaveformRequest { signal: Signal::ECG, seconds },
+            &Actor::program("a"),
+            Monotonic(0),
+        );
         waveforms
     }
 
     #[test]
     fn waveform_is_accepted_only_while_requested() {
         let mut waveforms = asked(10);
-        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(1_000)).is_ok());
+        assert!(waveforms.accept_batch(&batch(Signal::ECG, 100), Monotonic(1_000)).is_ok());
         assert!(
-            waveforms.take(&batch(Signal::ECG, 100), Monotonic(15_000)).is_ok(),
+            waveforms.accept_batch(&batch(Signal::ECG, 100), Monotonic(15_000)).is_ok(),
             "a batch in transit is accepted"
         );
-        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(15_001)).is_err());
-        assert!(waveforms.take(&batch(Signal::PPG_RED, 100), Monotonic(1_000)).is_err());
-        waveforms.ask(
+        assert!(waveforms.accept_batch(&batch(Signal::ECG, 100), Monotonic(15_001)).is_err());
+        assert!(waveforms.accept_batch(&batch(Signal::PPG_RED, 100), Monotonic(1_000)).is_err());
+        waveforms.update_request(
             WaveformRequest { signal: Signal::ECG, seconds: 0 },
             &Actor::program("a"),
             Monotonic(20_000),
         );
         assert!(
-            waveforms.take(&batch(Signal::ECG, 100), Monotonic(21_000)).is_ok(),
+            waveforms.accept_batch(&batch(Signal::ECG, 100), Monotonic(21_000)).is_ok(),
             "a batch in transit is accepted"
         );
-        assert!(waveforms.take(&batch(Signal::ECG, 100), Monotonic(25_001)).is_err());
+        assert!(waveforms.accept_batch(&batch(Signal::ECG, 100), Monotonic(25_001)).is_err());
     }
 
     #[test]
@@ -146,7 +151,7 @@ mod tests {
         let mut waveforms = Waveforms::default();
         let mut ask = |who, seconds, now| {
             let request = WaveformRequest { signal: Signal::ECG, seconds };
-            waveforms.ask(request, &Actor::program(who), Monotonic(now)).seconds
+            waveforms.update_request(request, &Actor::program(who), Monotonic(now)).seconds
         };
         assert_eq!(ask("a nurse", 60, 0), 60);
         assert_eq!(ask("a doctor", 10, 1_000), 59, "the device streams until the last request expires");
@@ -159,7 +164,7 @@ mod tests {
         let mut waveforms = asked(600);
         let taken = |waveforms: &mut Waveforms, samples, now| {
             (0..1_000)
-                .filter(|_| waveforms.take(&batch(Signal::ECG, samples), Monotonic(now)).is_ok())
+                .filter(|_| waveforms.accept_batch(&batch(Signal::ECG, samples), Monotonic(now)).is_ok())
                 .count()
         };
         assert_eq!(taken(&mut waveforms, 100, 0), 5);

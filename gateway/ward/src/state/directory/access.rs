@@ -8,7 +8,7 @@ use gateway_model::{
     view::{AccessView, GrantView},
 };
 use gateway_store::{
-    grants::{Grant, NOBODY},
+    grants::{Grant, RESTRICTED_MARKER},
     staff::key,
 };
 use protocol::{
@@ -21,7 +21,7 @@ use super::Directory;
 
 /// The basis of a user's access to a patient.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Tie {
+pub enum AccessBasis {
     /// The patient has no care team, so all ward staff have access.
     Ward,
     /// The user is on the patient's care team.
@@ -65,20 +65,21 @@ impl Directory {
         patient: &PatientId,
         is_called: impl Fn() -> bool,
         now: UnixMillis,
-    ) -> Tie {
-        let Some(grants) = self.staff.grants.0.get(patient).filter(|grants| grants.contains_key(NOBODY))
+    ) -> AccessBasis {
+        let Some(grants) =
+            self.staff.grants.0.get(patient).filter(|grants| grants.contains_key(RESTRICTED_MARKER))
         else {
-            return Tie::Ward;
+            return AccessBasis::Ward;
         };
         let holder = key(&by.to_string());
         let mut unwritten = self.emergencies.iter().rev().map(|taken| &taken.grant);
         let unwritten = unwritten.find(|grant| grant.patient == *patient && grant.holder == holder);
         match unwritten.or_else(|| grants.get(&holder)).map(|grant| (grant.since, grant.until)) {
-            Some((_, None)) => Tie::Given,
+            Some((_, None)) => AccessBasis::Given,
             // Check the start time too, so that setting the clock back cannot prolong emergency access.
-            Some((since, Some(until))) if (since..until).contains(&now) => Tie::Emergency,
-            _ if is_called() => Tie::Alarm,
-            _ => Tie::None,
+            Some((since, Some(until))) if (since..until).contains(&now) => AccessBasis::Emergency,
+            _ if is_called() => AccessBasis::Alarm,
+            _ => AccessBasis::None,
         }
     }
 
@@ -89,7 +90,8 @@ impl Directory {
 
     pub(crate) fn access_view(&self, patient: &PatientId, now: UnixMillis) -> AccessView {
         let grants = self.staff.grants.0.get(patient).cloned().unwrap_or_default();
-        let holds = |grant: &&Grant| grant.holder != NOBODY && grant.until.is_none_or(|until| now < until);
+        let holds =
+            |grant: &&Grant| grant.holder != RESTRICTED_MARKER && grant.until.is_none_or(|until| now < until);
         let view = |grant: &Grant| GrantView {
             name: self.name_of(&grant.holder).unwrap_or(&grant.holder).to_owned(),
             since: rfc3339(grant.since),
@@ -99,7 +101,7 @@ impl Directory {
         AccessView {
             patient: patient.to_string(),
             name: self.get(patient).and_then(|person| person.details.name.clone()),
-            whole_ward: !grants.contains_key(NOBODY),
+            whole_ward: !grants.contains_key(RESTRICTED_MARKER),
             grants: grants.values().filter(holds).map(view).collect(),
         }
     }
@@ -121,7 +123,7 @@ impl Directory {
         let is_unattended = |(patient, grants): &(&PatientId, &BTreeMap<String, Grant>)| {
             let is_given = |name: &String| grants.get(&key(name)).is_some_and(|grant| grant.until.is_none());
             needs_staff(patient)
-                && grants.contains_key(NOBODY)
+                && grants.contains_key(RESTRICTED_MARKER)
                 && !self.on_duty(Some(patient)).iter().any(is_given)
         };
         self.staff.grants.0.iter().filter(is_unattended).map(|(patient, _)| patient.to_string()).collect()

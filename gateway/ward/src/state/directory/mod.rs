@@ -16,12 +16,12 @@ use host::plain::local;
 use jiff::civil::Date;
 use protocol::{
     id::PatientId,
-    own::Names,
+    patient_info::Names,
     time::{Now, UnixMillis},
 };
 
-pub use self::access::Tie;
-pub(crate) use self::{access::EmergencyAccess, rota::began, staff::StaffRecords};
+pub use self::access::AccessBasis;
+pub(crate) use self::{access::EmergencyAccess, rota::current_period_start, staff::StaffRecords};
 
 #[derive(Debug, Default)]
 pub(crate) struct Directory {

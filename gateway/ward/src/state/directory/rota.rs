@@ -15,7 +15,7 @@ use protocol::time::{Now, UnixMillis};
 use super::Directory;
 
 /// Returns the start of the timetable's current period, or `None` if `now` is outside its hours.
-pub(crate) fn began(timetable: &Timetable, now: UnixMillis) -> Option<DateTime> {
+pub(crate) fn current_period_start(timetable: &Timetable, now: UnixMillis) -> Option<DateTime> {
     timetable.hours.began(local(now)?.datetime())
 }
 
@@ -26,7 +26,7 @@ impl Directory {
 
     /// Returns each rota with the start of its current shift, if one is in progress.
     pub(crate) fn shifts(&self, now: UnixMillis) -> impl Iterator<Item = (&Timetable, Option<String>)> {
-        self.rotas().map(move |rota| (rota, began(rota, now).map(|began| began.to_string())))
+        self.rotas().map(move |rota| (rota, current_period_start(rota, now).map(|began| began.to_string())))
     }
 
     /// Applies shift changes in memory, so that alarms go to the new shift even while the disk is full or stalled.

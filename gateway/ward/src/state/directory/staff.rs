@@ -8,7 +8,7 @@ use gateway_model::{
 };
 use gateway_store::{
     channels::{Contact, Timetable},
-    staff::{Access, Duty, Member, key},
+    staff::{ApiToken, Duty, Member, key},
 };
 use protocol::id::PatientId;
 
@@ -20,7 +20,7 @@ pub(crate) struct StaffRecords {
     pub(crate) members: BTreeMap<String, Member>,
     /// Current duties, in the order in which they began.
     pub(crate) duties: Vec<Duty>,
-    pub(crate) access: Vec<Access>,
+    pub(crate) access: Vec<ApiToken>,
     pub(crate) grants: Grants,
     pub(crate) contacts: Vec<Contact>,
     pub(crate) timetables: Vec<Timetable>,

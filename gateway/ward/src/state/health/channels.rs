@@ -15,7 +15,7 @@ use crate::state::directory::Directory;
 
 /// Minimum interval between journal events for one failing channel. Webhooks receive these events too, so their
 /// failures could otherwise cause a loop.
-const DOWN_NOTED_EVERY: Duration = Duration::from_secs(60);
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default, Clone)]
 pub(super) struct ChannelHealth {
@@ -28,7 +28,7 @@ pub(super) struct ChannelHealth {
 }
 
 /// The display name of a staff member's notification channel.
-pub fn called(name: &str, kind: ChannelKind) -> String {
+pub fn personal_channel_name(name: &str, kind: ChannelKind) -> String {
     format!("{name}'s {kind}")
 }
 
@@ -50,7 +50,7 @@ impl Health {
                 std::mem::take(&mut health.is_noted).then_some(ChannelStep::Works {})
             }
             Some(_) if health.is_noted => None,
-            Some(_) if health.noted.is_some_and(|at| now.mono.since(at) < DOWN_NOTED_EVERY) => None,
+            Some(_) if health.noted.is_some_and(|at| now.mono.since(at) < FAILURE_LOG_INTERVAL) => None,
             Some(trouble) => {
                 (health.is_noted, health.noted) = (true, Some(now.mono));
                 Some(ChannelStep::Down { trouble })
@@ -82,7 +82,8 @@ impl Health {
         };
         let personal = |Contact { member, kind, address, names, .. }: &Contact| {
             let who = directory.name_of(member)?;
-            let mut view = view(called(who, *kind), *kind, is_shown(who).then(|| address.clone()));
+            let mut view =
+                view(personal_channel_name(who, *kind), *kind, is_shown(who).then(|| address.clone()));
             if !servers.iter().any(|(_, known, _)| known == kind) {
                 view.trouble = Some(format!(
                     "the configuration file has no [{kind}] section; add it, or: gateway channel remove {who:?} {kind}"

@@ -8,10 +8,10 @@ use gateway_model::{
     journal::JournalEvent,
     view::{CentralStatus, ChannelKind, MqttStatus},
 };
-use gateway_store::upkeep::Figures;
+use gateway_store::maintenance::StorageStats;
 
 use self::channels::ChannelHealth;
-pub use self::channels::called;
+pub use self::channels::personal_channel_name;
 
 /// The status of integrations and storage. A connection's first result is journalled; after that, only changes between
 /// connected and disconnected are.
@@ -23,7 +23,7 @@ pub struct Health {
     /// The name, kind and host of each configured notification server.
     servers: Vec<(String, ChannelKind, String)>,
     channels: BTreeMap<String, ChannelHealth>,
-    storage: Figures,
+    storage: StorageStats,
     /// The number of samples stored since start-up.
     samples_stored: u64,
     events: Vec<JournalEvent>,
@@ -65,7 +65,7 @@ impl Health {
         self.central = Some(status);
     }
 
-    pub(crate) fn set_storage(&mut self, figures: Figures) {
+    pub(crate) fn set_storage(&mut self, figures: StorageStats) {
         self.storage = figures;
     }
 
@@ -81,7 +81,7 @@ impl Health {
         self.central.clone()
     }
 
-    pub(crate) const fn storage(&self) -> &Figures {
+    pub(crate) const fn storage(&self) -> &StorageStats {
         &self.storage
     }
 

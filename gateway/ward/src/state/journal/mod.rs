@@ -17,12 +17,12 @@ use protocol::{id::PatientId, time::UnixMillis, waveform::Waveform};
 pub(crate) use self::events::EventBus;
 
 /// The queue's capacity for events, and for alarms. Enough for a busy day on a 300-bed ward.
-const MOST: usize = 20_000;
+const QUEUE_CAPACITY: usize = 20_000;
 /// Maximum number of rows of each kind per transaction.
-const AT_ONCE: usize = 256;
+const BATCH_SIZE: usize = 256;
 
 #[derive(Debug)]
-pub(crate) struct Queued {
+pub(crate) struct QueuedEvent {
     pub(crate) at: UnixMillis,
     pub(crate) happening: JournalEvent,
     /// The journal row to which an alarm's event was written, or 0. That transaction may have been rolled back.
@@ -32,7 +32,7 @@ pub(crate) struct Queued {
 #[derive(Debug, Default)]
 pub(crate) struct JournalQueue {
     bus: Arc<EventBus>,
-    waiting: VecDeque<Arc<Queued>>,
+    waiting: VecDeque<Arc<QueuedEvent>>,
     /// The alarms whose state differs from the stored one.
     alarms: BTreeMap<u64, Arc<Episode>>,
     version: Arc<AtomicI64>,
@@ -45,7 +45,7 @@ pub(crate) struct JournalQueue {
 
 /// The content of one transaction. It stays in the queue until it is committed.
 pub(crate) struct Batch {
-    pub(crate) events: Vec<Arc<Queued>>,
+    pub(crate) events: Vec<Arc<QueuedEvent>>,
     pub(crate) alarms: Vec<Arc<Episode>>,
     pub(crate) ecgs: Vec<(Source, Vec<Waveform>)>,
     pub(crate) dropped: u64,
@@ -58,13 +58,13 @@ impl JournalQueue {
 
     /// Returns the patients with a physiological alarm among the most recent unstored alarms.
     pub(crate) fn patients_in_alarm(&self) -> impl Iterator<Item = &PatientId> {
-        let newest = self.alarms().rev().take(AT_ONCE).map(|episode| &episode.alarm);
+        let newest = self.alarms().rev().take(BATCH_SIZE).map(|episode| &episode.alarm);
         newest.filter(|alarm| alarm.condition.is_physiological()).filter_map(|alarm| alarm.patient.as_ref())
     }
 
-    pub(crate) fn note(&mut self, at: UnixMillis, happening: JournalEvent) {
-        if self.waiting.len() < MOST {
-            self.waiting.push_back(Arc::new(Queued { at, happening, row: AtomicU64::new(0) }));
+    pub(crate) fn push_event(&mut self, at: UnixMillis, happening: JournalEvent) {
+        if self.waiting.len() < QUEUE_CAPACITY {
+            self.waiting.push_back(Arc::new(QueuedEvent { at, happening, row: AtomicU64::new(0) }));
         } else {
             self.dropped += 1;
         }
@@ -72,9 +72,9 @@ impl JournalQueue {
 
     /// Queues an alarm's latest state. If the queue is full, drops the lowest-priority ended alarm, but never an open
     /// one.
-    pub(crate) fn keep(&mut self, episode: Episode) {
+    pub(crate) fn push_alarm(&mut self, episode: Episode) {
         let is_new = self.alarms.insert(episode.alarm.number, Arc::new(episode)).is_none();
-        if is_new && self.alarms.len() > MOST {
+        if is_new && self.alarms.len() > QUEUE_CAPACITY {
             let ended = self.alarms.values().filter(|episode| episode.ended.is_some());
             let least_urgent = ended.map(|episode| (episode.alarm.priority, episode.alarm.number)).min();
             if let Some((_, number)) = least_urgent {
@@ -86,8 +86,8 @@ impl JournalQueue {
 
     /// Queues an ECG for storage. Live recordings are dropped if a long disk failure fills the queue. Strips need no
     /// limit, because each device has at most one queued.
-    pub(crate) fn keep_ecg(&mut self, source: Source, ecg: Vec<Waveform>) {
-        if self.ecgs.len() < AT_ONCE || matches!(source, Source::Strip(_)) {
+    pub(crate) fn push_ecg(&mut self, source: Source, ecg: Vec<Waveform>) {
+        if self.ecgs.len() < BATCH_SIZE || matches!(source, Source::Strip(_)) {
             self.ecgs.push((source, ecg));
         }
     }
@@ -105,8 +105,8 @@ impl JournalQueue {
         if self.is_stuck { self.waiting.len() } else { 0 }
     }
 
-    pub(crate) fn alarm_events(&self, of: &PatientId) -> Vec<Arc<Queued>> {
-        let is_theirs = |event: &&Arc<Queued>| matches!(&event.happening, JournalEvent::Alarm { patient: Some(patient), .. } if patient == of);
+    pub(crate) fn alarm_events(&self, of: &PatientId) -> Vec<Arc<QueuedEvent>> {
+        let is_theirs = |event: &&Arc<QueuedEvent>| matches!(&event.happening, JournalEvent::Alarm { patient: Some(patient), .. } if patient == of);
         self.waiting.iter().filter(is_theirs).cloned().collect()
     }
 
@@ -131,10 +131,10 @@ impl JournalQueue {
 
     pub(crate) fn next_batch(&self) -> Option<Batch> {
         (!self.is_empty()).then(|| Batch {
-            events: self.waiting.iter().take(AT_ONCE).cloned().collect(),
-            alarms: self.alarms().take(AT_ONCE).cloned().collect(),
+            events: self.waiting.iter().take(BATCH_SIZE).cloned().collect(),
+            alarms: self.alarms().take(BATCH_SIZE).cloned().collect(),
             // An ECG is attached to a stored alarm, so write the alarms first.
-            ecgs: if self.alarms.len() <= AT_ONCE { self.ecgs.clone() } else { Vec::new() },
+            ecgs: if self.alarms.len() <= BATCH_SIZE { self.ecgs.clone() } else { Vec::new() },
             dropped: self.dropped,
         })
     }
@@ -160,10 +160,10 @@ mod tests {
 
     #[test]
     fn failed_writes_keep_the_order_and_overflow_is_counted_once() {
-        let (mut queue, most) = (JournalQueue::default(), MOST as u64);
-        (0..most + 3).for_each(|time| queue.note(UnixMillis(time), JournalEvent::KeyRotated {}));
+        let (mut queue, most) = (JournalQueue::default(), QUEUE_CAPACITY as u64);
+        (0..most + 3).for_each(|time| queue.push_event(UnixMillis(time), JournalEvent::KeyRotated {}));
         queue.finish(None);
-        assert_eq!(queue.left(), MOST);
+        assert_eq!(queue.left(), QUEUE_CAPACITY);
         let (mut times, mut dropped) = (Vec::new(), 0);
         while let Some(batch) = queue.next_batch() {
             times.extend(batch.events.iter().map(|event| event.at.0));

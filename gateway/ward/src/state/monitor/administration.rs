@@ -120,7 +120,7 @@ impl Monitor {
             if let Some(monitoring) = monitoring.get_mut(patient) {
                 unsaved.insert(patient.clone());
                 monitoring.spots.remove(device);
-                monitoring.coverage.relearn_analysis();
+                monitoring.coverage.reset_expected_analysis();
                 if is_last {
                     monitoring.coverage = Coverage::default();
                 }
@@ -191,7 +191,7 @@ impl Monitor {
 
     /// After a clinician is added, releases the alarms accepted by users who are not clinical staff, so that they go to
     /// the staff.
-    pub(crate) fn release_strangers(&mut self, cx: Context<'_>, now: Now) {
+    pub(crate) fn release_non_staff_alarms(&mut self, cx: Context<'_>, now: Now) {
         let all = cx.directory.clinicians();
         let owners = self.alarms.iter().filter_map(|alarm| alarm.call.owner().map(str::to_owned));
         let strangers: BTreeSet<String> = owners.filter(|owner| !all.contains(owner)).collect();

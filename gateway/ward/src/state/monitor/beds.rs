@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use alarms::{Limits, Sign, feels_body};
+use alarms::{Limits, Sign, has_body_contact};
 use gateway_model::{
     event::SampleView,
     view::{RhythmStatus, RhythmView},
@@ -23,14 +23,14 @@ use protocol::{
 
 /// A sample timestamp further in the future than this is not trusted. The device probably got its time from a wrong
 /// gateway clock.
-const AHEAD: Duration = Duration::from_secs(60);
+const MAX_FUTURE_SKEW: Duration = Duration::from_secs(60);
 /// Maximum number of samples retained per device. More than one is needed only if it measures some quantities less
 /// often than others.
-const KEPT: usize = 8;
+const MAX_SAMPLES_PER_DEVICE: usize = 8;
 
 /// A sample that holds a device's latest value of at least one quantity.
 #[derive(Debug, Clone)]
-pub(crate) struct Newest {
+pub(crate) struct LatestSample {
     pub(crate) device: DeviceId,
     pub(crate) sample: Sample,
     /// The gateway's estimate of the measurement time, if the device's clock was unset.
@@ -45,7 +45,7 @@ pub(crate) struct Newest {
     limit: Duration,
 }
 
-impl Newest {
+impl LatestSample {
     /// The time since the sample was measured, or since it arrived if it has no timestamp.
     pub(crate) fn age(&self, now: Monotonic) -> Duration {
         now.since(self.at).saturating_add(self.lag)
@@ -78,7 +78,7 @@ impl Newest {
 
     /// Whether the sample shows that the device is in contact with a body.
     pub(crate) fn is_worn(&self) -> bool {
-        feels_body(&self.sample) == Some(true)
+        has_body_contact(&self.sample) == Some(true)
     }
 
     fn rank(&self, is_worn: bool, now: Monotonic) -> (bool, bool, Reverse<Duration>) {
@@ -89,13 +89,13 @@ impl Newest {
 
 /// The latest value of one quantity, with the sample that it came from.
 pub(crate) struct Reading<'a> {
-    pub(crate) from: &'a Newest,
+    pub(crate) from: &'a LatestSample,
     pub(crate) quantity: &'a Quantity,
 }
 
 /// The latest samples of each patient since start-up, by device and newest first.
 #[derive(Debug, Default)]
-pub(crate) struct Beds(BTreeMap<PatientId, BTreeMap<DeviceId, Vec<Newest>>>);
+pub(crate) struct Beds(BTreeMap<PatientId, BTreeMap<DeviceId, Vec<LatestSample>>>);
 
 impl Beds {
     pub(crate) fn update(
@@ -108,12 +108,12 @@ impl Beds {
         now: Now,
     ) {
         let limit = cadence.age_limit();
-        let taken = sample.taken.wall.or(dated).filter(|taken| taken.since(now.wall) <= AHEAD);
+        let taken = sample.taken.wall.or(dated).filter(|taken| taken.since(now.wall) <= MAX_FUTURE_SKEW);
         let lag = taken.map_or(Duration::ZERO, |taken| now.wall.since(taken));
         let is_current = taken.is_some() && lag <= limit;
         // Older backlog samples must not replace newer ones. A sample dated in the future by a fast clock, however,
         // must not hide current values.
-        let gives_way = |newest: &Newest| {
+        let gives_way = |newest: &LatestSample| {
             taken >= newest.taken || (is_current && newest.taken.is_some_and(|ahead| ahead > now.wall))
         };
         if !self.0.contains_key(patient) {
@@ -123,12 +123,20 @@ impl Beds {
             return;
         };
         // Ignore a sample that was already shown live and now arrives again for storage.
-        let is_news = |newest: &Newest| newest.taken != taken || newest.sample != *sample;
+        let is_news = |newest: &LatestSample| newest.taken != taken || newest.sample != *sample;
         if !kept.first().is_none_or(|newest| gives_way(newest) && is_news(newest)) {
             return;
         }
-        let newest =
-            |sample| Newest { device, sample, dated, received: now.wall, taken, at: now.mono, lag, limit };
+        let newest = |sample| LatestSample {
+            device,
+            sample,
+            dated,
+            received: now.wall,
+            taken,
+            at: now.mono,
+            lag,
+            limit,
+        };
         // Most devices send the same quantities every time, so reuse the allocated codes and units.
         if let Some(before) = kept.first_mut().filter(|before| kinds(&before.sample).eq(kinds(sample))) {
             let mut quantities = std::mem::take(&mut before.sample.quantities);
@@ -142,7 +150,7 @@ impl Beds {
             let codes = newest.codes().cloned();
             codes.fold(known.is_empty(), |has_news, code| known.insert(code) || has_news)
         });
-        kept.truncate(KEPT);
+        kept.truncate(MAX_SAMPLES_PER_DEVICE);
     }
 
     /// Removes a wearable's readings after it is unassigned or reassigned.
@@ -153,7 +161,13 @@ impl Beds {
     }
 
     /// Updates the age limit of a device's current samples after its intervals change. Stale samples stay stale.
-    pub(crate) fn expect(&mut self, patient: &PatientId, device: DeviceId, cadence: Cadence, now: Monotonic) {
+    pub(crate) fn set_cadence(
+        &mut self,
+        patient: &PatientId,
+        device: DeviceId,
+        cadence: Cadence,
+        now: Monotonic,
+    ) {
         let kept = self.0.get_mut(patient).and_then(|devices| devices.get_mut(&device));
         for newest in kept.into_iter().flatten().filter(|newest| newest.is_current(now)) {
             newest.limit = cadence.age_limit();
@@ -162,7 +176,7 @@ impl Beds {
 
     /// Returns a patient's best sample: a current one from a worn device, or else any current one, or else the most
     /// recent.
-    pub(crate) fn newest(&self, patient: &PatientId, now: Monotonic) -> Option<&Newest> {
+    pub(crate) fn newest(&self, patient: &PatientId, now: Monotonic) -> Option<&LatestSample> {
         let newest = self.0.get(patient)?.values().filter_map(|kept| kept.first());
         newest.rev().max_by_key(|newest| newest.rank(newest.is_worn(), now))
     }
@@ -243,7 +257,7 @@ impl Beds {
     }
 }
 
-fn rhythm_source<'a>(readings: &[Reading<'a>]) -> Option<&'a Newest> {
+fn rhythm_source<'a>(readings: &[Reading<'a>]) -> Option<&'a LatestSample> {
     Some(readings.iter().find(|reading| reading.quantity.code == KnownQuantity::RHYTHM.code)?.from)
 }
 
@@ -275,7 +289,7 @@ pub(crate) fn beyond(readings: &[Reading<'_>], limits: &Limits, now: Monotonic) 
         // As for alarms, ignore a low skin temperature and any value from a device that is not being worn.
         let is_low =
             range.low.is_some_and(|low| value < low) && quantity.code != KnownQuantity::SKIN_TEMPERATURE.code;
-        let counts = feels_body(&from.sample) != Some(false);
+        let counts = has_body_contact(&from.sample) != Some(false);
         Some(counts && (is_low || range.high.is_some_and(|high| value > high)))
     };
     let found = SHOWN
@@ -309,7 +323,7 @@ mod tests {
     const OTHER: DeviceId = DeviceId::from_bytes([2; 16]);
 
     /// Returns the test patient's newest sample.
-    fn of(live: &Beds) -> &Newest {
+    fn of(live: &Beds) -> &LatestSample {
         live.newest(&"P1".parse().unwrap(), Monotonic(0)).unwrap()
     }
 
@@ -369,11 +383,11 @@ mod tests {
     fn longer_interval_extends_the_age_limit_of_current_values() {
         let (mut live, patient) = live(Some(at(0).wall), Cadence::UNTOLD, at(0));
         let slower = Cadence { sample_ms: 1_000, upload_ms: 30_000 };
-        live.expect(&patient, OTHER, slower, Monotonic(2_000));
+        live.set_cadence(&patient, OTHER, slower, Monotonic(2_000));
         assert!(!of(&live).is_current(Monotonic(18_000)));
-        live.expect(&patient, DEVICE, slower, Monotonic(18_000));
+        live.set_cadence(&patient, DEVICE, slower, Monotonic(18_000));
         assert!(!of(&live).is_current(Monotonic(18_000)), "stale stays stale");
-        live.expect(&patient, DEVICE, slower, Monotonic(2_000));
+        live.set_cadence(&patient, DEVICE, slower, Monotonic(2_000));
         assert!(of(&live).is_current(Monotonic(18_000)));
     }
 
@@ -522,7 +536,7 @@ mod tests {
             let sample = with(odd, &[(&format!("q{odd}"), None)]);
             live.update(&patient, DEVICE, &sample, None, Cadence::UNTOLD, at(20_000 + odd));
         }
-        assert!(live.readings(&patient, now).len() <= KEPT + 1);
+        assert!(live.readings(&patient, now).len() <= MAX_SAMPLES_PER_DEVICE + 1);
     }
 
     #[test]

@@ -20,7 +20,7 @@ pub(crate) const HOUR: u64 = 3_600_000;
 
 /// The last known value of a vital sign.
 #[derive(Debug, Clone)]
-pub(crate) struct Known {
+pub(crate) struct ChartValue {
     pub(crate) value: i16,
     pub(crate) at: Moment,
     /// The staff member who observed the value. `None` for a device reading, which counts only while the device keeps
@@ -30,7 +30,7 @@ pub(crate) struct Known {
     pub(crate) lasts: Duration,
 }
 
-impl Known {
+impl ChartValue {
     /// Converts a value from `Chart::found`, which is in tenths, to a level.
     pub(crate) fn level(&self) -> Level {
         Level::of(f64::from(self.value) / 10.0)
@@ -45,16 +45,16 @@ impl Known {
 /// A patient's last known vital signs and NEWS2 history.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Chart {
-    pub(crate) known: BTreeMap<Part, Known>,
+    pub(crate) known: BTreeMap<Part, ChartValue>,
     /// For each sign, the time of its last observation and the value that it replaced, so that a withdrawal can restore
     /// that value.
-    replaced: BTreeMap<Part, (UnixMillis, Option<Known>)>,
+    replaced: BTreeMap<Part, (UnixMillis, Option<ChartValue>)>,
     /// The time of the last observation, and the validity periods that earlier observations (keyed by time) had before
     /// it. A withdrawal restores them.
     unhurried: Option<(UnixMillis, BTreeMap<UnixMillis, Duration>)>,
     /// The last manually observed value, in tenths, of each sign that has alarm limits. Device readings do not replace
     /// these.
-    pub(crate) found: BTreeMap<Sign, Known>,
+    pub(crate) found: BTreeMap<Sign, ChartValue>,
     /// The score of the NEWS2 alarm that was open before a restart. The displayed score does not drop below it until
     /// all parameters are known again.
     pub(crate) floor: Total,
@@ -63,7 +63,7 @@ pub(crate) struct Chart {
 }
 
 /// The result of assessing a patient's NEWS2.
-pub(crate) struct Assessed {
+pub(crate) struct Assessment {
     pub(crate) signs: Signs,
     pub(crate) score: Score,
     /// The score to display, in which missing parameters count at their last known values.
@@ -75,11 +75,11 @@ pub(crate) struct Assessed {
 }
 
 impl Chart {
-    pub(crate) fn take(&mut self, signs: &Signs, at: Moment, by: Option<&str>) {
+    pub(crate) fn record_signs(&mut self, signs: &Signs, at: Moment, by: Option<&str>) {
         for part in Part::ALL {
             if let Some(value) = signs.get(part) {
                 let by = by.map(str::to_owned);
-                self.known.insert(part, Known { value, at, by, lasts: LONGEST });
+                self.known.insert(part, ChartValue { value, at, by, lasts: LONGEST });
             }
         }
     }
@@ -95,8 +95,8 @@ impl Chart {
         for part in Part::ALL.into_iter().filter(|part| signs.get(*part).is_some()) {
             self.replaced.insert(part, (at.wall, self.known.remove(&part)));
         }
-        self.take(&signs, at, Some(by));
-        let known = |value| Known { value, at, by: Some(by.to_owned()), lasts: LONGEST };
+        self.record_signs(&signs, at, Some(by));
+        let known = |value| ChartValue { value, at, by: Some(by.to_owned()), lasts: LONGEST };
         self.found.extend(observation.limited().map(|(sign, tenths)| (sign, known(tenths))));
     }
 
@@ -131,7 +131,7 @@ impl Chart {
             // A newer device reading replaces a restored device reading. A restored manual observation wins if it
             // scores worse.
             let since = self.known.remove(&part).filter(|known| known.by.is_none());
-            let is_worse = |known: &Known| {
+            let is_worse = |known: &ChartValue| {
                 let points = |value| Signs::default().with(part, Some(value)).score(Scale::One).points(part);
                 since
                     .as_ref()
@@ -151,7 +151,7 @@ impl Chart {
     }
 
     /// Iterates over all manually observed values in the chart.
-    fn observed(&mut self) -> impl Iterator<Item = &mut Known> {
+    fn observed(&mut self) -> impl Iterator<Item = &mut ChartValue> {
         let replaced = self.replaced.values_mut().filter_map(|(_, known)| known.as_mut());
         self.known
             .values_mut()
@@ -161,7 +161,7 @@ impl Chart {
     }
 
     /// Shortens the validity of all observations to the interval that this NEWS2 score requires.
-    pub(crate) fn hurry(&mut self, total: Total) {
+    pub(crate) fn shorten_validity(&mut self, total: Total) {
         self.observed().for_each(|known| known.lasts = known.lasts.min(total.due()));
     }
 
@@ -169,7 +169,7 @@ impl Chart {
     /// observation scores worse.
     pub(crate) fn counted(&self, measured: &Signs, scale: Scale, now: Monotonic) -> Signs {
         let points = |part: Part, value: i16| measured.with(part, Some(value)).score(scale).points(part);
-        let is_worse = |(part, known): &(&Part, &Known)| {
+        let is_worse = |(part, known): &(&Part, &ChartValue)| {
             let device = measured.get(**part).and_then(|value| points(**part, value));
             known.by.is_some() && !known.is_due(now) && points(**part, known.value) > device
         };
@@ -177,18 +177,18 @@ impl Chart {
     }
 
     /// Updates the chart with the current device readings.
-    pub(crate) fn see(&mut self, measured: &Signs, scale: Scale, now: Now) {
+    pub(crate) fn apply_readings(&mut self, measured: &Signs, scale: Scale, now: Now) {
         let measured = &self.counted(measured, scale, now.mono);
-        self.take(measured, Moment::of(now), None);
-        self.hurry(self.assess(measured, scale, now.mono).shown);
+        self.record_signs(measured, Moment::of(now), None);
+        self.shorten_validity(self.assess(measured, scale, now.mono).shown);
         if let Some(total) = self.assess(measured, scale, now.mono).score.total() {
             self.floor = Total::default();
-            self.note(total, now.wall);
+            self.record_score(total, now.wall);
         }
     }
 
     /// Records a complete NEWS2 score in the hourly history.
-    pub(crate) fn note(&mut self, total: Total, now: UnixMillis) {
+    pub(crate) fn record_score(&mut self, total: Total, now: UnixMillis) {
         let hour = now.0 / HOUR;
         match self.hours.back_mut() {
             Some((last, points)) if *last == hour => *points = total.points,
@@ -216,7 +216,7 @@ impl Chart {
         let complete = |signs: Signs, part: Part| {
             let earlier =
                 self.replaced.get(&part).filter(|(at, _)| *at > time).and_then(|(_, known)| known.as_ref());
-            let counts = |known: &&Known| {
+            let counts = |known: &&ChartValue| {
                 if known.by.is_some() { known.at.wall <= time } else { part == Part::Systolic }
             };
             let known = self.known.get(&part).into_iter().chain(earlier).find(counts);
@@ -227,17 +227,17 @@ impl Chart {
 
     /// Computes NEWS2 from the current device readings (`measured`) and the observations. For each parameter, the worse
     /// value counts.
-    pub(crate) fn assess(&self, measured: &Signs, scale: Scale, now: Monotonic) -> Assessed {
+    pub(crate) fn assess(&self, measured: &Signs, scale: Scale, now: Monotonic) -> Assessment {
         let measured = &self.counted(measured, scale, now);
         let others = self.known.iter().filter(|(part, _)| measured.get(**part).is_none());
-        let with = |signs: Signs, (part, known): (&Part, &Known)| signs.with(*part, Some(known.value));
+        let with = |signs: Signs, (part, known): (&Part, &ChartValue)| signs.with(*part, Some(known.value));
         let latest = others.clone().fold(*measured, with).score(scale).at_least();
         let observed = others.filter(|(_, known)| known.by.is_some());
         let (due, counting): (Vec<_>, Vec<_>) = observed.partition(|(_, known)| known.is_due(now));
         let next = counting.iter().map(|(_, known)| known.at.wall + known.lasts).min();
         let signs = counting.into_iter().fold(*measured, with);
         let score = signs.score(scale);
-        Assessed {
+        Assessment {
             signs,
             score,
             shown: score.total().unwrap_or_else(|| latest.max(self.floor)),
@@ -277,8 +277,8 @@ mod tests {
     /// Builds a chart with one observation made at minute 0.
     fn chart(observation: &Observation) -> Chart {
         let mut chart = Chart::default();
-        chart.take(&observation.signs().unwrap(), Moment::of(minutes(0)), Some("Nurse A"));
-        chart.see(&Signs::default(), Scale::One, minutes(0));
+        chart.record_signs(&observation.signs().unwrap(), Moment::of(minutes(0)), Some("Nurse A"));
+        chart.apply_readings(&Signs::default(), Scale::One, minutes(0));
         chart
     }
 
@@ -317,9 +317,9 @@ mod tests {
     fn observation_stays_due_when_device_readings_improve() {
         let ill = Signs::default().with(Part::Pulse, Some(135)).with(Part::Respiration, Some(26));
         let mut chart = chart(&Observation { oxygen: Some(true), ..well() });
-        chart.see(&ill, Scale::One, minutes(1));
+        chart.apply_readings(&ill, Scale::One, minutes(1));
         let better = Signs::default().with(Part::Pulse, Some(75)).with(Part::Respiration, Some(16));
-        chart.see(&better, Scale::One, minutes(45));
+        chart.apply_readings(&better, Scale::One, minutes(45));
         assert_eq!(points(&chart, &better, 45), (None, 2));
     }
 
@@ -328,14 +328,14 @@ mod tests {
         // A nurse counts 26 breaths per minute, then a device briefly reports 14.
         let mut counted = chart(&Observation { respiration: Some(26.0), ..well() });
         let better = Signs::default().with(Part::Respiration, Some(14));
-        counted.see(&better, Scale::One, minutes(1));
+        counted.apply_readings(&better, Scale::One, minutes(1));
         for measured in [better, Signs::default()] {
             assert_eq!(points(&counted, &measured, 2), (Some(3), 3));
         }
         let mut chart = chart(&well());
         let measured = Signs::default().with(Part::Pulse, Some(135));
         assert_eq!(points(&chart, &measured, 1), (Some(3), 3));
-        chart.see(&measured, Scale::One, minutes(1));
+        chart.apply_readings(&measured, Scale::One, minutes(1));
         assert_eq!(points(&chart, &Signs::default(), 2), (None, 3), "the device slipped");
     }
 
@@ -343,9 +343,9 @@ mod tests {
     fn lost_sensor_does_not_lower_an_incomplete_score() {
         let mut chart = Chart::default();
         let oxygen = Observation { oxygen: Some(true), ..Observation::default() };
-        chart.take(&oxygen.signs().unwrap(), Moment::of(minutes(0)), Some("Nurse A"));
+        chart.record_signs(&oxygen.signs().unwrap(), Moment::of(minutes(0)), Some("Nurse A"));
         let ill = Signs::default().with(Part::Pulse, Some(135)).with(Part::Respiration, Some(26));
-        chart.see(&ill, Scale::One, minutes(0));
+        chart.apply_readings(&ill, Scale::One, minutes(0));
         assert_eq!(points(&chart, &ill, 1), (None, 8));
         assert_eq!(points(&chart, &Signs::default(), 1), (None, 8));
     }
@@ -354,14 +354,14 @@ mod tests {
     fn a_score_is_compared_with_that_of_an_earlier_hour() {
         let mut chart = Chart::default();
         let total = |points| Total { points, has_three: false };
-        chart.note(total(2), NOW);
+        chart.record_score(total(2), NOW);
         assert_eq!(chart.trend(5, NOW), None);
         let later = NOW + Duration::from_secs(3_600);
         for (points, trend) in [(1, Trend::Falling), (2, Trend::Same), (5, Trend::Rising)] {
-            chart.note(total(points), later);
+            chart.record_score(total(points), later);
             assert_eq!(chart.trend(points, later), Some(trend));
         }
-        (0..100).for_each(|hour| chart.note(total(1), NOW + Duration::from_secs(hour * 3_600)));
+        (0..100).for_each(|hour| chart.record_score(total(1), NOW + Duration::from_secs(hour * 3_600)));
         assert_eq!(chart.hours.len(), HOURS);
     }
 
@@ -388,13 +388,13 @@ mod tests {
                 let signs = if at % 2 == 0 { &mut measured } else { &mut observed };
                 *signs = signs.with(part, all.get(part));
             }
-            chart.take(&observed, Moment::of(minutes(0)), Some("Nurse A"));
-            chart.see(&measured, scale, minutes(0));
+            chart.record_signs(&observed, Moment::of(minutes(0)), Some("Nurse A"));
+            chart.apply_readings(&measured, scale, minutes(0));
             let mut shown = chart.assess(&measured, scale, minutes(0).mono).shown;
             for (part, later) in order.into_iter().zip(later) {
                 minute += later;
                 measured = measured.with(part, None);
-                chart.see(&measured, scale, minutes(minute));
+                chart.apply_readings(&measured, scale, minutes(minute));
                 let assessed = chart.assess(&measured, scale, minutes(minute).mono);
                 prop_assert!(assessed.shown >= shown, "without {:?}", part);
                 shown = assessed.shown;

@@ -3,7 +3,7 @@
 
 use std::{borrow::Cow, time::Duration};
 
-use alarms::{Alarm, Condition, Finding, Moment, Priority, Standing, Step};
+use alarms::{Alarm, Condition, EscalationStage, Finding, Moment, Priority, Step};
 use protocol::{
     help::{Help, HelpStage, HelpState},
     id::{DeviceId, PatientId},
@@ -16,14 +16,14 @@ use crate::state::context::Context;
 
 /// The time allowed for staff to arrive after accepting a call for help. Repeated calls within it notify no further
 /// staff.
-const ON_THE_WAY: Duration = Duration::from_secs(60);
+const ARRIVAL_TIME: Duration = Duration::from_secs(60);
 /// A call for help closes automatically this long after it is accepted.
-const DEALT_WITH: Duration = Duration::from_secs(15 * 60);
+const AUTO_CLOSE_AFTER: Duration = Duration::from_secs(15 * 60);
 /// Tolerance for varying network delay when ordering calls and cancellations. The client repeats any message that had
 /// no effect.
 const JITTER: Duration = Duration::from_secs(2);
 /// Upper bound on the age that a client may report for a call for help.
-const LONGEST: Duration = Duration::from_secs(30 * 86_400);
+const MAX_CALL_AGE: Duration = Duration::from_secs(30 * 86_400);
 
 /// The last acceptance or cancellation of a patient's call for help. It covers all earlier calls, so repeated or
 /// delayed messages raise no new alarm.
@@ -38,12 +38,12 @@ impl Answered {
     /// Reconstructs when a call for help was accepted, if it still has an owner.
     pub(crate) fn of(alarm: &Alarm, now: Now) -> Option<Self> {
         alarm.call.owner()?;
-        let is_taken = |step: &Step| matches!(step, Step::Call { standing: Standing::Taken { .. } });
+        let is_taken = |step: &Step| matches!(step, Step::Call { standing: EscalationStage::Taken { .. } });
         let taken = alarm.history.iter().rev().find(|(_, step)| is_taken(step));
         let taken = taken.map_or(now.wall, |(taken, _)| *taken);
         Some(Self {
             at: Moment::ago(now, now.wall.since(taken)),
-            covers: if alarm.gone.is_none() { ON_THE_WAY } else { Duration::ZERO },
+            covers: if alarm.gone.is_none() { ARRIVAL_TIME } else { Duration::ZERO },
         })
     }
 }
@@ -67,11 +67,11 @@ pub(crate) fn without_call(sample: &Sample) -> Cow<'_, Sample> {
 
 impl Monitor {
     pub(crate) fn receive_help(&mut self, patient: &PatientId, help: Help, now: Now) {
-        let ago = Duration::from_millis(help.ms_ago).min(LONGEST);
+        let ago = Duration::from_millis(help.ms_ago).min(MAX_CALL_AGE);
         if help.is_needed {
             self.call_for_help(patient, ago, None, now);
         } else {
-            self.need_no_help(patient, ago, now);
+            self.cancel_help_call(patient, ago, now);
         }
     }
 
@@ -98,7 +98,7 @@ impl Monitor {
 
     /// Cancels a patient's call for help. A cancellation right after the call is ignored, so that alternating key
     /// presses cannot flood the journal.
-    fn need_no_help(&mut self, patient: &PatientId, ago: Duration, now: Now) {
+    fn cancel_help_call(&mut self, patient: &PatientId, ago: Duration, now: Now) {
         let called = self.last.called.get(patient).map(|called| called.elapsed(now.mono));
         if called.is_some_and(|called| called < JITTER) {
             return;
@@ -114,7 +114,7 @@ impl Monitor {
     }
 
     fn call_for_help(&mut self, patient: &PatientId, ago: Duration, device: Option<DeviceId>, now: Now) {
-        let ago = ago.min(LONGEST);
+        let ago = ago.min(MAX_CALL_AGE);
         let answered = self.last.answered.get(patient);
         if answered.is_some_and(|answered| answered.at.elapsed(now.mono) < ago + answered.covers) {
             return;
@@ -133,8 +133,8 @@ impl Monitor {
         let Some(patient) = &alarm.patient else { return };
         // Accepting a call that the patient already cancelled must not suppress their next call.
         let is_on = alarm.gone.is_none();
-        if let Some(Step::Call { standing: Standing::Taken { .. } }) = step.filter(|_| is_on) {
-            let answered = Answered { at: Moment::of(now), covers: ON_THE_WAY };
+        if let Some(Step::Call { standing: EscalationStage::Taken { .. } }) = step.filter(|_| is_on) {
+            let answered = Answered { at: Moment::of(now), covers: ARRIVAL_TIME };
             self.last.answered.insert(patient.clone(), answered);
         }
     }
@@ -164,7 +164,7 @@ impl Monitor {
             let answered = call.patient.as_ref().and_then(|patient| self.last.answered.get(patient));
             call.condition == Condition::Help
                 && call.call.owner().is_some()
-                && answered.is_some_and(|answered| answered.at.elapsed(now.mono) >= DEALT_WITH)
+                && answered.is_some_and(|answered| answered.at.elapsed(now.mono) >= AUTO_CLOSE_AFTER)
         };
         let calls = self.alarms.iter().filter(is_over);
         let over: Vec<PatientId> = calls.filter_map(|call| call.patient.clone()).collect();

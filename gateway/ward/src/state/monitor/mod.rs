@@ -5,12 +5,12 @@ mod administration;
 pub(crate) mod beds;
 pub(crate) mod chart;
 pub(crate) mod help;
-mod missing;
 mod monitoring;
 mod related;
 mod samples;
 pub(crate) mod score;
 mod spot;
+mod technical;
 mod views;
 
 use std::{
@@ -18,7 +18,10 @@ use std::{
     time::Duration,
 };
 
-use alarms::{Alarm, Alarms, Change, Condition, Finding, Moment, Priority, Reminders, Step, Times, Watch};
+use alarms::{
+    Alarm, Alarms, Change, Condition, EscalationTimes, Finding, Moment, Priority, Reminders, SignEvaluator,
+    Step,
+};
 use gateway_model::person::Person;
 use protocol::{
     id::{ClientId, DeviceId, PatientId},
@@ -26,15 +29,15 @@ use protocol::{
 };
 
 use self::{beds::Beds, chart::Chart, help::Answered};
-pub use self::{
-    missing::BATTERY_LOW,
-    related::Calling,
-    views::{CountedBed, Value},
-};
 pub(crate) use self::{
-    missing::COMING_BACK,
     monitoring::{Monitoring, StoredAlarms},
     samples::Incoming,
+    technical::STARTUP_GRACE,
+};
+pub use self::{
+    related::StaffCall,
+    technical::BATTERY_LOW,
+    views::{BedMetrics, Value},
 };
 use super::context::Context;
 
@@ -59,16 +62,16 @@ struct LastSeen {
 #[derive(Debug, Default)]
 pub(crate) struct Monitor {
     alarms: Alarms,
-    times: Times,
+    times: EscalationTimes,
     reminders: Reminders,
     beds: Beds,
     /// Beds with new values, in this round of screen updates and in the next. `None`: no screen is open.
     fresh: Option<[BTreeSet<PatientId>; 2]>,
     charts: BTreeMap<PatientId, Chart>,
     /// The evaluation of each patient's vital signs against their alarm limits.
-    watches: BTreeMap<PatientId, Watch>,
+    watches: BTreeMap<PatientId, SignEvaluator>,
     /// The evaluation of the backlog that a reassigned device still holds for its previous wearer.
-    former: BTreeMap<DeviceId, (PatientId, Watch)>,
+    former: BTreeMap<DeviceId, (PatientId, SignEvaluator)>,
     monitoring: BTreeMap<PatientId, Monitoring>,
     /// Patients whose monitoring state has changed since it was stored.
     unsaved: BTreeSet<PatientId>,
@@ -96,11 +99,11 @@ impl Monitor {
         &mut self.alarms
     }
 
-    pub(crate) const fn times(&self) -> Times {
+    pub(crate) const fn times(&self) -> EscalationTimes {
         self.times
     }
 
-    pub(crate) const fn set_times(&mut self, times: Times) {
+    pub(crate) const fn set_times(&mut self, times: EscalationTimes) {
         self.times = times;
     }
 

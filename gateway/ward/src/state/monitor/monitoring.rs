@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use alarms::{Alarm, Alarms, Condition, Coverage, Finding, Limits, Reminders, Sign, Times, Watch};
+use alarms::{
+    Alarm, Alarms, Condition, Coverage, EscalationTimes, Finding, Limits, Reminders, Sign, SignEvaluator,
+};
 use gateway_model::{
     news2::Total,
     person::Person,
@@ -60,7 +62,7 @@ pub(crate) struct StoredAlarms {
     pub(crate) alarms: Vec<Alarm>,
     /// The highest alarm number.
     pub(crate) last: u64,
-    pub(crate) times: Times,
+    pub(crate) times: EscalationTimes,
     pub(crate) reminders: Reminders,
     pub(crate) monitoring: BTreeMap<PatientId, Monitoring>,
     pub(crate) departed: Vec<Person>,
@@ -105,7 +107,7 @@ impl Monitor {
                 condition if condition.is_of_body() => {
                     let limits = cx.directory.limits(patient);
                     let Self { watches, monitoring, .. } = self;
-                    let watch = watches.entry(patient.clone()).or_insert_with(|| Watch::new(limits));
+                    let watch = watches.entry(patient.clone()).or_insert_with(|| SignEvaluator::new(limits));
                     watch.restore(alarm, now.mono);
                     if monitoring.get(patient).is_some_and(|known| known.coverage.expects_analysis()) {
                         watch.confirm_asystole();
@@ -115,7 +117,7 @@ impl Monitor {
             }
         }
         self.alarms = resumed;
-        if !cx.sessions.is_off() {
+        if !cx.sessions.is_inactive() {
             self.resume_spots(cx, &stored, now);
         }
     }
@@ -202,7 +204,7 @@ impl Monitor {
         else {
             return;
         };
-        if coverage.learn(watch, now.mono) {
+        if coverage.update_expected(watch, now.mono) {
             unsaved.insert(patient.clone());
         }
         if is_paused {

@@ -3,7 +3,7 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
-use alarms::{Alarm, Arrhythmia, Condition, NotTaken, Priority, Sign, Standing};
+use alarms::{AcceptError, Alarm, Arrhythmia, Condition, EscalationStage, Priority, Sign};
 use gateway_model::view::AlarmView;
 use protocol::{
     id::DeviceId,
@@ -109,7 +109,7 @@ impl Monitor {
         number: u64,
         name: &str,
         now: Now,
-    ) -> Result<AlarmView, NotTaken> {
+    ) -> Result<AlarmView, AcceptError> {
         let included = self.included_numbers(number);
         let accepted = self.alarms.take(number, name, now)?;
         let others: Vec<Alarm> =
@@ -118,18 +118,18 @@ impl Monitor {
     }
 
     /// Escalates an alarm and the related alarms grouped with it.
-    pub(crate) fn pass(&mut self, number: u64, name: &str, now: Now) -> Result<(), NotTaken> {
+    pub(crate) fn pass(&mut self, number: u64, name: &str, now: Now) -> Result<(), AcceptError> {
         let mut all = [number].into_iter().chain(self.included_numbers(number));
         all.try_for_each(|number| self.alarms.pass(number, name, now).map(drop))
     }
 
     /// Returns the alarms that notify staff, most urgent first, or `None` on a superseded gateway or a backup viewer.
-    pub(crate) fn calls(&self, cx: Context<'_>, now: Now) -> Option<Vec<Calling>> {
+    pub(crate) fn calls(&self, cx: Context<'_>, now: Now) -> Option<Vec<StaffCall>> {
         let calling = |alarm: &Alarm| {
             let patient = alarm.patient.as_ref();
             let newest = patient.and_then(|patient| self.beds.newest(patient, now.mono));
             let (asked_since, passed) = alarm.call.so_far();
-            Calling {
+            StaffCall {
                 alarm: self.call_view(cx, alarm, self.included_in(alarm), now),
                 included: self.included_in(alarm).map(|other| other.number).collect(),
                 began: alarm.stamp(),
@@ -140,16 +140,16 @@ impl Monitor {
                 simulated: newest.is_some_and(|newest| newest.sample.simulated),
             }
         };
-        let mut calls: Vec<Calling> =
+        let mut calls: Vec<StaffCall> =
             self.alarms.iter().filter(|alarm| self.makes_call(alarm)).map(calling).collect();
         calls.sort_by_key(|call| (Reverse(call.alarm.priority), call.alarm.alarm));
-        (!cx.sessions.is_off()).then_some(calls)
+        (!cx.sessions.is_inactive()).then_some(calls)
     }
 }
 
 /// An alarm that is notifying staff or has been accepted.
 #[derive(Debug, Clone)]
-pub struct Calling {
+pub struct StaffCall {
     pub alarm: AlarmView,
     /// The numbers of the related alarms that are listed in this one's text and answered with it.
     pub included: Vec<u64>,
@@ -164,18 +164,18 @@ pub struct Calling {
     pub simulated: bool,
 }
 
-impl Calling {
+impl StaffCall {
     pub fn is_unanswered(&self) -> bool {
-        self.alarm.call == Some(Standing::Unanswered {})
+        self.alarm.call == Some(EscalationStage::Unanswered {})
     }
 
     /// Whether the alarm is currently calling this nurse or doctor.
     pub fn asks(&self, name: &str) -> bool {
         match &self.alarm.call {
-            Some(Standing::Asked { who }) => who == name,
-            Some(Standing::Everybody {}) => !self.passed.contains(name),
-            Some(Standing::Unanswered {}) => true,
-            Some(Standing::Taken { .. }) | None => false,
+            Some(EscalationStage::Asked { who }) => who == name,
+            Some(EscalationStage::Everybody {}) => !self.passed.contains(name),
+            Some(EscalationStage::Unanswered {}) => true,
+            Some(EscalationStage::Taken { .. }) | None => false,
         }
     }
 
@@ -183,7 +183,7 @@ impl Calling {
     /// staff, and only while an on-duty colleague may still accept it.
     pub fn breaks_quiet_of(&self, name: &str) -> bool {
         self.was_high
-            || self.alarm.call != Some(Standing::Everybody {})
+            || self.alarm.call != Some(EscalationStage::Everybody {})
             || self.on_duty.iter().any(|known| known == name)
             || self.on_duty.iter().all(|known| self.passed.contains(known))
     }

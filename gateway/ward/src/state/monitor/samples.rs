@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use alarms::{Heard, Limits, Profile, Range, Sign, Watch, is_replayed};
+use alarms::{Limits, Profile, Range, ReceivedSample, Sign, SignEvaluator, is_replayed};
 use gateway_model::news2::{Scale, Signs};
 use protocol::{
     cadence::Cadence,
@@ -78,7 +78,7 @@ impl Monitor {
         }
         if !self.watches.contains_key(patient) {
             let limits = cx.directory.limits(patient);
-            self.watches.insert(patient.clone(), Watch::new(limits));
+            self.watches.insert(patient.clone(), SignEvaluator::new(limits));
         }
         // A legacy device cannot detect body contact. If the patient wears nothing else, receiving its data counts as
         // contact.
@@ -92,7 +92,7 @@ impl Monitor {
         let Some((watch, monitoring)) = watches.get_mut(patient).zip(monitoring.get_mut(patient)) else {
             return;
         };
-        let heard = Heard { patient, device, sample, taken, limit };
+        let heard = ReceivedSample { patient, device, sample, taken, limit };
         let at = alarms.hear(watch, &heard, now);
         let Some(taken) = taken else { return };
         if monitoring.spots.add(device, may_send_spots, sample, taken, watch) {
@@ -122,8 +122,12 @@ impl Monitor {
         let Self { former, alarms, .. } = self;
         let known = former.remove(&device).filter(|(wearer, _)| wearer == patient);
         let (wearer, mut watch) =
-            known.unwrap_or_else(|| (patient.clone(), Watch::new(person.limits.clone())));
-        alarms.hear(&mut watch, &Heard { patient, device, sample, taken, limit: Duration::ZERO }, now);
+            known.unwrap_or_else(|| (patient.clone(), SignEvaluator::new(person.limits.clone())));
+        alarms.hear(
+            &mut watch,
+            &ReceivedSample { patient, device, sample, taken, limit: Duration::ZERO },
+            now,
+        );
         former.insert(device, (wearer, watch));
     }
 
@@ -143,7 +147,7 @@ impl Monitor {
         cadence: Cadence,
         now: Monotonic,
     ) {
-        self.beds.expect(patient, device, cadence, now);
+        self.beds.set_cadence(patient, device, cadence, now);
         if let Some(watch) = self.watches.get_mut(patient) {
             watch.extend_age_limit(device, cadence.age_limit(), now);
         }

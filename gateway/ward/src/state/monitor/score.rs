@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use alarms::{Condition, Finding, Heard, Level, Moment, Priority, Sign};
+use alarms::{Condition, Finding, Level, Moment, Priority, ReceivedSample, Sign};
 use gateway_model::{
     event::rfc3339,
     news2::{Consciousness, Part, Risk, Signs, Total},
     view::{News2View, PartView},
 };
-use gateway_store::observations::Observed;
+use gateway_store::observations::ObservationRecord;
 use protocol::{
     id::PatientId,
     time::{Now, UnixMillis},
@@ -18,12 +18,12 @@ use protocol::{
 use super::{
     Monitor,
     beds::find_quantity,
-    chart::{Assessed, Chart, Known},
+    chart::{Assessment, Chart, ChartValue},
 };
 use crate::state::context::Context;
 
 /// The inspired oxygen percentage from which a patient counts as on supplemental oxygen. Room air has 21 %.
-const ENRICHED: f64 = 21.5;
+const SUPPLEMENTAL_OXYGEN_FIO2: f64 = 21.5;
 
 impl Monitor {
     pub(super) fn check_score(&mut self, cx: Context<'_>, patient: &PatientId, now: Now) {
@@ -36,7 +36,7 @@ impl Monitor {
         if self.is_scored(cx, patient, now) {
             let (measured, scale) = (self.measured(cx, patient, now), cx.directory.scale(patient));
             if let Some(chart) = self.charts.get_mut(patient) {
-                chart.see(&measured, scale, now);
+                chart.apply_readings(&measured, scale, now);
             }
             let assessed = self.assess(cx, patient, now);
             let value = Level::of(assessed.shown.points.into());
@@ -57,13 +57,19 @@ impl Monitor {
     }
 
     /// Scores a sample with the observations that were known when it was taken, so that late data can raise the score's alarm.
-    pub(super) fn score_sample(&mut self, cx: Context<'_>, heard: &Heard<'_>, taken: UnixMillis, now: Now) {
+    pub(super) fn score_sample(
+        &mut self,
+        cx: Context<'_>,
+        heard: &ReceivedSample<'_>,
+        taken: UnixMillis,
+        now: Now,
+    ) {
         let Some(chart) = self.charts.get(heard.patient) else { return };
         let signs = scored_signs(|known| find_quantity(heard.sample, &known), None);
         let score = chart.score_at(signs, cx.directory.scale(heard.patient), taken);
         let priority = priority(score).filter(|_| !cx.directory.is_child(heard.patient, now));
         if let Some(watch) = self.watches.get_mut(heard.patient) {
-            self.alarms.hear_score(watch, heard, Level::of(score.points.into()), priority, now);
+            self.alarms.evaluate_score(watch, heard, Level::of(score.points.into()), priority, now);
         }
     }
 
@@ -84,7 +90,7 @@ impl Monitor {
         alarms.expect(patient, Condition::Observed(sign), now);
         let open = [Condition::TooLow(sign), Condition::TooHigh(sign)]
             .map(|condition| alarms.get(Some(patient), condition));
-        let is_seen = open.into_iter().flatten().any(|alarm| alarm.is_seen() || !alarm.is_called());
+        let is_seen = open.into_iter().flatten().any(|alarm| alarm.was_accepted() || !alarm.is_called());
         if let Some(watch) = watches.get_mut(patient).filter(|_| is_seen) {
             watch.supersede(sign, now.mono);
             alarms.tell_sign(patient, watch, sign, now);
@@ -130,7 +136,7 @@ impl Monitor {
         scored_signs(current, self.cuff_pressure(patient, now.wall))
     }
 
-    pub(crate) fn assess(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Assessed {
+    pub(crate) fn assess(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> Assessment {
         let empty = Chart::default();
         let chart = self.charts.get(patient).unwrap_or(&empty);
         chart.assess(&self.measured(cx, patient, now), cx.directory.scale(patient), now.mono)
@@ -154,7 +160,7 @@ impl Monitor {
         is_whole: bool,
     ) -> News2View {
         let person = cx.directory.get(patient);
-        let Assessed { signs, score, shown, due, next } = self.assess(cx, patient, now);
+        let Assessment { signs, score, shown, due, next } = self.assess(cx, patient, now);
         let (chart, measured) = (self.charts.get(patient), self.measured(cx, patient, now));
         let measured =
             chart.map_or(measured, |chart| chart.counted(&measured, cx.directory.scale(patient), now.mono));
@@ -166,7 +172,7 @@ impl Monitor {
             let observed = known.filter(|_| value.is_some() && measured.get(part).is_none());
             PartView {
                 part,
-                value: value.map(|value| said(part, value)),
+                value: value.map(|value| format_value(part, value)),
                 points: score.points(part),
                 by: observed.and_then(|known| known.by.clone()),
                 time: observed.map(|known| rfc3339(known.at.wall)),
@@ -198,13 +204,13 @@ impl Monitor {
         &self,
         cx: Context<'_>,
         patient: &PatientId,
-        observed: &[(u64, Observed)],
+        observed: &[(u64, ObservationRecord)],
         now: Now,
     ) -> Option<Chart> {
         let has_monitor = cx.devices.wears_any(patient, |device| device.reports_pressure);
         let is_measured = cx.devices.wears_any(patient, |device| device.detects_contact);
         let (mut made, mut outdone) = (None::<Chart>, BTreeMap::new());
-        for (_, Observed { at, by, observation, score, withdrawn_by, .. }) in observed {
+        for (_, ObservationRecord { at, by, observation, score, withdrawn_by, .. }) in observed {
             let (Ok(signs), None) = (observation.signs(), withdrawn_by) else { continue };
             // Devices may since have measured newer values of these parameters, which are not known here.
             let is_old = |part: Part| match part {
@@ -215,9 +221,9 @@ impl Monitor {
             };
             let (scored, chart) = (signs.score(cx.directory.scale(patient)), made.get_or_insert_default());
             chart.observe(observation, Moment::ago(now, now.wall.since(*at)), by);
-            chart.hurry(score.unwrap_or_else(|| scored.at_least()));
+            chart.shorten_validity(score.unwrap_or_else(|| scored.at_least()));
             if let Some(score) = score {
-                chart.note(*score, *at);
+                chart.record_score(*score, *at);
             }
             for part in Part::ALL.into_iter().filter(|part| signs.get(*part).is_some()) {
                 let is_good = scored.points(part).is_none_or(|points| points == 0);
@@ -235,15 +241,15 @@ impl Monitor {
     pub(crate) fn forget_observed(
         &mut self,
         cx: Context<'_>,
-        wrong: &Observed,
-        all: &[(u64, Observed)],
+        wrong: &ObservationRecord,
+        all: &[(u64, ObservationRecord)],
         now: Now,
     ) {
-        let Observed { patient, at, observation, .. } = wrong;
+        let ObservationRecord { patient, at, observation, .. } = wrong;
         let without = self.chart_of(cx, patient, all, now);
         let Some(chart) = self.charts.get_mut(patient) else { return };
         // A new observation may have been added since `all` was read.
-        let is_new = |known: &Known| known.by.is_some() && known.at.wall > *at;
+        let is_new = |known: &ChartValue| known.by.is_some() && known.at.wall > *at;
         let was_only = without.is_none() && !chart.known.values().any(is_new);
         chart.withdraw(&observation.signs().unwrap_or_default(), *at, without.unwrap_or_default());
         // After a restart, the restored minimum score may be the last trace of the mistaken observation, so reset it.
@@ -266,30 +272,35 @@ impl Monitor {
         &mut self,
         cx: Context<'_>,
         patient: PatientId,
-        observed: &[(u64, Observed)],
+        observed: &[(u64, ObservationRecord)],
         now: Now,
     ) {
         self.charts.extend(self.chart_of(cx, &patient, observed, now).map(|chart| (patient, chart)));
     }
 
-    fn chart_with(&self, cx: Context<'_>, observed: &Observed, now: Now) -> Chart {
-        let Observed { patient, observation, by, .. } = observed;
+    fn chart_with(&self, cx: Context<'_>, observed: &ObservationRecord, now: Now) -> Chart {
+        let ObservationRecord { patient, observation, by, .. } = observed;
         let mut chart = self.charts.get(patient).cloned().unwrap_or_default();
         chart.observe(observation, Moment::of(now), by);
-        chart.see(&self.measured(cx, patient, now), cx.directory.scale(patient), now);
+        chart.apply_readings(&self.measured(cx, patient, now), cx.directory.scale(patient), now);
         chart
     }
 
     /// The score that an observation would give.
-    pub(crate) fn score_with(&self, cx: Context<'_>, observed: &Observed, now: Now) -> Option<Total> {
+    pub(crate) fn score_with(
+        &self,
+        cx: Context<'_>,
+        observed: &ObservationRecord,
+        now: Now,
+    ) -> Option<Total> {
         let (patient, chart) = (&observed.patient, self.chart_with(cx, observed, now));
         let assessed = chart.assess(&self.measured(cx, patient, now), cx.directory.scale(patient), now.mono);
         assessed.score.total().filter(|_| !cx.directory.is_child(patient, now))
     }
 
     /// Adds an observation, unless the patient has been discharged meanwhile.
-    pub(crate) fn observe(&mut self, cx: Context<'_>, observed: &Observed, now: Now) {
-        let Observed { patient, observation, .. } = observed;
+    pub(crate) fn observe(&mut self, cx: Context<'_>, observed: &ObservationRecord, now: Now) {
+        let ObservationRecord { patient, observation, .. } = observed;
         if cx.directory.contains(patient) {
             self.charts.insert(patient.clone(), self.chart_with(cx, observed, now));
             self.alarms.expect(patient, Condition::Score, now);
@@ -311,7 +322,7 @@ pub(crate) fn scored_signs<'a>(
         Some(quantity.reading.ok().filter(|_| is_possible)?.value.to_f64())
     };
     // Only staff can record "air", because a device cannot detect a nasal cannula.
-    let has_oxygen = value(KnownQuantity::FIO2).is_some_and(|percent| percent >= ENRICHED);
+    let has_oxygen = value(KnownQuantity::FIO2).is_some_and(|percent| percent >= SUPPLEMENTAL_OXYGEN_FIO2);
     let mut signs = Signs::default().with(Part::Oxygen, has_oxygen.then_some(1));
     for (part, known) in [
         (Part::Respiration, KnownQuantity::RESPIRATION),
@@ -342,7 +353,7 @@ pub(crate) fn priority(score: Total) -> Option<Priority> {
 }
 
 /// Formats a NEWS2 parameter's value with its unit.
-fn said(part: Part, value: i16) -> String {
+fn format_value(part: Part, value: i16) -> String {
     match part {
         Part::Respiration | Part::Pulse => format!("{value} /min"),
         Part::SpO2 => format!("{value} %"),

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use alarms::{Condition, Finding, Level, Limits, Priority, Side, Sign, Watch};
+use alarms::{Condition, Finding, Level, Limits, Priority, Side, Sign, SignEvaluator};
 use gateway_model::{
     event::{QuantityView, rfc3339},
     view::{Reading, SpotView},
@@ -62,7 +62,7 @@ impl Spots {
         may_send_spots: bool,
         sample: &Sample,
         taken: UnixMillis,
-        watch: &Watch,
+        watch: &SignEvaluator,
     ) -> bool {
         // Fast path: a wearable's only spot readings are blood pressures, which their unit identifies.
         let has_pressure =
@@ -78,7 +78,7 @@ impl Spots {
         for quantity in &sample.quantities {
             let Some((sign, _)) = Sign::measured(quantity) else {
                 // A sensor that reports why it has no value measures continuously.
-                if quantity.reading.is_err() && alarms::is_judged(&quantity.code) {
+                if quantity.reading.is_err() && alarms::is_evaluated(&quantity.code) {
                     only_spots = Some(false);
                 }
                 continue;
@@ -167,8 +167,10 @@ impl Monitor {
             let breach = spot.breach(&person.limits).filter(|breach| is_new(sign, spot, *breach));
             let Some((side, priority)) = breach else { continue };
             let found = Finding { value: Some(value), device: Some(spot.device), ..Finding::of(priority) };
-            let watch =
-                self.watches.entry(patient.clone()).or_insert_with(|| Watch::new(person.limits.clone()));
+            let watch = self
+                .watches
+                .entry(patient.clone())
+                .or_insert_with(|| SignEvaluator::new(person.limits.clone()));
             watch.resume(sign, side, found, now.mono);
             self.alarms.tell_sign(patient, watch, sign, now);
         }

@@ -4,20 +4,20 @@ use alarms::{Alarm, Condition, Priority, Sign, State as AlarmState, Step};
 use gateway_model::{
     event::{QuantityView, rfc3339},
     time::millis,
-    view::{Advice, AlarmView, PatientView, Reading, RhythmView, Without},
+    view::{Advice, AlarmView, NoVitalsReason, PatientView, Reading, RhythmView},
 };
 use gateway_store::{alarms::Episode, clients::EnrolledClient};
 use protocol::{
     credential::ClientKind,
     id::{DeviceId, PatientId},
-    own::OwnVitals,
+    patient_info::OwnVitals,
     reading::Method,
     time::{Monotonic, Now},
     vitals::KnownQuantity,
 };
 
-use super::{Monitor, beds::Newest};
-use crate::state::{context::Context, devices::Worn, monitor::beds, sessions::Absence};
+use super::{Monitor, beds::LatestSample};
+use crate::state::{context::Context, devices::AssignedDevice, monitor::beds, sessions::Absence};
 
 /// The vital signs shown to patients on their own screen.
 const SIGNS: [KnownQuantity; 5] = [
@@ -29,11 +29,11 @@ const SIGNS: [KnownQuantity; 5] = [
 ];
 
 #[derive(Debug)]
-pub struct CountedBed {
+pub struct BedMetrics {
     pub patient: PatientId,
     pub devices: Vec<DeviceId>,
     pub is_simulated: bool,
-    pub without: Option<Without>,
+    pub without: Option<NoVitalsReason>,
     /// The values reported by the bed's devices. Empty if the bed has no current vital signs.
     pub values: Vec<Value>,
     pub rhythm: Option<RhythmView>,
@@ -91,10 +91,10 @@ impl Monitor {
             source: session.map(|s| s.source.clone()),
             epoch: session.map(|_| cx.sessions.roster().epoch().to_string()),
             has_computer: computer.is_some(),
-            without: self.without(cx, patient, time),
+            without: self.no_vitals_reason(cx, patient, time),
             rhythm: (!readings.is_empty()).then_some(rhythm),
             readings,
-            last_vitals: newest.filter(|_| with_samples).map(Newest::view),
+            last_vitals: newest.filter(|_| with_samples).map(LatestSample::view),
             vitals_age_ms: newest.map(|newest| millis(newest.age(now))),
             vitals_current: newest.is_some_and(|newest| newest.is_current(now)),
             post_quantum: session.map(|s| s.post_quantum),
@@ -199,8 +199,8 @@ impl Monitor {
             patient.and_then(|patient| cx.directory.get(patient).or_else(|| self.departed.get(patient)));
         let worn = patient.map_or(&[][..], |patient| cx.devices.worn_by(patient));
         let device = worn.iter().find(|known| worn.len() > 1 && Some(known.device) == alarm.device);
-        let name = device.map(Worn::called);
-        let without = patient.and_then(|patient| self.without(cx, patient, now));
+        let name = device.map(AssignedDevice::display_name);
+        let without = patient.and_then(|patient| self.no_vitals_reason(cx, patient, now));
         let watch = patient.and_then(|patient| self.watches.get(patient)).filter(|_| alarm.gone.is_none());
         let stopped = watch.and_then(|watch| watch.asystole(now.mono));
         let lasts =
@@ -252,7 +252,7 @@ impl Monitor {
         let current = readings.iter().filter(|reading| {
             reading.from.is_current(now.mono) && SIGNS.iter().any(|sign| reading.quantity.code == sign.code)
         });
-        let battery = |newest: &Newest| cx.devices.get(&newest.device)?.view(now.mono)?.battery;
+        let battery = |newest: &LatestSample| cx.devices.get(&newest.device)?.view(now.mono)?.battery;
         Some(OwnVitals {
             age_ms: Some(millis(newest.age(now.mono))),
             battery: battery(newest),
@@ -261,11 +261,12 @@ impl Monitor {
         })
     }
 
-    pub(crate) fn counted(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> CountedBed {
+    pub(crate) fn bed_metrics(&self, cx: Context<'_>, patient: &PatientId, now: Now) -> BedMetrics {
         // Export no values during standby, when the device may not be worn, so that external alerting rules do not
         // fire.
         let standby = cx.directory.get(patient).and_then(|person| person.on_standby(now.wall));
-        let without = standby.map(|_| Without::Standby).or_else(|| self.without(cx, patient, now));
+        let without =
+            standby.map(|_| NoVitalsReason::Standby).or_else(|| self.no_vitals_reason(cx, patient, now));
         let readings = if without.is_none() { self.beds.readings(patient, now.mono) } else { Vec::new() };
         let value = |beds::Reading { from, quantity }: &beds::Reading<'_>| {
             let measured = quantity.reading.ok().filter(|_| from.is_current(now.mono));
@@ -277,7 +278,7 @@ impl Monitor {
             })
         };
         let alarms = self.alarms.of(patient).filter(|alarm| alarm.gone.is_none());
-        CountedBed {
+        BedMetrics {
             patient: patient.clone(),
             devices: cx.devices.worn_by(patient).iter().map(|worn| worn.device).collect(),
             is_simulated: self.beds.newest(patient, now.mono).is_some_and(|newest| newest.sample.simulated)

@@ -4,7 +4,7 @@ use std::fmt;
 
 use protocol::{
     id::{ClientId, PatientId, SessionId},
-    message::Farewell,
+    message::DisconnectReason,
 };
 
 /// Identifies a session that is ending.
@@ -19,9 +19,9 @@ pub struct LeavingSession {
 #[derive(Debug)]
 pub enum SessionEnd {
     /// The client ended the session.
-    ByClient(Farewell),
+    ByClient(DisconnectReason),
     /// The gateway ended the session.
-    ByWard(Farewell),
+    ByWard(DisconnectReason),
     /// The connection failed, timed out or violated the protocol.
     Lost(String),
 }
@@ -29,8 +29,8 @@ pub enum SessionEnd {
 impl fmt::Display for SessionEnd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::ByClient(Farewell::EndedByPatient) => f.write_str("away, on purpose"),
-            Self::ByClient(Farewell::Shutdown) => f.write_str("the client shut down"),
+            Self::ByClient(DisconnectReason::EndedByPatient) => f.write_str("away, on purpose"),
+            Self::ByClient(DisconnectReason::Shutdown) => f.write_str("the client shut down"),
             Self::ByClient(farewell) | Self::ByWard(farewell) => farewell.fmt(f),
             Self::Lost(why) => write!(f, "link lost: {why}"),
         }

@@ -13,7 +13,7 @@ use host::entropy::system_rng;
 use protocol::{
     error::Fault,
     id::{ClientId, DeviceId, KeyId, PatientId, SessionId},
-    message::{Farewell, Instruction},
+    message::{DisconnectReason, Instruction},
     time::{Monotonic, UnixMillis},
 };
 use tokio::sync::oneshot;
@@ -116,7 +116,7 @@ impl Sessions {
     ) -> Result<(), Fault> {
         match wrap {
             Some(wrap) => self.roster.enter(client.clone(), handle, wrap, now, &mut system_rng())?,
-            None => self.roster.seat(client.clone(), handle)?,
+            None => self.roster.insert_session(client.clone(), handle)?,
         }
         // A new pairing replaces a revoked one.
         self.revoked.retain(|revoked| revoked.client != *client || revoked.key == key);
@@ -133,9 +133,9 @@ impl Sessions {
             self.roster.leave(&session.client, session.session, !matches!(reason, SessionEnd::Lost(_)), now);
         let is_computer = was_current && matches!(session.client, ClientId::Patient(_));
         let absence = match reason {
-            SessionEnd::ByClient(Farewell::EndedByPatient) if is_computer => Absence::SignedOut,
+            SessionEnd::ByClient(DisconnectReason::EndedByPatient) if is_computer => Absence::SignedOut,
             SessionEnd::Lost(_) if is_computer => Absence::LinkLost,
-            SessionEnd::ByWard(Farewell::EndedByDoctor) => Absence::EndedByClinic,
+            SessionEnd::ByWard(DisconnectReason::EndedByDoctor) => Absence::EndedByClinic,
             _ => return was_current,
         };
         self.mark_absent(&session.patient, absence);
@@ -209,11 +209,11 @@ impl Sessions {
         self.absences.remove(patient);
     }
 
-    pub(crate) const fn lives(&self) -> Incarnations {
+    pub(crate) const fn incarnations(&self) -> Incarnations {
         self.lives
     }
 
-    pub(crate) const fn set_lives(&mut self, lives: Incarnations) {
+    pub(crate) const fn set_incarnations(&mut self, lives: Incarnations) {
         self.lives = lives;
     }
 
@@ -222,7 +222,7 @@ impl Sessions {
         let is_newest = began > self.lives.own.max(self.lives.latest);
         if is_newest {
             self.lives.latest = began;
-            self.roster.end_all(Farewell::Shutdown, |_| true);
+            self.roster.end_all(DisconnectReason::Shutdown, |_| true);
         }
         is_newest
     }
@@ -241,7 +241,7 @@ impl Sessions {
 
     /// Whether this gateway is superseded or only views a backup. Devices cannot connect then, so missing data raises
     /// no alarm.
-    pub(crate) fn is_off(&self) -> bool {
+    pub(crate) fn is_inactive(&self) -> bool {
         self.is_viewer || self.lives.replaced_since().is_some()
     }
 }

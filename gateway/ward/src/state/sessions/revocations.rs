@@ -24,7 +24,7 @@ pub(crate) struct Revoked {
 }
 
 impl Revoked {
-    pub(crate) fn happening(&self) -> JournalEvent {
+    pub(crate) fn journal_event(&self) -> JournalEvent {
         let step =
             Step::Revoked { client: Some(self.client.clone()), by: self.by.clone(), lost: self.is_lost };
         JournalEvent::Pairing { step, kind: self.client.kind(), patient: self.patient.clone() }

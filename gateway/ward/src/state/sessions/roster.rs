@@ -16,18 +16,18 @@ use protocol::{
     help::HelpState,
     id::{ClientId, GatewayId, KeyId, PatientId, SessionId},
     keys::NextKeys,
-    message::{Farewell, Instruction},
-    own::{Names, OwnVitals},
+    message::{DisconnectReason, Instruction},
+    patient_info::{Names, OwnVitals},
     time::{Monotonic, UnixMillis},
 };
 use rand_core::CryptoRng;
 use tokio::sync::{SetOnce, mpsc};
 
-use crate::keyring::Trusted;
+use crate::keyring::TrustedKeys;
 
 /// Capacity of a session's outbound queue. A healthy client reads a message in microseconds, so one with a full queue
 /// is disconnected instead of delaying others.
-pub(crate) const QUEUE: usize = 64;
+pub(crate) const OUTBOUND_CAPACITY: usize = 64;
 
 /// How long a patient who lost their connection stays in the broadcast group before the group key is replaced.
 pub(crate) const GRACE: Duration = Duration::from_secs(30);
@@ -58,9 +58,9 @@ pub enum Outbound {
 
 /// Why the ward ends a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum End {
+pub enum CloseReason {
     /// The gateway closes the session and sends the client this reason.
-    Farewell(Farewell),
+    Farewell(DisconnectReason),
     /// The client's queue is full, so the session closes without a farewell message.
     NotReading,
 }
@@ -77,27 +77,27 @@ pub(crate) struct SessionHandle {
     /// Whether the client supports reachability probes.
     pub(crate) takes_probes: bool,
     /// The client's probe results in this session.
-    pub(crate) asked: Option<Asked>,
+    pub(crate) asked: Option<ProbeState>,
     /// The gateway keys that the client has pinned, or `None` for a source without a login.
-    pub(crate) trusts: Option<Trusted>,
+    pub(crate) trusts: Option<TrustedKeys>,
     /// Whether the client has been sent the rotated gateway keys in this session.
     pub(crate) has_next_keys: bool,
     /// The outbound queue. Messages are boxed because even an empty channel retains up to 64 slots.
     pub(crate) queue: mpsc::Sender<Box<Outbound>>,
-    pub(crate) end: Arc<SetOnce<End>>,
+    pub(crate) end: Arc<SetOnce<CloseReason>>,
 }
 
 impl SessionHandle {
     fn send(&self, outbound: Outbound) -> bool {
         let queued = self.queue.try_send(Box::new(outbound)).is_ok();
         if !queued {
-            self.end.set(End::NotReading).ok();
+            self.end.set(CloseReason::NotReading).ok();
         }
         queued
     }
 
     fn send_if_room(&self, outbound: Outbound) -> bool {
-        self.queue.capacity() > QUEUE / 2 && self.send(outbound)
+        self.queue.capacity() > OUTBOUND_CAPACITY / 2 && self.send(outbound)
     }
 }
 
@@ -158,7 +158,7 @@ impl Roster {
         rng: &mut (impl CryptoRng + ?Sized),
     ) -> Result<(), Fault> {
         let session = handle.session;
-        self.seat(client.clone(), handle)?;
+        self.insert_session(client.clone(), handle)?;
         if let ClientId::Patient(patient) = client {
             self.lost.remove(&patient);
             let rekeys = self.group.join(&patient, session, wrap, now, rng);
@@ -168,12 +168,12 @@ impl Roster {
     }
 
     /// Adds a session without joining the broadcast group, ending any earlier session of the same client.
-    pub(crate) fn seat(&mut self, client: ClientId, handle: SessionHandle) -> Result<(), Fault> {
+    pub(crate) fn insert_session(&mut self, client: ClientId, handle: SessionHandle) -> Result<(), Fault> {
         if self.sessions.get(&client).is_some_and(|present| present.order > handle.order) {
             return Err(Fault::DeniedOvertaken);
         }
         if let Some(earlier) = self.sessions.insert(client, handle) {
-            earlier.end.set(End::Farewell(Farewell::Displaced)).ok();
+            earlier.end.set(CloseReason::Farewell(DisconnectReason::Displaced)).ok();
         }
         Ok(())
     }
@@ -202,9 +202,9 @@ impl Roster {
     }
 
     /// Ends a client's session and group membership. The group key changes before the next broadcast or join.
-    pub(crate) fn expel(&mut self, client: &ClientId, farewell: Farewell) {
+    pub(crate) fn expel(&mut self, client: &ClientId, farewell: DisconnectReason) {
         if let Some(handle) = self.sessions.remove(client) {
-            handle.end.set(End::Farewell(farewell)).ok();
+            handle.end.set(CloseReason::Farewell(farewell)).ok();
             if let ClientId::Patient(patient) = client {
                 self.group.remove(patient, handle.session);
             }
@@ -236,7 +236,11 @@ impl Roster {
     }
 
     /// Queues rotated gateway keys for up to `most` sessions that need them and have not been sent them.
-    pub(crate) fn hand_over(&mut self, most: usize, next: impl Fn(&ClientId, &Trusted) -> Option<NextKeys>) {
+    pub(crate) fn send_next_keys(
+        &mut self,
+        most: usize,
+        next: impl Fn(&ClientId, &TrustedKeys) -> Option<NextKeys>,
+    ) {
         let waiting = self.sessions.iter_mut().filter(|(_, handle)| !handle.has_next_keys);
         let due =
             waiting.filter_map(|(client, handle)| Some((next(client, handle.trusts.as_ref()?)?, handle)));
@@ -347,7 +351,7 @@ impl Roster {
     }
 
     /// Returns a patient client's probe results in its current session.
-    pub(crate) fn asked(&mut self, patient: &PatientId) -> Option<&mut Option<Asked>> {
+    pub(crate) fn probe_state(&mut self, patient: &PatientId) -> Option<&mut Option<ProbeState>> {
         self.sessions.get_mut(&ClientId::Patient(patient.clone())).map(|handle| &mut handle.asked)
     }
 
@@ -367,7 +371,7 @@ impl Roster {
     }
 
     /// Ends the sessions of all clients that match `which` and returns their number.
-    pub(crate) fn end_all(&mut self, farewell: Farewell, which: impl Fn(&ClientId) -> bool) -> usize {
+    pub(crate) fn end_all(&mut self, farewell: DisconnectReason, which: impl Fn(&ClientId) -> bool) -> usize {
         let ended: Vec<ClientId> = self.sessions.keys().filter(|client| which(client)).cloned().collect();
         for client in &ended {
             self.expel(client, farewell);
@@ -378,7 +382,7 @@ impl Roster {
 
 /// A patient client's reachability probe results in its current session.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct ProbeState {
     /// When the client was first probed. `last` is the time of the latest probe.
     pub(crate) first: Monotonic,
     pub(crate) last: Monotonic,
@@ -402,7 +406,7 @@ mod tests {
 
     struct Inbox {
         queue: mpsc::Receiver<Box<Outbound>>,
-        end: Arc<SetOnce<End>>,
+        end: Arc<SetOnce<CloseReason>>,
         session: SessionId,
     }
 
@@ -437,7 +441,7 @@ mod tests {
     fn handle(
         session: SessionId,
         queue: mpsc::Sender<Box<Outbound>>,
-        end: Arc<SetOnce<End>>,
+        end: Arc<SetOnce<CloseReason>>,
     ) -> SessionHandle {
         SessionHandle {
             session,
@@ -481,8 +485,8 @@ mod tests {
     #[test]
     fn the_new_key_is_queued_before_the_broadcast_that_needs_it() {
         let (mut roster, mut rng) = roster();
-        let mut first = enter(&mut roster, &mut rng, 1, 1, QUEUE);
-        let second = enter(&mut roster, &mut rng, 2, 2, QUEUE);
+        let mut first = enter(&mut roster, &mut rng, 1, 1, OUTBOUND_CAPACITY);
+        let second = enter(&mut roster, &mut rng, 2, 2, OUTBOUND_CAPACITY);
         assert_eq!(first.drain(), ["key"]);
         assert!(roster.leave(&client(2), second.session, true, NOW));
         let sent = roster.broadcast(&alert(), NOW, &mut rng).unwrap();
@@ -493,7 +497,7 @@ mod tests {
     #[test]
     fn lost_link_retains_membership_for_the_grace_period() {
         let (mut roster, mut rng) = roster();
-        let inbox = enter(&mut roster, &mut rng, 1, 1, QUEUE);
+        let inbox = enter(&mut roster, &mut rng, 1, 1, OUTBOUND_CAPACITY);
         let before = roster.epoch().generation;
         roster.leave(&client(1), inbox.session, false, NOW);
         roster.tick(NOW + GRACE.saturating_sub(Duration::from_millis(1)), &mut rng);
@@ -505,10 +509,10 @@ mod tests {
     #[test]
     fn successive_lost_links_cause_one_rekey() {
         let (mut roster, mut rng) = roster();
-        let mut stays = enter(&mut roster, &mut rng, 99, 99, QUEUE);
+        let mut stays = enter(&mut roster, &mut rng, 99, 99, OUTBOUND_CAPACITY);
         let second = |n: u8| NOW + Duration::from_secs(n.into());
         for n in 1..=20 {
-            let inbox = enter(&mut roster, &mut rng, n, n, QUEUE);
+            let inbox = enter(&mut roster, &mut rng, n, n, OUTBOUND_CAPACITY);
             roster.leave(&client(n), inbox.session, false, second(n));
         }
         stays.drain();
@@ -520,19 +524,19 @@ mod tests {
     fn stalled_client_is_dropped_without_blocking_broadcast() {
         let (mut roster, mut rng) = roster();
         let stuck = enter(&mut roster, &mut rng, 1, 1, 1);
-        let mut reader = enter(&mut roster, &mut rng, 2, 2, QUEUE);
+        let mut reader = enter(&mut roster, &mut rng, 2, 2, OUTBOUND_CAPACITY);
         let sent = roster.broadcast(&alert(), NOW, &mut rng).unwrap();
         assert_eq!(sent.members, ["P2".parse().unwrap()].into());
-        assert_eq!(stuck.end.get().copied(), Some(End::NotReading));
+        assert_eq!(stuck.end.get().copied(), Some(CloseReason::NotReading));
         assert_eq!(reader.drain(), ["key", "broadcast"]);
     }
 
     #[test]
     fn a_newer_session_of_the_same_client_displaces_the_older() {
         let (mut roster, mut rng) = roster();
-        let older = enter(&mut roster, &mut rng, 1, 1, QUEUE);
-        let _newer = enter(&mut roster, &mut rng, 1, 2, QUEUE);
-        assert_eq!(older.end.get().copied(), Some(End::Farewell(Farewell::Displaced)));
+        let older = enter(&mut roster, &mut rng, 1, 1, OUTBOUND_CAPACITY);
+        let _newer = enter(&mut roster, &mut rng, 1, 2, OUTBOUND_CAPACITY);
+        assert_eq!(older.end.get().copied(), Some(CloseReason::Farewell(DisconnectReason::Displaced)));
         assert!(
             !roster.leave(&client(1), older.session, false, NOW),
             "ending the old session leaves the new one open"
@@ -543,10 +547,10 @@ mod tests {
     #[test]
     fn abandoned_login_does_not_displace_a_newer_session() {
         let (mut roster, mut rng) = roster();
-        let inbox = enter(&mut roster, &mut rng, 1, 1, QUEUE);
+        let inbox = enter(&mut roster, &mut rng, 1, 1, OUTBOUND_CAPACITY);
         let present = roster.sessions.get_mut(&client(1)).unwrap();
         present.order = (UnixMillis(0), NOW + Duration::from_secs(10));
-        let (queue, _late) = mpsc::channel(QUEUE);
+        let (queue, _late) = mpsc::channel(OUTBOUND_CAPACITY);
         let given_up = handle(SessionId::from_bytes([2; 16]), queue, Arc::default());
         let entered = roster.enter(client(1), given_up, Secret::generate(&mut rng), NOW, &mut rng);
         assert_eq!(entered, Err(Fault::DeniedOvertaken));
@@ -557,37 +561,37 @@ mod tests {
     #[test]
     fn replaced_computer_cannot_derive_the_next_group_key() {
         let (mut roster, mut rng) = roster();
-        let old = enter(&mut roster, &mut rng, 1, 1, QUEUE);
+        let old = enter(&mut roster, &mut rng, 1, 1, OUTBOUND_CAPACITY);
         let before = roster.epoch().generation;
-        roster.expel(&client(1), Farewell::Revoked);
-        let _new = enter(&mut roster, &mut rng, 1, 2, QUEUE);
+        roster.expel(&client(1), DisconnectReason::Revoked);
+        let _new = enter(&mut roster, &mut rng, 1, 2, OUTBOUND_CAPACITY);
         assert_eq!(
             roster.epoch().generation,
             before + 1,
             "the key is newly generated, not ratcheted from the old one"
         );
-        assert_eq!(old.end.get().copied(), Some(End::Farewell(Farewell::Revoked)));
+        assert_eq!(old.end.get().copied(), Some(CloseReason::Farewell(DisconnectReason::Revoked)));
     }
 
     #[test]
     fn probes_reach_only_targets_and_fill_half_a_queue() {
         let (mut roster, mut rng) = roster();
-        let mut asked = enter(&mut roster, &mut rng, 1, 1, QUEUE);
-        let mut other = enter(&mut roster, &mut rng, 2, 2, QUEUE);
+        let mut asked = enter(&mut roster, &mut rng, 1, 1, OUTBOUND_CAPACITY);
+        let mut other = enter(&mut roster, &mut rng, 2, 2, OUTBOUND_CAPACITY);
         let all = BTreeSet::from(["P1".parse().unwrap()]);
-        for _ in 0..QUEUE {
+        for _ in 0..OUTBOUND_CAPACITY {
             roster.probe(&alert(), &all, NOW, &mut rng).unwrap();
         }
-        assert_eq!(asked.drain().iter().filter(|said| **said == "probe").count(), QUEUE / 2 - 1);
+        assert_eq!(asked.drain().iter().filter(|said| **said == "probe").count(), OUTBOUND_CAPACITY / 2 - 1);
         assert_eq!((other.drain(), asked.end.get().copied()), (vec!["key"], None));
     }
 
     #[test]
     fn expelled_member_misses_the_next_broadcast() {
         let (mut roster, mut rng) = roster();
-        let mut inbox = enter(&mut roster, &mut rng, 1, 1, QUEUE);
+        let mut inbox = enter(&mut roster, &mut rng, 1, 1, OUTBOUND_CAPACITY);
         inbox.drain();
-        roster.expel(&client(1), Farewell::Revoked);
+        roster.expel(&client(1), DisconnectReason::Revoked);
         let sent = roster.broadcast(&alert(), NOW, &mut rng).unwrap();
         assert!(sent.members.is_empty());
         assert_eq!(inbox.drain(), Vec::<&str>::new());

@@ -14,8 +14,8 @@ use protocol::{cadence::Cadence, reading::Reason, vitals::Quantity};
 use serde_json::Value;
 
 use super::{
-    alarms::{BODY, status, works},
-    people::{beds, enter, id},
+    alarms::{BODY, add_nurse_on_duty, status},
+    people::{admit_patient, beds, id},
     *,
 };
 use crate::fixtures::{admitted, by, started};
@@ -73,7 +73,7 @@ struct Scene {
     seq: u64,
     /// Samples that wait on the device while its link is down.
     backlog: Option<Vec<Sample>>,
-    _resources: (Admitted, tempfile::TempDir),
+    _resources: (ClientSession, tempfile::TempDir),
 }
 
 impl Scene {
@@ -82,9 +82,9 @@ impl Scene {
         let (folder, time): (_, &Seconds) = (tempfile::tempdir().unwrap(), Box::leak(Box::default()));
         let first = started(folder.path()).await;
         let ward = Ward::new(Arc::clone(&first.identity), first.store.clone(), Clock::start_by(time));
-        enter(&ward, "Patient A").await;
-        works(&ward, "A").await;
-        works(&ward, "B").await;
+        admit_patient(&ward, "Patient A").await;
+        add_nurse_on_duty(&ward, "A").await;
+        add_nurse_on_duty(&ward, "B").await;
         let session = admitted(&ward, "ABC-DEF-GH2").await;
         Self { ward, time, seq: 0, backlog: None, _resources: (session, folder) }
     }
@@ -131,7 +131,7 @@ impl Scene {
     }
 
     fn upload_every(&self, seconds: u32) {
-        self.ward.devices().take_status(
+        self.ward.devices().handle_status(
             BODY,
             &id("P001"),
             &status(Cadence { sample_ms: 1_000, upload_ms: seconds * 1_000 }, None),
@@ -161,7 +161,7 @@ impl Scene {
     async fn crash(&mut self) {
         self.ward =
             Ward::new(Arc::clone(&self.ward.identity), self.ward.store.clone(), Clock::start_by(self.time));
-        self.ward.take_over(&Left::default()).await.unwrap();
+        self.ward.take_over(&UnsavedWrites::default()).await.unwrap();
     }
 
     fn alarms(&self) -> Vec<Value> {

@@ -9,9 +9,9 @@ use serde_json::json;
 
 use super::*;
 
-pub(super) struct Dice(ChaCha8Rng);
+pub(super) struct ScenarioRng(ChaCha8Rng);
 
-impl Dice {
+impl ScenarioRng {
     pub(super) fn seconds(&mut self, range: RangeInclusive<u64>) -> u64 {
         range.start() + self.0.next_u64() % (range.end() - range.start() + 1)
     }
@@ -36,11 +36,12 @@ impl Dice {
     }
 }
 
-pub(super) fn seeds() -> impl Iterator<Item = Dice> {
+pub(super) fn seeds() -> impl Iterator<Item = ScenarioRng> {
     let setting = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let all = setting("VITALWARD_SEED")
         .map_or_else(|| 0..setting("VITALWARD_SIM_RUNS").unwrap_or(24), |seed| seed..seed + 1);
-    all.inspect(|seed| println!("VITALWARD_SEED={seed}")).map(|seed| Dice(ChaCha8Rng::seed_from_u64(seed)))
+    all.inspect(|seed| println!("VITALWARD_SEED={seed}"))
+        .map(|seed| ScenarioRng(ChaCha8Rng::seed_from_u64(seed)))
 }
 
 /// A high or low alarm condition for one vital sign, with the thresholds from the manual.
@@ -68,7 +69,7 @@ struct Danger {
 ];
 
 impl Danger {
-    fn urgent(self, dice: &mut Dice) -> Vec<Quantity> {
+    fn urgent(self, dice: &mut ScenarioRng) -> Vec<Quantity> {
         with(self.sign, dice.between(self.urgent, self.extreme))
     }
 

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::*;
 use crate::{
-    fixtures::{here, pair_for, proved},
+    fixtures::{connection_at, pair_for, verified_login},
     state::devices::capabilities::MQTT_MONITOR,
 };
 
@@ -88,7 +88,7 @@ async fn arrest_in_samples_without_a_time_is_reported() {
     let samples: Vec<_> = scene.backlog.take().unwrap().into_iter().map(undated).collect();
     scene.upload(&samples);
     let before_write = scene.call();
-    scene.ward.take_vitals(BODY, Arc::new(vec![VitalsBatch { previous: [0; 32], samples }])).await.unwrap();
+    scene.ward.commit_vitals(BODY, Arc::new(vec![VitalsBatch { previous: [0; 32], samples }])).await.unwrap();
     assert_eq!(scene.call(), before_write);
     scene.crash().await;
     scene.run(1, &normal());
@@ -269,12 +269,12 @@ async fn backlog_of_a_reassigned_device_alarms_for_its_earlier_wearer() {
     scene.disconnect();
     scene.run(10, &arrest());
     scene.run(20, &normal());
-    let next = proved(&scene.ward, pair_for(&scene.ward, "JKM-NPQ-RS3", "P002").await).await;
-    let (session, _) = scene.ward.sessions().admit(next, here(2)).await.unwrap();
+    let next = verified_login(&scene.ward, pair_for(&scene.ward, "JKM-NPQ-RS3", "P002").await).await;
+    let (session, _) = scene.ward.sessions().admit(next, connection_at(2)).await.unwrap();
     let batch = VitalsBatch { previous: [0; 32], samples: scene.backlog.take().unwrap() };
     scene.ward.show_vitals(BODY, &session.patient, session.paired, &batch.samples, false);
     let before_write = scene.call();
-    scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap();
+    scene.ward.commit_vitals(BODY, Arc::new(vec![batch])).await.unwrap();
     assert_eq!(scene.call(), before_write);
     scene.crash().await;
     assert_eq!([&scene.call()["patient"], &scene.call()["condition"]], ["P001", "no_heartbeat"]);
@@ -425,7 +425,7 @@ async fn acknowledged_backlog_keeps_its_alarm_and_one_journal_row() {
             Err::<(), _>(StoreError::UnknownClient)
         });
         rolled_back.await.unwrap_err();
-        scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
+        scene.ward.commit_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
         if crashes {
             scene.crash().await;
         } else {
@@ -446,7 +446,7 @@ async fn spot_reading_calls_once_despite_a_crash_within_its_delay() {
     scene.ward.state().devices.register([BODY], MQTT_MONITOR);
     let batch = VitalsBatch { previous: [0; 32], samples: vec![scene.sample(0, &[SPO2.measured(78, 0)])] };
     scene.upload(&batch.samples);
-    scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
+    scene.ward.commit_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
     scene.crash().await;
     scene.run(10, &[]);
     assert_eq!([&scene.call()["condition"], &scene.call()["priority"]], ["spo2_low", "high"]);
@@ -481,7 +481,7 @@ async fn backlog_gives_an_ongoing_alarm_its_real_onset() {
 async fn concurrent_alarm_changes_are_published_in_order() {
     use ::alarms::{Condition, Finding, Priority};
     let ward = &Scene::silent().await.ward;
-    let mut events = ward.happenings();
+    let mut events = ward.subscribe_to_journal();
     std::thread::scope(|threads| {
         for thread in 0..8 {
             threads.spawn(move || {
@@ -544,13 +544,13 @@ async fn episode_across_two_batches_alarms_while_earlier_batches_are_stored() {
     scene.run(36, &normal());
     scene.run(8, &with(SPO2, 80));
     scene.run(36, &normal());
-    let next = proved(&scene.ward, pair_for(&scene.ward, "JKM-NPQ-RS3", "P002").await).await;
-    let (session, _) = scene.ward.sessions().admit(next, here(2)).await.unwrap();
+    let next = verified_login(&scene.ward, pair_for(&scene.ward, "JKM-NPQ-RS3", "P002").await).await;
+    let (session, _) = scene.ward.sessions().admit(next, connection_at(2)).await.unwrap();
     let mut in_flight = None;
     for samples in scene.backlog.take().unwrap().chunks(20) {
         scene.ward.show_vitals(BODY, &session.patient, session.paired, samples, false);
         if let Some(batch) = in_flight.replace(VitalsBatch { previous: [0; 32], samples: samples.into() }) {
-            scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap();
+            scene.ward.commit_vitals(BODY, Arc::new(vec![batch])).await.unwrap();
         }
     }
     assert_eq!([&scene.call()["patient"], &scene.call()["condition"]], ["P001", "spo2_low"]);

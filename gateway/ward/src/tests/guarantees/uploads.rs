@@ -10,7 +10,7 @@ async fn alarm_that_ended_before_its_samples_were_stored_survives_a_crash() {
     scene.run(90, &normal());
     assert_eq!(scene.alarms(), [Value::Null; 0]);
     let batch = VitalsBatch { previous: [0; 32], samples: vec![scene.sample(0, &normal())] };
-    scene.ward.take_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
+    scene.ward.commit_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
     scene.crash().await;
     let past = scene.ward.monitoring().past_alarms(None, 9).await.unwrap();
     assert!(past.iter().any(|alarm| alarm.worst == Some(70.0) && alarm.ended.is_some()), "{past:?}");

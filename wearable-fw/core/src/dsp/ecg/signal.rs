@@ -14,14 +14,14 @@ use crate::dsp::filter::Boxcar;
 /// Ticks per second.
 pub(in crate::dsp) const HZ: u32 = 100;
 /// Fractional bits in a beat's time, giving a resolution of 1/16 tick.
-pub(super) const PLACE: u32 = 4;
+pub(super) const TIME_FRACTION_BITS: u32 = 4;
 /// Delay of the band-pass filter in ticks: half the low-pass length plus half the moving average length.
 const BAND_DELAY: u32 = 1 + MEAN_TICKS / 2;
 const MEAN_TICKS: u32 = 13;
 /// Delay of the 80 ms energy window in ticks, from its centre to its newest sample.
 const ENERGY_DELAY: u32 = 4;
 /// A peak must be the maximum within this many ticks on either side, because QRS complexes are at least 100 ms apart.
-const ALONE: u32 = 9;
+const PEAK_RADIUS: u32 = 9;
 /// Ticks searched on each side of a peak for its slopes and main deflection. Covers the widest QRS (160 ms).
 const HALF_COMPLEX: u32 = 8;
 /// Limit of the band-passed signal in microvolts: three times the largest QRS. Twice the largest difference fits in 16
@@ -30,9 +30,9 @@ const BAND_LIMIT: i32 = 16_383;
 /// Minimum beat height (twice the mean slope over 80 ms, in microvolts per 10 ms), equal to a filtered QRS of 0.1 mV.
 /// IEC 60601-2-27 requires detecting 0.5 mV and ignoring 0.15 mV, which the low-pass reduces by a third. Without this
 /// minimum, adaptive thresholds would find beats in baseline noise.
-pub(super) const LEAST_HEIGHT: i32 = 30;
+pub(super) const MIN_BEAT_HEIGHT: i32 = 30;
 /// Minimum peak height. It is far below any beat, because the detector also needs statistics on non-beat peaks.
-const LEAST_PEAK: u16 = 10;
+const MIN_PEAK_HEIGHT: u16 = 10;
 /// Ticks of band-passed signal retained: the decision delay plus room for template matching.
 const HISTORY: u32 = 192;
 
@@ -57,7 +57,7 @@ pub(super) struct Peak {
 impl Peak {
     /// Returns the time of the main deflection, in 1/16 tick.
     pub(super) const fn place(&self) -> u32 {
-        (self.middle << PLACE).wrapping_add_signed(self.main as i32)
+        (self.middle << TIME_FRACTION_BITS).wrapping_add_signed(self.main as i32)
     }
 }
 
@@ -79,7 +79,7 @@ pub(super) struct Signal {
     /// The lowest baseline swing in recent minutes, taken as normal for this patient.
     usual_swing: i32,
     energy: Boxcar<8>,
-    energies: [u16; 2 * ALONE as usize + 1],
+    energies: [u16; 2 * PEAK_RADIUS as usize + 1],
     band: [i16; HISTORY as usize],
     /// Ticks since start.
     now: u32,
@@ -99,7 +99,7 @@ impl Signal {
             swing: 0,
             usual_swing: i32::MAX,
             energy: Boxcar::new(),
-            energies: [0; 2 * ALONE as usize + 1],
+            energies: [0; 2 * PEAK_RADIUS as usize + 1],
             band: [0; HISTORY as usize],
             now: 0,
         }
@@ -163,7 +163,7 @@ impl Signal {
     }
 
     #[cfg(test)]
-    pub(super) const fn wake_at(&mut self, tick: u32) {
+    pub(super) const fn set_tick(&mut self, tick: u32) {
         self.now = tick;
     }
 
@@ -184,29 +184,30 @@ impl Signal {
     }
 
     /// Whether the signal around `tick` is still in the history buffer.
-    pub(super) const fn remembers(&self, tick: u32) -> bool {
+    pub(super) const fn is_in_history(&self, tick: u32) -> bool {
         self.now.wrapping_sub(tick) < HISTORY - 16
     }
 
     /// Ticks since a peak's main deflection left the low-pass.
     pub(super) const fn age(&self, peak: &Peak) -> u32 {
-        ((self.now << PLACE).wrapping_sub(peak.place()) >> PLACE) + MEAN_TICKS / 2
+        ((self.now << TIME_FRACTION_BITS).wrapping_sub(peak.place()) >> TIME_FRACTION_BITS) + MEAN_TICKS / 2
     }
 
     /// Returns the number of input samples since `place`, a time in 1/16 tick.
     pub(super) const fn samples_since(&self, place: u32) -> u32 {
-        let places = (self.now.wrapping_add(BAND_DELAY) << PLACE).wrapping_sub(place) + (1 << PLACE) / 2;
-        (((places * self.rate_hz) >> PLACE) + self.filled) / HZ + self.spikes.delay
+        let places = (self.now.wrapping_add(BAND_DELAY) << TIME_FRACTION_BITS).wrapping_sub(place)
+            + (1 << TIME_FRACTION_BITS) / 2;
+        (((places * self.rate_hz) >> TIME_FRACTION_BITS) + self.filled) / HZ + self.spikes.delay
     }
 
     /// Returns the energy peak that this tick confirms as a local maximum, if any.
     pub(super) fn peak(&self) -> Option<Peak> {
-        let top = self.now.wrapping_sub(ALONE);
+        let top = self.now.wrapping_sub(PEAK_RADIUS);
         let energy = |tick: u32| self.energies[tick as usize % self.energies.len()];
         let height = energy(top);
-        let alone = (1..=ALONE)
+        let alone = (1..=PEAK_RADIUS)
             .all(|step| energy(top.wrapping_sub(step)) < height && energy(top.wrapping_add(step)) <= height);
-        if !alone || height < LEAST_PEAK || self.now < 2 * ALONE + HALF_COMPLEX {
+        if !alone || height < MIN_PEAK_HEIGHT || self.now < 2 * PEAK_RADIUS + HALF_COMPLEX {
             return None;
         }
         let middle = top.wrapping_sub(ENERGY_DELAY);
@@ -220,7 +221,7 @@ impl Signal {
                 (amplitude, main) = (band.abs(), offset.cast_signed() - HALF_COMPLEX.cast_signed());
             }
         }
-        let main = (main << PLACE) + self.vertex(middle.wrapping_add_signed(main));
+        let main = (main << TIME_FRACTION_BITS) + self.vertex(middle.wrapping_add_signed(main));
         Some(Peak {
             middle,
             main: i8::try_from(main.clamp(i8::MIN.into(), i8::MAX.into())).unwrap_or(0),

@@ -6,7 +6,7 @@ use std::vec::Vec;
 
 const RATES: [u16; 5] = [100, 125, 250, 360, 500];
 
-fn after(ecg: &mut Ecg, seconds: u16, signal: impl Iterator<Item = i32>) -> Reading<Rate> {
+fn rate_after(ecg: &mut Ecg, seconds: u16, signal: impl Iterator<Item = i32>) -> Reading<Rate> {
     let samples = usize::from(seconds) * usize::from(ecg.rate_hz);
     signal.take(samples).for_each(|sample| {
         ecg.push(sample);
@@ -33,7 +33,7 @@ fn heart(rate_hz: u16, complex: impl Fn(f64) -> f64) -> impl Iterator<Item = i32
 
 /// Returns the timing error in milliseconds of each beat of [`heart`] from 1 s to 61 s. Asserts that the beat count is
 /// exact.
-fn errors(rate_hz: u16, signal: impl Iterator<Item = i32>) -> Vec<i32> {
+fn timing_errors(rate_hz: u16, signal: impl Iterator<Item = i32>) -> Vec<i32> {
     let mut ecg = Ecg::new(rate_hz).unwrap();
     let samples = 63 * u32::from(rate_hz);
     let told = |now: u32, beat: Beat| (now - beat.samples_ago) * 1000 / u32::from(rate_hz);
@@ -51,7 +51,7 @@ fn known_rates_are_measured_at_every_sample_rate() {
     for rate_hz in RATES {
         for bpm in [30_u16, 40, 60, 75, 100, 140, 180] {
             let mut ecg = Ecg::new(rate_hz).unwrap();
-            let reading = after(&mut ecg, 30, synthetic::ecg(bpm.into(), rate_hz));
+            let reading = rate_after(&mut ecg, 30, synthetic::ecg(bpm.into(), rate_hz));
             let tenths = reading.ok().map(|measurement| measurement.value.tenths());
             assert!(
                 tenths.is_some_and(|tenths| tenths.abs_diff(10 * bpm) <= 10),
@@ -79,7 +79,8 @@ fn each_beat_is_reported_once_at_its_main_deflection() {
     ];
     for (name, complex) in hearts {
         for rate_hz in RATES {
-            let worst = errors(rate_hz, heart(rate_hz, complex)).into_iter().map(i32::abs).max().unwrap();
+            let worst =
+                timing_errors(rate_hz, heart(rate_hz, complex)).into_iter().map(i32::abs).max().unwrap();
             // A paced beat may be reported at its pacing spike.
             let most = if name == "paced" { 50 } else { 12 };
             assert!(worst <= most, "{name} at {rate_hz} Hz: {worst} ms");
@@ -119,9 +120,9 @@ fn beats_of_alternating_height_are_all_counted() {
                 let beat = wave(phase, 0.0, 0.08, 1.0) + wave(phase, 0.2, 0.12, 0.15);
                 synthetic::integer(1000.0 * beat * if low { part } else { 1.0 })
             });
-            after(&mut ecg, even + 15, signal.by_ref()).ok();
+            rate_after(&mut ecg, even + 15, signal.by_ref()).ok();
             for _ in 0..60 {
-                let rate = after(&mut ecg, 1, signal.by_ref()).map(|rate| rate.value.tenths());
+                let rate = rate_after(&mut ecg, 1, signal.by_ref()).map(|rate| rate.value.tenths());
                 let near = |tenths: u16| (f64::from(tenths) * period - 600.0).abs() < 15.0;
                 assert!(rate.is_ok_and(near), "{part} after {even} s, period {period}: {rate:?}");
             }
@@ -140,9 +141,9 @@ fn sudden_rate_doubling_is_not_reported_as_half() {
             let phase = time % period - 0.2;
             synthetic::integer(1000.0 * (wave(phase, 0.0, 0.08, 1.0) - wave(phase, 0.25, width, second)))
         });
-        after(&mut ecg, 70, signal.by_ref()).ok();
+        rate_after(&mut ecg, 70, signal.by_ref()).ok();
         for _ in 0..30 {
-            let rate = after(&mut ecg, 1, signal.by_ref()).map(|rate| f64::from(rate.value.tenths()));
+            let rate = rate_after(&mut ecg, 1, signal.by_ref()).map(|rate| f64::from(rate.value.tenths()));
             assert!(
                 rate.is_ok_and(|tenths| (tenths * slow - 1200.0).abs() < 12.0),
                 "{high} {slow}: {rate:?}"
@@ -174,7 +175,7 @@ fn rhythm(intervals: &[f64], height: impl Fn(usize) -> f64) -> (Vec<f64>, Vec<i3
 }
 
 /// Asserts that the detector reports every beat of a [`rhythm`] and no others.
-fn assert_all_told(name: &str, intervals: &[f64], height: impl Fn(usize) -> f64) {
+fn assert_all_detected(name: &str, intervals: &[f64], height: impl Fn(usize) -> f64) {
     let (beats, signal) = rhythm(intervals, height);
     let mut ecg = Ecg::new(250).unwrap();
     let told: Vec<f64> = (0_u32..)
@@ -192,7 +193,7 @@ fn assert_all_told(name: &str, intervals: &[f64], height: impl Fn(usize) -> f64)
     );
 }
 
-fn in_turn(parts: &[(f64, usize)]) -> Vec<f64> {
+fn repeat_intervals(parts: &[(f64, usize)]) -> Vec<f64> {
     parts.iter().flat_map(|(interval, times)| core::iter::repeat_n(*interval, *times)).collect()
 }
 
@@ -202,9 +203,17 @@ fn sudden_rate_change_loses_no_beats() {
         for fast in [0.45, 0.6, 0.714, 0.9] {
             for times in [4, 9, 30] {
                 let name = std::format!("{slow} s and {times} times {fast} s");
-                assert_all_told(&name, &in_turn(&[(slow, 18), (fast, times), (slow, 8)]), |_| 1.0);
+                assert_all_detected(
+                    &name,
+                    &repeat_intervals(&[(slow, 18), (fast, times), (slow, 8)]),
+                    |_| 1.0,
+                );
                 let name = std::format!("{fast} s and {times} times {slow} s");
-                assert_all_told(&name, &in_turn(&[(fast, 40), (slow, times), (fast, 40)]), |_| 1.0);
+                assert_all_detected(
+                    &name,
+                    &repeat_intervals(&[(fast, 40), (slow, times), (fast, 40)]),
+                    |_| 1.0,
+                );
             }
         }
     }
@@ -235,8 +244,8 @@ fn beats_of_any_height_are_detected_after_pause() {
         for pause in [1.5, 2.0, 2.9] {
             for height in [0.5, 0.7, 1.0, 1.5, 2.0] {
                 let name = std::format!("{height} after {pause} s in {usual} s");
-                let intervals = in_turn(&[(usual, 40), (pause, 1), (usual, 40)]);
-                assert_all_told(&name, &intervals, |number| if number < 40 { 1.0 } else { height });
+                let intervals = repeat_intervals(&[(usual, 40), (pause, 1), (usual, 40)]);
+                assert_all_detected(&name, &intervals, |number| if number < 40 { 1.0 } else { height });
             }
         }
     }
@@ -250,7 +259,7 @@ fn all_bigeminal_beats_are_detected() {
                 let pair = [mean * early, mean * (2.0 - early)];
                 let intervals: Vec<f64> =
                     core::iter::repeat_n(mean, even).chain(pair.into_iter().cycle().take(60)).collect();
-                assert_all_told(&std::format!("{pair:?} after {even} even ones"), &intervals, |_| 1.0);
+                assert_all_detected(&std::format!("{pair:?} after {even} even ones"), &intervals, |_| 1.0);
             }
         }
     }
@@ -261,12 +270,16 @@ fn rate_missing_every_second_beat_is_withheld() {
     for interval in [0.6, 0.8, 1.0] {
         for low in [0.2, 0.25, 0.3, 0.4] {
             let (_, signal) =
-                rhythm(&in_turn(&[(interval, 100)]), |number| if number % 2 == 0 { 1.0 } else { low });
+                rhythm(
+                    &repeat_intervals(&[(interval, 100)]),
+                    |number| if number % 2 == 0 { 1.0 } else { low },
+                );
             let mut ecg = Ecg::new(250).unwrap();
             let mut signal = signal.into_iter();
-            after(&mut ecg, 15, signal.by_ref()).ok();
+            rate_after(&mut ecg, 15, signal.by_ref()).ok();
             for second in 15..55 {
-                let rate = after(&mut ecg, 1, signal.by_ref()).map(|rate| f64::from(rate.value.tenths()));
+                let rate =
+                    rate_after(&mut ecg, 1, signal.by_ref()).map(|rate| f64::from(rate.value.tenths()));
                 let right =
                     rate.is_err() || rate.is_ok_and(|tenths| (tenths * interval - 600.0).abs() < 30.0);
                 assert!(right, "{low} in {interval} s, second {second}: {rate:?}");
@@ -278,29 +291,29 @@ fn rate_missing_every_second_beat_is_withheld() {
 #[test]
 fn heart_rate_follows_rate_change() {
     let mut ecg = Ecg::new(250).unwrap();
-    assert!(after(&mut ecg, 20, synthetic::ecg(60.0, 250)).is_ok());
-    let rate = after(&mut ecg, 14, synthetic::ecg(120.0, 250)).unwrap().value;
+    assert!(rate_after(&mut ecg, 20, synthetic::ecg(60.0, 250)).is_ok());
+    let rate = rate_after(&mut ecg, 14, synthetic::ecg(120.0, 250)).unwrap().value;
     assert!(rate.tenths().abs_diff(1200) <= 10, "{rate:?}");
 }
 
 #[test]
 fn detector_relearns_after_tenfold_amplitude_drop() {
     let mut ecg = Ecg::new(250).unwrap();
-    assert!(after(&mut ecg, 20, synthetic::ecg(60.0, 250).map(|sample| 5 * sample)).is_ok());
-    assert!(after(&mut ecg, 30, synthetic::ecg(60.0, 250).map(|sample| sample / 2)).is_ok());
+    assert!(rate_after(&mut ecg, 20, synthetic::ecg(60.0, 250).map(|sample| 5 * sample)).is_ok());
+    assert!(rate_after(&mut ecg, 30, synthetic::ecg(60.0, 250).map(|sample| sample / 2)).is_ok());
 }
 
 #[test]
 fn flat_ecg_reports_lead_off_not_stale_rate() {
     for level in [0, -300, i32::MAX, i32::MIN] {
         let mut ecg = Ecg::new(360).unwrap();
-        assert!(after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
-        assert!(after(&mut ecg, 4, core::iter::repeat(level)).is_err());
+        assert!(rate_after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
+        assert!(rate_after(&mut ecg, 4, core::iter::repeat(level)).is_err());
         for _ in 0..30 {
-            let reading = after(&mut ecg, 1, core::iter::repeat(level));
+            let reading = rate_after(&mut ecg, 1, core::iter::repeat(level));
             assert_eq!(reading, Err(Reason::LeadOff));
         }
-        let back = after(&mut ecg, 14, synthetic::ecg(90.0, 360));
+        let back = rate_after(&mut ecg, 14, synthetic::ecg(90.0, 360));
         assert!(back.is_ok_and(|back| back.value.tenths().abs_diff(900) <= 10), "{back:?}");
     }
 }
@@ -309,43 +322,43 @@ fn flat_ecg_reports_lead_off_not_stale_rate() {
 fn flat_ecg_with_electrodes_on_reports_asystole() {
     let mut ecg = Ecg::new(360).unwrap();
     ecg.set_electrodes(Electrodes::On);
-    assert!(after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
-    assert_ne!(after(&mut ecg, 3, core::iter::repeat(5000)), Err(Reason::NoBeat));
+    assert!(rate_after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
+    assert_ne!(rate_after(&mut ecg, 3, core::iter::repeat(5000)), Err(Reason::NoBeat));
     for _ in 0..30 {
-        assert_eq!(after(&mut ecg, 2, core::iter::repeat(5000)), Err(Reason::NoBeat));
+        assert_eq!(rate_after(&mut ecg, 2, core::iter::repeat(5000)), Err(Reason::NoBeat));
     }
-    assert!(after(&mut ecg, 14, synthetic::ecg(75.0, 360)).is_ok());
+    assert!(rate_after(&mut ecg, 14, synthetic::ecg(75.0, 360)).is_ok());
 }
 
 #[test]
 fn detached_electrode_reports_lead_off() {
     let mut ecg = Ecg::new(360).unwrap();
-    assert!(after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
+    assert!(rate_after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
     ecg.set_electrodes(Electrodes::Off);
-    assert_eq!(after(&mut ecg, 20, synthetic::ecg(75.0, 360)), Err(Reason::LeadOff));
+    assert_eq!(rate_after(&mut ecg, 20, synthetic::ecg(75.0, 360)), Err(Reason::LeadOff));
     ecg.set_electrodes(Electrodes::On);
-    assert_eq!(after(&mut ecg, 2, synthetic::ecg(75.0, 360)), Err(Reason::Settling));
-    assert!(after(&mut ecg, 12, synthetic::ecg(75.0, 360)).is_ok());
+    assert_eq!(rate_after(&mut ecg, 2, synthetic::ecg(75.0, 360)), Err(Reason::Settling));
+    assert!(rate_after(&mut ecg, 12, synthetic::ecg(75.0, 360)).is_ok());
 }
 
 #[test]
 fn long_pause_resets_variability() {
     let mut ecg = Ecg::new(250).unwrap();
     ecg.set_electrodes(Electrodes::On);
-    assert!(after(&mut ecg, 120, synthetic::ecg(75.0, 250)).is_ok() && ecg.variability().is_ok());
-    assert!(after(&mut ecg, 20, core::iter::repeat(5000)).is_err());
-    assert!(after(&mut ecg, 20, synthetic::ecg(75.0, 250)).is_ok());
+    assert!(rate_after(&mut ecg, 120, synthetic::ecg(75.0, 250)).is_ok() && ecg.variability().is_ok());
+    assert!(rate_after(&mut ecg, 20, core::iter::repeat(5000)).is_err());
+    assert!(rate_after(&mut ecg, 20, synthetic::ecg(75.0, 250)).is_ok());
     assert_eq!(ecg.variability(), Err(Reason::Settling));
 }
 
 #[test]
 fn asystole_is_detected_under_baseline_wander() {
     let mut ecg = Ecg::new(360).unwrap();
-    assert!(after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
+    assert!(rate_after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
     let mut wander = (0..).map(|sample: i32| (sample % 720 - 360).abs());
-    assert_eq!(after(&mut ecg, 6, wander.by_ref()), Err(Reason::NoBeat));
+    assert_eq!(rate_after(&mut ecg, 6, wander.by_ref()), Err(Reason::NoBeat));
     for _ in 0..20 {
-        assert!(after(&mut ecg, 1, wander.by_ref()).is_err());
+        assert!(rate_after(&mut ecg, 1, wander.by_ref()).is_err());
     }
 }
 
@@ -355,27 +368,27 @@ fn asystole_is_reported_only_with_still_electrodes() {
         let mut ecg = Ecg::new(360).unwrap();
         ecg.set_electrodes(Electrodes::On);
         if heart_first {
-            assert!(after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
+            assert!(rate_after(&mut ecg, 20, synthetic::ecg(75.0, 360)).is_ok());
         }
         // Electrode movement of 5 mV, too slow to be heartbeats.
         let mut moving =
             (0..).map(|sample: i32| synthetic::integer(5000.0 * (f64::from(sample) / 72.0).sin()));
         for second in 0..20 {
-            let reading = after(&mut ecg, 1, moving.by_ref());
+            let reading = rate_after(&mut ecg, 1, moving.by_ref());
             assert_ne!(reading, Err(Reason::NoBeat), "{second} s, {heart_first}");
         }
         assert_eq!(ecg.heart_rate(), Err(Reason::LowQuality));
-        assert_eq!(after(&mut ecg, 20, core::iter::repeat(0)), Err(Reason::NoBeat));
+        assert_eq!(rate_after(&mut ecg, 20, core::iter::repeat(0)), Err(Reason::NoBeat));
     }
 }
 
 #[test]
 fn amplifier_recovery_delays_asystole_report() {
     let mut ecg = Ecg::new(360).unwrap();
-    assert!(after(&mut ecg, 20, heart(360, |time| wave(time, 0.0, 0.08, 1.0))).is_ok());
+    assert!(rate_after(&mut ecg, 20, heart(360, |time| wave(time, 0.0, 0.08, 1.0))).is_ok());
     let mut recovery =
         (0..).map(|sample: i32| synthetic::integer(30_000.0 * (-f64::from(sample) / 540.0).exp()));
-    let said = (1..20).find(|_| after(&mut ecg, 1, recovery.by_ref()) == Err(Reason::NoBeat));
+    let said = (1..20).find(|_| rate_after(&mut ecg, 1, recovery.by_ref()) == Err(Reason::NoBeat));
     // The trace settles after about 4 s. Without waiting for a calm signal, asystole would be reported after 6 s.
     assert!(said.is_some_and(|second| (8..=10).contains(&second)), "{said:?}");
 }
@@ -384,9 +397,9 @@ fn amplifier_recovery_delays_asystole_report() {
 fn clipped_signal_reports_saturation() {
     let mut ecg = Ecg::new(360).unwrap();
     let mut clipped = synthetic::ecg(75.0, 360).map(|sample| (sample - 5000) * 10_000);
-    assert!(after(&mut ecg, 5, clipped.by_ref()).is_err());
+    assert!(rate_after(&mut ecg, 5, clipped.by_ref()).is_err());
     for _ in 0..20 {
-        assert_eq!(after(&mut ecg, 1, clipped.by_ref()), Err(Reason::Saturated));
+        assert_eq!(rate_after(&mut ecg, 1, clipped.by_ref()), Err(Reason::Saturated));
     }
 }
 
@@ -395,7 +408,7 @@ fn noise_alone_yields_no_heart_rate() {
     for seed in 0..20 {
         let mut ecg = Ecg::new(360).unwrap();
         let mut noise = synthetic::noise(seed, 500);
-        let published = (0..60).filter(|_| after(&mut ecg, 1, noise.by_ref()).is_ok()).count();
+        let published = (0..60).filter(|_| rate_after(&mut ecg, 1, noise.by_ref()).is_ok()).count();
         assert_eq!(published, 0, "seed {seed}");
     }
 }
@@ -405,7 +418,7 @@ fn very_faint_signal_yields_no_heart_rate() {
     let mut ecg = Ecg::new(360).unwrap();
     let mut faint = heart(360, |t| wave(t, 0.0, 0.08, 0.05));
     for _ in 0..30 {
-        assert!(after(&mut ecg, 1, faint.by_ref()).is_err());
+        assert!(rate_after(&mut ecg, 1, faint.by_ref()).is_err());
     }
 }
 

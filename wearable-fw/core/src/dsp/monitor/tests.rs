@@ -19,14 +19,14 @@ const RATES: SampleRates = SampleRates { ecg_hz: 250, ppg_hz: 64, acceleration_h
 type Signal<T> = Box<dyn Iterator<Item = T>>;
 
 /// Synthetic signals for a patient wearing every sensor.
-struct Body {
+struct SyntheticPatient {
     ecg: Signal<i32>,
     light: Signal<[i32; 2]>,
     acceleration: Signal<[i32; 3]>,
     impedance: Signal<i32>,
 }
 
-impl Body {
+impl SyntheticPatient {
     /// Creates a patient who walks from 20 s to 35 s and otherwise rests. Noise is added so that all internal state
     /// affects the readings.
     fn new(bpm: f64, breaths: f64, rates: SampleRates) -> Self {
@@ -57,7 +57,7 @@ struct Trace {
 
 struct Session {
     monitor: Monitor,
-    body: Body,
+    body: SyntheticPatient,
     rates: SampleRates,
     worn: Vec<Stream>,
     /// Samples of each stream so far.
@@ -66,11 +66,11 @@ struct Session {
 }
 
 impl Session {
-    fn new(body: Body, rates: SampleRates, worn: &[Stream]) -> Self {
+    fn new(body: SyntheticPatient, rates: SampleRates, worn: &[Stream]) -> Self {
         Self::with(Monitor::new(rates, Calibration::V1).unwrap(), body, rates, worn)
     }
 
-    fn with(monitor: Monitor, body: Body, rates: SampleRates, worn: &[Stream]) -> Self {
+    fn with(monitor: Monitor, body: SyntheticPatient, rates: SampleRates, worn: &[Stream]) -> Self {
         Self { monitor, body, rates, worn: worn.into(), pushed: [0; 4], trace: Trace::default() }
     }
 
@@ -195,7 +195,7 @@ fn state_is_small_enough_for_the_board() {
 fn stream_after_stall_matches_fresh_monitor() {
     for stream in ALL {
         let clock = if stream == Stream::Ecg { Stream::Impedance } else { Stream::Ecg };
-        let mut first = Session::new(Body::new(95.0, 22.0, RATES), RATES, &[stream, clock]);
+        let mut first = Session::new(SyntheticPatient::new(95.0, 22.0, RATES), RATES, &[stream, clock]);
         first.run(40);
         // Stop part-way through both a second and a 25 Hz sample.
         (0..19).for_each(|_| first.push(stream));
@@ -204,7 +204,8 @@ fn stream_after_stall_matches_fresh_monitor() {
 
         let fresh = Monitor::new(RATES, Calibration::V1).unwrap();
         let [second, alone] = [first.monitor, fresh].map(|monitor| {
-            let mut session = Session::with(monitor, Body::new(70.0, 14.0, RATES), RATES, &[stream, clock]);
+            let mut session =
+                Session::with(monitor, SyntheticPatient::new(70.0, 14.0, RATES), RATES, &[stream, clock]);
             session.run(60);
             match (stream, session.trace) {
                 (Stream::Ecg, trace) => Trace { beats: trace.beats, ecg: trace.ecg, ..Trace::default() },
@@ -230,12 +231,12 @@ fn reattached_sensor_matches_fresh_monitor() {
         }
         monitor.set_electrodes(Electrodes::On);
     };
-    let mut first = Session::new(Body::new(95.0, 22.0, RATES), RATES, &WORN);
+    let mut first = Session::new(SyntheticPatient::new(95.0, 22.0, RATES), RATES, &WORN);
     first.run(40);
     let fresh = Monitor::new(RATES, Calibration::V1).unwrap();
     let [second, alone] = [first.monitor, fresh].map(|mut monitor| {
         off(&mut monitor);
-        let mut session = Session::with(monitor, Body::new(70.0, 14.0, RATES), RATES, &WORN);
+        let mut session = Session::with(monitor, SyntheticPatient::new(70.0, 14.0, RATES), RATES, &WORN);
         session.run(60);
         session.trace
     });
@@ -246,7 +247,7 @@ fn reattached_sensor_matches_fresh_monitor() {
 #[test]
 fn readings_do_not_drift_over_24_hours() {
     const RATES: SampleRates = SampleRates { ecg_hz: 100, ppg_hz: 25, acceleration_hz: 25, impedance_hz: 25 };
-    let repeated = Body::new(60.0, 15.0, RATES);
+    let repeated = SyntheticPatient::new(60.0, 15.0, RATES);
     let microvolts: Vec<i32> = repeated.ecg.take(20 * 100).collect();
     let counts: Vec<[i32; 2]> = repeated.light.take(20 * 25).collect();
     let impedance: Vec<i32> = repeated.impedance.take(20 * 25).collect();
@@ -280,8 +281,8 @@ fn readings_do_not_drift_over_24_hours() {
 #[test]
 fn tick_counter_wraparound_does_not_affect_readings() {
     let waking_at = |tick: u32| {
-        let mut session = Session::new(Body::new(72.0, 15.0, RATES), RATES, &[Stream::Ecg]);
-        session.monitor.ecg.wake_at(tick);
+        let mut session = Session::new(SyntheticPatient::new(72.0, 15.0, RATES), RATES, &[Stream::Ecg]);
+        session.monitor.ecg.set_tick(tick);
         session.run(90);
         let beats = session.trace.beats.iter().filter(|(at, _)| *at > 60 * usize::from(RATES.ecg_hz));
         (
@@ -314,7 +315,7 @@ proptest! {
         let groups = [&[Stream::Ecg][..], &[Stream::Ppg, Stream::Acceleration], &[Stream::Impedance]];
         let groups = &groups[..if impedance { 3 } else { 2 }];
         let [mut expected, mut session] =
-            [(); 2].map(|()| Session::new(Body::new(72.0, 15.0, RATES), RATES, &groups.concat()));
+            [(); 2].map(|()| Session::new(SyntheticPatient::new(72.0, 15.0, RATES), RATES, &groups.concat()));
         expected.run(60);
 
         let mut blocks = blocks.into_iter().cycle();
@@ -351,7 +352,7 @@ proptest! {
         let (ecg_hz, ppg_hz, acceleration_hz, impedance_hz) = rates;
         let rates = SampleRates { ecg_hz, ppg_hz, acceleration_hz, impedance_hz };
         let mut monitor = Monitor::new(rates, Calibration::V1).unwrap();
-        let mut body = Body::new(80.0, 18.0, rates);
+        let mut body = SyntheticPatient::new(80.0, 18.0, rates);
         for piece in pieces {
             piece.push(&mut monitor, &mut body, rates)?;
         }
@@ -360,7 +361,7 @@ proptest! {
 
 /// A segment of test input for selected streams, optionally corrupted.
 #[derive(Clone, Debug)]
-struct Piece {
+struct InputSegment {
     streams: [bool; 4],
     electrodes: Electrodes,
     milliseconds: usize,
@@ -379,7 +380,7 @@ enum Fault {
     Scaled,
 }
 
-fn piece() -> impl Strategy<Value = Piece> {
+fn piece() -> impl Strategy<Value = InputSegment> {
     let value = prop_oneof![
         any::<i32>(),
         Just(i32::MIN),
@@ -400,7 +401,7 @@ fn piece() -> impl Strategy<Value = Piece> {
     let electrodes =
         prop_oneof![4 => Just(Electrodes::Unknown), 2 => Just(Electrodes::On), 1 => Just(Electrodes::Off)];
     (any::<[bool; 4]>(), electrodes, 1..6000_usize, value, fault).prop_map(
-        |(streams, electrodes, milliseconds, value, fault)| Piece {
+        |(streams, electrodes, milliseconds, value, fault)| InputSegment {
             streams,
             electrodes,
             milliseconds,
@@ -410,7 +411,7 @@ fn piece() -> impl Strategy<Value = Piece> {
     )
 }
 
-impl Piece {
+impl InputSegment {
     fn sample(&self, good: i32, at: usize) -> i32 {
         match self.fault {
             Fault::None => good,
@@ -424,7 +425,12 @@ impl Piece {
         }
     }
 
-    fn push(&self, monitor: &mut Monitor, body: &mut Body, rates: SampleRates) -> Result<(), TestCaseError> {
+    fn push(
+        &self,
+        monitor: &mut Monitor,
+        body: &mut SyntheticPatient,
+        rates: SampleRates,
+    ) -> Result<(), TestCaseError> {
         let samples = |rate: u16| 0..self.milliseconds * usize::from(rate) / 1000;
         monitor.set_electrodes(self.electrodes);
         let [ecg, light, acceleration, impedance] = self.streams;
@@ -451,12 +457,12 @@ impl Piece {
                 monitor.push_impedance(self.sample(body.impedance.next().unwrap(), at));
             }
         }
-        possible(&monitor.readings())
+        check_ranges(&monitor.readings())
     }
 }
 
 /// Checks that the values in [`Readings`] are within their valid ranges.
-fn possible(readings: &Readings) -> Result<(), TestCaseError> {
+fn check_ranges(readings: &Readings) -> Result<(), TestCaseError> {
     let within = |rate: Reading<Rate>, tenths: core::ops::RangeInclusive<u16>| {
         rate.is_err()
             || rate.is_ok_and(|rate| tenths.contains(&rate.value.tenths()) && rate.delay_ms <= 60_000)

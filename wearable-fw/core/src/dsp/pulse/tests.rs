@@ -63,7 +63,7 @@ fn noise_alone_is_not_a_pulse() {
 }
 
 /// Feeds wrist signals to the monitor and passes each second's time and pulse reading to `judge`.
-fn worn(
+fn feed_wrist(
     monitor: &mut Monitor,
     seconds: u32,
     wrist: &mut impl Iterator<Item = ([i32; 2], [i32; 3])>,
@@ -87,7 +87,7 @@ fn arrhythmic_beats_are_counted() {
     // Intervals alternate between 0.77 s and 1.07 s, averaging 65.2 bpm.
     let pulse = |time: f64| 60.0 / if time % 1.84 < 0.77 { 0.77 } else { 1.07 };
     let mut known = 0;
-    worn(&mut monitor(100), 60, &mut synthetic::wrist(100, pulse, 0.0, 0.0), |_, reading| {
+    feed_wrist(&mut monitor(100), 60, &mut synthetic::wrist(100, pulse, 0.0, 0.0), |_, reading| {
         if let Ok(measurement) = reading {
             assert!((bpm(measurement) - 65.2).abs() < 1.5, "{measurement:?}");
             known += 1;
@@ -99,7 +99,7 @@ fn arrhythmic_beats_are_counted() {
 #[test]
 fn rate_step_is_followed_within_one_window() {
     let pulse = |time: f64| if time < 40.0 { 60.0 } else { 90.0 };
-    worn(&mut monitor(100), 70, &mut synthetic::wrist(100, pulse, 0.0, 0.0), |time, reading| {
+    feed_wrist(&mut monitor(100), 70, &mut synthetic::wrist(100, pulse, 0.0, 0.0), |time, reading| {
         let rate = reading.map(bpm);
         assert!(rate.is_err() || rate.is_ok_and(|rate| (59.0..91.0).contains(&rate)), "{time}: {rate:?}");
         assert!(time < 62.0 || rate.is_ok_and(|rate| (rate - 90.0).abs() < 1.0), "{time}: {rate:?}");
@@ -109,7 +109,7 @@ fn rate_step_is_followed_within_one_window() {
 #[test]
 fn clock_error_of_200_ppm_barely_affects_rate() {
     let mut reading = Err(Reason::NoSignal);
-    worn(&mut monitor(100), 30, &mut synthetic::wrist(100, |_| 120.0 * 1.0002, 0.0, 0.0), |_, now| {
+    feed_wrist(&mut monitor(100), 30, &mut synthetic::wrist(100, |_| 120.0 * 1.0002, 0.0, 0.0), |_, now| {
         reading = now;
     });
     assert!((bpm(reading.unwrap()) - 120.0).abs() < 0.3, "{reading:?}");
@@ -119,13 +119,21 @@ fn clock_error_of_200_ppm_barely_affects_rate() {
 fn pulse_is_found_despite_arm_swing() {
     for (rate, swing) in [(100.0, 75.0), (120.0, 80.0), (135.0, 82.0), (180.0, 80.0), (125.0, 50.0)] {
         let mut known = 0;
-        worn(&mut monitor(100), 60, &mut synthetic::wrist(100, |_| rate, swing, 8.0), |time, reading| {
-            if let Ok(measurement) = reading {
-                assert!((bpm(measurement) - rate).abs() < 3.0, "{rate}, {swing}, {time}: {measurement:?}");
-                assert_eq!(measurement.method, Method::PulseSpectrum);
-                known += 1;
-            }
-        });
+        feed_wrist(
+            &mut monitor(100),
+            60,
+            &mut synthetic::wrist(100, |_| rate, swing, 8.0),
+            |time, reading| {
+                if let Ok(measurement) = reading {
+                    assert!(
+                        (bpm(measurement) - rate).abs() < 3.0,
+                        "{rate}, {swing}, {time}: {measurement:?}"
+                    );
+                    assert_eq!(measurement.method, Method::PulseSpectrum);
+                    known += 1;
+                }
+            },
+        );
         assert!(known >= 40, "{rate} {swing}: {known}");
     }
 }
@@ -134,7 +142,7 @@ fn pulse_is_found_despite_arm_swing() {
 fn rising_rate_lags_by_the_reported_delay() {
     let pulse = |time: f64| (90.0 + 0.5 * time).min(150.0);
     let (mut sum, mut count) = (0.0, 0.0);
-    worn(&mut monitor(100), 115, &mut synthetic::wrist(100, pulse, 78.0, 5.0), |time, reading| {
+    feed_wrist(&mut monitor(100), 115, &mut synthetic::wrist(100, pulse, 78.0, 5.0), |time, reading| {
         if let Ok(measurement) = reading.as_ref().copied()
             && time > 30.0
         {
@@ -150,7 +158,7 @@ fn rising_rate_lags_by_the_reported_delay() {
 fn motion_alone_is_not_a_pulse() {
     for swing in [45.0, 60.0, 75.0, 90.0] {
         for artefact in [3.0, 10.0, 40.0] {
-            worn(
+            feed_wrist(
                 &mut monitor(100),
                 60,
                 &mut synthetic::wrist(100, |_| 0.0, swing, artefact),
@@ -165,10 +173,16 @@ fn motion_alone_is_not_a_pulse() {
 #[test]
 fn arm_swing_in_step_with_pulse_causes_no_wrong_rate() {
     for (rate, swing) in [(80.0, 80.0), (140.0, 70.0), (80.0, 160.0), (60.0, 60.0), (90.0, 45.0)] {
-        worn(&mut monitor(100), 90, &mut synthetic::wrist(100, |_| rate, swing, 8.0), |time, reading| {
-            let rate_or_none = reading.is_err() || reading.is_ok_and(|found| (bpm(found) - rate).abs() < 3.0);
-            assert!(rate_or_none, "{rate}, {swing}, {time}: {reading:?}");
-        });
+        feed_wrist(
+            &mut monitor(100),
+            90,
+            &mut synthetic::wrist(100, |_| rate, swing, 8.0),
+            |time, reading| {
+                let rate_or_none =
+                    reading.is_err() || reading.is_ok_and(|found| (bpm(found) - rate).abs() < 3.0);
+                assert!(rate_or_none, "{rate}, {swing}, {time}: {reading:?}");
+            },
+        );
     }
 }
 
@@ -185,7 +199,7 @@ fn tracker_reacquires_lost_pulse() {
         }
     };
     let mut again = None;
-    worn(&mut monitor(100), 110, &mut synthetic::wrist(100, pulse, 82.0, 5.0), |time, reading| {
+    feed_wrist(&mut monitor(100), 110, &mut synthetic::wrist(100, pulse, 82.0, 5.0), |time, reading| {
         if let Ok(measurement) = reading {
             // The old rate persists for a while, because of the window length and the accumulated evidence.
             let before = time < 58.0 && (bpm(measurement) - 110.0).abs() < 3.0;
@@ -201,7 +215,7 @@ fn tracker_reacquires_lost_pulse() {
 fn spectral_method_requires_accelerometer() {
     let mut monitor = monitor(100);
     let mut wrist = synthetic::wrist(100, |_| 120.0, 80.0, 8.0);
-    worn(&mut monitor, 30, &mut wrist, |_, _| {});
+    feed_wrist(&mut monitor, 30, &mut wrist, |_, _| {});
     assert_eq!(monitor.readings().pulse_rate.unwrap().method, Method::PulseSpectrum);
     for ([red, infrared], _) in wrist.take(2000) {
         monitor.push_ppg(red, infrared);

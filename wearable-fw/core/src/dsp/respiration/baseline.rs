@@ -5,7 +5,7 @@
 #![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
 
 use super::super::filter::Resampler;
-use super::rhythm::{RATE_HZ, SHORTEST, Trace, ratio, vertex};
+use super::estimators::{RATE_HZ, SHORTEST, Trace, ratio, vertex};
 
 const LENGTH: usize = 24 * RATE_HZ;
 /// In an irregular rhythm, changes are averaged over 1.5 s to suppress the scatter of the beats.

@@ -1,8 +1,8 @@
 //! Detects beats in the absorbance at 25 Hz and measures their baseline, amplitude, interval and shape.
 #![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
 
-use super::super::filter::{Ring, eighths};
-use super::rhythm::ratio;
+use super::super::filter::{Ring, octile};
+use super::estimators::ratio;
 
 /// A beat's rise is the steepest within 0.28 s either side, or 0.2 s at a rapid pulse.
 pub(super) const REACH: usize = 7;
@@ -81,7 +81,7 @@ impl Beats {
         let eased = usize::from(is_rapid);
         let steepest =
             (2 * eased..2 * (REACH - eased) + 1).all(|at| self.rises[at] < rise + i32::from(at >= REACH));
-        if !steepest || rise <= 0 || rise < eighths(&self.heights, 4) >> (1 + eased) {
+        if !steepest || rise <= 0 || rise < octile(&self.heights, 4) >> (1 + eased) {
             return None;
         }
         self.heights.push(rise);

@@ -8,25 +8,25 @@
 
 use super::super::filter::sort;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason, UnsupportedRate};
-use super::rhythm::{self, Trace, UNCONFIRMED};
+use super::estimators::{self, Trace, UNCONFIRMED};
 
 /// The highest rate that all estimators measure, in breaths per minute.
-const FASTEST: usize = *rhythm::BREATHS.end();
+const FASTEST: usize = *estimators::BREATHS.end();
 /// The analysis window of 32 s (Charlton 2021, doi 10.1016/j.bspc.2020.102339), about three breaths at the slowest
 /// rate.
-const WINDOW: usize = 32 * rhythm::RATE_HZ;
+const WINDOW: usize = 32 * estimators::RATE_HZ;
 /// A faint rhythm below this (tenths per minute) is too slow for the heart: it is shallow breathing.
 const SLOWEST_HEART: i32 = 400;
 /// A signal that stays faint for this many samples (15 s) indicates apnoea.
-const APNOEA: usize = 15 * rhythm::RATE_HZ;
+const APNOEA: usize = 15 * estimators::RATE_HZ;
 /// Minimum autocorrelation or share of spectral power, per mille, for reporting a rate outside the ordinary range.
 const DOMINANT: i32 = 700;
 /// Samples between rate updates (2 s).
-const RENEWAL: usize = 2 * rhythm::RATE_HZ;
+const UPDATE_INTERVAL: usize = 2 * estimators::RATE_HZ;
 /// Breathing this many times fainter than usual may be the heart alone (cardiogenic oscillation).
 const FAINTER: i64 = 5;
 /// The reference breathing amplitude tracks the maximum and decays by 1/128 every 2 s (a half-life of 3 minutes).
-const FORGETTING: i64 = 128;
+const DECAY_DIVISOR: i64 = 128;
 /// A breath is overdue after this many samples (10 s), or after two breath periods if that is longer.
 const OVERDUE: i32 = 10 * 4;
 /// Two breath periods, expressed as samples times the rate in tenths per minute.
@@ -35,7 +35,7 @@ const OVERDUE_BREATHS: i32 = 2 * 600 * 4;
 /// inspiration 2.
 const STEP: i64 = 2;
 /// The length of the slowest breath, in samples.
-const SLOWEST: usize = 60 * rhythm::RATE_HZ / *rhythm::BREATHS.start();
+const SLOWEST: usize = 60 * estimators::RATE_HZ / *estimators::BREATHS.start();
 /// Minimum autocorrelation or share of spectral power, per mille, that confirms a rate. Noise over 128 samples stays
 /// below 300.
 const PERIODIC: i32 = 450;
@@ -86,7 +86,7 @@ impl ImpedanceRespiration {
             self.reading = Err(Reason::Settling);
         }
         self.age += 1;
-        const RATE_HZ: i64 = rhythm::RATE_HZ as i64;
+        const RATE_HZ: i64 = estimators::RATE_HZ as i64;
         let value = i64::from(impedance);
         let rate_hz = i64::from(self.rate_hz);
         let take = (rate_hz - self.filled).min(RATE_HZ);
@@ -101,20 +101,20 @@ impl ImpedanceRespiration {
         self.fresh += 1;
         self.filled = RATE_HZ - take;
         self.sum = value * self.filled;
-        if self.len >= rhythm::SHORTEST && self.fresh >= RENEWAL {
+        if self.len >= estimators::SHORTEST && self.fresh >= UPDATE_INTERVAL {
             self.fresh = 0;
             self.age = 0;
-            self.reading = self.renewed();
+            self.reading = self.estimate();
         }
     }
 
-    fn renewed(&mut self) -> Reading<Rate> {
-        self.usual -= self.usual / FORGETTING;
+    fn estimate(&mut self) -> Reading<Rate> {
+        self.usual -= self.usual / DECAY_DIVISOR;
         // Drop an artefact from the window as soon as enough signal follows it.
-        if self.swing(self.len) * 2 > self.swing(rhythm::SHORTEST) * 3 {
-            self.len = rhythm::SHORTEST;
+        if self.swing(self.len) * 2 > self.swing(estimators::SHORTEST) * 3 {
+            self.len = estimators::SHORTEST;
         }
-        let levelled = self.levelled();
+        let levelled = self.detrended();
         let newest = |count: usize| Trace::new(count, &|at| levelled[self.len - count + at]);
         let is_faint = |deviation: i64| deviation * FAINTER < self.usual;
         let stopped = is_faint(newest(APNOEA).map_or(0, |trace| trace.deviation()));
@@ -125,7 +125,7 @@ impl ImpedanceRespiration {
             Some(found) if !stopped || (is_faint(deviation) && (60..SLOWEST_HEART).contains(&found.0)) => {
                 // Raise the reference amplitude slowly; otherwise normal breathing after an artefact would look like
                 // apnoea.
-                let most = self.usual + 2 * self.usual / FORGETTING + 1;
+                let most = self.usual + 2 * self.usual / DECAY_DIVISOR + 1;
                 self.usual =
                     if stopped || self.usual == 0 { deviation } else { deviation.min(most).max(self.usual) };
                 found
@@ -134,11 +134,11 @@ impl ImpedanceRespiration {
             _ => return Err(Reason::LowQuality),
         };
         Ok(Measurement {
-            value: rhythm::rate(tenths),
+            value: estimators::rate(tenths),
             quality,
             method: Method::Impedance,
             calibration: 0,
-            delay_ms: u32::try_from(self.len * 500 / rhythm::RATE_HZ).unwrap_or(0),
+            delay_ms: u32::try_from(self.len * 500 / estimators::RATE_HZ).unwrap_or(0),
         })
     }
 
@@ -150,7 +150,7 @@ impl ImpedanceRespiration {
 
     /// Returns the window, oldest first, with steps clipped and baseline drift removed.
     #[expect(clippy::cast_possible_truncation, reason = "clamped")]
-    fn levelled(&self) -> [i32; WINDOW] {
+    fn detrended(&self) -> [i32; WINDOW] {
         let mut course = [0_i64; WINDOW];
         let course = &mut course[..self.len];
         for (slot, value) in course.iter_mut().zip(&self.values[WINDOW - self.len..]) {

@@ -13,12 +13,12 @@
 //! height or shape without moving their baseline. No slow rate is reported then.
 #![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
 
-use super::super::filter::{Ring, eighths, sort};
+use super::super::filter::{Ring, octile, sort};
 use super::super::optics::Light;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason};
 use super::baseline::{Baseline, Line, SPAN};
 use super::beats::{Beats, Modulations, NO_BEAT, REACH};
-use super::rhythm::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED, agree, ratio};
+use super::estimators::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED, agree, ratio};
 
 /// The beat interval at 160 /min, in 25 Hz samples (Q8).
 const RAPID: i32 = 2400;
@@ -60,9 +60,9 @@ const RESTING: core::ops::RangeInclusive<i32> = 100..=250;
 /// A respiratory rate above this percentage of the pulse rate may be an artefact of trigeminy.
 const TRIGEMINY: i32 = 28;
 /// A window that holds three of the slowest breaths.
-const SETTLED: usize = 32 * rhythm::RATE_HZ;
+const SETTLED: usize = 32 * estimators::RATE_HZ;
 /// Samples between rate updates (2 s).
-const RENEWAL: usize = 2 * rhythm::RATE_HZ;
+const UPDATE_INTERVAL: usize = 2 * estimators::RATE_HZ;
 /// The spacing of the 4 Hz trace values, in 25 Hz samples (Q8).
 const SPACING: i32 = 25 * 256 / 4;
 /// Limit on the change per 0.25 s. Breathing never changes the light by this much (3 %).
@@ -83,7 +83,7 @@ const NOISE: i32 = 330;
 /// The number of rate estimates that must agree. Each modulation gives three, so at least two modulations are needed.
 const VOTES: usize = 4;
 /// The number of spectra in the running average: three every 2 s for 32 s, each covering 48 s.
-const MEMORY: i32 = 48;
+const AVERAGED_SPECTRA: i32 = 48;
 /// Required margin of the power near a rate over a flat spectrum, in 1/10 000. A resting rate that is [`ESTABLISHED`]
 /// or has a majority of the votes needs none.
 const ABOVE_CHANCE: i32 = 500;
@@ -237,8 +237,8 @@ impl Window {
         self.since = interval / 2;
         self.amplitudes.push(amplitude);
         self.intervals.push(interval);
-        self.is_rapid = eighths(&self.intervals, 2) < RAPID;
-        let longest = 18 * eighths(&self.intervals, 4);
+        self.is_rapid = octile(&self.intervals, 2) < RAPID;
+        let longest = 18 * octile(&self.intervals, 4);
         let is_gap = distance * 10 > longest;
         if is_gap && distance + self.since > PAUSE {
             self.learnt = 0;
@@ -253,7 +253,7 @@ impl Window {
             return Some(Err(Reason::Settling));
         }
         let usual = |value: i32, others: &Ring<8>, tenths: i32, instead: i32| {
-            let median = eighths(others, 4);
+            let median = octile(others, 4);
             if (value - median).abs() * 10 <= median * tenths { value } else { instead }
         };
         let kept = [
@@ -267,12 +267,12 @@ impl Window {
             self.unbroken = 0;
         }
         self.modulations = kept;
-        if self.fresh < RENEWAL || self.len < SHORTEST {
+        if self.fresh < UPDATE_INTERVAL || self.len < SHORTEST {
             return None;
         }
         self.fresh = 0;
         self.support = (self.support - 1).max(0);
-        let amplitude = eighths(&self.amplitudes, 4);
+        let amplitude = octile(&self.amplitudes, 4);
         let mut reading = self.rate(amplitude);
         // Drop an artefact or a gap from the window as soon as enough signal follows it.
         let has_artefact =
@@ -288,7 +288,7 @@ impl Window {
         self.published = reading.map_or(0, |(tenths, _)| tenths);
         let reason = if amplitude < FAINT { Reason::LowPerfusion } else { Reason::LowQuality };
         Some(reading.ok_or(reason).map(|(tenths, quality)| Measurement {
-            value: rhythm::rate(tenths),
+            value: estimators::rate(tenths),
             quality,
             method: Method::PulseModulation,
             calibration: 0,
@@ -329,8 +329,8 @@ impl Window {
     /// The age of the middle of the window.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "small and positive")]
     fn delay_ms(&self) -> u32 {
-        let lag = (REACH as i32 + 3) * 256 + eighths(&self.intervals, 4) / 2 + SPACING - self.next_in;
-        self.len as u32 * 500 / rhythm::RATE_HZ as u32 + lag as u32 * 40 / 256
+        let lag = (REACH as i32 + 3) * 256 + octile(&self.intervals, 4) / 2 + SPACING - self.next_in;
+        self.len as u32 * 500 / estimators::RATE_HZ as u32 + lag as u32 * 40 / 256
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "between two i32; cut to 16 bits")]
@@ -410,7 +410,7 @@ impl Window {
                             found.count += 1;
                         }
                     }
-                    self.spectra = (self.spectra + 1).min(MEMORY);
+                    self.spectra = (self.spectra + 1).min(AVERAGED_SPECTRA);
                     self.evidence.approach(&spectrum, self.spectra);
                 }
             }
@@ -436,7 +436,7 @@ impl Window {
         if self.outliers > NOISE || amplitude < FAINT {
             return None;
         }
-        let interval = eighths(&self.intervals, 4);
+        let interval = octile(&self.intervals, 4);
         let pulse = ratio(600 * 25 * 256 * 8, self.intervals.iter().sum());
         // Half the pulse rate, in breaths per minute.
         let fastest = (ratio(60 * 25 * 256 / 2, interval) as usize).min(60);
@@ -483,7 +483,7 @@ impl Window {
         let is_early = !is_alias
             && own_lead < DOMINANT
             && self.len < SETTLED
-            && median as usize * self.len < 5 * 600 * rhythm::RATE_HZ;
+            && median as usize * self.len < 5 * 600 * estimators::RATE_HZ;
         let needed =
             if is_resting && (votes > VOTES || self.support >= ESTABLISHED) { 0 } else { ABOVE_CHANCE };
         let needed = if irregular { ABOVE_CHANCE_IRREGULAR * scatter.clamp(15, 50) } else { needed };
@@ -592,7 +592,7 @@ impl PulseRespiration {
     }
 
     /// Resets the respiration analysis because the PPG signal is unusable for `reason`.
-    pub(in super::super) const fn lose(&mut self, reason: Reason) {
+    pub(in super::super) const fn invalidate(&mut self, reason: Reason) {
         (self.window, self.reading) = (None, Err(reason));
     }
 

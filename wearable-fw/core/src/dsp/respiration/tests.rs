@@ -84,7 +84,7 @@ fn readings(
 }
 
 /// Returns the percentage of readings that have a value, and their largest error in tenths per minute.
-fn told(readings: &[Reading<Rate>], breaths: f64) -> (usize, u16) {
+fn coverage_and_error(readings: &[Reading<Rate>], breaths: f64) -> (usize, u16) {
     let measured: Vec<_> = readings.iter().flatten().map(|measurement| measurement.value.tenths()).collect();
     let truth = u16::try_from(integer(breaths * 10.0)).unwrap();
     (
@@ -98,7 +98,7 @@ fn ppg_measures_slow_to_fast_breathing() {
     for (breaths, bpm) in [(5.0, 60.0), (6.0, 60.0), (12.0, 70.0), (20.0, 80.0), (30.0, 90.0), (45.0, 140.0)]
     {
         let readings = Pulse::breathing(breaths, bpm).readings(200);
-        let (percent, error) = told(&readings[60..], breaths);
+        let (percent, error) = coverage_and_error(&readings[60..], breaths);
         assert!(percent >= 90 && error <= 20, "{breaths} at {bpm}: {percent} %, {error}");
     }
 }
@@ -110,11 +110,11 @@ fn two_modulations_suffice_and_one_does_not_mislead() {
         let mut pulse = Pulse::breathing(16.0, 72.0);
         (pulse.depths, pulse.scatter) = (depths, [0.005; 3]);
         pulse.depths[which] = 0.0;
-        let (percent, error) = told(&pulse.clone().readings(200)[60..], 16.0);
+        let (percent, error) = coverage_and_error(&pulse.clone().readings(200)[60..], 16.0);
         assert!(percent >= 90 && error <= 10, "without {which}: {percent} %, {error}");
         pulse.depths = [0.0; 3];
         pulse.depths[which] = depths[which];
-        let (_, error) = told(&pulse.readings(200)[60..], 16.0);
+        let (_, error) = coverage_and_error(&pulse.readings(200)[60..], 16.0);
         assert!(error <= 20, "only {which}: {error}");
     }
 }
@@ -123,7 +123,7 @@ fn two_modulations_suffice_and_one_does_not_mislead() {
 fn conflicting_modulations_rarely_yield_a_rate() {
     let mut pulse = Pulse::breathing(0.0, 75.0);
     pulse.breaths = [9.0, 17.0, 27.0];
-    let (percent, _) = told(&pulse.readings(300)[60..], 0.0);
+    let (percent, _) = coverage_and_error(&pulse.readings(300)[60..], 0.0);
     assert!(percent <= 20, "{percent} %");
 }
 
@@ -132,7 +132,7 @@ fn a_change_of_rate_is_followed_within_a_minute() {
     let mut respiration = PulseRespiration::new();
     readings(&mut respiration, 120, Pulse::breathing(12.0, 72.0).light(1.0));
     let after = readings(&mut respiration, 120, Pulse::breathing(22.0, 72.0).light(1.0));
-    let (percent, error) = told(&after[60..], 22.0);
+    let (percent, error) = coverage_and_error(&after[60..], 22.0);
     assert!(percent >= 90 && error <= 10, "{percent} %, {error}");
 }
 
@@ -152,8 +152,8 @@ fn apnoea_reads_as_the_slowest_rate_until_breathing_returns() {
     let readings = pulse.readings(320);
     assert!(readings[99].is_ok());
     let during = &readings[100 + 60..220];
-    assert_eq!(told(during, 5.0), (100, 0), "{during:?}");
-    let (percent, error) = told(&readings[220 + 60..], 15.0);
+    assert_eq!(coverage_and_error(during, 5.0), (100, 0), "{during:?}");
+    let (percent, error) = coverage_and_error(&readings[220 + 60..], 15.0);
     assert!(percent >= 90 && error <= 10, "{percent} %, {error}");
 }
 
@@ -185,7 +185,7 @@ fn short_dropout_is_bridged_and_long_one_restarts() {
         let during = readings(&mut respiration, gap, light.by_ref().map(|_| held));
         assert_eq!(during[gap - 1], Err(Reason::LowPerfusion));
         let after = readings(&mut respiration, 60, light);
-        let (percent, error) = told(&after[back_after..], 15.0);
+        let (percent, error) = coverage_and_error(&after[back_after..], 15.0);
         assert!(percent >= 90 && error <= 15, "{gap} s: {percent} %, {error}");
     }
 }
@@ -195,7 +195,7 @@ fn ppg_loss_reports_reason_and_resets_state() {
     let mut respiration = PulseRespiration::new();
     assert_eq!(respiration.rate(), Err(Reason::NoSignal));
     let first = readings(&mut respiration, 100, Pulse::breathing(15.0, 72.0).light(1.0));
-    respiration.lose(Reason::FingerOff);
+    respiration.invalidate(Reason::FingerOff);
     assert_eq!(respiration.rate(), Err(Reason::FingerOff));
     let second = readings(&mut respiration, 100, Pulse::breathing(15.0, 72.0).light(1.0));
     assert_eq!(first[0], Err(Reason::Settling));
@@ -207,7 +207,7 @@ fn clock_error_of_200_ppm_is_tolerated() {
     for clock in [0.9998, 1.0002] {
         let light = Pulse::breathing(15.0, 72.0).light(clock);
         let readings = readings(&mut PulseRespiration::new(), 120, light);
-        let (percent, error) = told(&readings[60..], 15.0);
+        let (percent, error) = coverage_and_error(&readings[60..], 15.0);
         assert!(percent >= 90 && error <= 5, "{percent} %, {error}");
     }
 }
@@ -233,7 +233,7 @@ fn wave(per_minute: f64, time: f64) -> f64 {
     (2.0 * PI * per_minute / 60.0 * time).sin()
 }
 
-fn of_impedance(rate_hz: u16, seconds: u32, signal: impl Fn(f64) -> f64) -> Vec<Reading<Rate>> {
+fn impedance_readings(rate_hz: u16, seconds: u32, signal: impl Fn(f64) -> f64) -> Vec<Reading<Rate>> {
     let mut respiration = ImpedanceRespiration::new(rate_hz).unwrap();
     let rate = u32::from(rate_hz);
     (0..seconds)
@@ -250,8 +250,8 @@ fn of_impedance(rate_hz: u16, seconds: u32, signal: impl Fn(f64) -> f64) -> Vec<
 fn impedance_measures_breathing_at_any_sample_rate_and_scale() {
     for breaths in [5.0, 12.0, 30.0, 45.0, 58.0] {
         for (rate_hz, scale) in [(25, 0.01), (125, 1.0), (250, 2_000_000.0)] {
-            let readings = of_impedance(rate_hz, 80, |time| scale * chest(breaths, time));
-            let (percent, error) = told(&readings[40..], breaths);
+            let readings = impedance_readings(rate_hz, 80, |time| scale * chest(breaths, time));
+            let (percent, error) = coverage_and_error(&readings[40..], breaths);
             assert!(percent == 100 && error <= 5, "{breaths} at {rate_hz} Hz: {percent} %, {error}");
         }
     }
@@ -260,19 +260,19 @@ fn impedance_measures_breathing_at_any_sample_rate_and_scale() {
 #[test]
 fn impedance_tolerates_heartbeat_sighs_and_steps() {
     for breaths in [8.0, 12.0, 20.0, 30.0] {
-        let with_heart = of_impedance(125, 200, |time| chest(breaths, time) + 250.0 * wave(75.0, time));
-        let with_sighs = of_impedance(125, 200, |time| {
+        let with_heart = impedance_readings(125, 200, |time| chest(breaths, time) + 250.0 * wave(75.0, time));
+        let with_sighs = impedance_readings(125, 200, |time| {
             chest(breaths, time) * if time % 40.0 < 60.0 / breaths { 4.0 } else { 1.0 }
         });
-        let with_steps = of_impedance(125, 200, |time| {
+        let with_steps = impedance_readings(125, 200, |time| {
             chest(breaths, time) + if time % 60.0 < 30.0 { 3000.0 } else { 0.0 }
         });
         let weaker =
-            of_impedance(125, 200, |time| chest(breaths, time) * if time < 100.0 { 1.0 } else { 0.3 });
+            impedance_readings(125, 200, |time| chest(breaths, time) * if time < 100.0 { 1.0 } else { 0.3 });
         for (what, readings) in
             [("heart", with_heart), ("sighs", with_sighs), ("steps", with_steps), ("weaker", weaker)]
         {
-            let (percent, error) = told(&readings[40..], breaths);
+            let (percent, error) = coverage_and_error(&readings[40..], breaths);
             assert!(percent >= 85 && error <= 10, "{what}, {breaths}: {percent} %, {error}");
         }
     }
@@ -281,20 +281,20 @@ fn impedance_tolerates_heartbeat_sighs_and_steps() {
 #[test]
 fn cardiogenic_oscillation_does_not_hide_apnoea() {
     for (breaths, heart) in [(12.0, 50.0), (25.0, 50.0), (16.0, 75.0)] {
-        let readings = of_impedance(125, 240, |time| {
+        let readings = impedance_readings(125, 240, |time| {
             100.0 * wave(heart, time)
                 + if (100.0..180.0).contains(&time) { 0.0 } else { chest(breaths, time) }
         });
         assert!(readings[99].is_ok());
-        assert_eq!(told(&readings[100 + 14..180], 5.0).1, 0, "{breaths}, {heart}");
-        assert_eq!(told(&readings[100 + 18..180], 5.0), (100, 0), "{breaths}, {heart}");
+        assert_eq!(coverage_and_error(&readings[100 + 14..180], 5.0).1, 0, "{breaths}, {heart}");
+        assert_eq!(coverage_and_error(&readings[100 + 18..180], 5.0), (100, 0), "{breaths}, {heart}");
         assert!(readings[180 + 40..].iter().all(Result::is_ok));
     }
 }
 
 #[test]
 fn flat_or_noisy_impedance_yields_no_rate() {
-    assert_eq!(of_impedance(125, 60, |_| 25_000.0)[59], LOW_QUALITY);
+    assert_eq!(impedance_readings(125, 60, |_| 25_000.0)[59], LOW_QUALITY);
     let mut told = 0;
     for seed in 0..20 {
         let mut respiration = ImpedanceRespiration::new(125).unwrap();

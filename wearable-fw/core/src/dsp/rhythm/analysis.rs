@@ -24,7 +24,7 @@ use crate::dsp::{
 };
 
 /// Ticks after which the beat detector has classified every complex.
-const DECIDED: u32 = 176;
+const DECISION_DELAY: u32 = 176;
 /// Minimum ticks needed to confirm an ECG oscillation.
 const CONFIRMATION: u32 = 4 * HZ;
 /// A pause can no longer be blamed on amplifier overload after this many ticks without a beat, or `PAUSED` seconds
@@ -119,16 +119,16 @@ impl Analysis {
             self.push_beat(interval);
         }
         // The beat detector looks for steep complexes, and so misses some ventricular ones.
-        let passed = self.now.wrapping_sub(DECIDED);
+        let passed = self.now.wrapping_sub(DECISION_DELAY);
         if self.ventricular.expects(passed)
             && !self.oscillation.is_artefact()
-            && self.complexes.repeats_at(&self.trace, DECIDED)
+            && self.complexes.repeats_at(&self.trace, DECISION_DELAY)
         {
             self.ventricular.push(passed, Class::Ventricular { repeats: true }, &self.pulses);
         }
         // After noise, the beat detector rejects or distrusts real beats until it has adapted, so match them by shape
         // here.
-        if self.since_normal > 1 && self.complexes.recognises(&self.trace, DECIDED) {
+        if self.since_normal > 1 && self.complexes.recognises(&self.trace, DECISION_DELAY) {
             self.obscured.push_beat();
             self.unconfirmed.has_beat = true;
             if self.ventricular.is_new(passed) {
@@ -154,7 +154,7 @@ impl Analysis {
         }
     }
 
-    pub(in crate::dsp) fn lose_light(&mut self, reason: Reason) {
+    pub(in crate::dsp) fn reset_ppg(&mut self, reason: Reason) {
         (self.pulses, self.light_samples) = (Pulses::default(), 0);
         self.circulation.interrupt(reason);
     }
@@ -213,7 +213,7 @@ impl Analysis {
         self.ventricular.step(self.now, is_arrest || self.circulation.has_stopped_for(STOPPED));
         let has_no_beat = self.standstill.has_no_beat(ecg, &self.pulses);
         let is_asystole = self.is_asystole(ecg);
-        if ecg.silence() >= RECOVERY || self.circulation.has_stopped_for(PAUSED) {
+        if ecg.ticks_without_beat() >= RECOVERY || self.circulation.has_stopped_for(PAUSED) {
             self.rates.is_overloaded = false;
         }
         self.rates.step(has_no_beat, is_asystole);

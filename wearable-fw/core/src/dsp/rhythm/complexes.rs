@@ -34,7 +34,7 @@ const CONFIRMED_MS: u32 = 500;
 const SUPPORT: u8 = 24;
 /// Only one in this many ventricular beats counts towards replacing the dominant complex, because a slow ventricular
 /// rhythm may accelerate.
-const PATIENCE: u8 = 32;
+const VENTRICULAR_DIVISOR: u8 = 32;
 /// The support score at which the dominant complex is used for classification.
 const ESTABLISHED: u8 = 4;
 
@@ -121,7 +121,8 @@ impl Complexes {
                 self.support = SUPPORT.min(self.support + 2);
             } else if self.support > 1 {
                 self.ventricular = self.ventricular.wrapping_add(is_ventricular.into());
-                self.support -= u8::from(!is_ventricular || self.ventricular.is_multiple_of(PATIENCE));
+                self.support -=
+                    u8::from(!is_ventricular || self.ventricular.is_multiple_of(VENTRICULAR_DIVISOR));
             } else {
                 (self.dominant, self.support, self.interval_ms) = (shape, 1, interval_ms);
             }

@@ -57,7 +57,7 @@ impl Standstill {
 
     /// Checks once a second whether the pulse contradicts an apparent asystole.
     pub(super) fn step(&mut self, ecg: &Ecg, pulses: &Pulses) {
-        let silence = self.quiet[0].max(ecg.silence());
+        let silence = self.quiet[0].max(ecg.ticks_without_beat());
         self.refuted = if !pulses.is_present() || silence < TRANSIT {
             0
         } else if pulses.regular().is_some() {
@@ -90,6 +90,7 @@ impl Standstill {
     }
 
     pub(super) fn is_asystole(&self, ecg: &Ecg, pulses: &Pulses) -> bool {
-        self.is_quiet_for(ASYSTOLE, pulses) || (ecg.silence() >= ASYSTOLE && self.has_no_beat(ecg, pulses))
+        self.is_quiet_for(ASYSTOLE, pulses)
+            || (ecg.ticks_without_beat() >= ASYSTOLE && self.has_no_beat(ecg, pulses))
     }
 }

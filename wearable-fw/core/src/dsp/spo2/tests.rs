@@ -8,12 +8,12 @@ use std::vec::Vec;
 type Counts = [i32; 2];
 
 /// A PPG front end connected to an oximeter.
-struct Chain {
+struct Pipeline {
     optics: Optics,
     oximeter: Oximeter,
 }
 
-impl Chain {
+impl Pipeline {
     fn new(rate_hz: u16) -> Self {
         Self { optics: Optics::new(rate_hz).unwrap(), oximeter: Oximeter::new(Calibration::V1) }
     }
@@ -22,7 +22,7 @@ impl Chain {
         match self.optics.push(red, infrared) {
             None => {}
             Some(Ok(light)) => self.oximeter.push(light, moving),
-            Some(Err(reason)) => self.oximeter.lose(reason),
+            Some(Err(reason)) => self.oximeter.invalidate(reason),
         }
     }
 
@@ -33,7 +33,7 @@ impl Chain {
     }
 
     /// Feeds samples at 100 Hz and returns ten readings per second.
-    fn along(&mut self, signal: impl IntoIterator<Item = Counts>) -> Vec<Reading<Saturation>> {
+    fn readings_during(&mut self, signal: impl IntoIterator<Item = Counts>) -> Vec<Reading<Saturation>> {
         let mut signal = signal.into_iter().peekable();
         let mut readings = Vec::new();
         while signal.peek().is_some() {
@@ -66,7 +66,7 @@ fn assert_near(reading: Reading<Saturation>, tenths: u16, tolerance: u16) {
 fn saturation_follows_calibration_line() {
     for (ratio, tenths) in [(0.4, 979), (0.5, 946), (0.8, 845), (1.2, 711), (1.7, 544)] {
         for perfusion in [4.0, 20.0, 100.0] {
-            let reading = Chain::new(100).after(synthetic::ppg(70.0, 100, perfusion, ratio).take(1200));
+            let reading = Pipeline::new(100).after(synthetic::ppg(70.0, 100, perfusion, ratio).take(1200));
             assert_near(reading, tenths, 5);
             let quality = reading.unwrap().quality;
             assert!(
@@ -81,7 +81,7 @@ fn saturation_follows_calibration_line() {
 fn saturation_is_independent_of_sample_and_heart_rate() {
     for rate_hz in [25, 30, 64, 100, 125, 400] {
         for bpm in [38.0, 70.0, 70.014, 120.0, 180.0] {
-            let reading = Chain::new(rate_hz)
+            let reading = Pipeline::new(rate_hz)
                 .after(synthetic::ppg(bpm, rate_hz, 20.0, 0.8).take(20 * usize::from(rate_hz)));
             assert_near(reading, 845, 3);
         }
@@ -96,7 +96,7 @@ fn a_weak_pulse_in_noise_is_not_biased() {
         let signal = synthetic::ppg(70.0, 100, 6.0, 0.9)
             .zip(noise)
             .map(|([red, infrared], noise)| [red + noise.0, infrared + noise.1]);
-        if let Ok(measured) = Chain::new(100).after(signal.take(1000)) {
+        if let Ok(measured) = Pipeline::new(100).after(signal.take(1000)) {
             errors.push(i32::from(measured.value.tenths()) - 811);
         }
     }
@@ -114,7 +114,7 @@ fn first_reading_takes_two_seconds_while_sensor_settles() {
     let signal = contact
         .zip(0..)
         .map(|(counts, sample)| counts.map(|count| synthetic::integer(f64::from(count) * lamps(sample))));
-    let readings = Chain::new(100).along(signal.take(500));
+    let readings = Pipeline::new(100).readings_during(signal.take(500));
     let first = readings.iter().position(Result::is_ok).unwrap();
     assert!((16..=20).contains(&first), "{first}");
     assert!(readings[..first].iter().all(|reading| *reading == Err(Reason::Settling)));
@@ -123,9 +123,9 @@ fn first_reading_takes_two_seconds_while_sensor_settles() {
 
 #[test]
 fn step_is_followed_within_one_window_without_overshoot() {
-    let mut chain = Chain::new(100);
+    let mut chain = Pipeline::new(100);
     assert_near(chain.after(pulse(0.5).take(2000)), 946, 3);
-    let readings = chain.along(pulse(0.8).take(1000));
+    let readings = chain.readings_during(pulse(0.8).take(1000));
     for reading in readings.iter().flatten() {
         assert!((840..=950).contains(&reading.value.tenths()), "{reading:?}");
     }
@@ -135,7 +135,7 @@ fn step_is_followed_within_one_window_without_overshoot() {
 #[test]
 fn breathing_does_not_bias_ratio_towards_one() {
     let breathing = |time: f64| 0.03 * (2.0 * std::f64::consts::PI * 0.25 * time).sin();
-    for reading in &Chain::new(100).along(dimmed(pulse(0.5), breathing).take(2000))[30..] {
+    for reading in &Pipeline::new(100).readings_during(dimmed(pulse(0.5), breathing).take(2000))[30..] {
         assert_near(*reading, 946, 10);
     }
 }
@@ -143,13 +143,13 @@ fn breathing_does_not_bias_ratio_towards_one() {
 #[test]
 fn motion_burst_with_ratio_one_is_rejected() {
     for seconds in 1..=4 {
-        let mut chain = Chain::new(100);
+        let mut chain = Pipeline::new(100);
         let _ = chain.after(pulse(0.5).take(1500));
         let shaking = |time: f64| {
             let on = time < f64::from(seconds);
             if on { 0.04 * (17.0 * time).sin() + 0.03 * (31.0 * time).sin() } else { 0.0 }
         };
-        let readings = chain.along(dimmed(pulse(0.5).skip(1500), shaking).take(1500));
+        let readings = chain.readings_during(dimmed(pulse(0.5).skip(1500), shaking).take(1500));
         readings.iter().filter(|reading| reading.is_ok()).for_each(|reading| assert_near(*reading, 946, 25));
         assert_near(readings[149], 946, 5);
     }
@@ -157,24 +157,24 @@ fn motion_burst_with_ratio_one_is_rejected() {
 
 #[test]
 fn led_current_change_causes_no_wrong_value() {
-    let mut chain = Chain::new(100);
+    let mut chain = Pipeline::new(100);
     let _ = chain.after(pulse(0.5).take(1500));
     let brighter = pulse(0.5).skip(1500).map(|[red, infrared]| [red * 3 / 2, infrared]);
-    chain.along(brighter.take(1000)).into_iter().for_each(|reading| assert_near(reading, 946, 10));
+    chain.readings_during(brighter.take(1000)).into_iter().for_each(|reading| assert_near(reading, 946, 10));
 }
 
 #[test]
 fn lost_samples_cause_no_wrong_value() {
-    let mut chain = Chain::new(100);
+    let mut chain = Pipeline::new(100);
     let lossy = pulse(0.5).zip(0..).filter(|(_, sample)| sample % 300 > 30).map(|(counts, _)| counts);
-    let readings = chain.along(lossy.take(2000));
+    let readings = chain.readings_during(lossy.take(2000));
     readings.iter().flatten().for_each(|measured| assert_near(Ok(*measured), 946, 15));
     assert!(readings.iter().flatten().count() > 100);
 }
 
 #[test]
 fn clipping_is_reported_until_clean_pulse_returns() {
-    let mut chain = Chain::new(100);
+    let mut chain = Pipeline::new(100);
     let _ = chain.after(pulse(0.5).take(1000));
     assert_eq!(chain.after([[60_000, 262_143]; 8]), Err(Reason::Saturated));
     assert_eq!(chain.after(pulse(0.5).take(100)), Err(Reason::Saturated));
@@ -183,7 +183,7 @@ fn clipping_is_reported_until_clean_pulse_returns() {
 
 #[test]
 fn finger_off_clears_reading_immediately() {
-    let mut chain = Chain::new(100);
+    let mut chain = Pipeline::new(100);
     let _ = chain.after(pulse(0.5).take(1000));
     assert_eq!(chain.after([[900, 1000]; 8]), Err(Reason::FingerOff));
     assert_eq!(chain.oximeter.perfusion(), Err(Reason::FingerOff));
@@ -192,14 +192,14 @@ fn finger_off_clears_reading_immediately() {
 
 #[test]
 fn motion_suppresses_readings_and_is_excluded_afterwards() {
-    let mut chain = Chain::new(100);
+    let mut chain = Pipeline::new(100);
     let _ = chain.after(pulse(0.5).take(1000));
     for counts in pulse(1.0).take(300) {
         chain.push(counts, true);
         assert!(matches!(chain.oximeter.saturation(), Err(Reason::Motion) | Ok(_)));
     }
     assert_eq!(chain.oximeter.saturation(), Err(Reason::Motion));
-    let readings = chain.along(pulse(0.5).take(500));
+    let readings = chain.readings_during(pulse(0.5).take(500));
     assert_eq!(readings[0], Err(Reason::Motion));
     readings.iter().flatten().for_each(|measured| assert_near(Ok(*measured), 946, 5));
     assert!(readings[30].is_ok());
@@ -207,9 +207,9 @@ fn motion_suppresses_readings_and_is_excluded_afterwards() {
 
 #[test]
 fn slight_excess_reads_100_and_implausible_ratio_fails() {
-    assert_near(Chain::new(100).after(pulse(0.27).take(1200)), 1000, 0);
+    assert_near(Pipeline::new(100).after(pulse(0.27).take(1200)), 1000, 0);
     for ratio in [0.0, 0.1, 6.0] {
-        assert_eq!(Chain::new(100).after(pulse(ratio).take(1200)), Err(Reason::LowQuality), "R {ratio}");
+        assert_eq!(Pipeline::new(100).after(pulse(ratio).take(1200)), Err(Reason::LowQuality), "R {ratio}");
     }
 }
 
@@ -217,14 +217,14 @@ fn slight_excess_reads_100_and_implausible_ratio_fails() {
 fn uncorrelated_wavelengths_yield_no_saturation() {
     let other = synthetic::ppg(85.0, 100, 20.0, 0.5);
     let mixed = pulse(0.5).zip(other).map(|([_, infrared], [red, _])| [red, infrared]);
-    assert_eq!(Chain::new(100).after(mixed.take(1200)), Err(Reason::LowQuality));
+    assert_eq!(Pipeline::new(100).after(mixed.take(1200)), Err(Reason::LowQuality));
 }
 
 #[test]
 fn perfusion_index_matches_pulse_amplitude() {
     for (bpm, tolerance) in [(45.0, 20), (60.0, 5), (75.0, 5), (120.0, 5)] {
         for perfusion in [5.0, 20.0, 100.0] {
-            let mut chain = Chain::new(100);
+            let mut chain = Pipeline::new(100);
             let saturation = chain.after(synthetic::ppg(bpm, 100, perfusion, 0.5).take(1200));
             let index = chain.oximeter.perfusion().unwrap().value.hundredths();
             // 2 sqrt(2) rms of the synthetic pulse.
@@ -240,7 +240,7 @@ fn perfusion_index_matches_pulse_amplitude() {
 
 #[test]
 fn weak_pulse_yields_perfusion_but_no_saturation() {
-    let mut chain = Chain::new(100);
+    let mut chain = Pipeline::new(100);
     let reading = chain.after(synthetic::ppg(70.0, 100, 3.0, 0.5).take(1200));
     assert_eq!(reading, Err(Reason::LowPerfusion));
     assert!((22..30).contains(&chain.oximeter.perfusion().unwrap().value.hundredths()));
@@ -252,7 +252,7 @@ fn custom_calibration_is_used_and_its_version_reported() {
         .map(|(ratio, saturation)| Point { ratio, saturation });
     let table = Calibration::table(7, 800, &points).unwrap();
     for (ratio, tenths, quality) in [(0.6, 940, 80), (0.9, 840, 80), (1.3, 650, 0)] {
-        let mut chain = Chain { oximeter: Oximeter::new(table), ..Chain::new(100) };
+        let mut chain = Pipeline { oximeter: Oximeter::new(table), ..Pipeline::new(100) };
         let reading = chain.after(pulse(ratio).take(1200));
         assert_near(reading, tenths, 5);
         let measured = reading.unwrap();
@@ -264,7 +264,7 @@ fn custom_calibration_is_used_and_its_version_reported() {
         });
         assert!(f64::from(table.ratio(tenths)) / 1000.0 - ratio < 0.001);
     }
-    let mut chain = Chain { oximeter: Oximeter::new(table), ..Chain::new(100) };
+    let mut chain = Pipeline { oximeter: Oximeter::new(table), ..Pipeline::new(100) };
     assert_eq!(chain.after(pulse(0.3).take(1200)), Err(Reason::LowQuality), "beyond the table");
 }
 
@@ -283,11 +283,11 @@ fn invalid_calibration_table_is_rejected() {
 
 #[test]
 fn flickering_light_expires_the_reading() {
-    let mut chain = Chain::new(100);
+    let mut chain = Pipeline::new(100);
     assert!(chain.after(pulse(0.5).take(2000)).is_ok());
     // A flickering LED jumps every 0.2 s, too often to measure a slope.
     let flicker = |time: f64| if (time * 5.0) % 2.0 < 1.0 { 0.0 } else { -0.3 };
-    let readings = chain.along(dimmed(pulse(0.9), flicker).take(3000));
+    let readings = chain.readings_during(dimmed(pulse(0.9), flicker).take(3000));
     assert!(readings[90..].iter().all(Result::is_err), "{:?}", readings.last());
     assert!(chain.oximeter.perfusion().is_err());
 }

@@ -6,14 +6,14 @@ use embedded_storage::nor_flash::ReadNorFlash;
 use super::*;
 
 /// The state of a simulated device across power cuts, including its last confirmed version.
-struct Life {
+struct UpdateCycle {
     flash: Flash,
     confirmed: u32,
     boots: u32,
     trials: u8,
 }
 
-impl Life {
+impl UpdateCycle {
     /// Boots the device, or returns `None` if power failed during the boot.
     fn start(&mut self) -> Option<Boot> {
         self.boots += 1;
@@ -43,10 +43,10 @@ impl Life {
 
 /// Updates from version 1 to a confirmed version 2, then to version 3, which is rolled back. Reboots and resumes after
 /// each of `cuts`, whose positions are relative. Returns the number of flash operations.
-fn live(mut cuts: impl Iterator<Item = Cut>, what: &str) -> u64 {
-    let flash = fresh();
+fn run_update_cycle(mut cuts: impl Iterator<Item = Cut>, what: &str) -> u64 {
+    let flash = factory_flash();
     let begin = flash.operations();
-    let mut life = Life { flash, confirmed: 1, boots: 0, trials: 0 };
+    let mut life = UpdateCycle { flash, confirmed: 1, boots: 0, trials: 0 };
     life.cut(cuts.next());
     loop {
         assert!(life.boots < 60, "the update cycle must finish: {what}");
@@ -93,12 +93,15 @@ fn flash_body(flash: &Flash, boot: &Boot) -> Vec<u8> {
 
 #[test]
 fn update_survives_power_cut_at_every_operation() {
-    let operations = live([].into_iter(), "no cut");
+    let operations = run_update_cycle([].into_iter(), "no cut");
     assert!(operations > 40, "{operations}");
     for operation in 0..operations {
-        live([Cut::Before(operation)].into_iter(), &format!("before {operation}"));
+        run_update_cycle([Cut::Before(operation)].into_iter(), &format!("before {operation}"));
         for done in [0, 3, 40, 128, 253] {
-            live([Cut::Within(operation, done)].into_iter(), &format!("{done}/256 of {operation}"));
+            run_update_cycle(
+                [Cut::Within(operation, done)].into_iter(),
+                &format!("{done}/256 of {operation}"),
+            );
         }
     }
 }
@@ -115,6 +118,6 @@ fn update_survives_repeated_power_cuts() {
         };
         let cuts: Vec<Cut> =
             (0..12).map(|_| Cut::Within(random(12), u8::try_from(random(256)).unwrap())).collect();
-        live(cuts.into_iter(), &format!("seed {seed}"));
+        run_update_cycle(cuts.into_iter(), &format!("seed {seed}"));
     }
 }

@@ -40,8 +40,8 @@ fn flipped(world: &World, held: &BTreeSet<u64>, address: usize, bits: u8, what_f
     world.flash.flip(address, bits);
     what_follows(&mut world);
     assert!(world.uplink.next_seq() > taken, "a sequence number could be reused");
-    world.must(Take(0));
-    world.must(Take(2));
+    world.step_or_reopen(Take(0));
+    world.step_or_reopen(Take(2));
     world.drain();
     let mut newest = world.durable.keys().rev().take(2);
     assert!(
@@ -70,7 +70,7 @@ fn at_every_byte(world: &World, what_follows: impl Fn(&mut World)) {
 }
 
 fn restart(world: &mut World) {
-    world.must(Reopen);
+    world.step_or_reopen(Reopen);
 }
 
 #[test]
@@ -106,7 +106,9 @@ fn undecodable_sample_is_skipped_and_reported_lost() {
     take(&mut flash, &mut uplink, 2);
     // A valid tag and sequence number, followed by garbage.
     for seq in [3, 4] {
-        let Pushed::On(_) = uplink.samples.push(&mut flash, &[0, seq, 0xff, 0xff]).unwrap() else { panic!() };
+        let PushOutcome::On(_) = uplink.samples.push(&mut flash, &[0, seq, 0xff, 0xff]).unwrap() else {
+            panic!()
+        };
     }
     uplink.take(&mut flash, &sample(Seq(5), 5)).unwrap();
     let (mut uplink, recovery) = reopened(&mut flash);
@@ -154,7 +156,7 @@ fn stale_checkpoint_does_not_cause_sequence_reuse() {
 /// Corruption at run time may require reopening the store, but must never cause a panic or send wrong data.
 #[test]
 fn open_store_survives_corruption() {
-    at_every_byte(&online(), |world| world.must(Batch));
+    at_every_byte(&online(), |world| world.step_or_reopen(Batch));
 }
 
 /// Multiple corruptions may destroy a whole queue, but later samples must still be stored and sent.

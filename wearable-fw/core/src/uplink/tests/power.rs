@@ -9,7 +9,7 @@ use crate::flash::ram::Cut;
 
 /// A scenario with uploads, lost acknowledgements, restarts and configuration commits, then an outage that overflows
 /// both queues, and a reconnect.
-fn day() -> Vec<Step> {
+fn scenario() -> Vec<Step> {
     let mut day = vec![Commit];
     day.extend([Take(0); 7]);
     day.extend([Batch, Batch, Deliver, Take(0), Deliver, Take(0), Batch, LoseAck, Commit, Take(1), Reopen]);
@@ -26,7 +26,7 @@ fn day() -> Vec<Step> {
 #[test]
 fn scenario_fills_both_queues() {
     let mut world = World::new();
-    day().into_iter().for_each(|step| world.step(step).unwrap());
+    scenario().into_iter().for_each(|step| world.step(step).unwrap());
     let lost = world.uplink.lost();
     let told: u64 = world.gaps.iter().map(|gap| gap.samples).sum();
     assert_eq!(lost, told);
@@ -42,7 +42,7 @@ fn scenario_fills_both_queues() {
 fn power_cut_at_any_operation_loses_no_stored_sample() {
     let mut world = World::new();
     let (mut cuts, mut nested) = (0, 0);
-    for step in day() {
+    for step in scenario() {
         let mut whole = world.clone();
         whole.step(step).unwrap();
         for operation in world.flash.operations()..whole.flash.operations() {
@@ -65,7 +65,7 @@ fn power_cut_at_any_operation_loses_no_stored_sample() {
 
 /// Lists the power cuts while storing the next sample. Excludes its last word, where a cut is indistinguishable from
 /// corruption of a sent sample.
-fn cuts(flash: &Small, uplink: &Uplink) -> Vec<Cut> {
+fn cuts(flash: &SmallFlash, uplink: &Uplink) -> Vec<Cut> {
     let (mut whole, mut uplink) = (flash.clone(), uplink.clone());
     take(&mut whole, &mut uplink, 1);
     let operations = flash.operations()..whole.operations();
@@ -75,7 +75,7 @@ fn cuts(flash: &Small, uplink: &Uplink) -> Vec<Cut> {
 
 #[test]
 fn interrupted_write_reuses_its_number_without_loss() {
-    let cut_off = |flash: &Small, uplink: &Uplink, cut| {
+    let cut_off = |flash: &SmallFlash, uplink: &Uplink, cut| {
         let (mut flash, mut uplink) = (flash.clone(), uplink.clone());
         let next = uplink.next_seq();
         flash.cut_at(cut);
@@ -115,7 +115,7 @@ fn cut_while_opening(world: &World) -> u32 {
 #[test]
 fn interrupted_factory_reset_never_reuses_numbers() {
     let mut world = World::new();
-    day().into_iter().take(250).for_each(|step| world.step(step).unwrap());
+    scenario().into_iter().take(250).for_each(|step| world.step(step).unwrap());
     let taken = world.uplink.taken();
     let operations = {
         let mut whole = world.clone();
@@ -144,13 +144,13 @@ fn interrupted_factory_reset_never_reuses_numbers() {
 #[test]
 fn transient_flash_error_causes_no_loss_or_duplicates() {
     let mut world = World::new();
-    for step in day() {
+    for step in scenario() {
         let mut whole = world.clone();
         whole.step(step).unwrap();
         for operation in world.flash.operations()..whole.flash.operations() {
             let mut after = world.clone();
             assert!(after.step_with_cut(step, Cut::Before(operation)), "{operation}");
-            after.must(Take(0));
+            after.step_or_reopen(Take(0));
             after.drain();
             after.check();
         }

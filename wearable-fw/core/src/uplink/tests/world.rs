@@ -28,12 +28,12 @@ pub(super) enum Step {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Failed {
+pub(super) enum StepError {
     Power,
     Damaged,
 }
 
-impl From<StoreError> for Failed {
+impl From<StoreError> for StepError {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::Flash(NorFlashErrorKind::Other) => Self::Power,
@@ -43,7 +43,7 @@ impl From<StoreError> for Failed {
     }
 }
 
-impl From<ConfigError> for Failed {
+impl From<ConfigError> for StepError {
     fn from(error: ConfigError) -> Self {
         assert_eq!(error, RamFlashError::NoPower.into());
         Self::Power
@@ -76,7 +76,7 @@ impl Gateway {
 
 #[derive(Clone)]
 pub(super) struct World {
-    pub(super) flash: Small,
+    pub(super) flash: SmallFlash,
     pub(super) uplink: Uplink,
     pub(super) gateway: Gateway,
     under_way: VecDeque<VitalsBatch>,
@@ -93,7 +93,7 @@ pub(super) struct World {
     committed: u64,
 }
 
-fn config(flash: &mut Small) -> Result<(ConfigStore<u64>, Option<u64>), ConfigError> {
+fn config(flash: &mut SmallFlash) -> Result<(ConfigStore<u64>, Option<u64>), ConfigError> {
     let key = Secret::<StorageKey>::new([1; 32]);
     let (store, found) = ConfigStore::open(flash, &LAYOUT.config, &key, DeviceId::from_bytes([2; 16]))?;
     Ok((store, found.record()))
@@ -117,7 +117,7 @@ impl World {
         }
     }
 
-    pub(super) fn step(&mut self, step: Step) -> Result<(), Failed> {
+    pub(super) fn step(&mut self, step: Step) -> Result<(), StepError> {
         match step {
             Step::Take(reason) => self.take(reason)?,
             Step::Batch => {
@@ -160,15 +160,15 @@ impl World {
     }
 
     /// Runs a step that must succeed, reopening a corrupted store if necessary.
-    pub(super) fn must(&mut self, step: Step) {
+    pub(super) fn step_or_reopen(&mut self, step: Step) {
         if let Err(failed) = self.step(step) {
-            assert!(self.damaged && failed == Failed::Damaged, "{failed:?}");
+            assert!(self.damaged && failed == StepError::Damaged, "{failed:?}");
             self.step(Step::Reopen).unwrap();
             self.step(step).unwrap();
         }
     }
 
-    fn take(&mut self, reason: u8) -> Result<(), Failed> {
+    fn take(&mut self, reason: u8) -> Result<(), StepError> {
         self.tag += 1;
         let seq = self.uplink.next_seq();
         let mut sample = sample(seq, self.tag);
@@ -203,20 +203,20 @@ impl World {
         let (_, found) = config(&mut self.flash).unwrap();
         let found = found.unwrap_or(0);
         assert!(found == self.committed || found == during_commit, "{found} of {}", self.committed);
-        self.must(Step::Reopen);
-        self.must(Step::Take(0));
+        self.step_or_reopen(Step::Reopen);
+        self.step_or_reopen(Step::Take(0));
         self.drain();
         self.check();
     }
 
     pub(super) fn drain(&mut self) {
-        self.must(Step::Reconnect);
+        self.step_or_reopen(Step::Reconnect);
         loop {
-            self.must(Step::Batch);
+            self.step_or_reopen(Step::Batch);
             if self.under_way.is_empty() {
                 break;
             }
-            self.must(Step::Deliver);
+            self.step_or_reopen(Step::Deliver);
         }
         assert_eq!(self.uplink.waiting(), 0);
     }

@@ -12,17 +12,17 @@ use protocol::{
 };
 use provision::{
     configuration::{Configuration, server_url},
-    device::{Action, Flags, Provisioner, Push, Standing},
+    device::{Action, ActiveConfiguration, Flags, Provisioner, Push},
     failure::Failure,
-    message::{Answer, Identity, Order, decode, encode},
+    message::{Identity, ProvisionCommand, ProvisionResponse, decode, encode},
     seal::MachineKey,
-    state::{NotNow, State},
+    state::{InvalidTransition, State},
     view::View,
 };
 use tokio::sync::mpsc;
 use wearable_core::{device::Event, mode::Mode};
 
-use super::{DeviceError, DeviceEvent, Done, Runner, Wake, answer};
+use super::{DeviceError, DeviceEvent, ReplySender, Runner, Wake, send_reply};
 
 /// How often the pairing countdown is refreshed.
 const TICK: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ pub(super) struct Provisioning {
     provisioner: Provisioner,
     pushes: mpsc::Receiver<Push>,
     /// Actions deferred to the next loop iteration, because opening a port is asynchronous.
-    pub(super) asked: VecDeque<(Action, Done)>,
+    pub(super) asked: VecDeque<(Action, ReplySender)>,
     /// Whether `--provision` was given and provisioning has not yet finished or been cancelled.
     is_wanted: bool,
     /// Whether the code for `--provision` has yet to be shown since the last boot.
@@ -95,26 +95,26 @@ impl Runner {
         {
             self.cable.move_to(configuration.address());
         }
-        self.power_provisioning();
+        self.reset_provisioning();
     }
 
     /// Resets provisioning after a boot: closes the pairing window and resumes any interrupted connection test.
-    pub(super) fn power_provisioning(&mut self) {
+    pub(super) fn reset_provisioning(&mut self) {
         self.device.take_orders();
         self.provisioning.provisioner.close();
         self.provisioning.owes_code = true;
-        self.stand();
+        self.sync_configuration();
         if self.device.tested_note().is_some() {
             self.provisioning.provisioner.resume();
         }
     }
 
     /// Updates the provisioner to match the pairing and configuration stored by the firmware core.
-    fn stand(&mut self) {
+    fn sync_configuration(&mut self) {
         let provisioning = &mut self.provisioning;
         let before = std::mem::replace(&mut provisioning.configuration, self.device.note().and_then(decode));
         let Some(configuration) = &provisioning.configuration else {
-            return provisioning.provisioner.stand(self.device.gateway().map(|_| Standing {
+            return provisioning.provisioner.stand(self.device.gateway().map(|_| ActiveConfiguration {
                 server_url: server_url(ClientKind::Wearable, self.cable.address()),
                 expires: None,
                 timestamp: UnixMillis(0),
@@ -154,21 +154,21 @@ impl Runner {
     }
 
     /// Updates provisioning in response to a firmware event.
-    pub(super) fn follow(&mut self, event: &Event) {
+    pub(super) fn update_provisioning(&mut self, event: &Event) {
         match event {
             Event::Mode { to: Mode::PairingOpen, .. } | Event::ResetDone => {
                 self.provisioning.is_wanted = false;
                 self.provisioning.provisioner.close();
-                self.stand();
+                self.sync_configuration();
             }
             Event::Mode { to: Mode::Unprovisioned, .. } => {
                 if self.provisioning.state() == State::Error {
                     self.provisioning.provisioner.close();
                 }
-                self.stand();
+                self.sync_configuration();
             }
             Event::Mode { from: Mode::Validating, .. } => {
-                self.stand();
+                self.sync_configuration();
                 // A successful connection test would have moved the state past `Validating`.
                 if self.provisioning.state() == State::Validating && self.provisioning.pushes.is_empty() {
                     self.provisioning.provisioner.failed(Failure::ConnectionTest);
@@ -180,46 +180,48 @@ impl Runner {
                 if let Some(kept) = self.provisioning.configuration.clone()
                     && kept.server_url != server_url
                 {
-                    self.keep(&Configuration { server_url, ..kept });
+                    self.save_configuration(&Configuration { server_url, ..kept });
                 }
             }
             _ => {}
         }
     }
 
-    fn keep(&mut self, configuration: &Configuration) -> bool {
+    fn save_configuration(&mut self, configuration: &Configuration) -> bool {
         let is_kept = self.device.keep_note(encode(configuration));
-        self.stand();
+        self.sync_configuration();
         is_kept
     }
 
     /// Executes a provisioning command received from the connected gateway.
-    pub(super) fn obey(&mut self, order: &[u8]) {
+    pub(super) fn handle_gateway_command(&mut self, order: &[u8]) {
         let now = self.clock.now();
         match decode(order) {
-            Some(Order::Show) if self.provisioning.state().is_ready() => {}
-            Some(Order::Show) => self.provisioning.asked.push_back((Action::Start, None)),
-            Some(Order::Erase) => {
+            Some(ProvisionCommand::Show) if self.provisioning.state().is_ready() => {}
+            Some(ProvisionCommand::Show) => self.provisioning.asked.push_back((Action::Start, None)),
+            Some(ProvisionCommand::Erase) => {
                 self.provisioning.provisioner.close();
-                if self.device.factory_reset(&encode(&Answer::Erasing), now) {
+                if self.device.factory_reset(&encode(&ProvisionResponse::Erasing), now) {
                     self.board.forget_gateway();
                 }
             }
-            Some(order @ (Order::Certificate(_) | Order::Authority(..))) => match self.install(order) {
-                Ok(serial) => self.device.answer_order(&encode(&Answer::Installed(serial)), now),
-                Err(failure) => self.wires.tell(DeviceEvent::Device(Event::Refused(failure.to_string()))),
+            Some(order @ (ProvisionCommand::Certificate(_) | ProvisionCommand::Authority(..))) => match self
+                .install(order)
+            {
+                Ok(serial) => self.device.answer_order(&encode(&ProvisionResponse::Installed(serial)), now),
+                Err(failure) => self.wires.emit(DeviceEvent::Device(Event::Refused(failure.to_string()))),
             },
-            Some(Order::Cancel) if self.provisioning.is_open() => {
+            Some(ProvisionCommand::Cancel) if self.provisioning.is_open() => {
                 self.provisioning.asked.push_back((Action::Cancel, None));
             }
-            Some(Order::Renew | Order::Cancel) | None => {}
+            Some(ProvisionCommand::Renew | ProvisionCommand::Cancel) | None => {}
         }
     }
 
-    fn install(&mut self, order: Order) -> Result<[u8; 16], Failure> {
+    fn install(&mut self, order: ProvisionCommand) -> Result<[u8; 16], Failure> {
         let kept = self.provisioning.configuration.as_ref().ok_or(Failure::Certificate)?;
         let (next, certificate) = kept.renewed(order, &kept.certificate()?.key)?;
-        if self.keep(&next) { Ok(certificate.serial) } else { Err(Failure::Configuration) }
+        if self.save_configuration(&next) { Ok(certificate.serial) } else { Err(Failure::Configuration) }
     }
 
     /// Executes pending provisioning actions from the command line, the user and the gateway.
@@ -229,35 +231,35 @@ impl Runner {
             self.provisioning.provisioner.act(Action::Start).await?;
         }
         while let Some((action, done)) = self.provisioning.asked.pop_front() {
-            let outcome = self.take(action).await.map_err(|error| error.to_string());
-            self.settle()?;
+            let outcome = self.apply_provisioning_action(action).await.map_err(|error| error.to_string());
+            self.drain_core()?;
             self.publish();
             match (outcome, done) {
-                (Err(why), None) => self.wires.tell(DeviceEvent::Device(Event::Refused(why))),
-                (outcome, done) => answer(done, outcome),
+                (Err(why), None) => self.wires.emit(DeviceEvent::Device(Event::Refused(why))),
+                (outcome, done) => send_reply(done, outcome),
             }
         }
         Ok(())
     }
 
-    async fn take(&mut self, action: Action) -> anyhow::Result<()> {
+    async fn apply_provisioning_action(&mut self, action: Action) -> anyhow::Result<()> {
         let view = self.view();
         let state = view.provisioning_state;
         match action {
             Action::Show => return Ok(()),
             Action::Start if state == State::Error => {}
             _ if view.buttons().iter().any(|(_, _, offered)| *offered == action) => {}
-            _ => return Err(NotNow(state).into()),
+            _ => return Err(InvalidTransition(state).into()),
         }
         if action == Action::Cancel {
             // If the provisioner is idle, the button opened the pairing window, so only the core needs cancelling.
-            if !is_at_rest(&self.provisioning.seen) {
+            if !is_idle(&self.provisioning.seen) {
                 self.provisioning.provisioner.act(action).await?;
             }
             self.provisioning.is_wanted = false;
         } else {
             MachineKey::own()?;
-            let action = if is_at_rest(&self.provisioning.seen) { Action::Start } else { action };
+            let action = if is_idle(&self.provisioning.seen) { Action::Start } else { action };
             self.provisioning.provisioner.act(action).await?;
         }
         self.settings.pairing = None;
@@ -269,7 +271,7 @@ impl Runner {
     fn view(&mut self) -> View {
         let mut view = self.provisioning.provisioner.view();
         self.provisioning.seen.clone_from(&view);
-        if !is_at_rest(&view) {
+        if !is_idle(&view) {
             return view;
         }
         if let Some(until) = self.device.window_until() {
@@ -287,25 +289,24 @@ impl Runner {
     }
 
     /// Returns the provisioning status, and emits an event if anything but the countdown changed.
-    pub(super) fn tell_provisioning(&mut self) -> View {
+    pub(super) fn publish_provisioning(&mut self) -> View {
         let view = self.view();
         let lasting = Some(View { expiration_time: 0, ..view.clone() });
         if self.provisioning.told != lasting {
             self.provisioning.told = lasting;
-            self.wires.tell(DeviceEvent::Provisioning(Box::new(view.clone())));
+            self.wires.emit(DeviceEvent::Provisioning(Box::new(view.clone())));
         }
         view
     }
 
     /// Returns when to refresh the provisioning status next, or `None` while idle.
     pub(super) fn provisioning_due(&self) -> Option<Monotonic> {
-        (!is_at_rest(&self.provisioning.seen) || self.device.code().is_some())
-            .then(|| self.clock.now() + TICK)
+        (!is_idle(&self.provisioning.seen) || self.device.code().is_some()).then(|| self.clock.now() + TICK)
     }
 
     /// Returns an error if provisioning failed beyond recovery: no retry is possible, there is no previous gateway, and
     /// no user is present.
-    pub(super) fn dead_end(&self) -> Option<DeviceError> {
+    pub(super) fn fatal_provisioning_error(&self) -> Option<DeviceError> {
         let why = self.provisioning.seen.error_message.as_ref()?;
         let has_hope = self.settings.attended
             || self.device.gateway().is_some()
@@ -316,6 +317,6 @@ impl Runner {
     }
 }
 
-const fn is_at_rest(view: &View) -> bool {
+const fn is_idle(view: &View) -> bool {
     matches!(view.provisioning_state, State::NotProvisioned | State::Provisioned)
 }

@@ -9,12 +9,12 @@ const BPM: f64 = 72.0;
 const SETTLED: usize = 20;
 
 /// ECG and PPG test signals, in which `None` is a dropped sample.
-struct Ticks {
+struct FaultySignals {
     ecg: Signal<Option<i32>>,
     light: Signal<Option<[i32; 2]>>,
 }
 
-impl Ticks {
+impl FaultySignals {
     /// Creates a resting patient's signals. `ecg` and `light` corrupt each sample, given its index.
     fn new(
         mut ecg: impl FnMut(usize, i32) -> Option<i32> + 'static,
@@ -47,7 +47,7 @@ impl Values {
     }
 
     /// Whether all values are within `reach` of `truth`, and at least `percent` % of seconds have a value.
-    fn are(&self, truth: u16, reach: u16, percent: usize) -> bool {
+    fn are_accurate(&self, truth: u16, reach: u16, percent: usize) -> bool {
         self.values.iter().all(|value| value.abs_diff(truth) <= reach)
             && 100 * self.values.len() >= percent * self.seconds
     }
@@ -55,8 +55,12 @@ impl Values {
 
 /// Collects heart rate, pulse rate and saturation for `seconds`. `samples` returns each second's number of ECG and PPG
 /// samples.
-fn measure(ticks: Ticks, seconds: usize, mut samples: impl FnMut(usize) -> [usize; 2]) -> [Values; 3] {
-    let Ticks { mut ecg, mut light } = ticks;
+fn measure(
+    ticks: FaultySignals,
+    seconds: usize,
+    mut samples: impl FnMut(usize) -> [usize; 2],
+) -> [Values; 3] {
+    let FaultySignals { mut ecg, mut light } = ticks;
     let mut monitor = monitor();
     let mut values = [(); 3].map(|()| Values::default());
     for second in 0..seconds {
@@ -77,7 +81,7 @@ fn measure(ticks: Ticks, seconds: usize, mut samples: impl FnMut(usize) -> [usiz
     values
 }
 
-fn whole(_: usize) -> [usize; 2] {
+fn nominal_counts(_: usize) -> [usize; 2] {
     [360, 100]
 }
 
@@ -86,14 +90,14 @@ fn dropped_samples_only_scale_rates_proportionally() {
     for seed in 0..4 {
         // Drop 1 % of the samples at random.
         let [mut first, mut second] = [seed, seed + 100].map(|seed| synthetic::noise(seed, 50));
-        let ticks = Ticks::new(
+        let ticks = FaultySignals::new(
             move |_, sample| (first.next() != Some(0)).then_some(sample),
             move |_, sample| (second.next() != Some(0)).then_some(sample),
         );
-        let [heart, pulse, spo2] = measure(ticks, 120, whole);
-        assert!(heart.are(727, 20, 95), "{heart:?}");
-        assert!(pulse.are(727, 25, 90), "{pulse:?}");
-        assert!(spo2.are(946, 15, 90), "{spo2:?}");
+        let [heart, pulse, spo2] = measure(ticks, 120, nominal_counts);
+        assert!(heart.are_accurate(727, 20, 95), "{heart:?}");
+        assert!(pulse.are_accurate(727, 25, 90), "{pulse:?}");
+        assert!(spo2.are_accurate(946, 15, 90), "{spo2:?}");
     }
 }
 
@@ -103,25 +107,27 @@ fn clock_drift_of_400_ppm_is_not_a_stall() {
         let until = |seconds: usize, hz: usize, ppm: usize| seconds * hz * (1_000_000 + ppm) / 1_000_000;
         [(360, 400), (100, 0)].map(|(hz, ppm)| until(second + 1, hz, ppm) - until(second, hz, ppm))
     };
-    let ticks = Ticks::new(|_, sample| Some(sample), |_, sample| Some(sample));
+    let ticks = FaultySignals::new(|_, sample| Some(sample), |_, sample| Some(sample));
     let [heart, pulse, spo2] = measure(ticks, 3600, samples);
-    assert!(heart.are(720, 2, 100) && pulse.are(720, 2, 100) && spo2.are(946, 3, 100));
+    assert!(
+        heart.are_accurate(720, 2, 100) && pulse.are_accurate(720, 2, 100) && spo2.are_accurate(946, 3, 100)
+    );
 }
 
 #[test]
 fn clipped_ecg_still_yields_heart_rate() {
     // Clip at 0.6 mV from the baseline. When the baseline wanders up, R waves lose more than half their height.
-    let ticks = Ticks::new(|_, sample| Some(sample.clamp(4_400, 5_600)), |_, sample| Some(sample));
-    let [heart, ..] = measure(ticks, 60, whole);
-    assert!(heart.are(720, 10, 95), "{heart:?}");
+    let ticks = FaultySignals::new(|_, sample| Some(sample.clamp(4_400, 5_600)), |_, sample| Some(sample));
+    let [heart, ..] = measure(ticks, 60, nominal_counts);
+    assert!(heart.are_accurate(720, 10, 95), "{heart:?}");
 }
 
 #[test]
 fn clipped_ppg_reports_saturation() {
     // The upper half of the infrared pulse is beyond full scale.
     let gain = |[red, infrared]: [i32; 2]| [red, infrared * 291 / 100];
-    let ticks = Ticks::new(|_, sample| Some(sample), move |_, sample| Some(gain(sample)));
-    let [_, pulse, spo2] = measure(ticks, 60, whole);
+    let ticks = FaultySignals::new(|_, sample| Some(sample), move |_, sample| Some(gain(sample)));
+    let [_, pulse, spo2] = measure(ticks, 60, nominal_counts);
     for light in [pulse, spo2] {
         assert!(light.values.is_empty() && light.reasons.contains(&Reason::Saturated), "{light:?}");
     }
@@ -131,28 +137,28 @@ fn clipped_ppg_reports_saturation() {
 fn dropouts_never_cause_wrong_values() {
     // Every 30 s the electrode and the finger are off for 1 s.
     let off = |at: usize, hz: usize| at / hz % 30 == 29;
-    let ticks = Ticks::new(
+    let ticks = FaultySignals::new(
         move |at, sample| Some(if off(at, 360) { 5_000 } else { sample }),
         move |at, sample| Some(if off(at, 100) { [700, 900] } else { sample }),
     );
-    let [heart, pulse, spo2] = measure(ticks, 300, whole);
-    assert!(heart.are(720, 72, 70), "{heart:?}");
-    assert!(pulse.are(720, 50, 50) && pulse.reasons.contains(&Reason::FingerOff), "{pulse:?}");
-    assert!(spo2.are(946, 20, 50), "{spo2:?}");
+    let [heart, pulse, spo2] = measure(ticks, 300, nominal_counts);
+    assert!(heart.are_accurate(720, 72, 70), "{heart:?}");
+    assert!(pulse.are_accurate(720, 50, 50) && pulse.reasons.contains(&Reason::FingerOff), "{pulse:?}");
+    assert!(spo2.are_accurate(946, 20, 50), "{spo2:?}");
 }
 
 #[test]
 fn baseline_steps_never_cause_wrong_values() {
     // The amplifier offset and LED currents change every 30 s.
     let changed = |at: usize, hz: usize| at / hz / 30 % 2 == 1;
-    let ticks = Ticks::new(
+    let ticks = FaultySignals::new(
         move |at, sample| Some(if changed(at, 360) { sample + 3_000 } else { sample }),
         move |at, sample| Some(if changed(at, 100) { sample.map(|counts| counts * 7 / 10) } else { sample }),
     );
-    let [heart, pulse, spo2] = measure(ticks, 300, whole);
-    assert!(heart.are(720, 72, 70), "{heart:?}");
-    assert!(pulse.are(720, 50, 50), "{pulse:?}");
-    assert!(spo2.are(946, 20, 50), "{spo2:?}");
+    let [heart, pulse, spo2] = measure(ticks, 300, nominal_counts);
+    assert!(heart.are_accurate(720, 72, 70), "{heart:?}");
+    assert!(pulse.are_accurate(720, 50, 50), "{pulse:?}");
+    assert!(spo2.are_accurate(946, 20, 50), "{spo2:?}");
 }
 
 #[test]

@@ -1,0 +1,366 @@
+//! Tests of which notifications are due in each alarm state.
+
+use gateway_model::{hours::Hours, view::HoursKind};
+use gateway_ward::fixtures::Clinic;
+use protocol::time::UnixMillis;
+use rand_chacha::{ChaCha8Rng, rand_core::SeedableRng};
+use serde_json::{Value, json};
+
+use super::*;
+
+fn ann(has_buttons: bool) -> Recipient {
+    let kind = if has_buttons { ChannelKind::Telegram } else { ChannelKind::Mail };
+    Recipient { name: "Ann".into(), names: false, kind, now: UnixMillis(0) }
+}
+
+fn call(number: u64, priority: &str, with: &Value) -> StaffCall {
+    let alarm = json!({
+        "alarm": number, "patient": "P001", "name": "Jörg Müßig", "room": "12", "condition": "help", "priority": priority, "state": "on",
+        "since": "", "for_ms": 0, "owner": with["by"], "call": with, "text": "CALL FOR HELP",
+    });
+    StaffCall {
+        included: Vec::new(),
+        alarm: serde_json::from_value(alarm).unwrap(),
+        began: UnixMillis(u64::MAX),
+        asked_since: UnixMillis(1),
+        passed: [].into(),
+        on_duty: vec!["Bob".into()],
+        was_high: priority == "high",
+        simulated: false,
+    }
+}
+
+fn with(how: &str) -> Value {
+    json!({"with": how, "who": "Ann", "by": (how == "taken").then_some("Bob")})
+}
+
+/// Returns all due notifications and confirms each as delivered.
+fn sent(told: &mut Notified, calls: &[StaffCall], reader: &Recipient, is_quiet: bool) -> Vec<Notification> {
+    told.update(calls, reader);
+    told.mark_undelivered(UndeliveredReason::Quiet, calls, reader, is_quiet);
+    let next = || {
+        let due = told.next(calls, reader, is_quiet)?;
+        let note = due.note.clone();
+        told.confirm(due, 1);
+        Some(note)
+    };
+    std::iter::from_fn(next).collect()
+}
+
+#[test]
+fn recovered_channel_gets_current_alarm_and_missed_count() {
+    let (mut told, ann) = (Notified::default(), ann(true));
+    for number in 1..=1_001 {
+        let calls = [call(number, "high", &with("asked"))];
+        told.update(&calls, &ann);
+        assert_eq!(told.mark_undelivered(UndeliveredReason::Down, &calls, &ann, false), [number]);
+        assert!(
+            told.mark_undelivered(UndeliveredReason::Down, &calls, &ann, false).is_empty(),
+            "the failure is recorded only once"
+        );
+    }
+    let kept = json_of(&told);
+    assert!(kept.len() < 300 && !kept.contains("J.M."), "{kept}");
+    let mut told: Notified = serde_json::from_str(&kept).unwrap();
+    let calls = [call(1_001, "high", &with("asked"))];
+    let [alarm, missed] = &sent(&mut told, &calls, &ann, false)[..] else { panic!() };
+    assert_eq!(alarm.title, "!!! room 12, J.M.: CALL FOR HELP");
+    assert!(missed.title.contains("1000 alarms"), "{missed:?}");
+    assert!(sent(&mut told, &calls, &ann, false).is_empty());
+}
+
+#[test]
+fn phone_rings_at_each_escalation_stage() {
+    let (mut told, ann) = (Notified::default(), ann(true));
+    let mut rings = |call: StaffCall| {
+        sent(&mut told, &[call], &ann, false).iter().filter(|note| note.rings.is_some()).count()
+    };
+    assert_eq!(rings(call(1, "high", &json!({"with": "asked", "who": "Bob"}))), 0);
+    assert_eq!(
+        ["asked", "everybody", "unanswered", "taken"].map(|how| rings(call(1, "high", &with(how)))),
+        [1, 1, 1, 0]
+    );
+    assert_eq!(rings(StaffCall { asked_since: UnixMillis(2), ..call(1, "high", &with("asked")) }), 1);
+    assert_eq!(told.entries.len(), 1);
+}
+
+#[test]
+fn quiet_hours_suppress_only_covered_medium_alarms() {
+    for (priority, how, on_duty, rings) in [
+        ("medium", "asked", &["Ann"][..], true),
+        ("medium", "everybody", &["Bob", "Ann"], true),
+        ("high", "everybody", &["Bob"], true),
+        ("medium", "everybody", &["Bob"], false),
+        ("high", "everybody", &[], true),
+        ("high", "unanswered", &["Bob"], true),
+        ("medium", "everybody", &[], true),
+        ("medium", "unanswered", &[], true),
+        ("medium", "unanswered", &["Bob"], true),
+        ("medium", "asked", &["Bob"], true),
+    ] {
+        let (mut told, ann) = (Notified::default(), ann(false));
+        let calls = [StaffCall {
+            on_duty: on_duty.iter().map(ToString::to_string).collect(),
+            ..call(1, priority, &with(how))
+        }];
+        assert_eq!(
+            sent(&mut told, &calls, &ann, true).len(),
+            usize::from(rings),
+            "{priority} {how} {on_duty:?}"
+        );
+        assert_eq!(
+            sent(&mut told, &[], &ann, true).len(),
+            usize::from(rings),
+            "the notification that the alarm is resolved"
+        );
+        assert_eq!(
+            sent(&mut told, &[], &ann, false).len(),
+            usize::from(!rings),
+            "the missed count after quiet hours"
+        );
+    }
+}
+
+#[test]
+fn recurring_alarm_rings_at_most_once_a_minute() {
+    let mut told = Notified::default();
+    for (second, priority, rings) in [
+        (0, "high", 1),
+        (9, "medium", 0),
+        (20, "high", 1),
+        (25, "medium", 0),
+        (30, "high", 0),
+        (80, "high", 1),
+        (199, "high", 0),
+    ] {
+        let ann = Recipient { now: UnixMillis(second * 1_000), ..ann(false) };
+        assert_eq!(
+            sent(&mut told, &[call(1, priority, &with("asked"))], &ann, false).len(),
+            rings,
+            "{second}"
+        );
+    }
+}
+
+#[test]
+fn phone_rings_when_escalation_returns_to_the_nurse() {
+    let (mut told, ann) = (Notified::default(), ann(false));
+    let rings = ["Ann", "Bob", "Ann"].map(|who| {
+        sent(&mut told, &[call(1, "high", &json!({"with": "asked", "who": who}))], &ann, false).len()
+    });
+    assert_eq!(rings, [1, 0, 1]);
+}
+
+#[test]
+fn outdated_notifications_are_superseded_or_closed() {
+    for (kind, earlier) in [(ChannelKind::Mail, &[][..]), (ChannelKind::Ntfy, &["Earlier"])] {
+        let (mut told, ann) = (Notified::default(), Recipient { kind, ..ann(false) });
+        let calls = ["asked", "everybody", "taken"].map(|how| vec![call(1, "high", &with(how))]);
+        let notes = calls
+            .iter()
+            .chain([&Vec::new()])
+            .flat_map(|calls| sent(&mut told, calls, &ann, false))
+            .collect::<Vec<_>>();
+        let heads = Vec::from_iter(notes.iter().map(|note| note.title.split([' ', ':']).next().unwrap()));
+        assert_eq!(heads, [&["!!!", "!!!"], earlier, &["Bob", "Resolved"]].concat());
+        assert!(told.entries.is_empty());
+    }
+}
+
+#[test]
+fn simulated_label_survives_a_restart() {
+    let (mut told, ann) = (Notified::default(), ann(true));
+    sent(&mut told, &[StaffCall { simulated: true, ..call(1, "high", &with("asked")) }], &ann, false);
+    let mut told: Notified = serde_json::from_str(&json_of(&told)).unwrap();
+    let notes = sent(&mut told, &[call(1, "high", &with("everybody"))], &ann, false);
+    assert!(notes.len() == 2 && notes.iter().all(|note| note.title.ends_with("(SIMULATED)")), "{notes:?}");
+}
+
+#[test]
+fn button_token_is_valid_once_for_one_alarm_and_run() {
+    let (mut told, ann) = (Notified::default(), ann(true));
+    let (calls, alarm) = ([call(u64::MAX, "high", &with("asked"))], (u64::MAX, u64::MAX));
+    let ticket = |told: &mut Notified| {
+        let data = sent(told, &calls, &ann, false).remove(0).buttons.remove(0).1;
+        assert!(data.len() <= 64, "{data}");
+        data.rsplit_once(':').unwrap().1.to_owned()
+    };
+    let first = ticket(&mut told);
+    assert!(!told.redeem_ticket((u64::MAX, 5), &first), "an alarm number reused after a restore");
+    assert!(told.redeem_ticket(alarm, &first) && !told.redeem_ticket(alarm, &first));
+    let second = ticket(&mut told);
+    let mut told: Notified = serde_json::from_str(&json_of(&told)).unwrap();
+    assert!(!told.redeem_ticket(alarm, "") && !told.redeem_ticket(alarm, &second));
+    let third = ticket(&mut told);
+    assert!(told.redeem_ticket(alarm, &third));
+}
+
+#[test]
+fn phone_number_is_sent_only_if_names_are_enabled() {
+    let mut calls = [call(1, "high", &with("asked"))];
+    calls[0].alarm.phone = Some("030 1234".into());
+    for names in [false, true] {
+        let notes = sent(&mut Notified::default(), &calls, &Recipient { names, ..ann(false) }, false);
+        assert_eq!(format!("{notes:?}").contains("030 1234"), names);
+    }
+}
+
+fn rings(told: &mut Notified, calls: &[StaffCall], reader: &Recipient, is_quiet: bool) -> usize {
+    sent(told, calls, reader, is_quiet).iter().filter(|note| note.rings.is_some()).count()
+}
+
+fn ann_at(second: u64) -> Recipient {
+    Recipient { now: UnixMillis(second * 1_000), ..ann(true) }
+}
+
+#[test]
+fn a_reminder_rings_its_former_owner_in_quiet_hours() {
+    let mut told = Notified::default();
+    let reminder = StaffCall { asked_since: UnixMillis(2), ..call(1, "medium", &with("asked")) };
+    let course = [call(1, "medium", &with("asked")), call(1, "medium", &with("taken")), reminder];
+    assert_eq!(course.map(|call| rings(&mut told, &[call], &ann(true), true)), [1, 0, 1]);
+}
+
+#[test]
+fn a_medium_alarm_rings_when_it_returns() {
+    let calls = [call(1, "medium", &with("asked"))];
+    let mut latched = calls.clone();
+    latched[0].alarm.state = State::Latched;
+    for (between, is_delivered) in [(&[][..], true), (&[], false), (&latched, true)] {
+        let (mut told, ann) = (Notified::default(), ann(true));
+        sent(&mut told, &calls, &ann, false);
+        told.update(between, &ann);
+        if is_delivered {
+            assert_eq!(rings(&mut told, between, &ann, false), 0);
+        }
+        assert_eq!(rings(&mut told, &calls, &ann, false), 1, "{between:?} {is_delivered}");
+    }
+}
+
+#[test]
+fn unanswered_alarms_share_one_repeat_a_minute() {
+    let calls = Vec::from_iter((1..=20).map(|number| call(number, "high", &with("unanswered"))));
+    let mut told = Notified::default();
+    assert_eq!(rings(&mut told, &calls, &ann_at(0), false), 20);
+    let repeats = (10..22 * 60).step_by(10).map(|second| rings(&mut told, &calls, &ann_at(second), false));
+    assert_eq!(repeats.sum::<usize>(), 20);
+    assert!(told.entries.len() == 20 && told.entries.iter().all(|entry| entry.is_repeat));
+}
+
+#[test]
+fn repeats_do_not_accumulate_during_an_outage() {
+    let (mut told, calls) =
+        (Notified::default(), [1, 2].map(|number| call(number, "high", &with("unanswered"))));
+    sent(&mut told, &calls, &ann_at(0), false);
+    for ann in (2..60).map(|minute| ann_at(minute * 60)) {
+        told.update(&calls, &ann);
+        assert!(matches!(
+            told.next(&calls, &ann, false).unwrap().what,
+            NotificationKind::Ring { is_repeat: true, .. }
+        ));
+        assert!(told.mark_undelivered(UndeliveredReason::Down, &calls, &ann, false).is_empty());
+    }
+    assert_eq!(told.entries.len(), 3);
+}
+
+#[test]
+fn an_alarm_repeats_after_the_clock_is_set_back() {
+    let (mut told, calls) = (Notified::default(), [call(1, "high", &with("unanswered"))]);
+    assert_eq!(
+        [9_000, 9_120, 100, 101].map(|second| rings(&mut told, &calls, &ann_at(second), false)),
+        [1, 1, 1, 0]
+    );
+}
+
+/// A nurse in the property test. `rota` and `quiet` are daily periods, as start hour and length.
+struct Nurse {
+    name: &'static str,
+    rota: (u64, u64),
+    quiet: (u64, u64),
+    phone: Notified,
+    /// The alarm's age in seconds when the phone last rang.
+    rang: Option<u64>,
+}
+
+#[tokio::test]
+async fn unaccepted_alarm_repeats_under_any_rota_and_quiet_hours() {
+    for seed in 0..24 {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut below = |end: u64| rng.next_u64() % end;
+        let (mut clinic, mut nurses) = (Clinic::new().await, Vec::new());
+        for name in ["Ann", "Bob", "Cat"] {
+            let (rota, quiet) = ((below(24), 1 + below(12)), (below(24), 12 + below(12)));
+            clinic.hire(name).await;
+            for (kind, (first, count)) in [(HoursKind::Rota, rota), (HoursKind::Quiet, quiet)] {
+                clinic.set_hours(name, kind, &format!("{first}-{}", (first + count) % 24)).await;
+            }
+            nurses.push(Nurse { name, rota, quiet, phone: Notified::default(), rang: None });
+        }
+        // Shortly before Ann's shift begins or ends.
+        let start = (24 + nurses[0].rota.0 + below(2) * nurses[0].rota.1) * 3_600 - below(600);
+        let (is_high, over, accepted) = (seed % 2 == 1, 30 * (1 + below(90)), 30 * (40 + below(20)));
+        let interval = if is_high { 120 } else { 600 };
+        clinic.wait(start).await;
+        clinic.find(Some(if is_high { Priority::High } else { Priority::Medium }));
+        for age in (0..accepted + 240).step_by(30) {
+            if is_high && age == over {
+                clinic.find(None);
+            }
+            if age == accepted {
+                clinic.accept("Bob");
+            }
+            if below(12) == 0 {
+                clinic.restart().await;
+                for nurse in &mut nurses {
+                    nurse.phone = serde_json::from_str(&json_of(&nurse.phone)).unwrap();
+                }
+            }
+            let case = format!("seed {seed}, after {age} s");
+            let is_in = |(first, count): (u64, u64)| ((start + age) / 3_600 + 24 - first) % 24 < count;
+            let is_covered = nurses.iter().any(|nurse| is_in(nurse.rota));
+            let (calls, now) = (clinic.ward.notifications().calls().unwrap(), clinic.ward.now().wall);
+            for Nurse { name, rota, quiet, phone, rang } in &mut nurses {
+                let reader = Recipient { name: (*name).into(), now, ..ann(true) };
+                let count = rings(
+                    phone,
+                    &calls,
+                    &reader,
+                    clinic.ward.personnel().has_quiet_hours_now(&name.to_lowercase()),
+                );
+                let sleeps = !is_high && is_covered && age < 300 && is_in(*quiet) && !is_in(*rota);
+                let is_overdue = rang.is_none_or(|rang| age - rang >= interval);
+                if age >= accepted || sleeps || age > 300 && !is_overdue {
+                    assert_eq!(count, 0, "{name} is disturbed: {case}");
+                } else if is_overdue && (age >= 120 || !is_covered) {
+                    assert_eq!(count, 1, "{name} is not called: {case}");
+                }
+                *rang = (count > 0).then_some(age).or(*rang);
+            }
+            assert!(nurses.iter().any(|nurse| nurse.rang.is_some()), "no phone rang: {case}");
+            let gaps = clinic.coverage().uncovered.map(|hours| hours.parse::<Hours>().unwrap());
+            let gap = gaps.and_then(|gaps| gaps.began(host::plain::local(now).unwrap().datetime()));
+            assert_eq!(gap.is_none(), is_covered, "{case}");
+            clinic.wait(30).await;
+        }
+    }
+}
+
+#[test]
+fn merged_alarm_is_not_reported_as_resolved() {
+    let (mut told, ann) = (Notified::default(), ann(false));
+    let [first, second] = [1, 2].map(|number| call(number, "high", &with("asked")));
+    assert_eq!(sent(&mut told, &[first.clone(), second], &ann, false).len(), 2);
+    let notes = sent(&mut told, &[StaffCall { included: vec![2], ..first }], &ann, false);
+    let [update] = &notes[..] else { panic!("{notes:?}") };
+    assert!(update.replaces.is_some() && update.title.starts_with("!!!"), "{update:?}");
+}
+
+#[test]
+fn no_alarm_is_reported_as_resolved_during_an_arrest() {
+    let (mut told, ann) = (Notified::default(), ann(true));
+    let [first, mut arrest] = [1, 2].map(|number| call(number, "high", &with("asked")));
+    arrest.alarm.condition = "no_heartbeat".parse().unwrap();
+    sent(&mut told, &[first], &ann, false);
+    let notes = sent(&mut told, &[arrest], &ann, false);
+    assert!(notes[1].title.starts_with("Earlier:"), "{notes:?}");
+}

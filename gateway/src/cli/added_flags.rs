@@ -1,0 +1,57 @@
+//! Flags that were added to a command after its release. A released variant cannot gain a field, so it declares such a flag with
+//! `#[command(arg = ..)]`, and the value travels in its `CommonArgs`, which must be its first field.
+
+use std::time::Duration;
+
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+
+use super::time_args::time_of_day;
+
+pub(super) const REMIND_HIGH: &str = "remind-high";
+pub(super) const REMIND_MEDIUM: &str = "remind-medium";
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct AddedFlags {
+    pub(super) yes: bool,
+    /// `--until` was a time of day, without a date.
+    pub(super) is_time_of_day: bool,
+    pub(super) remind_high: Option<Duration>,
+    pub(super) remind_medium: Option<Duration>,
+}
+
+pub(super) fn yes(help: &'static str) -> Arg {
+    Arg::new("yes").long("yes").action(ArgAction::SetTrue).help(help)
+}
+
+pub(super) fn duration(name: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).long(name).value_name("TIME").value_parser(host::command_line::parse_duration).help(help)
+}
+
+impl FromArgMatches for AddedFlags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let until =
+            matches.try_get_raw("until").ok().flatten().and_then(|mut values| values.next()?.to_str());
+        let duration = |name| matches.try_get_one::<Duration>(name).ok().flatten().copied();
+        Ok(Self {
+            yes: matches.try_get_one::<bool>("yes").ok().flatten() == Some(&true),
+            is_time_of_day: until.map(str::trim).and_then(time_of_day).is_some(),
+            remind_high: duration(REMIND_HIGH),
+            remind_medium: duration(REMIND_MEDIUM),
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Args for AddedFlags {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}

@@ -1,0 +1,253 @@
+//! Patient assignment and sessions for MQTT monitors. A session lasts while the device sends.
+//!
+//! A device's first message assigns it to the patient named in its topic. Later assignments are manual, so that a
+//! device left switched on cannot readmit a discharged patient.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use gateway_model::{
+    actor::Actor,
+    journal::{JournalEvent, KeyStep, Stay},
+    view::KeyView,
+};
+use gateway_store::{StoreError, WriteTx, hospital::HospitalDevice};
+use host::entropy::random_bytes;
+use protocol::{
+    error::Fault,
+    id::{KeyId, PatientId, WearableName},
+    time::{Monotonic, UnixMillis},
+};
+
+use super::{
+    MqttMonitors, Source,
+    decryption::ValidatedReading,
+    keys::{KeyError, key_event},
+};
+use crate::{inputs::Feed, people::stay_event, services::MqttService, state::sessions::SessionEnd};
+
+/// A monitor counts as disconnected once its values have been stale for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+pub(super) struct Session {
+    pub(super) feed: Feed,
+    /// When the last message arrived. `limit` is the age at which values become stale.
+    pub(super) heard: Monotonic,
+    pub(super) limit: Duration,
+    /// Whether the last reading was too old to display. `is_undated` means that it had no plausible timestamp.
+    pub(super) is_late: bool,
+    pub(super) is_undated: bool,
+    /// The device timestamp and arrival time of the last reading that was displayed ahead of a backlog.
+    pub(super) previewed: Option<(UnixMillis, UnixMillis)>,
+    /// Whether no sample of this session has been stored yet.
+    pub(super) is_new: bool,
+}
+
+impl Session {
+    pub(super) fn is_open(&self) -> bool {
+        self.feed.ended().is_none()
+    }
+}
+
+/// The details from a device's first message that are saved in its stored record.
+struct FirstContact {
+    hospital: String,
+    patient: Option<PatientId>,
+    is_simulated: bool,
+    taken: UnixMillis,
+}
+
+impl MqttMonitors {
+    fn first_contact(
+        &self,
+        opened @ ValidatedReading { bed, vitals, .. }: &ValidatedReading,
+    ) -> Option<(WearableName, FirstContact)> {
+        let stored = &self.devices.get(&bed.device)?.stored;
+        if stored.hospital.is_some() && (vitals.simulated || !stored.is_made_up) {
+            return None;
+        }
+        // If two hospitals use the same patient id, use the device's name as the patient id to keep them apart.
+        let ending = format!("_{}", bed.patient);
+        let has_ending = |name: &&WearableName| {
+            let from = name.as_str().len().saturating_sub(ending.len());
+            name.as_str().get(from..).is_some_and(|end| end.eq_ignore_ascii_case(&ending))
+        };
+        let is_alone = self.devices.keys().filter(has_ending).count() == 1;
+        let patient = if is_alone { Some(bed.patient.clone()) } else { bed.device.as_str().parse().ok() };
+        let (hospital, taken) = (bed.hospital.clone(), opened.taken());
+        Some((bed.device.clone(), FirstContact { hospital, patient, is_simulated: vitals.simulated, taken }))
+    }
+}
+
+impl FirstContact {
+    /// Stores a device's first contact and assigns its patient. In production, a SIMULATED device is never assigned to
+    /// an existing patient.
+    fn save(
+        self,
+        ledger: &WriteTx<'_>,
+        mut device: HospitalDevice,
+        is_production: bool,
+        now: UnixMillis,
+    ) -> Result<Vec<JournalEvent>, StoreError> {
+        let (by, mut happened) = (Actor::program("the device's first message"), Vec::new());
+        (device.hospital, device.is_made_up) = (Some(self.hospital), false);
+        if let (Some(named), false) = (self.patient, ledger.was_worn(device.id)?) {
+            let alike = ledger.alike(&named)?;
+            let patient = alike.first().filter(|_| !alike.contains(&named)).cloned().unwrap_or(named);
+            let person = ledger.person(&patient)?;
+            if person.is_some() && is_production && self.is_simulated {
+                return Ok(happened);
+            }
+            let is_new = person.is_none() && ledger.erasure(&patient)?.is_none();
+            if is_new {
+                ledger.admit(&patient, now)?;
+                device.is_made_up = self.is_simulated;
+                happened.push(stay_event(Stay::Admitted {}, &patient, &by));
+            }
+            if is_new || person.is_some_and(|person| person.discharged.is_none()) {
+                let assignment = KeyId::from_bytes(random_bytes());
+                ledger.bind_sender(device.id, &device.name, assignment, &patient, self.taken)?;
+                happened.push(key_event(KeyStep::Assigned { patient }, &device.name, &by));
+            }
+        }
+        ledger.save_hospital_device(&device)?;
+        ledger.append_events(&happened, now)?;
+        Ok(happened)
+    }
+}
+
+impl MqttService<'_> {
+    /// Assigns patients to devices that are sending for the first time. Unknown patients are admitted without a name.
+    pub(super) async fn register_first_contacts(self, opened: &[ValidatedReading]) -> Result<(), StoreError> {
+        let greetings: BTreeMap<_, _> =
+            opened.iter().rev().filter_map(|opened| self.hospital().first_contact(opened)).collect();
+        if greetings.is_empty() {
+            return Ok(());
+        }
+        let (names, now, is_production) =
+            (greetings.keys().cloned().collect(), self.ward.now().wall, self.ward.is_production());
+        let kept = self.ward.store.write(move |ledger| {
+            let mut happened = Vec::new();
+            for (name, greeting) in greetings {
+                let device = ledger.hospital_device(&name)?.ok_or(StoreError::UnknownClient)?;
+                happened.extend(greeting.save(ledger, device, is_production, now)?);
+            }
+            Ok(happened)
+        });
+        for happening in kept.await? {
+            match &happening {
+                JournalEvent::Patient { patient, .. } => drop(self.ward.admissions().refresh(patient).await),
+                JournalEvent::Key { step: KeyStep::Assigned { patient }, device, .. } => {
+                    self.apply_assignment(device, patient);
+                }
+                _ => {}
+            }
+            self.ward.publish(happening);
+        }
+        self.reload_devices(names).await.map(drop)
+    }
+
+    fn apply_assignment(self, name: &WearableName, patient: &PatientId) {
+        let Some(id) = self.hospital().devices.get(name).map(|device| device.stored.id) else { return };
+        self.ward.with_alarms(|state, now| state.assign_source(patient, id, Some(name.to_string()), now));
+    }
+
+    /// Assigns an unassigned MQTT monitor to a patient, regardless of the patient named in its topic.
+    ///
+    /// # Errors
+    /// See [`KeyError`] for the possible causes.
+    pub async fn assign_device(
+        self,
+        name: &str,
+        patient: &PatientId,
+        by: &Actor,
+    ) -> Result<Vec<KeyView>, KeyError> {
+        let HospitalDevice { id, name, .. } = self.keyed_device(name)?;
+        let assigned = key_event(KeyStep::Assigned { patient: patient.clone() }, &name, by);
+        let called = name.clone();
+        let mark_as_real = move |ledger: &WriteTx<'_>| {
+            let device = ledger.hospital_device(&called)?;
+            device.map_or(Ok(()), |device| {
+                ledger.save_hospital_device(&HospitalDevice { is_made_up: false, ..device })
+            })
+        };
+        self.ward.inputs().assign(id, &name, patient, assigned, mark_as_real).await?;
+        self.reload_devices(vec![name.clone()]).await?;
+        self.keys(Some(name.as_str())).await
+    }
+
+    /// Opens sessions for as many assigned devices as possible, without writing to the store. Returns the devices
+    /// skipped because their rows are corrupt; retrying them would block the others.
+    pub(super) async fn open_sessions(
+        self,
+        opened: &[ValidatedReading],
+        source: &Source,
+    ) -> Result<Vec<WearableName>, Fault> {
+        let _alone = self.ward.seating.lock().await;
+        let absent: BTreeMap<_, _> = {
+            let hospital = self.hospital();
+            let names = opened.iter().map(|opened| &opened.bed.device);
+            let absent = names.filter(|name| !hospital.sessions.get(name).is_some_and(Session::is_open));
+            let absent = absent.filter_map(|name| Some((name, hospital.devices.get(name)?)));
+            let assigned = absent.filter(|(_, device)| !device.is_nobodys);
+            assigned.map(|(name, device)| (name, device.stored.id)).collect()
+        };
+        if !absent.is_empty() {
+            self.end_hospital_sessions();
+        }
+        let (mut all, mut damaged) = (Ok(()), Vec::new());
+        for (name, id) in absent {
+            let feed = match self.ward.inputs().attach(id, &source.url, source.cadence).await {
+                Ok(Some(session)) => session,
+                Ok(None) | Err(Fault::DeniedUnknown) => {
+                    self.hospital().devices.entry(name.clone()).and_modify(|device| device.is_nobodys = true);
+                    continue;
+                }
+                Err(fault) => {
+                    match self.ward.store.read(move |view| view.next_seq(id)).await {
+                        Err(StoreError::Damaged(_)) => damaged.push(name.clone()),
+                        _ => all = Err(fault),
+                    }
+                    continue;
+                }
+            };
+            let session = Session {
+                feed,
+                heard: self.ward.now().mono,
+                limit: source.cadence.age_limit(),
+                is_late: false,
+                is_undated: false,
+                previewed: None,
+                is_new: true,
+            };
+            self.hospital().sessions.insert(name.clone(), session);
+        }
+        all.map(|()| damaged)
+    }
+
+    /// Closes the MQTT monitor sessions that the ward has ended or whose device has stopped sending.
+    pub(crate) fn end_hospital_sessions(self) {
+        let now = self.ward.now().mono;
+        let is_over = |_: &WearableName, session: &mut Session| {
+            // Discard queued requests, because an MQTT monitor cannot receive commands.
+            while session.feed.next_request().is_some() {}
+            !session.is_open() || now.since(session.heard) > session.limit + IDLE_TIMEOUT
+        };
+        for (_, Session { feed, .. }) in self.hospital().sessions.extract_if(.., is_over) {
+            let end = feed.ended().unwrap_or_else(|| {
+                SessionEnd::Lost("no messages from the device are arriving through the broker".into())
+            });
+            feed.close(end);
+        }
+    }
+
+    /// Whether the patient exists only in a simulation: a simulated device created the record, which has no name, no
+    /// other device and no computer.
+    pub(super) fn is_simulated_patient(self, device: &HospitalDevice, patient: &PatientId) -> bool {
+        let state = self.ward.state();
+        device.is_made_up
+            && state.directory.get(patient).is_none_or(|person| person.details.name.is_none())
+            && state.devices.worn_by(patient).len() <= 1
+            && !state.directory.paired().contains(patient)
+    }
+}

@@ -1,0 +1,253 @@
+//! Turns MQTT monitor readings into samples, which are scored, displayed and evaluated immediately. Samples are
+//! committed together with their replay markers, so a message redelivered after a crash is stored only once.
+
+use std::{collections::BTreeMap, mem, time::Duration};
+
+use futures_util::future::join_all;
+use gateway_model::settings::Profile;
+use gateway_store::{WriteTx, hospital::ReplayWindowUpdate};
+use hospital::{Bed, Refusal, envelope::Content, score, score::Score};
+use protocol::{
+    error::Fault,
+    id::{ClientId, DeviceId, WearableName},
+    reading::Method,
+    time::UnixMillis,
+    vitals::Sample,
+};
+use tokio::time::sleep;
+
+use super::{Device, Message, MqttMonitors, Source, assignment::Session, decryption::ValidatedReading};
+use crate::{
+    inputs::{Feed, RETRY, Report},
+    services::MqttService,
+};
+
+/// How long a write waits so that the samples of all devices can share one commit.
+const GROUP_COMMIT_DELAY: Duration = Duration::from_millis(2);
+
+/// One device's samples that are waiting to be stored.
+struct Unsaved {
+    feed: Feed,
+    samples: Vec<Sample>,
+    marks: Vec<ReplayWindowUpdate>,
+    sent: Vec<UnixMillis>,
+    begins_session: bool,
+}
+
+type ByDevice = BTreeMap<(DeviceId, WearableName), Unsaved>;
+
+impl MqttService<'_> {
+    /// Processes a batch of MQTT messages. On success, each is stored or counted as dropped, and may be acknowledged.
+    /// Waits for as long as writes fail, and must not be cancelled. Returns the median age of the readings, which one
+    /// slow device clock cannot skew.
+    ///
+    /// # Errors
+    /// Fails if the gateway is stopping or the store fails. No message may be acknowledged then.
+    pub async fn ingest_messages(self, messages: &[Message<'_>], source: &Source) -> Result<Duration, Fault> {
+        let opened: Vec<ValidatedReading> =
+            messages.iter().filter_map(|message| self.open_and_count(message)).collect();
+        let mut ages: Vec<Duration> = opened.iter().map(ValidatedReading::age).collect();
+        ages.sort_unstable();
+        let Some(&median) = ages.get(ages.len() / 2) else { return Ok(Duration::ZERO) };
+        let _alone = self.ward.taking.lock().await;
+        while let Err(error) = self.register_first_contacts(&opened).await {
+            if !error.is_of_the_disk() {
+                return Err(error.into());
+            }
+            sleep(RETRY).await;
+        }
+        let damaged = self.open_sessions(&opened, source).await?;
+        let mut unsaved = ByDevice::new();
+        let mut is_whole = true;
+        for opened in opened {
+            let hospital = &mut *self.hospital();
+            match self.ingest_reading(hospital, &opened, &mut unsaved) {
+                Ok(()) => {}
+                Err(Refusal::Replay) if opened.is_repeat => {}
+                Err(Refusal::NoPatient) if damaged.contains(&opened.bed.device) => {
+                    hospital.drop_message(Some(opened.bed.device), Refusal::NotStored, self.ward.now().mono);
+                }
+                // The device's session has just ended. Fail the batch so that the broker redelivers the message.
+                Err(Refusal::NoPatient)
+                    if hospital.devices.get(&opened.bed.device).is_some_and(|device| !device.is_nobodys) =>
+                {
+                    is_whole = false;
+                }
+                Err(why) => hospital.drop_message(Some(opened.bed.device), why, self.ward.now().mono),
+            }
+        }
+        let saved = unsaved.into_iter().map(|((id, name), unsaved)| self.save_readings(id, name, unsaved));
+        if join_all(saved).await.contains(&false) {
+            // Check whether the whole store is down. If so, fail the batch instead of dropping one device's messages.
+            self.ward.store.write(|_| Ok(())).await?;
+        }
+        if is_whole { Ok(median) } else { Err(Fault::DeniedBusy) }
+    }
+
+    /// Displays and evaluates new messages that are still behind a backlog at the broker. They are stored and counted
+    /// later, when they arrive in order.
+    pub async fn preview_messages(self, messages: &[Message<'_>], source: &Source) {
+        let open = |message: &Message<'_>| {
+            let (bed, hospital) = (Bed::of(message.topic)?, self.hospital());
+            hospital
+                .open(message, &bed, hospital.parse_envelope(message, &bed).ok()?, self.ward.profile())
+                .ok()
+        };
+        let opened: Vec<ValidatedReading> = messages.iter().filter_map(open).collect();
+        self.open_sessions(&opened, source).await.ok();
+        for opened in &opened {
+            let hospital = &mut *self.hospital();
+            let Ok((device, session)) = self.session_for(hospital, opened) else { continue };
+            let time = opened.vitals.time.unwrap_or(opened.arrived);
+            let was_set_right = |last| last > opened.arrived && opened.dated().is_some();
+            if session.previewed.is_none_or(|(last, _)| time > last || was_set_right(last)) {
+                session.previewed = Some((time, opened.arrived));
+                let report = self.report(device, session, opened, score::of(&opened.vitals.values));
+                session.feed.preview(report);
+            }
+        }
+    }
+
+    fn open_and_count(self, message: &Message<'_>) -> Option<ValidatedReading> {
+        let (bed, began, mut hospital) = (Bed::of(message.topic), self.ward.clock.elapsed(), self.hospital());
+        let opened = bed.as_ref().ok_or(Refusal::Malformed).and_then(|bed| {
+            let envelope = hospital.parse_envelope(message, bed)?;
+            match envelope.content {
+                Content::Sealed(_) => hospital.encrypted += 1,
+                Content::Plain(_) => hospital.plain += 1,
+            }
+            hospital.open(message, bed, envelope, self.ward.profile())
+        });
+        match opened {
+            Ok(ValidatedReading { mark: Some(_), .. }) => {
+                hospital.latencies.decryption.observe(self.ward.clock.elapsed() - began);
+            }
+            Ok(_) => {}
+            Err(Refusal::Replay) if message.is_repeat => {}
+            Err(why) => hospital.drop_message(bed.map(|bed| bed.device), why, self.ward.now().mono),
+        }
+        opened.ok()
+    }
+
+    /// Returns the device and session for a reading. Repeats the revocation and replay checks, because either result
+    /// may have changed since decryption.
+    fn session_for<'a>(
+        self,
+        hospital: &'a mut MqttMonitors,
+        opened: &ValidatedReading,
+    ) -> Result<(&'a mut Device, &'a mut Session), Refusal> {
+        hospital.refuse_replay(opened)?;
+        let device =
+            hospital.devices.get_mut(&opened.bed.device).filter(|device| device.stored.revoked.is_none());
+        let device = device.ok_or(Refusal::Revoked)?;
+        let session = hospital.sessions.get_mut(&opened.bed.device).filter(|session| session.is_open());
+        let is_made_up =
+            |session: &Session| self.is_simulated_patient(&device.stored, session.feed.patient());
+        if opened.vitals.simulated && self.ward.is_production() && !session.as_deref().is_some_and(is_made_up)
+        {
+            return Err(Refusal::Simulated);
+        }
+        Ok((device, session.ok_or(Refusal::NoPatient)?))
+    }
+
+    fn ingest_reading(
+        self,
+        hospital: &mut MqttMonitors,
+        opened: &ValidatedReading,
+        unsaved: &mut ByDevice,
+    ) -> Result<(), Refusal> {
+        let began = self.ward.clock.elapsed();
+        let (device, session) = self.session_for(hospital, opened)?;
+        let score = score::of(&opened.vitals.values);
+        let report = self.report(device, session, opened, score);
+        let sample = session.feed.submit(report);
+        let heard = &mut device.heard;
+        heard.key = opened.mark.map(|(key, _)| key);
+        heard.taken += 1;
+        heard.decrypted += u64::from(opened.mark.is_some());
+        let is_usual = self.ward.profile().map_or(session.is_new, |profile| profile == Profile::Development);
+        log(opened, score, is_usual);
+
+        let unsaved =
+            unsaved.entry((device.stored.id, device.stored.name.clone())).or_insert_with(|| Unsaved {
+                feed: session.feed.clone(),
+                samples: Vec::new(),
+                marks: Vec::new(),
+                sent: Vec::new(),
+                begins_session: false,
+            });
+        unsaved.begins_session |= mem::take(&mut session.is_new);
+        unsaved.samples.push(sample);
+        unsaved.marks.extend(opened.mark.map(|(key, mark)| {
+            let forgotten = hospital.windows.entry(key).or_default().take(mark, opened.arrived);
+            ReplayWindowUpdate { key, new: Some(mark), forgotten }
+        }));
+        if let Some(sent) = opened.sent.filter(|sent| *sent <= opened.arrived) {
+            hospital.latencies.receive.observe(opened.arrived.since(sent));
+            unsaved.sent.push(sent);
+        }
+        hospital.latencies.processing.observe(self.ward.clock.elapsed() - began);
+        Ok(())
+    }
+
+    /// Converts a message to a report and updates its device's last-seen time.
+    fn report(
+        self,
+        device: &mut Device,
+        session: &mut Session,
+        opened: &ValidatedReading,
+        score: Option<Score>,
+    ) -> Report {
+        device.heard.last = Some((opened.bed.clone(), opened.arrived));
+        session.heard = self.ward.now().mono;
+        (session.is_late, session.is_undated) = (opened.age() > session.limit, opened.dated().is_none());
+        let method = if opened.is_protected() { Method::MONITOR } else { Method::INSECURE_LINK };
+        Report {
+            taken: opened.corrected_time(session.previewed),
+            simulated: opened.vitals.simulated,
+            quantities: opened.vitals.quantities(method, score),
+        }
+    }
+
+    /// Stores one device's readings and returns whether that succeeded.
+    async fn save_readings(
+        self,
+        id: DeviceId,
+        name: WearableName,
+        Unsaved { feed, samples, marks, sent, begins_session }: Unsaved,
+    ) -> bool {
+        let now = self.ward.now().wall;
+        let with_them = move |ledger: &WriteTx<'_>| {
+            if begins_session {
+                ledger.seen(&ClientId::Wearable(id), None, now)?;
+            }
+            marks.iter().try_for_each(|marks| ledger.update_replay_window(marks))
+        };
+        let stored = feed.store(&samples, GROUP_COMMIT_DELAY, with_them).await;
+        let (now, mut hospital) = (self.ward.now(), self.hospital());
+        match &stored {
+            Ok(_) => {
+                sent.iter().for_each(|sent| hospital.latencies.end_to_end.observe(now.wall.since(*sent)));
+            }
+            // Drop these samples: retrying one device's corrupt rows would block all other devices.
+            Err(fault) => {
+                let why =
+                    if *fault == Fault::DeniedUnknown { Refusal::NoPatient } else { Refusal::NotStored };
+                samples.iter().for_each(|_| hospital.drop_message(Some(name.clone()), why, now.mono));
+            }
+        }
+        stored.is_ok()
+    }
+}
+
+/// Logs a reading if `is_usual` is set or `VITALWARD_LOG=hospital=debug` is enabled.
+fn log(opened: &ValidatedReading, score: Option<Score>, is_usual: bool) {
+    let ValidatedReading { bed: Bed { device, patient, .. }, vitals, mark, .. } = opened;
+    if is_usual || tracing::enabled!(target: "hospital", tracing::Level::DEBUG) {
+        let (verb, form) = if mark.is_some() { ("Decrypted", "encrypted") } else { ("PLAIN", "plain") };
+        let score = score.map_or_else(|| "no score".into(), |score| format!("{:.2}", score.normalized));
+        let simulated = if vitals.simulated { " | SIMULATED" } else { "" };
+        tracing::info!(target: "hospital", "{verb} vitals from {device} | Patient: {patient}{simulated}");
+        tracing::info!(target: "hospital", "{form} | {device} | Score: {score}{simulated}");
+    }
+}

@@ -1,0 +1,77 @@
+//! Exports a patient's vital signs as CSV, streamed page by page.
+
+use std::io;
+
+use axum::{
+    body::Body,
+    extract::Query,
+    http::header::{CONTENT_DISPOSITION, CONTENT_TYPE},
+    response::{IntoResponse, Response},
+};
+use futures_util::stream;
+use gateway_model::{arguments::PAGE, event::SampleView, request::Request};
+use gateway_reports::record::samples::csv;
+use serde::Deserialize;
+
+use crate::request::{HttpError, WebCaller};
+
+/// Query parameters for the export: the patient, and the period in Unix milliseconds.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ExportQuery {
+    patient: String,
+    since: u64,
+    until: u64,
+}
+
+/// The export's pagination state.
+struct ExportCursor {
+    visitor: WebCaller,
+    wanted: ExportQuery,
+    before: Option<u64>,
+    is_first: bool,
+}
+
+pub(crate) async fn vitals(
+    visitor: WebCaller,
+    Query(wanted): Query<ExportQuery>,
+) -> Result<Response, HttpError> {
+    let name = format!("attachment; filename=\"vitals-{}.csv\"", file_name_part(&wanted.patient));
+    let mut next = ExportCursor { visitor, wanted, before: None, is_first: true };
+    // Fetch the first page now, so that an error is returned before the download starts.
+    let first = next.part().await?;
+    let parts = stream::unfold((Ok(first), next), async |(part, mut next)| {
+        let part = part.transpose()?;
+        // Abort the download on a later error, so that a partial file does not look complete.
+        let following = next.part().await.map_err(|HttpError(stop)| io::Error::other(stop.to_string()));
+        Some((part, (following, next)))
+    });
+    let head = [(CONTENT_TYPE, "text/csv; charset=utf-8".to_owned()), (CONTENT_DISPOSITION, name)];
+    Ok((head, Body::from_stream(parts)).into_response())
+}
+
+/// Reduces an id to characters that are safe in a file name.
+fn file_name_part(id: &str) -> String {
+    id.chars().filter(|letter| letter.is_ascii_alphanumeric() || *letter == '-').take(40).collect()
+}
+
+impl ExportCursor {
+    /// The next page of CSV rows, newest first; `None` at the end.
+    async fn part(&mut self) -> Result<Option<String>, HttpError> {
+        let ExportQuery { patient, since, until } = &self.wanted;
+        let request = Request::Vitals {
+            patient: patient.clone(),
+            last: PAGE,
+            before: self.before,
+            since_ms: Some(*since),
+            until_ms: Some(*until),
+        };
+        let samples = self.visitor.execute(request).await?;
+        let samples: Vec<SampleView> = serde_json::from_value(samples).unwrap_or_default();
+        let is_first = std::mem::take(&mut self.is_first);
+        if let Some(last) = samples.last() {
+            (self.before, self.wanted.until) = (last.cursor, last.taken_ms().unwrap_or(self.wanted.until));
+        }
+        Ok((is_first || !samples.is_empty()).then(|| csv(&samples, is_first)))
+    }
+}
