@@ -119,11 +119,11 @@ impl Worn {
         if let Some(rhythm) = report.rhythm {
             self.analysis.add((device, sample), rhythm, limits, timing, evaluated);
         }
-        for (index, course) in self.arrests.iter_mut().enumerate() {
+        for (index, (course, rule)) in self.arrests.iter_mut().zip(&ARRESTS).enumerate() {
             if is_current && report.has_pulse && course.add_normal(Place::Within, at) {
                 continue;
             }
-            let ((condition, lead, delays), is_present) = (ARRESTS[index], report.arrests()[index]);
+            let ((condition, lead, delays), is_present) = (*rule, report.arrests().get(index).copied().flatten());
             let arrest = Reading {
                 place: if condition == Condition::HeartbeatUnconfirmed {
                     Place::Beyond(Side::Low)
