@@ -1,4 +1,4 @@
-# Gateway, broker, Node-RED and three SIMULATED patients, for this machine alone: docs/old-devices.md.
+# Gateway, broker, Node-RED and three SIMULATED patients, for this machine alone: docs/guides/devices/legacy-devices.md.
 #
 #   docker compose up
 #   docker compose exec gateway gateway web      a link that signs you in to the ward

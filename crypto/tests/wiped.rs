@@ -230,7 +230,7 @@ fn pairing_key_is_wiped() {
 }
 
 /// The only known unwiped secret is `spake2`'s copy of the password. If this test fails, the crate has been fixed:
-/// update `pake.rs` and docs/security.md, and make `pairing_key_is_wiped` search for the password too.
+/// update `pake.rs` and docs/reference/cryptography.md, and make `pairing_key_is_wiped` search for the password too.
 #[test]
 fn pairing_password_is_not_wiped() {
     let freed = freed(&HALF, || drop(Pake::start_a(&mut Fixed(&SECRET), &HALF, b"a", b"b")));

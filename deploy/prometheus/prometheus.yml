@@ -1,4 +1,4 @@
-# Prometheus beside a gateway with [metrics] listen = "127.0.0.1:8000". See docs/metrics.md.
+# Prometheus beside a gateway with [metrics] listen = "127.0.0.1:8000". See docs/guides/integrations/metrics.md.
 global:
   # A live device's value is current for 12 seconds: a longer interval can miss it.
   scrape_interval: 5s

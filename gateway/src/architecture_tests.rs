@@ -1,4 +1,4 @@
-//! Architecture rules that the compiler cannot enforce (docs/architecture.md), checked against the sources.
+//! Architecture rules that the compiler cannot enforce (docs/development/architecture.md), checked against the sources.
 
 use std::{fs, path::Path};
 
@@ -79,7 +79,7 @@ fn layers_do_not_import_what_is_forbidden_to_them() {
             found.extend(names.iter().map(|name| format!("{path} uses {name}")));
         }
     }
-    assert!(found.is_empty(), "see docs/architecture.md: {found:#?}");
+    assert!(found.is_empty(), "see docs/development/architecture.md: {found:#?}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The clinic's gateway: receives vitals without loss, and broadcasts emergencies to patients with proof of delivery.
 //!
-//! This crate holds the configuration, start-up and command line. `docs/architecture.md` describes the `gateway-*`
+//! This crate holds the configuration, start-up and command line. `docs/development/architecture.md` describes the `gateway-*`
 //! crates below it.
 
 #![cfg_attr(

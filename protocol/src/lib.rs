@@ -2,7 +2,7 @@
 //! bytes, the time and randomness, and gets back events and bytes to send.
 //!
 //! Modules by topic:
-//! - Wire format: [`opcode`], [`frame`], [`message`]; specified in `docs/protocol.md`
+//! - Wire format: [`opcode`], [`frame`], [`message`]; specified in `docs/reference/protocol.md`
 //! - Starting a session: [`pairing`] once, then [`handshake`] (full login) or [`handshake::resume`]
 //! - Session traffic: [`session`] (records), [`vitals`] and their [`reading`]s, [`alert`] (alerts and receipts),
 //!   [`group`] (broadcast key)

@@ -1,4 +1,4 @@
-//! Checks that the tables, labels, limits and worked examples in `docs/protocol.md` match the code.
+//! Checks that the tables, labels, limits and worked examples in `docs/reference/protocol.md` match the code.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -33,8 +33,8 @@ use vitalward_protocol::{
 };
 
 fn document() -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/protocol.md");
-    fs::read_to_string(path).expect("docs/protocol.md is there")
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/protocol.md");
+    fs::read_to_string(path).expect("docs/reference/protocol.md is there")
 }
 
 /// The cells of every table row below a heading, up to the next heading.

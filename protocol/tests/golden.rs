@@ -2,7 +2,7 @@
 //!
 //! `tests/golden/NN-NAME.hex` holds one frame per opcode. `tests/golden/session.json` holds complete exchanges with
 //! every random value, frame, key and hash, and `suites.json` does the same for suites 3 and 4. Keys and hashes are
-//! recomputed from the frames and random values with the formulas in `docs/protocol.md`, independently of the code
+//! recomputed from the frames and random values with the formulas in `docs/reference/protocol.md`, independently of the code
 //! under test.
 //!
 //! `BLESS=1 cargo test -p vitalward-protocol --test golden` rewrites the files; review the diff.

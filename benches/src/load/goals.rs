@@ -39,7 +39,7 @@ fn time_ms(mut work: impl FnMut()) -> f64 {
 }
 
 /// Builds the result rows for patient clients. `peers` holds the results of the baseline server, mosquitto and
-/// nats-server. docs/load.md explains the missed goals and the lower bounds.
+/// nats-server. docs/reference/load.md explains the missed goals and the lower bounds.
 pub(super) fn patient_rows(
     ours: &GatewayResults,
     peers: &[Option<Figures>; 3],

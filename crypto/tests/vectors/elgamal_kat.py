@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Known answers for ElGamal signatures and the KEM, computed from docs/protocol.md's formulas with Python's
+"""Known answers for ElGamal signatures and the KEM, computed from docs/reference/protocol.md's formulas with Python's
 own integers, hashlib and hmac; nothing here comes from the Rust code but the group's numbers.
 
     python3 elgamal_kat.py > elgamal_kat.json

@@ -295,7 +295,7 @@ impl MonitorHarness {
         let readings = self.monitor.readings();
         assert_eq!(readings, self.monitor.clone().readings());
         let Readings { heart_rate, pulse_rate, respiration, spo2, perfusion, .. } = readings;
-        // Readings must be within the measurement ranges in docs/signals.md.
+        // Readings must be within the measurement ranges in docs/reference/signals.md.
         assert_in_range(heart_rate, 30..=3000);
         assert_in_range(pulse_rate, 30..=3000);
         assert_in_range(respiration, 30..=1200);

@@ -6,7 +6,7 @@
 //! - From findings to alarms: `signs`, `episode`, `deterioration`, `late` and `administration`
 //! - From alarms to people: `escalation` (escalation), and here accepting, reminders and sound
 //!
-//! `docs/alarms.md` states the guarantees that these rules implement.
+//! `docs/concepts/guarantees.md` states the guarantees that these rules implement.
 
 mod administration;
 mod alarm;

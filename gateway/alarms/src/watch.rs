@@ -119,7 +119,7 @@ impl DeviceSigns {
         if let Some(rhythm) = report.rhythm {
             self.analysis.add((device, sample), rhythm, limits, timing, evaluated);
         }
-        for (index, course) in self.arrests.iter_mut().enumerate() {
+        for (index, (course, rule)) in self.arrests.iter_mut().zip(&ARRESTS).enumerate() {
             if is_current && report.has_pulse && course.add_normal(LimitZone::Within, at) {
                 continue;
             }

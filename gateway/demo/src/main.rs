@@ -63,8 +63,8 @@ async fn run(args: &Args, form: OutputMode) -> anyhow::Result<Exit> {
     if form == OutputMode::Plain {
         voice.print(&format!("Open the ward in a browser on this machine: {link}\nThe link works once, within 10 minutes; afterwards sign in as Nurse A, PIN {PIN}.\n"));
     }
-    let story = DemoScript { patients, length: None, phone: args.phone.is_some() };
-    if story.phone {
+    let script = DemoScript { patients, length: None, phone: args.phone.is_some() };
+    if script.phone {
         let mut terminate = signal(SignalKind::terminate())?;
         tokio::select! {
             signed_in = phone::sign_in(&ward, &voice) => signed_in?,
@@ -73,8 +73,8 @@ async fn run(args: &Args, form: OutputMode) -> anyhow::Result<Exit> {
         }
     }
     let told = match form {
-        OutputMode::Screen => run_with_console(&mut ward, story, &link).await?,
-        OutputMode::Plain | OutputMode::Json => run_with_line_output(&mut ward, story, args.length()).await?,
+        OutputMode::Screen => run_with_console(&mut ward, script, &link).await?,
+        OutputMode::Plain | OutputMode::Json => run_with_line_output(&mut ward, script, args.length()).await?,
     };
     let alerts = ward.gateway().broadcasts().alerts(ALERTS).await?;
     let stocks = ward.stop().await;
@@ -110,15 +110,15 @@ struct ScriptOutcome {
 
 async fn run_with_line_output(
     ward: &mut Ward,
-    story: DemoScript,
+    script: DemoScript,
     length: Duration,
 ) -> anyhow::Result<ScriptOutcome> {
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let failed = ward.failed();
-    let limit = length + if story.phone { phone::USER_TIMEOUT } else { OVERTIME };
-    let story = DemoScript { length: Some(length), ..story }.tell(ward);
+    let limit = length + if script.phone { phone::USER_TIMEOUT } else { OVERTIME };
+    let script = DemoScript { length: Some(length), ..script }.tell(ward);
     let told = tokio::select! {
-        told = tokio::time::timeout(limit, story) => told,
+        told = tokio::time::timeout(limit, script) => told,
         failure = failed => return Ok(ScriptOutcome { broken: Some(failure.into()), interrupted: false }),
         _ = interrupt.recv() => return Ok(ScriptOutcome { broken: None, interrupted: true }),
         _ = terminate.recv() => return Ok(ScriptOutcome { broken: None, interrupted: true }),
@@ -128,7 +128,7 @@ async fn run_with_line_output(
 }
 
 /// Shows the console while the demo script runs in the background.
-async fn run_with_console(ward: &mut Ward, story: DemoScript, link: &str) -> anyhow::Result<ScriptOutcome> {
+async fn run_with_console(ward: &mut Ward, script: DemoScript, link: &str) -> anyhow::Result<ScriptOutcome> {
     let target = Target { id: None, data_dir: Some(ward.data_dir().to_owned()) };
     let about = vec![
         format!("A SIMULATED ward: try any key; q quits. The nurses' PIN is {PIN}."),
@@ -137,12 +137,12 @@ async fn run_with_console(ward: &mut Ward, story: DemoScript, link: &str) -> any
     let mut console = pin!(console::run_with(OutputMode::Screen, &target, None, about));
     let mut failed = pin!(ward.failed());
     let mut stopped = pin!(ward.asked_to_stop());
-    let mut story = pin!(story.tell(ward));
+    let mut script = pin!(script.tell(ward));
     let mut told = ScriptOutcome::default();
     let mut is_told = false;
     loop {
         tokio::select! {
-            ended = &mut story, if !is_told => {
+            ended = &mut script, if !is_told => {
                 is_told = true;
                 told.broken = ended.err();
             }

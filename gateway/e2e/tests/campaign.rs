@@ -1,4 +1,4 @@
-//! `cargo campaign --cycles 1000`: the command line of the crash campaign (docs/testing.md).
+//! `cargo campaign --cycles 1000`: the command line of the crash campaign (docs/development/testing.md).
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -8,9 +8,9 @@
     reason = "this test program prints its results and may panic"
 )]
 
-#[path = "story/campaign/mod.rs"]
+#[path = "system/campaign/mod.rs"]
 mod campaign;
-#[path = "story/support"]
+#[path = "system/support"]
 #[allow(dead_code, reason = "the other helpers are used by the end-to-end tests")]
 mod support {
     mod clock;

@@ -1,4 +1,4 @@
-//! Replication to a replica that can replace the gateway (docs/second-machine.md, decision 52). The primary opens the
+//! Replication to a replica that can replace the gateway (docs/guides/administration/replication.md, decision 52). The primary opens the
 //! connection, so after an outage it finds out whether it has been superseded before it serves clients.
 //!
 //! | topic | module |

@@ -150,7 +150,7 @@ async fn list_or_set(
 
 fn list(all: &[ChannelView]) -> String {
     if all.is_empty() {
-        return "alarms are only on screens. To notify phones, add [telegram], [ntfy] or [mail] to the configuration file: docs/phones.md".into();
+        return "alarms are only on screens. To notify phones, add [telegram], [ntfy] or [mail] to the configuration file: docs/guides/administration/notifications.md".into();
     }
     let rows = all.iter().map(|one| {
         let gets = match (&one.who, one.names) {

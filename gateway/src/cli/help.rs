@@ -76,7 +76,7 @@ const LISTS: [&str; 6] = ["patients", "wearables", "devices", "alarms", "alerts"
 const HINTS: [(&str, &str); 2] = [
     (
         "replace",
-        "for a wearable: gateway revoke W001 (add --lost if it is lost), then: gateway pair --wearable P001 (docs/wearables.md); for a patient app: gateway pair P001 --replace",
+        "for a wearable: gateway revoke W001 (add --lost if it is lost), then: gateway pair --wearable P001 (docs/guides/devices/pairing.md); for a patient app: gateway pair P001 --replace",
     ),
     (
         "labels",

@@ -26,7 +26,7 @@ pub struct RevokeArgs {
     #[arg(long, conflicts_with_all = ["whom", "wearable"])]
     patient: Option<PatientId>,
     /// Revoke this device, by name or UUID prefix.
-    #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "selectors")]
+    #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "whom")]
     wearable: Option<String>,
     /// The device is lost or stolen. If it is paired again, its unsent data is discarded, since another person may have
     /// worn it.

@@ -236,7 +236,7 @@ mod tests {
         ("erased separately, unless shared with other patients", "recent alerts recipients receipts"),
         ("erasure waits until the table has no rows for the patient", "samples holds"),
         (
-            "signed or chained: they keep the id, and docs/record.md says so",
+            "signed or chained: they keep the id, and docs/guides/administration/patient-records.md says so",
             "journal audit tree drills disputes",
         ),
         ("retains the id so that it is never reused", "erased"),

@@ -1,4 +1,4 @@
-//! The bodies of PROVISION frames, used during provisioning and in later sessions. `docs/protocol.md` specifies the
+//! The bodies of PROVISION frames, used during provisioning and in later sessions. `docs/reference/protocol.md` specifies the
 //! encoding.
 //!
 //! ```text

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""An independent implementation of docs/protocol.md: decrypts and verifies session.json and suites.json without any
+"""An independent implementation of docs/reference/protocol.md: decrypts and verifies session.json and suites.json without any
 Vitalward code.
 
 Needs Python 3.8+ and the package `cryptography`; suite 4 needs its version 46 or later for ML-KEM. Ascon-AEAD128 is written
@@ -171,7 +171,7 @@ def frames(scene):
 
 # --- Signatures ---
 
-PAGE = (HERE / "../../../docs/protocol.md").read_text()
+PAGE = (HERE / "../../../docs/reference/protocol.md").read_text()
 
 
 def constant(name):

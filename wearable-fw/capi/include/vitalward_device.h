@@ -97,8 +97,8 @@ typedef struct vw_value {
     uint16_t calibration; /* Version of the calibration behind it; 0 where none is needed. */
     int8_t exponent;      /* -9 to 9. */
     uint8_t quality;      /* 0 to 100, or VW_NOT_ASSESSED. */
-    uint8_t method;       /* How it was measured; 0: read from a sensor. The numbers are in docs/protocol.md. */
-    uint8_t missing;      /* 0: there is a value. Else 1 + the reason's number in docs/protocol.md (1 + 4: finger off). */
+    uint8_t method;       /* How it was measured; 0: read from a sensor. The numbers are in docs/reference/protocol.md. */
+    uint8_t missing;      /* 0: there is a value. Else 1 + the reason's number in docs/reference/protocol.md (1 + 4: finger off). */
 } vw_value;
 
 /* Kinds of events, and what number and text are. */

@@ -1,7 +1,7 @@
 //! Scores rhythm alarms over the whole path, from a recording to the gateway's alarm rules.
 //!
 //! `cases` reads the labelled records, `bed` plays them, `reference` compares alarms with annotations, `measures` computes the
-//! figures and `output` adds the details to the result. The method is described in docs/simulator.md.
+//! figures and `output` adds the details to the result. The method is described in docs/reference/simulator.md.
 
 mod bed;
 mod cases;

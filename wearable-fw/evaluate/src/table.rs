@@ -45,7 +45,7 @@ const fn title(set: Set) -> &'static str {
 
 /// The table's footnote, which explains the peer and coverage columns.
 const FOOTNOTE: &str = "\
-Peers: other open-source software, run offline on similar recordings; see docs/signals.md.
+Peers: other open-source software, run offline on similar recordings; see docs/reference/signals.md.
 Coverage: the percentage of the reference data that a result covers. Not a medical device.";
 
 /// Writes the table of metrics, grouped by set.

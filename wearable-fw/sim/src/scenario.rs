@@ -1,7 +1,7 @@
 //! Scenario files, which define a simulated patient and a timeline of commands, and the built-in scenarios.
 //!
 //! Any command in [`act`](crate::act) except `stop` can be scheduled. The same file, recordings and seed give the same
-//! signals. The format is described in docs/simulator.md.
+//! signals. The format is described in docs/reference/simulator.md.
 
 use std::{
     error::Error as _,

@@ -1,5 +1,5 @@
 //! Measures how well `protocol::waveform` compresses the bundled recordings in one-second batches.
-//! `cargo test -p wearable-sim --test waveform -- --nocapture` prints the figures in docs/protocol.md.
+//! `cargo test -p wearable-sim --test waveform -- --nocapture` prints the figures in docs/reference/protocol.md.
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "the test may panic and prints its results")]
 
 use protocol::waveform::Packed;

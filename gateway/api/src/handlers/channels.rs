@@ -57,7 +57,7 @@ impl Handle<op::AddChannel> for Api {
         let Some(server) = channels(self, by).into_iter().find(|one| one.kind == kind && one.who.is_none())
         else {
             let said = format!(
-                "the configuration file has no [{kind}] section; add it as described in docs/phones.md, and restart the gateway"
+                "the configuration file has no [{kind}] section; add it as described in docs/guides/administration/notifications.md, and restart the gateway"
             );
             return Err(ErrorCode::NotSetUp.error(said));
         };

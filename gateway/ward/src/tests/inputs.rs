@@ -1,4 +1,4 @@
-//! An input that uses only the public interface, as "Add an input" in `docs/architecture.md` describes.
+//! An input that uses only the public interface, as "Add an input" in `docs/development/architecture.md` describes.
 
 use gateway_model::journal::KeyStep;
 use protocol::cadence::Cadence;

@@ -102,7 +102,7 @@ pub struct Hotspot {
 
 impl Hotspot {
     /// Starts the task, which joins the configured network, if any, and waits for the button. `radio` is the
-    /// manufacturer's radio control program (docs/appliance.md); `None` simulates the radio. For `granted`, see
+    /// manufacturer's radio control program (docs/guides/devices/wifi-setup.md); `None` simulates the radio. For `granted`, see
     /// [`Self::grant`]. The callback receives every status change and must not block.
     pub fn start(
         data_dir: &Path,

@@ -2,7 +2,7 @@
 //!
 //! `trace` filters the ECG. `oscillation`, `standstill` and `obscured` read it without relying on beats; `complexes` classifies the beats
 //! of `ecg`, and `ventricular` and `rates` count them. `pulses` can contradict a finding, and `circulation` notices when
-//! they stop. `analysis` combines the results. Method and limits: docs/rhythms.md.
+//! they stop. `analysis` combines the results. Method and limits: docs/reference/rhythms.md.
 
 mod analysis;
 mod circulation;

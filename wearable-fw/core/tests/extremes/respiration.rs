@@ -1,5 +1,5 @@
 //! Tests of the PPG respiratory rate across all pulse and breathing rates. `--nocapture` prints the figures for
-//! `docs/signals.md`.
+//! `docs/reference/signals.md`.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! Recorded ventricular fibrillation (VF) under SIMULATED disturbances, without the finger sensor.
 //!
-//! Each case follows another patient's ordinary ECG, so that no alarm is already ringing. Prints the table under "Tuning" in docs/rhythms.md.
+//! Each case follows another patient's ordinary ECG, so that no alarm is already ringing. Prints the table under "Tuning" in docs/reference/rhythms.md.
 #![expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,

@@ -34,7 +34,7 @@ fn chip() -> (Chip, Uplink) {
     (flash, uplink)
 }
 
-/// Checks the capacity formula in docs/firmware.md.
+/// Checks the capacity formula in docs/reference/firmware.md.
 #[test]
 fn one_mebibyte_holds_documented_sample_count() {
     let bytes = encode_sample(&whole_sample(Seq(5_000))).len();

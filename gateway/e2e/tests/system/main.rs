@@ -62,7 +62,7 @@ mod restore;
 mod rhythms;
 mod rotation;
 mod score;
-mod second_machine;
+mod replication;
 mod secrecy;
 mod stall;
 mod storage;

@@ -180,7 +180,7 @@ impl Ward {
     /// Waits until the journal has a matching event. An alarm's event line is printed before it is stored.
     #[track_caller]
     pub(crate) fn wait_for_journal(&self, wanted: &Value) {
-        self.spot.start("gateway", &["follow", "--reader", "story", "--after", "0"]).wait(wanted);
+        self.spot.start("gateway", &["follow", "--reader", "test", "--after", "0"]).wait(wanted);
     }
 
     /// Kills the gateway with SIGKILL and restarts it at once.

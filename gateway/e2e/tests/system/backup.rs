@@ -89,7 +89,7 @@ fn full_backup_drive_is_reported_and_keeps_the_last_backup() {
     let spot = TestHost::new();
     let stick = spot.path().join("stick");
     fs::create_dir(&stick).unwrap();
-    let mount = format!("mount -t tmpfs -o size=2m story {} && exec \"$@\"", stick.display());
+    let mount = format!("mount -t tmpfs -o size=2m test {} && exec \"$@\"", stick.display());
     let ward = Ward::launched(spot, &[namespace, &["sh", "-c", &mount, "sh"]].concat(), &[]);
     let view = ward.cli_json(&["backup", stick.to_str().unwrap()]);
     assert_eq!((&view["trouble"], &view["same_disk"]), (&Value::Null, &json!(false)));

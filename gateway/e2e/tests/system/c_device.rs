@@ -18,7 +18,7 @@ use crate::{
     vitals::has_no_gap,
 };
 
-/// Path of the example program, compiled and linked as described in docs/makers.md.
+/// Path of the example program, compiled and linked as described in docs/guides/devices/building-a-device.md.
 static DEVICE: LazyLock<PathBuf> = LazyLock::new(|| {
     // The C library's features force a rebuild of these crates. Optimising them would take longer than the tests.
     let quickly = ["vitalward-protocol", "wearable-core"]

@@ -164,14 +164,14 @@ pub(crate) fn namespace() -> Option<&'static [&'static str]> {
     let ways: [&'static [&'static str]; 2] = [&["unshare", "-m"], &["unshare", "-rm"]];
     ways.into_iter().find(|way| {
         let mut command = Command::new(way[0]);
-        command.args(&way[1..]).args(["sh", "-c", "mount -t tmpfs -o size=1m story /mnt"]);
+        command.args(&way[1..]).args(["sh", "-c", "mount -t tmpfs -o size=1m test /mnt"]);
         command.output().is_ok_and(|out| out.status.success())
     })
 }
 
 /// Reports that a test was skipped because namespaces are unavailable.
-pub(crate) fn skipped(story: &str) {
-    let skipped = format!("\n*** SKIPPED: {story} needs namespaces of its own (root, or unshare -r) ***\n\n");
+pub(crate) fn skipped(test: &str) {
+    let skipped = format!("\n*** SKIPPED: {test} needs namespaces of its own (root, or unshare -r) ***\n\n");
     // Write to stderr directly, because the test harness captures `eprintln!`.
     std::io::stderr().write_all(skipped.as_bytes()).unwrap();
 }
@@ -183,7 +183,7 @@ fn full_disk_at_start_up_is_reported() {
     ward.gateway().signal("TERM");
     ward.take_gateway().end().assert_exit(0, &[]);
     // Copy the data directory onto a small tmpfs mounted at the same path, and fill that.
-    let fill = "cp -a \"$1\" \"$1.kept\" && mount -t tmpfs -o size=3m,mode=700 story \"$1\" && cp -a \"$1.kept/.\" \"$1\" &&
+    let fill = "cp -a \"$1\" \"$1.kept\" && mount -t tmpfs -o size=3m,mode=700 test \"$1\" && cp -a \"$1.kept/.\" \"$1\" &&
         rm -r \"$1.kept\" && { cat /dev/zero > \"$1/filler\"; shift; exec \"$@\"; }";
     let (folder, gateway) = (ward.folder(), path_of("gateway"));
     let (folder, gateway) = (folder.to_str().unwrap(), gateway.to_str().unwrap());
@@ -243,7 +243,7 @@ fn client_on_read_only_disk_shows_alerts_without_receipts() {
 pub(crate) fn on_a_small_disk(spot: TestHost, options: &[&str]) -> Option<Ward> {
     let folder = spot.path().join("gateway-D001");
     fs::create_dir(&folder).unwrap();
-    let mount = format!("mount -t tmpfs -o size=12m,mode=700 story {} && exec \"$@\"", folder.display());
+    let mount = format!("mount -t tmpfs -o size=12m,mode=700 test {} && exec \"$@\"", folder.display());
     let launcher = [namespace()?, &["sh", "-c", &mount, "sh"]].concat();
     let mut ward = Ward::launched(spot, &launcher, options);
     ward.use_mount_namespace();

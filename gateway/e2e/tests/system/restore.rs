@@ -210,7 +210,7 @@ fn restore_reports_a_full_target_disk() {
     let database = fs::metadata(stick.join("vitalward-D001/ward.db")).unwrap().len();
     // One disk is too small for the database; the other holds it but has no space to re-encrypt it.
     for size in [database / 2, database + 65_536] {
-        let mount = format!("mount -t tmpfs -o size={size} story {} && exec \"$@\"", new.display());
+        let mount = format!("mount -t tmpfs -o size={size} test {} && exec \"$@\"", new.display());
         let mut command = ward.spot.command(namespace[0], &namespace[1..]);
         command.args(["sh", "-c", &mount, "sh"]).arg(path_of("gateway")).arg("restore").arg(&stick);
         command.args(["--recovery-key", "-", "--data-dir"]).arg(new.join("gateway-D001"));

@@ -157,7 +157,7 @@ fn clients_rediscover_a_gateway_whose_address_changed() {
 #[test]
 fn service_restarts_after_a_crash_but_not_after_stop() {
     let systemd = "[ -x /lib/systemd/systemd ] && umount -l /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup && \
-                   mkdir /sys/fs/cgroup/story-$$ && echo $$ > /sys/fs/cgroup/story-$$/cgroup.procs && \
+                   mkdir /sys/fs/cgroup/test-$$ && echo $$ > /sys/fs/cgroup/test-$$/cgroup.procs && \
                    mount -t tmpfs none /run && mkdir -p /run/systemd/system /run/user/0 && \
                    export XDG_RUNTIME_DIR=/run/user/0 HOME=$VITALWARD_HOME && \
                    { setpriv --pdeathsig KILL /lib/systemd/systemd --user >&2 & } && \

@@ -46,11 +46,11 @@ struct Board {
 
 impl Bench {
     /// Prints SKIP and returns `None` if the emulator or image is not configured.
-    fn new(story: &str) -> Option<Self> {
+    fn new(test: &str) -> Option<Self> {
         let [qemu, image] = [QEMU, IMAGE].map(|name| {
             let given = std::env::var_os(name);
             if given.is_none() {
-                println!("SKIP {story}: {name} is not set; run .ci/board, which sets it");
+                println!("SKIP {test}: {name} is not set; run .ci/board, which sets it");
             }
             given
         });

@@ -21,7 +21,7 @@ pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(45);
 /// same features as `cargo test --workspace`, so nothing is compiled twice.
 static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| match std::env::var_os("VITALWARD_PROGRAMS") {
     Some(folder) => folder.into(),
-    None => cargo_build(&["--workspace", "--bins", "--test", "story"]),
+    None => cargo_build(&["--workspace", "--bins", "--test", "system"]),
 });
 
 /// Runs `cargo build` with this test's profile and returns the output directory.

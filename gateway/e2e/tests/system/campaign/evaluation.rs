@@ -1,4 +1,4 @@
-//! Compares the gateway's stored data with the expected history. docs/testing.md defines each count.
+//! Compares the gateway's stored data with the expected history. docs/development/testing.md defines each count.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -87,7 +87,7 @@ impl Region {
     /// Prints the counts.
     #[track_caller]
     pub(crate) fn assert_received_once(&self, clinic: &Clinic, day: &str) {
-        let rows = clinic.ward.cli(&["follow", "--reader", "story", "--after", "0", "--once"]).lines;
+        let rows = clinic.ward.cli(&["follow", "--reader", "test", "--after", "0", "--once"]).lines;
         let rows: Vec<_> = rows
             .iter()
             .map(|row| format!("({}, {}::timestamptz)", row["n"], row["time"]).replace('"', "'"))

@@ -78,13 +78,13 @@ impl Replica {
 /// Asserts that `vitals` has each acknowledged sample exactly once, and prints the counts.
 #[track_caller]
 #[expect(clippy::print_stdout, reason = "the test prints its counts")]
-fn assert_none_lost(story: &str, acknowledged: u64, vitals: &Value) {
+fn assert_none_lost(test: &str, acknowledged: u64, vitals: &Value) {
     let found = numbers(vitals);
     let once: BTreeSet<u64> = found.iter().copied().collect();
     let (lost, doubled) =
         ((1..=acknowledged).filter(|seq| !once.contains(seq)).count(), found.len() - once.len());
     println!(
-        "{story}: acknowledged {acknowledged}, found on the replica {}, lost {lost}, doubled {doubled}",
+        "{test}: acknowledged {acknowledged}, found on the replica {}, lost {lost}, doubled {doubled}",
         once.len()
     );
     assert_eq!((lost, doubled), (0, 0));

@@ -211,7 +211,7 @@ fn failback_works_with_a_clock_one_day_behind() {
 }
 
 #[test]
-#[ignore = "a measurement: cargo stories --release -- --ignored --nocapture what_the_second_disk_adds"]
+#[ignore = "a measurement: cargo e2e --release -- --ignored --nocapture what_the_second_disk_adds"]
 fn what_the_second_disk_adds_to_a_promise() {
     let (alone, both) = (Ward::open(), Ward::open());
     let _second = Replica::beside(&both);
