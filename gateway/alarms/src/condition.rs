@@ -199,7 +199,7 @@ impl Condition {
     pub fn said(self) -> String {
         match self {
             Self::NoHeartbeat => "NO HEARTBEAT".into(),
-            Self::Help => "CALL FOR HELP".into(),
+            Self::Help => "CALLS FOR HELP".into(),
             Self::DevicesDisagree => "no heartbeat on one device, a pulse on another".into(),
             Self::NoPulse => "no pulse found".into(),
             Self::TooLow(sign) => format!("{} too low", sign.label()),

@@ -215,7 +215,7 @@ impl BedLabel {
             whence: alarm.whence(),
             calls: Some(alarm.priority).filter(|priority| *priority > Priority::Low),
             terse,
-            ends: if is_answered { ", ends by itself within 15 min" } else { "" },
+            ends: if is_answered { ", ends 15 min after accepting" } else { "" },
             ..Self::new(&text, alarm.lasts(later))
         }
     }
@@ -228,17 +228,17 @@ impl BedLabel {
         Self { lasts: word.lasts.or(lasts), ..word }
     }
 
-    /// The full label: `NO HEARTBEAT for 7 min (Ann has it)`.
+    /// The full label: `NO HEARTBEAT for 7 min (accepted by Ann)`.
     pub fn whole(&self) -> String {
         self.with(" for") + &self.whence + &self.taken() + self.ends
     }
 
-    /// A shorter label: `NO HEARTBEAT 7 min (Ann has it)`.
+    /// A shorter label: `NO HEARTBEAT 7 min (accepted by Ann)`.
     pub fn short(&self) -> String {
         self.with("") + &self.taken()
     }
 
-    /// The label without its duration: `NO HEARTBEAT (Ann has it)`.
+    /// The label without its duration: `NO HEARTBEAT (accepted by Ann)`.
     pub fn brief(&self) -> String {
         self.text.clone() + &self.taken()
     }

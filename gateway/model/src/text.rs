@@ -149,14 +149,14 @@ pub fn name_or_id(patient: &PatientView) -> String {
     name.filter(|name| !name.is_empty()).unwrap_or_else(|| patient.id.clone())
 }
 
-/// Names who accepted an alarm: `Ann has it`. The name is omitted if it is not a staff member's.
+/// Names who accepted an alarm: `accepted by Ann`. The name is omitted if it is not a staff member's.
 pub fn owner(name: &str) -> String {
-    if Actor::is_reserved_name(name) { "taken".into() } else { format!("{} has it", sanitise_line(name)) }
+    if Actor::is_reserved_name(name) { "accepted".into() } else { format!("accepted by {}", sanitise_line(name)) }
 }
 
 /// Names who accepted an alarm in the shortest form: `Ann`.
 pub fn short_owner(name: &str) -> String {
-    if Actor::is_reserved_name(name) { "taken".into() } else { sanitise_line(name) }
+    if Actor::is_reserved_name(name) { "accepted".into() } else { sanitise_line(name) }
 }
 
 /// Formats a clock offset, such as `25 h ahead`.
@@ -173,7 +173,7 @@ pub fn format_clock_offset(ahead_ms: i64) -> String {
 #[must_use]
 pub fn gateway_clock_warning(ahead_ms: i64) -> String {
     format!(
-        "this gateway's clock is probably {}: its computers and wearables agree on another time. Set it, for example with: sudo timedatectl set-ntp true",
+        "this gateway's clock is probably {}: its patient apps and wearables agree on another time. Set it, for example with: sudo timedatectl set-ntp true",
         format_clock_offset(ahead_ms)
     )
 }

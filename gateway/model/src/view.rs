@@ -410,7 +410,7 @@ impl Status {
         });
         worries
             .chain(self.audit_disputed.iter().map(|at| {
-                format!("THE JOURNAL WAS REWRITTEN, as a patient's computer proved at {at}. See: gateway audit verify")
+                format!("THE JOURNAL WAS REWRITTEN, as a patient's app proved at {at}. See: gateway audit verify")
             }))
             .chain(consultation::unattended(&self.unattended))
             .chain(ChannelView::worries(&self.channels))

@@ -363,7 +363,7 @@ fn format_times(AllTimes { times, reminders }: &AllTimes) -> String {
         ),
         (duration(question_ms), "a patient's message has no answer: an alarm of low priority"),
         ("10 s".into(), "at most, to detect a lost connection to a device or the gateway"),
-        (computer_lost, "a patient's computer stays off: an alarm of low priority"),
+        (computer_lost, "a patient's app stays offline: an alarm of low priority"),
         (Readable(RECOVERY_DELAY).to_string(), "a value is well back within its limits: it has recovered"),
         (Readable(LONGEST_SILENCE).to_string(), "at most, silenced alarms sound again"),
     ];

@@ -122,7 +122,7 @@ fn question(text: &str, to: Option<&[String]>, people: Option<Vec<PersonView>>) 
     let (there, without): (Vec<&PersonView>, Vec<&PersonView>) =
         people.iter().filter(is_meant).partition(|person| person.has_computer);
     for person in without {
-        question += &format!("{}: NO COMPUTER, contact them directly\n", called.of(&person.id));
+        question += &format!("{}: NO APP, contact them directly\n", called.of(&person.id));
     }
     let whom = match there.as_slice() {
         [one] => called.of(&one.id),

@@ -254,7 +254,7 @@ fn device_table(all: &[KeyView], called: &PatientNames) -> String {
             key.device.clone(),
             key.kind.clone(),
             key.status.clone(),
-            key.patient.as_ref().map_or_else(|| "nobody".into(), |patient| called.of(patient)),
+            key.patient.as_ref().map_or_else(|| "none".into(), |patient| called.of(patient)),
             key.taken.to_string(),
             notes.into_iter().flatten().chain(dropped).collect::<Vec<_>>().join("; "),
         ]

@@ -101,7 +101,7 @@ fn list(LegacyList { status, devices }: &LegacyList, called: &PatientNames) -> S
     let row = |device: &LegacyDeviceView| {
         [
             device.name.clone(),
-            device.patient.as_ref().map_or_else(|| "nobody".into(), |patient| called.of(patient)),
+            device.patient.as_ref().map_or_else(|| "none".into(), |patient| called.of(patient)),
             device.source.clone().unwrap_or_else(|| "no".into()),
             device.records.to_string(),
             device.replayed.to_string(),

@@ -170,13 +170,13 @@ fn outcome(sent: &MessageView, whom: &str, computer: Option<Computer>) -> String
             format!("message {number} is stored. {whom} is offline and gets it when they are back")
         }
         (MessageState::Waiting, Some(Computer::None)) => format!(
-            "message {number} is stored, but {whom} has no computer paired: contact them directly, or pair one with gateway pair"
+            "message {number} is stored, but {whom} has no app paired: contact them directly, or pair one with gateway pair"
         ),
         (MessageState::Waiting, _) => format!("message {number} is stored, and on its way to {whom}"),
         _ if sent.attachment.is_some() => {
-            format!("message {number} is on the computer of {whom}; its file follows automatically")
+            format!("message {number} was delivered to {whom}; its file follows automatically")
         }
-        _ => format!("message {number} is on the computer of {whom}"),
+        _ => format!("message {number} was delivered to {whom}"),
     }
 }
 
@@ -235,7 +235,7 @@ mod tests {
         let waiting = MessageView { state: MessageState::Waiting, ..written(3, Some(""), "Hello") };
         let said = |computer| outcome(&waiting, "P001", Some(computer));
         assert!(said(Computer::Away).contains("gets it when they are back"));
-        assert!(said(Computer::None).contains("no computer paired"));
+        assert!(said(Computer::None).contains("no app paired"));
         let notice = MessageView { as_notice: true, ..written(3, Some(""), "Hello") };
         assert!(outcome(&notice, "P001", None).contains("as a notice, no files, and cannot answer"));
     }

@@ -138,7 +138,7 @@ pub(super) fn format_keys(keys: &[OwnKeyView]) -> String {
     let row = |(holder, keys): (&&Holder, &Vec<&str>)| {
         let Holder { kind, client, patient, takes_keys } = holder;
         let who = if kind == "patient" {
-            format!("{patient}'s computer")
+            format!("{patient}'s app")
         } else {
             format!("{patient}'s wearable {client}")
         };
@@ -154,7 +154,7 @@ pub(super) fn format_keys(keys: &[OwnKeyView]) -> String {
         said += "\nA client that cannot be updated must pair again to get new login and alert keys.\n";
     }
     if behind.iter().any(|(holder, keys)| !holder.takes_keys && keys.contains(&"tls")) {
-        said += "For tls, --replace is not enough: `gateway revoke ID` for all such computers, then `gateway pair ID` for each.\n";
+        said += "For tls, --replace is not enough: `gateway revoke ID` for all such apps, then `gateway pair ID` for each.\n";
     }
     said
 }

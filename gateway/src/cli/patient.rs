@@ -241,7 +241,7 @@ async fn show(common: &CommonArgs, patient: &str) -> Result<(), ExitError> {
         ("admitted", Some(time::exactly(&person.admitted))),
         ("standby until", person.standby_until.as_deref().map(time::exactly)),
         ("discharged", person.discharged.as_deref().map(time::exactly)),
-        ("computer", Some(computer.into())),
+        ("app", Some(computer.into())),
         ("devices", Some(devices.into())),
         ("notes", person.notes.as_ref().map(|notes| notes.replace('\n', "\n              "))),
     ];
@@ -262,7 +262,7 @@ fn in_room(person: &PersonView) -> String {
 fn format_status(person: &PersonView) -> String {
     let state = match (&person.discharged, &person.standby_until) {
         (Some(when), _) => {
-            format!(", discharged {}; any computer or wearable of theirs is revoked", time::exactly(when))
+            format!(", discharged {}; any app or wearable of theirs is revoked", time::exactly(when))
         }
         (None, Some(until)) => {
             let left = time::parsed(until).map(|end| time::remaining(end, now()));
@@ -274,7 +274,7 @@ fn format_status(person: &PersonView) -> String {
     if person.discharged.is_none() && !person.has_computer && person.wearables.is_empty() {
         let id = &person.id;
         text += &format!(
-            "\nto pair a wearable: gateway pair --wearable {id}\nto pair a computer: gateway pair {id}\nif either shows a QR code: gateway provision enter CODE --patient {id}"
+            "\nto pair a wearable: gateway pair --wearable {id}\nto pair a patient app: gateway pair {id}\nif either shows a QR code: gateway provision enter CODE --patient {id}"
         );
     }
     text
@@ -297,7 +297,7 @@ fn list(people: &[PersonView]) -> String {
             (None, Some(until)) => format!("standby until {}", time::exactly(until)),
             (None, None) => "here".into(),
         };
-        let devices = person.has_computer.then(|| "computer".to_owned());
+        let devices = person.has_computer.then(|| "app".to_owned());
         let devices: Vec<String> = devices.into_iter().chain(person.wearables.iter().cloned()).collect();
         let devices = if devices.is_empty() { "-".into() } else { devices.join(", ") };
         [person.id.clone(), or_dash(&person.name), or_dash(&person.room), state, devices]

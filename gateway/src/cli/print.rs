@@ -121,7 +121,7 @@ fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
     }
     for NotPaired { kind, id, source } in &status.not_paired {
         said += &if kind == "patient" {
-            format!("\nnot paired  the computer of {id}, from {source}: gateway pair {id}")
+            format!("\nnot paired  the app of {id}, from {source}: gateway pair {id}")
         } else {
             let name = Some(called(id)).filter(|name| name != id).unwrap_or_else(|| format!("{id:.8}"));
             format!("\nnot paired  wearable {name}, from {source}: gateway pair --wearable PATIENT")

@@ -355,7 +355,7 @@ fn format_job(view: &JobView, called: &PatientNames) -> String {
     let JobView { state, patient, device, remaining_s, took_ms, .. } = view;
     let whose = patient.as_ref().map_or_else(|| "a new bed".into(), |patient| called.of(patient));
     let (device, left) = (device.as_deref().unwrap_or_default(), countdown(*remaining_s));
-    let device = if patient.as_deref() == Some(device) { "the computer" } else { device };
+    let device = if patient.as_deref() == Some(device) { "the patient app" } else { device };
     let next = "then here: gateway provision enter CODE (or scan TEXT)";
     match (state, took_ms) {
         (_, Some(ms)) => format!("{state}: {device} is connected for {whose}, after {ms} ms"),
@@ -400,7 +400,7 @@ fn devices(all: &[DeviceView]) -> String {
         };
         let name = match (&*device.name, &*device.kind) {
             ("", _) => "(open code)".into(),
-            (name, "patient") => format!("{name} (computer)"),
+            (name, "patient") => format!("{name} (app)"),
             (name, _) => name.to_owned(),
         };
         let patient = device.patient.clone().unwrap_or_default();

@@ -313,7 +313,7 @@ fn format_failover(took: &Failover, status: &Status) -> String {
     format!(
         "This machine is the gateway of {} now, at {at}.\n\
          It has everything up to {until}.\n{later}{lacks}\n\n\
-         Most computers and wearables on this network find it automatically within 30 seconds.\n\
+         Most patient apps and wearables on this network find it automatically within 30 seconds.\n\
          For the others, point the clinic's host name, address or forwarded ports at this machine.\n\n    \
          gateway               shows the ward\n    \
          gateway backup DIR    this machine has no backup yet",

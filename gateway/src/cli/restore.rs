@@ -161,7 +161,7 @@ fn summary(restored: &Restored) -> String {
         "It is the gateway of {} as it was at {}: {}, {}, {}.",
         restored.doctor,
         reaches.as_deref().unwrap_or("an unknown time"),
-        pluralise(of("patient"), "computer"),
+        pluralise(of("patient"), "patient app"),
         pluralise(of("wearable"), "wearable"),
         pluralise(restored.samples, "sample")
     )
@@ -183,7 +183,7 @@ fn format_instructions(restored: &Restored, start: &str) -> String {
     }
     said += &format!(
         "\nStart it with the command noted with the recovery key: the backup does not include its flags.\n\
-         If none was noted, and computers and wearables connected over the network:\n\n    {start} --lan\n\nThen:\n\n"
+         If none was noted, and patient apps and wearables connected over the network:\n\n    {start} --lan\n\nThen:\n\n"
     );
     let steps = [
         "Point the clinic's address or host name at this machine. Clients in the backup do not need to pair again. Wearables upload their buffered data automatically; the journal reports any gaps.",
@@ -198,7 +198,7 @@ fn format_instructions(restored: &Restored, start: &str) -> String {
         "If you use legacy devices or MQTT monitors, check their assigned patients and revoked keys: gateway keys list",
     ];
     let revoked = (!restored.let_in.is_empty()).then_some(
-        "Clients revoked after the backup may log in again. To revoke one of those below: gateway revoke PATIENT (the computer), gateway revoke WEARABLE",
+        "Clients revoked after the backup may log in again. To revoke one of those below: gateway revoke PATIENT (the app), gateway revoke WEARABLE",
     );
     for (step, number) in steps.into_iter().chain(revoked).zip(1..) {
         said += &(with_label(&format!(" {number}. "), step) + "\n");
@@ -210,7 +210,7 @@ fn format_instructions(restored: &Restored, start: &str) -> String {
 
 fn format_client(client: &RestoredClient) -> String {
     let what = match (client.kind.as_str(), &client.name) {
-        ("patient", _) => "computer".to_owned(),
+        ("patient", _) => "patient app".to_owned(),
         (_, Some(name)) => format!("wearable {name}"),
         (_, None) => format!("wearable {}", client.id.chars().take(8).collect::<String>()),
     };

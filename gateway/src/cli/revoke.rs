@@ -56,7 +56,7 @@ impl RevokeArgs {
             ClientKind::Patient => {
                 let name = people.of(&name);
                 format!(
-                    "Revoke the computer of {name}? They will no longer receive emergencies, but remain admitted."
+                    "Revoke the app of {name}? They will no longer receive emergencies, but remain admitted."
                 )
             }
             ClientKind::Wearable => {
@@ -71,12 +71,12 @@ impl RevokeArgs {
         confirm_if_interactive(yes, &question)?;
         let called = device_names(&common).await;
         let instead = selectors::worn_by(&worn, &name).map(|wears| {
-            let what = if kind == ClientKind::Patient { "computer of" } else { "device called" };
+            let what = if kind == ClientKind::Patient { "app of" } else { "device called" };
             format!("nothing was revoked: no {what} {name} is paired; {wears}")
         });
         let said = |id: &String, lost: bool| {
             if kind == ClientKind::Patient {
-                return format!("the computer of {id} is revoked; {id} remains admitted");
+                return format!("the app of {id} is revoked; {id} remains admitted");
             }
             let whose = worn.iter().find(|one| one.id == *id).map_or("its patient", |one| &one.patient);
             let left = match worn.iter().find(|one| one.patient == whose && one.id != *id) {

@@ -107,7 +107,7 @@ test("the patient sees who accepted their call for help", async () => {
   patient.child.stdin.write("help\n");
   const line = page.locator(".alarm-line");
   await page.getByRole("button", { name: /SOUND OFF/ }).click();
-  await line.getByText("Cem Ak: CALL FOR HELP").waitFor();
+  await line.getByText("Cem Ak: CALLS FOR HELP").waitFor();
   await until("the alarm sounds", () => page.evaluate(async () => (await import("/files/sound.js")).played > 0));
   // An alarm can be accepted while a form is open.
   await go(page, "/messages");
@@ -140,7 +140,7 @@ test("an accepted high-priority alarm stays in the banner and count", async () =
     return [line.querySelector("p").textContent.split(": ")[1], line.querySelector("button").hidden, counts().alarms,
       ...[...list.querySelectorAll("button:not([hidden])")].map((button) => button.textContent)];
   });
-  assert.deepEqual(shown, ["CALL FOR HELP", true, 1, "Accept", "Escalate"]);
+  assert.deepEqual(shown, ["CALLS FOR HELP", true, 1, "Accept", "Escalate"]);
   await page.context().close();
 });
 
@@ -153,8 +153,8 @@ test("an emergency alert lists unconfirmed patients and can be withdrawn", async
   await page.getByRole("button", { name: /^Send EMERGENCY alert/ }).click();
   const sent = page.locator("li.emergency").first();
   await sent.getByText(/Cem Ak, room 3 \((?!no patient app)/).waitFor();
-  await sent.getByRole("button", { name: "Withdraw alert" }).click();
-  await page.getByRole("dialog").getByRole("button", { name: "Withdraw alert" }).click();
+  await sent.getByRole("button", { name: "Cancel alert" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Cancel alert" }).click();
   await page.locator("li.emergency").getByText("cancelled", { exact: true }).waitFor();
   await page.context().close();
 });
@@ -173,14 +173,14 @@ test("a signed-in nurse accepts alarms and records observations", async () => {
   const patient = ward.programs.find(({ lines }) => lines.some((line) => line.includes('"group"')));
   patient.child.stdin.write("help\n");
   const line = page.locator(".alarm-line");
-  await line.getByText("Cem Ak: CALL FOR HELP").waitFor();
+  await line.getByText("Cem Ak: CALLS FOR HELP").waitFor();
   await line.getByRole("button", { name: "Accept" }).click();
-  await page.locator("li.bed").getByText("CALL FOR HELP (accepted by Ann)").waitFor();
+  await page.locator("li.bed").getByText("CALLS FOR HELP (accepted by Ann)").waitFor();
   // The discharge dialog warns of the patient's active alarm.
   const desk = await owner();
   await go(desk, "/patients");
   await desk.getByRole("row", { name: /Cem Ak/ }).getByRole("button", { name: "Discharge" }).click();
-  await desk.getByRole("dialog").getByText(/ACTIVE ALARM: CALL FOR HELP/).waitFor();
+  await desk.getByRole("dialog").getByText(/ACTIVE ALARM: CALLS FOR HELP/).waitFor();
   await desk.keyboard.press("Escape");
   await go(desk, "/bed/P003");
   await desk.getByRole("heading", { name: /^NEWS2 at least \d+ \(incomplete\)$/ }).waitFor();

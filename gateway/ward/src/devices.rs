@@ -40,10 +40,10 @@ pub fn name_of(client: &EnrolledClient) -> String {
     client.name.as_ref().map_or_else(|| client.id.to_string(), ToString::to_string)
 }
 
-/// Describes a client for use in a sentence, such as "P001's computer".
+/// Describes a client for use in a sentence, such as "P001's app".
 pub fn described(client: &EnrolledClient) -> String {
     match client.id {
-        ClientId::Patient(_) => format!("{}'s computer", client.patient),
+        ClientId::Patient(_) => format!("{}'s app", client.patient),
         ClientId::Wearable(_) => format!("{}'s wearable {}", client.patient, name_of(client)),
     }
 }

@@ -53,7 +53,7 @@ pub enum ProvisionError {
     #[error("you have already started provisioning for {}, perhaps in another window. Finish or cancel that first: gateway provision cancel", .0.as_ref().map_or("a new bed", PatientId::as_str))]
     Started(Option<PatientId>),
     #[error(
-        "a computer holds its patient's messages and cannot be reassigned; erase it with a factory reset, then provision it again"
+        "a patient app holds its patient's messages and cannot be reassigned; erase it with a factory reset, then provision it again"
     )]
     ComputerStays,
     #[error("there is no failed code to retry; scan or type a code")]
@@ -84,7 +84,7 @@ pub enum ProvisionError {
     )]
     OnlyHere,
     #[error(
-        "no device called {0} is paired now (see `gateway provision list`; identify a computer by its patient's id). Set up a device listed as Not Provisioned like a new one"
+        "no device called {0} is paired now (see `gateway provision list`; identify a patient app by its patient's id). Set up a device listed as Not Provisioned like a new one"
     )]
     NoDevice(String),
     /// The device is not paired, for example after a discharge, so it cannot be erased remotely.
@@ -340,7 +340,7 @@ fn resolve_assignment(
     let patient = match (&plan.patient, claimed) {
         (Some(named), Some(ClientId::Patient(own))) if !named.as_str().eq_ignore_ascii_case(own.as_str()) => {
             return Err(ProvisionError::OtherDevice {
-                found: format!("{own}'s computer"),
+                found: format!("{own}'s app"),
                 wanted: format!("{named}'s"),
             });
         }

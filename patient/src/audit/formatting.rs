@@ -40,7 +40,7 @@ fn actor_and_action(row: &Row) -> (String, String) {
     let told: Value = serde_json::from_str(&row.text).unwrap_or_default();
     let field = |path: &str| told.pointer(path).and_then(Value::as_str).unwrap_or_default();
     let who = match (field("/by/person"), field("/by/role")) {
-        ("", _) => "somebody".to_owned(),
+        ("", _) => "unknown user".to_owned(),
         (person, "owner") => format!("{person} (at the clinic's computer)"),
         (person, role) => format!("{person} ({role})"),
     };

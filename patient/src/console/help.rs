@@ -120,7 +120,7 @@ pub(super) fn status_text(screen: &Screen) -> Option<String> {
         HelpCallStatus::Unanswered { phone } => {
             let whom = whom(phone);
             format!(
-                "NOBODY HAS ANSWERED YET. Call {whom}. Your clinic is still alerting staff. Press x to cancel the call."
+                "NO ONE HAS ANSWERED YET. Call {whom}. Your clinic is still alerting staff. Press x to cancel the call."
             )
         }
         HelpCallStatus::Heard | HelpCallStatus::Over => {

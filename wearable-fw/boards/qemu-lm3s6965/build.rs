@@ -30,11 +30,11 @@ fn main() {
     println!("cargo:rerun-if-env-changed=VITALWARD_MAKER_KEY");
     let key = env::var("VITALWARD_MAKER_KEY").expect(
         "VITALWARD_MAKER_KEY names the public key of the maker whose images the device takes (wearable firmware keygen); \
-         for a test build in the board's folder, whose .cargo/config.toml names a key that everybody has",
+         for a test build in the board's folder, whose .cargo/config.toml names a publicly known key",
     );
     println!("cargo:rerun-if-changed={key}");
     println!(
-        "cargo:warning=TEST ONLY: this image draws all its keys from a seed that everybody knows; it takes images of {key}"
+        "cargo:warning=TEST ONLY: this image draws all its keys from a publicly known seed; it takes images of {key}"
     );
     fs::write(out.join("maker"), public_key(&key)).expect("OUT_DIR can be written");
 

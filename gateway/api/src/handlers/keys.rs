@@ -81,12 +81,12 @@ impl Handle<op::OwnKeys> for Api {
         all.extend([
             OwnKeyView {
                 fingerprint: (!authority.is_empty()).then(|| fingerprint(&authority)),
-                ..noted("web", "web interface's CA; see gateway web")
+                ..noted("web", "vouches for the pages; gateway web shows it")
             },
-            noted("group", "encrypts broadcasts; auto-rotated"),
-            noted("samples", "encrypt sample files; one per patient"),
+            noted("group", "seals broadcasts; also changes by itself"),
+            noted("samples", "seal files of samples; one for each patient"),
             noted("database", self.facts.key_protection),
-            OwnKeyView { made: recovery_made, ..noted("recovery", "on paper; unlocks the backup") },
+            OwnKeyView { made: recovery_made, ..noted("recovery", "on paper; opens the backup") },
         ]);
         Ok(all)
     }

@@ -187,7 +187,7 @@ impl State {
                 // No measurement resolves a call for help, so explain why it stays on screen after it is accepted.
                 let stays = alarm.condition == alarms::Condition::Help && alarm.state == alarms::State::Ack;
                 let what = if stays {
-                    "until the patient ends the call, 15 min at most".into()
+                    "open until the call ends or times out".into()
                 } else {
                     sanitise_line(&alarm.text)
                 };

@@ -63,7 +63,7 @@ fn banner_prefers_open_bed_then_most_urgent_unaccepted_alarm() {
     apply_alarm_list(&mut state, list);
     assert_eq!((line(&state), state.calls.unaccepted().count()), (Some(3), 0));
     assert_eq!(keys(&mut state, "a"), KeyOutcome::Nothing);
-    assert_eq!(notice(&state), "Ann has it. To help, go to the patient.");
+    assert_eq!(notice(&state), "Accepted by Ann. To help, go to the patient.");
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn only_the_assignee_accepts_without_a_pin() {
     state.answered(&ask, ConsoleResponse::Taken(Box::new(alarm)), START);
     assert_eq!(
         (notice(&state), state.desk.name()),
-        ("Ann has it: room 12, Anna Berg, NO HEARTBEAT.", Some("Ann"))
+        ("Accepted by Ann: room 12, Anna Berg, NO HEARTBEAT.", Some("Ann"))
     );
     assert_eq!(keys(&mut state, "a"), take(3, None), "a signed-in user is not prompted again");
     for (on_duty, here) in [("Ann", Some("Ann")), ("Ben", None)] {

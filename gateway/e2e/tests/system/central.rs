@@ -118,10 +118,10 @@ fn central_shows_alarms_without_names_or_erased_patients() {
         |page: &str| page.split("<dd>").skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
     let page = north.until("the alarm and a number are shown", || {
         Some(get("/clinic/north", &[]).1)
-            .filter(|page| page.contains("CALL FOR HELP (Ann has it)") && has_number(page))
+            .filter(|page| page.contains("CALLS FOR HELP (accepted by Ann)") && has_number(page))
     });
     assert!(page.contains("SIMULATED") && page.contains("&lt;b&gt;North") && !page.contains("Qu"), "{page}");
-    assert!(get("/", &[]).1.contains("Ann has it") && get("/clinic/west", &[]).0 == 404);
+    assert!(get("/", &[]).1.contains("accepted by Ann") && get("/clinic/west", &[]).0 == 404);
 
     south_misbehaves(&region, &north);
     for cause in ["damaged", "invalid journal event"] {

@@ -180,13 +180,13 @@ fn quiet_hours_suppress_ntfy_until_on_duty() {
     assert!(rung["title"].as_str().unwrap().starts_with("!! room 12, Jörg Müßig: HR"), "{rung}");
     ward.cli_json(&["alarm", "accept", &held["alarm"].to_string(), "--as", "Bob"]);
     let settled = phone.wait(&json!({"priority": 2, "sequence_id": rung["sequence_id"].as_str().unwrap()}));
-    assert!(settled["title"].as_str().unwrap().starts_with("Bob has it"), "{settled}");
+    assert!(settled["title"].as_str().unwrap().starts_with("Accepted by Bob"), "{settled}");
     clock.set(2 * 3_600, 0);
     ward.gateway().wait(&json!({"event": "duty", "who": "Ann", "on": false, "by": {"person": "the rota"}}));
 
     // A high-priority alarm overrides quiet hours.
     call_for_help(&ward);
-    assert!(phone.wait(&json!({"priority": 5}))["title"].as_str().unwrap().contains("CALL FOR HELP"));
+    assert!(phone.wait(&json!({"priority": 5}))["title"].as_str().unwrap().contains("CALLS FOR HELP"));
 }
 
 #[test]
@@ -245,11 +245,11 @@ fn alarm_email_uses_starttls_and_a_password() {
     let (_wearable, alarm) = (admit_with_wearable(&ward), call_for_help(&ward));
     let mail = server.wait(&json!({"rcpt": ["ann@ward.invalid"]}));
     assert!(
-        mail["subject"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALL FOR HELP"),
+        mail["subject"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALLS FOR HELP"),
         "{mail}"
     );
     assert!(
-        !mail["text"].as_str().unwrap().contains("CALL FOR HELP"),
+        !mail["text"].as_str().unwrap().contains("CALLS FOR HELP"),
         "the body must not repeat the subject: {mail}"
     );
     ward.cli_json(&["alarm", "accept", &alarm, "--as", "Ann"]);

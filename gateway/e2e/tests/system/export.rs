@@ -140,7 +140,7 @@ fn discharged_patient_is_exported_in_every_format() {
         "&lt;script&gt;loose",
         "SIMULATED",
         "<small>NEWS2 ",
-        "CALL FOR HELP",
+        "CALLS FOR HELP",
         "accepted after",
     ] {
         assert!(page.contains(part), "{part}");

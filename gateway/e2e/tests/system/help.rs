@@ -35,7 +35,7 @@ fn call_for_help_survives_crash_and_names_the_responder() {
     let number = ward.gateway().wait(&alarm)["alarm"].to_string();
     ward.wait_for_journal(&alarm);
     ward.crash_and_restart();
-    assert_eq!(ward.cli_json(&["alarms"])[0]["text"], "CALL FOR HELP");
+    assert_eq!(ward.cli_json(&["alarms"])[0]["text"], "CALLS FOR HELP");
     ward.cli_json(&["alarm", "accept", &number, "--as", "Ann"]);
     patient.wait(&json!({"event": "help", "state": "coming", "by": "Ann"}));
     patient.type_line("over");

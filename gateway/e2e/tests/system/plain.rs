@@ -112,7 +112,7 @@ fn ids_are_positional_and_case_insensitive() {
         .assert_exit(1, &["no wearable called"]);
     ward.cli(&["settings", "P001", "--sample", "1s"]).assert_exit(1, &["P001 wears W1"]);
     assert_eq!(ward.cli_json(&["revoke", "p001"]), "P001");
-    ward.cli(&["revoke", "P001"]).assert_exit(1, &["no computer of P001", "P001 wears W1"]);
+    ward.cli(&["revoke", "P001"]).assert_exit(1, &["no app of P001", "P001 wears W1"]);
     assert_eq!(ward.cli_json(&["revoke", "w1"]), json!(uuid));
 
     // An unambiguous prefix of an alert's id is enough to cancel it.

@@ -121,7 +121,7 @@ fn clients_survive_rotation_of_every_key() {
         ["current", "old", "old"],
         "the offline client may hold either old key"
     );
-    assert!(ward.cli(&["keys", "list"]).text().contains("P003's computer"));
+    assert!(ward.cli(&["keys", "list"]).text().contains("P003's app"));
     assert_eq!(https.curl("/me", "", &[]).0, 401, "rotation must end all browser sessions");
     assert!(scored != 401 && https.post("/predict", &scorer, &json!({})).0 == scored);
 

@@ -124,8 +124,8 @@ fn alarm_reaches_phone_in_5_s_and_is_accepted_on_a_full_disk() {
     assert!(phones.press_button(99, 99, &second.buttons[0]).contains("not signed in"));
     assert!(phones.press_button(BOB, BOB, "take:1").starts_with("Nothing was done"));
     assert_eq!([(); 2].map(|()| phones.press_button(BOB, BOB, &second.buttons[0])), ["Accepted by you."; 2]);
-    assert_eq!(phones.press_button(ANN, ANN, &first.buttons[0]), "Bob has it.");
-    let edited = phones.wait_for_message(ANN, "Bob has it: room 12, J.M.: NO HEARTBEAT");
+    assert_eq!(phones.press_button(ANN, ANN, &first.buttons[0]), "Accepted by Bob.");
+    let edited = phones.wait_for_message(ANN, "Accepted by Bob: room 12, J.M.: NO HEARTBEAT");
     assert_eq!((edited.id, edited.buttons.len()), (first.id, 0));
     fs::remove_file(full).unwrap();
     let alarm = &ward.cli_json(&["alarms"])[0];
@@ -175,7 +175,7 @@ fn restart_renews_buttons_silently_and_removed_staff_lose_them() {
     let (mut ward, phones, _) = ward();
     phones.with(|state| state.retry_after = Some(2));
     let mut patient = call_for_help(&ward);
-    let before = phones.wait_for_message(ANN, "CALL FOR HELP");
+    let before = phones.wait_for_message(ANN, "CALLS FOR HELP");
     ward.wait_for_journal(&step("told", "Ann"));
     // Once this later write has committed, the chat's state is stored too.
     ward.cli_json(&["clinic", "--name", "West"]);
@@ -188,7 +188,7 @@ fn restart_renews_buttons_silently_and_removed_staff_lose_them() {
     ward.cli_json(&["staff", "remove", "Ann", "--yes"]);
     ward.cli_json(&["staff", "add", "Ann", "--role", "nurse", "--again"]);
     assert!(phones.press_button(ANN, ANN, &buttons[0]).contains("not signed in"));
-    let bobs = phones.wait_for_message(BOB, "CALL FOR HELP");
+    let bobs = phones.wait_for_message(BOB, "CALLS FOR HELP");
     assert_eq!(phones.press_button(BOB, BOB, &bobs.buttons[0]), "Accepted by you.");
     patient.wait(&json!({"event": "help", "state": "coming", "by": "Bob"}));
     patient.type_line("over");
@@ -205,7 +205,7 @@ fn failed_notification_is_reported_while_the_alarm_escalates() {
     phones.with(|state| state.blocked.push(ANN));
     let _patient = call_for_help(&ward);
     assert!(ward.gateway().wait(&step("not_told", "Ann"))["why"].as_str().unwrap().contains("blocked"));
-    phones.press_button(BOB, BOB, &phones.wait_for_message(BOB, "CALL FOR HELP").buttons[0]);
+    phones.press_button(BOB, BOB, &phones.wait_for_message(BOB, "CALLS FOR HELP").buttons[0]);
     for verb in [&["status"][..], &["channel", "list"], &["channel", "test", "Ann"]] {
         let said = ward.cli(verb).text();
         println!("{said}");

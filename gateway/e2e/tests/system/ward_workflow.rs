@@ -49,7 +49,7 @@ fn nurse_sees_asystole_and_who_has_not_read_an_alert() {
     assert!(reason.starts_with("was on the screen, computer off since 20"), "{reason}");
     let said = ward.cli(&["alerts"]).text();
     assert!(
-        said.contains("not read: Patient B (P002)") && said.contains("NO COMPUTER: Patient C (P003)"),
+        said.contains("not read: Patient B (P002)") && said.contains("NO APP: Patient C (P003)"),
         "{said}"
     );
 

@@ -29,7 +29,7 @@ impl JournalEvent {
             ClientId::Wearable(device) => format!("{patient}'s device {}", name(device)),
         };
         let device = |id: &ClientId| match id {
-            ClientId::Patient(patient) => format!("{patient}'s computer"),
+            ClientId::Patient(patient) => format!("{patient}'s app"),
             ClientId::Wearable(device) => format!("device {}", name(device)),
         };
         let by = |by: &Option<_>| prefixed(" by ", by.as_ref());
@@ -69,7 +69,7 @@ impl JournalEvent {
                 (Warning, format!("{} more, too many to list individually", pluralise(*count, "refusal")))
             }
             Self::Pairing { step, kind, patient } => {
-                let what = if *kind == ClientKind::Patient { "computer" } else { "device" };
+                let what = if *kind == ClientKind::Patient { "patient app" } else { "device" };
                 match step {
                     Step::Offered { by: who, network } => {
                         let network = prefixed(" with the network ", network.as_ref());
@@ -427,13 +427,13 @@ impl AuditStep {
             Self::Disputed { patient, rows, restored: true, .. } => (
                 Plain,
                 format!(
-                    "{patient}'s computer has seen the journal up to row {rows}, but the restored backup ended earlier"
+                    "{patient}'s app has seen the journal up to row {rows}, but the restored backup ended earlier"
                 ),
             ),
             Self::Disputed { patient, rows, signed, .. } => (
                 Severe,
                 format!(
-                    "THE JOURNAL WAS REWRITTEN: {patient}'s computer has proof that the first {rows} rows were different at {signed}"
+                    "THE JOURNAL WAS REWRITTEN: {patient}'s app has proof that the first {rows} rows were different at {signed}"
                 ),
             ),
         }
@@ -480,12 +480,12 @@ impl ConsultationStep {
             Self::Written { message } => format!("{who} wrote message {message} to the clinic"),
             Self::Withdrawn { message } => format!("{who} withdrew message {message}{of}"),
             Self::Recovered { message } => {
-                format!("message {message}, missing from the backup, was recovered from {who}'s computer")
+                format!("message {message}, missing from the backup, was recovered from {who}'s app")
             }
             Self::Notified { message } => {
                 format!("message {message} notifies {patient} of emergency access by {who}")
             }
-            Self::Delivered { last } => format!("{who}'s computer received the messages up to {last}"),
+            Self::Delivered { last } => format!("{who}'s app received the messages up to {last}"),
             Self::Read { first: None, last } => format!("{who} has read the messages up to {last}"),
             Self::Read { first: Some(first), last } if first == last => {
                 format!("{who} read message {last}{of}")

@@ -465,11 +465,11 @@ impl AlarmView {
         matters.then(|| Duration::from_millis(self.for_ms) + later)
     }
 
-    /// The escalation stage as text, such as `asking Ann` or `Ann has it`.
+    /// The escalation stage as text, such as `asking Ann` or `accepted by Ann`.
     #[must_use]
     pub fn with(&self) -> Option<String> {
         Some(match self.call.as_ref()? {
-            EscalationStage::Taken { by } => format!("{by} has it"),
+            EscalationStage::Taken { by } => format!("accepted by {by}"),
             EscalationStage::Asked { who } => format!("asking {who}"),
             EscalationStage::Everybody {} => "asking all staff".into(),
             EscalationStage::Unanswered {} => "UNANSWERED".into(),

@@ -190,7 +190,7 @@ fn progress(
         let receipt = hex::decode(signed).ok().and_then(|bytes| UnverifiedReceipt::decode(&bytes).ok());
         let receipt =
             receipt.zip(key).and_then(|(receipt, key)| receipt.verify(&patient, &key, gateway).ok());
-        let receipt = receipt.ok_or("a receipt is not signed by the patient's computer")?;
+        let receipt = receipt.ok_or("a receipt is not signed by the patient's app")?;
         if receipt.alert() != alert.id() || receipt.content_hash() != alert.content_hash() {
             return Err("a receipt belongs to another alert");
         }

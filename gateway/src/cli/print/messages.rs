@@ -30,7 +30,7 @@ pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -
         let name = or_dash(&one.name);
         [one.patient.clone(), name, time(&one.question_since), unread, time(&one.last), computer.into()]
     });
-    let table = table(["PATIENT", "NAME", "WAITS SINCE", "UNREAD", "LAST", "COMPUTER"], rows);
+    let table = table(["PATIENT", "NAME", "WAITING SINCE", "UNREAD", "LAST", "APP"], rows);
     format!("{table}\nTo read: gateway messages {}", first.patient)
 }
 
@@ -66,7 +66,7 @@ pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, 
     );
     if let Some(since) = &one.question_since {
         lines.extend([
-            format!("{id} waits for an answer since {}.", time::moment_of(since, now)),
+            format!("{id} has been awaiting a reply since {}.", time::moment_of(since, now)),
             format!("To answer: gateway message \"TEXT\" --to {id}"),
             format!("If no answer is needed: gateway messages {id} --done"),
         ]);
@@ -84,12 +84,12 @@ mod tests {
     fn conversations_show_open_questions_and_next_commands() {
         let one = fixtures::conversation("P001", vec![written(21, None, "It hurts")]);
         let list = conversations(std::slice::from_ref(&one), UnixMillis(0));
-        assert!(list.contains("WAITS SINCE") && list.contains("Nov") && !list.contains("hurts"), "{list}");
+        assert!(list.contains("WAITING SINCE") && list.contains("Nov") && !list.contains("hurts"), "{list}");
         let said = conversation(&ConversationView { unread: 3, ..one }, None, UnixMillis(0));
         for part in [
             "| It hurts",
             "3 not read: gateway messages P001 --before 21",
-            "P001 waits for an answer",
+            "P001 has been awaiting a reply",
             "--to P001",
             "P001 --done",
         ] {

@@ -34,7 +34,7 @@ const SIGNS: [KnownQuantity; 9] = [
 /// Formats a table of the patients' vitals, followed by their alarms and notes.
 pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> String {
     if patients.is_empty() {
-        return "no patient has a computer or a device yet; pair one with: gateway pair PATIENT".into();
+        return "no patient has an app or a device yet; pair one with: gateway pair PATIENT".into();
     }
     let mut sorted = patients.to_vec();
     sorted.sort_by_cached_key(|patient| natural_sort_key(&patient.id));
@@ -52,7 +52,7 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
     });
     let [heart, oxygen, respiration, temperature] =
         Sign::ALL.map(|sign| label(sign, has_only_skin_temperature(patients)));
-    let head = ["PATIENT", "NAME", "ROOM", heart, oxygen, respiration, temperature, "AGE", "COMPUTER"];
+    let head = ["PATIENT", "NAME", "ROOM", heart, oxygen, respiration, temperature, "AGE", "APP"];
     let below = footnotes(patients);
     let table = if patients.iter().map(bed).any(|bed| bed.has_pressure() || bed.has_mqtt_monitor()) {
         let rows = rows.zip(patients.iter().map(bed)).map(|(row, bed)| {
@@ -86,7 +86,7 @@ fn footnotes(patients: &[PatientView]) -> String {
     let mut lines = Vec::new();
     for patient in patients {
         let clock =
-            patient.clock_ahead_ms.map(|ahead| format!("computer's clock {}", format_clock_offset(ahead)));
+            patient.clock_ahead_ms.map(|ahead| format!("app's clock {}", format_clock_offset(ahead)));
         let bed = bed(patient);
         let only = (bed.origin().is_some() && bed.has_only_temperature()).then(|| ONLY_TEMPERATURE.into());
         let mut words: Vec<String> = bed.words(now).iter().map(BedLabel::whole).chain(bed.notes()).collect();
@@ -155,7 +155,7 @@ fn wide(patients: &[PatientView]) -> String {
         let vitals = [vec![newest_vitals(patient)], bed.notes(), rhythm].concat();
         [patient.id.clone(), name, state, since, vitals.join("; ")]
     });
-    wide_table(["PATIENT", "NAME", "COMPUTER", "SINCE", "VITALS"], rows)
+    wide_table(["PATIENT", "NAME", "APP", "SINCE", "VITALS"], rows)
 }
 
 /// Formats a patient's latest vitals in one line, omitting stale values.

@@ -23,7 +23,7 @@ pub(in crate::cli) fn alerts(alerts: &[AlertReport], called: &PatientNames) -> S
 pub(in crate::cli) fn receipts(report: &AlertReport, called: &PatientNames) -> String {
     let AlertReport { recipients, decrypted, acknowledged, kind, .. } = report;
     let kind = match (&report.cancels, kind) {
-        (Some(_), _) => "call-off",
+        (Some(_), _) => "cancellation",
         (None, AlertKind::Emergency) => "EMERGENCY",
         (None, AlertKind::Message) => "announcement",
     };
@@ -38,7 +38,7 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &PatientNames) -> S
         text += "  NOT RECORDED YET: the alert was sent, but the gateway cannot write it to disk\n";
     }
     if *recipients == 0 {
-        text += "  no recipient has a paired computer; NO ONE RECEIVED IT\n";
+        text += "  no recipient has a paired app; NO ONE RECEIVED IT\n";
     } else {
         // Count patients without a computer as not having read the alert, as the proof of delivery does.
         let all = report.addressed.unwrap_or(recipients + report.no_computer.len());
@@ -59,7 +59,7 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &PatientNames) -> S
         text += &format!("  not read: {}  {}\n", called.of(patient), time::localised(reason, now));
     }
     for patient in &report.no_computer {
-        text += &format!("  NO COMPUTER: {}; contact them directly\n", called.of(patient));
+        text += &format!("  NO APP: {}; contact them directly\n", called.of(patient));
     }
     if let Some(ahead) = report.gateway_clock_ahead_ms {
         text += &format!("  NOTE: {}\n", gateway_clock_warning(ahead));

@@ -57,7 +57,7 @@ async fn help_call_survives_standby_and_device_removal() {
     bed.ward.admissions().standby(&id("P001"), Some(until), &by()).await.unwrap();
     call(&bed, 0);
     assert_eq!(found(&bed), Some((1, Priority::High, State::On)));
-    assert_eq!(bed.ward.monitoring().alarms()[0].text, "CALL FOR HELP");
+    assert_eq!(bed.ward.monitoring().alarms()[0].text, "CALLS FOR HELP");
     let until = bed.ward.now().wall + Duration::from_secs(7_200);
     bed.ward.admissions().standby(&id("P001"), Some(until), &by()).await.unwrap();
     bed.ward.with_alarms(|state, now| state.unassign_source(&id("P001"), BODY, None, now));

@@ -506,7 +506,7 @@ fn call_status_is_shown_large_and_failure_rings_until_key() {
         (HelpCallStatus::Sent, "Calling for help", "CALLING YOUR CLINIC"),
         (lost, "Call", "YOUR CLINIC WAS NOT REACHED. Call 030 1234."),
         (HelpCallStatus::Heard, "Help requested", "HELP REQUESTED."),
-        (unanswered, "Call", "NOBODY HAS ANSWERED YET. Call 030 1234."),
+        (unanswered, "Call", "NO ONE HAS ANSWERED YET. Call 030 1234."),
         (
             coming,
             "Ann has your call",

@@ -108,7 +108,7 @@ fn main() -> ! {
         NVIC::unmask(lm3s6965::Interrupt::UART0);
     }
     say!("{FIRMWARE} on QEMU's lm3s6965");
-    say!("TEST ONLY: keys from a seed that everybody knows, SIMULATED signals. Not for use on people.");
+    say!("TEST ONLY: keys from a publicly known seed, SIMULATED signals. Not for use on people.");
     let bus = BUS.init(RefCell::new(Master::start()));
     let sensors = start_sensors(bus);
     run(start_device(bus), sensors)

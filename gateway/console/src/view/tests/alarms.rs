@@ -74,9 +74,9 @@ fn accepted_alarm_shows_its_owner_without_highlight() {
     let silent = gateway_model::view::AlarmList { silent_ms: Some(114_000), ..list };
     ward.apply_event(WardEvent::Alarms(silent), START);
     assert_eq!(grounds(&mut ward), [false, false]);
-    let said = ["Ann has it: room 3, Name 3: NO HEARTBEAT for 7 min", "silent 1:54"];
+    let said = ["Accepted by Ann: room 3, Name 3: NO HEARTBEAT for 7 min", "silent 1:54"];
     assert_shows(&drawn(&mut ward, (80, 24), START), &said);
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["!!! Name 3", "NO HEARTBEAT 7 min (Ann has it)"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["!!! Name 3", "NO HEARTBEAT 7 min (accepted by Ann)"]);
     assert_shows(&drawn(&mut ward, (80, 24), START), &["1 ALARM"]);
 }
 
@@ -142,15 +142,15 @@ fn accepted_help_call_shows_timeout_and_hand_back_key() {
         state,
         owner,
         priority: Priority::High,
-        ..alarm_fixture(Condition::Help, "CALL FOR HELP")
+        ..alarm_fixture(Condition::Help, "CALLS FOR HELP")
     };
     let mut ward = crate::fixtures::state(snapshot_event(
         vec![PatientView { needs: vec![help], ..patient("P001") }],
         Vec::new(),
     ));
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["ends by itself within 15 min", "b hand back"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["ends 15 min after accepting", "b hand back"]);
     keys(&mut ward, "\n");
-    assert_shows(&drawn(&mut ward, (80, 24), START), &["(Ann has it), ends by itself within 15 min"]);
+    assert_shows(&drawn(&mut ward, (80, 24), START), &["(accepted by Ann), ends 15 min after accepting"]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ fn ann(has_buttons: bool) -> Recipient {
 fn call(number: u64, priority: &str, with: &Value) -> StaffCall {
     let alarm = json!({
         "alarm": number, "patient": "P001", "name": "Jörg Müßig", "room": "12", "condition": "help", "priority": priority, "state": "on",
-        "since": "", "for_ms": 0, "owner": with["by"], "call": with, "text": "CALL FOR HELP",
+        "since": "", "for_ms": 0, "owner": with["by"], "call": with, "text": "CALLS FOR HELP",
     });
     StaffCall {
         included: Vec::new(),
@@ -64,7 +64,7 @@ fn recovered_channel_gets_current_alarm_and_missed_count() {
     let mut told: Notified = serde_json::from_str(&kept).unwrap();
     let calls = [call(1_001, "high", &with("asked"))];
     let [alarm, missed] = &sent(&mut told, &calls, &ann, false)[..] else { panic!() };
-    assert_eq!(alarm.title, "!!! room 12, J.M.: CALL FOR HELP");
+    assert_eq!(alarm.title, "!!! room 12, J.M.: CALLS FOR HELP");
     assert!(missed.title.contains("1000 alarms"), "{missed:?}");
     assert!(sent(&mut told, &calls, &ann, false).is_empty());
 }
