@@ -69,7 +69,7 @@ pub fn measure(pasts: &[u64]) -> String {
         let least = times.iter().copied().fold(f64::MAX, f64::min);
         write!(table, "\n| {name} |").unwrap();
         times.iter().for_each(|time| write!(table, " {time:.0} us |").unwrap());
-        write!(table, " {:.2} |", slowest / fastest).unwrap();
+        write!(table, " {:.2} |", most / least).unwrap();
     }
     table + "\n"
 }

@@ -123,7 +123,8 @@ impl DeviceSigns {
             if is_current && report.has_pulse && course.add_normal(LimitZone::Within, at) {
                 continue;
             }
-            let ((condition, lead, delays), is_present) = (*rule, report.arrests().get(index).copied().flatten());
+            let ((condition, lead, delays), is_present) =
+                (*rule, report.arrests().get(index).copied().flatten());
             let arrest = Reading {
                 place: if condition == Condition::HeartbeatUnconfirmed {
                     LimitZone::Beyond(Side::Low)

@@ -74,7 +74,9 @@ async fn run(args: &Args, form: OutputMode) -> anyhow::Result<Exit> {
     }
     let told = match form {
         OutputMode::Screen => run_with_console(&mut ward, script, &link).await?,
-        OutputMode::Plain | OutputMode::Json => run_with_line_output(&mut ward, script, args.length()).await?,
+        OutputMode::Plain | OutputMode::Json => {
+            run_with_line_output(&mut ward, script, args.length()).await?
+        }
     };
     let alerts = ward.gateway().broadcasts().alerts(ALERTS).await?;
     let stocks = ward.stop().await;

@@ -151,7 +151,11 @@ pub fn name_or_id(patient: &PatientView) -> String {
 
 /// Names who accepted an alarm: `accepted by Ann`. The name is omitted if it is not a staff member's.
 pub fn owner(name: &str) -> String {
-    if Actor::is_reserved_name(name) { "accepted".into() } else { format!("accepted by {}", sanitise_line(name)) }
+    if Actor::is_reserved_name(name) {
+        "accepted".into()
+    } else {
+        format!("accepted by {}", sanitise_line(name))
+    }
 }
 
 /// Names who accepted an alarm in the shortest form: `Ann`.

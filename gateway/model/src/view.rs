@@ -410,11 +410,13 @@ impl Status {
         });
         worries
             .chain(self.audit_disputed.iter().map(|at| {
-                format!("THE JOURNAL WAS REWRITTEN, as a patient's app proved at {at}. See: gateway audit verify")
+                format!(
+                    "THE JOURNAL WAS REWRITTEN, as a patient's app proved at {at}. See: gateway audit verify"
+                )
             }))
             .chain(consultation::unattended(&self.unattended))
             .chain(ChannelView::worries(&self.channels))
-.chain(self.coverage.warnings())
+            .chain(self.coverage.warnings())
             .chain(self.second.iter().flat_map(ReplicaView::worries))
             .chain(self.load.worries())
             .chain(self.legacy.iter().flat_map(LegacyStatus::worries))

@@ -15,6 +15,7 @@ use protocol::{
     alert::{Alert, Audience, Draft, NoReceipt, Priority, UnverifiedReceipt},
     error::Fault,
     id::{AlertId, PatientId},
+    time::UnixMillis,
 };
 use thiserror::Error;
 

@@ -193,7 +193,7 @@ async fn session(
         }
         match event {
             Event::Audit(body) => {
-                drop(line.try_send(AuditorCommand::Heard(body, binding.gateway.alerts.clone())))
+                line.try_send(AuditorCommand::Heard(body, binding.gateway.alerts.clone()));
             }
             // Store the gateway's incarnation. Otherwise a superseded gateway would later appear to have rewritten its
             // journal.

@@ -85,8 +85,7 @@ fn footnotes(patients: &[PatientView]) -> String {
 
     let mut lines = Vec::new();
     for patient in patients {
-        let clock =
-            patient.clock_ahead_ms.map(|ahead| format!("app's clock {}", format_clock_offset(ahead)));
+        let clock = patient.clock_ahead_ms.map(|ahead| format!("app's clock {}", format_clock_offset(ahead)));
         let bed = bed(patient);
         let only = (bed.origin().is_some() && bed.has_only_temperature()).then(|| ONLY_TEMPERATURE.into());
         let mut words: Vec<String> = bed.words(now).iter().map(BedLabel::whole).chain(bed.notes()).collect();
