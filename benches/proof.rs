@@ -15,7 +15,7 @@ use crypto::{
     Secret,
     identity::{Signature, SigningKey},
 };
-use gateway::proof::{Entry, KeyedReceipt, verify, write};
+use gateway_reports::proof::{Entry, KeyedReceipt, verify, write};
 use protocol::{
     alert::{Alert, Audience, Draft, Priority, Receipt, Stage},
     id::{AlertId, PatientId},

@@ -2,16 +2,15 @@
 
 use std::{fmt::Write, thread, time::Duration};
 
-use gateway::{
-    api::{By, Request},
-    control::client::Client,
-    happening::Happening,
-    store::StoreHealth,
-    ward::{
-        alarms::{Condition, EscalationTimes, Priority, Step},
-        event::WardEvent,
-        view::{AlarmList, AlarmView, Status},
-    },
+use gateway::ward::alarms::{Condition, EscalationTimes, Priority, Step};
+use gateway_console::client::Client;
+use gateway_model::{
+    actor::Actor,
+    event::WardEvent,
+    journal::JournalEvent,
+    request::Request,
+    storage::StoreHealth,
+    view::{AlarmList, AlarmView, Status},
 };
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::{
@@ -97,7 +96,7 @@ fn watch_asystole_alarms(clinic: &Clinic) -> Receiver<(Duration, usize)> {
         let mut stopped = 0;
         loop {
             match events.blocking_recv() {
-                Ok(WardEvent::Happened(Happening::Alarm {
+                Ok(WardEvent::Happened(JournalEvent::Alarm {
                     condition: Condition::NoHeartbeat,
                     step: Step::Began {},
                     ..
@@ -216,7 +215,13 @@ fn measure_network_outage(clinic: &Clinic) -> [(&'static str, String); 5] {
     };
     let mut screen = watch_screen(clinic);
     clinic.run(async {
-        clinic.gateway().ward().monitoring().set_alarm_times(times, &By::program("a bench")).await.unwrap();
+        clinic
+            .gateway()
+            .ward()
+            .monitoring()
+            .set_alarm_times(times, &Actor::program("a bench"))
+            .await
+            .unwrap();
         screen.recv().await.unwrap();
         sleep(Duration::from_secs(2)).await;
     });

@@ -6,8 +6,8 @@ use gateway::{
     app::{DATABASE, Gateway},
     config::Config,
     keyfile,
-    store::Store,
 };
+use gateway_store::Store;
 use host::{Clock, datadir::DataDir, drive::ClientLink, entropy::system_rng};
 use protocol::{
     credential::{ClientIdentity, ClientKind, LoginKey, PinnedClient, PinnedGateway},

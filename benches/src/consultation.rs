@@ -3,17 +3,17 @@
 
 use std::{collections::BTreeSet, fmt::Write, fs, path::Path, sync::Arc, time::Duration};
 
-use gateway::{
-    api::By,
-    happening::{ConsultationStep, Happening},
-    ward::{
-        Ward,
-        alarms::Condition,
-        alerts::AlertRequest,
-        event::WardEvent,
-        pairing::{Invitation, OFFER_LIFETIME},
-        view::{AlertKind, MessageState},
-    },
+use gateway::ward::alarms::Condition;
+use gateway_model::{
+    actor::Actor,
+    event::WardEvent,
+    journal::{ConsultationStep, JournalEvent},
+    view::{AlertKind, MessageState},
+};
+use gateway_ward::{
+    Ward,
+    alerts::AlertRequest,
+    pairing::{Invitation, OFFER_LIFETIME},
 };
 use host::datadir::DataDir;
 use patient::{
@@ -48,8 +48,8 @@ use crate::{
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 const MINUTE: Duration = Duration::from_secs(60);
 
-fn bench_actor() -> By {
-    By::program("a bench")
+fn bench_actor() -> Actor {
+    Actor::program("a bench")
 }
 
 /// Subscribes immediately, and returns a future that waits for the next matching event.
@@ -107,7 +107,7 @@ impl Computer<'_> {
         let (ward, clock, whose) = (self.clinic.gateway().ward(), self.clinic.clock, format!("P{heart:04}"));
         let alarm = next(
             ward,
-            |event| matches!(event, WardEvent::Happened(Happening::Alarm { condition: Condition::NoHeartbeat, patient: Some(patient), .. }) if patient.as_str() == whose),
+            |event| matches!(event, WardEvent::Happened(JournalEvent::Alarm { condition: Condition::NoHeartbeat, patient: Some(patient), .. }) if patient.as_str() == whose),
         );
         let stored = next(
             ward,
@@ -151,7 +151,7 @@ impl Computer<'_> {
             let came = next(ward, |event| {
                 matches!(
                     event,
-                    WardEvent::Happened(Happening::Consultation {
+                    WardEvent::Happened(JournalEvent::Consultation {
                         step: ConsultationStep::FileCame { is_good: true, .. },
                         ..
                     })
@@ -252,7 +252,7 @@ impl Computer<'_> {
             for reader in 0..21 {
                 let begin = clock.elapsed();
                 ward.messaging()
-                    .messages(&self.patient, 50, None, &By::program(&format!("reader {reader}")))
+                    .messages(&self.patient, 50, None, &Actor::program(&format!("reader {reader}")))
                     .await
                     .unwrap();
                 opened.push(clock.elapsed() - begin);

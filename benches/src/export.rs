@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
-use gateway::store::Store;
+use gateway_store::Store;
 use host::Clock;
 use protocol::{id::PatientId, time::UnixMillis};
 use serde_json::Value;

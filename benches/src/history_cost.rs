@@ -4,9 +4,9 @@
 use std::{fmt::Write, time::Duration};
 
 use crypto::{Secret, identity};
-use gateway::{
-    happening::{Client, Happening},
-    store::{Ledger, Store, StoreError, identity::StoredIdentity, offers::Offer, tokens::TokenRecord},
+use gateway_model::journal::{Client, JournalEvent};
+use gateway_store::{
+    Store, StoreError, WriteTx, identity::StoredIdentity, offers::Offer, tokens::TokenRecord,
 };
 use protocol::{
     ability::Abilities,
@@ -104,7 +104,7 @@ pub(crate) fn client(id: ClientId, rng: &mut ChaCha20Rng) -> PinnedClient {
 
 /// Records a client's pairing directly in the database.
 pub(crate) fn enrol(
-    ledger: &Ledger<'_>,
+    ledger: &WriteTx<'_>,
     client: &PinnedClient,
     patient: &PatientId,
 ) -> Result<(), StoreError> {
@@ -176,7 +176,7 @@ impl PopulatedStore {
         UnixMillis(START + self.seq * 1_000)
     }
 
-    fn write(&self, job: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static) {
+    fn write(&self, job: impl FnOnce(&WriteTx<'_>) -> Result<(), StoreError> + Send + 'static) {
         self.runtime.block_on(self.store.write(job)).unwrap();
     }
 
@@ -218,7 +218,7 @@ impl PopulatedStore {
             ledger.delete_tokens(&id)?;
             ledger.save_token(&hash, &token, now)?;
             ledger.undelivered(&patient, now)?;
-            let came = Happening::Session {
+            let came = JournalEvent::Session {
                 client: Client { id, patient },
                 session: SessionId::from_bytes([1; 16]),
                 resumed: false,
@@ -241,7 +241,7 @@ impl PopulatedStore {
         self.write(move |ledger| {
             ledger.next_alert_sequence()?;
             ledger.record_alert(&alert, &[patient].into())?;
-            ledger.note(&Happening::MoreRefused { count: 1 }, now)
+            ledger.note(&JournalEvent::MoreRefused { count: 1 }, now)
         });
     }
 

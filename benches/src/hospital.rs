@@ -6,9 +6,9 @@ use std::{fs, path::Path, time::Duration};
 use gateway::{
     app::Gateway,
     config::{Config, ConfigFile},
-    control::{Request, client::Client},
-    ward::view::Status,
 };
+use gateway_console::client::Client;
+use gateway_model::{request::Request, view::Status};
 use hospital::{
     Bed, Envelope, Key, Vitals,
     envelope::{ALL_TOPICS, Content, Sealed},

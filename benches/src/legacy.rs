@@ -19,10 +19,9 @@ use std::{
 use gateway::{
     app::Gateway,
     config::{Config, ConfigFile},
-    control::{Request, client::Client},
-    net::limits::raise_descriptor_limit,
-    ward::view::Status,
 };
+use gateway_console::client::Client;
+use gateway_model::{limits::raise_descriptor_limit, request::Request, view::Status};
 use host::Clock;
 use pico::{
     Encoding, Key, PERIOD, Record,

@@ -2,13 +2,9 @@
 
 use std::time::Duration;
 
-use gateway::{
-    store::Store,
-    ward::{
-        alarms::{Limits, Sign},
-        rehearsal::{BacktestInput, rehearse},
-    },
-};
+use gateway::ward::alarms::{Limits, Sign};
+use gateway_store::Store;
+use gateway_ward::backtest::{BacktestInput, rehearse};
 use host::Clock;
 use protocol::{id::PatientId, time::UnixMillis};
 use tokio::task::{JoinSet, spawn_blocking};

@@ -8,7 +8,8 @@ use std::{
     time::Duration,
 };
 
-use gateway::{app::DATABASE, keyfile, store::Store};
+use gateway::{app::DATABASE, keyfile};
+use gateway_store::Store;
 use host::datadir::DataDir;
 use protocol::{
     id::{BootId, ClientId, DeviceId, DoctorId, PatientId, Seq},
@@ -236,7 +237,7 @@ impl Ward {
     /// Closes the store and returns a data directory that a gateway can start from.
     pub(crate) fn close(self) -> TempDir {
         let store = self.store.unwrap();
-        let own = gateway::net::tls::new_identity(&"D001".parse().unwrap()).unwrap();
+        let own = gateway_ward::identity::new_identity(&"D001".parse().unwrap()).unwrap();
         self.runtime.block_on(store.write(move |ledger| ledger.save_identity(&own))).unwrap();
         self.runtime.block_on(store.close());
         self.folder

@@ -19,7 +19,7 @@ pub mod cli;
 mod compat;
 pub mod config;
 mod production;
-mod replication;
+pub mod replication;
 mod selftest;
 mod simulated_device;
 #[cfg(test)]

@@ -5,13 +5,15 @@ use std::{io::stdout, os::fd::AsFd, pin::pin, process::ExitCode};
 use anyhow::Context;
 use gateway::{
     app::Gateway,
-    background::{self, Log},
-    cli::{self, Appliance, Cli, CliCommand, RunArgs},
+    background,
+    background::Log,
+    cli,
+    cli::{Appliance, Cli, CliCommand, RunArgs},
     config::Config,
-    control::client::Target,
-    second::{self, ReplicaRunner},
-    ward::event::WardEvent,
+    replication::ReplicaRunner,
 };
+use gateway_console::client::Target;
+use gateway_model::event::WardEvent;
 use host::{
     Clock,
     command_line::{log_to_stderr, parse_args_from},
@@ -69,7 +71,7 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     }
     let lines = EventLines::to_stdout();
     let mut log = None;
-    if second::is_replica_dir(&config.data_dir)
+    if gateway_model::settings::is_replica_dir(&config.data_dir)
         && let Some(following) = ReplicaRunner::start(&config, Clock::start()).await?
     {
         log = args.background.then(|| background::report_ready(&config.data_dir)).transpose()?;

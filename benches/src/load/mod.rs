@@ -18,7 +18,7 @@ use std::{
     time::Duration,
 };
 
-use gateway::net::limits::raise_descriptor_limit;
+use gateway_model::limits::raise_descriptor_limit;
 use host::Clock;
 use tokio::runtime::{Builder, Runtime};
 

@@ -4,14 +4,14 @@
 use std::{net::SocketAddr, path::Path, process::Command, sync::Arc, time::Duration};
 
 use crypto::identity::SigningKey;
-use gateway::{
-    app::DATABASE,
-    control::{Request, client::Client},
-    keyfile,
-    net::tls::new_identity,
-    store::Store,
-    ward::view::{AlertReport, Status},
+use gateway::{app::DATABASE, keyfile};
+use gateway_console::client::Client;
+use gateway_model::{
+    request::Request,
+    view::{AlertReport, Status},
 };
+use gateway_store::Store;
+use gateway_ward::identity::new_identity;
 use host::{datadir::DataDir, entropy::system_rng};
 use protocol::{
     credential::{ClientIdentity, ClientKind, LoginKey, PinnedClient, PinnedGateway},

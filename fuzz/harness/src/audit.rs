@@ -8,10 +8,8 @@ use audit::{
     wire::{self, Entry, Reply, Request},
     witness::{Witness, WitnessState},
 };
-use gateway::{
-    audit::file::{self, Export},
-    store::audit::Place,
-};
+use gateway::audit::{file, file::Export};
+use gateway_model::view::AuditSlot;
 use protocol::{consult::Private, time::UnixMillis};
 
 use crate::fixture::{GATEWAY, NOW};
@@ -63,7 +61,7 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
     for n in 1..=2 {
         file::row(
             &mut text,
-            Place { n, hashes: row(n).leaf(n).to_vec(), row: Some(row(n)), ..Place::default() },
+            AuditSlot { n, hashes: row(n).leaf(n).to_vec(), row: Some(row(n)), ..AuditSlot::default() },
         )
         .unwrap();
     }

@@ -12,14 +12,11 @@ use std::{
 
 use arbitrary::{Arbitrary, Unstructured};
 use crypto::{Secret, identity::SigningKey};
-use gateway::{
-    api::By,
-    store::{clients::BindingState, offers::Offer, tokens::TokenRecord},
-    ward::{
-        alerts::{AlertError, AlertRequest},
-        pairing::PeopleError,
-        view::AlertKind,
-    },
+use gateway_model::{actor::Actor, view::AlertKind};
+use gateway_store::{clients::BindingState, offers::Offer, tokens::TokenRecord};
+use gateway_ward::{
+    alerts::{AlertError, AlertRequest},
+    pairing::PeopleError,
 };
 use protocol::{
     ability::Abilities,
@@ -299,7 +296,7 @@ impl World {
                 let (kind, name) = (id.kind(), id.to_string());
                 let revoked = self
                     .node
-                    .ask(async |ward| ward.pairing().revoke(kind, &name, &By::program("fate")).await);
+                    .ask(async |ward| ward.pairing().revoke(kind, &name, &Actor::program("fate")).await);
                 assert!(matches!(revoked, Ok(_) | Err(PeopleError::NoSuchClient { .. })), "{revoked:?}");
             }
             Operation::Enrol(who) => self.enrol(self.client_index(who)),
@@ -546,7 +543,7 @@ impl World {
             to: chosen,
             expires_in: Duration::from_secs(3_600),
             cancels: None,
-            by: By::program("fate"),
+            by: Actor::program("fate"),
         };
         let raised = match self.node.ask(async |ward| ward.broadcasts().raise_alert(request).await) {
             Err(AlertError::Unknown(_)) => None,

@@ -9,10 +9,8 @@ use std::{
 
 use arbitrary::{Arbitrary, Unstructured};
 use crypto::Secret;
-use gateway::{
-    keyfile,
-    proof::{self, Entry, Fingerprint, KeyedReceipt},
-};
+use gateway::{keyfile, proof};
+use gateway_reports::proof::{Entry, Fingerprint, KeyedReceipt};
 use host::datadir::DataDir;
 use patient::store::{Binding, Store, StoredAlert};
 use protocol::{

@@ -23,11 +23,11 @@ pub fn messages(data: &[u8]) {
 
 /// Checks that replication messages round-trip. That protocol allows trailing bytes, so they are not tested.
 fn replication_messages(bytes: &[u8]) {
-    for (kind, encoded) in gateway::second::recoded(bytes).into_iter().enumerate() {
+    for (kind, encoded) in gateway_replication::recoded(bytes).into_iter().enumerate() {
         let Some(encoded) = encoded else { continue };
         assert!(encoded.len() <= bytes.len(), "{kind}: re-encoding made the message longer");
         assert_eq!(
-            gateway::second::recoded(&encoded)[kind].as_ref(),
+            gateway_replication::recoded(&encoded)[kind].as_ref(),
             Some(&encoded),
             "{kind}: the message must round-trip"
         );

@@ -5,10 +5,10 @@ use std::{path::PathBuf, time::Duration};
 
 use gateway::{
     config::{Config, ConfigFile, parse_duration},
-    control::{ControlRequest, Reply},
-    recovery::RecoveryKey,
-    ward::event::WardEvent,
+    control::Reply,
 };
+use gateway_model::{control::ControlRequest, event::WardEvent};
+use gateway_store::recovery::RecoveryKey;
 use host::{
     command_line::{GivenCode, parse_address, read_code},
     file,

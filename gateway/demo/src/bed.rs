@@ -4,13 +4,11 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context, bail};
-use gateway::{
-    api::By,
-    app::GatewayInfo,
-    ward::{
-        Ward,
-        pairing::{Invitation, OFFER_LIFETIME},
-    },
+use gateway::app::GatewayInfo;
+use gateway_model::actor::Actor;
+use gateway_ward::{
+    Ward,
+    pairing::{Invitation, OFFER_LIFETIME},
 };
 use patient::{
     agent::{Agent, AgentCommand, AgentConfig, AgentError, AgentEvent, AgentHandle},
@@ -281,7 +279,7 @@ impl PairingContext {
             code: None,
             network: None,
             lifetime: OFFER_LIFETIME,
-            by: By::program("the demo"),
+            by: Actor::program("the demo"),
         };
         let code: PairingCode = self.ward.pairing().invite(invitation).await?.code.parse()?;
         self.board.post(DemoEventKind::Invited { kind, patient: patient.clone(), code });

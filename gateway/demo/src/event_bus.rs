@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gateway::ward::{event::WardEvent, view::AlertReport};
+use gateway_model::{event::WardEvent, view::AlertReport};
 use host::Clock;
 use patient::agent::AgentEvent;
 use protocol::{

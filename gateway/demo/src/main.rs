@@ -12,14 +12,9 @@ use demo::{
     phone,
     script::{DemoScript, PIN},
 };
-use gateway::{
-    console,
-    control::{
-        Request,
-        client::{Client, Target},
-    },
-    ward::view::WebInterfaceView,
-};
+use gateway::console;
+use gateway_console::client::{Client, Target};
+use gateway_model::{request::Request, view::WebInterfaceView};
 use host::{
     command_line::{parse_args, start_log},
     exit::Exit,

@@ -7,13 +7,11 @@ use std::{
     time::Duration,
 };
 
-use gateway::{
-    happening::Happening,
-    ward::{
-        alarms::{Level, Limits, Priority, Sign},
-        event::{QuantityView, SampleView, WardEvent},
-        view::AlertReport,
-    },
+use gateway::ward::alarms::{Level, Limits, Priority, Sign};
+use gateway_model::{
+    event::{QuantityView, SampleView, WardEvent},
+    journal::JournalEvent,
+    view::AlertReport,
 };
 use host::{
     events::EventLines,
@@ -249,15 +247,15 @@ impl Narrator {
 
     /// Returns the demo's own message for a journal event, if any. Unexpected events are reported as errors in the
     /// journal's wording.
-    fn describe_journal_event(&mut self, at: Duration, happening: &Happening) -> Option<String> {
+    fn describe_journal_event(&mut self, at: Duration, happening: &JournalEvent) -> Option<String> {
         match happening {
-            Happening::Alert { alert, text, recipients, sent, cancels, .. } => {
+            JournalEvent::Alert { alert, text, recipients, sent, cancels, .. } => {
                 self.missed.extend(self.absent.iter().map(|absent| (alert.to_string(), absent.clone())));
                 let what = if cancels.is_some() { "cancels the alert" } else { "sends an emergency alert" };
                 let sent = sent.unwrap_or_default();
                 Some(format!("The doctor {what}: {text:?} (encrypted once, sent to {sent} of {recipients})"))
             }
-            Happening::Receipt { alert, patient, stage: Stage::Decrypted, after_ms } => {
+            JournalEvent::Receipt { alert, patient, stage: Stage::Decrypted, after_ms } => {
                 if self.missed.contains(&(alert.to_string(), patient.to_string())) {
                     return Some(format!(
                         "{patient} received the missed alert {:.1} s after it was sent, and returned the receipt",
@@ -267,14 +265,14 @@ impl Narrator {
                 self.latencies.push(*after_ms);
                 None
             }
-            Happening::Disconnected { client, reason, on_purpose: false } if !self.is_over => {
+            JournalEvent::Disconnected { client, reason, on_purpose: false } if !self.is_over => {
                 let is_told = self.absent.contains(client.patient.as_str());
                 is_told.then(|| format!("The gateway detects that {} is offline ({reason})", client.id))
             }
-            Happening::Alarm { priority: Priority::High, .. } if !self.is_over => {
+            JournalEvent::Alarm { priority: Priority::High, .. } if !self.is_over => {
                 Some(happening.sentence(ToString::to_string).1)
             }
-            Happening::Stopping { .. } => {
+            JournalEvent::Stopping { .. } => {
                 self.print_vitals(at);
                 self.is_over = true;
                 Some(
@@ -282,12 +280,12 @@ impl Narrator {
                         .into(),
                 )
             }
-            Happening::Refused { .. }
-            | Happening::Gap { .. }
-            | Happening::NobodysSamples { .. }
-            | Happening::Renumbered { .. }
-            | Happening::BrokenChain { .. }
-            | Happening::Storage { .. } => {
+            JournalEvent::Refused { .. }
+            | JournalEvent::Gap { .. }
+            | JournalEvent::NobodysSamples { .. }
+            | JournalEvent::Renumbered { .. }
+            | JournalEvent::BrokenChain { .. }
+            | JournalEvent::Storage { .. } => {
                 self.record_error(at, happening.sentence(ToString::to_string).1);
                 None
             }

@@ -3,15 +3,13 @@
 use std::{path::Path, time::Duration};
 
 use anyhow::Context;
-use gateway::{
-    api::Request,
-    config::ConfigFile,
-    control::client::Client,
-    happening::{ChannelStep, Happening},
-    ward::{
-        event::WardEvent,
-        view::{AddedChannel, ChannelKind, ChannelTest},
-    },
+use gateway::config::ConfigFile;
+use gateway_console::client::Client;
+use gateway_model::{
+    event::WardEvent,
+    journal::{ChannelStep, JournalEvent},
+    request::Request,
+    view::{AddedChannel, ChannelKind, ChannelTest},
 };
 use host::exit::{Exit, ExitError};
 use serde_json::json;
@@ -67,7 +65,7 @@ pub async fn sign_in(ward: &Ward, voice: &Printer) -> anyhow::Result<()> {
     let signed_in = wait_for_event(&mut news, USER_TIMEOUT, |what| {
         matches!(
             what,
-            DemoEventKind::Gateway(WardEvent::Happened(Happening::Channel {
+            DemoEventKind::Gateway(WardEvent::Happened(JournalEvent::Channel {
                 step: ChannelStep::Added { .. },
                 ..
             }))

@@ -4,15 +4,14 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use gateway::{
-    api::{Request, Role},
-    control::client::Client,
-    happening::Happening,
-    ward::{
-        alarms::{Condition, EscalationStage, Step},
-        event::WardEvent,
-        view::{AlarmView, AlertReport, DutyView, MemberView},
-    },
+use gateway::ward::alarms::{Condition, EscalationStage, Step};
+use gateway_console::client::Client;
+use gateway_model::{
+    actor::Role,
+    event::WardEvent,
+    journal::JournalEvent,
+    request::Request,
+    view::{AlarmView, AlertReport, DutyView, MemberView},
 };
 use protocol::id::ClientId;
 use tokio::sync::broadcast::{Receiver, error::RecvError};
@@ -142,7 +141,7 @@ impl DemoScript {
         let mut stands = async |wanted: &(dyn Fn(&EscalationStage) -> bool + Sync), limit| {
             let mut found = 0;
             let is_it = |what: &DemoEventKind| match what {
-                DemoEventKind::Gateway(WardEvent::Happened(Happening::Alarm {
+                DemoEventKind::Gateway(WardEvent::Happened(JournalEvent::Alarm {
                     alarm,
                     condition,
                     step,
@@ -185,7 +184,7 @@ impl DemoScript {
         let mut news = ward.subscribe();
         patient.pull_cable();
         wait_for_event(&mut news, STEP_TIMEOUT, |what| {
-            matches!(what, DemoEventKind::Gateway(WardEvent::Happened(Happening::Disconnected { client, .. })) if client.id == computer)
+            matches!(what, DemoEventKind::Gateway(WardEvent::Happened(JournalEvent::Disconnected { client, .. })) if client.id == computer)
         })
         .await
         .with_context(|| format!("the gateway did not notice that {id} is offline"))?;
@@ -204,7 +203,7 @@ impl DemoScript {
 
         patient.plug_in();
         wait_for_event(&mut news, RETURN_LIMIT, |what| {
-            matches!(what, DemoEventKind::Gateway(WardEvent::Happened(Happening::Session { client, .. })) if client.id == computer)
+            matches!(what, DemoEventKind::Gateway(WardEvent::Happened(JournalEvent::Session { client, .. })) if client.id == computer)
         })
         .await
         .with_context(|| format!("{id} did not reconnect automatically"))?;

@@ -7,18 +7,18 @@ use std::{
 
 use anyhow::{Context, ensure};
 use gateway::{
-    api::{By, Details},
     app::Gateway,
     config::{Config, ConfigFile},
-    happening::Happening,
-    ward::{
-        Ward as GatewayWard,
-        alerts::{AlertRequest, DEFAULT_ALERT_LIFETIME},
-        event::WardEvent,
-        pairing::PAGE,
-        view::{AlertKind, AlertReport},
-    },
 };
+use gateway_model::{
+    actor::Actor,
+    arguments::{DEFAULT_ALERT_LIFETIME, PAGE},
+    event::WardEvent,
+    journal::JournalEvent,
+    person::Details,
+    view::{AlertKind, AlertReport},
+};
+use gateway_ward::{Ward as GatewayWard, alerts::AlertRequest};
 use host::exit::ExitError;
 use protocol::id::{AlertId, DoctorId, PatientId, WearableName};
 use serde::Serialize;
@@ -89,7 +89,7 @@ impl Ward {
         config.wearable_listen.set_port(0);
         let gateway = Gateway::start(&config, board.clock()).await?;
         board.post(DemoEventKind::Gateway(gateway.listening()));
-        let by = By::program("the demo");
+        let by = Actor::program("the demo");
         gateway
             .ward()
             .admissions()
@@ -151,7 +151,7 @@ impl Ward {
         let number = patient.as_str().trim_start_matches(['P', '0']).to_owned();
         let person =
             Details { name: Some(format!("Patient {number}")), room: Some(number), ..Details::default() };
-        self.gateway().admissions().admit_person(Some(patient), person, &By::program("the demo")).await?;
+        self.gateway().admissions().admit_person(Some(patient), person, &Actor::program("the demo")).await?;
         Ok(())
     }
 
@@ -217,7 +217,7 @@ impl Ward {
         cancels: Option<AlertId>,
         wait: Duration,
     ) -> anyhow::Result<AlertReport> {
-        let (text, by) = (text.to_owned(), By::program("the demo"));
+        let (text, by) = (text.to_owned(), Actor::program("the demo"));
         let request = AlertRequest {
             text,
             kind: AlertKind::Emergency,
@@ -246,7 +246,7 @@ impl Ward {
                 }
                 while !matches!(
                     events.recv().await,
-                    Ok(WardEvent::Happened(Happening::Receipt { .. }))
+                    Ok(WardEvent::Happened(JournalEvent::Receipt { .. }))
                         | Err(RecvError::Lagged(_) | RecvError::Closed)
                 ) {}
             }

@@ -23,14 +23,11 @@ use std::{
     time::Duration,
 };
 
-use gateway::{
-    api::By,
-    store::{alerts::RecipientProgress, clients::BindingState},
-    ward::{
-        alerts::AlertRequest,
-        pairing::{Invitation, OFFER_LIFETIME, PeopleError},
-        view::AlertKind,
-    },
+use gateway_model::{actor::Actor, view::AlertKind};
+use gateway_store::{alerts::RecipientProgress, clients::BindingState};
+use gateway_ward::{
+    alerts::AlertRequest,
+    pairing::{Invitation, OFFER_LIFETIME, PeopleError},
 };
 use protocol::{
     alert::Stage,
@@ -178,7 +175,7 @@ impl Sim {
             code: None,
             network: None,
             lifetime: OFFER_LIFETIME,
-            by: By::program("a simulation"),
+            by: Actor::program("a simulation"),
         };
         let code: PairingCode = match self.node.ask(async |ward| ward.pairing().invite(invitation).await) {
             Ok(offer) => offer.code.parse().unwrap(),
@@ -243,7 +240,7 @@ impl Sim {
         let (kind, name) = (self.clients[client].id.kind(), self.clients[client].id.to_string());
         match self
             .node
-            .ask(async |ward| ward.pairing().revoke(kind, &name, &By::program("a simulation")).await)
+            .ask(async |ward| ward.pairing().revoke(kind, &name, &Actor::program("a simulation")).await)
         {
             Ok(_) | Err(PeopleError::NoSuchClient { .. }) => {}
             Err(error) => panic!("{error}"),
@@ -273,7 +270,7 @@ impl Sim {
         to: Option<BTreeSet<PatientId>>,
         cancels: Option<AlertId>,
     ) -> AlertId {
-        let (text, by) = (text.to_owned(), By::program("a simulation"));
+        let (text, by) = (text.to_owned(), Actor::program("a simulation"));
         let request =
             AlertRequest { text, kind: AlertKind::Emergency, to, expires_in: ALERT_LIFETIME, cancels, by };
         let id = self.node.ask(async |ward| ward.broadcasts().raise_alert(request).await).unwrap();

@@ -15,15 +15,11 @@ use std::{
 };
 
 use crypto::Secret;
-use gateway::{
-    net::{
-        connection::{self, Context},
-        limits::Limits,
-        tls::new_identity,
-    },
-    store::{Ledger, Store, StoreError, TimePause, View, identity::StoredIdentity},
-    ward::Ward,
-};
+use gateway::net::connection;
+use gateway_ingest::context::Context;
+use gateway_model::limits::Limits;
+use gateway_store::{ReadTx, Store, StoreError, TimePause, WriteTx, identity::StoredIdentity};
+use gateway_ward::{Ward, identity::new_identity};
 use host::{Clock, clock::TimeSource};
 use protocol::{
     credential::{ClientKind, GatewayIdentity},
@@ -339,7 +335,7 @@ impl Node {
     /// If the gateway is down, or the store fails.
     pub fn look<T: Send + 'static>(
         &mut self,
-        job: impl FnOnce(&View<'_>) -> Result<T, StoreError> + Send + 'static,
+        job: impl FnOnce(&ReadTx<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> T {
         self.run(async |program| program.store.list(job).await.unwrap())
     }
@@ -350,7 +346,7 @@ impl Node {
     /// If the gateway is down, or the store fails.
     pub fn write<T: Send + 'static>(
         &mut self,
-        job: impl FnOnce(&Ledger<'_>) -> Result<T, StoreError> + Send + 'static,
+        job: impl FnOnce(&WriteTx<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> T {
         self.run(async |program| program.store.write(job).await.unwrap())
     }
@@ -370,7 +366,7 @@ impl Node {
                 place,
                 kind,
                 channel,
-                gateway::net::tls::HandshakeInfo::default(),
+                gateway_ingest::tls::HandshakeInfo::default(),
                 context,
             ));
             let ear = tokio::spawn(listen(id, reader, Arc::clone(&program.said))).abort_handle();

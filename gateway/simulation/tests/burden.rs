@@ -8,7 +8,7 @@ use evaluate::{
     play::play,
     record::{self, Collection},
 };
-use gateway::api::By;
+use gateway_model::actor::Actor;
 use protocol::vitals::KnownQuantity;
 use simulation::Sim;
 use wearable_core::{
@@ -73,7 +73,7 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
                     } else {
                         *calls.entry(format!("{} {}", found.name, alarm.condition)).or_default() += 1;
                     }
-                    ward.monitoring().take_alarm(alarm.alarm, &By::program("a test"), None).await.unwrap();
+                    ward.monitoring().take_alarm(alarm.alarm, &Actor::program("a test"), None).await.unwrap();
                 }
             });
         }

@@ -146,7 +146,7 @@ fn alert_immediately_after_revocation_excludes_revoked_client() {
 #[test]
 fn group_key_rotates_before_first_alert_after_a_client_leaves() {
     let mut ward = Ward::new(2_500, 3, 0);
-    let is_in = async |ward: &gateway::ward::Ward| ward.overview().patients().await.unwrap()[1].connected;
+    let is_in = async |ward: &gateway_ward::Ward| ward.overview().patients().await.unwrap()[1].connected;
     ward.sim.leave(1);
     while ward.sim.node.ask(is_in) {
         let soon = ward.sim.time() + 1;
@@ -201,7 +201,7 @@ fn client_restarting_within_grace_period_gets_alert_once() {
 #[test]
 fn silent_peer_is_detected_within_ten_seconds() {
     let mut ward = Ward::new(4_000, 1, 1);
-    let connected = async |ward: &gateway::ward::Ward| {
+    let connected = async |ward: &gateway_ward::Ward| {
         ward.overview().patients().await.unwrap()[0].connected
             || ward.overview().wearables().await.unwrap()[0].connected
     };

@@ -5,9 +5,9 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use gateway::{
-    api::By,
-    ward::view::{MessageState, MessageView},
+use gateway_model::{
+    actor::Actor,
+    view::{MessageState, MessageView},
 };
 use protocol::{
     consult::{Body, CHUNK, FileState, MAX_FILE, Rejection, Status},
@@ -21,8 +21,8 @@ use simulation::Sim;
 
 const PATIENTS: usize = 3;
 
-fn by() -> By {
-    By::program("a simulation")
+fn by() -> Actor {
+    Actor::program("a simulation")
 }
 
 fn id(n: usize) -> MessageId {

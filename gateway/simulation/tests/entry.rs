@@ -9,10 +9,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use crypto::identity::SigningKey;
-use gateway::{
-    api::By,
-    ward::pairing::{Invitation, OFFER_LIFETIME},
-};
+use gateway_model::actor::Actor;
+use gateway_ward::pairing::{Invitation, OFFER_LIFETIME};
 use protocol::{
     credential::{ClientIdentity, ClientKind, LoginKey},
     endpoint::{
@@ -85,7 +83,7 @@ impl Clinic {
     /// Issues a pairing code for a client of P001.
     fn invite(&mut self, kind: ClientKind, replaces: bool) -> PairingCode {
         let patient = "P001".parse().unwrap();
-        let (by, network, code) = (By::program("a test"), None, None);
+        let (by, network, code) = (Actor::program("a test"), None, None);
         let invitation = Invitation { kind, patient, replaces, code, network, lifetime: OFFER_LIFETIME, by };
         let offer = self.node.ask(async |ward| ward.pairing().invite(invitation).await.unwrap());
         offer.code.parse().unwrap()

@@ -20,10 +20,8 @@ use evaluate::{
     play::play,
     record::{self, Record},
 };
-use gateway::ward::{
-    alarms::{Condition, Limits, Priority, Profile, Sign},
-    view::AlarmView,
-};
+use gateway::ward::alarms::{Condition, Limits, Priority, Profile, Sign};
+use gateway_model::view::AlarmView;
 use protocol::vitals::KnownQuantity;
 use simulation::Sim;
 use wearable_core::{

@@ -3,12 +3,10 @@
 
 use std::time::Duration;
 
-use gateway::{
-    api::By,
-    ward::{
-        alarms::{Condition, Priority, Range, Sign, State},
-        view::{AlarmView, BacktestView},
-    },
+use gateway::ward::alarms::{Condition, Priority, Range, Sign, State};
+use gateway_model::{
+    actor::Actor,
+    view::{AlarmView, BacktestView},
 };
 use protocol::{time::UnixMillis, vitals::KnownQuantity};
 use simulation::Sim;
@@ -39,7 +37,7 @@ fn ward() -> Sim {
             sim.node.ask(async |ward| {
                 let open = ward.monitoring().alarms().into_iter().filter(|alarm| alarm.state == State::On);
                 for AlarmView { alarm, .. } in open {
-                    ward.monitoring().take_alarm(alarm, &By::program("a test"), None).await.unwrap();
+                    ward.monitoring().take_alarm(alarm, &Actor::program("a test"), None).await.unwrap();
                 }
             });
         }

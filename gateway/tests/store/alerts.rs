@@ -3,7 +3,7 @@
 use std::slice;
 
 use crypto::identity::SigningKey;
-use gateway::store::{
+use gateway_store::{
     Store, StoreError,
     alerts::{ReceiptOutcome, RecipientProgress},
 };

@@ -1,7 +1,7 @@
 //! Tests encryption at rest and persistence across restarts.
 
 use crypto::Secret;
-use gateway::store::{StoreError, tokens::TokenRecord};
+use gateway_store::{StoreError, tokens::TokenRecord};
 use protocol::{
     ability::Abilities,
     credential::{ClientKind, Suite},

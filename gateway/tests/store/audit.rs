@@ -7,16 +7,17 @@ use audit::{
     tree::{self, Subtrees},
     wire::Reply,
 };
-use gateway::{
-    api::By,
-    audit::{
-        check,
-        judge::{FindingKind, Verdict},
-        source::Source,
-    },
-    happening::{AuditStep, Happening, ViewedData},
-    store::{Ledger, Store, StoreError, audit::Filter},
+use gateway::audit::{
+    check,
+    judge::{FindingKind, Verdict},
+    source::Source,
 };
+use gateway_model::{
+    actor::Actor,
+    arguments::Filter,
+    journal::{AuditStep, JournalEvent, ViewedData},
+};
+use gateway_store::{Store, StoreError, WriteTx};
 use host::datadir::DataDir;
 
 use crate::{journal::marker_event, support::*};
@@ -44,7 +45,7 @@ impl Journal {
     }
 
     async fn add(&self, rows: u64) {
-        let add = move |ledger: &Ledger<'_>| {
+        let add = move |ledger: &WriteTx<'_>| {
             (1..=rows).try_for_each(|n| ledger.note(&marker_event(&format!("<{n}>")), after(n)))
         };
         self.store.write(add).await.unwrap();
@@ -80,10 +81,10 @@ const fn moved(n: u64, to: u64) -> FindingSummary {
 }
 
 /// Archives the journal up to row `last`, as `gateway audit export --remove` does.
-pub(crate) fn archive(ledger: &Ledger<'_>, last: u64) -> Result<(), StoreError> {
+pub(crate) fn archive(ledger: &WriteTx<'_>, last: u64) -> Result<(), StoreError> {
     ledger.close_segment(last)?;
     ledger.note(
-        &Happening::Audit { step: AuditStep::Archived { first: 1, last, by: By::program("a test") } },
+        &JournalEvent::Audit { step: AuditStep::Archived { first: 1, last, by: Actor::program("a test") } },
         NOW,
     )?;
     while ledger.drop_archived()? {}
@@ -151,9 +152,9 @@ async fn restore_explains_lost_rows_but_not_earlier_tampering() {
     let mut journal = Journal::of(10).await;
     let kept = [journal.export("rows", None, false).await];
     journal.tamper("DELETE FROM journal WHERE n > 7; DELETE FROM tree WHERE n > 7");
-    let restore = |ledger: &Ledger<'_>| {
+    let restore = |ledger: &WriteTx<'_>| {
         ledger.begin_life(after(60))?;
-        ledger.note(&Happening::Restored { reaches: None, second: false }, after(60))
+        ledger.note(&JournalEvent::Restored { reaches: None, second: false }, after(60))
     };
     journal.store.write(restore).await.unwrap();
     let lost = (FindingKind::Lost, 8, 10, None);
@@ -203,8 +204,11 @@ async fn tree_backfill_gives_the_same_root_while_rows_are_added() {
     // Empty the Merkle tree, as it is just after the migration.
     folder.raw_connection().execute_batch("DROP TRIGGER tree_stays; DELETE FROM tree").unwrap();
     let mut journal = Journal::at(folder);
-    let read =
-        Happening::Read { patient: Some(patient("P001")), what: ViewedData::Vitals, by: By::program("Ann") };
+    let read = JournalEvent::Read {
+        patient: Some(patient("P001")),
+        what: ViewedData::Vitals,
+        by: Actor::program("Ann"),
+    };
     journal.store.write(move |ledger| ledger.note(&read, NOW)).await.unwrap();
     assert_eq!(
         journal.store.read(|view| view.tree_size()).await,
@@ -247,8 +251,11 @@ async fn archived_segment_and_old_heads_remain_verifiable() {
 async fn search_filters_rows_and_tolerates_an_unreadable_one() {
     let journal = Journal::of(2).await;
     for (minute, whose, who) in [(10, "P001", "Ann"), (20, "P002", "Ann"), (30, "P001", "Bob")] {
-        let read =
-            Happening::Read { patient: Some(patient(whose)), what: ViewedData::Vitals, by: By::program(who) };
+        let read = JournalEvent::Read {
+            patient: Some(patient(whose)),
+            what: ViewedData::Vitals,
+            by: Actor::program(who),
+        };
         journal.store.write(move |ledger| ledger.note(&read, after(minute))).await.unwrap();
     }
     journal.tamper("UPDATE journal SET happening = '{}' WHERE n = 2");

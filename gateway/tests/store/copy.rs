@@ -7,8 +7,8 @@ use std::{
 };
 
 use crypto::{Secret, purpose};
-use gateway::store::{
-    Ledger, Store, StoreError,
+use gateway_store::{
+    Store, StoreError, WriteTx,
     copy::{BackupDatabase, BackupOutcome, BackupRecord},
 };
 use protocol::{alert::Stage, credential::ClientKind, id::ClientId, time::UnixMillis};
@@ -45,7 +45,7 @@ impl StoreWithBackup {
             checked: None,
             found: None,
         };
-        let begin = move |ledger: &Ledger<'_>| {
+        let begin = move |ledger: &WriteTx<'_>| {
             ledger.save_identity(&identity())?;
             ledger.save_backup(&record)
         };
@@ -68,7 +68,7 @@ impl StoreWithBackup {
 
     pub(crate) async fn change(
         &self,
-        job: impl FnOnce(&Ledger<'_>) -> Result<(), StoreError> + Send + 'static,
+        job: impl FnOnce(&WriteTx<'_>) -> Result<(), StoreError> + Send + 'static,
     ) {
         self.store.write(job).await.unwrap();
     }
@@ -226,7 +226,7 @@ async fn backup_opens_as_a_store_only_with_its_own_key() {
 async fn archived_segment_is_removed_from_the_backup() {
     let both = StoreWithBackup::new().await;
     let rows =
-        |ledger: &Ledger<'_>| (0..9).try_for_each(|_| ledger.note(&crate::journal::marker_event("a"), NOW));
+        |ledger: &WriteTx<'_>| (0..9).try_for_each(|_| ledger.note(&crate::journal::marker_event("a"), NOW));
     for last in [3, 6, 35] {
         both.change(rows).await;
         if last == 35 {
@@ -264,8 +264,8 @@ async fn backup_is_consistent_during_concurrent_writes() {
     let writing = tokio::spawn(async move {
         for number in 1..=100 {
             let (sent, happening) =
-                (alert(number, None, "test"), gateway::happening::Happening::KeyRotated {});
-            let job = move |ledger: &Ledger<'_>| {
+                (alert(number, None, "test"), gateway_model::journal::JournalEvent::KeyRotated {});
+            let job = move |ledger: &WriteTx<'_>| {
                 ledger.note(&happening, NOW)?;
                 ledger.record_alert(&sent, &[patient("P001")].into())
             };
@@ -296,7 +296,7 @@ async fn backup_newer_than_the_gateway_is_detected() {
     let both = StoreWithBackup::new().await;
     both.update_backup(false);
     let earlier = both.folder.copy();
-    let happening = gateway::happening::Happening::KeyRotated {};
+    let happening = gateway_model::journal::JournalEvent::KeyRotated {};
     both.change(move |ledger| ledger.note(&happening, NOW)).await;
     both.update_backup(false);
     assert!(both.copy().is_of_the_past().unwrap());

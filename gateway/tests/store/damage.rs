@@ -5,7 +5,8 @@ use std::{
     os::unix::fs::FileExt,
 };
 
-use gateway::store::{Integrity, Store, StoreError, StoreHealth};
+use gateway_model::storage::StoreHealth;
+use gateway_store::{Integrity, Store, StoreError};
 use protocol::id::ClientId;
 
 use crate::{migration, support::*};

@@ -8,7 +8,8 @@ use std::{
     process::Command,
 };
 
-use gateway::store::{Store, StoreError, StoreHealth};
+use gateway_model::storage::StoreHealth;
+use gateway_store::{Store, StoreError};
 
 use crate::support::*;
 
@@ -65,7 +66,7 @@ fn with_disk_shim(test: &str) -> Option<Disk> {
 }
 
 async fn append(store: &Store, n: u64) -> Result<(), StoreError> {
-    let job = move |ledger: &gateway::store::Ledger<'_>| {
+    let job = move |ledger: &gateway_store::WriteTx<'_>| {
         ledger.append_vitals(device(1), &batch([0; 32], [n]), None, NOW).map(drop)
     };
     store.write(job).await

@@ -9,7 +9,8 @@ use std::{
     time::Duration,
 };
 
-use gateway::{happening::Happening, store::StoreError};
+use gateway_model::journal::JournalEvent;
+use gateway_store::StoreError;
 use protocol::id::ClientId;
 
 use crate::support::*;
@@ -22,8 +23,8 @@ async fn failing_job_does_not_affect_others_in_its_transaction() {
         .map(|n| {
             let store = store.clone();
             tokio::spawn(async move {
-                let job = move |ledger: &gateway::store::Ledger<'_>| {
-                    ledger.note(&Happening::MoreRefused { count: n }, NOW)?;
+                let job = move |ledger: &gateway_store::WriteTx<'_>| {
+                    ledger.note(&JournalEvent::MoreRefused { count: n }, NOW)?;
                     match n % 3 {
                         0 => Ok(n),
                         1 => Err(StoreError::NotPending),
@@ -44,8 +45,8 @@ async fn failing_job_does_not_affect_others_in_its_transaction() {
     }
     let (entries, chain) =
         store.read(|view| Ok((view.journal_after(0, 100)?, view.verify_journal()))).await.unwrap();
-    let number = |happening: &Happening| match happening {
-        Happening::MoreRefused { count } => *count,
+    let number = |happening: &JournalEvent| match happening {
+        JournalEvent::MoreRefused { count } => *count,
         other => panic!("{other:?}"),
     };
     let mut numbers: Vec<u64> = entries.iter().map(|entry| number(&entry.happening)).collect();
@@ -85,7 +86,7 @@ async fn urgent_write_runs_before_queued_samples() {
     let written = Arc::new(AtomicUsize::new(0));
     let count = |written: &Arc<AtomicUsize>| {
         let written = Arc::clone(written);
-        move |_: &gateway::store::Ledger<'_>| Ok(written.fetch_add(1, Ordering::Relaxed))
+        move |_: &gateway_store::WriteTx<'_>| Ok(written.fetch_add(1, Ordering::Relaxed))
     };
     let samples = async {
         let (first, second) = (count(&written), count(&written));

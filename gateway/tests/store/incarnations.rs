@@ -1,6 +1,6 @@
 //! Tests that a new incarnation of a gateway reuses no token, code or sequence number that another copy may have used.
 
-use gateway::store::{lives::Lives, tokens::TokenRecord};
+use gateway_store::{incarnations::Incarnations, tokens::TokenRecord};
 use protocol::{
     ability::Abilities,
     credential::{ClientKind, Suite},
@@ -18,7 +18,7 @@ async fn new_incarnation_is_the_latest_regardless_of_the_clock() {
         "an incarnation needs a gateway identity"
     );
     store.write(|ledger| ledger.save_identity(&identity())).await.unwrap();
-    assert_eq!(store.read(|view| view.lives()).await, Ok(Lives::FIRST));
+    assert_eq!(store.read(|view| view.lives()).await, Ok(Incarnations::FIRST));
     for (clock, began) in [(after(1), after(1).0), (NOW, after(1).0 + 1)] {
         let life = store.write(move |ledger| ledger.begin_life(clock)).await.unwrap();
         assert_eq!(life.0, began);

@@ -1,15 +1,13 @@
 //! Tests that the journal is append-only and tamper-evident, and that its readers miss no rows.
 
-use gateway::{
-    happening::Happening,
-    store::{Store, StoreError, journal::Stream},
-};
+use gateway_model::{arguments::Stream, journal::JournalEvent};
+use gateway_store::{Store, StoreError};
 
 use crate::support::*;
 
 /// Returns a minimal journal event, identified by `source`.
-pub(crate) fn marker_event(source: &str) -> Happening {
-    Happening::Refused { source: source.into(), client: None, reason: String::new() }
+pub(crate) fn marker_event(source: &str) -> JournalEvent {
+    JournalEvent::Refused { source: source.into(), client: None, reason: String::new() }
 }
 
 async fn three_rows(folder: &Folder) -> Store {
@@ -28,7 +26,7 @@ async fn rows_are_numbered_and_read_in_both_directions() {
         .read(|view| Ok((view.last_of_journal(2)?, view.journal_after(1, 9)?, view.verify_journal()?)))
         .await
         .unwrap();
-    let rows = |entries: Vec<gateway::store::journal::Entry>| {
+    let rows = |entries: Vec<gateway_model::journal::Entry>| {
         entries.into_iter().map(|entry| (entry.n, entry.time, entry.happening)).collect::<Vec<_>>()
     };
     assert_eq!(rows(newest), [(3, NOW, marker_event("c")), (2, NOW, marker_event("b"))]);

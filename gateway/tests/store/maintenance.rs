@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::MetadataExt};
 
 use crypto::Secret;
 
-use gateway::store::{Store, StoreError, vitals::StoredSample};
+use gateway_store::{Store, StoreError, vitals::StoredSample};
 use protocol::{
     id::{ClientId, Seq},
     time::UnixMillis,
@@ -13,11 +13,7 @@ use protocol::{
 
 use crate::{migration::downgrade_to_first_schema, support::*};
 
-async fn append(
-    store: &Store,
-    batch: &VitalsBatch,
-    received: UnixMillis,
-) -> gateway::store::vitals::Appended {
+async fn append(store: &Store, batch: &VitalsBatch, received: UnixMillis) -> gateway_store::vitals::Appended {
     let batch = batch.clone();
     store.write(move |ledger| ledger.append_vitals(device(1), &batch, None, received)).await.unwrap()
 }
@@ -25,7 +21,7 @@ async fn append(
 /// Stores batches in one commit, each received half a second after it was taken.
 async fn append_all(store: &Store, sent: &[VitalsBatch]) {
     let sent = sent.to_vec();
-    let append = move |ledger: &gateway::store::Ledger<'_>| {
+    let append = move |ledger: &gateway_store::WriteTx<'_>| {
         let received = |batch: &VitalsBatch| UnixMillis(batch.samples[0].taken.wall.unwrap().0 + 500);
         sent.iter()
             .try_for_each(|batch| ledger.append_vitals(device(1), batch, None, received(batch)).map(drop))
@@ -295,7 +291,7 @@ async fn sample_migration_frees_disk_space_without_corruption() {
         folder.raw_connection().query_row("PRAGMA integrity_check", [], |row| row.get(0)).unwrap();
     assert_eq!(whole, "ok");
     let [present, next] = [7, 8].map(|byte| Secret::new([byte; 32]));
-    gateway::store::rekey(&folder.database(), &present, &next).unwrap();
+    gateway_store::rekey(&folder.database(), &present, &next).unwrap();
     assert_eq!(read(&folder.try_open(8, "D001").unwrap()).await, all);
 }
 
@@ -390,7 +386,7 @@ async fn samples_spanning_many_hours_are_split_across_files() {
     for sample in wild.iter_mut().flat_map(|batch| &mut batch.samples) {
         sample.taken.wall = Some(UnixMillis(sample.seq.0 * 3_600_000));
     }
-    let append = move |ledger: &gateway::store::Ledger<'_>| {
+    let append = move |ledger: &gateway_store::WriteTx<'_>| {
         wild.iter().try_for_each(|batch| ledger.append_vitals(device(1), batch, None, NOW).map(drop))
     };
     store.write(append).await.unwrap();

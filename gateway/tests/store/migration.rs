@@ -189,7 +189,7 @@ async fn migration_from_the_first_schema_preserves_all_data() {
     let open = offer("JKM-NPQ-RST", ClientKind::Wearable, &patient("P001"));
     store.write(move |ledger| ledger.create_offer(&open)).await.unwrap();
     store.write(|ledger| ledger.append_vitals(device(1), &batch([0; 32], 1..=3), None, NOW)).await.unwrap();
-    let all = async |store: &gateway::store::Store| {
+    let all = async |store: &gateway_store::Store| {
         let found = store.read(|view| {
             view.verify_journal()?;
             Ok((view.clients()?, view.open_offers(NOW)?, view.last_vitals(&patient("P001"), 9)?))

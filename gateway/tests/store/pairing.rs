@@ -3,7 +3,7 @@
 use std::{slice, sync::Arc};
 
 use crypto::Secret;
-use gateway::store::{Store, StoreError, clients::BindingState, offers::Offer, tokens::TokenRecord};
+use gateway_store::{Store, StoreError, clients::BindingState, offers::Offer, tokens::TokenRecord};
 use protocol::{
     ability::Abilities,
     credential::{ClientKind, PinnedClient, Suite},

@@ -1,9 +1,7 @@
 //! Tests a patient's record: an export has each sample once, and an erasure leaves nothing in the store or the backup.
 
-use gateway::{
-    person::{Details, Person},
-    store::{Integrity, Store, StoreError, record::Span},
-};
+use gateway_model::person::{Details, Person};
+use gateway_store::{Integrity, Store, StoreError, record::Span};
 use protocol::{
     alert::Stage,
     credential::ClientKind,

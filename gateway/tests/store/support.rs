@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crypto::{Secret, identity, purpose};
-use gateway::store::{Store, StoreError, identity::StoredIdentity, offers::Offer};
+use gateway_store::{Store, StoreError, identity::StoredIdentity, offers::Offer};
 use protocol::{
     alert::{Alert, Audience, Draft, Priority},
     credential::{ClientKind, GatewayIdentity, LoginKey, PinnedClient},
@@ -136,7 +136,7 @@ pub(crate) fn offer(code: &str, kind: ClientKind, patient: &PatientId) -> Offer 
 /// Runs all steps of pairing a client: offer, enrolment and first login.
 pub(crate) async fn enrol(store: &Store, client: &PinnedClient, wearer: &PatientId) {
     let (client, offer) = (client.clone(), offer("ABC-DEF-GH2", client.id.kind(), wearer));
-    let job = move |ledger: &gateway::store::Ledger<'_>| {
+    let job = move |ledger: &gateway_store::WriteTx<'_>| {
         ledger.create_offer(&offer)?;
         ledger.enrol_pending(&client, None, offer.code.selector, NOW)?;
         ledger.confirm_enrolment(&client.id, client.login.key_id(), NOW)

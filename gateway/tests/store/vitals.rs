@@ -1,6 +1,6 @@
 //! Tests that each sample is stored exactly once, even if a device repeats, reorders or renumbers samples.
 
-use gateway::store::{Store, StoreError, vitals::Appended};
+use gateway_store::{Store, StoreError, vitals::Appended};
 use protocol::{
     credential::ClientKind,
     id::{BootId, ClientId, Seq},
@@ -201,7 +201,7 @@ async fn late_samples_go_to_the_patient_who_wore_the_device() {
     let mut handed = offer("BCD-EFG-HJ3", ClientKind::Wearable, &patient("P002"));
     handed.replaces = true;
     handed.expires = after(70);
-    let job = move |ledger: &gateway::store::Ledger<'_>| {
+    let job = move |ledger: &gateway_store::WriteTx<'_>| {
         ledger.create_offer(&handed)?;
         ledger.enrol_pending(&again, None, handed.code.selector, hours)?;
         ledger.confirm_enrolment(&again.id, again.login.key_id(), hours)

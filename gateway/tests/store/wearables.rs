@@ -1,7 +1,7 @@
 //! Tests the storage of wearable settings, firmware images and Wi-Fi credentials.
 
 use crypto::{Secret, identity::SigningKey};
-use gateway::store::{StoreError, offers::Offer};
+use gateway_store::{StoreError, offers::Offer};
 use protocol::{
     cadence::{Interval, Settings},
     credential::ClientKind,

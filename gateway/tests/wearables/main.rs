@@ -10,7 +10,7 @@
 mod conformance;
 mod support;
 
-use gateway::ward::event::WardEvent;
+use gateway_model::event::WardEvent;
 use protocol::{
     cadence::{Cadence, Interval, Settings},
     error::{Fault, Refusal},

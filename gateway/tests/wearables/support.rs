@@ -4,13 +4,12 @@ use std::{path::PathBuf, process::Stdio, sync::Arc, time::Duration};
 
 use crypto::{Secret, identity::SigningKey};
 use gateway::{
-    api::By,
     app::{DATABASE, Gateway},
     config::Config,
     keyfile,
-    store::{Store, offers::Offer},
-    ward::event::WardEvent,
 };
+use gateway_model::{actor::Actor, event::WardEvent};
+use gateway_store::{Store, offers::Offer};
 use host::{
     Clock,
     datadir::DataDir,
@@ -132,7 +131,7 @@ impl Clinic {
         self.gateway
             .ward()
             .devices()
-            .ask_waveform("W001", *signal, seconds, &By::program("a test"))
+            .ask_waveform("W001", *signal, seconds, &Actor::program("a test"))
             .await
             .unwrap();
     }

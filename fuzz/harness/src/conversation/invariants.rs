@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use gateway::store::{StoreError, alerts::RecipientProgress, clients::BindingState};
+use gateway_store::{StoreError, alerts::RecipientProgress, clients::BindingState};
 use protocol::{
     alert::Alert,
     credential::ClientKind,

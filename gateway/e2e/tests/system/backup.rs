@@ -7,10 +7,7 @@ use std::{
     process::Command,
 };
 
-use gateway::{
-    recovery::RecoveryKey,
-    store::{Store, clients::BindingState},
-};
+use gateway_store::{Store, clients::BindingState, recovery::RecoveryKey};
 use serde_json::{Value, json};
 
 use crate::{

@@ -3,11 +3,8 @@
 
 use std::{fs, process::Command};
 
-use gateway::{
-    app::DATABASE,
-    keyfile,
-    store::{Ledger, Store},
-};
+use gateway::{app::DATABASE, keyfile};
+use gateway_store::{Store, WriteTx};
 use host::{Clock, datadir::DataDir};
 use protocol::{
     id::{BootId, DeviceId, Seq},
@@ -195,7 +192,7 @@ fn split() {
 }
 
 /// Stores `count` samples taken 10 s apart from `since`. Each batch is received at the time of its last sample.
-fn store_samples(ledger: &Ledger<'_>, device: DeviceId, first: u64, count: u64, since: u64) {
+fn store_samples(ledger: &WriteTx<'_>, device: DeviceId, first: u64, count: u64, since: u64) {
     let sample = |n: u64| Sample {
         seq: Seq(first + n),
         boot: BootId(first),

@@ -9,11 +9,8 @@ use std::{
     process::{Child, Stdio},
 };
 
-use gateway::{
-    app::DATABASE,
-    keyfile::{self, Password},
-    store::Store,
-};
+use gateway::{app::DATABASE, keyfile};
+use gateway_store::{Store, keyfile::Password};
 use host::datadir::DataDir;
 use serde_json::json;
 

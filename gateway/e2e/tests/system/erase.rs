@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use aws_lc_rs::cipher::{AES_256, DecryptingKey, DecryptionContext, UnboundCipherKey};
-use gateway::recovery::RecoveryKey;
+use gateway_store::recovery::RecoveryKey;
 use serde_json::json;
 
 use crate::{

@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use gateway::{app::DATABASE, store::Store};
+use gateway::app::DATABASE;
+use gateway_store::Store;
 use host::{Clock, datadir::DataDir};
 use protocol::{
     id::{BootId, DeviceId, Seq},
@@ -61,7 +62,7 @@ fn year_of_samples(first: u64) -> Vec<Sample> {
 /// Writes samples (half per device) and an alarm's ECG directly to a stopped gateway's store.
 fn store_samples(folder: &Path, devices: [DeviceId; 2], samples: &[Sample], alarm: u64) {
     let data_dir = DataDir::open(folder).unwrap();
-    let key = gateway::keyfile::obtain(&data_dir).unwrap().key;
+    let key = gateway_store::keyfile::obtain(&data_dir).unwrap().key;
     let store = Store::open(&folder.join(DATABASE), &key, &"D001".parse().unwrap()).unwrap();
     let now = Clock::start().now().wall;
     let wave = |first| Waveform {

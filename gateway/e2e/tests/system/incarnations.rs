@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use gateway::{app::DATABASE, keyfile, store::Store};
+use gateway::{app::DATABASE, keyfile};
+use gateway_store::Store;
 use host::{Clock, datadir::DataDir};
 use serde_json::{Value, json};
 

@@ -2,9 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use gateway::{
-    control::{Request, client::Client},
-    ward::view::{AlertReport, OfferView},
+use gateway_console::client::Client;
+use gateway_model::{
+    request::Request,
+    view::{AlertReport, OfferView},
 };
 use patient::{
     agent::{Agent, AgentConfig, AgentEvent},

@@ -2,7 +2,8 @@
 
 use std::{fs, io::Write, net::TcpStream, ops::Range};
 
-use gateway::{app::DATABASE, keyfile, store::Store};
+use gateway::{app::DATABASE, keyfile};
+use gateway_store::Store;
 use host::{Clock, datadir::DataDir};
 use pico::{Encoding, stream::encode};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};

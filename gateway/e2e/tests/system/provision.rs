@@ -7,7 +7,7 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use gateway::ward::event::rfc3339;
+use gateway_model::event::rfc3339;
 use host::Clock;
 use serde_json::{Value, json};
 

@@ -8,7 +8,7 @@ use std::{
 
 use base64::{Engine, prelude::BASE64_STANDARD_NO_PAD};
 use crypto::Secret;
-use gateway::store::Store;
+use gateway_store::Store;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 

@@ -2,11 +2,9 @@
 
 use std::{fs, time::Duration};
 
-use gateway::{
-    app::DATABASE,
-    control::{Request, client::Client},
-    keyfile,
-};
+use gateway::{app::DATABASE, keyfile};
+use gateway_console::client::Client;
+use gateway_model::request::Request;
 use host::{Clock, datadir::DataDir};
 use serde_json::{Value, json};
 
@@ -211,8 +209,8 @@ fn failback_works_with_a_clock_one_day_behind() {
 }
 
 #[test]
-#[ignore = "a measurement: cargo e2e --release -- --ignored --nocapture what_the_second_disk_adds"]
-fn what_the_second_disk_adds_to_a_promise() {
+#[ignore = "a measurement: cargo e2e --release -- --ignored --nocapture replication_commit_latency"]
+fn replication_commit_latency() {
     let (alone, both) = (Ward::open(), Ward::open());
     let _second = Replica::beside(&both);
     let mut times = [Vec::new(), Vec::new()];
