@@ -91,7 +91,7 @@ pub(crate) fn format_ms(time: Duration) -> String {
 /// Reports the start time of each asystole alarm, with the number raised so far.
 fn watch_asystole_alarms(clinic: &Clinic) -> Receiver<(Duration, usize)> {
     let (mut events, clock) = (clinic.gateway().ward().subscribe(), clinic.clock);
-    let (tell, told) = channel(EVENTS);
+    let (sender, receiver) = channel(EVENTS);
     thread::spawn(move || {
         let mut stopped = 0;
         loop {
@@ -102,21 +102,21 @@ fn watch_asystole_alarms(clinic: &Clinic) -> Receiver<(Duration, usize)> {
                     ..
                 })) => {
                     stopped += 1;
-                    tell.blocking_send((clock.elapsed(), stopped)).ok();
+                    sender.blocking_send((clock.elapsed(), stopped)).ok();
                 }
                 Ok(_) | Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return,
             }
         }
     });
-    told
+    receiver
 }
 
 /// Reports each alarm list that a console receives, with its arrival time. The initial snapshot counts as an empty
 /// list.
 fn watch_screen(clinic: &Clinic) -> Receiver<(Duration, AlarmList)> {
     let (folder, clock) = (clinic.gateway().facts().data_dir.clone(), clinic.clock);
-    let (tell, told) = channel(EVENTS);
+    let (sender, receiver) = channel(EVENTS);
     thread::spawn(move || {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
             let mut events = Client::connect(&folder).await.unwrap().watch(true).await.unwrap();
@@ -126,11 +126,11 @@ fn watch_screen(clinic: &Clinic) -> Receiver<(Duration, AlarmList)> {
                     WardEvent::Picture(_) => AlarmList::default(),
                     _ => continue,
                 };
-                tell.send((clock.elapsed(), alarms)).await.ok();
+                sender.send((clock.elapsed(), alarms)).await.ok();
             }
         });
     });
-    told
+    receiver
 }
 
 /// Triggers asystoles and returns three sets of latencies: sample to alarm, sample to screen, and a TCP echo of equal

@@ -104,14 +104,15 @@ impl Computer<'_> {
     /// sample's commit and the broadcast's receipt.
     async fn probe(&self, heart: usize) -> [Duration; 3] {
         tokio::time::sleep(PROBE_INTERVAL).await;
-        let (ward, clock, whose) = (self.clinic.gateway().ward(), self.clinic.clock, format!("P{heart:04}"));
+        let (ward, clock, patient_id) =
+            (self.clinic.gateway().ward(), self.clinic.clock, format!("P{heart:04}"));
         let alarm = next(
             ward,
-            |event| matches!(event, WardEvent::Happened(JournalEvent::Alarm { condition: Condition::NoHeartbeat, patient: Some(patient), .. }) if patient.as_str() == whose),
+            |event| matches!(event, WardEvent::Happened(JournalEvent::Alarm { condition: Condition::NoHeartbeat, patient: Some(patient), .. }) if patient.as_str() == patient_id),
         );
         let stored = next(
             ward,
-            |event| matches!(event, WardEvent::Vitals { patient, sample, .. } if *patient == whose && serde_json::to_string(sample).unwrap().contains("no beat")),
+            |event| matches!(event, WardEvent::Vitals { patient, sample, .. } if *patient == patient_id && serde_json::to_string(sample).unwrap().contains("no beat")),
         );
         let (sent, _) = self.clinic.stop_heart(heart).await;
         let since = || clock.elapsed() - sent;

@@ -26,7 +26,7 @@ pub fn measure(beds: u8, hours: u64) -> String {
     let read = (1..=beds).map(|bed| ward.runtime.block_on(read(ward.store(), patient(bed))));
     assert_eq!(read.sum::<u64>(), count);
     let reading = cpu_time().saturating_sub(before).as_secs_f64();
-    let mut said = format!(
+    let mut text = format!(
         "| {count} samples from {beds} wearables | measured | ratio to reading | goal |\n|---|---:|---:|---:|\n| read | {reading:.1} s | | |\n"
     );
 
@@ -47,11 +47,11 @@ pub fn measure(beds: u8, hours: u64) -> String {
     for (format, goal) in [("csv", "30 s"), ("fhir", "2 min")] {
         let (took, bytes) = export(gateway(&format!("export --all --json --format {format}")), &out, count);
         let took = took.as_secs_f64();
-        said +=
+        text +=
             &format!("| as {format}, {} MB | {took:.1} s | {:.1} | {goal} |\n", bytes >> 20, took / reading);
     }
     let most = field(&format!("/proc/{}/status", running.usage().0), "VmHWM:");
-    said + &format!("| peak gateway memory | {} MB | | 100 MB |\n", most >> 10)
+    text + &format!("| peak gateway memory | {} MB | | 100 MB |\n", most >> 10)
 }
 
 async fn read(store: &Store, patient: PatientId) -> u64 {
@@ -66,14 +66,14 @@ async fn read(store: &Store, patient: PatientId) -> u64 {
 }
 
 /// Runs an export command and returns its duration and the number of bytes written.
-fn export(mut verb: Command, out: &Path, samples: u64) -> (Duration, u64) {
+fn export(mut command: Command, out: &Path, samples: u64) -> (Duration, u64) {
     let clock = Clock::start();
     let begin = clock.now().mono;
-    let said = verb.arg("--out").arg(out).output().unwrap();
+    let output = command.arg("--out").arg(out).output().unwrap();
     let took = clock.now().mono.since(begin);
-    assert!(said.status.success(), "{said:?}");
+    assert!(output.status.success(), "{output:?}");
     let files: Vec<Value> =
-        serde_json::Deserializer::from_slice(&said.stdout).into_iter().flatten().collect();
+        serde_json::Deserializer::from_slice(&output.stdout).into_iter().flatten().collect();
     let sum = |field: &str| files.iter().map(|file| file[field].as_u64().unwrap()).sum::<u64>();
     assert_eq!(sum("samples"), samples);
     fs::remove_dir_all(out).unwrap();

@@ -67,8 +67,8 @@ pub fn measure(beds: u8, hours: u64) -> String {
 async fn open(store: Store, patient: PatientId) {
     let mut after = Some(0);
     while let Some(cursor) = after {
-        let whose = patient.clone();
-        let stretch = store.list(move |view| view.stretch(&whose, cursor)).await.unwrap();
+        let patient_id = patient.clone();
+        let stretch = store.list(move |view| view.stretch(&patient_id, cursor)).await.unwrap();
         after = stretch.until;
         spawn_blocking(move || stretch.read(UnixMillis(u64::MAX), |_| false, |_| ()).unwrap()).await.unwrap();
     }

@@ -413,18 +413,18 @@ fn spawn_essential(
 /// Advertises the gateway over mDNS, except while it is superseded, because clients use the first gateway that answers.
 /// Never returns.
 async fn run_mdns(ward: Arc<Ward>, patients: SocketAddr, wearables: SocketAddr) {
-    let mut happenings = ward.subscribe_to_journal();
+    let mut events = ward.subscribe_to_journal();
     let mut announced = None;
     loop {
         if ward.failover().replaced_since().is_some() {
             announced = None;
         } else if announced.is_none() {
-            let said = discovery::announce(ward.identity().gateway, patients, wearables);
-            announced = Some(said.inspect_err(|error| {
+            let announcement = discovery::announce(ward.identity().gateway, patients, wearables);
+            announced = Some(announcement.inspect_err(|error| {
                 tracing::warn!("mDNS is unavailable, so clients will not find this gateway if its address changes: {error}");
             }));
         }
-        while happenings
+        while events
             .recv()
             .await
             .is_ok_and(|it| !matches!(it, JournalEvent::Replaced { .. } | JournalEvent::TookOver { .. }))

@@ -48,18 +48,18 @@ fn spawn(line: &[std::ffi::OsString], secret: Option<&Password>) -> Result<(), E
         // The write fails if the child has already exited. Its error is read from standard error below.
         stdin.write_all(secret.expose().as_bytes()).ok();
     }
-    let mut said = String::new();
+    let mut output = String::new();
     if let Some(stderr) = &mut gateway.stderr {
-        stderr.read_to_string(&mut said).map_err(failed)?;
+        stderr.read_to_string(&mut output).map_err(failed)?;
     }
-    if let Some(before) = said.strip_suffix(READY) {
+    if let Some(before) = output.strip_suffix(READY) {
         // Forward start-up warnings to the user.
         io::stderr().write_all(before.as_bytes()).ok();
         return Ok(());
     }
     let ended = gateway.wait().map_err(failed)?;
     let exit = ended.code().and_then(|code| u8::try_from(code).ok());
-    let why = said.rsplit_once("gateway: ").map_or(&*said, |(_, why)| why).trim();
+    let why = output.rsplit_once("gateway: ").map_or(&*output, |(_, why)| why).trim();
     let why =
         if why.is_empty() { format!("the gateway exited during start-up ({ended})") } else { why.to_owned() };
     Err(ExitError::new(exit.map_or(Exit::Failed, Exit::from_code), why))

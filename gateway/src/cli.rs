@@ -249,12 +249,12 @@ fn json(reply: &impl Serialize) -> Result<(), ExitError> {
 }
 
 /// Overwrites the progress line on the terminal. An empty string clears it.
-fn progress(said: &str) {
+fn progress(text: &str) {
     // Erase the previous text with spaces, because some terminals lack the escape sequence for it.
     static SHOWN: AtomicUsize = AtomicUsize::new(0);
-    let before = SHOWN.swap(said.chars().count(), Ordering::Relaxed);
-    if io::stderr().is_terminal() && (before > 0 || !said.is_empty()) {
-        write!(io::stderr(), "\r{said:<before$}\r").ok();
+    let before = SHOWN.swap(text.chars().count(), Ordering::Relaxed);
+    if io::stderr().is_terminal() && (before > 0 || !text.is_empty()) {
+        write!(io::stderr(), "\r{text:<before$}\r").ok();
     }
 }
 
@@ -280,22 +280,22 @@ mod tests {
 
     #[test]
     fn name_given_as_patient_id_suggests_patient_list() {
-        for verb in ["export", "vitals", "erase"] {
-            let error = command().try_get_matches_from(["gateway", verb, "Anna Berg"]).unwrap_err();
+        for subcommand in ["export", "vitals", "erase"] {
+            let error = command().try_get_matches_from(["gateway", subcommand, "Anna Berg"]).unwrap_err();
             assert!(error.to_string().contains("gateway patient list"), "{error}");
         }
     }
 
     #[test]
     fn out_flag_and_its_older_forms_are_accepted() {
-        for (verb, earlier) in [
+        for (command, earlier) in [
             ("handover", "--html "),
             ("invite P001", "--print "),
             ("provision batch a.csv", "--labels "),
             ("label", ""),
         ] {
-            parsed(&format!("gateway {verb} --out file"));
-            parsed(&format!("gateway {verb} {earlier}file"));
+            parsed(&format!("gateway {command} --out file"));
+            parsed(&format!("gateway {command} {earlier}file"));
         }
     }
 

@@ -30,8 +30,8 @@ use tokio::sync::broadcast::{
 
 fn main() -> ExitCode {
     let words = cli::normalise_arguments(std::env::args_os());
-    if let Some(said) = cli::hint_for_unknown_command(&words) {
-        return exit_code(Err(ExitError::new(Exit::Usage, said).into()));
+    if let Some(hint) = cli::hint_for_unknown_command(&words) {
+        return exit_code(Err(ExitError::new(Exit::Usage, hint).into()));
     }
     let cli: Cli = match parse_args_from(cli::command(), words) {
         Ok(cli) => cli,
@@ -46,7 +46,7 @@ fn main() -> ExitCode {
     exit_code(runtime.block_on(async move {
         match cli.verb {
             Some(CliCommand::Console { common, .. }) => attach(&common.target_of_screen()?, form).await,
-            Some(verb) => Ok(verb.carry_out().await?),
+            Some(command) => Ok(command.carry_out().await?),
             None if form != OutputMode::Json => Ok(cli::open(form, &cli.run).await?),
             None => run(cli.run).await,
         }
@@ -55,8 +55,8 @@ fn main() -> ExitCode {
 
 async fn attach(target: &Target, form: OutputMode) -> anyhow::Result<Exit> {
     if form == OutputMode::Json {
-        let said = "the console needs a terminal; without one, add --plain or use: gateway status, gateway patients --json";
-        return Err(ExitError::new(Exit::Usage, said).into());
+        let message = "the console needs a terminal; without one, add --plain or use: gateway status, gateway patients --json";
+        return Err(ExitError::new(Exit::Usage, message).into());
     }
     Ok(cli::show(form, target, None).await?)
 }

@@ -127,13 +127,13 @@ fn check(suites: &[Suite], is_wide: bool, out: &mut impl Write) -> Result<Report
     }
     if report.passed {
         print_line(out, &format!("\n{:<24}  {:>5}  {:>12}", "OPERATION", "BYTES", "MICROSECONDS"))?;
-        let mut said = Ok(());
+        let mut result = Ok(());
         report.operations = operations(&clock, |Operation { name, bytes, us }| {
-            if said.is_ok() {
-                said = print_line(out, &format!("{name:<24}  {bytes:>5}  {us:>12.2}"));
+            if result.is_ok() {
+                result = print_line(out, &format!("{name:<24}  {bytes:>5}  {us:>12.2}"));
             }
         });
-        said?;
+        result?;
     }
     Ok(report)
 }
@@ -284,7 +284,7 @@ mod tests {
         let wrong = String::leak(first.vectors().replace("MD = e", "MD = f"));
         let mut out = Vec::new();
         let report = check(&[first.with_vectors(wrong), *second], false, &mut out).unwrap();
-        let said = String::from_utf8(out).unwrap();
+        let output = String::from_utf8(out).unwrap();
 
         let stop = report.verdict().unwrap_err();
         assert_eq!(ExitError::exit_of(&stop), Exit::Failed);
@@ -293,8 +293,8 @@ mod tests {
         assert_eq!(report.suites[0].failure.as_deref(), Some(failure));
         assert!(!report.passed && report.suites[1].run > 0 && report.run == report.suites[1].run);
         assert!(
-            report.operations.is_empty() && said.contains("WRONG") && !said.contains("OPERATION"),
-            "{said}"
+            report.operations.is_empty() && output.contains("WRONG") && !output.contains("OPERATION"),
+            "{output}"
         );
     }
 

@@ -27,9 +27,9 @@ fn released_commands_flags_aliases_and_values_remain() {
                 }
             }
         }
-        for verb in command.get_subcommands().filter(|verb| verb.get_name() != "help") {
-            for name in verb.get_all_aliases().chain([verb.get_name()]) {
-                describe(&format!("{path} {name}"), verb, facts);
+        for subcommand in command.get_subcommands().filter(|subcommand| subcommand.get_name() != "help") {
+            for name in subcommand.get_all_aliases().chain([subcommand.get_name()]) {
+                describe(&format!("{path} {name}"), subcommand, facts);
             }
         }
     }

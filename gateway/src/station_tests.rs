@@ -369,9 +369,13 @@ async fn certificate_has_30_day_warning_and_90_day_grace() {
             "day {day}"
         );
         let mut client = gateway_console::client::Client::connect(&bench.config.data_dir).await.unwrap();
-        let told: gateway_model::view::Status =
+        let reported: gateway_model::view::Status =
             client.ask(&gateway_model::request::Request::Status {}).await.unwrap();
-        assert_eq!(told.worries.concat().contains("gateway cert list"), status != Status::Valid, "day {day}");
+        assert_eq!(
+            reported.worries.concat().contains("gateway cert list"),
+            status != Status::Valid,
+            "day {day}"
+        );
     }
 }
 
@@ -440,9 +444,9 @@ async fn serial_number_must_match_the_manifest_and_csv_row() {
 #[tokio::test(flavor = "multi_thread")]
 async fn pending_assignment_is_not_reused_for_another_device() {
     let bench = Harness::new().await;
-    let whose = |id: &str| ProvisioningPlan { patient: id.parse().ok(), ..ProvisioningPlan::default() };
+    let plan_for = |id: &str| ProvisioningPlan { patient: id.parse().ok(), ..ProvisioningPlan::default() };
     let (first, next) = (bench.device("W1"), bench.device("W2"));
-    assert_eq!(bench.refusal(scanned(&first).await, Some(whose("P001"))).await, "unknown");
+    assert_eq!(bench.refusal(scanned(&first).await, Some(plan_for("P001"))).await, "unknown");
     assert_eq!(
         bench.refusal(scanned(&next).await, None).await,
         "not_started",
@@ -453,10 +457,10 @@ async fn pending_assignment_is_not_reused_for_another_device() {
         "not_started",
         "the device was meant for P001"
     );
-    bench.station.start(whose("P001"), &test_actor()).await.unwrap();
+    bench.station.start(plan_for("P001"), &test_actor()).await.unwrap();
     assert_eq!(bench.refusal(scanned(&first).await, None).await, "unknown");
     assert_eq!(
-        bench.station.start(whose("P002"), &test_actor()).await.unwrap_err().kind().as_str(),
+        bench.station.start(plan_for("P002"), &test_actor()).await.unwrap_err().kind().as_str(),
         "not_now",
         "a second window cannot replace the pending assignment"
     );

@@ -38,9 +38,9 @@ impl Gateway {
         Self(running, home)
     }
 
-    fn ask(&self, token: Option<&str>, typed: &str, verb: &[&str]) -> Output {
+    fn ask(&self, token: Option<&str>, typed: &str, arguments: &[&str]) -> Output {
         let mut asking = program(self.1.path());
-        asking.args(verb).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        asking.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         asking.envs(token.map(|token| ("VITALWARD_TOKEN", token)));
         let mut asking = asking.spawn().unwrap();
         // The command may exit without reading its input.
@@ -49,8 +49,8 @@ impl Gateway {
     }
 
     #[track_caller]
-    fn answer(&self, typed: &str, verb: &[&str]) -> Value {
-        let output = self.ask(None, typed, &[verb, &["--json"]].concat());
+    fn answer(&self, typed: &str, arguments: &[&str]) -> Value {
+        let output = self.ask(None, typed, &[arguments, &["--json"]].concat());
         assert!(output.status.success(), "{output:?}");
         serde_json::from_slice(&output.stdout).unwrap()
     }
@@ -59,9 +59,9 @@ impl Gateway {
 #[test]
 fn staff_and_tokens_are_limited_to_their_roles() {
     let gateway = Gateway::start();
-    let said =
+    let output_text =
         |output: Output| String::from_utf8(output.stdout).unwrap() + str::from_utf8(&output.stderr).unwrap();
-    assert!(said(gateway.ask(None, "", &["staff"])).contains("gateway staff add"));
+    assert!(output_text(gateway.ask(None, "", &["staff"])).contains("gateway staff add"));
 
     let nurse = gateway.answer("", &["staff", "add", "Nurse A", "--role", "nurse"]);
     let pin = nurse["pin"].as_str().unwrap();
@@ -76,7 +76,7 @@ fn staff_and_tokens_are_limited_to_their_roles() {
 
     let refused = gateway.ask(None, pin, &["stop", "--yes", "--as", "Nurse A"]);
     assert_eq!(refused.status.code(), Some(1));
-    assert!(said(refused).contains("technician or administrator"));
+    assert!(output_text(refused).contains("technician or administrator"));
     let silent = gateway.ask(None, "", &["status", "--as", "Nurse A"]);
     assert_eq!(silent.status.code(), Some(64), "{silent:?}");
 
@@ -84,11 +84,11 @@ fn staff_and_tokens_are_limited_to_their_roles() {
     let token = created["token"].as_str();
     assert!(gateway.ask(token, "", &["wearables"]).status.success());
     assert!(
-        said(gateway.ask(token, "", &["staff", "remove", "B", "--yes"]))
+        output_text(gateway.ask(token, "", &["staff", "remove", "B", "--yes"]))
             .contains("token 1 has the role technician")
     );
     gateway.answer("", &["token", "revoke", "1"]);
-    assert!(said(gateway.ask(token, "", &["wearables"])).contains("gateway token create"));
+    assert!(output_text(gateway.ask(token, "", &["wearables"])).contains("gateway token create"));
 }
 
 #[test]
@@ -96,9 +96,10 @@ fn wrong_pin_costs_one_attempt_for_every_command() {
     let gateway = Gateway::start();
     gateway.answer("4071\n", &["staff", "add", "B", "--role", "administrator", "--pin", "-"]);
     let waveform = &["waveform", "W1", "--signal", "ecg"][..];
-    for (verb, left) in [(waveform, 4), (&["patients"], 3), (&["journal", "--verify"], 2), (&["journal"], 1)]
+    for (arguments, left) in
+        [(waveform, 4), (&["patients"], 3), (&["journal", "--verify"], 2), (&["journal"], 1)]
     {
-        let refused = gateway.ask(None, "4072\n", &[verb, &["--as", "B"]].concat());
+        let refused = gateway.ask(None, "4072\n", &[arguments, &["--as", "B"]].concat());
         assert!(
             str::from_utf8(&refused.stderr).unwrap().contains(&format!("tries left: {left}")),
             "{refused:?}"

@@ -33,19 +33,19 @@ enum MakerCommand {
 }
 
 fn main() -> ExitCode {
-    let verb = match parse_args() {
-        Ok(verb) => verb,
+    let command = match parse_args() {
+        Ok(command) => command,
         Err(exit) => return exit,
     };
     log_to_stderr(false);
-    match execute(verb) {
+    match execute(command) {
         Ok(exit) => exit.into(),
         Err(error) => host::exit::failed("maker", error.as_ref()),
     }
 }
 
-fn execute(verb: MakerCommand) -> anyhow::Result<Exit> {
-    match verb {
+fn execute(command: MakerCommand) -> anyhow::Result<Exit> {
+    match command {
         MakerCommand::Firmware(args) => firmware::run(&args, &mut io::stdout()).map(|()| Exit::Done),
         MakerCommand::Factory(args) => factory::run(&args, &mut io::stdout()).map(|()| Exit::Done),
         MakerCommand::CheckDevice(args) => {

@@ -25,10 +25,10 @@ fn run_command(folder: &Path, line: &str) -> Result<String, (Exit, String)> {
         Some(name) => folder.join(name).display().to_string(),
         None => word.to_owned(),
     };
-    let verb = MakerCommand::try_parse_from(line.split(' ').map(place))
+    let command = MakerCommand::try_parse_from(line.split(' ').map(place))
         .map_err(|error| (Exit::Usage, error.to_string()))?;
     let mut out = Vec::new();
-    let done = match verb {
+    let done = match command {
         MakerCommand::Firmware(args) => firmware::run(&args, &mut out),
         MakerCommand::Factory(args) => factory::run(&args, &mut out),
     };
@@ -42,8 +42,8 @@ fn json(folder: &Path, line: &str) -> Value {
 
 #[track_caller]
 fn refused(folder: &Path, line: &str, exit: Exit, part: &str) {
-    let (ended, said) = run_command(folder, line).unwrap_err();
-    assert!(ended == exit && said.contains(part), "{line}: {ended:?} {said}");
+    let (ended, error) = run_command(folder, line).unwrap_err();
+    assert!(ended == exit && error.contains(part), "{line}: {ended:?} {error}");
 }
 
 fn mode(path: &Path) -> u32 {
@@ -69,8 +69,8 @@ fn signed_image_verifies_only_if_unaltered() {
     );
     assert_eq!(signed["maker"], made["maker"]);
     assert_eq!(json(at, "wearable firmware verify @v7.img --key @maker.pub --json"), signed);
-    let said = run_command(at, "wearable firmware verify @v7.img --key @maker.pub").unwrap();
-    assert!(said.contains("good, version 7 for lm3s6965, 5000 bytes"), "{said}");
+    let output = run_command(at, "wearable firmware verify @v7.img --key @maker.pub").unwrap();
+    assert!(output.contains("good, version 7 for lm3s6965, 5000 bytes"), "{output}");
     let image = fs::read(at.join("v7.img")).unwrap();
     assert_eq!(image[image.len() - 5_000..], [7; 5_000]);
 
@@ -231,10 +231,10 @@ fn factory_creates_a_device_with_manifest_and_label() {
     assert!(!format!("{made} {}", fs::read_to_string(at.join("out.json")).unwrap()).contains(own.expose()));
     assert_eq!((mode(&at.join("out.svg")), mode(&device.join("hotspot/label"))), (0o600, 0o600));
 
-    let said = run_command(at, "wearable factory --check @out.json --key @maker.pub").unwrap();
+    let output = run_command(at, "wearable factory --check @out.json --key @maker.pub").unwrap();
     assert!(
-        said.starts_with(&format!("SIMULATED device SN-000042 ({id}), vitalward-sim, made 20")),
-        "{said}"
+        output.starts_with(&format!("SIMULATED device SN-000042 ({id}), vitalward-sim, made 20")),
+        "{output}"
     );
 
     refused(at, make, Exit::Usage, "exists");
@@ -265,9 +265,9 @@ fn failed_device_creation_can_be_retried() {
     // Simulate a power cut that left the device directory half written.
     fs::write(at.join("device.making/device-id"), "half").unwrap();
     fs::remove_file(at.join("device.making/storage-key")).unwrap();
-    let said = run_command(at, &make.replace("none/", "")).unwrap();
+    let output = run_command(at, &make.replace("none/", "")).unwrap();
     for part in ["out.svg", "out.json", "wearable --name SN-7 --provision --data-dir", "--show-code"] {
-        assert!(said.contains(part), "{part} in {said}");
+        assert!(output.contains(part), "{part} in {output}");
     }
     assert!(at.join("device/storage-key").exists() && !at.join("device.making").exists());
 }

@@ -174,7 +174,7 @@ impl Agent {
         link: LinkSettings,
         flags: Option<Flags>,
     ) -> (AgentHandle, JoinHandle<Result<(), AgentError>>, Provisioner) {
-        let (tell, events) = mpsc::channel(EVENT_QUEUE);
+        let (sender, events) = mpsc::channel(EVENT_QUEUE);
         let (commands, hear) = mpsc::channel(COMMAND_QUEUE);
         let clock = Clock::start();
         let (provisioner, pushes) = provisioning::open(&config, flags.unwrap_or_default(), clock);
@@ -188,7 +188,7 @@ impl Agent {
             link,
             clock,
             backoff: Backoff::default(),
-            events: tell,
+            events: sender,
             commands: hear,
             gateway_clock: clock.now(),
             woke: None,
@@ -201,7 +201,7 @@ impl Agent {
     }
 
     async fn run(mut self) -> Result<(), AgentError> {
-        let (mut has_told, mut provisioned) = (false, None);
+        let (mut has_reported, mut provisioned) = (false, None);
         loop {
             let lived = Box::pin(self.run_with_identity(provisioned.take())).await;
             for event in tokio::time::timeout(DISK_TIMEOUT, self.talk.close()).await.unwrap_or_default() {
@@ -218,10 +218,10 @@ impl Agent {
             self.provisioner.act(Action::Cancel).await.ok();
             // A second instance waits to take over, so that alerts still arrive if the user closes the first window.
             let waits = self.config.asks_for_code && error.ending() == StopReason::RunsAlready;
-            if !has_told || !waits {
+            if !has_reported || !waits {
                 self.emit(AgentEvent::Ends(error.ending())).await;
                 self.emit(AgentEvent::Stopped { message: error.to_string() }).await;
-                has_told = true;
+                has_reported = true;
             }
             if !waits || self.unless_stopped(tokio::time::sleep(INSTANCE_POLL_INTERVAL)).await.is_err() {
                 return Err(error);
@@ -492,7 +492,7 @@ impl Agent {
                 // These events apply only to wearables: the patient client sends no vital signs and accepts no other
                 // instructions.
                 Event::VitalsAcked(_) | Event::Instruction(_) => {}
-                Event::Disconnected(said) => return self.disconnected(member, said).await,
+                Event::Disconnected(cause) => return self.disconnected(member, cause).await,
                 Event::Closed(fault) => {
                     if !was_in && matches!(fault, Fault::PeerSlow | Fault::PeerSilent(_)) {
                         self.given_up = Some(self.clock.now().mono);
@@ -586,12 +586,16 @@ impl Agent {
 
     /// Updates the gateway time from a heartbeat. Heartbeats buffered during sleep must not move it backwards, or old
     /// alerts would look new.
-    fn handle_heartbeat(&mut self, said: UnixMillis) {
+    fn handle_heartbeat(&mut self, gateway_time: UnixMillis) {
         let now = self.clock.now().mono;
         if now.since(self.gateway_clock.mono) > HEARTBEAT_INTERVAL + CLOCK_NOISE {
             self.woke = Some(now);
         }
-        self.set_gateway_time(if self.has_just_woken() { said.max(self.gateway_now()) } else { said });
+        self.set_gateway_time(if self.has_just_woken() {
+            gateway_time.max(self.gateway_now())
+        } else {
+            gateway_time
+        });
     }
 
     /// Whether this computer resumed from sleep so recently that incoming data may be stale.
@@ -599,10 +603,10 @@ impl Agent {
         self.woke.is_some_and(|woke| self.clock.now().mono.since(woke) < SILENCE_LIMIT)
     }
 
-    fn set_gateway_time(&mut self, said: UnixMillis) {
+    fn set_gateway_time(&mut self, gateway_time: UnixMillis) {
         let now = self.clock.now();
-        let is_same = said.abs_diff(now.wall) < CLOCK_NOISE;
-        self.gateway_clock = if is_same { now } else { Now { wall: said, ..now } };
+        let is_same = gateway_time.abs_diff(now.wall) < CLOCK_NOISE;
+        self.gateway_clock = if is_same { now } else { Now { wall: gateway_time, ..now } };
     }
 
     /// Estimates the gateway's current time, which alert timestamps use. Changes to the local wall clock do not affect

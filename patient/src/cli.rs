@@ -179,20 +179,20 @@ impl Args {
         let code = code.or_else(|| invited.as_ref().map(|(code, _)| *code));
         let invited = invited.and_then(|(_, place)| place);
         let invited = invited.map(|(id, address)| DoctorAddress { id, address: Some(address) });
-        let (doctor, said) = self
+        let (doctor, doctor_address) = self
             .doctor
             .into_iter()
             .next()
             .or(invited)
-            .map_or((None, None), |said| (Some(said.id), said.address));
-        let gateway = match (said, self.gateway) {
+            .map_or((None, None), |given| (Some(given.id), given.address));
+        let gateway = match (doctor_address, self.gateway) {
             (Some(_), Some(_)) => {
                 return Err(ExitError::new(
                     Exit::Usage,
                     "give the gateway's address only once: with --gateway, or after the @ in --doctor_id",
                 ));
             }
-            (said, gateway) => said.or(gateway),
+            (doctor_address, gateway) => doctor_address.or(gateway),
         };
         let place = match self.flags.data_dir {
             Some(folder) => StoreLocation::Folder(folder),

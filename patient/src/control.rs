@@ -153,15 +153,15 @@ impl Control {
 /// [`ExitError`] if no instance is running, several match, or the request is rejected.
 pub async fn run_ctl(ctl: Ctl) -> Result<(), ExitError> {
     let view: View = find(&ctl).await?.request_within(CONTROL_REPLY_TIMEOUT, &ctl.request).await?;
-    let said = if ctl.json { json!(view).to_string() } else { view.printed() };
-    written(writeln!(io::stdout(), "{said}"))
+    let text = if ctl.json { json!(view).to_string() } else { view.printed() };
+    written(writeln!(io::stdout(), "{text}"))
 }
 
 async fn find(ctl: &Ctl) -> Result<ControlClient, ExitError> {
     let none = || {
-        let said =
+        let message =
             "the patient app is not running; start it (patient --provision), or give its --id or --data-dir";
-        ExitError::new(Exit::Unavailable, said)
+        ExitError::new(Exit::Unavailable, message)
     };
     if let Some(folder) = &ctl.data_dir {
         return ControlClient::connect(RequestHandler::PROGRAM, folder).await.map_err(|_| none());
@@ -183,8 +183,8 @@ async fn find(ctl: &Ctl) -> Result<ControlClient, ExitError> {
         }
     }
     if ids.len() > 1 {
-        let said = format!("the patient app is running for {}; choose one with --id", ids.join(", "));
-        return Err(ExitError::new(Exit::Usage, said));
+        let message = format!("the patient app is running for {}; choose one with --id", ids.join(", "));
+        return Err(ExitError::new(Exit::Usage, message));
     }
     found.ok_or_else(none)
 }

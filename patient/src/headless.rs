@@ -34,14 +34,14 @@ pub(crate) async fn run(mut clinics: Clinics, mut signals: Signals) -> Result<()
     // Do not read from a terminal, because another program may be using it in the foreground.
     let mut typed = (!io::stdin().is_terminal()).then(Lines::typed);
     let provisioners: Vec<_> = clinics.iter().map(|clinic| clinic.provisioner.clone()).collect();
-    let mut told: Vec<_> = provisioners.iter().map(|_| report::Provisioning::default()).collect();
+    let mut reporters: Vec<_> = provisioners.iter().map(|_| report::Provisioning::default()).collect();
     let tell = |doctor: Option<&str>, event: &AgentEvent| {
         report::lines(event).into_iter().for_each(|line| emit(&lines, doctor, line));
     };
     while clinics.any_runs() {
         let views: Vec<_> = provisioners.iter().map(|provisioner| provisioner.view()).collect();
-        for ((told, view), clinic) in told.iter_mut().zip(&views).zip(clinics.iter()) {
-            if let Some(line) = told.line(view) {
+        for ((reporter, view), clinic) in reporters.iter_mut().zip(&views).zip(clinics.iter()) {
+            if let Some(line) = reporter.line(view) {
                 emit(&lines, clinic.doctor.as_deref(), line);
             }
         }
@@ -68,7 +68,7 @@ pub(crate) async fn run(mut clinics: Clinics, mut signals: Signals) -> Result<()
 }
 
 fn execute_line(clinics: &Clinics, line: &str) -> Result<(), String> {
-    let (whom, command) = match &*line.to_ascii_lowercase() {
+    let (targets, command) = match &*line.to_ascii_lowercase() {
         word @ ("help" | "over") => (0..clinics.iter().len(), AgentCommand::Help(word == "help")),
         _ if line.starts_with('{') => {
             let (doctor, wish) = parse_command(line)?;
@@ -78,7 +78,7 @@ fn execute_line(clinics: &Clinics, line: &str) -> Result<(), String> {
         // Ignore unrecognised lines: a script's standard input may carry data meant for other programs.
         _ => return Ok(()),
     };
-    let missed = whom.filter(|at| !clinics.enqueue(*at, command.clone())).count();
+    let missed = targets.filter(|at| !clinics.enqueue(*at, command.clone())).count();
     if missed == 0 { Ok(()) } else { Err("This computer is busy; try again in a moment.".to_owned()) }
 }
 

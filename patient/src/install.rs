@@ -35,18 +35,18 @@ pub fn install(id: Option<&PatientId>, as_json: bool) -> Result<(), ExitError> {
     let has_desktop = ["WAYLAND_DISPLAY", "DISPLAY", "XDG_CURRENT_DESKTOP"];
     if !has_desktop.iter().any(|name| env::var_os(name).is_some_and(|value| !value.is_empty())) {
         let id = id.map_or_else(String::new, |id| format!(" --id {id}"));
-        let said = format!(
+        let message = format!(
             "this machine has no desktop. Enable automatic login, and put this line at the end of ~/.profile: patient{id}"
         );
-        return Err(ExitError::new(Exit::Unavailable, said).coded("no_desktop"));
+        return Err(ExitError::new(Exit::Unavailable, message).coded("no_desktop"));
     }
     let kept = datadir::home().map(|home| datadir::existing(&home, "patient")).unwrap_or_default();
     if let ([_, _, ..], None) = (&*kept, id) {
-        let said = format!(
+        let message = format!(
             "several patients use this computer; choose one: patient install --id {}",
             kept.join(" or --id ")
         );
-        return Err(ExitError::new(Exit::Usage, said));
+        return Err(ExitError::new(Exit::Usage, message));
     }
     terminal()?;
     let file = file()?;
@@ -72,9 +72,9 @@ pub fn uninstall(as_json: bool) -> Result<(), ExitError> {
     }
 }
 
-fn print_result(as_json: bool, file: &Path, said: &str) -> Result<(), ExitError> {
+fn print_result(as_json: bool, file: &Path, text: &str) -> Result<(), ExitError> {
     let json = || serde_json::to_string(&Installed { file }).unwrap_or_default();
-    written(writeln!(io::stdout(), "{}", if as_json { json() } else { said.to_owned() }))
+    written(writeln!(io::stdout(), "{}", if as_json { json() } else { text.to_owned() }))
 }
 
 fn failed(error: &io::Error) -> ExitError {

@@ -86,8 +86,8 @@ async fn dial_with(
     own: Option<&ClientCertificate>,
 ) -> Result<Connection, LinkError> {
     let late = || {
-        let said = format!("no answer within {} s", settings.dial_limit.as_secs());
-        let source = io::Error::new(io::ErrorKind::TimedOut, said);
+        let message = format!("no answer within {} s", settings.dial_limit.as_secs());
+        let source = io::Error::new(io::ErrorKind::TimedOut, message);
         LinkError::Unreachable { address: settings.gateway.clone(), source }
     };
     tokio::time::timeout(settings.dial_limit, Box::pin(connect(&settings.gateway, trust, own)))

@@ -19,16 +19,16 @@ pub(crate) type AgentSpec = (AgentConfig, StoreLocation, LinkSettings);
 /// Returns the settings of every agent to start, given the command-line settings for the first clinic and any further
 /// doctors in `more`.
 pub(crate) fn plan(
-    said: AgentSpec,
+    spec: AgentSpec,
     more: Vec<DoctorAddress>,
     provisions: bool,
 ) -> Result<Vec<AgentSpec>, ExitError> {
-    let (config, place, link) = &said;
+    let (config, place, link) = &spec;
     // A pairing code given without a patient ID may be for a new patient.
     let may_be_new = more.is_empty() && (config.code.is_some() || provisions);
     let Some(folder) = place.folder(config.id.as_ref(), may_be_new) else {
         let unknown = || ExitError::new(Exit::Usage, "with several clinics, give the patient ID with --id");
-        return if more.is_empty() { Ok(vec![said]) } else { Err(unknown()) };
+        return if more.is_empty() { Ok(vec![spec]) } else { Err(unknown()) };
     };
     let kept = extra_clinics::paired_clinics(&folder);
     let Some(doctor) = config.doctor.clone() else {
@@ -38,7 +38,7 @@ pub(crate) fn plan(
         let mut starts: Vec<_> = others.collect();
         // The first clinic may have erased its pairing while other clinics remain paired.
         if starts.is_empty() || may_be_new {
-            starts.insert(0, said);
+            starts.insert(0, spec);
         } else if extra_clinics::is_paired(&folder) {
             // Load the doctor ID now, so that even the first output line identifies its clinic.
             let first = AgentConfig { doctor: extra_clinics::doctor(&folder), ..config.clone() };
@@ -49,7 +49,7 @@ pub(crate) fn plan(
     let folder_of =
         |id: &DoctorId| kept.iter().find(|(kept, _)| same(kept, id)).map(|(_, folder)| folder.clone());
     if more.is_empty() {
-        let Some(own) = folder_of(&doctor) else { return Ok(vec![said]) };
+        let Some(own) = folder_of(&doctor) else { return Ok(vec![spec]) };
         let (alone, place, link) = additional_clinic(config, doctor, own, link.clone());
         return Ok(vec![(AgentConfig { code: config.code, ..alone }, place, link)]);
     }
@@ -89,7 +89,7 @@ pub(crate) struct SkippedClinics(Vec<(Option<PatientId>, Vec<DoctorId>)>);
 impl SkippedClinics {
     /// Finds the paired clinics missing from `starts`. `place` and `id` come from the command line.
     pub(crate) fn by(starts: &[AgentSpec], place: &StoreLocation, id: Option<&PatientId>) -> Self {
-        let whose: Vec<Option<PatientId>> = match starts.first() {
+        let patient_ids: Vec<Option<PatientId>> = match starts.first() {
             Some((_, StoreLocation::Home { home, .. }, _)) if id.is_none() => {
                 patients(home).into_iter().filter_map(|(id, _)| id.parse().ok()).map(Some).collect()
             }
@@ -108,12 +108,12 @@ impl SkippedClinics {
                 .chain(extra_clinics::paired_clinics(&first));
             Some((patient, all.filter(|(_, own)| !is_started(own)).map(|(id, _)| id).collect()))
         };
-        Self(whose.into_iter().filter_map(left_out).collect())
+        Self(patient_ids.into_iter().filter_map(left_out).collect())
     }
 
     pub(crate) fn of(&self, patient: &PatientId) -> Option<Vec<DoctorId>> {
         let (_, doctors) =
-            self.0.iter().find(|(whose, _)| whose.as_ref().is_none_or(|whose| whose == patient))?;
+            self.0.iter().find(|(owner, _)| owner.as_ref().is_none_or(|owner| owner == patient))?;
         (!doctors.is_empty()).then(|| doctors.clone())
     }
 }

@@ -49,9 +49,9 @@ pub fn run(mut args: Args) -> LocalBoxed<'static, Result<(), ExitError>> {
         };
         let flags = args.provisioning;
         let more = args.doctor.iter().skip(1).cloned().collect();
-        let said = args.into_parts(code, form != OutputMode::Json)?;
-        let (id, place) = (said.0.id.clone(), said.1.clone());
-        let starts = plan(said, more, flags.provision)?;
+        let spec = args.into_parts(code, form != OutputMode::Json)?;
+        let (id, place) = (spec.0.id.clone(), spec.1.clone());
+        let starts = plan(spec, more, flags.provision)?;
         let left_out = SkippedClinics::by(&starts, &place, id.as_ref());
         let signals = Signals::listen(form != OutputMode::Json && plain::is_terminal())
             .map_err(|error| failed(&error))?;
@@ -73,16 +73,16 @@ fn choose_patient(is_new: bool) -> Result<Option<PatientId>, ExitError> {
     if is_new || kept.len() < 2 {
         return Ok(None);
     }
-    let said = |error: io::Error| failed(&error);
-    plain::print("Whose messages?").map_err(said)?;
+    let to_failure = |error: io::Error| failed(&error);
+    plain::print("Whose messages?").map_err(to_failure)?;
     for (number, (id, name)) in kept.iter().enumerate() {
         let name = name.as_ref().map_or_else(String::new, |name| format!("{name}  "));
-        plain::print(&format!("  {}  {name}{id}", number + 1)).map_err(said)?;
+        plain::print(&format!("  {}  {name}{id}", number + 1)).map_err(to_failure)?;
     }
     loop {
-        plain::print("Type the number, then Enter:").map_err(said)?;
+        plain::print("Type the number, then Enter:").map_err(to_failure)?;
         let mut typed = String::new();
-        if io::stdin().read_line(&mut typed).map_err(said)? == 0 {
+        if io::stdin().read_line(&mut typed).map_err(to_failure)? == 0 {
             return Err(ExitError::new(Exit::Usage, "no patient was chosen; choose one with --id"));
         }
         let typed = typed.trim();

@@ -173,7 +173,7 @@ impl Provisioning {
         let is_unused = matches!(view.provisioning_state, State::NotProvisioned | State::Provisioned)
             && view.certificate_status == Status::None;
         let timeless = View { expiration_time: 0, ..view.clone() };
-        if self.0.as_ref().map_or(is_unused, |told| *told == timeless) {
+        if self.0.as_ref().map_or(is_unused, |previous| *previous == timeless) {
             return None;
         }
         self.0 = Some(timeless);

@@ -53,8 +53,8 @@ fn how_to_get_a_code(patient: Option<&PatientId>) -> String {
 /// Returns the error message for an unpaired client that cannot prompt for a code.
 #[must_use]
 pub fn not_paired_yet(patient: Option<&PatientId>, doctor: Option<&DoctorId>) -> String {
-    let whose = doctor.map_or_else(|| "a".to_owned(), |doctor| format!("{doctor}'s"));
-    format!("This computer is not paired with {whose} gateway: {}.", how_to_pair(patient))
+    let possessive = doctor.map_or_else(|| "a".to_owned(), |doctor| format!("{doctor}'s"));
+    format!("This computer is not paired with {possessive} gateway: {}.", how_to_pair(patient))
 }
 
 /// Returns the error message for a server that is not the paired gateway.
@@ -216,17 +216,17 @@ mod tests {
     /// The gateway's clock may be the wrong one, and the first client to connect has no way of knowing.
     #[test]
     fn clock_advice_does_not_assume_client_is_wrong() {
-        for said in [notice(&CLOCKS), refusal(&CLOCKS, None)] {
-            assert!(said.contains("If this computer is wrong, set it"), "{said}");
+        for message in [notice(&CLOCKS), refusal(&CLOCKS, None)] {
+            assert!(message.contains("If this computer is wrong, set it"), "{message}");
         }
     }
 
     #[test]
     fn clock_refusal_shows_times_skew_tolerance_and_command() {
-        let said = refusal(&CLOCKS, None);
+        let message = refusal(&CLOCKS, None);
         let times = [1_800_000_090_000, 1_800_000_000_000].map(|time| local_time(UnixMillis(time)));
         for part in [&*times[0], &*times[1], "90 s", "30 s", "timedatectl"] {
-            assert!(said.contains(part), "{part} in {said}");
+            assert!(message.contains(part), "{part} in {message}");
         }
     }
 
@@ -244,11 +244,11 @@ mod tests {
     #[test]
     fn pairing_code_errors_include_next_step() {
         let id: PatientId = "P007".parse().unwrap();
-        let said = |said| refusal(&said, Some(&id));
-        assert_eq!(said(Refusal::CodeWrong { tries_left: 1 }), "Wrong code; 1 try is left.");
-        assert!(said(Refusal::CodeWrong { tries_left: 0 }).contains("gateway pair --patient P007"));
-        assert!(said(Refusal::CodeUnknown).contains("gateway pair --patient P007"));
+        let describe = |reason| refusal(&reason, Some(&id));
+        assert_eq!(describe(Refusal::CodeWrong { tries_left: 1 }), "Wrong code; 1 try is left.");
+        assert!(describe(Refusal::CodeWrong { tries_left: 0 }).contains("gateway pair --patient P007"));
+        assert!(describe(Refusal::CodeUnknown).contains("gateway pair --patient P007"));
         let elsewhere = Refusal::PairedElsewhere { since: UnixMillis(0), last_seen: None };
-        assert!(said(elsewhere).contains("gateway pair --patient P007 --replace"));
+        assert!(describe(elsewhere).contains("gateway pair --patient P007 --replace"));
     }
 }

@@ -88,16 +88,19 @@ async fn no_data_is_sent_to_wrong_gateway() {
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
     let patient = Patient::start(config(None), &folder, stranger.address);
-    let (told, ended) = patient.end().await;
+    let (events, ended) = patient.end().await;
     let error = ended.unwrap_err();
     assert!(matches!(error, AgentError::NotTheGateway(_)), "{error:?}");
     assert_eq!(error.exit(), Exit::Failed);
-    let said = error.to_string();
-    assert!(said.starts_with("This is NOT the gateway that you paired with. Nothing was sent."), "{said}");
-    assert!(said.contains("gateway pair --patient P001"), "{said}");
+    let failure = error.to_string();
+    assert!(
+        failure.starts_with("This is NOT the gateway that you paired with. Nothing was sent."),
+        "{failure}"
+    );
+    assert!(failure.contains("gateway pair --patient P001"), "{failure}");
     stranger.until_tried(1).await;
     assert_eq!(stranger.heard.load(Ordering::SeqCst), 0);
-    assert!(matches!(told.last(), Some(AgentEvent::Stopped { .. })));
+    assert!(matches!(events.last(), Some(AgentEvent::Stopped { .. })));
     assert!(folder.join("ticket.json").exists(), "the ticket must not be used on the wrong gateway");
 }
 
@@ -161,11 +164,11 @@ async fn clock_skew_is_reported_and_alerts_still_arrive() {
         ward.skew(skew);
         let mut patient = Patient::start(config(None), &folder, ward.address);
         patient.next_session().await;
-        let said = patient.next_refusal().await;
+        let refusal = patient.next_refusal().await;
         // Allow a few seconds for network latency.
-        assert!((85..=95).any(|off| said.contains(&format!("differ by {off} s"))), "{said}");
+        assert!((85..=95).any(|off| refusal.contains(&format!("differ by {off} s"))), "{refusal}");
         for part in ["computer says 20", "the gateway 20", "only emergency alerts reach you", "timedatectl"] {
-            assert!(said.contains(part), "{part} in {said}");
+            assert!(refusal.contains(part), "{part} in {refusal}");
         }
         let id = ward.raise("Fire", None).await;
         assert_eq!(patient.next_alert().await.id, id);
@@ -214,9 +217,9 @@ async fn wrong_code_reports_remaining_tries_and_prompts_again() {
     patient.stop().await;
 
     let (_, ended) = Patient::start(config(Some(right)), &folder, ward.address).end().await;
-    let said = ended.unwrap_err().to_string();
+    let failure = ended.unwrap_err().to_string();
     for part in ["not valid", "gateway pair --patient", "already paired as P001", "leave --pair out"] {
-        assert!(said.contains(part), "{part} in {said}");
+        assert!(failure.contains(part), "{part} in {failure}");
     }
     Patient::start(config(None), &folder, ward.address).next_session().await;
 }
@@ -247,8 +250,11 @@ async fn mismatched_patient_or_doctor_is_rejected() {
     let other_doctor = |code| AgentConfig { doctor: Some("D002".parse().unwrap()), ..config(code) };
     let (_, ended) =
         Patient::start(other_doctor(Some(ward.code_for("P001").await)), &folder, ward.address).end().await;
-    let said = ended.unwrap_err().to_string();
-    assert!(said.contains("belongs to D001, not to D002") && said.contains("Nothing was stored"), "{said}");
+    let failure = ended.unwrap_err().to_string();
+    assert!(
+        failure.contains("belongs to D001, not to D002") && failure.contains("Nothing was stored"),
+        "{failure}"
+    );
     assert!(!folder.join("identity.json").exists());
 
     let ward = Ward::start().await;
@@ -267,14 +273,14 @@ async fn names_and_device_status_are_available_offline() {
     let ward = Ward::start().await;
     let (_parent, folder) = folder();
     Patient::paired(&ward, &folder).await.stop().await;
-    let told = |event: &AgentEvent| match event {
-        AgentEvent::Names(told) => Some(told.clone()),
+    let names_of = |event: &AgentEvent| match event {
+        AgentEvent::Names(reported) => Some(reported.clone()),
         _ => None,
     };
     let address = disconnecting_gateway(&ward, &[DisconnectReason::Shutdown]).await;
     let mut patient = Patient::start(config(None), &folder, address);
-    assert_eq!(patient.next("no names", told).await, Names::default());
-    assert_eq!(patient.next("names", told).await, names());
+    assert_eq!(patient.next("no names", names_of).await, Names::default());
+    assert_eq!(patient.next("names", names_of).await, names());
     let own = |event: &AgentEvent| match event {
         AgentEvent::OwnVitals(vitals) => Some(vitals.clone()),
         _ => None,
@@ -284,7 +290,7 @@ async fn names_and_device_status_are_available_offline() {
     patient.stop().await;
     let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let mut again = Patient::start(config(None), &folder, closed);
-    assert_eq!(again.next("names", told).await, names());
+    assert_eq!(again.next("names", names_of).await, names());
     again.next("the device", |event| matches!(event, AgentEvent::Worn(true)).then_some(())).await;
     again.stop().await;
 }
@@ -314,8 +320,8 @@ async fn unpaired_client_reports_refusal_and_keeps_retrying() {
     let computer = ward.pinned("P001").await;
     ward.revoke("P001").await;
     let mut patient = Patient::start(config(None), &folder, ward.address);
-    let said = patient.next_refusal().await;
-    assert!(said.contains("gateway pair --patient P001") && said.contains("--pair CODE"), "{said}");
+    let refusal = patient.next_refusal().await;
+    assert!(refusal.contains("gateway pair --patient P001") && refusal.contains("--pair CODE"), "{refusal}");
     ward.enrol(computer).await;
     patient.next_session().await;
     patient.stop().await;
@@ -346,10 +352,10 @@ async fn revocation_stops_agent_with_pairing_instructions() {
     let (_parent, folder) = folder();
     let patient = Patient::paired(&ward, &folder).await;
     ward.revoke("P001").await;
-    let (told, ended) = patient.end().await;
+    let (events, ended) = patient.end().await;
     assert!(
-        matches!(&*told, [.., AgentEvent::Ends(StopReason::Revoked), AgentEvent::Stopped { .. }]),
-        "{told:#?}"
+        matches!(&*events, [.., AgentEvent::Ends(StopReason::Revoked), AgentEvent::Stopped { .. }]),
+        "{events:#?}"
     );
     let error = ended.unwrap_err();
     assert!(matches!(error, AgentError::Revoked(_)));
@@ -433,12 +439,13 @@ async fn reconnects_after_shutdown_but_not_after_doctor_disconnect() {
         assert_eq!(patient.next_disconnect().await, (reason.to_owned(), false));
     }
     assert_eq!(patient.next_disconnect().await, ("ended by the doctor".to_owned(), true));
-    let sessions =
-        |told: &[AgentEvent]| told.iter().filter(|event| matches!(event, AgentEvent::Session { .. })).count();
-    assert_eq!(sessions(&patient.told), 3);
+    let sessions = |events: &[AgentEvent]| {
+        events.iter().filter(|event| matches!(event, AgentEvent::Session { .. })).count()
+    };
+    assert_eq!(sessions(&patient.seen_events), 3);
     patient.send_command(AgentCommand::Return).await;
-    let (told, ended) = patient.end().await;
-    assert_eq!(sessions(&told), 4, "the client reconnects only on request");
+    let (events, ended) = patient.end().await;
+    assert_eq!(sessions(&events), 4, "the client reconnects only on request");
     assert!(matches!(ended, Err(AgentError::Displaced(_))));
 }
 
@@ -465,9 +472,9 @@ async fn new_computer_requires_replacement_code() {
     let old = Patient::paired(&ward, &folder).await;
     let named = |code| AgentConfig { id: Some("P001".parse().unwrap()), ..config(Some(code)) };
     let (_, ended) = Patient::start(named(code), &new_folder, ward.address).end().await;
-    let said = ended.unwrap_err().to_string();
-    assert!(said.starts_with("P001 is paired with another computer (since 20"), "{said}");
-    assert!(said.ends_with("gateway pair --patient P001 --replace"), "{said}");
+    let error = ended.unwrap_err().to_string();
+    assert!(error.starts_with("P001 is paired with another computer (since 20"), "{error}");
+    assert!(error.ends_with("gateway pair --patient P001 --replace"), "{error}");
 
     let replacing = ward.invite("P001", true).await;
     let mut new = Patient::start(named(replacing), &new_folder, ward.address);

@@ -109,8 +109,8 @@ async fn messages_flow_both_ways_and_need_explicit_read() {
         .await;
     patient.submit(ConversationAction::Withdraw(answer.id)).await;
     assert!(patient.refusal().await.contains("that you wrote"));
-    let told = format!("{:?}", patient.stop().await);
-    assert!(!told.contains("itches") && !told.contains("scratch"), "{told}");
+    let events = format!("{:?}", patient.stop().await);
+    assert!(!events.contains("itches") && !events.contains("scratch"), "{events}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -219,8 +219,8 @@ async fn invalid_message_is_rejected_and_not_stored() {
         ("a", Some(Source::Path(parent.path().join("none"))), "cannot be read"),
     ] {
         patient.send_message(text, file).await;
-        let said = patient.refusal().await;
-        assert!(said.contains(why), "{said}");
+        let refusal = patient.refusal().await;
+        assert!(refusal.contains(why), "{refusal}");
     }
     assert!(files(&folder).is_empty() && ward.messages().await.is_empty());
 }

@@ -24,7 +24,7 @@ use tokio::{
 struct Program {
     child: Child,
     lines: Lines<BufReader<ChildStdout>>,
-    told: Vec<Value>,
+    seen_events: Vec<Value>,
 }
 
 impl Program {
@@ -42,7 +42,7 @@ impl Program {
             .spawn()
             .unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        Self { child, lines, told: Vec::new() }
+        Self { child, lines, seen_events: Vec::new() }
     }
 
     /// Waits for the next JSON line with this event name.
@@ -50,7 +50,7 @@ impl Program {
         let waiting = async {
             while let Some(line) = self.lines.next_line().await.unwrap() {
                 let line: Value = serde_json::from_str(&line).expect("every line is JSON");
-                self.told.push(line.clone());
+                self.seen_events.push(line.clone());
                 if line["event"] == event {
                     return Some(line);
                 }
@@ -58,7 +58,7 @@ impl Program {
             None
         };
         let found = timeout(WAIT_TIMEOUT, waiting).await.ok().flatten();
-        found.unwrap_or_else(|| panic!("no {event} event; received {:#?}", self.told))
+        found.unwrap_or_else(|| panic!("no {event} event; received {:#?}", self.seen_events))
     }
 
     /// Waits for the JSON line reporting that the message with this text has reached `state`.
@@ -84,9 +84,9 @@ impl Program {
     async fn end(mut self) -> (i32, String) {
         let ending = async {
             while self.lines.next_line().await.unwrap().is_some() {}
-            let mut said = String::new();
-            self.child.stderr.take().unwrap().read_to_string(&mut said).await.unwrap();
-            (self.child.wait().await.unwrap().code().unwrap(), said)
+            let mut stderr = String::new();
+            self.child.stderr.take().unwrap().read_to_string(&mut stderr).await.unwrap();
+            (self.child.wait().await.unwrap().code().unwrap(), stderr)
         };
         timeout(WAIT_TIMEOUT, ending).await.expect("the process did not exit")
     }
@@ -135,16 +135,16 @@ async fn each_refusal_has_exit_status_and_message() {
     let home = tempfile::tempdir().unwrap();
     let at = |ward: &Ward| format!("--doctor_id D001@{} --headless", ward.address);
 
-    let (code, said) = Program::start(home.path(), "--headless").end().await;
+    let (code, stderr) = Program::start(home.path(), "--headless").end().await;
     assert_eq!(code, 78);
-    assert!(said.contains("not paired with a gateway"), "{said}");
-    let (code, said) =
+    assert!(stderr.contains("not paired with a gateway"), "{stderr}");
+    let (code, stderr) =
         Program::start(home.path(), "--doctor_id D001@a:1 --gateway b:2 --headless").end().await;
-    assert_eq!((code, said.contains("once")), (64, true), "{said}");
+    assert_eq!((code, stderr.contains("once")), (64, true), "{stderr}");
 
-    let (code, said) = Program::start(home.path(), &at(&ward)).end().await;
+    let (code, stderr) = Program::start(home.path(), &at(&ward)).end().await;
     assert_eq!(code, 78);
-    assert!(said.contains("gateway pair --patient P001") && said.contains("--pair CODE"), "{said}");
+    assert!(stderr.contains("gateway pair --patient P001") && stderr.contains("--pair CODE"), "{stderr}");
 
     let unknown = Program::start(home.path(), &format!("{} --pair 222-222-222", at(&ward))).end().await;
     assert_eq!(unknown.0, 78);
@@ -154,21 +154,21 @@ async fn each_refusal_has_exit_status_and_message() {
     let mut program =
         Program::start(home.path(), &format!("{} --pair {}", at(&ward), ward.code_for("P001").await));
     program.next("group").await;
-    let (code, said) = Program::start(home.path(), &at(&ward)).end().await;
-    assert_eq!((code, said.contains("in use")), (69, true), "{said}");
-    let (code, said) = Program::start(home.path(), &format!("{} --id P010", at(&ward))).end().await;
-    assert_eq!((code, said.contains("available: P001")), (64, true), "{said}");
+    let (code, stderr) = Program::start(home.path(), &at(&ward)).end().await;
+    assert_eq!((code, stderr.contains("in use")), (69, true), "{stderr}");
+    let (code, stderr) = Program::start(home.path(), &format!("{} --id P010", at(&ward))).end().await;
+    assert_eq!((code, stderr.contains("available: P001")), (64, true), "{stderr}");
     ward.revoke("P001").await;
     assert_eq!(program.next("disconnected").await["reason"], "revoked");
-    let (code, said) = program.end().await;
-    assert_eq!((code, said.contains("gateway pair --patient P001")), (78, true), "{said}");
+    let (code, stderr) = program.end().await;
+    assert_eq!((code, stderr.contains("gateway pair --patient P001")), (78, true), "{stderr}");
 
     let mut stranger = Program::start(home.path(), &at(&other));
     let refused = stranger.next("refused").await;
     let sentence = "This is NOT the gateway that you paired with. Nothing was sent.";
     assert!(refused["reason"].as_str().unwrap().starts_with(sentence));
-    let (code, said) = stranger.end().await;
-    assert_eq!((code, said.contains(sentence)), (1, true), "{said}");
+    let (code, stderr) = stranger.end().await;
+    assert_eq!((code, stderr.contains(sentence)), (1, true), "{stderr}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -256,7 +256,7 @@ async fn two_clinics_operate_independently() {
     assert_eq!(program.next("stopped").await["doctor"], "D001");
     second.raise("Fire", None).await;
     assert_eq!(program.next("alert").await["doctor"], "D002");
-    assert!(program.told.iter().all(|line| line.get("doctor").is_some()));
+    assert!(program.seen_events.iter().all(|line| line.get("doctor").is_some()));
     program.signal("-TERM").await;
     assert_eq!(program.end().await.0, 78, "the exit status reports that one clinic revoked access");
 }

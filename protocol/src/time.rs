@@ -97,9 +97,9 @@ mod tests {
 
     #[test]
     fn durations_display_in_a_suitable_unit() {
-        let said =
+        let cases =
             [(412, "0.4 s"), (12_900, "12 s"), (185_000, "3 min"), (7_200_000, "2 h"), (200_000_000, "2 d")];
-        for (ms, text) in said {
+        for (ms, text) in cases {
             assert_eq!(Readable(Duration::from_millis(ms)).to_string(), text);
         }
     }

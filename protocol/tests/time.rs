@@ -19,7 +19,7 @@ fn gateway_sends_time_every_5_s_despite_traffic_and_clock_jumps() {
     let identity = clinic.enrolled(wearable(1));
     let mut talk = clinic.session(&identity, None);
     let hour = 3_600_000;
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for second in 1..=18 {
         clinic.advance_time(Duration::from_secs(1));
         match second {
@@ -38,7 +38,7 @@ fn gateway_sends_time_every_5_s_despite_traffic_and_clock_jumps() {
             .events
             .drain(..)
             .filter(|event| matches!(event, Event::GatewayTime(time) if *time == clinic.now.wall));
-        told.extend(times.map(|_| second));
+        reported.extend(times.map(|_| second));
     }
-    assert_eq!(told, [5, 10, 15]);
+    assert_eq!(reported, [5, 10, 15]);
 }

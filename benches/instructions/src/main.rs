@@ -55,8 +55,8 @@ fn count(name: &str) -> u64 {
         .unwrap_or_else(|error| {
             panic!("cannot run valgrind ({error}); install it: apt-get install valgrind")
         });
-    let said = String::from_utf8_lossy(&run.stderr);
-    let count = said.lines().find_map(|line| line.split_once("Collected : ")?.1.trim().parse().ok());
+    let stderr = String::from_utf8_lossy(&run.stderr);
+    let count = stderr.lines().find_map(|line| line.split_once("Collected : ")?.1.trim().parse().ok());
     let count = count.filter(|count| run.status.success() && *count > 0);
-    count.unwrap_or_else(|| panic!("cannot count the instructions of {name}:\n{said}"))
+    count.unwrap_or_else(|| panic!("cannot count the instructions of {name}:\n{stderr}"))
 }

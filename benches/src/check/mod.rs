@@ -87,21 +87,21 @@ pub fn saved() -> Option<(Vec<Outcome>, SystemTime)> {
 }
 
 /// Measures the goals whose names contain `filter`, passing each result to the callback as it completes.
-pub fn run(filter: &str, mut tell: impl FnMut(&Outcome)) -> Vec<Outcome> {
+pub fn run(filter: &str, mut on_outcome: impl FnMut(&Outcome)) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     for goal in goals::ratios().into_iter().filter(|goal| goal.name.contains(filter)) {
         let outcome = goal.measure();
-        tell(&outcome);
+        on_outcome(&outcome);
         outcomes.push(outcome);
     }
     if signals::NAME.contains(filter) {
         let outcome = signals::measure();
-        tell(&outcome);
+        on_outcome(&outcome);
         outcomes.push(outcome);
     }
     if start::NAME.contains(filter) {
         for outcome in start::measure() {
-            tell(&outcome);
+            on_outcome(&outcome);
             outcomes.push(outcome);
         }
     }

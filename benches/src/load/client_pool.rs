@@ -170,8 +170,8 @@ impl PooledClient<'_> {
             crowd.alerted.set(number);
             crowd.wait_for_step(Step::Sign).await;
         }
-        let mut told = crowd.opened.lock().unwrap().get(&frame.body).cloned();
-        if told.is_none() {
+        let mut opened = crowd.opened.lock().unwrap().get(&frame.body).cloned();
+        if opened.is_none() {
             self.endpoint.handle_bytes(
                 &frame::encode(frame.opcode, &frame.body),
                 crowd.clock.now(),
@@ -185,17 +185,18 @@ impl PooledClient<'_> {
                 }
                 Event::Ticket { ticket, .. } => drop(crowd.tickets.lock().unwrap().insert(number, ticket)),
                 Event::GroupKey(_) if place.take().is_some() => crowd.entered.set(number),
-                Event::Alert { alert, epoch: None } => told = Some(alert),
+                Event::Alert { alert, epoch: None } => opened = Some(alert),
                 Event::Alert { alert, .. } | Event::Probe(alert) => {
                     crowd.opened.lock().unwrap().insert(frame.body.clone(), alert.clone());
-                    told = Some(alert);
+                    opened = Some(alert);
                 }
                 Event::AlertRefused(fault) => return Err(fault.into()),
                 _ => {}
             }
         }
         let identity = &crowd.clients[number];
-        if let (Some(alert), ClientId::Patient(patient), Some(key)) = (told, &identity.id, &identity.receipts)
+        if let (Some(alert), ClientId::Patient(patient), Some(key)) =
+            (opened, &identity.id, &identity.receipts)
         {
             let now = crowd.clock.now();
             let receipt =

@@ -54,44 +54,44 @@ pub(super) fn patient_rows(
     let only = |bare| [Some(bare), None, None];
     let verifications_ms = units.verification_us * super::number(count) / 1e3;
     vec![
-        common("broadcast, CPU for each patient", "us", |of| of.broadcast_us)
+        common("broadcast, CPU per patient", "us", |of| of.broadcast_us)
             .goal_ratio(1.3)
             .regression_limit(3.5 * bare.broadcast_us, "3.5 x bare"),
-        common("broadcast, until the last has it", "ms", |of| of.last_ms)
+        common("broadcast, time to last delivery", "ms", |of| of.last_ms)
             .goal_ratio(1.3)
             .regression_limit(6.0 * bare.last_ms, "6 x bare"),
-        Row::new("with receipts stored and reported, CPU for each", ours.receipt_us, "us")
+        Row::new("broadcast with receipts stored and reported, CPU per patient", ours.receipt_us, "us")
             .with_peers(only(bare.broadcast_us))
             .goal_ratio(3.0)
             .regression_limit(
                 5.0 * (bare.broadcast_us + units.verification_us),
                 "5 x bare with a verification",
             ),
-        Row::new("until they are reported", ours.reported_ms, "ms")
+        Row::new("time until all receipts are reported", ours.reported_ms, "ms")
             .with_peers(only(bare.last_ms))
             .goal_ratio(3.0)
             .regression_limit(6.0 * (bare.last_ms + verifications_ms), "6 x bare with the verifications"),
         common("full login, CPU", "ms", |of| of.login_ms)
             .goal(bare.login_ms + 3.3 * units.exponentiation_ms, "bare and 3.3 exponentiations")
-            .regression_limit(bare.login_ms + 6.0 * units.exponentiation_ms, "bare and 6"),
+            .regression_limit(bare.login_ms + 6.0 * units.exponentiation_ms, "bare and 6 exponentiations"),
         Row::new("resumed login, CPU", ours.resumed_ms, "ms")
             .with_peers(only(bare.login_ms))
             .goal_ratio(1.5)
             .regression_limit(6.0 * bare.login_ms, "6 x bare"),
-        common("memory of an idle patient", "KiB", |of| of.idle_kib).goal(16.0, ""),
-        Row::new("CPU of an idle patient in a second", ours.idle_us, "us"),
+        common("memory per idle patient", "KiB", |of| of.idle_kib).goal(16.0, ""),
+        Row::new("CPU per idle patient per second", ours.idle_us, "us"),
+        Row::new("broadcast while half reconnect: p99 for connected clients", ours.disturbed.p99_ms, "ms")
+            .goal(1e3, ""),
         Row::new(
-            "broadcast while half of them come back: p99 of those in session",
-            ours.disturbed.p99_ms,
+            "the same broadcast: longest delay after a client reconnects",
+            ours.disturbed.after_login_ms,
             "ms",
         )
         .goal(1e3, ""),
-        Row::new("the longest after a login of the others", ours.disturbed.after_login_ms, "ms")
-            .goal(1e3, ""),
-        Row::new("all back at once from one address, with tickets", ours.all_back_s, "s").goal(60.0, ""),
-        Row::new("of them by a full login after all", super::number(ours.back_by_full_login), ""),
-        Row::new("all in from one address by full logins", ours.all_in_s, "s").goal(60.0, ""),
-        Row::new("sessions lost in all this", super::number(ours.lost), "").goal(0.0, ""),
+        Row::new("all clients resume at once, with tickets", ours.all_back_s, "s").goal(60.0, ""),
+        Row::new("resumptions that fell back to a full login", super::number(ours.back_by_full_login), ""),
+        Row::new("all clients connect by full login", ours.all_in_s, "s").goal(60.0, ""),
+        Row::new("sessions lost during the run", super::number(ours.lost), "").goal(0.0, ""),
     ]
 }
 
@@ -102,11 +102,11 @@ pub(super) fn sample_rows([ours, heard, bare]: [[f64; 2]; 3]) -> Vec<Row> {
             .with_peers([Some(bare[0]), None, None])
             .goal_ratio(1.3)
             .regression_limit(5.0 * bare[0], "5 x bare"),
-        Row::new("the same if a script reads its event line", heard[0], "us").with_peers([
+        Row::new("sample stored with an event subscriber, CPU", heard[0], "us").with_peers([
             Some(bare[0]),
             None,
             None,
         ]),
-        Row::new("samples stored in a second", ours[1], "").with_peers([Some(bare[1]), None, None]),
+        Row::new("samples stored per second", ours[1], "").with_peers([Some(bare[1]), None, None]),
     ]
 }

@@ -176,9 +176,9 @@ pub(super) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
 }
 
 async fn read_until(stream: &mut (impl AsyncReadExt + Unpin), end: &[u8]) -> io::Result<()> {
-    let mut said = Vec::with_capacity(1_024);
-    while !said.windows(end.len()).any(|part| part == end) {
-        if stream.read_buf(&mut said).await? == 0 {
+    let mut received = Vec::with_capacity(1_024);
+    while !received.windows(end.len()).any(|part| part == end) {
+        if stream.read_buf(&mut received).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }

@@ -80,7 +80,7 @@ impl Row {
         let ratio = self.bare.map(|bare| format!("{:.2}", self.gateway / bare)).unwrap_or_default();
         let (goal, held) = (
             bound(self.goal.as_ref(), ["met", "**missed**"]),
-            bound(self.held.as_ref(), ["holds", "**broken**"]),
+            bound(self.held.as_ref(), ["met", "**exceeded**"]),
         );
         format!(
             "| {} | {} | {bare} | {ratio} | {mosquitto} | {nats} | {goal} | {held} |\n",
@@ -109,7 +109,7 @@ impl Table {
     #[must_use]
     pub fn markdown(&self) -> String {
         let mut table = String::from(
-            "| | gateway | bare | ratio | mosquitto | nats-server | goal, at most | held instead |\n",
+            "| Measurement | Gateway | Bare | Ratio | mosquitto | nats-server | Goal, at most | Regression limit |\n",
         );
         table += "|---|---:|---:|---:|---:|---:|---|---|\n";
         table.extend(self.rows.iter().map(Row::line));

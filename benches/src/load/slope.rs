@@ -21,7 +21,7 @@ const MAX_GROWTH_KIB_PER_HOUR: f64 = 1_024.0;
 
 /// Reports each memory reading and the growth rate through the callback. Returns whether the growth is within
 /// tolerance.
-pub fn slope(program: &Path, patients: usize, long: Duration, mut tell: impl FnMut(&str)) -> bool {
+pub fn slope(program: &Path, patients: usize, long: Duration, mut on_progress: impl FnMut(&str)) -> bool {
     let clock = Clock::start();
     let readings = runtime().block_on(async {
         let site = TestGateway::open(program, patients, patients, EventOutput::Read).await;
@@ -33,7 +33,7 @@ pub fn slope(program: &Path, patients: usize, long: Duration, mut tell: impl FnM
             for reading in 0..=READINGS {
                 tick.tick().await;
                 let (after, kib) = ((long / READINGS * reading).as_secs_f64(), site.usage.kib());
-                tell(&format!("{:5.1} min {kib:8.0} KiB", after / 60.0));
+                on_progress(&format!("{:5.1} min {kib:8.0} KiB", after / 60.0));
                 readings.push((after / 3_600.0, kib));
             }
         };
@@ -47,7 +47,7 @@ pub fn slope(program: &Path, patients: usize, long: Duration, mut tell: impl FnM
     // Ignore the first half of the run, while caches are still filling.
     let slope = median_slope(&readings[readings.len() / 2..]);
     let verdict = if slope <= MAX_GROWTH_KIB_PER_HOUR { "met" } else { "MISSED" };
-    tell(&format!(
+    on_progress(&format!(
         "memory growth in the second half of the run: {slope:.0} KiB per hour; limit {MAX_GROWTH_KIB_PER_HOUR}: {verdict}"
     ));
     slope <= MAX_GROWTH_KIB_PER_HOUR

@@ -164,7 +164,7 @@ pub(super) fn records(text: &str) -> Result<Vec<Case>, VectorError> {
     for line in text.lines().filter(|line| !line.starts_with(['#', '['])) {
         let Some((name, value)) = line.split_once('=') else { continue };
         let (name, value) = (name.trim(), value.trim());
-        if let Some(again) = fields.iter().position(|(said, _)| *said == name) {
+        if let Some(again) = fields.iter().position(|(field_name, _)| *field_name == name) {
             vectors.push(object(&fields));
             fields.truncate(again);
         }

@@ -38,7 +38,7 @@ fn batch(bytes: &[u8]) {
     for sample in &batch.samples {
         assert!(sample.quantities.len() <= MAX_QUANTITIES);
         for quantity in &sample.quantities {
-            let said = match quantity.reading {
+            let json_value = match quantity.reading {
                 Ok(Measurement { value, quality, method, .. }) => {
                     assert!(value.to_f64().is_finite() && value.to_f64().abs() < 1e19);
                     assert!(quality.is_none_or(|quality| quality <= 100));
@@ -46,7 +46,7 @@ fn batch(bytes: &[u8]) {
                 }
                 Err(reason) => [reason.to_string(), quantity.unit.clone()],
             };
-            assert!(!said.contains(&String::new()) && !quantity.code.to_string().is_empty());
+            assert!(!json_value.contains(&String::new()) && !quantity.code.to_string().is_empty());
             assert!(quantity.is_plausible() || KnownQuantity::of(&quantity.code).is_some());
         }
     }

@@ -183,7 +183,7 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
         let (_, resume) = resuming(suite);
         let verified = Resumption::parse(resume.clone(), suite.kind(), channel(suite.kind())).unwrap();
         let (_, resumed) = verified.verify(Some(record(suite))).unwrap().answer(NOW, &mut rng(2)).unwrap();
-        let said = [
+        let frames = [
             hello,
             reply,
             proof,
@@ -191,7 +191,7 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
             resume,
             resumed[HEADER_LEN..].to_vec(),
         ];
-        for (which, message) in (0_u8..).zip(said) {
+        for (which, message) in (0_u8..).zip(frames) {
             seeds.push([&[highest << 6 | which][..], &message].concat());
         }
     }

@@ -72,8 +72,8 @@ fn pair_start(kind: ClientKind, bytes: &[u8]) {
 }
 
 fn pair_reply(kind: ClientKind, bytes: &[u8]) {
-    let (state, said) = start(kind);
-    let (gateway, genuine) = run_until_reply(kind, said);
+    let (state, first_frame) = start(kind);
+    let (gateway, genuine) = run_until_reply(kind, first_frame);
     match state.handle_reply(bytes, &mut rng(3)) {
         Ok((_, enrol)) => {
             assert_eq!(
@@ -125,8 +125,8 @@ fn run_until_reply(kind: ClientKind, start: Vec<u8>) -> (AwaitEnrol, Vec<u8>) {
 
 /// Returns both sides' states just before `PAIR_ENROL` is delivered, and that message's body.
 fn run_until_enrol(kind: ClientKind) -> (AwaitEnrol, AwaitGrant, Vec<u8>) {
-    let (client, said) = start(kind);
-    let (gateway, reply) = run_until_reply(kind, said);
+    let (client, first_frame) = start(kind);
+    let (gateway, reply) = run_until_reply(kind, first_frame);
     let (client, enrol) = client.handle_reply(&reply, &mut rng(3)).unwrap();
     (gateway, client, enrol)
 }
@@ -151,10 +151,10 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
     let mut seeds =
         vec![b"\0ABC-DEF-GH2".to_vec(), b"\0abc def gh2".to_vec(), b"\0ABC".to_vec(), b"\0DEFGH2".to_vec()];
     for (bit, kind) in [(0, ClientKind::Wearable), (0x80, ClientKind::Patient)] {
-        let (_, said) = start(kind);
-        let (_, reply) = run_until_reply(kind, said.clone());
+        let (_, first_frame) = start(kind);
+        let (_, reply) = run_until_reply(kind, first_frame.clone());
         let (_, _, enrol) = run_until_enrol(kind);
-        for (which, message) in (1_u8..).zip([said, reply, enrol, granted(kind)]) {
+        for (which, message) in (1_u8..).zip([first_frame, reply, enrol, granted(kind)]) {
             let selector = (0..=255_u8).find(|s| s & 0x80 == bit && s % 5 == which).unwrap();
             seeds.push([&[selector][..], &message].concat());
             seeds.push([&[selector, message[0] ^ 1][..], &message[1..]].concat());

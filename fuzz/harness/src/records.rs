@@ -61,7 +61,7 @@ enum Operation {
 #[derive(Default)]
 struct Direction {
     wire: VecDeque<Vec<u8>>,
-    said: u64,
+    sent_count: u64,
     accepted: Vec<u64>,
     /// Whether this direction has been free of tampering so far.
     honest: bool,
@@ -214,8 +214,8 @@ impl Session {
             return self.send_raw(to, 0, &[]);
         }
         let direction = self.direction(to);
-        direction.said += 1;
-        let number = Seq(direction.said);
+        direction.sent_count += 1;
+        let number = Seq(direction.sent_count);
         match to {
             Destination::Gateway => self.client.say(&FromClient::Vitals(&batch(number)), self.now).unwrap(),
             Destination::Client => self.gateway.say(&FromGateway::VitalsAck(number), self.now).unwrap(),
@@ -278,7 +278,7 @@ impl Session {
             if direction.numbered {
                 let in_order = direction.accepted.iter().copied().eq(1..=direction.accepted.len() as u64);
                 assert!(
-                    in_order && direction.accepted.len() as u64 <= direction.said,
+                    in_order && direction.accepted.len() as u64 <= direction.sent_count,
                     "{:?}",
                     direction.accepted
                 );

@@ -60,7 +60,7 @@ struct Device {
     last: Seq,
     now: u64,
     /// Whether a power cut may have left lost samples unreported.
-    untold: bool,
+    has_unreported_loss: bool,
     /// Whether a bit flip or an interrupted erase has corrupted the flash.
     damaged: bool,
 }
@@ -86,7 +86,7 @@ pub fn uplink(data: &[u8]) {
         sent: Vec::new(),
         last: Seq(0),
         now: 0,
-        untold: false,
+        has_unreported_loss: false,
         damaged: false,
     };
     for _ in 0..MAX_OPERATIONS {
@@ -144,7 +144,7 @@ impl Device {
         match work(&mut self.uplink, &mut self.flash) {
             Ok(done) => Some(done),
             Err(StoreError::Flash(_)) => {
-                self.untold = true;
+                self.has_unreported_loss = true;
                 self.restart();
                 None
             }
@@ -201,7 +201,7 @@ impl Device {
         }) else {
             return;
         };
-        if let Some(gap) = gap.filter(|_| !self.untold && !self.damaged) {
+        if let Some(gap) = gap.filter(|_| !self.has_unreported_loss && !self.damaged) {
             let owed = self.owed.range(gap.first.0..=gap.last.0).count() as u64;
             assert!(owed >= gap.samples, "a gap reports more lost samples than were outstanding");
         }

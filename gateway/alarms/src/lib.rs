@@ -138,8 +138,8 @@ impl Alarms {
     pub fn resumed(alarms: Vec<Alarm>, last: u64, now: Now) -> Self {
         let resume = |mut alarm: Alarm| {
             alarm.resume(now);
-            let is_told = matches!(alarm.history.last(), Some((_, Step::Resumed {})));
-            if alarm.gone.is_none() && !is_told {
+            let is_resumed = matches!(alarm.history.last(), Some((_, Step::Resumed {})));
+            if alarm.gone.is_none() && !is_resumed {
                 alarm.change(Some(Step::Resumed {}), now);
             }
             (Key::of(&alarm), alarm)

@@ -564,8 +564,8 @@ mod tests {
 
     #[test]
     fn value_is_formatted_to_differ_from_its_limit() {
-        let said = |value, limit| Level::of(value).said(Some(Level::of(limit)));
-        assert_eq!([said(161.2, 120.0), said(89.6, 90.0), said(38.9, 38.5)], ["161", "89.6", "38.9"]);
+        let text = |value, limit| Level::of(value).said(Some(Level::of(limit)));
+        assert_eq!([text(161.2, 120.0), text(89.6, 90.0), text(38.9, 38.5)], ["161", "89.6", "38.9"]);
     }
 
     #[test]

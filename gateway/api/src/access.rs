@@ -68,14 +68,14 @@ impl Api {
 
     /// Whether the caller may see a journal event. The check uses the event's `patient` field, so it also covers event
     /// types added later.
-    pub(crate) fn sees_event(&self, by: &Actor, happening: &JournalEvent) -> bool {
-        if let JournalEvent::Access { patient, step: AccessStep::Emergency { .. }, .. } = happening {
+    pub(crate) fn sees_event(&self, by: &Actor, event: &JournalEvent) -> bool {
+        if let JournalEvent::Access { patient, step: AccessStep::Emergency { .. }, .. } = event {
             // The reason for emergency access is as confidential as the conversation, but users who grant access may
             // also read it.
             let may = self.patient_access(by, patient);
             return may.conversation || may.bed && may.give;
         }
-        self.sees_all(by) || happening.patient().is_none_or(|patient| self.sees(by, patient.as_str()))
+        self.sees_all(by) || event.patient().is_none_or(|patient| self.sees(by, patient.as_str()))
     }
 
     /// Removes read receipts of patients whom the caller may not see. Missed deliveries stay visible to all staff.
@@ -89,9 +89,9 @@ impl Api {
         &self,
         by: &Actor,
         mut all: Vec<T>,
-        whose: fn(&T) -> Option<&str>,
+        patient_of: fn(&T) -> Option<&str>,
     ) -> Vec<T> {
-        all.retain(|one| whose(one).is_none_or(|patient| self.sees(by, patient)));
+        all.retain(|one| patient_of(one).is_none_or(|patient| self.sees(by, patient)));
         all
     }
 
@@ -104,10 +104,10 @@ impl Api {
         if self.sees_all(by) {
             return Ok(());
         }
-        let said = format!(
+        let message = format!(
             "not done: the result may include patients to whom {by} has no access. Run the command on the gateway's machine, without --as"
         );
-        Err(ErrorCode::NoAccess.error(said))
+        Err(ErrorCode::NoAccess.error(message))
     }
 
     /// Checks that the caller's access to this patient allows the request.
@@ -149,14 +149,14 @@ impl Api {
             return Ok(());
         }
         if right == Permission::Alarms && !by.is_member() {
-            let said = "access to this patient is restricted to their care team: enter your PIN";
-            return Err(ErrorCode::PinNeeded.error(said));
+            let message = "access to this patient is restricted to their care team: enter your PIN";
+            return Err(ErrorCode::PinNeeded.error(message));
         }
         if matches!(right, Permission::Consult | Permission::Give) && !by.is_member() {
-            let said = format!(
+            let message = format!(
                 "not done: this requires a staff member's name and PIN, and {by} is not a staff member"
             );
-            return Err(ErrorCode::NotAllowed.error(said));
+            return Err(ErrorCode::NotAllowed.error(message));
         }
         Err(no_access(by, patient.as_str()))
     }
@@ -181,21 +181,22 @@ impl Api {
         if let Some(typed) = request.patient().filter(|_| is_audited)
             && let Ok(patient) = self.resolve_patient(typed).await
         {
-            let verb = value(request).ok().and_then(|asked| Some(asked.get("verb")?.as_str()?.to_owned()));
-            let step = AccessStep::Refused { verb: verb.unwrap_or_default() };
+            let operation =
+                value(request).ok().and_then(|asked| Some(asked.get("verb")?.as_str()?.to_owned()));
+            let step = AccessStep::Refused { verb: operation.unwrap_or_default() };
             self.ward.log_event(JournalEvent::Access { patient, step, by: by.clone() });
         }
     }
 }
 
 fn no_access(by: &Actor, patient: &str) -> ExitError {
-    let mut said = format!(
+    let mut message = format!(
         "not done: {by} has no access to {patient}. `gateway access list` shows the care team; a doctor on the team, or an administrator, can grant access"
     );
     if by.is_member() && by.role().is_clinical() {
-        said += &format!(
+        message += &format!(
             ". In an emergency, use emergency access: gateway access emergency {patient} --reason \"WHY\""
         );
     }
-    ErrorCode::NoAccess.error(said)
+    ErrorCode::NoAccess.error(message)
 }

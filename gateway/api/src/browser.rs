@@ -307,8 +307,8 @@ impl Api {
         // Tokens may manage keys, to allow unattended rotation. Other changes are refused, so that a wall display's
         // token cannot modify the ward.
         if is_change && session.is_program && request.permission() != Permission::Keys {
-            let said = "over HTTPS a token can only read data and manage keys; for this operation add a login with name and pin";
-            return Err(ErrorCode::ShowAgain.error(said));
+            let message = "over HTTPS a token can only read data and manage keys; for this operation add a login with name and pin";
+            return Err(ErrorCode::ShowAgain.error(message));
         }
         if is_change && !is_attended && !is_alone && !session.is_program {
             return Err(ErrorCode::ShowAgain
@@ -317,9 +317,9 @@ impl Api {
         // A staff member whom an alarm is calling may answer by name on any screen. That action, like any on an idle
         // screen, is not attributed to the signed-in user.
         let names_another = matches!(&request, Request::TakeAlarm { name: Some(name), .. } | Request::PassAlarm { name: Some(name), .. } if *name != by.to_string());
-        let is_somebody = is_attended || is_alone || matches!(session.who, Principal::Token(_));
+        let is_identified = is_attended || is_alone || matches!(session.who, Principal::Token(_));
         // Reads keep the signed-in user's identity, so the screen continues to show that user's patients.
-        let is_nameless = (names_another || !is_somebody) && request.permission() != Permission::See;
+        let is_nameless = (names_another || !is_identified) && request.permission() != Permission::See;
         let is_by_hand = request.is_user_activity();
         let by = if is_nameless { Actor::screen(by.role(), source) } else { by };
         let done = self.carry_out(request, &by).await?;
@@ -376,7 +376,7 @@ impl Api {
     /// This machine's host names and its configured public address.
     pub fn host_names(&self) -> Vec<String> {
         let address = self.facts.address.as_deref();
-        let address = address.map(|said| parse_address(said).unwrap_or_else(|_| format!("{said}:1")));
+        let address = address.map(|text| parse_address(text).unwrap_or_else(|_| format!("{text}:1")));
         let address =
             address.and_then(|whole| Some(whole.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned()));
         let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();

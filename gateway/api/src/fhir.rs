@@ -45,7 +45,7 @@ pub(crate) async fn search(
         (Kind::Patient | Kind::Device, patient) => {
             let list = if kind == Kind::Patient { search::patients } else { search::devices };
             let listed = store.list(move |view| list(view, patient.as_ref(), &asked)).await;
-            listed.map(|listed| listed.seen(&query, |whose| api.may_export(by, whose)))
+            listed.map(|listed| listed.seen(&query, |patient_id| api.may_export(by, patient_id)))
         }
         (Kind::AuditEvent, patient) => {
             api.ward.await_journal().await;

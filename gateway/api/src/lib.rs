@@ -148,8 +148,8 @@ impl Api {
             return Err(refusal);
         }
         if self.facts.is_only_shown && !request.permission().only_reads() {
-            let said = "this is a read-only view of a backup; nothing can be changed";
-            return Err(ErrorCode::OnlyShown.error(said));
+            let message = "this is a read-only view of a backup; nothing can be changed";
+            return Err(ErrorCode::OnlyShown.error(message));
         }
         // Clients have left a superseded primary, so its changes and messages would never reach them.
         if let Some(since) = self.ward.failover().replaced_since()

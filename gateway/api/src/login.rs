@@ -145,8 +145,8 @@ impl Api {
     pub(crate) fn access(&self, token: &str) -> Result<(ApiToken, [u8; 32]), ExitError> {
         let hash = token_hash(token.trim());
         let access = self.ward.personnel().access(&hash).ok_or_else(|| {
-            let said = "this token is expired, revoked or mistyped; create a new one: gateway token create --role ROLE --expires 30d";
-            ErrorCode::TokenExpired.error(said)
+            let message = "this token is expired, revoked or mistyped; create a new one: gateway token create --role ROLE --expires 30d";
+            ErrorCode::TokenExpired.error(message)
         })?;
         Ok((access, hash))
     }
@@ -175,8 +175,8 @@ impl Api {
             }
             // Only local users learn that a name is unknown, so that browsers cannot enumerate staff.
             None if matches!(source, Source::User(_)) => {
-                let said = format!("no staff member is called {name}; gateway staff lists all staff");
-                return Err(ErrorCode::NoSuchStaff.error(said));
+                let message = format!("no staff member is called {name}; gateway staff lists all staff");
+                return Err(ErrorCode::NoSuchStaff.error(message));
             }
             member => member,
         };
@@ -189,22 +189,22 @@ impl Api {
                 Err(locked(name, LOCKOUT))
             }
             left => {
-                let said = format!(
+                let message = format!(
                     "wrong PIN for {name} (tries left: {left}, then the account is locked here for {}). Try again, or ask an administrator to reset the PIN: gateway staff pin {name:?}",
                     Readable(LOCKOUT)
                 );
-                Err(ErrorCode::WrongPin.error(said))
+                Err(ErrorCode::WrongPin.error(message))
             }
         }
     }
 }
 
 fn locked(name: &str, left: Duration) -> ExitError {
-    let said = format!(
+    let message = format!(
         "too many wrong PINs for {name} from here; wait {}, or ask an administrator to reset the PIN: gateway staff pin {name:?}",
         Readable(left)
     );
-    ErrorCode::Locked.error(said)
+    ErrorCode::Locked.error(message)
 }
 
 /// Generates an access token and the hash to store for it.
@@ -286,9 +286,9 @@ mod tests {
         assert_eq!(code(&api, &pin("Nurse A", "5082")).await, None);
         assert_eq!(code(&api, &pin("Nurse C", PIN)).await.as_deref(), Some("no_such_staff"));
         api.ward.write_journal().await.unwrap();
-        let locked = |told: &JournalEvent| matches!(told, JournalEvent::Staff { step: StaffStep::Locked {}, who, .. } if who == "Nurse A");
-        let told = api.ward.audit().journal(9).await.unwrap();
-        assert_eq!(told.iter().filter(|entry| locked(&entry.happening)).count(), 1);
+        let locked = |event: &JournalEvent| matches!(event, JournalEvent::Staff { step: StaffStep::Locked {}, who, .. } if who == "Nurse A");
+        let entries = api.ward.audit().journal(9).await.unwrap();
+        assert_eq!(entries.iter().filter(|entry| locked(&entry.happening)).count(), 1);
     }
 
     #[test]
@@ -436,9 +436,9 @@ mod tests {
             let admit = Request::Admit { patient: None, person };
             client.request::<serde_json::Value>(&admit).await.unwrap();
             api.ward.write_journal().await.unwrap();
-            let mut told =
+            let mut events =
                 api.ward.audit().journal(9).await.unwrap().into_iter().map(|entry| entry.happening);
-            let newest = told.find(|told| matches!(told, JournalEvent::Patient { .. })).unwrap();
+            let newest = events.find(|event| matches!(event, JournalEvent::Patient { .. })).unwrap();
             let by = &serde_json::to_value(newest).unwrap()["by"];
             ["person", "role"].map(|field| by[field].as_str().unwrap().to_owned())
         };

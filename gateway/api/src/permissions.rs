@@ -25,8 +25,8 @@ impl Api {
         if !role.may(right, DutyRelation::Own) {
             let who = Role::OF_STAFF.iter().filter(|role| role.may(right, DutyRelation::Own));
             let who = who.map(ToString::to_string).collect::<Vec<_>>().join(" or ");
-            let said = format!("not done: {by} has the role {role}, and this may only be done by: {who}");
-            return Err(ErrorCode::NotAllowed.error(said));
+            let message = format!("not done: {by} has the role {role}, and this may only be done by: {who}");
+            return Err(ErrorCode::NotAllowed.error(message));
         }
         let patient = match request.policy().scope {
             Scope::Ward => None,
@@ -43,7 +43,7 @@ impl Api {
         {
             return Ok(());
         }
-        let whose = patient.as_ref().map_or_else(|| "the ward".into(), ToString::to_string);
+        let scope = patient.as_ref().map_or_else(|| "the ward".into(), ToString::to_string);
         let flag = patient.map_or_else(String::new, |patient| format!(" --patient {patient}"));
         let next = if by.is_member() {
             format!(
@@ -53,8 +53,8 @@ impl Api {
         } else {
             "This requires a nurse's name and PIN, or the doctor role".into()
         };
-        let said = format!("not done: {by} is not on duty for {whose}. {next}");
-        Err(ErrorCode::NotAllowed.error(said))
+        let message = format!("not done: {by} is not on duty for {scope}. {next}");
+        Err(ErrorCode::NotAllowed.error(message))
     }
 }
 
@@ -109,9 +109,9 @@ mod tests {
         for right in rights {
             let line: Vec<&str> = lines.next().unwrap().split_whitespace().collect();
             assert_eq!(line[0], format!("{right:?}"));
-            for (role, said) in roles.iter().zip(&line[1..]) {
-                let may = [DutyRelation::Own, DutyRelation::Other].map(|whose| role.may(right, whose));
-                let means = match *said {
+            for (role, expected) in roles.iter().zip(&line[1..]) {
+                let may = [DutyRelation::Own, DutyRelation::Other].map(|relation| role.may(right, relation));
+                let means = match *expected {
                     "+" => [true, true],
                     "o" => [true, false],
                     _ => [false, false],

@@ -39,10 +39,10 @@ impl ScoreSettings {
 
     fn secret_error(&self, why: &str) -> ExitError {
         let path = self.hs256_secret_file.display();
-        let said = format!(
+        let message = format!(
             "hs256_secret_file {path}: {why}; put the legacy service's secret in this file, or remove [score]"
         );
-        exit::configuration(said)
+        exit::configuration(message)
     }
 
     /// Why the `production` profile rejects this section, if it does.

@@ -86,7 +86,7 @@ impl Api {
 
     /// Publishes snapshots and events to screens until the ward is dropped.
     pub async fn publish_snapshots(&self) {
-        let mut happenings = self.ward.subscribe_to_journal();
+        let mut events = self.ward.subscribe_to_journal();
         let mut tick = ticker(CHANGE_INTERVAL);
         // Paired clients are loaded in a separate task, so that a slow query does not blank the screens.
         let (mut paired, mut reading) = (None::<PairedClients>, JoinSet::new());
@@ -101,7 +101,7 @@ impl Api {
             (Vec::new(), None::<Arc<WardSnapshot>>, None::<Arc<Values>>);
         loop {
             tokio::select! {
-                happened = happenings.recv() => {
+                happened = events.recv() => {
                     is_old = true;
                     // Send errors are ignored: they only mean that no screen is subscribed.
                     match happened {
@@ -109,7 +109,7 @@ impl Api {
                             has_alarms |= matches!(happened, JournalEvent::Alarm { .. } | JournalEvent::Silenced { .. });
                             self.pictures.to.send(happened.into()).ok();
                             // Publish the alarm list immediately, but only once for a burst of alarms.
-                            if has_alarms && happenings.is_empty() {
+                            if has_alarms && events.is_empty() {
                                 has_alarms = false;
                                 self.pictures.to.send(WardEvent::Alarms(self.ward.monitoring().alarm_list())).ok();
                             }

@@ -110,19 +110,22 @@ mod tests {
     #[test]
     fn waveform_subscriber_receives_only_its_device() {
         let signal = fixtures::ecg;
-        let told = |signals_of: Option<&str>, event| {
+        let is_delivered = |signals_of: Option<&str>, event| {
             let request =
                 Request::Watch { picture: false, parts: false, signals_of: signals_of.map(str::to_owned) };
             Api::tells(&ControlRequest { login: None, signed_in: None, request }, &event)
         };
-        assert!(told(Some("a"), signal("a")));
-        assert!(!told(Some("a"), signal("b")) && !told(Some("a"), WardEvent::LinesLost { count: 1 }));
-        assert!(told(None, signal("b")) && told(None, WardEvent::LinesLost { count: 1 }));
+        assert!(is_delivered(Some("a"), signal("a")));
+        assert!(
+            !is_delivered(Some("a"), signal("b"))
+                && !is_delivered(Some("a"), WardEvent::LinesLost { count: 1 })
+        );
+        assert!(is_delivered(None, signal("b")) && is_delivered(None, WardEvent::LinesLost { count: 1 }));
     }
 
     #[test]
     fn older_console_receives_no_partial_snapshot() {
-        let told = |parts, before| {
+        let is_delivered = |parts, before| {
             let WardEvent::Picture(picture) = fixtures::snapshot_event(Vec::new(), Vec::new()) else {
                 panic!()
             };
@@ -133,6 +136,6 @@ mod tests {
                 &WardEvent::Picture(picture),
             )
         };
-        assert!(told(true, 25) && told(false, 0) && !told(false, 25));
+        assert!(is_delivered(true, 25) && is_delivered(false, 0) && !is_delivered(false, 25));
     }
 }

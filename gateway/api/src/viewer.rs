@@ -45,7 +45,7 @@ impl Viewer {
                 let wearer = device.parse().ok().and_then(|device| api.ward.grants().wearer(device));
                 wearer.is_some_and(|patient| api.sees(&self.by, patient.as_str()))
             }
-            WardEvent::Happened(ref happening) => api.sees_event(&self.by, happening),
+            WardEvent::Happened(ref journal_event) => api.sees_event(&self.by, journal_event),
             WardEvent::Listening { .. } | WardEvent::LinesLost { .. } => true,
         };
         is_seen.then_some(event)

@@ -95,8 +95,8 @@ fn open_clinic(
         command
     };
     let ask = |words: &[&str], key: &str| {
-        let said: Value = serde_json::from_str(&output(program("gateway", words).arg("--json"))?)?;
-        anyhow::Ok(said.get(key).and_then(Value::as_str).unwrap_or_default().to_owned())
+        let result: Value = serde_json::from_str(&output(program("gateway", words).arg("--json"))?)?;
+        anyhow::Ok(result.get(key).and_then(Value::as_str).unwrap_or_default().to_owned())
     };
     let mut line =
         program("gateway", &["--id", "D001", "--headless", "--config", "gateway.toml", "--web", "off"]);

@@ -53,7 +53,7 @@ struct Shared {
     settings: Settings,
     lines: EventLines,
     /// The current error, if any, of each task that has reported its state.
-    troubles: Mutex<BTreeMap<&'static str, Option<String>>>,
+    task_errors: Mutex<BTreeMap<&'static str, Option<String>>>,
 }
 
 impl Central {
@@ -62,7 +62,7 @@ impl Central {
     /// # Errors
     /// Fails if the web port is in use or the token cannot be read.
     pub async fn start(settings: Settings, lines: EventLines, clock: Clock) -> Result<Self, ExitError> {
-        let shared = Arc::new(Shared { settings, lines, troubles: Mutex::default() });
+        let shared = Arc::new(Shared { settings, lines, task_errors: Mutex::default() });
         let pages = web::WebServer::open(&shared, clock).await?;
         let web = pages.as_ref().map(|pages| pages.address);
         shared
@@ -99,15 +99,15 @@ where
 
 impl Shared {
     fn task_errors(&self) -> MutexGuard<'_, BTreeMap<&'static str, Option<String>>> {
-        self.troubles.lock().unwrap_or_else(PoisonError::into_inner)
+        self.task_errors.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a task's health and emits an event if it changed.
-    fn report_task_health(&self, part: &'static str, trouble: Option<String>) {
-        let line = json!({"event": "part", "part": part, "works": trouble.is_none(), "trouble": trouble});
-        let mut troubles = self.task_errors();
-        if troubles.get(part) != Some(&trouble) {
-            troubles.insert(part, trouble);
+    fn report_task_health(&self, part: &'static str, error: Option<String>) {
+        let line = json!({"event": "part", "part": part, "works": error.is_none(), "trouble": error});
+        let mut errors = self.task_errors();
+        if errors.get(part) != Some(&error) {
+            errors.insert(part, error);
             self.lines.emit(&line);
         }
     }

@@ -192,8 +192,8 @@ pub(crate) async fn copy_rows(
     let types = [Type::INT8, Type::TIMESTAMPTZ, Type::INT4, Type::TEXT, Type::TEXT, Type::BOOL];
     let mut copy =
         pin!(BinaryCopyInWriter::new(db.copy_in("COPY new_rows FROM STDIN BINARY").await?, &types));
-    for (PlacedRecord { clinic, record, week, is_doubtful }, happening) in rows {
-        let (n, text) = (record.n.cast_signed(), &happening.text);
+    for (PlacedRecord { clinic, record, week, is_doubtful }, event) in rows {
+        let (n, text) = (record.n.cast_signed(), &event.text);
         copy.as_mut().write(&[&n, &time(record.time), week, &clinic.as_str(), text, is_doubtful]).await?;
     }
     copy.finish().await?;

@@ -187,8 +187,8 @@ mod tests {
             ("'off'", "'0.0.0.0:1'\ntoken_file = 't'", "proxy with TLS"),
             ("'off'", "'off'\nkeep = '1h'", "\"7d\" to"),
         ] {
-            let said = parse(from, to).unwrap_err();
-            assert!(said.contains(mend) && !said.contains("hunter2"), "{said}");
+            let error = parse(from, to).unwrap_err();
+            assert!(error.contains(mend) && !error.contains("hunter2"), "{error}");
         }
     }
 }

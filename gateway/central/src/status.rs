@@ -198,12 +198,12 @@ impl Status {
             })
         };
         let stream = Box::pin(stream).await;
-        let stream_trouble = match &stream {
+        let stream_error = match &stream {
             Ok(StreamStatus { current, replicas, .. }) => (current < replicas)
                 .then(|| "a node is offline or its copy of the stream is lagging (a majority of NATS nodes must be running)".into()),
             Err(error) => Some(format!("{error:#}")),
         };
-        Ok(Self { stream: stream.ok(), stream_trouble, clinics })
+        Ok(Self { stream: stream.ok(), stream_trouble: stream_error, clinics })
     }
 }
 
@@ -212,8 +212,8 @@ impl fmt::Display for Status {
         if let Some(StreamStatus { waiting, current, replicas, .. }) = &self.stream {
             writeln!(f, "stream: {waiting} batches queued, on {current} of {replicas} nodes")?;
         }
-        if let Some(trouble) = &self.stream_trouble {
-            writeln!(f, "WARNING: {trouble}")?;
+        if let Some(error) = &self.stream_trouble {
+            writeln!(f, "WARNING: {error}")?;
         }
         if self.clinics.is_empty() {
             return writeln!(

@@ -65,8 +65,8 @@ pub(crate) struct ReceivedBatch {
 impl ReceivedBatch {
     pub(crate) fn new(clinic: Name, message: &[u8]) -> Self {
         let batch = Batch::decode(message).and_then(|batch| {
-            let happenings = batch.rows.iter().map(EventJson::of).collect::<Result<_, _>>()?;
-            Ok((batch, happenings))
+            let events = batch.rows.iter().map(EventJson::of).collect::<Result<_, _>>()?;
+            Ok((batch, events))
         });
         Self { clinic, batch }
     }
@@ -126,10 +126,10 @@ impl Writer {
         let (mut books, mut new) = (load_progress(&db, came).await?, PendingRecords::default());
         for ReceivedBatch { clinic, batch } in came {
             match batch {
-                Ok((batch, happenings)) => match books.take(clinic, batch) {
+                Ok((batch, events)) => match books.take(clinic, batch) {
                     Ok(Some(taken)) => {
                         let file = |times| Placement::of(times, batch.made, now, self.keep);
-                        let (expired, ahead) = new.add(clinic, batch, happenings, taken, file);
+                        let (expired, ahead) = new.add(clinic, batch, events, taken, file);
                         let known = books.clinic(clinic);
                         known.expired += expired;
                         if ahead > now {
@@ -172,7 +172,7 @@ impl<'a> PendingRecords<'a> {
         &mut self,
         clinic: &'a Name,
         batch: &'a Batch,
-        happenings: &'a [EventJson],
+        events: &'a [EventJson],
         AcceptedBatch { had, has_other_lives, ahead }: AcceptedBatch,
         file: impl Fn([UnixMillis; 2]) -> Placement,
     ) -> (u64, UnixMillis) {
@@ -202,13 +202,13 @@ impl<'a> PendingRecords<'a> {
                 is_doubtful,
             }));
         }
-        for (record, happening) in batch.rows.iter().zip(happenings) {
-            if let Some(patient) = &happening.erases {
+        for (record, event) in batch.rows.iter().zip(events) {
+            if let Some(patient) = &event.erases {
                 self.erased.0.push(clinic.as_str());
                 self.erased.1.push(patient);
             }
             if let Some((week, is_doubtful)) = place([record.time; 2], false, record.n <= had.journal) {
-                self.rows.push((PlacedRecord { clinic, record, week, is_doubtful }, happening));
+                self.rows.push((PlacedRecord { clinic, record, week, is_doubtful }, event));
             }
         }
         (expired, astray)

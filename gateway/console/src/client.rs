@@ -103,11 +103,11 @@ impl Target {
                 None => Err(not_running(&where_, id)),
             },
             (0, _) => {
-                let said = format!(
+                let message = format!(
                     "no gateway is running {where_}; to use a running one, add {}",
                     flags(others).await
                 );
-                Err(exit::unavailable(said))
+                Err(exit::unavailable(message))
             }
             _ => Err(exit::usage(format!("several gateways are running; add {}", flags(meant).await))),
         }
@@ -175,13 +175,13 @@ fn not_running(where_: &str, id: Option<&str>) -> ExitError {
 }
 
 fn replica_not_running() -> ExitError {
-    let said = "this replica is not running; to resume replication: gateway. If the primary has failed: gateway take-over";
-    exit::unavailable(said).coded("is_second")
+    let message = "this replica is not running; to resume replication: gateway. If the primary has failed: gateway take-over";
+    exit::unavailable(message).coded("is_second")
 }
 
 fn not_yours(what: &str) -> ExitError {
-    let said = format!("{what} belongs to another user; run the command as that user or with sudo");
-    exit::unavailable(said).coded(NOT_YOURS)
+    let message = format!("{what} belongs to another user; run the command as that user or with sudo");
+    exit::unavailable(message).coded(NOT_YOURS)
 }
 
 /// Whether the gateway rejected a request because it does not know `field`. The console must still work with an older
@@ -286,9 +286,9 @@ impl Client {
     pub fn note_non_default_gateway(&self) {
         static IS_SAID: AtomicBool = AtomicBool::new(false);
         if let Some(doctor) = self.elsewhere.as_ref().filter(|_| !IS_SAID.swap(true, Ordering::Relaxed)) {
-            let said =
+            let message =
                 "which has a non-default data directory; select another with --data-dir or VITALWARD_HOME";
-            writeln!(io::stderr(), "note: using the running gateway of {doctor}, {said}").ok();
+            writeln!(io::stderr(), "note: using the running gateway of {doctor}, {message}").ok();
         }
     }
 
@@ -305,8 +305,9 @@ impl Client {
         {
             Ok(Some(since)) => {
                 let since = time::exactly(&since);
-                let said = format!("this gateway is a SUPERSEDED PRIMARY and has no ward data after {since}");
-                writeln!(io::stderr(), "WARNING: {said}. What to do: gateway status").ok();
+                let message =
+                    format!("this gateway is a SUPERSEDED PRIMARY and has no ward data after {since}");
+                writeln!(io::stderr(), "WARNING: {message}. What to do: gateway status").ok();
                 Ok(())
             }
             // Fail after a timeout: a late response would be mistaken for that of the next request.

@@ -124,13 +124,13 @@ impl Entry {
             }
             H::Pairing { step, kind, patient } => {
                 let (name, thing) = (name(patient.as_str()), client_label(*kind));
-                let said = match step {
+                let description = match step {
                     Step::Offered { .. } => format!("{name}: pairing code created for a {thing}"),
                     Step::Cancelled { .. } => format!("{name}: pairing code for a {thing} cancelled"),
                     Step::Enrolled { .. } => format!("{name}: new {thing} paired"),
                     Step::Revoked { .. } => format!("{name}: a {thing} can no longer connect"),
                 };
-                (Tone::Plain, said)
+                (Tone::Plain, description)
             }
             alert @ H::Alert { text, cancels, .. } => {
                 let earlier = cancels.and_then(|id| state.message(&id.to_string()));
@@ -139,9 +139,9 @@ impl Entry {
             H::Gap { patient, .. } => {
                 (Tone::Warning, format!("{}: some vitals are missing", name(patient.as_str())))
             }
-            happening => {
-                let (tone, said) = happening.sentence(|device| state.device_name(&device.to_string()));
-                (tone, state.names.in_sentence(&time::localised(&said, self.at), name))
+            event => {
+                let (tone, sentence) = event.sentence(|device| state.device_name(&device.to_string()));
+                (tone, state.names.in_sentence(&time::localised(&sentence, self.at), name))
             }
         }
     }

@@ -118,8 +118,8 @@ pub async fn save(
 fn write_new(path: &Path, bytes: &[u8]) -> Result<(), ExitError> {
     let failed = |error: io::Error| match error.kind() {
         ErrorKind::AlreadyExists => {
-            let said = format!("not saved: {} already exists; choose another name", path.display());
-            exit::failed(said).coded("exists")
+            let message = format!("not saved: {} already exists; choose another name", path.display());
+            exit::failed(message).coded("exists")
         }
         _ => exit::failed(format!("not saved: {}: {error}", path.display())),
     };
@@ -158,8 +158,8 @@ mod tests {
             ("none.png", "no such file"),
             ("", "not a regular file"),
         ] {
-            let said = Outgoing::read(&path(name)).err().unwrap().to_string();
-            assert!(said.contains(why), "{said}");
+            let error = Outgoing::read(&path(name)).err().unwrap().to_string();
+            assert!(error.contains(why), "{error}");
         }
     }
 

@@ -312,8 +312,8 @@ pub fn run_with(
 /// Sends a user's request, with their credentials if it needs them.
 fn send_user_request(link: &mut Link, state: &mut State, ask: &ConsoleRequest, now: Now) {
     if !link.ask_as(state.desk.login(ask).cloned(), ask.clone()) {
-        let said = "The gateway is not responding; nothing was done.";
-        state.answered(ask, ConsoleResponse::Refused(said.into()), now);
+        let message = "The gateway is not responding; nothing was done.";
+        state.answered(ask, ConsoleResponse::Refused(message.into()), now);
     }
 }
 

@@ -260,14 +260,14 @@ mod tests {
         assert!(next().await.contains("watch"));
         link.set_signed_in(Some("Ann"));
         let fire = Draft { is_emergency: true, to: None, text: "Fire".into() };
-        for (ask, verb) in [
+        for (ask, operation) in [
             (ConsoleRequest::send(fire), "alert"),
             (ConsoleRequest::call(op::People { all: false }), "people"),
         ] {
             assert!(link.ask(ask));
             let (first, again) = (next().await, next().await);
-            assert!(first.contains(r#""signed_in":"Ann""#) && first.contains(verb), "{first}");
-            assert!(!again.contains("Ann") && again.contains(verb), "{again}");
+            assert!(first.contains(r#""signed_in":"Ann""#) && first.contains(operation), "{first}");
+            assert!(!again.contains("Ann") && again.contains(operation), "{again}");
         }
         link.stream_waveforms([Some("a device"), None]);
         assert!(next().await.contains("Ann"));

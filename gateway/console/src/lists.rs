@@ -85,11 +85,11 @@ impl State {
     }
 
     /// How many of the newest broadcasts an event may have changed; 0 if only the other lists need reloading.
-    pub(crate) fn changed_by(&self, happening: &JournalEvent, now: Now) -> Option<usize> {
+    pub(crate) fn changed_by(&self, event: &JournalEvent, now: Now) -> Option<usize> {
         use JournalEvent as H;
         let back_to =
             |id: String| self.messages.iter().position(|message| message.alert == id).map(|at| at + 1);
-        match happening {
+        match event {
             H::Alert { cancels, .. } => {
                 let earlier = cancels.and_then(|id| back_to(id.to_string()));
                 Some(earlier.map_or(NEW, |earlier| (earlier + 1).max(NEW)))

@@ -121,8 +121,8 @@ mod tests {
             (MessageView { kind: MessageKind::EmergencyAccess, ..answer }, "Doctor A took EMERGENCY ACCESS"),
             (written(3, Some(""), "Hello"), "the clinic: "),
         ] {
-            let said = heading(&message, "Patient C", UnixMillis(0));
-            assert!(said.contains(part), "{part} in {said}");
+            let heading_text = heading(&message, "Patient C", UnixMillis(0));
+            assert!(heading_text.contains(part), "{part} in {heading_text}");
         }
     }
 

@@ -21,7 +21,7 @@ impl State {
     pub(crate) fn progress(&self, report: &AlertReport, now: UnixMillis) -> String {
         let AlertReport { recipients, acknowledged, no_computer, .. } = report;
         let alone = no_computer.iter().filter(|id| self.names.is_here(id)).count();
-        let said = match (recipients + alone, *acknowledged) {
+        let text = match (recipients + alone, *acknowledged) {
             (all, read) if alone > 0 && !self.is_over(report, now) => {
                 format!("read by {read} of {all}; {alone} without app")
             }
@@ -34,7 +34,7 @@ impl State {
             (all, 1) => format!("1 of {all} has read it"),
             (all, read) => format!("{read} of {all} have read it"),
         };
-        if report.recorded { said } else { format!("{said}; NOT STORED YET: do not stop the gateway") }
+        if report.recorded { text } else { format!("{text}; NOT STORED YET: do not stop the gateway") }
     }
 
     /// A broadcast's title in lists: its text or, for a cancellation, the text of the cancelled broadcast.

@@ -22,7 +22,7 @@ impl Names {
         for patient in patients {
             *namesakes.entry(name_or_id(patient).to_lowercase()).or_default() += 1;
         }
-        let said = |patient: &PatientView| {
+        let describe = |patient: &PatientView| {
             let name = name_or_id(patient);
             let is_alone = namesakes.get(&name.to_lowercase()).is_none_or(|count| *count < 2);
             match room(patient) {
@@ -31,7 +31,7 @@ impl Names {
                 None => format!("{name} ({})", patient.id),
             }
         };
-        let here = patients.iter().map(|patient| (patient.id.clone(), said(patient))).collect();
+        let here = patients.iter().map(|patient| (patient.id.clone(), describe(patient))).collect();
         Self { here, former: HashMap::new() }
     }
 
@@ -70,8 +70,8 @@ impl Names {
     }
 
     /// Replaces patient ids with names, except in a trailing command, which must stay valid to type.
-    pub(crate) fn in_prose(&self, said: &str) -> String {
-        let (prose, command) = gateway_model::errors::split_command(said);
+    pub(crate) fn in_prose(&self, text: &str) -> String {
+        let (prose, command) = gateway_model::errors::split_command(text);
         self.in_sentence(prose, |id| self.get(id).into()) + command
     }
 }
@@ -84,8 +84,8 @@ pub(crate) fn room(patient: &PatientView) -> Option<String> {
 pub(crate) fn room_label(room: &str) -> Option<String> {
     let room = sanitise_line(room).trim().to_owned();
     let is_number = room.starts_with(|c: char| c.is_ascii_digit()) || !room.contains(' ');
-    let said = if is_number { format!("room {room}") } else { room.clone() };
-    Some(said).filter(|_| !room.is_empty())
+    let text = if is_number { format!("room {room}") } else { room.clone() };
+    Some(text).filter(|_| !room.is_empty())
 }
 
 #[cfg(test)]

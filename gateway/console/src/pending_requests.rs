@@ -35,9 +35,9 @@ impl PendingRequests {
 
     /// A status line for each pending request, messages first.
     pub(crate) fn status_text(&self, now: Monotonic) -> Vec<String> {
-        let mut said: Vec<(bool, String)> = self.0.iter().map(|wish| wish.status_text(now)).collect();
-        said.sort_by_key(|(is_message, _)| !is_message);
-        said.into_iter().map(|(_, said)| said).collect()
+        let mut statuses: Vec<(bool, String)> = self.0.iter().map(|wish| wish.status_text(now)).collect();
+        statuses.sort_by_key(|(is_message, _)| !is_message);
+        statuses.into_iter().map(|(_, text)| text).collect()
     }
 }
 
@@ -57,11 +57,11 @@ impl PendingRequest {
         };
         match text {
             Some(text) if is_long => {
-                let said = format!(
+                let message = format!(
                     "NOT SENT YET after {}: telephone or visit the patients. {text}",
                     Readable(waits)
                 );
-                (true, said)
+                (true, message)
             }
             Some(text) => (true, format!("NOT SENT YET: {text}")),
             None if is_long => (false, format!("The gateway has not responded for {}.", Readable(waits))),

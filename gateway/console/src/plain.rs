@@ -38,7 +38,7 @@ pub(crate) struct Plain {
     lines: Lines,
     teller: TimestampedPrinter,
     /// The number of events printed so far; `waits` is when the next ones began waiting for a snapshot.
-    told: usize,
+    printed_events: usize,
     waits: Option<Monotonic>,
     alarms: alarms::Announcer,
     /// The announced outage of the gateway, and since when.
@@ -57,7 +57,7 @@ impl Plain {
         Self {
             lines: Lines::typed(),
             teller: TimestampedPrinter::default(),
-            told: 0,
+            printed_events: 0,
             waits: None,
             alarms: alarms::Announcer::default(),
             outage: None,
@@ -73,7 +73,7 @@ impl Plain {
     }
 
     pub(crate) const fn begin_again(&mut self) {
-        (self.told, self.waits, self.answers) = (0, None, true);
+        (self.printed_events, self.waits, self.answers) = (0, None, true);
     }
 
     pub(crate) const fn is_input_closed(&self) -> bool {
@@ -147,7 +147,7 @@ impl Plain {
     }
 
     fn print_events(&mut self, state: &State, now: Now) -> io::Result<()> {
-        if state.log.pushed() == self.told {
+        if state.log.pushed() == self.printed_events {
             return Ok(());
         }
         // A newly admitted patient's name arrives only with the next snapshot.
@@ -156,10 +156,10 @@ impl Plain {
             return Ok(());
         }
         let name = |id: &str| state.names.get(id).to_owned();
-        for entry in state.log.since(self.told).filter(|entry| !is_alarm_start_or_end(entry)) {
+        for entry in state.log.since(self.printed_events).filter(|entry| !is_alarm_start_or_end(entry)) {
             self.teller.say(entry.at, &entry.describe(state, name).1)?;
         }
-        (self.told, self.waits) = (state.log.pushed(), None);
+        (self.printed_events, self.waits) = (state.log.pushed(), None);
         Ok(())
     }
 
@@ -171,13 +171,13 @@ impl Plain {
             (None, Some(_)) => Some("the gateway is not responding. Earlier values may be out of date"),
             (None, None) => None,
         };
-        if let Some((said, since)) = self.outage.take_if(|(said, _)| Some(*said) != deaf) {
+        if let Some((text, since)) = self.outage.take_if(|(text, _)| Some(*text) != deaf) {
             self.teller
-                .say(now.wall, &format!("RESOLVED after {}: {said}", Readable(now.mono.since(since))))?;
+                .say(now.wall, &format!("RESOLVED after {}: {text}", Readable(now.mono.since(since))))?;
         }
-        if let Some(said) = deaf.filter(|_| self.outage.is_none()) {
-            self.outage = Some((said, now.mono));
-            self.teller.say(now.wall, &format!("ALARM: {said}"))?;
+        if let Some(text) = deaf.filter(|_| self.outage.is_none()) {
+            self.outage = Some((text, now.mono));
+            self.teller.say(now.wall, &format!("ALARM: {text}"))?;
             if state.gone.is_some() {
                 print(&recovery_advice(state))?;
             }

@@ -40,21 +40,21 @@ pub fn shifts(view: &ShiftsView) -> Vec<String> {
         });
         [truncate_to_width(name, NAME), alarms, early, late, night, urgent, unanswered, after(&bed.calls)]
     });
-    let mut said = wide_table(["SHIFT", "ALARMS", "A BED", "URGENT", "UNANSWERED", "TAKEN AFTER"], shifts);
+    let mut text = wide_table(["SHIFT", "ALARMS", "A BED", "URGENT", "UNANSWERED", "TAKEN AFTER"], shifts);
     if !view.beds.is_empty() {
-        said += "\n";
-        said += &wide_table(
+        text += "\n";
+        text += &wide_table(
             ["BED", "ALARMS", "6-14", "14-22", "22-6", "URGENT", "UNANSWERED", "TAKEN AFTER"],
             beds,
         );
     }
     if !view.conditions.is_empty() {
         let most = view.conditions.iter().take(NAMED);
-        said += "\n";
-        said += &wide_table(
+        text += "\n";
+        text += &wide_table(
             ["WHAT CALLED MOST", "ALARMS"],
             most.map(|called| [called.condition.said(), called.alarms.to_string()]),
         );
     }
-    said.trim_end().lines().map(str::to_owned).collect()
+    text.trim_end().lines().map(str::to_owned).collect()
 }

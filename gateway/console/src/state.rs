@@ -101,7 +101,7 @@ pub(crate) struct State {
     /// Introductory lines that are permanently displayed below the beds.
     pub(crate) about: Vec<String>,
     /// The error from the last list reload, if it failed.
-    pub(crate) trouble: Option<String>,
+    pub(crate) reload_error: Option<String>,
     /// When the connection to the gateway was lost.
     pub(crate) gone: Option<Monotonic>,
     /// Whether this console's user has asked the gateway to stop.
@@ -130,14 +130,14 @@ impl State {
                 }
                 return Some(lists::FIRST);
             }
-            WardEvent::Happened(happening) => return self.apply_journal_event(happening, now),
+            WardEvent::Happened(journal_event) => return self.apply_journal_event(journal_event, now),
             _ => {}
         }
         None
     }
 
-    fn apply_journal_event(&mut self, happening: JournalEvent, now: Now) -> Option<usize> {
-        match &happening {
+    fn apply_journal_event(&mut self, event: JournalEvent, now: Now) -> Option<usize> {
+        match &event {
             JournalEvent::Pairing { step: Step::Enrolled { .. }, kind, patient } => {
                 self.enrolled(*kind, patient.as_str(), now);
             }
@@ -150,9 +150,9 @@ impl State {
             JournalEvent::Stopping { .. } => self.mark_disconnected(now),
             _ => {}
         }
-        self.apply_conversation_event(&happening, now);
-        let changed = self.changed_by(&happening, now);
-        self.log.push(Entry { at: now.wall, what: happening });
+        self.apply_conversation_event(&event, now);
+        let changed = self.changed_by(&event, now);
+        self.log.push(Entry { at: now.wall, what: event });
         changed
     }
 
@@ -177,8 +177,8 @@ impl State {
     fn keep_chosen(&mut self, before: &[PatientView], now: Now) {
         let has_left = |id: &str| before.iter().any(|bed| bed.id == id) && !self.names.is_here(id);
         let gone = self.open_bed().filter(|(open, _)| has_left(open));
-        if let Some(said) = gone.map(|(open, _)| format!("{} has left the ward.", self.names.get(open))) {
-            self.show_notice(Tone::Warning, said, now);
+        if let Some(message) = gone.map(|(open, _)| format!("{} has left the ward.", self.names.get(open))) {
+            self.show_notice(Tone::Warning, message, now);
         }
         let place = match &self.chosen {
             None => Some(0),

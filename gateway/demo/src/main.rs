@@ -51,7 +51,7 @@ async fn run(args: &Args, form: OutputMode) -> anyhow::Result<Exit> {
         voice.print("SIMULATED: invented patients, recorded signals. Not a medical device.\n");
     }
     let vitals_every = (args.length() / 5).clamp(Duration::from_secs(2), Duration::from_secs(10));
-    let telling =
+    let narrator_task =
         tokio::spawn(Narrator::new(voice.clone(), patients).listen(board.subscribe(), vitals_every));
     let mut ward = Ward::open(board.clone(), &settings).await?;
     let link = link(&ward).await?;
@@ -67,7 +67,7 @@ async fn run(args: &Args, form: OutputMode) -> anyhow::Result<Exit> {
             _ = terminate.recv() => return Ok(Exit::Done),
         }
     }
-    let told = match form {
+    let outcome = match form {
         OutputMode::Screen => run_with_console(&mut ward, script, &link).await?,
         OutputMode::Plain | OutputMode::Json => {
             run_with_line_output(&mut ward, script, args.length()).await?
@@ -78,10 +78,10 @@ async fn run(args: &Args, form: OutputMode) -> anyhow::Result<Exit> {
 
     let at = board.age();
     drop(board);
-    let heard = telling.await?;
+    let heard = narrator_task.await?;
     let mut summary =
-        Summary { stocks: Vec::new(), alerts, heard, broken: Vec::new(), interrupted: told.interrupted };
-    summary.broken.extend(told.broken.map(|broken| format!("{broken:#}")));
+        Summary { stocks: Vec::new(), alerts, heard, broken: Vec::new(), interrupted: outcome.interrupted };
+    summary.broken.extend(outcome.broken.map(|broken| format!("{broken:#}")));
     match stocks {
         Ok(stocks) => summary.stocks = stocks,
         Err(error) => summary.broken.push(format!("{error:#}")),
@@ -121,7 +121,10 @@ async fn run_with_line_output(
         _ = terminate.recv() => return Ok(ScriptOutcome { broken: None, interrupted: true }),
     };
     let late = || format!("this machine was too slow to finish the demo in {} s", limit.as_secs());
-    Ok(ScriptOutcome { broken: told.with_context(late).and_then(|told| told).err(), interrupted: false })
+    Ok(ScriptOutcome {
+        broken: told.with_context(late).and_then(|outcome| outcome).err(),
+        interrupted: false,
+    })
 }
 
 /// Shows the console while the demo script runs in the background.
@@ -135,19 +138,19 @@ async fn run_with_console(ward: &mut Ward, script: DemoScript, link: &str) -> an
     let mut failed = pin!(ward.failed());
     let mut stopped = pin!(ward.asked_to_stop());
     let mut script = pin!(script.tell(ward));
-    let mut told = ScriptOutcome::default();
-    let mut is_told = false;
+    let mut outcome = ScriptOutcome::default();
+    let mut is_finished = false;
     loop {
         tokio::select! {
-            ended = &mut script, if !is_told => {
-                is_told = true;
-                told.broken = ended.err();
+            ended = &mut script, if !is_finished => {
+                is_finished = true;
+                outcome.broken = ended.err();
             }
             failure = &mut failed => return Ok(ScriptOutcome { broken: Some(failure.into()), interrupted: false }),
-            () = &mut stopped => return Ok(ScriptOutcome { interrupted: !is_told, ..told }),
+            () = &mut stopped => return Ok(ScriptOutcome { interrupted: !is_finished, ..outcome }),
             closed = &mut console => {
                 closed?;
-                return Ok(ScriptOutcome { interrupted: !is_told, ..told });
+                return Ok(ScriptOutcome { interrupted: !is_finished, ..outcome });
             }
         }
     }

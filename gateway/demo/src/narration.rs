@@ -237,7 +237,7 @@ impl Narrator {
             | WardEvent::Picture(_)
             | WardEvent::Beds(_)
             | WardEvent::Alarms(_) => return,
-            WardEvent::Happened(happening) => match self.describe_journal_event(at, happening) {
+            WardEvent::Happened(journal_event) => match self.describe_journal_event(at, journal_event) {
                 Some(sentence) => sentence,
                 None => return,
             },
@@ -247,8 +247,8 @@ impl Narrator {
 
     /// Returns the demo's own message for a journal event, if any. Unexpected events are reported as errors in the
     /// journal's wording.
-    fn describe_journal_event(&mut self, at: Duration, happening: &JournalEvent) -> Option<String> {
-        match happening {
+    fn describe_journal_event(&mut self, at: Duration, event: &JournalEvent) -> Option<String> {
+        match event {
             JournalEvent::Alert { alert, text, recipients, sent, cancels, .. } => {
                 self.missed.extend(self.absent.iter().map(|absent| (alert.to_string(), absent.clone())));
                 let what = if cancels.is_some() { "cancels the alert" } else { "sends an emergency alert" };
@@ -266,11 +266,11 @@ impl Narrator {
                 None
             }
             JournalEvent::Disconnected { client, reason, on_purpose: false } if !self.is_over => {
-                let is_told = self.absent.contains(client.patient.as_str());
-                is_told.then(|| format!("The gateway detects that {} is offline ({reason})", client.id))
+                let should_report = self.absent.contains(client.patient.as_str());
+                should_report.then(|| format!("The gateway detects that {} is offline ({reason})", client.id))
             }
             JournalEvent::Alarm { priority: Priority::High, .. } if !self.is_over => {
-                Some(happening.sentence(ToString::to_string).1)
+                Some(event.sentence(ToString::to_string).1)
             }
             JournalEvent::Stopping { .. } => {
                 self.print_vitals(at);
@@ -286,7 +286,7 @@ impl Narrator {
             | JournalEvent::Renumbered { .. }
             | JournalEvent::BrokenChain { .. }
             | JournalEvent::Storage { .. } => {
-                self.record_error(at, happening.sentence(ToString::to_string).1);
+                self.record_error(at, event.sentence(ToString::to_string).1);
                 None
             }
             _ => None,
@@ -349,8 +349,8 @@ impl Narrator {
                     at,
                     &format!("{name} paired and logged in: Ed25519 signatures, key exchange by {exchange}; one sample a second"),
                 );
-                let is_told = self.arrived.is_multiple_of(10) || self.arrived == self.patients;
-                if self.patients > MAX_DETAILED_PATIENTS && is_told {
+                let should_report = self.arrived.is_multiple_of(10) || self.arrived == self.patients;
+                if self.patients > MAX_DETAILED_PATIENTS && should_report {
                     let sentence = format!(
                         "{} of {} patients and their wearables are connected",
                         self.arrived, self.patients
@@ -394,17 +394,17 @@ impl Narrator {
             self.voice.emit(at, "demo", line);
         }
         let AlertReport { alert, recipients, decrypted, acknowledged, missing, p50_ms, last_ms, .. } = report;
-        let mut said = format!("{decrypted} of {recipients} received the alert, {acknowledged} read it");
+        let mut message = format!("{decrypted} of {recipients} received the alert, {acknowledged} read it");
         let is_first = self.counted.insert(alert.clone());
         if let (true, true, Some(p50), Some(last)) = (is_first, missing.is_empty(), p50_ms, last_ms) {
             // Writing to a string cannot fail.
-            write!(said, "; receipts after {p50} ms (median), the last after {last} ms").ok();
+            write!(message, "; receipts after {p50} ms (median), the last after {last} ms").ok();
         }
         if !missing.is_empty() {
             let names: Vec<&str> = missing.iter().map(|missing| missing.patient.as_str()).collect();
-            write!(said, "; missing: {} (queued until they reconnect)", names.join(", ")).ok();
+            write!(message, "; missing: {} (queued until they reconnect)", names.join(", ")).ok();
         }
-        self.voice.say(at, &said);
+        self.voice.say(at, &message);
     }
 
     fn print_vitals(&mut self, at: Duration) {

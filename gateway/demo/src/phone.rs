@@ -34,11 +34,11 @@ pub const USER_TIMEOUT: Duration = Duration::from_secs(600);
 /// Fails if the file cannot be read or configures no bot.
 pub fn settings(path: &Path) -> Result<ConfigFile, ExitError> {
     let without = || {
-        let said = format!(
+        let message = format!(
             "{} has no [telegram] section; see docs/guides/administration/notifications.md",
             path.display()
         );
-        ExitError::new(Exit::Configuration, said)
+        ExitError::new(Exit::Configuration, message)
     };
     let telegram = ConfigFile::read(path)?.telegram.ok_or_else(without)?;
     Ok(ConfigFile { telegram: Some(telegram), ..ConfigFile::default() })

@@ -339,8 +339,8 @@ mod tests {
     #[test]
     fn counts_stored_pending_lost_and_duplicate_samples() {
         let name: WearableName = "W001".parse().unwrap();
-        let told = stock(&name, 6, 1, &[5, 3, 2, 2, 1]);
-        assert_eq!((told.stored, told.waiting, told.lost, told.twice), (4, 1, 1, 1));
+        let outcome = stock(&name, 6, 1, &[5, 3, 2, 2, 1]);
+        assert_eq!((outcome.stored, outcome.waiting, outcome.lost, outcome.twice), (4, 1, 1, 1));
         let good = stock(&name, 2, 0, &[2, 1]);
         assert_eq!((good.stored, good.lost, good.twice), (2, 0, 0));
     }

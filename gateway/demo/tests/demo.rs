@@ -27,28 +27,28 @@ fn patients_pair_send_vitals_and_receive_a_broadcast() {
     let output = demo(&["--seconds", "6", "--json"]);
     let events = events(&output);
     let is = |event: &Value, from: &str, name: &str| event["from"] == from && event["event"] == name;
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{:?}\n{said}", output.status);
-    assert!(events.iter().all(|event| event["simulated"] == true && event["at_ms"].is_u64()), "{said}");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{:?}\n{stdout}", output.status);
+    assert!(events.iter().all(|event| event["simulated"] == true && event["at_ms"].is_u64()), "{stdout}");
 
     for number in 1..=3 {
         let (patient, wearable) = (format!("P00{number}"), format!("W00{number}"));
         for client in [&patient, &wearable] {
-            assert_eq!(count(&events, |e| is(e, client, "paired")), 1, "{client}\n{said}");
-            assert_eq!(count(&events, |e| is(e, client, "session")), 1, "{client}\n{said}");
+            assert_eq!(count(&events, |e| is(e, client, "paired")), 1, "{client}\n{stdout}");
+            assert_eq!(count(&events, |e| is(e, client, "session")), 1, "{client}\n{stdout}");
         }
         let vitals = |e: &Value| is(e, "gateway", "vitals") && e["patient"] == *patient;
-        assert!(count(&events, vitals) >= 2, "{patient}\n{said}");
-        assert_eq!(count(&events, |e| is(e, &patient, "alert")), 1, "{patient}\n{said}");
+        assert!(count(&events, vitals) >= 2, "{patient}\n{stdout}");
+        assert_eq!(count(&events, |e| is(e, &patient, "alert")), 1, "{patient}\n{stdout}");
         for stage in ["decrypted", "acknowledged"] {
             let receipt =
                 |e: &Value| is(e, "gateway", "receipt") && e["patient"] == *patient && e["stage"] == stage;
-            assert_eq!(count(&events, receipt), 1, "{patient} {stage}\n{said}");
+            assert_eq!(count(&events, receipt), 1, "{patient} {stage}\n{stdout}");
         }
     }
     let hybrid =
         |e: &Value| is(e, "gateway", "session") && e["kind"] == "patient" && e["post_quantum"] == true;
-    assert_eq!(count(&events, hybrid), 3, "{said}");
+    assert_eq!(count(&events, hybrid), 3, "{stdout}");
 
     let summary = events.last().unwrap();
     assert!(is(summary, "demo", "summary"), "{summary}");
@@ -66,8 +66,8 @@ fn patients_pair_send_vitals_and_receive_a_broadcast() {
 #[test]
 fn offline_patient_receives_the_alert_after_reconnecting() {
     let output = demo(&["--seconds", "14", "--patients", "2"]);
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{:?}\n{said}", output.status);
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{:?}\n{stdout}", output.status);
     for sentence in [
         "SIMULATED",
         "P001 logged in: ElGamal signatures verified both ways, TLS with post-quantum key exchange",
@@ -78,16 +78,16 @@ fn offline_patient_receives_the_alert_after_reconnecting() {
         "none lost, none duplicated",
         "All checks passed.",
     ] {
-        assert!(said.contains(sentence), "{sentence:?} in\n{said}");
+        assert!(stdout.contains(sentence), "{sentence:?} in\n{stdout}");
     }
-    assert!(!said.contains("TROUBLE"), "{said}");
+    assert!(!stdout.contains("TROUBLE"), "{stdout}");
 }
 
 #[test]
 fn second_nurse_accepts_the_escalated_asystole_alarm() {
     let output = demo(&["--seconds", "20", "--patients", "2"]);
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{:?}\n{said}", output.status);
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{:?}\n{stdout}", output.status);
     let steps = [
         "ALARM: NO HEARTBEAT",
         "Nurse A was called to the alarm",
@@ -95,10 +95,11 @@ fn second_nurse_accepts_the_escalated_asystole_alarm() {
         "Nurse B was called to the alarm",
         "Nurse B accepted the alarm",
     ];
-    let mut rest = &*said;
+    let mut rest = &*stdout;
     for step in steps {
-        let at =
-            rest.find(step).unwrap_or_else(|| panic!("{step:?} is not there, or not in this order:\n{said}"));
+        let at = rest
+            .find(step)
+            .unwrap_or_else(|| panic!("{step:?} is not there, or not in this order:\n{stdout}"));
         rest = &rest[at..];
     }
 }
@@ -115,8 +116,8 @@ fn usage_error_exits_with_64_and_help_with_0() {
 fn missing_temporary_directory_suggests_tmpdir() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_demo"));
     let output = command.args(["--seconds", "3"]).env("TMPDIR", "/nonexistent").output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(1) && said.contains("set TMPDIR"), "{:?} {said}", output.status);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(1) && stderr.contains("set TMPDIR"), "{:?} {stderr}", output.status);
 }
 
 #[tokio::test(flavor = "multi_thread")]

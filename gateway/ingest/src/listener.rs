@@ -128,7 +128,7 @@ fn fault_of(error: &io::Error) -> Option<Fault> {
     if error.kind() == io::ErrorKind::TimedOut {
         return Some(Fault::PeerSlow);
     }
-    let said = match error.get_ref()?.downcast_ref()? {
+    let reason = match error.get_ref()?.downcast_ref()? {
         Error::InvalidMessage(InvalidContentType) => "no TLS on the patients' port: is this a wearable?",
         Error::PeerIncompatible(_) => "client lacks TLS 1.3 or a supported cipher or group",
         Error::AlertReceived(_) => "client aborted the TLS handshake, perhaps because of the certificate",
@@ -139,7 +139,7 @@ fn fault_of(error: &io::Error) -> Option<Fault> {
         Error::InvalidCertificate(_) => "client's certificate is not from this gateway",
         _ => "TLS handshake failed",
     };
-    Some(Fault::Mistake(ClientProtocolError::Channel(said)))
+    Some(Fault::Mistake(ClientProtocolError::Channel(reason)))
 }
 
 /// Serves the wearable port, but closes it while the replica has taken over. A device whose login is refused backs off

@@ -170,7 +170,7 @@ async fn samples_sent_while_the_disk_is_busy_are_acknowledged() {
     let slow = Instruction::Settings(Settings::new(minute, minute).unwrap());
     let ClientId::Wearable(id) = identity.id else { panic!("expected a wearable id") };
     assert!(ward.devices().instruct(id, slow.clone()));
-    while !matches!(device.next_event().await, Event::Instruction(told) if told == slow) {}
+    while !matches!(device.next_event().await, Event::Instruction(received) if received == slow) {}
     drop(disk);
     while !matches!(device.next_event().await, Event::VitalsAcked(Seq(100))) {}
 }
@@ -340,8 +340,9 @@ async fn code_used_by_two_devices_pairs_only_the_first() {
         for _ in 0..5 {
             let refused = try_code(&context, code, second.clone()).await.err();
             assert_eq!(refused, Some(Fault::Refused(refusal.clone())));
-            let is_told = ward.sessions().refusals(1)[0].reason == "pairing code was used by another device";
-            assert_eq!(is_told, first.kind() == ClientKind::Wearable);
+            let is_reported =
+                ward.sessions().refusals(1)[0].reason == "pairing code was used by another device";
+            assert_eq!(is_reported, first.kind() == ClientKind::Wearable);
         }
         let again = try_code(&context, code, first.clone()).await;
         assert_eq!(again.is_ok(), first.kind() == ClientKind::Wearable);

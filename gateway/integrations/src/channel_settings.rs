@@ -113,8 +113,8 @@ impl ChannelSettings {
     /// If a channel is configured, because this build has none.
     #[cfg(not(feature = "chat"))]
     pub fn refuse(&self) -> Result<(), host::exit::ExitError> {
-        let said = "this program was built without Telegram, ntfy, mail and webhooks; remove them from the configuration file, or build it with --features chat";
-        if self.is_empty() { Ok(()) } else { Err(gateway_model::exit::configuration(said)) }
+        let message = "this program was built without Telegram, ntfy, mail and webhooks; remove them from the configuration file, or build it with --features chat";
+        if self.is_empty() { Ok(()) } else { Err(gateway_model::exit::configuration(message)) }
     }
 
     /// Returns the settings that the `production` profile rejects, each with its section name and index.

@@ -77,18 +77,17 @@ pub struct Filter {
 impl Filter {
     /// Whether an exported row matches the filter. Must agree with the store's journal search.
     pub fn matches(&self, row: &audit::Row) -> bool {
-        let happening: Value = serde_json::from_str(&row.text).unwrap_or_default();
+        let event: Value = serde_json::from_str(&row.text).unwrap_or_default();
         let names = |wanted: &Option<String>, places: [&str; 2]| {
-            let named = places.iter().find_map(|place| happening.pointer(place)?.as_str());
+            let named = places.iter().find_map(|place| event.pointer(place)?.as_str());
             wanted.as_ref().is_none_or(|wanted| named.is_some_and(|named| named.eq_ignore_ascii_case(wanted)))
         };
-        let is_reading = match (happening.get("event").and_then(Value::as_str), happening.get("step")) {
+        let is_reading = match (event.get("event").and_then(Value::as_str), event.get("step")) {
             (Some("read" | "record_exported"), _) => true,
-            (Some("waveform_asked"), _) => happening.get("seconds").is_some_and(|seconds| seconds != 0),
+            (Some("waveform_asked"), _) => event.get("seconds").is_some_and(|seconds| seconds != 0),
             // A row without `by` records the patient reading their own messages.
             (Some("consultation"), Some(step)) => {
-                (step == "read" || step == "file_opened")
-                    && happening.get("by").is_some_and(|by| !by.is_null())
+                (step == "read" || step == "file_opened") && event.get("by").is_some_and(|by| !by.is_null())
             }
             _ => false,
         };

@@ -26,7 +26,7 @@ pub fn consequences<'a>(
         times.filter_map(|(code, time)| Some(Message::new(code, &[("time", time.as_deref()?)]))).collect();
     for alert in alerts
         .iter()
-        .filter(|alert| alert.cancels.is_none() && alert.awaited(now).any(|(whose, _)| whose == id))
+        .filter(|alert| alert.cancels.is_none() && alert.awaited(now).any(|(patient_id, _)| patient_id == id))
     {
         let code =
             if alert.kind == AlertKind::Emergency { "discharge.emergency" } else { "discharge.announcement" };

@@ -222,8 +222,8 @@ impl WardEvent {
 }
 
 impl From<JournalEvent> for WardEvent {
-    fn from(happening: JournalEvent) -> Self {
-        Self::Happened(happening)
+    fn from(event: JournalEvent) -> Self {
+        Self::Happened(event)
     }
 }
 
@@ -455,7 +455,7 @@ impl QuantityView {
             CLINICAL_WORDING
                 .iter()
                 .find(|(known, _)| known.to_string() == reason)
-                .map_or(reason, |(_, said)| said),
+                .map_or(reason, |(_, text)| text),
         )
     }
 

@@ -134,7 +134,7 @@ fn span(typed: &str) -> Option<Span> {
 impl fmt::Display for Hours {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let day = |day: usize| DAYS.get(day).copied().unwrap_or_default();
-        let said = |Span { days, from, until }: &Span| {
+        let describe = |Span { days, from, until }: &Span| {
             let days = match *days {
                 (0, 6) => String::new(),
                 (first, last) if first == last => format!("{} ", day(first)),
@@ -142,7 +142,7 @@ impl fmt::Display for Hours {
             };
             format!("{days}{:02}:{:02}-{:02}:{:02}", from / 60, from % 60, until / 60, until % 60)
         };
-        f.write_str(&self.0.iter().map(said).collect::<Vec<_>>().join(", "))
+        f.write_str(&self.0.iter().map(describe).collect::<Vec<_>>().join(", "))
     }
 }
 

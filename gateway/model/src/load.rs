@@ -145,7 +145,7 @@ mod tests {
         ];
         assert!(
             worries.len() == parts.len()
-                && parts.iter().zip(&worries).all(|(part, said)| said.contains(part)),
+                && parts.iter().zip(&worries).all(|(part, warning)| warning.contains(part)),
             "{worries:?}"
         );
     }

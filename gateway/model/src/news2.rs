@@ -200,11 +200,11 @@ impl Signs {
         let (least, most) = part.range();
         let rounded = (number * scale).round();
         if !(f64::from(least)..=f64::from(most)).contains(&rounded) {
-            let said = |value: f64| (value / scale).to_string();
+            let format_value = |value: f64| (value / scale).to_string();
             return Err(ImplausibleValue {
                 what: part.said(),
-                least: said(least.into()),
-                most: said(most.into()),
+                least: format_value(least.into()),
+                most: format_value(most.into()),
                 value: number.to_string(),
             });
         }

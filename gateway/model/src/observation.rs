@@ -57,8 +57,8 @@ impl fmt::Display for Observation {
         let Self { respiration, spo2, oxygen, systolic, diastolic, pulse, consciousness, temperature } = self;
         let lower = diastolic.map_or_else(String::new, |lower| format!("/{lower}"));
         let awake =
-            consciousness.and_then(|said| Consciousness::ALL.iter().find(|(known, ..)| *known == said));
-        let said = [
+            consciousness.and_then(|level| Consciousness::ALL.iter().find(|(known, ..)| *known == level));
+        let parts = [
             systolic.map(|upper| format!("blood pressure {upper}{lower}")),
             awake.map(|(.., word)| (*word).to_owned()),
             oxygen.map(|given| if given { "on oxygen" } else { "on air" }.into()),
@@ -67,7 +67,7 @@ impl fmt::Display for Observation {
             pulse.map(|beats| format!("pulse {beats}")),
             temperature.map(|degrees| format!("{degrees} °C")),
         ];
-        f.write_str(&said.into_iter().flatten().collect::<Vec<_>>().join(", "))
+        f.write_str(&parts.into_iter().flatten().collect::<Vec<_>>().join(", "))
     }
 }
 

@@ -97,7 +97,7 @@ impl Role {
     }
 
     /// Whether the role has a permission. This is the only table of permissions by role.
-    pub const fn may(self, right: Permission, whose: DutyRelation) -> bool {
+    pub const fn may(self, right: Permission, relation: DutyRelation) -> bool {
         match self {
             Self::Owner => match right {
                 See | Alert | Alarms | Observe | Limits | Order | Admit | Unwatch | Duty | Pair | Equip
@@ -111,7 +111,7 @@ impl Role {
             },
             Self::Nurse => match right {
                 See | Alert | Alarms | Observe | Admit | Consult | Phone => true,
-                Limits | Unwatch | Duty | Pair | Record => matches!(whose, DutyRelation::Own),
+                Limits | Unwatch | Duty | Pair | Record => matches!(relation, DutyRelation::Own),
                 Order | Equip | Keys | Erase | Maintain | Staff | Export | Backup | Open | Give | Forget => {
                     false
                 }

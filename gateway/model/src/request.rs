@@ -127,13 +127,13 @@ pub fn describe() -> Vec<Description> {
         .map(|schema| json!(schema).get("oneOf").and_then(Value::as_array).cloned().unwrap_or_default());
     let all = requests.into_iter().zip(responses).zip(Request::EXAMPLES);
     all.filter_map(|((request, response), example)| {
-        let verb = request.pointer("/properties/verb/enum/0")?.as_str()?.to_owned();
+        let operation = request.pointer("/properties/verb/enum/0")?.as_str()?.to_owned();
         let response = response.get("properties")?.as_object()?.values().next()?.clone();
         let example: Value = serde_json::from_str(example).ok()?;
         let mut tagged = example.clone();
-        tagged.as_object_mut()?.insert("verb".into(), verb.clone().into());
+        tagged.as_object_mut()?.insert("verb".into(), operation.clone().into());
         let exposure = serde_json::from_value::<Request>(tagged).ok()?.policy().exposure;
-        Some(Description { verb, request, response, example, exposure })
+        Some(Description { verb: operation, request, response, example, exposure })
     })
     .collect()
 }

@@ -53,9 +53,9 @@ impl GatewayInfo {
 
     /// A listener's external address, derived from the configured address; `None` if none is configured.
     pub fn configured_address(&self, listen: SocketAddr, is_patients: bool) -> Option<String> {
-        let said = self.address.as_ref()?;
-        match parse_address(said) {
-            Err(_) => Some(format!("{said}:{}", listen.port())),
+        let configured = self.address.as_ref()?;
+        match parse_address(configured) {
+            Err(_) => Some(format!("{configured}:{}", listen.port())),
             Ok(whole) if is_patients => Some(whole),
             Ok(whole) => Some(format!("{}:{}", whole.rsplit_once(':')?.0, listen.port())),
         }

@@ -105,32 +105,32 @@ pub fn quoted(text: &str) -> String {
 pub fn named(sentence: &str, name: impl Fn(&str) -> Option<String>) -> String {
     let (ours, theirs) = sentence.split_at(sentence.find('"').unwrap_or(sentence.len()));
     let is_of_id = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    let mut said = String::with_capacity(sentence.len());
+    let mut text = String::with_capacity(sentence.len());
     let mut rest = ours;
     while let Some(start) = rest.find(is_of_id) {
         let (before, from) = rest.split_at(start);
         let (word, after) = from.split_at(from.find(|c| !is_of_id(c)).unwrap_or(from.len()));
         let id = word.trim_end_matches('.');
         let end = word.strip_prefix(id).unwrap_or_default();
-        said += before;
-        said += name(id).as_deref().unwrap_or(id);
-        said += end;
+        text += before;
+        text += name(id).as_deref().unwrap_or(id);
+        text += end;
         rest = after;
     }
-    said + rest + theirs
+    text + rest + theirs
 }
 
 /// The text that cancels an alert. It quotes the original, truncated to fit. The patient client parses its prefix.
 pub fn cancellation_text(text: &str) -> String {
     const CUT: &str = " ..\"";
-    let mut said = format!("Called off: {}", quoted(text));
-    if said.len() > MAX_ALERT_TEXT {
-        let room = said.floor_char_boundary(MAX_ALERT_TEXT - CUT.len());
-        said.truncate(room);
-        said.truncate(said.trim_end().len());
-        said += CUT;
+    let mut message = format!("Called off: {}", quoted(text));
+    if message.len() > MAX_ALERT_TEXT {
+        let room = message.floor_char_boundary(MAX_ALERT_TEXT - CUT.len());
+        message.truncate(room);
+        message.truncate(message.trim_end().len());
+        message += CUT;
     }
-    said
+    message
 }
 
 /// Quotes a path as a single shell argument, if necessary.
@@ -238,9 +238,13 @@ mod tests {
     fn cancellation_quotes_the_alert_within_the_size_limit() {
         assert_eq!(cancellation_text("Fire on\nfloor 2"), "Called off: \"Fire on floor 2\"");
         for text in ["é ".repeat(2_000), "漢".repeat(1_365), "x".repeat(4_096)] {
-            let said = cancellation_text(&text);
-            assert!(said.len() <= MAX_ALERT_TEXT && said.len() > MAX_ALERT_TEXT - 8, "{}", said.len());
-            assert!(said.ends_with(" ..\""));
+            let message = cancellation_text(&text);
+            assert!(
+                message.len() <= MAX_ALERT_TEXT && message.len() > MAX_ALERT_TEXT - 8,
+                "{}",
+                message.len()
+            );
+            assert!(message.ends_with(" ..\""));
         }
     }
 }

@@ -62,7 +62,7 @@ pub fn moment_of(text: &str, now: UnixMillis) -> String {
 
 /// Formats a future time with the time remaining: `14:30 (2 h)`, `tomorrow 14:30 (24 h)`, `24 Dec 14:30 (72 h)`.
 pub fn ahead(time: UnixMillis, now: UnixMillis) -> String {
-    let said = match (local(time), local(now)) {
+    let text = match (local(time), local(now)) {
         (Some(then), Some(today)) => {
             let is_tomorrow = today.tomorrow().is_ok_and(|tomorrow| tomorrow.date() == then.date());
             let day = match () {
@@ -74,7 +74,7 @@ pub fn ahead(time: UnixMillis, now: UnixMillis) -> String {
         }
         _ => clock(time),
     };
-    format!("{said} ({})", remaining(time, now))
+    format!("{text} ({})", remaining(time, now))
 }
 
 /// Formats the time remaining until `time`: `45 min`, `24 h`.
@@ -102,11 +102,11 @@ pub fn dated(sentence: &str) -> String {
     with_times(sentence, |time| parsed(time).map(|_| exactly(time)))
 }
 
-fn with_times(sentence: &str, say: impl Fn(&str) -> Option<String>) -> String {
+fn with_times(sentence: &str, format_time: impl Fn(&str) -> Option<String>) -> String {
     let word = |word: &str| {
         let bare = word.trim_end_matches([',', ')', '.', ';']);
         let tail = word.strip_prefix(bare).unwrap_or_default();
-        say(bare).map_or_else(|| word.to_owned(), |time| time + tail)
+        format_time(bare).map_or_else(|| word.to_owned(), |time| time + tail)
     };
     sentence.split(' ').map(word).collect::<Vec<_>>().join(" ")
 }
@@ -162,8 +162,8 @@ mod tests {
     #[test]
     fn times_in_sentences_become_local_and_short() {
         let now = parsed("2026-11-21T12:00:00Z").unwrap();
-        let said = localised("not connected since 2026-11-21T11:59:01.123Z, alas", now);
-        assert_eq!(said, format!("not connected since {}, alas", clock(UnixMillis(now.0 - 58_877))));
+        let text = localised("not connected since 2026-11-21T11:59:01.123Z, alas", now);
+        assert_eq!(text, format!("not connected since {}, alas", clock(UnixMillis(now.0 - 58_877))));
         assert_eq!(localised("connected, no receipt yet", now), "connected, no receipt yet");
         let earlier = moment_of("2026-11-01T12:00:00Z", now);
         assert!(earlier.starts_with("1 Nov "), "{earlier}");

@@ -467,7 +467,7 @@ mod tests {
 
     #[test]
     fn warns_two_weeks_before_the_disk_is_full() {
-        assert!(low_disk_warning(13).is_some_and(|said| said.contains("13 days")));
+        assert!(low_disk_warning(13).is_some_and(|warning| warning.contains("13 days")));
         assert_eq!(low_disk_warning(14), None);
     }
 }

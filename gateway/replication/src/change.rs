@@ -80,17 +80,17 @@ pub async fn add(
     if let Some(second) =
         ward.replica_view().filter(|it| it.state == ReplicaState::InStep && it.address != address)
     {
-        let said = format!(
+        let message = format!(
             "{} is already the replica and is in sync; remove it first: gateway second remove",
             second.address
         );
-        return Err(ErrorCode::HasSecond.error(said));
+        return Err(ErrorCode::HasSecond.error(message));
     }
     let secret = match contact_replica(ward, &address, code.to_string().into_bytes().into(), true).await {
         Ok(Authenticated { secret: Some(secret), .. }) => secret,
         Err(LinkEnd::Trouble(why)) => {
-            let said = format!("{address} was not added: {why}");
-            return Err(ErrorCode::SecondRefused.error(said));
+            let message = format!("{address} was not added: {why}");
+            return Err(ErrorCode::SecondRefused.error(message));
         }
         Ok(_) | Err(LinkEnd::HoldOn | LinkEnd::Lives(_)) => {
             return Err(usage(format!("{address} is a primary gateway, not a replica")));
@@ -139,8 +139,8 @@ async fn replace(
     step: ReplicaStep,
 ) -> Result<Option<Arc<Partner>>, ExitError> {
     let (before, _turn) = primary.disconnect(ward).await;
-    let (happening, now) = (JournalEvent::Second { step }, ward.now().wall);
-    let (kept, noted) = (next.clone(), happening.clone());
+    let (event, now) = (JournalEvent::Second { step }, ward.now().wall);
+    let (kept, noted) = (next.clone(), event.clone());
     let written = ward.store().write(move |ledger| {
         match &kept {
             Some(second) => ledger.save_partner(Role::Second, second)?,
@@ -153,6 +153,6 @@ async fn replace(
         return Err(failed(error));
     }
     primary.set_replica(ward, next);
-    ward.publish(happening);
+    ward.publish(event);
     Ok(before)
 }

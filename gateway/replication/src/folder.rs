@@ -56,12 +56,12 @@ pub fn init_replica(data_dir: &DataDir, listen: SocketAddr) -> Result<(), ExitEr
     let follows = match read::<ReplicaRecord>(folder, REPLICA_MARKER)? {
         Some(follows) => ReplicaRecord { listen, ..follows },
         None if folder.join(DATABASE).exists() => {
-            let said = format!(
+            let message = format!(
                 "{0} holds a gateway. If it is the superseded primary, keep its data, which may include records that the new primary lacks: \
                  mv {0} ~/vitalward-old, then run this command again",
                 folder.display()
             );
-            return Err(exit::configuration(said));
+            return Err(exit::configuration(message));
         }
         None => ReplicaRecord {
             listen,

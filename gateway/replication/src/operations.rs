@@ -64,9 +64,9 @@ impl ControlHandler for Operations {
                         view.said()
                     ),
                 };
-                let said =
+                let message =
                     format!("this is the replica of {}, which serves no clients; {stands}", follower.doctor);
-                Err(unavailable(said).coded("is_second"))
+                Err(unavailable(message).coded("is_second"))
             }
         }
     }

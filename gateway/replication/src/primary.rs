@@ -168,7 +168,7 @@ async fn maintain_connection(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc
 }
 
 async fn handle_disconnect(ward: &Ward, ended: LinkEnd) {
-    let trouble = match ended {
+    let error = match ended {
         LinkEnd::Lives(began) if began > ward.failover().own_incarnation() => {
             ward.store().mirror().set_sync_state(SyncState::Refused);
             return ward.failover().yield_to(began).await;
@@ -177,11 +177,11 @@ async fn handle_disconnect(ward: &Ward, ended: LinkEnd) {
             "it is a superseded primary; set it up again as a replica: gateway second follow".into()
         }
         LinkEnd::HoldOn => "it started a failover and has not reported the result".into(),
-        LinkEnd::Trouble(trouble) => trouble,
+        LinkEnd::Trouble(error) => error,
     };
     {
         let mut seen = ward.replica_status();
-        (seen.trouble, seen.copying) = (Some(trouble), None);
+        (seen.trouble, seen.copying) = (Some(error), None);
     }
     ward.store().mirror().set_sync_state(SyncState::Alone);
     report_sync(ward, false);

@@ -168,11 +168,11 @@ impl ReplicaServer {
                 (own, _) => own.map(|own| own.secret),
             };
             let listener = TcpListener::bind(follows.listen).await.map_err(|error| {
-                let said = format!(
+                let message = format!(
                     "cannot listen on {}: {error}; choose another address: gateway second follow --on ADDRESS",
                     follows.listen
                 );
-                unavailable(said)
+                unavailable(message)
             })?;
             follows.listen = listener.local_addr().map_err(failed)?;
             let mut control = ControlSocket::bind(folder)?;
@@ -206,10 +206,10 @@ impl ReplicaServer {
             let mut signals = Signals::listen(false).map_err(failed)?;
             let serving = Arc::clone(&follower);
             let calls = wire::listen(listener, Arc::new(move |socket| follow::serve(&serving, socket)));
-            let verbs = control.serve(Arc::new(Operations(Arc::clone(&follower))));
+            let control_server = control.serve(Arc::new(Operations(Arc::clone(&follower))));
             {
                 let mut serving =
-                    pin!(async { tokio::join!(calls, verbs, follower.emit_status_changes(lines)) });
+                    pin!(async { tokio::join!(calls, control_server, follower.emit_status_changes(lines)) });
                 tokio::select! {
                     _ = &mut serving => {}
                     () = signals.next() => {}
@@ -310,11 +310,11 @@ impl Follower {
 
     /// Emits an event line whenever the replication status changes. Never returns.
     async fn emit_status_changes(&self, lines: &EventLines) {
-        let mut told = None;
+        let mut previous = None;
         loop {
             let view = self.view();
             let now = Some((view.state, view.trouble.is_some()));
-            if std::mem::replace(&mut told, now) != now {
+            if std::mem::replace(&mut previous, now) != now {
                 lines.emit(&json!({ "event": "following", "second": view }));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -331,8 +331,8 @@ impl Follower {
             copy.tables(|tables| Ok((tables.history_position()?, tables.missing_sample_files()?)))
         });
         let (Some(_), lost_files) = read.map_err(failed)? else {
-            let said = "this replica has no complete copy yet and cannot take over; to restore a backup instead: gateway restore DIR";
-            return Err(failed(said).coded("no_copy"));
+            let message = "this replica has no complete copy yet and cannot take over; to restore a backup instead: gateway restore DIR";
+            return Err(failed(message).coded("no_copy"));
         };
         holding.turn += 1;
         let replica = holding.replica.take();

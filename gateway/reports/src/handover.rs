@@ -103,26 +103,26 @@ pub fn write(
     beds.sort_by_cached_key(|bed| {
         (room_order(&bed.patient), gateway_model::bed::natural_sort_key(&bed.patient.id))
     });
-    let (says, until) = (Translator { language }, shift.end);
+    let (translator, until) = (Translator { language }, shift.end);
     let time = [shift.start, until].map(|end| time::exactly(&gateway_model::event::rfc3339(end))).join(" – ");
     let is_simulated = beds.iter().flat_map(|bed| &bed.patient.readings).any(|reading| reading.simulated)
         || left.iter().any(|left| left.is_simulated);
     let page = html! {
         (DOCTYPE)
-        html lang=(says.language.code()) {
-            (style.head(&format!("{} - {clinic}", says.t("handover"))))
+        html lang=(translator.language.code()) {
+            (style.head(&format!("{} - {clinic}", translator.t("handover"))))
             body {
                 main {
-                    h1 { (says.t("handover")) ", " (clinic) }
-                    p { (time) @if is_simulated { " · SIMULATED" } " · " (says.t("not_medical")) }
-                    @for report in emergencies { (emergency(report, &beds, says, until)) }
-                    @for bed in &beds { (section(bed, says, until)) }
+                    h1 { (translator.t("handover")) ", " (clinic) }
+                    p { (time) @if is_simulated { " · SIMULATED" } " · " (translator.t("not_medical")) }
+                    @for report in emergencies { (emergency(report, &beds, translator, until)) }
+                    @for bed in &beds { (section(bed, translator, until)) }
                     @if !left.is_empty() {
                         section {
-                            h2 { (says.t("handover.left")) }
+                            h2 { (translator.t("handover.left")) }
                             @for DischargedPatient { person: PersonView { id, name, room, discharged, .. }, alarms, .. } in left {
-                                p { (says.patient_label(id, name.as_deref(), room.as_deref())) ": " (says.moment(discharged.as_deref().unwrap_or_default(), until)) }
-                                (table(alarms, "handover.dismissed", says, until))
+                                p { (translator.patient_label(id, name.as_deref(), room.as_deref())) ": " (translator.moment(discharged.as_deref().unwrap_or_default(), until)) }
+                                (table(alarms, "handover.dismissed", translator, until))
                             }
                         }
                     }
@@ -141,102 +141,102 @@ fn room_order(patient: &PatientView) -> (bool, u32, String, String) {
     (room.is_empty(), digits.parse().unwrap_or_default(), room, patient.name.clone().unwrap_or_default())
 }
 
-fn section(bed: &Bed, says: Translator, until: UnixMillis) -> Markup {
+fn section(bed: &Bed, translator: Translator, until: UnixMillis) -> Markup {
     let Bed { patient, notes, phone, limits, observed, is_observed_cut, since, trend, alarms, unread } = bed;
     let now = gateway_model::bed::Bed::new(patient, Duration::ZERO);
     let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
-    let limits = limits.iter().flat_map(|limits| says.limits(limits)).collect::<Vec<_>>().join("; ");
+    let limits = limits.iter().flat_map(|limits| translator.limits(limits)).collect::<Vec<_>>().join("; ");
     // NEWS2 has its own line, so its alarm is not listed with the others.
     let is_score = |need: &AlarmView| need.condition == Condition::Score;
     let drawn = match trend {
-        Ok(trend) if trend.signs.is_empty() => html! { p { (says.t("nothing_measured")) } },
+        Ok(trend) if trend.signs.is_empty() => html! { p { (translator.t("nothing_measured")) } },
         Ok(trend) => {
-            let drawn = chart::draw(trend, &views, trend.since_ms..until.0, SIZE, true, says.language);
+            let drawn = chart::draw(trend, &views, trend.since_ms..until.0, SIZE, true, translator.language);
             let gaps = gaps(trend, *since, until);
             html! {
-                @if trend.damaged { p class="urgent" { (says.t("chart.damaged")) } }
+                @if trend.damaged { p class="urgent" { (translator.t("chart.damaged")) } }
                 (PreEscaped(drawn.unwrap_or_default()))
-                @if !gaps.is_empty() { p { (says.t("gaps")) ": " (gaps.join(", ")) } }
+                @if !gaps.is_empty() { p { (translator.t("gaps")) ": " (gaps.join(", ")) } }
             }
         }
         Err(error) => html! { p class="urgent" { (error) } },
     };
     html! {
         section {
-            h2 { (says.patient_label(&patient.id, patient.name.as_deref(), patient.room.as_deref())) }
-            @if let (None, Some(phone)) = (&patient.room, phone) { p { (says.t("person.phone")) " " (phone) } }
-            @if now.wants_name() { p { (says.t("nameless")) } }
+            h2 { (translator.patient_label(&patient.id, patient.name.as_deref(), patient.room.as_deref())) }
+            @if let (None, Some(phone)) = (&patient.room, phone) { p { (translator.t("person.phone")) " " (phone) } }
+            @if now.wants_name() { p { (translator.t("nameless")) } }
             @if let Some(origin) = now.origin() {
-                p { (says.t(if now.has_mqtt_monitor() { "device" } else { "old.device" })) ": " (says.origin(origin)) ". " @if now.has_only_temperature() { (says.t("only_temperature")) } }
+                p { (translator.t(if now.has_mqtt_monitor() { "device" } else { "old.device" })) ": " (translator.origin(origin)) ". " @if now.has_only_temperature() { (translator.t("only_temperature")) } }
             }
-            @if let Some(numbers) = says.numbers(&now, until) { p { (numbers) } }
-            @for note in says.monitoring(&now, until) { p { (note) } }
+            @if let Some(numbers) = translator.numbers(&now, until) { p { (numbers) } }
+            @for note in translator.monitoring(&now, until) { p { (note) } }
             @if let Some(score) = &patient.news2 {
-                p.urgent[patient.needs.iter().any(is_score)] { (says.score(score, until)) }
+                p.urgent[patient.needs.iter().any(is_score)] { (translator.score(score, until)) }
             }
             @for need in patient.needs.iter().filter(|need| !is_score(need)) {
-                p class="urgent" { (says.open_alarm(need, until)) }
+                p class="urgent" { (translator.open_alarm(need, until)) }
             }
-            @if let Some(since) = &patient.question_since { p class="urgent" { (says.with_time("question.since", since, until)) } }
-            @if let Some(score) = now.anomaly() { p { (says.t("anomaly")) " " (score) ". " (says.t("anomaly.about")) } }
-            @if let Some(back) = &patient.standby_until { p { (says.with_time("away_until", back, until)) } }
-            @if !limits.is_empty() { p { (says.t("limits.changed")) ": " (limits) } }
-            @if let Some(notes) = notes { p { (says.t("notes")) ": " (notes) } }
+            @if let Some(since) = &patient.question_since { p class="urgent" { (translator.with_time("question.since", since, until)) } }
+            @if let Some(score) = now.anomaly() { p { (translator.t("anomaly")) " " (score) ". " (translator.t("anomaly.about")) } }
+            @if let Some(back) = &patient.standby_until { p { (translator.with_time("away_until", back, until)) } }
+            @if !limits.is_empty() { p { (translator.t("limits.changed")) ": " (limits) } }
+            @if let Some(notes) = notes { p { (translator.t("notes")) ": " (notes) } }
             @match observed {
                 Ok(observed) => {
-                    (observations(observed, says, until))
-                    @if *is_observed_cut { p { (says.fill("list.cut", "{count}", observed.len())) } }
+                    (observations(observed, translator, until))
+                    @if *is_observed_cut { p { (translator.fill("list.cut", "{count}", observed.len())) } }
                 },
-                Err(error) => p class="urgent" { (says.t("observed")) ": " (error) },
+                Err(error) => p class="urgent" { (translator.t("observed")) ": " (error) },
             }
             (drawn)
-            (table(alarms, "handover.standby", says, until))
-            @if let Some(since) = &patient.last_unread { p { (says.with_time("unread.last", since, until)) } }
-            @for text in unread { p { (says.t("not_read")) ": " (text) } }
+            (table(alarms, "handover.standby", translator, until))
+            @if let Some(since) = &patient.last_unread { p { (translator.with_time("unread.last", since, until)) } }
+            @for text in unread { p { (translator.t("not_read")) ": " (text) } }
         }
     }
 }
 
 /// Renders an emergency broadcast with the patients who have not confirmed it, in bed order. Empty if all have.
-fn emergency(report: &AlertReport, beds: &[Bed], says: Translator, until: UnixMillis) -> Markup {
+fn emergency(report: &AlertReport, beds: &[Bed], translator: Translator, until: UnixMillis) -> Markup {
     let awaited: BTreeMap<&str, &str> = report.awaited(until).collect();
-    let said = |Bed { patient, phone, .. }: &Bed| {
+    let describe = |Bed { patient, phone, .. }: &Bed| {
         let reason = awaited.get(patient.id.as_str())?;
         let unread = report.unread.iter().find(|missing| missing.patient == patient.id);
         let why = match unread.and_then(|missing| missing.cause.as_ref()) {
-            Some(cause) => says.unread_reason(&cause.code, cause.since.as_deref(), until),
-            None => says.unread_reason(reason, None, until),
+            Some(cause) => translator.unread_reason(&cause.code, cause.since.as_deref(), until),
+            None => translator.unread_reason(reason, None, until),
         };
-        let phone = phone.as_ref().map(|phone| format!("; {} {phone}", says.t("person.phone")));
-        let who = says.patient_label(&patient.id, patient.name.as_deref(), patient.room.as_deref());
+        let phone = phone.as_ref().map(|phone| format!("; {} {phone}", translator.t("person.phone")));
+        let who = translator.patient_label(&patient.id, patient.name.as_deref(), patient.room.as_deref());
         Some(format!("{who}: {why}{}", phone.unwrap_or_default()))
     };
-    let missing: Vec<String> = beds.iter().filter_map(said).collect();
+    let missing: Vec<String> = beds.iter().filter_map(describe).collect();
     html! {
         @if !missing.is_empty() {
             section {
-                h2 { @if report.cancels.is_none() { (says.t("emergency")) " " } (says.moment(&report.created, until)) ": " (report.text) }
-                p class="urgent" { (says.t("handover.unconfirmed")) }
-                ul { @for said in &missing { li { (said) } } }
+                h2 { @if report.cancels.is_none() { (translator.t("emergency")) " " } (translator.moment(&report.created, until)) ": " (report.text) }
+                p class="urgent" { (translator.t("handover.unconfirmed")) }
+                ul { @for describe in &missing { li { (describe) } } }
             }
         }
     }
 }
 
 /// Renders the table of manual observations, if there are any.
-fn observations(observed: &[ObservedView], says: Translator, until: UnixMillis) -> Markup {
+fn observations(observed: &[ObservedView], translator: Translator, until: UnixMillis) -> Markup {
     html! {
         @if !observed.is_empty() {
             table {
-                thead { tr { th { (says.t("observed")) } th { "NEWS2" } th { (says.t("what")) } th { (says.t("who")) } } }
+                thead { tr { th { (translator.t("observed")) } th { "NEWS2" } th { (translator.t("what")) } th { (translator.t("who")) } } }
                 tbody { @for ObservedView { time, total, observation, by, withdrawn_by, .. } in observed { tr {
-                    td { (says.moment(time, until)) }
+                    td { (translator.moment(time, until)) }
                     @if let Some(name) = withdrawn_by {
                         td { "--" }
-                        td { s { (says.observation(observation)) } " " b { (says.fill("observed.withdrawn", "{name}", name)) } }
+                        td { s { (translator.observation(observation)) } " " b { (translator.fill("observed.withdrawn", "{name}", name)) } }
                     } @else {
-                        td { (total.map_or_else(|| says.t("risk.incomplete").to_owned(), |total| total.to_string())) }
-                        td { (says.observation(observation)) }
+                        td { (total.map_or_else(|| translator.t("risk.incomplete").to_owned(), |total| total.to_string())) }
+                        td { (translator.observation(observation)) }
                     }
                     td { (by) }
                 } } }
@@ -247,17 +247,17 @@ fn observations(observed: &[ObservedView], says: Translator, until: UnixMillis) 
 
 /// Renders the table of alarms and who accepted them, if there are any. `dismissed` is the translation key for alarms
 /// that were dismissed.
-fn table(alarms: &[EpisodeView], dismissed: &str, says: Translator, until: UnixMillis) -> Markup {
+fn table(alarms: &[EpisodeView], dismissed: &str, translator: Translator, until: UnixMillis) -> Markup {
     let is_dismissal = |step: &StepView| matches!(step.step, Step::Dismissed {});
     html! {
         @if !alarms.is_empty() {
             table {
-                thead { tr { th { (says.t("since")) } th { (says.t("alarms")) } th { (says.t("lasted")) } th { (says.t("who")) } } }
+                thead { tr { th { (translator.t("since")) } th { (translator.t("alarms")) } th { (translator.t("lasted")) } th { (translator.t("who")) } } }
                 tbody { @for episode in alarms { tr {
-                    td { (says.moment(&episode.alarm.since, until)) }
-                    td { (says.alarm(&episode.alarm)) (says.worst(&episode.alarm)) }
-                    td { (says.lasted(&episode.alarm)) @if episode.history.iter().any(is_dismissal) { ", " (says.t(dismissed)) } }
-                    td { (accepted_by(episode, says).unwrap_or_else(|| says.t("nobody").to_owned())) }
+                    td { (translator.moment(&episode.alarm.since, until)) }
+                    td { (translator.alarm(&episode.alarm)) (translator.worst(&episode.alarm)) }
+                    td { (translator.lasted(&episode.alarm)) @if episode.history.iter().any(is_dismissal) { ", " (translator.t(dismissed)) } }
+                    td { (accepted_by(episode, translator).unwrap_or_else(|| translator.t("nobody").to_owned())) }
                 } } }
             }
         }
@@ -265,13 +265,17 @@ fn table(alarms: &[EpisodeView], dismissed: &str, says: Translator, until: UnixM
 }
 
 /// Describes who first accepted an alarm and how quickly, and who accepted it later.
-fn accepted_by(episode: &EpisodeView, says: Translator) -> Option<String> {
+fn accepted_by(episode: &EpisodeView, translator: Translator) -> Option<String> {
     let (names, after) = episode.accepted_by()?;
     let (first, later) = names.split_first()?;
-    let first = format!("{first}, {}", says.fill("taken_after", "{time}", Readable(after)));
-    let later = later.iter().map(|name| says.fill("taken_then", "{name}", name));
+    let first = format!("{first}, {}", translator.fill("taken_after", "{time}", Readable(after)));
+    let later = later.iter().map(|name| translator.fill("taken_then", "{name}", name));
     // An accepted alarm without an owner has sounded again since it was accepted.
-    let open = episode.alarm.owner.is_none().then(|| says.fill("taken_then", "{name}", says.t("nobody")));
+    let open = episode
+        .alarm
+        .owner
+        .is_none()
+        .then(|| translator.fill("taken_then", "{name}", translator.t("nobody")));
     Some([first].into_iter().chain(later).chain(open).collect::<Vec<_>>().join("; "))
 }
 

@@ -20,12 +20,12 @@ const TO_FILL_IN: &str = "____________________";
 /// If the gateway's address is unusable.
 pub fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, ExitError> {
     status.patients_address.as_deref().ok_or_else(|| {
-        let said = format!(
+        let message = format!(
             "no other computer can reach this gateway: it accepts only local connections. Run once: gateway --id {} --lan. \
              For a patient app on this machine: gateway pair {patient}",
             status.doctor
         );
-        ErrorCode::NotReachable.error(said)
+        ErrorCode::NotReachable.error(message)
     })
 }
 

@@ -100,7 +100,7 @@ fn rows_needed(query: &Query) -> u32 {
 /// # Errors
 /// If the store fails.
 pub fn observations(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> Result<FhirPage, StoreError> {
-    let (mut merged, whose) = (Merged::new(query), patient.as_str());
+    let (mut merged, patient_id) = (Merged::new(query), patient.as_str());
     let only = query.id.as_deref().and_then(ResourceKey::of_id).map(|(_, place)| place.source);
     let (is_asked, since) = (|source| only.is_none_or(|only| only == source), merged.since);
     if is_asked(id::SAMPLE) && query.wants_samples() {
@@ -121,7 +121,7 @@ pub fn observations(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> Re
         merged.add_rows(id::MANUAL, rows_needed(query), rows, |(n, one)| {
             let score = one.score.map(|score| score.points);
             Ok(observation::manual_observations(
-                whose,
+                patient_id,
                 (one.at.0, n),
                 &one.by,
                 &one.observation,
@@ -134,7 +134,7 @@ pub fn observations(view: &ReadTx<'_>, patient: &PatientId, query: &Query) -> Re
         let rows = view.ecgs_up_to(patient, since, merged.up_to(id::ECG), ECGS)?;
         merged.add_rows(id::ECG, ECGS, rows.into_iter().map(|row| (row, row)), |row| {
             let kept = view.ecg(row.1)?.and_then(|kept| ecg::read(&kept, UnixMillis(row.0)));
-            Ok(kept.iter().flat_map(|kept| observation::ecg(whose, row, kept)).collect())
+            Ok(kept.iter().flat_map(|kept| observation::ecg(patient_id, row, kept)).collect())
         })?;
     }
     Ok(merged.page())
@@ -218,8 +218,8 @@ pub fn devices(
         let wearer = (client.standing == BindingState::Active).then_some(client.patient);
         let is_next = query.page.as_ref().is_none_or(|page| uuid > *page);
         (is_next && (patient.is_none() || patient == wearer.as_ref())).then(|| {
-            let whose = wearer.as_ref().map(PatientId::as_str);
-            let resource = resources::device(&uuid, name.as_deref(), Some(whose.is_some()), whose);
+            let owner = wearer.as_ref().map(PatientId::as_str);
+            let resource = resources::device(&uuid, name.as_deref(), Some(owner.is_some()), owner);
             (uuid, wearer, resource)
         })
     });
@@ -237,9 +237,9 @@ pub struct UnfilteredPage {
 impl UnfilteredPage {
     /// Removes the patients that the caller may not see. Their devices stay listed, without the wearer.
     pub fn seen(self, query: &Query, sees: impl Fn(&PatientId) -> bool) -> FhirPage {
-        let all = self.all.into_iter().filter_map(|(after, whose, mut one)| {
-            let is_shown =
-                whose.is_none_or(|whose| sees(&whose)) || one.as_object_mut()?.remove("patient").is_some();
+        let all = self.all.into_iter().filter_map(|(after, owner, mut one)| {
+            let is_shown = owner.is_none_or(|patient_id| sees(&patient_id))
+                || one.as_object_mut()?.remove("patient").is_some();
             is_shown.then_some((after, one))
         });
         query.paginate(all, self.end)

@@ -102,7 +102,7 @@ struct Program {
     context: Arc<Context>,
     store: Store,
     lines: BTreeMap<ConnId, ClientPipe>,
-    said: Arc<OutputQueue>,
+    output_queue: Arc<OutputQueue>,
 }
 
 /// A client's end of a connection.
@@ -233,8 +233,9 @@ impl Node {
         });
         runtime.spawn(async move { ward.run().await });
         drop(inside);
-        let (lines, said) = (BTreeMap::new(), Arc::default());
-        self.running = Some(Running { runtime, began, program: Program { context, store, lines, said } });
+        let (lines, output_queue) = (BTreeMap::new(), Arc::default());
+        self.running =
+            Some(Running { runtime, began, program: Program { context, store, lines, output_queue } });
     }
 
     /// Crashes the gateway. Only committed data survives.
@@ -299,7 +300,7 @@ impl Node {
         self.run(async |program| {
             tokio::select! {
                 biased;
-                () = program.said.news.notified() => {}
+                () = program.output_queue.news.notified() => {}
                 () = tokio::time::sleep(rest) => {}
             }
         });
@@ -369,7 +370,7 @@ impl Node {
                 gateway_ingest::tls::HandshakeInfo::default(),
                 context,
             ));
-            let ear = tokio::spawn(listen(id, reader, Arc::clone(&program.said))).abort_handle();
+            let ear = tokio::spawn(listen(id, reader, Arc::clone(&program.output_queue))).abort_handle();
             program.lines.insert(id, ClientPipe { writer, ear });
         });
     }
@@ -395,16 +396,16 @@ impl Node {
 
     /// Drains the gateway's output in order. `None` means that it closed the connection.
     pub fn take_output(&mut self) -> Vec<(ConnId, Option<Vec<u8>>)> {
-        self.running.as_ref().map(|running| running.program.said.take()).unwrap_or_default()
+        self.running.as_ref().map(|running| running.program.output_queue.take()).unwrap_or_default()
     }
 }
 
-async fn listen(id: ConnId, mut reader: ReadHalf<DuplexStream>, said: Arc<OutputQueue>) {
+async fn listen(id: ConnId, mut reader: ReadHalf<DuplexStream>, output_queue: Arc<OutputQueue>) {
     let mut buffer = vec![0; 16 * 1024];
     while let Ok(count @ 1..) = reader.read(&mut buffer).await {
-        said.put(id, Some(buffer[..count].to_vec()));
+        output_queue.put(id, Some(buffer[..count].to_vec()));
     }
-    said.put(id, None);
+    output_queue.put(id, None);
 }
 
 /// Freezes simulated time until the guard is dropped: Tokio does not advance a paused clock while a blocking task runs.

@@ -119,12 +119,12 @@ impl Clinic {
         let mut endpoint = PairingEndpoint::start(candidate, code, channel(kind), self.node.now(), rng);
         let conn = self.open(kind);
         loop {
-            let said: Vec<u8> = std::iter::from_fn(|| endpoint.poll_transmit()).flatten().collect();
+            let bytes: Vec<u8> = std::iter::from_fn(|| endpoint.poll_transmit()).flatten().collect();
             let outcome = endpoint.poll_outcome();
             if outcome.is_some() {
                 return (outcome, conn);
             }
-            let answer = self.send(conn, &said);
+            let answer = self.send(conn, &bytes);
             if cut {
                 assert!(!answer.is_empty());
                 self.node.cut(conn);
@@ -152,9 +152,9 @@ impl Clinic {
     fn run(&mut self, talk: &mut ClientSession) {
         loop {
             talk.events.extend(std::iter::from_fn(|| talk.endpoint.poll_event()));
-            let said: Vec<u8> = std::iter::from_fn(|| talk.endpoint.poll_transmit()).flatten().collect();
-            let answer = self.send(talk.conn, &said);
-            if said.is_empty() && answer.is_empty() {
+            let bytes: Vec<u8> = std::iter::from_fn(|| talk.endpoint.poll_transmit()).flatten().collect();
+            let answer = self.send(talk.conn, &bytes);
+            if bytes.is_empty() && answer.is_empty() {
                 return;
             }
             talk.endpoint.handle_bytes(&answer, self.node.now(), &mut self.rng);

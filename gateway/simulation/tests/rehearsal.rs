@@ -61,14 +61,16 @@ fn limit_preview_reproduces_the_real_alarms() {
     let journal = sim.node.ask(async |ward| ward.monitoring().past_alarms(None, 100).await.unwrap());
     let mut there: Vec<_> = journal.iter().filter(|alarm| is_by_limits(alarm.condition)).collect();
     there.sort_by_key(|alarm| (std::cmp::Reverse(alarm.priority), std::cmp::Reverse(alarm.since.clone())));
-    let told =
+    let expected_alarm =
         |condition, priority, since: &str, worst: Option<f64>| (condition, priority, since.to_owned(), worst);
-    let there: Vec<_> =
-        there.iter().map(|alarm| told(alarm.condition, alarm.priority, &alarm.since, alarm.worst)).collect();
+    let there: Vec<_> = there
+        .iter()
+        .map(|alarm| expected_alarm(alarm.condition, alarm.priority, &alarm.since, alarm.worst))
+        .collect();
     let found: Vec<_> = all
         .missed
         .iter()
-        .map(|spell| told(spell.condition, spell.priority, &spell.since, spell.worst))
+        .map(|spell| expected_alarm(spell.condition, spell.priority, &spell.since, spell.worst))
         .collect();
     assert_eq!(found, there);
     let urgent = there.iter().filter(|(_, priority, ..)| *priority == Priority::High).count();

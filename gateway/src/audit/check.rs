@@ -72,17 +72,17 @@ pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, 
         // An export made with `--until` legitimately ends early, so the next two cases are errors, not evidence of
         // tampering.
         if end > size {
-            let said = format!(
+            let message = format!(
                 "NOT PROVED: this file ends at row {size}, but {name} ends at row {end}. Name the later file first. If you did, and \
                  it was exported without --until, rows were truncated or lost in a restore"
             );
-            return Err(failed(path, said));
+            return Err(failed(path, message));
         }
         if end < after {
-            let said = format!(
+            let message = format!(
                 "NOT PROVED: this file begins after row {after}, but {name} ends at row {end}. Verify each against the export that has the rows in between"
             );
-            return Err(failed(path, said));
+            return Err(failed(path, message));
         }
         let key = key_mismatch_note(&kept, &export);
         let mut along = ReferenceExport::new(earlier, kept)?;
@@ -116,13 +116,13 @@ pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<AuditMatch
     let (mut export, mut rows, mut is_cut) = (open(path)?, VecDeque::new(), false);
     while let Some((n, row)) = export.find(|row| filter.matches(row)).map_err(|error| failed(path, error))? {
         // A row that cannot be parsed (corrupt, or from a later release) is shown as raw text.
-        let happening = serde_json::from_str(&row.text).unwrap_or_else(|_| JournalEvent::Audited {
+        let event = serde_json::from_str(&row.text).unwrap_or_else(|_| JournalEvent::Audited {
             what: "UNREADABLE ROW".to_owned(),
             subject: String::new(),
             source: String::new(),
             detail: row.text.clone(),
         });
-        rows.push_front(EntryView { n, time: rfc3339(row.time), happening });
+        rows.push_front(EntryView { n, time: rfc3339(row.time), happening: event });
         is_cut |= rows.len() > last as usize;
         rows.truncate(last as usize);
     }
@@ -212,9 +212,9 @@ impl Source {
                 return Err(failed(path, "this gateway did not sign the file; use one of its own exports"));
             }
             if !own.keys.contains(&hex::encode(export.key.to_bytes())) {
-                let said = "the file names this gateway but is signed with an unknown key. Either the file is forged, or the gateway \
+                let message = "the file names this gateway but is signed with an unknown key. Either the file is forged, or the gateway \
                             WAS ROLLED BACK to a copy from before a key rotation, and has lost everything since";
-                return Err(failed(path, said));
+                return Err(failed(path, message));
             }
             let along = ReferenceExport::new(path, export)?;
             heads.push((along.export.head.clone(), along.witness()));

@@ -71,12 +71,12 @@ impl AccessCommand {
             Self::Revoke { common, name, patient } => (common, Request::RevokeAccess { name, patient }),
             Self::Open { common, patient } => (common, Request::OpenAccess { patient }),
             Self::Emergency { common, patient, reason } => {
-                let said = |AccessView { patient, .. }: &AccessView| {
+                let render = |AccessView { patient, .. }: &AccessView| {
                     format!(
                         "you have EMERGENCY ACCESS to {patient} for an hour\nYour name and reason are shown to the patient and recorded in the journal."
                     )
                 };
-                return common.print(op::EmergencyAccess { patient, reason }, said).await;
+                return common.print(op::EmergencyAccess { patient, reason }, render).await;
             }
         };
         change(&common, &request).await
@@ -131,14 +131,14 @@ fn warnings(after: &AccessView, was_of_all: bool, staff: &[MemberView]) -> Vec<S
 
 fn holders(access: &AccessView) -> String {
     let now = now();
-    let said = |GrantView { name, emergency_until, .. }: &GrantView| match emergency_until {
+    let describe = |GrantView { name, emergency_until, .. }: &GrantView| match emergency_until {
         Some(until) => format!("{name} (EMERGENCY, until {})", time::shortly(until, now)),
         None => name.clone(),
     };
     match access.grants.as_slice() {
         _ if access.whole_ward => "the whole ward".into(),
         [] => "ONLY the owner".into(),
-        grants => grants.iter().map(said).collect::<Vec<_>>().join(", "),
+        grants => grants.iter().map(describe).collect::<Vec<_>>().join(", "),
     }
 }
 
@@ -174,12 +174,12 @@ impl CommonArgs {
         people: impl FnOnce(&[T]) -> String,
     ) -> Result<(), ExitError> {
         let others = if self.json { 0 } else { self.hidden_patients().await?.len() };
-        let said = |list: &Vec<T>| match others {
+        let render = |list: &Vec<T>| match others {
             0 => people(list),
             _ if list.is_empty() => format!("nothing to show for your patients\n{}", hidden_note(others)),
             _ => format!("{}\n{}", people(list).trim_end(), hidden_note(others)),
         };
-        self.print(operation, said).await
+        self.print(operation, render).await
     }
 }
 
@@ -198,7 +198,7 @@ mod tests {
         let staff = [("Doctor A", Role::Doctor), ("Technician A", Role::Technician)].map(|(name, role)| {
             MemberView { name: name.into(), role, duties: Vec::new(), added: String::new(), pin: None }
         });
-        let said = |names: &[&str], was_of_all| {
+        let describe = |names: &[&str], was_of_all| {
             let grant = |name: &&str| GrantView {
                 name: (*name).into(),
                 since: String::new(),
@@ -209,10 +209,10 @@ mod tests {
             let after = AccessView { patient: "P001".into(), name: None, whole_ward: false, grants };
             warnings(&after, was_of_all, &staff).concat()
         };
-        assert!(said(&["Doctor A"], true).contains("P001 is now restricted to their care team"));
-        assert_eq!(said(&["Doctor A"], false), "");
+        assert!(describe(&["Doctor A"], true).contains("P001 is now restricted to their care team"));
+        assert_eq!(describe(&["Doctor A"], false), "");
         for left in [&[][..], &["Technician A", "token 3"]] {
-            assert!(said(left, false).contains("only the owner can read their messages"));
+            assert!(describe(left, false).contains("only the owner can read their messages"));
         }
     }
 }

@@ -157,7 +157,7 @@ pub(super) async fn list(
 ) -> Result<(), ExitError> {
     let is_past = past.is_some() || patient.is_some();
     let limit = past.unwrap_or(MAX_LISTED_ROWS).min(MAX_LISTED_ROWS - 1) as usize;
-    let said = |list: &[AlarmView]| match list.split_at_checked(limit) {
+    let render = |list: &[AlarmView]| match list.split_at_checked(limit) {
         Some((shown, [_, ..])) if is_past => {
             let table = alarms(shown, true);
             format!("{}\nOnly the last {limit} are shown; there are older alarms.", table.trim_end())
@@ -167,8 +167,8 @@ pub(super) async fn list(
     // Request one extra alarm to detect whether the list is truncated.
     let past = past.map(|past| past.saturating_add((!common.json).into()));
     match patient {
-        None => common.print_visible(op::Alarms { past, patient }, said).await,
-        Some(_) => common.print(op::Alarms { past, patient }, |list| said(list)).await,
+        None => common.print_visible(op::Alarms { past, patient }, render).await,
+        Some(_) => common.print(op::Alarms { past, patient }, |list| render(list)).await,
     }
 }
 
@@ -179,8 +179,8 @@ fn alarms(alarms: &[AlarmView], is_past: bool) -> String {
     }
     let rows = alarms.iter().map(|alarm| {
         let [name, room] = [&alarm.name, &alarm.room].map(|text| text.clone().unwrap_or_default());
-        let whose = alarm.patient.clone().unwrap_or_else(|| "gateway".into());
-        let who = if name.is_empty() { whose } else { format!("{name} ({whose})") };
+        let subject = alarm.patient.clone().unwrap_or_else(|| "gateway".into());
+        let who = if name.is_empty() { subject } else { format!("{name} ({subject})") };
         let with = alarm.with().or_else(|| alarm.owner.as_ref().map(|owner| format!("accepted by {owner}")));
         [
             alarm.alarm.to_string(),
@@ -208,8 +208,8 @@ pub(super) const fn priority(priority: Priority) -> &'static str {
     }
 }
 
-pub(super) async fn alarm(verb: AlarmCommand) -> Result<(), ExitError> {
-    match verb {
+pub(super) async fn alarm(command: AlarmCommand) -> Result<(), ExitError> {
+    match command {
         AlarmCommand::Accept { common, alarm } => {
             let taken = respond_to_alarm(&common, |name| Request::TakeAlarm { alarm, name }).await?;
             let owner = taken.owner.clone().unwrap_or_default();
@@ -299,7 +299,7 @@ fn format_episode(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
         .ended
         .as_deref()
         .map_or_else(|| "still active".into(), |at| format!("ended {}", time::exactly(at)));
-    let mut said = format!(
+    let mut text = format!(
         "alarm {}, {}: {}\nbegan {}, {ended}, {}",
         alarm.alarm,
         priority(alarm.priority),
@@ -308,10 +308,10 @@ fn format_episode(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
         duration(alarm.for_ms)
     );
     if let Some(worst) = alarm.worst {
-        said += &format!(", worst value {worst}");
+        text += &format!(", worst value {worst}");
     }
     for step in history {
-        said += &with_label(&format!("\n  {}  ", time::exactly(&step.time)), &alarm_step(&step.step));
+        text += &with_label(&format!("\n  {}  ", time::exactly(&step.time)), &alarm_step(&step.step));
     }
     if let Some(EcgView { samples, rate_hz, simulated, onset_s, later, .. }) = ecg {
         let seconds = f64::from(u32::try_from(samples.len()).unwrap_or(u32::MAX)) / rate_hz;
@@ -320,12 +320,12 @@ fn format_episode(EpisodeView { alarm, history, ecg }: &EpisodeView) -> String {
         let before = or_empty(onset, |onset| format!(", from {onset:.0} s before the alarm"));
         let more =
             if later.is_empty() { String::new() } else { format!(" ({} more in --json)", later.len()) };
-        said += &format!(
+        text += &format!(
             "\nECG of {seconds:.0} s{simulated}{before}{more}: gateway alarm show {} --csv",
             alarm.alarm
         );
     }
-    said
+    text
 }
 
 fn ecg_table(ecg: Option<&EcgView>) -> Result<String, ExitError> {
@@ -378,11 +378,11 @@ fn format_times(AllTimes { times, reminders }: &AllTimes) -> String {
 }
 
 pub(super) async fn silence(common: &CommonArgs, time: Duration) -> Result<(), ExitError> {
-    let said = |ms: &u64| match ms {
+    let render = |ms: &u64| match ms {
         0 => "alarms sound again".into(),
         ms => format!("alarms are silenced for {}, unless a new urgent alarm begins", duration(*ms)),
     };
-    common.print(op::Silence { time_ms: millis(time) }, said).await
+    common.print(op::Silence { time_ms: millis(time) }, render).await
 }
 
 pub(super) async fn limits(common: &CommonArgs, patient: String, typed: &LimitArgs) -> Result<(), ExitError> {
@@ -460,12 +460,12 @@ mod tests {
     #[test]
     fn limits_are_shown_with_their_delays() {
         let limits = Limits { own: [(Sign::HeartRate, "45..".parse().unwrap())].into(), ..Limits::default() };
-        let said = format_limits(&LimitsView::new(&limits));
-        let heart = said.lines().find(|line| line.starts_with("HR")).unwrap();
+        let text = format_limits(&LimitsView::new(&limits));
+        let heart = text.lines().find(|line| line.starts_with("HR")).unwrap();
         assert_eq!(
             heart.split_whitespace().collect::<Vec<_>>().join(" "),
             "HR 45.. 10 s (barely: 60 s) 35.. for 5.0 s own RISKY"
         );
-        assert!(said.ends_with("rules: standard, 1 limit of the patient's own"), "{said}");
+        assert!(text.ends_with("rules: standard, 1 limit of the patient's own"), "{text}");
     }
 }

@@ -92,9 +92,9 @@ fn resolve_alert_id(typed: &str, alerts: Vec<AlertReport>) -> Result<(String, Op
             Ok((typed.to_owned(), None))
         }
         0 => {
-            let said =
+            let message =
                 format!("no recent alert has an id that begins with {typed}; `gateway alerts` lists them");
-            Err(exit::failed(said))
+            Err(exit::failed(message))
         }
         _ => {
             let line = |alert: &AlertReport| format!("\n{}  {}", alert.alert, quoted(&alert.text));
@@ -112,8 +112,8 @@ fn question(text: &str, to: Option<&[String]>, people: Option<Vec<PersonView>>) 
         question += "The text is longer than a patient's screen: they must scroll to read the end.\n";
     }
     let Some(people) = people else {
-        let whom = to.map_or_else(|| "all".into(), |to| to.join(", "));
-        return format!("{question}The list of recipients is unavailable. Send to {whom}?");
+        let recipients = to.map_or_else(|| "all".into(), |to| to.join(", "));
+        return format!("{question}The list of recipients is unavailable. Send to {recipients}?");
     };
     let called = PatientNames::of_people(&people);
     let is_meant = |person: &&PersonView| {
@@ -124,11 +124,11 @@ fn question(text: &str, to: Option<&[String]>, people: Option<Vec<PersonView>>) 
     for person in without {
         question += &format!("{}: NO APP, contact them directly\n", called.of(&person.id));
     }
-    let whom = match there.as_slice() {
+    let recipients = match there.as_slice() {
         [one] => called.of(&one.id),
         several => patients(several.len()),
     };
-    format!("{question}Send to {whom}?")
+    format!("{question}Send to {recipients}?")
 }
 
 /// Adds to a connection error that the alert may have been sent, because the gateway sends it before responding.

@@ -53,7 +53,7 @@ impl Appliance {
             return None;
         }
         let lines = lines.clone();
-        let tell = move |view: &View| {
+        let on_change = move |view: &View| {
             if view.error.is_some() {
                 tracing::warn!("{view}");
             }
@@ -62,7 +62,7 @@ impl Appliance {
         let socket = socket(&HotspotDir::within(&config.data_dir));
         let socket =
             socket.inspect_err(|error| tracing::error!(%error, "the appliance's button does not work"));
-        let hotspot = Hotspot::start(&config.data_dir, config.radio.clone(), None, Clock::start(), tell);
+        let hotspot = Hotspot::start(&config.data_dir, config.radio.clone(), None, Clock::start(), on_change);
         let button = socket.ok().map(|socket| tokio::spawn(socket.serve(Arc::new(Button(hotspot.clone())))));
         Some(Self { hotspot, button })
     }
@@ -99,8 +99,8 @@ impl ControlHandler for Button {
         broadcast::channel(1).1
     }
 
-    async fn carry_out(&self, verb: HotspotCommand, _: &UCred) -> Result<Value, ExitError> {
-        match verb {
+    async fn carry_out(&self, command: HotspotCommand, _: &UCred) -> Result<Value, ExitError> {
+        match command {
             HotspotCommand::Status => {}
             HotspotCommand::Open => {
                 if let Ok(why) = self.0.press().await {
@@ -128,23 +128,27 @@ async fn selected_appliance(common: &CommonArgs) -> Result<(Status, HotspotDir),
     Ok((status, folder))
 }
 
-async fn ask(folder: &HotspotDir, verb: HotspotCommand) -> Result<View, ExitError> {
+async fn ask(folder: &HotspotDir, command: HotspotCommand) -> Result<View, ExitError> {
     let none = "this gateway has no hotspot; start it with --appliance, or check its log if you already did";
     let radio = ControlClient::connect("gateway", folder.path()).await;
-    radio.map_err(|_| exit::failed(none))?.request_within(HOTSPOT_TIMEOUT, &verb).await
+    radio.map_err(|_| exit::failed(none))?.request_within(HOTSPOT_TIMEOUT, &command).await
 }
 
-pub(super) async fn hotspot(common: &CommonArgs, verb: HotspotCommand, yes: bool) -> Result<(), ExitError> {
+pub(super) async fn hotspot(
+    common: &CommonArgs,
+    command: HotspotCommand,
+    yes: bool,
+) -> Result<(), ExitError> {
     let (status, folder) = selected_appliance(common).await?;
     let before = ask(&folder, HotspotCommand::Status).await?;
     let has_network = before.network.is_some() && before.url.is_none();
     // Require confirmation while clients are connected, so that an accidental button press cannot take the ward
     // offline.
     let has_clients = status.patients_connected + status.wearables_connected > 0;
-    let cuts_off = verb == HotspotCommand::Open && has_network && has_clients;
+    let cuts_off = command == HotspotCommand::Open && has_network && has_clients;
     let question = "Patients are connected, and the hotspot takes the appliance off their network for up to ten minutes. Open it?";
     require_confirmation(yes || !cuts_off, question)?;
-    let view = ask(&folder, verb).await?;
+    let view = ask(&folder, command).await?;
     common.output(&view, &view.to_string())
 }
 

@@ -238,11 +238,11 @@ fn print_rows(
     let none = rows.is_empty().then(|| no_match_message(filter));
     let now = now();
     let name = super::journal::names(devices);
-    let said = |EntryView { n, time, happening }: &EntryView| {
-        let said = happening.sentence(&name).1;
+    let describe = |EntryView { n, time, happening }: &EntryView| {
+        let sentence = happening.sentence(&name).1;
         with_label(
             &format!("{n:>7}  {}  ", time::exactly(time)),
-            &sanitise_line(&time::localised(&said, now)),
+            &sanitise_line(&time::localised(&sentence, now)),
         )
     };
     let more = before
@@ -258,7 +258,7 @@ fn print_rows(
         format!("NOT LISTED: who saw {patient} in the overview of the ward. To list those reads, use --readings without --patient")
     });
     let notes = [alerts, more, none, overviews].into_iter().flatten().chain(searched);
-    line(&rows.iter().map(said).chain(notes).collect::<Vec<_>>().join("\n"))
+    line(&rows.iter().map(describe).chain(notes).collect::<Vec<_>>().join("\n"))
 }
 
 /// The message for an empty result. It repeats the time range and hints at names, since either filter may be the cause.
@@ -291,16 +291,16 @@ async fn finish_export(
             let request =
                 Request::AuditArchive { last: head.size, root: hex::encode(head.root), even_unread };
             source.ask::<()>(request).await.map_err(|stop| {
-                let said = format!("{} is written, but {stop}", path.display());
-                exit::reworded(&stop, said).coded(stop.code().unwrap_or("failed").to_owned())
+                let message = format!("{} is written, but {stop}", path.display());
+                exit::reworded(&stop, message).coded(stop.code().unwrap_or("failed").to_owned())
             })?;
             removed = true;
         }
     }
     let what = if first > head.size { "no rows".to_owned() } else { rows(first, head.size) };
-    let mut said =
+    let mut message =
         format!("{} has {what} and the signed head of {}\n", path.display(), pluralise(head.size, "row"));
-    said += match remove {
+    message += match remove {
         _ if removed => {
             "the rows were deleted from the gateway and will be deleted from its backup: keep the file, and a copy of it"
         }
@@ -308,7 +308,7 @@ async fn finish_export(
         None => "store the file elsewhere; to check the journal later: gateway audit verify --against FILE",
     };
     let file = FileSummary { first, gateway_key: Fingerprint::of(&export.key).to_string(), removed };
-    print_report(common, &AuditReport { verdict: &verdict, head, file: Some(file) }, &said)
+    print_report(common, &AuditReport { verdict: &verdict, head, file: Some(file) }, &message)
 }
 
 fn verify_file(
@@ -331,19 +331,19 @@ fn verify_file(
     } else {
         rows(first, head.size)
     };
-    let mut said = String::new();
+    let mut text = String::new();
     if verdict.findings.is_empty() {
         let proved = if wanted.is_some() { "PROVED" } else { "PROVED if the key below is your gateway's" };
-        said += &format!("{what}: {proved}, as signed {}\n", time::exactly(&rfc3339(head.time)));
+        text += &format!("{what}: {proved}, as signed {}\n", time::exactly(&rfc3339(head.time)));
         for earlier in against {
             let other = check::key_mismatch_note(&check::open(earlier)?, &export);
-            said += &format!("it continues {}{other}\n", earlier.display());
+            text += &format!("it continues {}{other}\n", earlier.display());
         }
     }
-    said.extend(restore_warnings(&verdict.restores).map(|line| line + "\n"));
-    said += &format!("gateway's key {key}");
+    text.extend(restore_warnings(&verdict.restores).map(|line| line + "\n"));
+    text += &format!("gateway's key {key}");
     let file = FileSummary { first, gateway_key: key.to_string(), removed: false };
-    print_report(common, &AuditReport { verdict: &verdict, head, file: Some(file) }, &said)
+    print_report(common, &AuditReport { verdict: &verdict, head, file: Some(file) }, &text)
 }
 
 /// Returns a warning for each restore, because a restored journal verifies correctly without showing how much was lost.
@@ -358,44 +358,44 @@ fn journal_summary(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> Strin
     let Verdict { rows: read, archived, findings, .. } = verdict;
     let is_changed = findings.iter().any(|finding| finding.what != FindingKind::Lost);
     let read_rows = pluralise(*read, "row");
-    let mut said = vec![if is_changed {
+    let mut lines = vec![if is_changed {
         format!("{read_rows} on the disk were read")
     } else {
         format!("all {read_rows} on the disk are as they were written")
     }];
     if *archived > 0 {
-        said.push(format!("{} archived to a file", rows(1, *archived)));
+        lines.push(format!("{} archived to a file", rows(1, *archived)));
     }
-    said.extend(restore_warnings(&verdict.restores));
+    lines.extend(restore_warnings(&verdict.restores));
     // Ignore a small difference: rows may have been added since the head was signed.
     if let Some(behind) = (read + archived).checked_sub(head.size).filter(|behind| *behind > 1_000) {
-        said.push(format!(
+        lines.push(format!(
             "{behind} rows are not in the Merkle tree yet; the gateway adds them while it runs"
         ));
     }
-    said.push(format!("head: {}, root {}", pluralise(head.size, "row"), hex::encode(head.root)));
+    lines.push(format!("head: {}, root {}", pluralise(head.size, "row"), hex::encode(head.root)));
     if is_changed {
-        said.push(
+        lines.push(
             "rolling the data directory back to an older copy gives the same result. Next: disconnect the backup drive, save a \
              `gateway audit export`, and verify --against every earlier export"
                 .into(),
         );
     } else if against.is_empty() {
-        said.push(
+        lines.push(
             "anyone with the database key could have rewritten the whole journal; to rule that out, add --against FILE, an earlier `gateway audit export`".into(),
         );
     } else if findings.is_empty() {
-        said.push(format!(
+        lines.push(format!(
             "the journal contains everything recorded in {}",
             pluralise(against.len(), "file")
         ));
     }
-    said.join("\n")
+    lines.join("\n")
 }
 
 /// Prints the findings and a summary, and returns the exit status.
-fn print_report(common: &CommonArgs, told: &AuditReport<'_>, rest: &str) -> Result<Exit, ExitError> {
-    let findings = &told.verdict.findings;
+fn print_report(common: &CommonArgs, report: &AuditReport<'_>, rest: &str) -> Result<Exit, ExitError> {
+    let findings = &report.verdict.findings;
     let (exit, heading) = match findings.iter().map(|finding| finding.what).min() {
         None => (Exit::Done, None),
         Some(FindingKind::Lost) => (Exit::InPart, Some("A RESTORE HAS LOST ROWS")),
@@ -410,7 +410,7 @@ fn print_report(common: &CommonArgs, told: &AuditReport<'_>, rest: &str) -> Resu
         findings.len().checked_sub(MAX_FINDINGS + 1).map(|more| format!("  and {} more: --json", more + 1));
     let all: Vec<_> =
         heading.map(str::to_owned).into_iter().chain(listed).chain(more).chain([rest.to_owned()]).collect();
-    common.output(told, &all.join("\n")).map(|()| exit)
+    common.output(report, &all.join("\n")).map(|()| exit)
 }
 
 fn rows(first: u64, last: u64) -> String {

@@ -38,7 +38,7 @@ pub(super) async fn backup(common: &CommonArgs, folder: Option<&Path>, now: bool
         copy = client.ask(&Request::BackUp { folder: folder.transpose()? }).await?;
     }
     let view = wait_for(&mut client, copy).await?;
-    if let (Some(trouble), Some(old)) =
+    if let (Some(error), Some(old)) =
         (&view.trouble, before.folder.filter(|old| folder.is_some() && view.folder.as_ref() != Some(old)))
     {
         // The copy to the new directory failed, so switch back to the previous one.
@@ -48,7 +48,7 @@ pub(super) async fn backup(common: &CommonArgs, folder: Option<&Path>, now: bool
         } else {
             format!("There is still NO BACKUP: {old} has no copy either; choose another directory")
         };
-        return Err(exit::failed(format!("{trouble}. {stands}")));
+        return Err(exit::failed(format!("{error}. {stands}")));
     }
     common.output(&view, &format_status(&view))?;
     Ok(if copy > 0 && view.trouble.is_some() { Exit::Failed } else { Exit::Done })
@@ -69,7 +69,7 @@ async fn wait_for(client: &mut Client, copy: u64) -> Result<BackupView, ExitErro
 
 fn format_progress(view: &BackupView) -> String {
     match (&view.copying, &view.trouble) {
-        (_, Some(trouble)) => trouble.clone(),
+        (_, Some(error)) => error.clone(),
         (Some(copying), None) if copying.all > 0 => {
             format!("copying: {} of {}", bytes(copying.done), bytes(copying.all))
         }
@@ -115,9 +115,9 @@ pub(super) async fn recovery_key(common: &CommonArgs, new: bool) -> Result<(), E
     let before: BackupView = client.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await?;
     if let Some(folder) = before.folder.filter(|_| new) {
         let copy = client.ask(&Request::BackUp { folder: None }).await?;
-        if let Some(trouble) = wait_for(&mut client, copy).await?.trouble {
+        if let Some(failure) = wait_for(&mut client, copy).await?.trouble {
             return Err(exit::partial(format!(
-                "keep the old recovery key too: only it unlocks the backup in {folder} until the next successful copy. The copy failed: {trouble}"
+                "keep the old recovery key too: only it unlocks the backup in {folder} until the next successful copy. The copy failed: {failure}"
             )));
         }
     }

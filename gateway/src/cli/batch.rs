@@ -73,13 +73,13 @@ impl Row {
 
     /// A hint for a failed row whose device seems to be assigned to another patient.
     fn reassignment_hint(&self, devices: &[DeviceView]) -> String {
-        let said = |DeviceView { name, patient, .. }: &DeviceView| {
+        let describe = |DeviceView { name, patient, .. }: &DeviceView| {
             let (has, wanted) = (patient.as_deref().unwrap_or_default(), &self.patient);
             format!(
                 " (If this is {name}, it is assigned to {has}. To move it: gateway provision reprovision {name} --patient {wanted})"
             )
         };
-        self.matching_devices(devices).next().map(said).unwrap_or_default()
+        self.matching_devices(devices).next().map(describe).unwrap_or_default()
     }
 }
 
@@ -94,10 +94,10 @@ fn duplicate_prompt(rows: &[Row], devices: &[DeviceView]) -> Option<String> {
     rows.iter().for_each(|row| of.entry(row.patient.as_str().to_uppercase()).or_default().push(row));
     of.retain(|_, rows| rows.len() > 1 && rows.iter().any(|row| row.done(devices).is_none()));
     let lines = |rows: &[&Row]| rows.iter().map(|row| row.line.to_string()).collect::<Vec<_>>().join(", ");
-    let said: Vec<String> =
+    let text_lines: Vec<String> =
         of.iter().map(|(patient, rows)| format!("{patient} appears in lines {}", lines(rows))).collect();
-    (!said.is_empty()).then(|| {
-        format!("{}. All devices of a patient must be worn by that person. Continue?", said.join("; "))
+    (!text_lines.is_empty()).then(|| {
+        format!("{}. All devices of a patient must be worn by that person. Continue?", text_lines.join("; "))
     })
 }
 
@@ -165,13 +165,13 @@ pub(super) async fn batch(
             continue;
         }
         let device = device.as_deref().unwrap_or("the device");
-        let said = match (error, outcome) {
+        let rendered = match (error, outcome) {
             // Name the line, because the fault may be in the CSV file rather than the device.
             (Some(error), _) => format!("line {} FAILED: {error}", row.line),
             (None, "already") => format!("{device} was provisioned before"),
             (None, _) => format!("{device} is provisioned"),
         };
-        line(&format!("[{}/{}] {patient}: {said}", number + 1, rows.len()))?;
+        line(&format!("[{}/{}] {patient}: {rendered}", number + 1, rows.len()))?;
     }
     let mut summary = format!("{} of {} provisioned", rows.len() - failed, rows.len());
     if let Some(path) = labels {
@@ -390,7 +390,7 @@ mod tests {
 
     #[test]
     fn invalid_row_rejects_the_file_and_names_its_line() {
-        for (text, said) in [
+        for (text, expected) in [
             (
                 "patient,code\nP001,ABC-DEF-GH2\nP002,ABC-DEF-GH\n",
                 "line 3: invalid code: 1 character is missing",
@@ -405,7 +405,7 @@ mod tests {
             ("P001,ABC-DEF-GH2\n", "must name the columns patient and code"),
             ("patient,code\n", "no device"),
         ] {
-            assert!(rows(text).unwrap_err().contains(said), "{:?}", rows(text));
+            assert!(rows(text).unwrap_err().contains(expected), "{:?}", rows(text));
         }
     }
 }

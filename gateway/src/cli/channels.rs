@@ -91,12 +91,12 @@ pub(super) async fn channel(ChannelArgs { verb, common }: ChannelArgs) -> Result
             common.print(op::AddChannel { name, kind, address, names }, format_added).await?;
         }
         ChannelCommand::Remove { common, name, kind } => {
-            let said = |channel: &String| format!("{channel} no longer receives notifications");
-            common.print(op::RemoveChannel { name, kind }, said).await?;
+            let render = |channel: &String| format!("{channel} no longer receives notifications");
+            common.print(op::RemoveChannel { name, kind }, render).await?;
         }
         ChannelCommand::Test { common, name } => {
-            let said = |tests: &Vec<ChannelTest>| tests.iter().map(format_test).collect();
-            let tests = common.print_response(&Request::TestChannel { name }, said).await?;
+            let render = |tests: &Vec<ChannelTest>| tests.iter().map(format_test).collect();
+            let tests = common.print_response(&Request::TestChannel { name }, render).await?;
             if !tests.iter().all(|test| test.confirmed) {
                 return Ok(Exit::Failed);
             }
@@ -129,7 +129,7 @@ async fn list_or_set(
         all.retain(|one| name.as_ref().is_none_or(|name| key(name.trim()) == key(&one.who)));
         return common.output(&all, timetables(&all, name.as_deref(), kind).trim_end());
     };
-    let said = |set: &Option<HoursView>| match (set, kind) {
+    let render = |set: &Option<HoursView>| match (set, kind) {
         (None, HoursKind::Rota) => {
             format!("{name} has no rota; any current duty continues until: gateway duty {name:?} off")
         }
@@ -145,7 +145,7 @@ async fn list_or_set(
         HoursKind::Rota => Request::Rota { name: name.clone(), hours },
         HoursKind::Quiet => Request::QuietHours { name: name.clone(), hours },
     };
-    common.print_response(&request, said).await.map(drop)
+    common.print_response(&request, render).await.map(drop)
 }
 
 fn list(all: &[ChannelView]) -> String {
@@ -168,7 +168,7 @@ fn list(all: &[ChannelView]) -> String {
 
 fn format_added(AddedChannel { who, address, code, link, .. }: &AddedChannel) -> String {
     let address = address.as_deref().unwrap_or_default();
-    let said = match (code, link) {
+    let text = match (code, link) {
         (Some(code), Some(link)) => format!(
             "{}\n{who} scans this with the phone, or opens {link}\nor sends the bot: /start {code}",
             qr::printed(link).unwrap_or_default().trim_end()
@@ -183,7 +183,7 @@ fn format_added(AddedChannel { who, address, code, link, .. }: &AddedChannel) ->
     let once = code.as_ref().map(|_| {
         format!("\nthe code works once, within 10 minutes; anyone who sends it can answer alarms as {who}")
     });
-    format!("{said}{}\nthen try it: gateway channel test {who:?}", once.unwrap_or_default())
+    format!("{text}{}\nthen try it: gateway channel test {who:?}", once.unwrap_or_default())
 }
 
 fn format_test(ChannelTest { channel, confirmed, answer, after_ms }: &ChannelTest) -> String {
@@ -191,12 +191,12 @@ fn format_test(ChannelTest { channel, confirmed, answer, after_ms }: &ChannelTes
     format!("{channel}: {how} after {}: {answer}\n", short(*after_ms))
 }
 
-fn timetables(all: &[HoursView], whose: Option<&str>, kind: HoursKind) -> String {
+fn timetables(all: &[HoursView], owner: Option<&str>, kind: HoursKind) -> String {
     if all.is_empty() {
         let example = if kind == HoursKind::Rota { "\"Mon-Fri 06:00-14:00\"" } else { "22:00-06:00" };
         return format!(
             "no hours are set. To set them: gateway {kind} {:?} {example}",
-            whose.unwrap_or("NAME")
+            owner.unwrap_or("NAME")
         );
     }
     let rows = all.iter().map(|one| {

@@ -11,7 +11,7 @@ impl Cli {
     #[must_use]
     pub const fn wants_screen(&self) -> bool {
         match &self.verb {
-            Some(verb) => matches!(verb, CliCommand::Console { .. }),
+            Some(command) => matches!(command, CliCommand::Console { .. }),
             None => !self.run.headless,
         }
     }

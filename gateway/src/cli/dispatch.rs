@@ -64,17 +64,17 @@ impl CliCommand {
                             .await
                     }
                 };
-                let said = |beds: &[PatientView]| patients(beds, wide).trim_end().to_owned() + &others;
-                common.print_visible(op::Patients {}, said).await
+                let render = |beds: &[PatientView]| patients(beds, wide).trim_end().to_owned() + &others;
+                common.print_visible(op::Patients {}, render).await
             }
             Self::Wearables { common, wide } => wearables::list(&common, wide).await,
             Self::Alarms { common, by_shift: true, .. } => {
                 common.print(op::Shifts {}, |view| gateway_console::shifts::shifts(view).join("\n")).await
             }
             Self::Alarms { common, past, patient, .. } => alarms::list(&common, past, patient).await,
-            Self::Alarm(verb) => alarms::alarm(verb).await,
+            Self::Alarm(command) => alarms::alarm(command).await,
             Self::Silence { common, time } => alarms::silence(&common, time).await,
-            Self::Limits { verb: Some(verb), .. } => limit_preview::limits(verb).await,
+            Self::Limits { verb: Some(command), .. } => limit_preview::limits(command).await,
             Self::Limits { common, patient, limits, .. } => {
                 alarms::limits(&common, patient.unwrap_or_default(), &limits).await
             }
@@ -82,7 +82,7 @@ impl CliCommand {
                 news2::observe(&common, patient, &typed, withdraw).await
             }
             Self::News2 { common, what, scale } => news2::news2(&common, what, scale).await,
-            Self::Alerts { verb: Some(verb), .. } => return proof::alerts(verb).await,
+            Self::Alerts { verb: Some(command), .. } => return proof::alerts(command).await,
             Self::Drill { common, wait } => return proof::drill(&common, wait).await,
             Self::Alerts { common, last, .. } => {
                 let called = PatientNames::fetch(&common).await;
@@ -92,21 +92,21 @@ impl CliCommand {
                 let called = device_names(&common).await;
                 common.print(op::Refusals { limit: last }, |r| refusals(r, &called)).await
             }
-            Self::Patient(verb) => patient::patient(verb).await,
+            Self::Patient(command) => patient::patient(command).await,
             Self::Clinic { common, name, phone } => patient::clinic(&common, name, phone).await,
             Self::Staff { verb, common } => staff::staff(verb.unwrap_or(StaffCommand::List { common })).await,
             Self::Duty { common, name, switch, patient } => staff::duty(&common, name, switch, patient).await,
             Self::Rota(typed) => channels::hours(typed, HoursKind::Rota).await,
             Self::Quiet(typed) => channels::hours(typed, HoursKind::Quiet).await,
             Self::Channel(typed) => return channels::channel(typed).await,
-            Self::Token(verb) => staff::token(verb).await,
+            Self::Token(command) => staff::token(command).await,
             Self::DisconnectAll { common, yes } => {
                 let question =
                     "Disconnect all patients? They receive no emergencies until they press r to reconnect.";
                 confirm_if_interactive(yes, question)?;
-                let said =
+                let render =
                     |ended: &usize| text::patients(*ended) + " disconnected; each must press r to reconnect";
-                common.print(op::DisconnectAll {}, said).await
+                common.print(op::DisconnectAll {}, render).await
             }
             Self::Pair { common, wearable, whose, replace, code, network: ssid, open_network, count } => {
                 let patient = whose.id()?;
@@ -115,11 +115,11 @@ impl CliCommand {
                 let network = ssid.map(|ssid| network(ssid, open_network)).transpose()?;
                 pair(&common, wearable, patient, replace, code, network, count).await
             }
-            Self::Provision(verb) => provision::provision(verb).await,
-            Self::Keys(verb) => verb.execute().await,
-            Self::Broker(verb) => verb.execute(),
-            Self::Legacy(verb) => verb.execute().await,
-            Self::Cert(verb) => provision::cert(verb).await,
+            Self::Provision(command) => provision::provision(command).await,
+            Self::Keys(command) => command.execute().await,
+            Self::Broker(command) => command.execute(),
+            Self::Legacy(command) => command.execute().await,
+            Self::Cert(command) => provision::cert(command).await,
             Self::Invite { common, patient, replace, print, valid } => {
                 invite::invite(&common, patient, replace, valid, print.as_deref()).await
             }
@@ -134,7 +134,7 @@ impl CliCommand {
             Self::Waveform { common, which, signal, seconds, csv } => {
                 return waveform(&common, which.into_name(), signal, seconds, csv).await;
             }
-            Self::Firmware(verb) => wearables::firmware_command(verb).await,
+            Self::Firmware(command) => wearables::firmware_command(command).await,
             Self::Alert { common, text, to, cancel, wait, expires, yes } => {
                 let asked = AlertOptions { text, is_message: false, to, cancel, wait, expires, yes };
                 return alert(&common, asked).await;
@@ -142,7 +142,7 @@ impl CliCommand {
             Self::Message(typed) => return typed.execute().await,
             Self::Messages(typed) => typed.execute().await,
             Self::Access { verb, common } => verb.unwrap_or(AccessCommand::List { common }).execute().await,
-            Self::Audit(verb) => return verb.execute().await,
+            Self::Audit(command) => return command.execute().await,
             Self::Journal { common, verify: true, .. } => return journal::verify(&common).await,
             Self::Journal { common, last, .. } => journal::journal(&common, last).await,
             Self::Follow { common, reader, stream, after, once } => {
@@ -182,7 +182,7 @@ impl CliCommand {
             }
             Self::Uninstall { common, yes } => service::uninstall(&common, yes),
             Self::RotateDatabaseKey(gateway) => rotate_database_key(gateway).await,
-            Self::DatabaseKey(verb) => protect_database_key(verb).await,
+            Self::DatabaseKey(command) => protect_database_key(command).await,
             Self::CheckDevice(args) => return args.carry_out().await,
             Self::Selftest { json, wide } => return selftest::run(json, wide),
         }?;
@@ -196,10 +196,10 @@ async fn show_status(common: &CommonArgs) -> Result<(), ExitError> {
         return super::json(&stands);
     }
     // Fetch device names only if unpaired clients were refused, to spare a struggling gateway a second request.
-    let said = if stands.not_paired.is_empty() {
+    let text = if stands.not_paired.is_empty() {
         status(&stands, &str::to_owned)
     } else {
         status(&stands, &device_names(common).await)
     };
-    super::line(said.trim_end())
+    super::line(text.trim_end())
 }

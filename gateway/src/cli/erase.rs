@@ -46,11 +46,11 @@ impl EraseArgs {
         let second: Option<ReplicaView> = gateway.ask(&Request::Second {}).await.unwrap_or_default();
         let lagging = second.filter(|second| second.state != ReplicaState::InStep);
         if self.common.json {
-            let mut said = serde_json::json!(after);
-            if let Some(said) = said.as_object_mut().filter(|_| lagging.is_some()) {
-                said.insert("second_is_behind".into(), true.into());
+            let mut value = serde_json::json!(after);
+            if let Some(value) = value.as_object_mut().filter(|_| lagging.is_some()) {
+                value.insert("second_is_behind".into(), true.into());
             }
-            json(&said)?;
+            json(&value)?;
         } else {
             let backup = gateway.ask(&Request::Backup { copy: 0, wait_ms: 0 }).await.unwrap_or_default();
             line(&format_erasure(&after, &backup))?;
@@ -97,8 +97,8 @@ fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(
         writeln!(io::stderr()).ok();
     }
     let exit = if answer.is_empty() && !io::stdin().is_terminal() { Exit::Usage } else { Exit::Failed };
-    let said = format!("nothing was erased: {patient} was not typed. In a script, use --yes");
-    Err(ExitError::new(exit, said).coded("unconfirmed"))
+    let message = format!("nothing was erased: {patient} was not typed. In a script, use --yes");
+    Err(ExitError::new(exit, message).coded("unconfirmed"))
 }
 
 fn format_erasure(

@@ -125,8 +125,8 @@ impl ExportSummary {
             Entry::LeftOut { damaged: false, .. } if self.format == Some(Format::Fhir) => {}
             Entry::Sample(_) => self.samples += 1,
             Entry::LeftOut { what, why, damaged } => {
-                let said = format!("{what}: {why}");
-                self.left_out.extend((self.left_out.last() != Some(&said)).then_some(said));
+                let message = format!("{what}: {why}");
+                self.left_out.extend((self.left_out.last() != Some(&message)).then_some(message));
                 self.damaged |= damaged;
             }
             _ => {}
@@ -136,13 +136,13 @@ impl ExportSummary {
     fn describe(&self) -> String {
         let Self { patient, file, .. } = self;
         let (samples, size) = (pluralise(self.samples, "sample"), bytes(self.bytes));
-        let mut said =
+        let mut message =
             format!("the record of {patient} is in {file} ({samples}, {size}). It is NOT ENCRYPTED");
-        said.extend(self.left_out.iter().map(|what| format!("\nleft out: {what}")));
+        message.extend(self.left_out.iter().map(|what| format!("\nleft out: {what}")));
         if self.format == Some(Format::Csv) && self.entries >= SPREADSHEET_ROWS {
-            said += "\nNOTE: a spreadsheet shows only the first million rows; narrow the export with --since and --until";
+            message += "\nNOTE: a spreadsheet shows only the first million rows; narrow the export with --since and --until";
         }
-        said
+        message
     }
 }
 
@@ -157,8 +157,8 @@ impl ExportArgs {
             }));
         };
         if self.out == Path::new("-") || is_folder && self.out.is_file() {
-            let said = "--out must name a file, such as record.html, or a directory for several patients";
-            return Err(exit::usage(said));
+            let message = "--out must name a file, such as record.html, or a directory for several patients";
+            return Err(exit::usage(message));
         }
         if !is_folder {
             self.check_output_path(&self.out)?;

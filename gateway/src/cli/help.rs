@@ -134,13 +134,13 @@ fn grouped(command: &Command, width: usize) -> String {
     let mut text = String::new();
     for (heading, names, example) in GROUPS {
         text += &format!("\n{heading}, for example: {example}\n");
-        for verb in names.iter().filter_map(|name| command.find_subcommand(name)) {
-            let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
+        for subcommand in names.iter().filter_map(|name| command.find_subcommand(name)) {
+            let about = subcommand.get_about().map(ToString::to_string).unwrap_or_default();
             let does = about.split_once(". ").map_or(&*about, |(first, _)| first);
             let does = wrap(does.trim_end_matches('.'), width.saturating_sub(INDENT).max(20));
             text += &format!(
                 "  {:<2$}{}\n",
-                verb.get_name_and_visible_aliases().join(", "),
+                subcommand.get_name_and_visible_aliases().join(", "),
                 does.join(&format!("\n{:INDENT$}", "")),
                 INDENT - 2
             );
@@ -163,8 +163,8 @@ pub fn normalise_arguments(words: impl IntoIterator<Item = OsString>) -> Vec<OsS
             _ => break,
         };
     }
-    let is_verb = words.get(at).is_some_and(|word| !word.to_string_lossy().starts_with('-'));
-    if at > 1 && is_verb {
+    let is_command = words.get(at).is_some_and(|word| !word.to_string_lossy().starts_with('-'));
+    if at > 1 && is_command {
         let which: Vec<OsString> = words.drain(1..at).collect();
         // Arguments after `--` are not parsed as flags.
         let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
@@ -196,8 +196,8 @@ mod tests {
 
     #[test]
     fn replace_does_not_suggest_erase() {
-        let said = hint_for_unknown_command(&["gateway", "replace", "W001"].map(OsString::from)).unwrap();
-        assert!(said.contains("gateway revoke") && !said.contains("erase"), "{said}");
+        let hint = hint_for_unknown_command(&["gateway", "replace", "W001"].map(OsString::from)).unwrap();
+        assert!(hint.contains("gateway revoke") && !hint.contains("erase"), "{hint}");
         assert!(HINTS.iter().all(|(word, _)| Cli::command().find_subcommand(word).is_none()));
     }
 
@@ -226,33 +226,33 @@ mod tests {
 
     #[test]
     fn long_help_lists_every_command_within_80_columns() {
-        let said = grouped(&Cli::command(), 80);
-        for verb in Cli::command().get_subcommands() {
+        let output = grouped(&Cli::command(), 80);
+        for subcommand in Cli::command().get_subcommands() {
             assert!(
-                said.contains(&format!("\n  {} ", verb.get_name_and_visible_aliases().join(", "))),
-                "{} in\n{said}",
-                verb.get_name()
+                output.contains(&format!("\n  {} ", subcommand.get_name_and_visible_aliases().join(", "))),
+                "{} in\n{output}",
+                subcommand.get_name()
             );
         }
         for (_, names, _) in GROUPS {
             assert!(names.iter().all(|name| Cli::command().find_subcommand(name).is_some()), "{names:?}");
         }
-        assert!(said.lines().all(|line| line.chars().count() <= 80), "{said}");
+        assert!(output.lines().all(|line| line.chars().count() <= 80), "{output}");
     }
 
     #[test]
     fn placeholders_are_consistent() {
         let mut command = command();
         command.clone().debug_assert();
-        for (verb, flag) in [
+        for (subcommand, flag) in [
             ("settings", "--sample <TIME>"),
             ("drill", "--wait <TIME>"),
             ("vitals", "--since <WHEN>"),
             ("journal", "--last <N>"),
             ("status", "--data-dir <DIR>"),
         ] {
-            let said = command.find_subcommand_mut(verb).unwrap().render_help().to_string();
-            assert!(said.contains(flag), "{said}");
+            let output = command.find_subcommand_mut(subcommand).unwrap().render_help().to_string();
+            assert!(output.contains(flag), "{output}");
         }
     }
 

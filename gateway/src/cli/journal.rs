@@ -42,12 +42,12 @@ pub(super) async fn journal(common: &CommonArgs, last: u32) -> Result<(), ExitEr
     let name = names(common.call(op::DeviceNames {}).await.unwrap_or_default());
     let called = PatientNames::of_people(&common.call(op::People { all: true }).await?);
     let now = now();
-    let said = |entry: &EntryView| {
-        let said = time::localised(&entry.happening.sentence(&name).1, now);
-        let said = text::named(&said, |id| called.find(id));
-        with_label(&format!("{:>7}  {}  ", entry.n, time::exactly(&entry.time)), &said) + "\n"
+    let describe = |entry: &EntryView| {
+        let sentence = time::localised(&entry.happening.sentence(&name).1, now);
+        let sentence = text::named(&sentence, |id| called.find(id));
+        with_label(&format!("{:>7}  {}  ", entry.n, time::exactly(&entry.time)), &sentence) + "\n"
     };
-    common.print(op::Journal { last }, |entries| entries.iter().map(said).collect()).await
+    common.print(op::Journal { last }, |entries| entries.iter().map(describe).collect()).await
 }
 
 /// Verifies the journal's hash chain.
@@ -56,7 +56,7 @@ pub(super) async fn verify(common: &CommonArgs) -> Result<Exit, ExitError> {
     let head = common.call(op::AuditHead { size: None }).await.ok();
     let restored = head.iter().flat_map(|head| super::audit::restore_warnings(&head.restores));
     let restored: String = restored.map(|line| line + "\n").collect();
-    let said = |proof: &JournalProof| match proof.broken_at {
+    let render = |proof: &JournalProof| match proof.broken_at {
         None => format!(
             "all {} rows are as they were written\n{restored}store this count and hash elsewhere, to detect truncation later: {} {}\n\
              for a signed proof: gateway audit export --out FILE",
@@ -66,7 +66,7 @@ pub(super) async fn verify(common: &CommonArgs) -> Result<Exit, ExitError> {
             "THE JOURNAL WAS CHANGED: row {n} was modified or is missing; to list all such rows: gateway audit verify"
         ),
     };
-    let proof = common.print_response(&Request::VerifyJournal {}, said).await?;
+    let proof = common.print_response(&Request::VerifyJournal {}, render).await?;
     Ok(if proof.broken_at.is_none() { Exit::Done } else { Exit::Failed })
 }
 

@@ -145,8 +145,8 @@ impl KeysCommand {
                 if devices.iter().any(|name| own_keys::is_own(name)) =>
             {
                 if grace.is_some() || output.out.is_some() {
-                    let said = "--grace and --out apply only to device keys: the gateway's own keys are never exported, and old ones stay in use until every client has the new ones";
-                    return Err(exit::usage(said));
+                    let message = "--grace and --out apply only to device keys: the gateway's own keys are never exported, and old ones stay in use until every client has the new ones";
+                    return Err(exit::usage(message));
                 }
                 own_keys::rotate(&output.common, &devices, secret_file, yes, without_backup).await
             }
@@ -227,11 +227,11 @@ async fn list_all(common: &CommonArgs, name: Option<&str>) -> Result<(), ExitErr
         let devices = devices.iter().map(|key| json!(key));
         return json(&devices.chain(own.iter().map(|key| json!(key))).collect::<Vec<_>>());
     }
-    let mut said = own_keys::format_keys(&own);
+    let mut text = own_keys::format_keys(&own);
     if !devices.is_empty() {
-        said = format!("{said}\n{}", device_table(&devices, &PatientNames::fetch(common).await));
+        text = format!("{text}\n{}", device_table(&devices, &PatientNames::fetch(common).await));
     }
-    print_result(said.trim_end())
+    print_result(text.trim_end())
 }
 
 async fn list(

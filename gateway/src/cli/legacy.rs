@@ -71,7 +71,7 @@ impl LegacyCommand {
             }
             Self::Assign { common, name, patient } => {
                 let called = PatientNames::fetch(&common).await;
-                let said = |LegacyDeviceView { name, patient, source, .. }: &LegacyDeviceView| {
+                let render = |LegacyDeviceView { name, patient, source, .. }: &LegacyDeviceView| {
                     let sends = if source.is_some() {
                         "it sends over an insecure link"
                     } else {
@@ -80,14 +80,14 @@ impl LegacyCommand {
                     let patient = called.of(patient.as_deref().unwrap_or_default());
                     format!("{name} is assigned to {patient}; {sends}")
                 };
-                common.print(op::LegacyAssign { name, patient }, said).await
+                common.print(op::LegacyAssign { name, patient }, render).await
             }
             Self::Remove { common, name, yes } => {
                 require_confirmation(yes, &format!("Delete the key of {name}?"))?;
-                let said = |name: &String| {
+                let render = |name: &String| {
                     format!("the key of {name} is deleted; the device is refused from now on")
                 };
-                common.print(op::LegacyRemove { name }, said).await
+                common.print(op::LegacyRemove { name }, render).await
             }
         }
     }
@@ -130,15 +130,15 @@ fn list(LegacyList { status, devices }: &LegacyList, called: &PatientNames) -> S
 
 fn format_import(ImportView { added, changed, unchanged, sample_keys }: &ImportView) -> String {
     let keys = pluralise(added.len(), "key");
-    let mut said = format!("{keys} added, {} changed, {unchanged} known already", changed.len());
+    let mut text = format!("{keys} added, {} changed, {unchanged} known already", changed.len());
     if !sample_keys.is_empty() {
-        said += &format!(
+        text += &format!(
             "\nsample keys are public, and are refused without allow_sample_keys = true: {}",
             sample_keys.join(", ")
         );
     }
     if let Some(name) = added.iter().find(|name| !sample_keys.contains(name)) {
-        said += &format!("\nnext: gateway legacy assign {name} PATIENT");
+        text += &format!("\nnext: gateway legacy assign {name} PATIENT");
     }
-    said
+    text
 }

@@ -51,7 +51,7 @@ pub(super) async fn limits(
     LimitsCommand::Rehearse { common, patient, limits, since }: LimitsCommand,
 ) -> Result<(), ExitError> {
     let mut gateway = common.connect().await?;
-    let whose = match patient {
+    let patient_ids = match patient {
         Some(patient) => vec![patient],
         None => {
             let all: Vec<PersonView> = gateway.ask(&Request::People { all: false }).await?;
@@ -59,8 +59,12 @@ pub(super) async fn limits(
         }
     };
     let (mut rehearsed, typed) = (Vec::<BacktestView>::new(), limit_flags(&limits));
-    for patients in whose.chunks(BATCH_SIZE) {
-        progress(&format!("previewing limits: {} of {}", rehearsed.len(), pluralise(whose.len(), "patient")));
+    for patients in patient_ids.chunks(BATCH_SIZE) {
+        progress(&format!(
+            "previewing limits: {} of {}",
+            rehearsed.len(),
+            pluralise(patient_ids.len(), "patient")
+        ));
         let request = Request::Rehearse {
             patients: patients.to_vec(),
             since_ms: since.at.0,
@@ -70,8 +74,8 @@ pub(super) async fn limits(
         rehearsed.append(&mut gateway.ask(&request).await?);
     }
     progress("");
-    let said: Vec<String> = rehearsed.iter().map(|view| format_preview(view, &typed)).collect();
-    let text = if said.is_empty() { "no patients are admitted".into() } else { said.join("\n\n") };
+    let previews: Vec<String> = rehearsed.iter().map(|view| format_preview(view, &typed)).collect();
+    let text = if previews.is_empty() { "no patients are admitted".into() } else { previews.join("\n\n") };
     common.output(&rehearsed, text.trim_end())
 }
 
@@ -93,9 +97,9 @@ fn format_preview(view: &BacktestView, typed: &str) -> String {
     if view.measured_ms == 0 {
         return format!("{who}: no vitals in the last {length}");
     }
-    let mut said = format!("{who}: measured for {} of the last {length}\n", duration(view.measured_ms));
+    let mut text = format!("{who}: measured for {} of the last {length}\n", duration(view.measured_ms));
     if view.alarms.is_empty() {
-        return said + "no vital sign alarms, with either the current or the proposed limits";
+        return text + "no vital sign alarms, with either the current or the proposed limits";
     }
     // Divide by at least one hour, because a daily rate extrapolated from seconds of data is meaningless.
     #[expect(clippy::cast_precision_loss, reason = "a month in milliseconds fits an f64 exactly")]
@@ -105,27 +109,27 @@ fn format_preview(view: &BacktestView, typed: &str) -> String {
         let [before, after] = [before, after].map(|count| format!("{count} ({})", a_day(*count)));
         [sign.label().into(), priority(*how).into(), before, after, missed.to_string()]
     });
-    said += &table(["", "PRIORITY", "NOW (A DAY)", "THEN (A DAY)", "MISSED"], rows);
+    text += &table(["", "PRIORITY", "NOW (A DAY)", "THEN (A DAY)", "MISSED"], rows);
 
     for (title, list) in [("Urgent alarms missed", &view.missed), ("Urgent alarms delayed", &view.later)] {
         let urgent = list.iter().filter(|spell| spell.priority == Priority::High);
         let count = urgent.clone().count();
         if count > 0 {
-            said += &format!("{title}: {count}\n");
+            text += &format!("{title}: {count}\n");
         }
-        said.extend(urgent.take(MAX_LISTED_ALARMS).map(|spell| format!("  {}\n", format_alarm(spell))));
+        text.extend(urgent.take(MAX_LISTED_ALARMS).map(|spell| format!("  {}\n", format_alarm(spell))));
         if count > MAX_LISTED_ALARMS {
-            said += &format!("  and {} more: --json\n", count - MAX_LISTED_ALARMS);
+            text += &format!("  and {} more: --json\n", count - MAX_LISTED_ALARMS);
         }
     }
     if let Some(longest) = view.later.iter().filter_map(|spell| spell.later_ms).max() {
-        said +=
+        text +=
             &format!("{} delayed, by {} at most\n", pluralise(view.later.len(), "alarm"), duration(longest));
     }
     if !typed.is_empty() {
-        said += &format!("To apply these limits: gateway limits {}{typed}", view.patient);
+        text += &format!("To apply these limits: gateway limits {}{typed}", view.patient);
     }
-    said.trim_end().to_owned()
+    text.trim_end().to_owned()
 }
 
 /// Formats one alarm, such as `2026-12-20 03:12:04  SpO2 too low: 83 for 40 s`.

@@ -74,16 +74,16 @@ impl MessageArgs {
     /// Treats `P001 "text"` as `"text" --to P001`. Only a single patient id is accepted, so that an unquoted `all good`
     /// is not sent to every patient.
     fn resolve_positionals(&mut self) -> Result<(), ExitError> {
-        let said = "NOT SENT: to one patient: gateway message P001 \"TEXT\"; to several: gateway message \"TEXT\" --to P001,P002";
+        let message = "NOT SENT: to one patient: gateway message P001 \"TEXT\"; to several: gateway message \"TEXT\" --to P001,P002";
         let Some(text) = self.second.take() else {
             // A lone patient id means that the text was forgotten, so do not broadcast the id.
             let number = self.text.as_deref().and_then(|text| text.strip_prefix('P'));
             let is_id = self.to == "all" && number.is_some_and(|number| number.parse::<u32>().is_ok());
-            return if is_id { Err(exit::usage(said)) } else { Ok(()) };
+            return if is_id { Err(exit::usage(message)) } else { Ok(()) };
         };
         let first = self.text.replace(text).unwrap_or_default();
         if first.eq_ignore_ascii_case("all") || first.parse::<PatientId>().is_err() {
-            return Err(exit::usage(said));
+            return Err(exit::usage(message));
         }
         self.to = first;
         Ok(())
@@ -111,8 +111,8 @@ impl MessageArgs {
         let file = self.attach.as_deref().map(Outgoing::read).transpose().map_err(|stop| not_sent(&stop))?;
         let mut gateway = common.connect().await.map_err(|stop| not_sent(&stop))?;
         if !self.yes && can_ask() {
-            let whom = PatientNames::fetch(common).await.of(patient);
-            require_confirmation(false, &format!("Send to {whom}?"))?;
+            let patient_label = PatientNames::fetch(common).await.of(patient);
+            require_confirmation(false, &format!("Send to {patient_label}?"))?;
         }
         let (id, mut attachment) = (message_id(), None);
         if let Some(file) = file {
@@ -131,10 +131,10 @@ impl MessageArgs {
         let request = Request::Message { patient: patient.to_owned(), text, id, attachment, wait_ms };
         let sent: MessageView = gateway.ask(&request).await.map_err(|stop| match ExitError::exit_of(&stop) {
             Exit::Unavailable => {
-                let said = format!(
+                let message = format!(
                     "{stop}. The message may have been sent anyway; check with: gateway messages {patient}"
                 );
-                exit::unavailable(said)
+                exit::unavailable(message)
             }
             _ => not_sent(&stop),
         })?;
@@ -144,9 +144,9 @@ impl MessageArgs {
         // Fetch only the conversation's summary, so that no message is marked as read.
         let heading = Request::Messages { patient: patient.to_owned(), last: 0, before: None };
         let heading: Option<ConversationView> = gateway.ask(&heading).await.ok();
-        let whom =
+        let patient_label =
             heading.as_ref().map_or_else(|| patient.to_owned(), |one| name_and_id(&one.name, &one.patient));
-        line(&outcome(&sent, &whom, heading.as_ref().map(|heading| heading.computer)))?;
+        line(&outcome(&sent, &patient_label, heading.as_ref().map(|heading| heading.computer)))?;
         if heading.is_some_and(|heading| heading.question_since.is_some()) {
             line(&format!("This patient has a question that you have not read: gateway messages {patient}"))?;
         }
@@ -155,28 +155,30 @@ impl MessageArgs {
 }
 
 fn not_sent(stop: &ExitError) -> ExitError {
-    let said = stop.to_string();
-    exit::reworded(stop, format!("NOT SENT: {}", said.trim_start_matches("not done: ")))
+    let message = stop.to_string();
+    exit::reworded(stop, format!("NOT SENT: {}", message.trim_start_matches("not done: ")))
 }
 
 /// Describes the delivery state of a stored message.
-fn outcome(sent: &MessageView, whom: &str, computer: Option<Computer>) -> String {
+fn outcome(sent: &MessageView, patient_label: &str, computer: Option<Computer>) -> String {
     let number = sent.number;
     match (sent.state, computer) {
         _ if sent.as_notice => format!(
-            "message {number} is stored. {whom} has an older patient app: it gets the text as a notice, no files, and cannot answer"
+            "message {number} is stored. {patient_label} has an older patient app: it gets the text as a notice, no files, and cannot answer"
         ),
         (MessageState::Waiting, Some(Computer::Away)) => {
-            format!("message {number} is stored. {whom} is offline and gets it when they are back")
+            format!("message {number} is stored. {patient_label} is offline and gets it when they are back")
         }
         (MessageState::Waiting, Some(Computer::None)) => format!(
-            "message {number} is stored, but {whom} has no app paired: contact them directly, or pair one with gateway pair"
+            "message {number} is stored, but {patient_label} has no app paired: contact them directly, or pair one with gateway pair"
         ),
-        (MessageState::Waiting, _) => format!("message {number} is stored, and on its way to {whom}"),
-        _ if sent.attachment.is_some() => {
-            format!("message {number} was delivered to {whom}; its file follows automatically")
+        (MessageState::Waiting, _) => {
+            format!("message {number} is stored, and on its way to {patient_label}")
         }
-        _ => format!("message {number} was delivered to {whom}"),
+        _ if sent.attachment.is_some() => {
+            format!("message {number} was delivered to {patient_label}; its file follows automatically")
+        }
+        _ => format!("message {number} was delivered to {patient_label}"),
     }
 }
 
@@ -233,9 +235,9 @@ mod tests {
     #[test]
     fn output_explains_why_a_message_is_undelivered() {
         let waiting = MessageView { state: MessageState::Waiting, ..written(3, Some(""), "Hello") };
-        let said = |computer| outcome(&waiting, "P001", Some(computer));
-        assert!(said(Computer::Away).contains("gets it when they are back"));
-        assert!(said(Computer::None).contains("no app paired"));
+        let describe = |computer| outcome(&waiting, "P001", Some(computer));
+        assert!(describe(Computer::Away).contains("gets it when they are back"));
+        assert!(describe(Computer::None).contains("no app paired"));
         let notice = MessageView { as_notice: true, ..written(3, Some(""), "Hello") };
         assert!(outcome(&notice, "P001", None).contains("as a notice, no files, and cannot answer"));
     }

@@ -59,18 +59,18 @@ impl MessagesArgs {
             let text = format!("saved as {}, {}", path.display(), message_format::size(size));
             common.output(&json!({ "file": path.to_string_lossy(), "size": size }), &text)
         } else if let Some(message) = withdraw {
-            let said = |_: &MessageView| {
+            let render = |_: &MessageView| {
                 format!(
                     "message {message} is withdrawn; the patient may have read it, and sees that it was withdrawn"
                 )
             };
-            common.print(op::Withdraw { patient, message }, said).await
+            common.print(op::Withdraw { patient, message }, render).await
         } else if done {
             let operation = op::NeedsNoAnswer { patient: patient.clone() };
             common.print(operation, |count| message_format::settled(*count, &patient)).await
         } else {
-            let said = |one: &ConversationView| print::conversation(one, before, now);
-            common.print(op::Messages { patient, last, before }, said).await
+            let render = |one: &ConversationView| print::conversation(one, before, now);
+            common.print(op::Messages { patient, last, before }, render).await
         }
     }
 }

@@ -142,7 +142,7 @@ fn format_score(score: &News2View) -> String {
         Risk::Incomplete => "todo: ".into(),
         risk => format!("{} risk: ", risk.to_string().replace('_', " to ")),
     };
-    let mut said = format!("NEWS2 of {who}: {stands}\n{}\n\n", with_label(&risk, &score.response));
+    let mut text = format!("NEWS2 of {who}: {stands}\n{}\n\n", with_label(&risk, &score.response));
     let rows = score.parts.iter().map(|PartView { part, value, points, by, time }| {
         let from = match (value, by, time) {
             (None, ..) => "MISSING".into(),
@@ -151,18 +151,18 @@ fn format_score(score: &News2View) -> String {
         };
         [part.said().into(), value.clone().unwrap_or_else(|| "--".into()), or_dash(points), from]
     });
-    said += &table(["", "VALUE", "POINTS", "FROM"], rows);
+    text += &table(["", "VALUE", "POINTS", "FROM"], rows);
     if let Some(by) = &score.ordered_by {
-        said += &format!("\nSpO2 is scored on scale 2 (88 to 92 %), by order of {by}");
+        text += &format!("\nSpO2 is scored on scale 2 (88 to 92 %), by order of {by}");
     }
     if score.missing.is_empty() {
         let next = score.next.as_deref().map(time::exactly);
-        said += &or_empty(next, |next| format!("\nobserve again by {next}"));
+        text += &or_empty(next, |next| format!("\nobserve again by {next}"));
     } else {
         let flags: Vec<&str> = score.missing.iter().map(|part| flag(*part)).collect();
-        said += &format!("\nto complete it: gateway observe {id} {}", flags.join(" "));
+        text += &format!("\nto complete it: gateway observe {id} {}", flags.join(" "));
     }
-    said + &observations(score)
+    text + &observations(score)
 }
 
 /// Formats recent observations as a table. The score column is omitted for a child.

@@ -83,8 +83,8 @@ async fn check_running(target: &Target, start: &StartPlan) -> Result<(), ExitErr
     };
     let late = |_| {
         let folder = start.data_dir.display();
-        let said = format!("{folder} is in use, but no gateway answers there; see gateway.log in it");
-        exit::unavailable(said).coded(NOT_YOURS)
+        let message = format!("{folder} is in use, but no gateway answers there; see gateway.log in it");
+        exit::unavailable(message).coded(NOT_YOURS)
     };
     timeout(START_STOP_TIMEOUT, settled).await.map_err(late)?
 }
@@ -101,14 +101,14 @@ pub async fn show(form: OutputMode, target: &Target, welcome: Option<String>) ->
         return super::replica::show(false, &view);
     }
     let closed = gateway_console::run(form, target, welcome).await?;
-    let said = match closed {
+    let message = match closed {
         Closed::View => {
             "The console is closed; the gateway keeps running while you are logged in. To reopen the console: gateway. To run as a service: gateway install"
         }
         Closed::Gateway => "The gateway is stopped: no patients are monitored. To start it again: gateway",
     };
     // A closed standard output is not an error here.
-    writeln!(io::stdout(), "{said}").ok();
+    writeln!(io::stdout(), "{message}").ok();
     Ok(Exit::Done)
 }
 
@@ -134,9 +134,9 @@ async fn select_gateway(args: &RunArgs) -> Result<SelectedGateway, ExitError> {
     let target = Target { id: args.id.clone(), data_dir: None };
     match target.connect().await {
         Ok(_) if has_settings(args) => {
-            let said = "nothing was started or changed: a gateway is running with another data directory, see `gateway status`. \
+            let message = "nothing was started or changed: a gateway is running with another data directory, see `gateway status`. \
                         To apply these flags to it, add --data-dir DIR (for a service, pass them to `gateway install`). For a new gateway, add --create --id ID";
-            Err(exit::usage(said))
+            Err(exit::usage(message))
         }
         Ok(_) => Ok(SelectedGateway::Running(target)),
         Err(stop) if stop.code() == Some(NOT_YOURS) || ExitError::exit_of(&stop) == Exit::Usage => Err(stop),
@@ -210,11 +210,11 @@ pub(super) async fn start_gateway(
 }
 
 fn service_settings_error(service: &Service) -> ExitError {
-    let said = format!(
+    let message = format!(
         "this gateway is the service {}; to change its settings, pass these flags to: gateway install",
         service.name
     );
-    exit::usage(said)
+    exit::usage(message)
 }
 
 async fn restart(target: &Target, start: &StartPlan) -> Result<(), ExitError> {
@@ -260,11 +260,11 @@ pub(super) async fn stop_gateway(mut client: Client) -> Result<(), ExitError> {
 /// Waits until a gateway started as a service responds.
 pub(super) async fn wait_for(start: &StartPlan, service: &Service) -> Result<(), ExitError> {
     timeout(START_STOP_TIMEOUT, start.target().connect_again(POLL_INTERVAL)).await.map(drop).map_err(|_| {
-        let said = format!(
+        let message = format!(
             "the service was started, but the gateway does not respond; see its log: {}",
             service.log()
         );
-        exit::unavailable(said)
+        exit::unavailable(message)
     })
 }
 

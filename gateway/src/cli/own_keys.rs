@@ -127,13 +127,13 @@ pub(super) fn format_keys(keys: &[OwnKeyView]) -> String {
             key.note.clone().or_else(|| key.fingerprint.clone()).unwrap_or_default(),
         ]
     };
-    let mut said = table(["KEY", "STATE", "MADE", "CLIENTS", "FINGERPRINT"], keys.iter().map(row));
+    let mut text = table(["KEY", "STATE", "MADE", "CLIENTS", "FINGERPRINT"], keys.iter().map(row));
     let mut behind: BTreeMap<&Holder, Vec<&str>> = BTreeMap::new();
     for key in keys {
         key.held_by.iter().for_each(|holder| behind.entry(holder).or_default().push(&key.name));
     }
     if behind.is_empty() {
-        return said;
+        return text;
     }
     let row = |(holder, keys): (&&Holder, &Vec<&str>)| {
         let Holder { kind, client, patient, takes_keys } = holder;
@@ -145,16 +145,16 @@ pub(super) fn format_keys(keys: &[OwnKeyView]) -> String {
         let next = if *takes_keys { "updates automatically when it connects" } else { "update its program" };
         [who, keys.join(", "), next.into()]
     };
-    said += "\n";
-    said += &table(["STILL ON OLD KEYS", "WHICH", "NEXT"], behind.iter().take(MAX_LISTED_CLIENTS).map(row));
+    text += "\n";
+    text += &table(["STILL ON OLD KEYS", "WHICH", "NEXT"], behind.iter().take(MAX_LISTED_CLIENTS).map(row));
     if behind.len() > MAX_LISTED_CLIENTS {
-        said += &format!("and {} more: --json names all\n", behind.len() - MAX_LISTED_CLIENTS);
+        text += &format!("and {} more: --json names all\n", behind.len() - MAX_LISTED_CLIENTS);
     }
     if behind.keys().any(|holder| !holder.takes_keys) {
-        said += "\nA client that cannot be updated must pair again to get new login and alert keys.\n";
+        text += "\nA client that cannot be updated must pair again to get new login and alert keys.\n";
     }
     if behind.iter().any(|(holder, keys)| !holder.takes_keys && keys.contains(&"tls")) {
-        said += "For tls, --replace is not enough: `gateway revoke ID` for all such apps, then `gateway pair ID` for each.\n";
+        text += "For tls, --replace is not enough: `gateway revoke ID` for all such apps, then `gateway pair ID` for each.\n";
     }
-    said
+    text
 }

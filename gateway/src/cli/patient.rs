@@ -154,8 +154,8 @@ impl DetailArgs {
     }
 }
 
-pub(super) async fn patient(verb: PatientCommand) -> Result<(), ExitError> {
-    let (common, request) = match verb {
+pub(super) async fn patient(command: PatientCommand) -> Result<(), ExitError> {
+    let (common, request) = match command {
         PatientCommand::Add { common, called, patient, known } => {
             (common, Request::Admit { patient, person: known.into_details(Some(called)) })
         }
@@ -314,7 +314,7 @@ pub(super) async fn clinic(
     name: Option<String>,
     phone: Option<String>,
 ) -> Result<(), ExitError> {
-    let said = |clinic: &ClinicView| {
+    let render = |clinic: &ClinicView| {
         match clinic {
         ClinicView { name: None, phone: None } => {
             "the clinic's details are not entered yet; patients see them on their screens: gateway clinic --name \"NAME\" --phone NUMBER"
@@ -326,7 +326,7 @@ pub(super) async fn clinic(
         }
     }
     };
-    common.print(op::Clinic { name, phone }, said).await
+    common.print(op::Clinic { name, phone }, render).await
 }
 
 #[cfg(test)]

@@ -37,17 +37,18 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
         Some(reached) if reached == listen => reached.clone(),
         Some(reached) => format!("{listen}, from elsewhere {reached}"),
     };
-    let mut said = format!("gateway of {doctor}   {gateway} (version {version}, up {uptime}, process {pid})");
-    said.extend(status.profile.map(|profile| format!("\nprofile     {profile:?}").to_lowercase()));
+    let mut message =
+        format!("gateway of {doctor}   {gateway} (version {version}, up {uptime}, process {pid})");
+    message.extend(status.profile.map(|profile| format!("\nprofile     {profile:?}").to_lowercase()));
 
     let (connected, paired) = (status.patients_connected, status.patients_paired);
     let address = port(&status.patients_listen, &status.patients_address);
-    said += &format!("\npatients    {connected} of {paired} connected   port {address}");
+    message += &format!("\npatients    {connected} of {paired} connected   port {address}");
     let reach = status.reach.and_then(|reach| reach.said(Duration::ZERO).into_iter().next());
-    said.extend(reach.map(|reach| format!("\nemergencies {reach}")));
+    message.extend(reach.map(|reach| format!("\nemergencies {reach}")));
     if let Some(LastDrillView { time, recipients, reached }) = &status.last_drill {
         let time = time::exactly(time);
-        said += &format!("\nlast drill  {time}: {reached} of {recipients} patients were reached");
+        message += &format!("\nlast drill  {time}: {reached} of {recipients} patients were reached");
     }
 
     let (connected, paired) = (status.wearables_connected, status.wearables_paired);
@@ -55,72 +56,72 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
         Some(second) if second.state == ReplicaState::Replaced => "closed: this primary is superseded".into(),
         _ => port(&status.wearables_listen, &status.wearables_address),
     };
-    said += &format!("\nwearables   {connected} of {paired} connected   port {address}");
+    message += &format!("\nwearables   {connected} of {paired} connected   port {address}");
     let legacy = status.legacy.as_ref().and_then(|legacy| legacy.listen.as_ref());
-    said.extend(legacy.map(|listen| format!("\nold devices port {listen}, insecure link")));
-    said.extend(status.hospital.iter().map(|hospital| format!("\nhospital    {}", hospital.said())));
-    said.extend(status.web.iter().map(|web| format!("\nbrowsers    {web}   to sign in: gateway web")));
-    said.extend(status.metrics.iter().map(|at| format!("\nmetrics     http://{at}/metrics")));
+    message.extend(legacy.map(|listen| format!("\nold devices port {listen}, insecure link")));
+    message.extend(status.hospital.iter().map(|hospital| format!("\nhospital    {}", hospital.said())));
+    message.extend(status.web.iter().map(|web| format!("\nbrowsers    {web}   to sign in: gateway web")));
+    message.extend(status.metrics.iter().map(|at| format!("\nmetrics     http://{at}/metrics")));
 
     let (samples, size) = (pluralise(status.samples, "sample"), bytes(status.store_bytes));
-    said += &format!("\nstorage     {storage}, {samples} in {size}");
+    message += &format!("\nstorage     {storage}, {samples} in {size}");
     let days_left = status.days_left.filter(|days| *days < 10_000);
-    said.extend(days_left.map(|days| format!(", room for {}", pluralise(days, "more day"))));
-    said += &format!("; {samples_stored} since start   {data_dir}\nkey         {}", status.key_protection);
+    message.extend(days_left.map(|days| format!(", room for {}", pluralise(days, "more day"))));
+    message += &format!("; {samples_stored} since start   {data_dir}\nkey         {}", status.key_protection);
     if !status.alert_key.is_empty() {
-        said += &format!("\nalert key   {}", status.alert_key);
+        message += &format!("\nalert key   {}", status.alert_key);
     }
-    said += &format!("\nrefused     {}", refused(status, called));
+    message += &format!("\nrefused     {}", refused(status, called));
 
     if let Some(BackupView { age_ms: Some(age), folder: Some(folder), .. }) = &status.backup {
-        said += &format!("\nbackup      {} old, in {folder}", duration(*age));
+        message += &format!("\nbackup      {} old, in {folder}", duration(*age));
     }
     if let Some(second) = &status.second {
-        said += &format!("\nsecond      {}: {}", second.address, time::localised(&second.said(), now));
+        message += &format!("\nsecond      {}: {}", second.address, time::localised(&second.said(), now));
     }
-    said.extend(status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said())));
-    said.extend(status.central.iter().map(|one| format!("\ncentre      {}", one.said())));
+    message.extend(status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said())));
+    message.extend(status.central.iter().map(|one| format!("\ncentre      {}", one.said())));
     let servers = status.channels.iter().filter(|channel| channel.who.is_none());
-    said.extend(servers.map(|one| format!("\nchannel     {}: {}", one.channel, one.said())));
+    message.extend(servers.map(|one| format!("\nchannel     {}: {}", one.channel, one.said())));
 
-    said.extend(status.storage_checking.iter().map(|table| {
+    message.extend(status.storage_checking.iter().map(|table| {
         format!("\nchecking    the database (now {table}) after an unclean shutdown; no action is needed")
     }));
     if status.to_take_over > 0 {
         let samples = pluralise(status.to_take_over, "sample");
-        said += &format!(
+        message += &format!(
             "\ntaking over data from the previous version: {samples} left; monitoring continues meanwhile"
         );
     }
     for worry in status.all_worries() {
-        said += &format!("\nWARNING     {}", time::localised(&worry, now));
+        message += &format!("\nWARNING     {}", time::localised(&worry, now));
     }
     // Every label is padded to the same width, so split there and wrap the rest.
     let line = |line: &str| match line.split_at_checked("storage     ".len()) {
         Some((label, text)) => with_label(label, text),
         None => line.to_owned(),
     };
-    said.lines().map(line).collect::<Vec<_>>().join("\n")
+    message.lines().map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// Summarises refused connections: the total, the harmless ones, and the clients that need pairing.
 fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
     let refused = status.refused.saturating_sub(status.refused_before_pairing);
-    let mut said = format!("{refused} since start");
+    let mut text = format!("{refused} since start");
     if status.refused_before_pairing > 0 {
         let count = status.refused_before_pairing;
-        said +=
+        text +=
             &format!(", plus {count} from wearables that were waiting for their code and have since paired");
     }
     if status.refused_resumptions > 0 && status.replaced_since.is_none() {
         let count = status.refused_resumptions;
-        said += &format!("; {count} only had to log in again, as after a restore or a revocation");
+        text += &format!("; {count} only had to log in again, as after a restore or a revocation");
     }
     if refused > status.refused_resumptions {
-        said += "; who and why: gateway refusals";
+        text += "; who and why: gateway refusals";
     }
     for NotPaired { kind, id, source } in &status.not_paired {
-        said += &if kind == "patient" {
+        text += &if kind == "patient" {
             format!("\nnot paired  the app of {id}, from {source}: gateway pair {id}")
         } else {
             let name = Some(called(id)).filter(|name| name != id).unwrap_or_else(|| format!("{id:.8}"));
@@ -128,9 +129,9 @@ fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
         };
     }
     if !status.not_paired.is_empty() {
-        said += "\n            These were revoked, or paired after the restored backup was made. Admit their patients and pair them again, or switch them off";
+        text += "\n            These were revoked, or paired after the restored backup was made. Admit their patients and pair them again, or switch them off";
     }
-    said
+    text
 }
 
 pub(super) fn firmware(images: &[ImageView], called: impl Fn(&str) -> String) -> String {
@@ -208,7 +209,7 @@ mod tests {
         let (beds, samples) = ([legacy_bed()], [legacy_sample(true)]);
         let devices =
             |is_wide| wearables(&[legacy_device_view()], &beds, protocol::time::UnixMillis(0), is_wide);
-        for (said, part) in [
+        for (output, part) in [
             (patients(&beds, false), "not ECG, SpO2 or respiration\n~ insecure link: P001"),
             (patients(&beds, true), "body temperature 36.6 °C (insecure link)"),
             (vitals(&samples, &mut None), "36.6~  insecure link, replayed"),
@@ -218,7 +219,7 @@ mod tests {
             (devices(false), "insecure link"),
             (devices(true), "  insecure link\n"),
         ] {
-            assert!(said.contains(part) && !said.contains('?'), "{part} in {said}");
+            assert!(output.contains(part) && !output.contains('?'), "{part} in {output}");
         }
     }
 
@@ -227,7 +228,7 @@ mod tests {
         let of_skin = serde_json::to_string(&legacy_bed()).unwrap().replace("body temp", "skin temp");
         let beds = [serde_json::from_str(&of_skin.replace("P001", "P002")).unwrap(), legacy_bed()];
         let samples = beds.each_ref().map(|bed| bed.last_vitals.clone().unwrap());
-        for (said, part) in [
+        for (output, part) in [
             (patients(&beds[..1], false), "RESP  SKIN"),
             (patients(&beds, false), "RESP  TEMP"),
             (patients(&beds, false), "SKIN, not body: P002\n"),
@@ -235,7 +236,7 @@ mod tests {
             (vitals(&samples, &mut None), "SKIN, not body"),
             (vitals(&samples[1..], &mut Some(true)), "body, not skin"),
         ] {
-            assert!(said.contains(part), "{part} in {said}");
+            assert!(output.contains(part), "{part} in {output}");
         }
     }
 
@@ -244,7 +245,7 @@ mod tests {
         let beds = ["p_10", "p_2"].map(|id| hospital_bed(id, protocol::reading::Method::DIRECT, Some(0.4)));
         let samples = [beds[0].last_vitals.clone().unwrap()];
         let devices = ["p_10", "p_2"].map(hospital_device);
-        for (said, part) in [
+        for (output, part) in [
             (patients(&beds, false), "121/78"),
             (patients(&beds, false), "0.40  connected\np_10"),
             (patients(&beds, false), "gateway patient edit p_2 --name"),
@@ -254,8 +255,8 @@ mod tests {
             (wearables(&devices, &beds, protocol::time::UnixMillis(0), true), "through a broker\nh_p_10"),
         ] {
             assert!(
-                said.contains(part) && !said.contains('?') && !said.contains("insecure"),
-                "{part} in {said}"
+                output.contains(part) && !output.contains('?') && !output.contains("insecure"),
+                "{part} in {output}"
             );
         }
         assert_eq!(csv(&[], true).split(',').position(|title| title == "origin"), Some(23));

@@ -49,8 +49,8 @@ pub enum AlertsCommand {
     },
 }
 
-pub(super) async fn alerts(verb: AlertsCommand) -> Result<Exit, ExitError> {
-    match verb {
+pub(super) async fn alerts(command: AlertsCommand) -> Result<Exit, ExitError> {
+    match command {
         AlertsCommand::Export { common, alert, out } => {
             let proof = common.call(op::Proof { alert }).await?;
             match out {
@@ -101,45 +101,45 @@ const MAX_RECEIPTS: usize = 50;
 fn format_verdict(verdict: &Verdict, key_is_known: bool) -> String {
     let Verdict { alert, text, created, recipients, decrypted, acknowledged, gateway_key, .. } = verdict;
     let now = now();
-    let mut said = String::new();
+    let mut message = String::new();
     if !verdict.wrong.is_empty() {
-        said += "NOT PROVED: the file is not as the gateway wrote it\n";
+        message += "NOT PROVED: the file is not as the gateway wrote it\n";
     }
     let kind = match verdict.kind {
         _ if verdict.drill => "drill",
         AlertKind::Emergency => "EMERGENCY",
         AlertKind::Message => "announcement",
     };
-    said += &print::heading(created, kind, alert, text);
-    said += &if verdict.drill {
+    message += &print::heading(created, kind, alert, text);
+    message += &if verdict.drill {
         format!("  {decrypted} of {recipients} were reached\n")
     } else {
         format!("  {acknowledged} of {recipients} have read it; it has reached {decrypted}\n")
     };
     for Received { patient, stage, time } in verdict.received.iter().take(MAX_RECEIPTS) {
         let how = if verdict.drill || stage != "acknowledged" { "reached" } else { "read" };
-        said += &format!("  {how}: {patient}  {}\n", time::exactly(time));
+        message += &format!("  {how}: {patient}  {}\n", time::exactly(time));
     }
     if let Some(more) = verdict.received.len().checked_sub(MAX_RECEIPTS + 1) {
-        said += &format!("  and {} more: --json\n", more + 1);
+        message += &format!("  and {} more: --json\n", more + 1);
     }
     if !verdict.received.is_empty() {
-        said += "  (these are the receipts' arrival times: later than the reading if the patient app was offline, or resent its receipt after a restore)\n";
+        message += "  (these are the receipts' arrival times: later than the reading if the patient app was offline, or resent its receipt after a restore)\n";
     }
     let label = if verdict.drill { "not reached" } else { "not read" };
     for Missing { patient, reason, .. } in &verdict.missing {
-        said += &format!("  {label}: {patient}  {}\n", time::localised(reason, now));
+        message += &format!("  {label}: {patient}  {}\n", time::localised(reason, now));
     }
     if verdict.wrong.is_empty() {
         let proved =
             if key_is_known { "PROVED by signatures" } else { "PROVED if the key below is your gateway's" };
-        said += &format!("  {proved}, as of {}\n", time::exactly(&verdict.exported));
+        message += &format!("  {proved}, as of {}\n", time::exactly(&verdict.exported));
     }
-    said += &format!("  gateway's key {gateway_key}\n");
+    message += &format!("  gateway's key {gateway_key}\n");
     if !key_is_known {
-        said += "  Compare this key with those that `gateway keys list alert` shows on the gateway: a forged file has a different key\n";
+        message += "  Compare this key with those that `gateway keys list alert` shows on the gateway: a forged file has a different key\n";
     }
-    said
+    message
 }
 
 pub(super) async fn drill(common: &CommonArgs, wait: Duration) -> Result<Exit, ExitError> {
@@ -155,15 +155,15 @@ pub(super) async fn drill(common: &CommonArgs, wait: Duration) -> Result<Exit, E
 
 fn format_drill(view: &DrillView, called: &PatientNames) -> String {
     let DrillView { drill, time, recipients, reached, .. } = view;
-    let mut said = format!("{}  drill  {drill}\n", time::exactly(time));
+    let mut text = format!("{}  drill  {drill}\n", time::exactly(time));
     let latency = print::latency(view.p50_ms, view.last_ms);
-    said += &format!("  an emergency would reach {reached} of {recipients} now{latency}\n");
+    text += &format!("  an emergency would reach {reached} of {recipients} now{latency}\n");
     let now = now();
     for Missing { patient, reason, .. } in &view.missing {
-        said += &format!("  NOT REACHED: {}  {}\n", called.of(patient), time::localised(reason, now));
+        text += &format!("  NOT REACHED: {}  {}\n", called.of(patient), time::localised(reason, now));
     }
     if !view.recorded {
-        said += "  NOT RECORDED: the gateway cannot write to its disk, so there is no proof of this test broadcast\n";
+        text += "  NOT RECORDED: the gateway cannot write to its disk, so there is no proof of this test broadcast\n";
     }
-    said
+    text
 }

@@ -196,8 +196,8 @@ pub enum CertCommand {
     Revoke(DeviceArgs),
 }
 
-pub(super) async fn provision(verb: ProvisionCommand) -> Result<(), ExitError> {
-    let (request, common) = match verb {
+pub(super) async fn provision(command: ProvisionCommand) -> Result<(), ExitError> {
+    let (request, common) = match command {
         ProvisionCommand::Start { whose, common } => {
             (Request::ProvisionStart { assignment: whose.read(&common)?.unwrap_or_default() }, common)
         }
@@ -223,13 +223,13 @@ pub(super) async fn provision(verb: ProvisionCommand) -> Result<(), ExitError> {
         }
         ProvisionCommand::Reset(named) => return reset(named).await,
         ProvisionCommand::FactoryReset(named) => {
-            let said = |ResetView { name, erased_samples }: &ResetView| {
+            let render = |ResetView { name, erased_samples }: &ResetView| {
                 format!(
                     "{name} is erased and revoked; it had {}. Only the device's memory was erased: the patient's record stays",
                     pluralise(erased_samples.unwrap_or_default(), "unsent sample")
                 )
             };
-            return run_confirmed(&named, |device, confirmed| op::FactoryReset { device, confirmed }, said)
+            return run_confirmed(&named, |device, confirmed| op::FactoryReset { device, confirmed }, render)
                 .await;
         }
         ProvisionCommand::List(common) => return common.print(op::Devices {}, |all| devices(all)).await,
@@ -241,21 +241,21 @@ pub(super) async fn provision(verb: ProvisionCommand) -> Result<(), ExitError> {
         }
         ProvisionCommand::ImportManifest { files, key, common } => return import(&common, &files, key).await,
         ProvisionCommand::Simulate(common) => {
-            let said = |view: &JobView| {
+            let render = |view: &JobView| {
                 format!(
                     "SIMULATED: a mock station made a configuration and pushed it; a device applied it and tested its connection, in {} ms",
                     view.took_ms.unwrap_or_default()
                 )
             };
-            return common.print(op::ProvisionSimulate {}, said).await;
+            return common.print(op::ProvisionSimulate {}, render).await;
         }
     };
     let people = people(&common).await.unwrap_or_default();
-    let said = |view: &JobView| {
+    let render = |view: &JobView| {
         warn_if_additional_wearable(view, &people);
         format_job(view, &PatientNames::of_people(&people))
     };
-    let view = common.print_response(&request, said).await.map_err(|stop| match stop.code() {
+    let view = common.print_response(&request, render).await.map_err(|stop| match stop.code() {
         Some("not_started") => exit::failed(format!("{stop}: gateway provision start --patient ID")),
         _ => stop,
     })?;
@@ -273,14 +273,14 @@ pub(super) async fn provision(verb: ProvisionCommand) -> Result<(), ExitError> {
     Ok(())
 }
 
-pub(super) async fn cert(verb: CertCommand) -> Result<(), ExitError> {
-    match verb {
+pub(super) async fn cert(command: CertCommand) -> Result<(), ExitError> {
+    match command {
         CertCommand::List(common) => common.print(op::Certificates {}, |all| certificates(all)).await,
         CertCommand::Rotate { name, common } => {
-            let said = |CertificateView { name, expires, .. }: &CertificateView| {
+            let render = |CertificateView { name, expires, .. }: &CertificateView| {
                 format!("{name} has a new certificate, until {}; the old one is revoked", day(expires))
             };
-            common.print(op::RotateCertificate { device: name }, said).await
+            common.print(op::RotateCertificate { device: name }, render).await
         }
         CertCommand::Revoke(named) => reset(named).await,
     }
@@ -305,10 +305,10 @@ fn scanned_line() -> Result<String, ExitError> {
 async fn reset(named: DeviceArgs) -> Result<(), ExitError> {
     // As with `gateway revoke`, scripts need no `--yes`, so that a missing flag cannot block revoking a stolen device.
     let named = DeviceArgs { yes: named.yes || !can_ask(), ..named };
-    let said = |reset: &ResetView| {
+    let render = |reset: &ResetView| {
         format!("{} is revoked and Not Provisioned; its certificates are no longer accepted", reset.name)
     };
-    run_confirmed(&named, |device, confirmed| op::ProvisionReset { device, confirmed }, said).await
+    run_confirmed(&named, |device, confirmed| op::ProvisionReset { device, confirmed }, render).await
 }
 
 /// Runs a destructive operation in two steps: the gateway describes its effect, and executes it after the user
@@ -316,7 +316,7 @@ async fn reset(named: DeviceArgs) -> Result<(), ExitError> {
 async fn run_confirmed<O: Operation>(
     named: &DeviceArgs,
     request: impl Fn(String, bool) -> O,
-    said: impl FnOnce(&O::Response) -> String,
+    render: impl FnOnce(&O::Response) -> String,
 ) -> Result<(), ExitError> {
     let DeviceArgs { device, yes, common } = named;
     warn_of_wearers(common, std::slice::from_ref(device)).await;
@@ -327,12 +327,12 @@ async fn run_confirmed<O: Operation>(
         let question = PatientNames::fetch(common).await.expand_ids(&would.to_string());
         require_confirmation(false, &format!("{question} Continue?"))?;
     }
-    common.print(request(device.clone(), true), said).await
+    common.print(request(device.clone(), true), render).await
 }
 
 async fn import(common: &CommonArgs, files: &[PathBuf], key: Option<PathBuf>) -> Result<(), ExitError> {
     let key = key.as_deref().map(read_public_key).transpose()?;
-    let said = |ManifestView { serial, device, simulated, verified, is_new }: &ManifestView| {
+    let render = |ManifestView { serial, device, simulated, verified, is_new }: &ManifestView| {
         let (mark, known) =
             (if *simulated { "SIMULATED " } else { "" }, if *is_new { "" } else { ", already imported" });
         let signed = if *verified {
@@ -345,7 +345,7 @@ async fn import(common: &CommonArgs, files: &[PathBuf], key: Option<PathBuf>) ->
     for path in files {
         let manifest = file::read_text(path, manifest::MAX_MANIFEST_BYTES)
             .map_err(|error| exit::in_file(Exit::Usage, path, error))?;
-        let imported = common.print(op::ImportManifest { manifest, key: key.clone() }, said).await;
+        let imported = common.print(op::ImportManifest { manifest, key: key.clone() }, render).await;
         imported.map_err(|stop| exit::in_file(ExitError::exit_of(&stop), path, stop))?;
     }
     Ok(())
@@ -353,26 +353,26 @@ async fn import(common: &CommonArgs, files: &[PathBuf], key: Option<PathBuf>) ->
 
 fn format_job(view: &JobView, called: &PatientNames) -> String {
     let JobView { state, patient, device, remaining_s, took_ms, .. } = view;
-    let whose = patient.as_ref().map_or_else(|| "a new bed".into(), |patient| called.of(patient));
+    let patient_label = patient.as_ref().map_or_else(|| "a new bed".into(), |patient| called.of(patient));
     let (device, left) = (device.as_deref().unwrap_or_default(), countdown(*remaining_s));
     let device = if patient.as_deref() == Some(device) { "the patient app" } else { device };
     let next = "then here: gateway provision enter CODE (or scan TEXT)";
     match (state, took_ms) {
-        (_, Some(ms)) => format!("{state}: {device} is connected for {whose}, after {ms} ms"),
+        (_, Some(ms)) => format!("{state}: {device} is connected for {patient_label}, after {ms} ms"),
         (State::Provisioned, _) => format!(
-            "{state}: {device} has connected for {whose} after all; `gateway provision reset` undoes that"
+            "{state}: {device} has connected for {patient_label} after all; `gateway provision reset` undoes that"
         ),
         (State::ReadyToPair, _) => {
             let nameless = patient.is_none().then(|| {
                 format!("\nThis admits a patient without a name. {SPARE}; to stop: gateway provision cancel")
             });
             format!(
-                "{state} for {whose}, {left}{}\non the device: wearable --provision (or patient --provision)\n{next}",
+                "{state} for {patient_label}, {left}{}\non the device: wearable --provision (or patient --provision)\n{next}",
                 nameless.unwrap_or_default()
             )
         }
         (State::Reprovisioning, _) => format!(
-            "{state} {device} for {whose}, {left}\nif it shows no code by itself, start it with --provision\n{next}"
+            "{state} {device} for {patient_label}, {left}\nif it shows no code by itself, start it with --provision\n{next}"
         ),
         _ => "provisioning is cancelled; the device keeps its previous configuration".into(),
     }

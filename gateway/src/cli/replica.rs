@@ -73,8 +73,8 @@ pub enum ReplicaCommand {
     },
 }
 
-pub(super) async fn execute(verb: Option<ReplicaCommand>, common: CommonArgs) -> Result<Exit, ExitError> {
-    match verb {
+pub(super) async fn execute(command: Option<ReplicaCommand>, common: CommonArgs) -> Result<Exit, ExitError> {
+    match command {
         None => print_status(&common, common.call(op::Second {}).await?).await,
         Some(ReplicaCommand::Follow { common, on, no_start, settings }) => {
             follow(&common, on, no_start, *settings).await.map(|()| Exit::Done)
@@ -103,14 +103,14 @@ pub(super) fn show(as_json: bool, view: &ReplicaView) -> Result<Exit, ExitError>
         json(view)?;
     } else {
         let which = if view.is_this_machine { "This is the replica" } else { "The replica" };
-        let mut said = format!("{which}, at {}: {}.", view.address, format_state(view));
+        let mut text = format!("{which}, at {}: {}.", view.address, format_state(view));
         if !view.lacks.is_empty() {
-            said += &(lacking(&view.lacks) + " Set that up on the replica too.");
+            text += &(lacking(&view.lacks) + " Set that up on the replica too.");
         }
         if view.is_this_machine && view.trouble.is_some() {
-            said += "\nIf the primary has failed, run here: gateway take-over";
+            text += "\nIf the primary has failed, run here: gateway take-over";
         }
-        line(&time::localised(&said, now()))?;
+        line(&time::localised(&text, now()))?;
     }
     Ok(if view.state == ReplicaState::InStep { Exit::Done } else { Exit::InPart })
 }
@@ -136,16 +136,16 @@ async fn follow(
     settings: SettingArgs,
 ) -> Result<(), ExitError> {
     let args = RunArgs { settings, create: true, ..common.run_args() };
-    let whose =
+    let usage_error =
         || exit::usage("specify which gateway to replicate, for example: gateway second follow --id D001");
     let start = args.start().map_err(|stop| {
-        if args.id.is_none() && ExitError::exit_of(&stop) == Exit::Usage { whose() } else { stop }
+        if args.id.is_none() && ExitError::exit_of(&stop) == Exit::Usage { usage_error() } else { stop }
     })?;
     let config = start.config()?;
     let is_running = datadir::is_in_use(&start.data_dir);
     if is_running && !is_replica_dir(&start.data_dir) {
-        let said = "a gateway runs here; run this command on the OTHER machine. If this is a superseded primary, stop it first: gateway stop";
-        return Err(exit::unavailable(said));
+        let message = "a gateway runs here; run this command on the OTHER machine. If this is a superseded primary, stop it first: gateway stop";
+        return Err(exit::unavailable(message));
     }
     if is_running && (on.is_some() || start.is_changed) {
         return Err(exit::unavailable(
@@ -210,15 +210,15 @@ async fn remove(common: &CommonArgs, yes: bool) -> Result<(), ExitError> {
     let mut gateway = common.connect().await?;
     let view: Option<ReplicaView> = gateway.ask(&Request::Second {}).await?;
     require_confirmation(yes || view.is_none(), "Remove the replica? It will receive no further changes.")?;
-    let was_told: bool = gateway.ask(&Request::RemoveSecond {}).await?;
-    let untold = if was_told { "" } else { ", but could not be notified" };
+    let was_notified: bool = gateway.ask(&Request::RemoveSecond {}).await?;
+    let caveat = if was_notified { "" } else { ", but could not be notified" };
     let text = match view {
         None => "This gateway no longer responds to the former primary.",
         Some(_) => &format!(
-            "The replica is removed{untold}. It STILL HAS all records: on that machine, run gateway stop and delete its data directory."
+            "The replica is removed{caveat}. It STILL HAS all records: on that machine, run gateway stop and delete its data directory."
         ),
     };
-    common.output(&json!({ "was_told": was_told }), text)
+    common.output(&json!({ "was_told": was_notified }), text)
 }
 
 /// Makes this machine the primary. Works on a running or stopped replica, and on a superseded primary.
@@ -240,10 +240,10 @@ pub(super) async fn take_over(common: &CommonArgs, yes: bool) -> Result<(), Exit
             );
             require_confirmation(yes, &question)?;
         }
-        let said = |_: &String| {
+        let render = |_: &String| {
             "this is the primary again: patients and wearables switch to it as they reconnect, and the other copy is superseded".into()
         };
-        return common.print(op::TakeOver {}, said).await;
+        return common.print(op::TakeOver {}, render).await;
     };
     // Wait a few seconds: detecting a failed primary takes time, and a live one may still have changes to send.
     for _ in 0..50 {
@@ -290,8 +290,8 @@ async fn await_promotion(folder: &Path) -> Result<Status, ExitError> {
         None
     };
     timeout(START_STOP_TIMEOUT, answered).await.ok().flatten().ok_or_else(|| {
-        let said = "this machine has taken over, but its gateway is NOT RUNNING; to start it, or to see why it fails: gateway";
-        exit::unavailable(said)
+        let message = "this machine has taken over, but its gateway is NOT RUNNING; to start it, or to see why it fails: gateway";
+        exit::unavailable(message)
     })
 }
 

@@ -52,9 +52,10 @@ pub(super) async fn restore(typed: &RestoreOptions) -> Result<Exit, ExitError> {
     if typed.only_look {
         return inspect_backup(&found, &key, typed.json).await;
     }
-    let say = |done: u64, all: u64| progress(&format!("restoring: {} of {}", bytes(done), bytes(all)));
+    let on_progress =
+        |done: u64, all: u64| progress(&format!("restoring: {} of {}", bytes(done), bytes(all)));
     let clearing = remove_on_signal(staging_dir(&data_dir)?, io::stderr().is_terminal(), Exit::Failed)?;
-    let restored = found.restore(&key, &data_dir, now(), say).await;
+    let restored = found.restore(&key, &data_dir, now(), on_progress).await;
     clearing.abort();
     progress("");
     let restored = restored?;
@@ -129,12 +130,12 @@ async fn inspect_backup(found: &BackupSource, key: &RecoveryKey, json: bool) -> 
         symlink(samples, folder.join("samples")).map_err(exit::failed)?;
         let restored = found.summarise(&store, &folder, 0).await?;
         let _shown = BackupViewer::start(data_dir, store).await.map_err(exit::failed)?;
-        let said = format!(
+        let message = format!(
             "The backup opens. {}\n\nLook at it from another terminal, for instance:\n\n    gateway vitals P001 --data-dir {}\n\nCtrl-C ends this; nothing is changed.",
             summary(&restored),
             folder.display()
         );
-        if json { super::json(&restored)? } else { line(&said)? }
+        if json { super::json(&restored)? } else { line(&message)? }
         std::future::pending().await
     }
     .await;
@@ -168,20 +169,20 @@ fn summary(restored: &Restored) -> String {
 }
 
 fn format_instructions(restored: &Restored, start: &str) -> String {
-    let mut said = format!("The gateway is restored in {}.\n{}\n", restored.data_dir, summary(restored));
+    let mut text = format!("The gateway is restored in {}.\n{}\n", restored.data_dir, summary(restored));
     if restored.lost_files > 0 {
-        said += &format!(
+        text += &format!(
             "\nDamaged in the backup: {}. About one hour of vitals per file is MISSING. Keep the backup; more may be recoverable.\n",
             pluralise(restored.lost_files, "file")
         );
     }
     if let Some(until) = &restored.lacks_samples_until {
         let until = time::exactly(until);
-        said += &format!(
+        text += &format!(
             "\nVitals from before {until}, stored by the previous version, were not in the backup yet.\n"
         );
     }
-    said += &format!(
+    text += &format!(
         "\nStart it with the command noted with the recovery key: the backup does not include its flags.\n\
          If none was noted, and patient apps and wearables connected over the network:\n\n    {start} --lan\n\nThen:\n\n"
     );
@@ -201,11 +202,11 @@ fn format_instructions(restored: &Restored, start: &str) -> String {
         "Clients revoked after the backup may log in again. To revoke one of those below: gateway revoke PATIENT (the app), gateway revoke WEARABLE",
     );
     for (step, number) in steps.into_iter().chain(revoked).zip(1..) {
-        said += &(with_label(&format!(" {number}. "), step) + "\n");
+        text += &(with_label(&format!(" {number}. "), step) + "\n");
     }
     let mut clients: Vec<&RestoredClient> = restored.let_in.iter().collect();
     clients.sort_by_cached_key(|&client| (natural_sort_key(&client.patient), &client.name));
-    said + &clients.into_iter().map(format_client).collect::<String>()
+    text + &clients.into_iter().map(format_client).collect::<String>()
 }
 
 fn format_client(client: &RestoredClient) -> String {
@@ -236,8 +237,8 @@ mod tests {
         let mut screen = Vec::new();
         assert_eq!(prompt_recovery_key(typed.as_bytes(), &mut screen), words.parse());
         let screen = String::from_utf8(screen).unwrap();
-        for said in ["type all 12 again", "word 5> ", "word 6, \"sausige\"", "word 9> "] {
-            assert!(screen.contains(said), "{said} in {screen}");
+        for expected in ["type all 12 again", "word 5> ", "word 6, \"sausige\"", "word 9> "] {
+            assert!(screen.contains(expected), "{expected} in {screen}");
         }
         assert_eq!(prompt_recovery_key(&b"legal\n"[..], io::sink()), Err(InvalidRecoveryKey::Count(1)));
     }

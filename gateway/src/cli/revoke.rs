@@ -41,7 +41,7 @@ impl RevokeArgs {
     pub(super) async fn execute(self) -> Result<(), ExitError> {
         let Self { common, whom, patient, wearable, lost, yes } = self;
         let (kind, name) = match (whom, patient, wearable) {
-            (Some(whom), ..) => selectors::client(&common, whom).await?,
+            (Some(target), ..) => selectors::client(&common, target).await?,
             (None, Some(patient), _) => (ClientKind::Patient, patient.to_string()),
             (None, None, wearable) => (ClientKind::Wearable, wearable.unwrap_or_default()),
         };
@@ -74,14 +74,14 @@ impl RevokeArgs {
             let what = if kind == ClientKind::Patient { "app of" } else { "device called" };
             format!("nothing was revoked: no {what} {name} is paired; {wears}")
         });
-        let said = |id: &String, lost: bool| {
+        let render = |id: &String, lost: bool| {
             if kind == ClientKind::Patient {
                 return format!("the app of {id} is revoked; {id} remains admitted");
             }
-            let whose = worn.iter().find(|one| one.id == *id).map_or("its patient", |one| &one.patient);
-            let left = match worn.iter().find(|one| one.patient == whose && one.id != *id) {
-                Some(other) => format!("{whose} still wears {}", other.name_or_id()),
-                None => format!("it no longer monitors {whose}, and no alarm will report that"),
+            let owner = worn.iter().find(|one| one.id == *id).map_or("its patient", |one| &one.patient);
+            let left = match worn.iter().find(|one| one.patient == owner && one.id != *id) {
+                Some(other) => format!("{owner} still wears {}", other.name_or_id()),
+                None => format!("it no longer monitors {owner}, and no alarm will report that"),
             };
             let unsent = if lost {
                 "if it is found, it can be paired again without a reset: its unsent data goes into no record"
@@ -92,7 +92,7 @@ impl RevokeArgs {
         };
         let revoke = async |lost| {
             let request = op::Revoke { kind: kind.to_string(), name: name.clone(), lost };
-            common.print(request, |id| said(id, lost)).await
+            common.print(request, |id| render(id, lost)).await
         };
         let revoked = match revoke(lost).await {
             // An older gateway does not support `lost`. Retry without it, so that a stolen device is still revoked.
@@ -100,12 +100,12 @@ impl RevokeArgs {
             revoked => revoked,
         };
         revoked.map_err(|stop| match instead {
-            Some(said) if stop.code() == Some("unknown") => exit::failed(said).coded("unknown"),
+            Some(message) if stop.code() == Some("unknown") => exit::failed(message).coded("unknown"),
             None if lost && stop.code() == Some("unknown") => {
-                let said = format!(
+                let message = format!(
                     "{stop}. If it was revoked before and turns up, erase it before it is paired again"
                 );
-                exit::failed(said).coded("unknown")
+                exit::failed(message).coded("unknown")
             }
             _ => stop,
         })

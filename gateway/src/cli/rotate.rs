@@ -103,8 +103,8 @@ pub(super) async fn rotate_database_key(gateway: StoppedGatewayArgs) -> Result<(
         .await
 }
 
-pub(super) async fn protect_database_key(verb: DatabaseKeyCommand) -> Result<(), ExitError> {
-    let (guard, NewSecretArgs { gateway, new_secret_file }) = match verb {
+pub(super) async fn protect_database_key(command: DatabaseKeyCommand) -> Result<(), ExitError> {
+    let (guard, NewSecretArgs { gateway, new_secret_file }) = match command {
         DatabaseKeyCommand::File(gateway) => {
             let done = "Done. Anyone with the data directory can read the database. If the service has the credential vitalward-database-key, remove it.";
             return rotate(gateway, || Ok(Some(Protection::File)), done).await;
@@ -160,8 +160,9 @@ async fn rotate(
         return Err(exit::usage(format!("there is no gateway of {id} in {}", folder.display())));
     }
     if datadir::is_in_use(&folder) {
-        let said = format!("{} is in use by another running program; first: gateway stop", folder.display());
-        return Err(exit::unavailable(said));
+        let message =
+            format!("{} is in use by another running program; first: gateway stop", folder.display());
+        return Err(exit::unavailable(message));
     }
     let data_dir = DataDir::open(&folder)?;
 

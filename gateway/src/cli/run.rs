@@ -160,11 +160,11 @@ impl Settings {
     pub fn last(data_dir: &Path) -> Result<Option<Self>, ExitError> {
         let file = data_dir.join(LAST_START);
         let wrong = |why: String| {
-            let said = format!(
+            let message = format!(
                 "{}: {why}. Fix this file, or delete it to start with the default settings",
                 file.display()
             );
-            exit::configuration(said)
+            exit::configuration(message)
         };
         match fs::read_to_string(&file) {
             Ok(text) => toml::from_str(&text).map(Some).map_err(|error| wrong(error.to_string())),
@@ -337,8 +337,8 @@ impl StartPlan {
         }
         self.settings.flags.apply(&mut config)?;
         if config.require_post_quantum && config.legacy.listen.is_some() {
-            let said = "legacy devices cannot meet require_post_quantum; remove either that setting or [legacy] listen";
-            return Err(exit::configuration(said));
+            let message = "legacy devices cannot meet require_post_quantum; remove either that setting or [legacy] listen";
+            return Err(exit::configuration(message));
         }
         if let Some(path) = &self.settings.config {
             crate::production::check(&config, path)?;
@@ -350,9 +350,10 @@ impl StartPlan {
     /// The arguments that start this gateway headless with the same settings.
     #[must_use]
     pub fn command_line(&self) -> Vec<OsString> {
-        let said = ["--headless", "--remember", "--id", self.id.as_str(), "--data-dir"].map(OsString::from);
+        let arguments =
+            ["--headless", "--remember", "--id", self.id.as_str(), "--data-dir"].map(OsString::from);
         let folder = self.data_dir.clone().into_os_string();
-        said.into_iter().chain([folder]).chain(self.settings.flags()).collect()
+        arguments.into_iter().chain([folder]).chain(self.settings.flags()).collect()
     }
 }
 

@@ -80,8 +80,8 @@ pub(super) async fn client(common: &CommonArgs, typed: String) -> Result<(Client
         (true, false) => Ok((ClientKind::Patient, typed)),
         (false, true) => Ok((ClientKind::Wearable, typed)),
         (true, true) => {
-            let said = format!("{typed} is a patient and a device; add --patient or --wearable before it");
-            Err(exit::usage(said))
+            let message = format!("{typed} is a patient and a device; add --patient or --wearable before it");
+            Err(exit::usage(message))
         }
         (false, false) => Err(exit::failed(format!(
             "there is no patient or device {typed}; it may be revoked already (if a lost device turns up, erase it before it is paired again). See `gateway patient list` and `gateway wearables`"

@@ -47,8 +47,8 @@ pub(super) async fn install(common: &CommonArgs, user: bool, settings: SettingAr
     }
     let program = std::env::current_exe().map_err(exit::failed)?;
     let command: Vec<OsString> = [program.into_os_string()].into_iter().chain(start.command_line()).collect();
-    let said = command.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
-    let service = Service::new(name(&start), user, &said)?;
+    let command_line = command.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
+    let service = Service::new(name(&start), user, &command_line)?;
     let description = format!("Vitalward, the gateway of {}", start.id);
     service.install(&Unit { description: &description, command: &command, more: EXTRA_UNIT_LINES })?;
     // Stop a manually started gateway only now, after all checks and prompts have passed.

@@ -116,8 +116,8 @@ pub enum TokenCommand {
     },
 }
 
-pub(super) async fn staff(verb: StaffCommand) -> Result<(), ExitError> {
-    match verb {
+pub(super) async fn staff(command: StaffCommand) -> Result<(), ExitError> {
+    match command {
         StaffCommand::Add { common, name, role, pin, again } => {
             // Read the caller's PIN first: it precedes the new PIN on standard input.
             common.login()?;
@@ -129,7 +129,7 @@ pub(super) async fn staff(verb: StaffCommand) -> Result<(), ExitError> {
             } else {
                 "\nfrom now on clinical staff accept the alarms; any alarm accepted by others is open again"
             };
-            let said = |member: &MemberView| {
+            let render = |member: &MemberView| {
                 let mut text = format!("{} works here as {role}{}", member.name, generated_pin_note(member));
                 if role.is_clinical() {
                     text += &format!(
@@ -139,23 +139,24 @@ pub(super) async fn staff(verb: StaffCommand) -> Result<(), ExitError> {
                 }
                 text
             };
-            common.print(request, said).await
+            common.print(request, render).await
         }
         StaffCommand::List { common } => common.print(op::Staff {}, |staff| list(staff)).await,
         StaffCommand::Pin { common, name, pin } => {
             common.login()?;
             let pin = new_pin(&name, pin.is_some())?;
-            let said =
+            let render =
                 |member: &MemberView| format!("{} has a new PIN{}", member.name, generated_pin_note(member));
-            common.print(op::ChangePin { name, pin }, said).await
+            common.print(op::ChangePin { name, pin }, render).await
         }
         StaffCommand::Remove { common, name, yes } => {
             require_confirmation(
                 yes,
                 &format!("Remove {name} from the staff? Their PIN will stop working."),
             )?;
-            let said = |name: &String| format!("{name} was removed from the staff; the name stays reserved");
-            common.print(op::RemoveStaff { name }, said).await
+            let render =
+                |name: &String| format!("{name} was removed from the staff; the name stays reserved");
+            common.print(op::RemoveStaff { name }, render).await
         }
     }
 }
@@ -195,8 +196,8 @@ fn list(staff: &[MemberView]) -> String {
     }
     let rows = staff.iter().map(|member| {
         let duties = member.duties.iter().map(|duty| {
-            let whose = duty.patient.as_deref().unwrap_or("the ward");
-            format!("{whose} since {}", time::exactly(&duty.since))
+            let scope = duty.patient.as_deref().unwrap_or("the ward");
+            format!("{scope} since {}", time::exactly(&duty.since))
         });
         let duties = duties.collect::<Vec<_>>().join(", ");
         [member.name.clone(), member.role.to_string(), if duties.is_empty() { "-".into() } else { duties }]
@@ -210,21 +211,21 @@ pub(super) async fn duty(
     switch: Switch,
     patient: Option<String>,
 ) -> Result<(), ExitError> {
-    let said = |duty: &DutyView| {
-        let whose = duty.patient.as_deref().unwrap_or("the ward");
+    let render = |duty: &DutyView| {
+        let scope = duty.patient.as_deref().unwrap_or("the ward");
         if duty.on_duty.is_empty() {
             format!(
-                "NO ONE is on duty for {whose} now. When the ward has no one on duty, a doctor or an administrator must assign the next person"
+                "NO ONE is on duty for {scope} now. When the ward has no one on duty, a doctor or an administrator must assign the next person"
             )
         } else {
-            format!("on duty for {whose}: {}", duty.on_duty.join(", "))
+            format!("on duty for {scope}: {}", duty.on_duty.join(", "))
         }
     };
-    common.print(op::Duty { name, on: switch == Switch::On, patient }, said).await
+    common.print(op::Duty { name, on: switch == Switch::On, patient }, render).await
 }
 
-pub(super) async fn token(verb: TokenCommand) -> Result<(), ExitError> {
-    match verb {
+pub(super) async fn token(command: TokenCommand) -> Result<(), ExitError> {
+    match command {
         TokenCommand::Create { common, role, expires, label } => {
             let valid_ms = u64::try_from(expires.as_millis())
                 .map_err(|_| exit::usage("a token can be valid for at most 366d"))?;
@@ -232,7 +233,7 @@ pub(super) async fn token(verb: TokenCommand) -> Result<(), ExitError> {
                 Role::Scorer => "at POST /predict as Authorization: Bearer TOKEN",
                 _ => "for commands, in the environment variable VITALWARD_TOKEN",
             };
-            let said = |created: &TokenView| {
+            let render = |created: &TokenView| {
                 format!(
                     "{}\nThis token is shown only once. It works until {}, {place}. To revoke it: gateway token revoke {}",
                     created.token.as_deref().unwrap_or_default(),
@@ -241,12 +242,12 @@ pub(super) async fn token(verb: TokenCommand) -> Result<(), ExitError> {
                 )
             };
             let request = op::CreateToken { role: role.to_string(), valid_ms, label };
-            common.print(request, said).await
+            common.print(request, render).await
         }
         TokenCommand::List { common } => common.print(op::Tokens {}, |tokens| format_tokens(tokens)).await,
         TokenCommand::Revoke { common, number } => {
-            let said = |number: &u64| format!("token {number} is revoked");
-            common.print(op::RevokeToken { number }, said).await
+            let render = |number: &u64| format!("token {number} is revoked");
+            common.print(op::RevokeToken { number }, render).await
         }
     }
 }

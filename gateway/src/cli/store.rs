@@ -40,12 +40,12 @@ pub(super) async fn hold(
         Some(patient) => Request::Hold { patient: patient.to_string(), held: !release },
         None => Request::Holds {},
     };
-    let said = |holds: &Vec<HoldView>| {
+    let render = |holds: &Vec<HoldView>| {
         let line = |hold: &HoldView| {
             format!("all vitals of {} are kept; on hold since {}\n", hold.patient, time::exactly(&hold.since))
         };
         let text = released + &holds.iter().map(line).collect::<String>();
         if text.is_empty() { "no patient is on hold".into() } else { text }
     };
-    common.print_response(&request, said).await.map(drop)
+    common.print_response(&request, render).await.map(drop)
 }

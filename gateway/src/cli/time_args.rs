@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_day_as_an_end_includes_that_day() {
+    fn end_date_is_inclusive() {
         let typed = |text| moment(text, &now()).unwrap();
         for (until, means) in [
             ("2026-12-31", "2026-12-31T23:00:00Z"),

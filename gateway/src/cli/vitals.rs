@@ -51,7 +51,7 @@ pub(super) async fn vitals(common: &CommonArgs, asked: &VitalsQuery) -> Result<(
     let mut out = BufWriter::new(io::stdout());
     // Show progress only if the output is redirected; on a terminal the samples themselves show it.
     let is_unseen = !io::stdout().is_terminal();
-    let (mut printed, mut before, mut number_width, mut says_skin) = (0, None, None, None);
+    let (mut printed, mut before, mut number_width, mut shows_skin) = (0, None, None, None);
     let is_judged = !has_time && matches!(asked.form, VitalsFormat::Short | VitalsFormat::All);
     let worn: Vec<WearableView> =
         if is_judged { gateway.ask(&Request::Wearables {}).await? } else { Vec::new() };
@@ -71,7 +71,7 @@ pub(super) async fn vitals(common: &CommonArgs, asked: &VitalsQuery) -> Result<(
                 writeln!(out, "{}", if has_time { "no vitals in that time range" } else { "no vitals yet" })
             }
             VitalsFormat::Short => {
-                out.write_all(plain::printable(&print::vitals(&samples, &mut says_skin)).as_bytes())
+                out.write_all(plain::printable(&print::vitals(&samples, &mut shows_skin)).as_bytes())
             }
             VitalsFormat::All => out
                 .write_all(plain::printable(&print::every_quantity(&samples, &mut number_width)).as_bytes()),
@@ -81,8 +81,8 @@ pub(super) async fn vitals(common: &CommonArgs, asked: &VitalsQuery) -> Result<(
         until_ms = samples.last().filter(|_| has_time).and_then(SampleView::taken_ms).or(until_ms);
         let is_last = printed >= last || samples.len() < wanted as usize;
         if before.is_none() && !is_last {
-            let said = "the running gateway is older than this program and cannot return more samples; restart it, then try again";
-            return Err(exit::failed(said));
+            let message = "the running gateway is older than this program and cannot return more samples; restart it, then try again";
+            return Err(exit::failed(message));
         }
         has_late |= is_judged && samples.iter().any(|sample| came_late(sample, upload_ms(&sample.device)));
         let ended = put.and_then(|()| match asked.form {

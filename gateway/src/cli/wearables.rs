@@ -82,13 +82,13 @@ pub(super) async fn list(common: &CommonArgs, is_wide: bool) -> Result<(), ExitE
     }
     // The patient list supplies each device's patient name and latest reading.
     let beds = common.call(op::Patients {}).await?;
-    for told in all.iter_mut().filter(|one| one.update_withdrawn).filter_map(|one| one.status.as_mut()) {
-        told.update = None;
+    for status in all.iter_mut().filter(|one| one.update_withdrawn).filter_map(|one| one.status.as_mut()) {
+        status.update = None;
     }
-    let said = super::print::wearables(&all, &beds, now(), is_wide);
+    let text = super::print::wearables(&all, &beds, now(), is_wide);
     let without =
         matching_patients_line(common, "without a device: ", |person| person.wearables.is_empty()).await;
-    line(&(said.trim_end().to_owned() + &without))
+    line(&(text.trim_end().to_owned() + &without))
 }
 
 /// The intervals given by `--sample` and `--upload`.
@@ -129,9 +129,9 @@ const SLOWER: &str =
 
 /// A wearable's configured intervals. If an earlier version paired it, falls back to those that the device reports.
 pub(super) fn cadence_of(wearable: &WearableView) -> Cadence {
-    let told = wearable.status.as_ref().map(|told| (told.sample_ms, told.upload_ms));
+    let intervals = wearable.status.as_ref().map(|status| (status.sample_ms, status.upload_ms));
     let can_be_set = |both: &(u32, u32)| [both.0, both.1].iter().all(|ms| Interval::try_from(*ms).is_ok());
-    let known = wearable.set.or_else(|| told.filter(can_be_set));
+    let known = wearable.set.or_else(|| intervals.filter(can_be_set));
     known.map_or(Cadence::UNTOLD, |(sample_ms, upload_ms)| Cadence { sample_ms, upload_ms })
 }
 
@@ -153,8 +153,8 @@ pub(super) async fn settings(
     yes: bool,
 ) -> Result<(), ExitError> {
     if sample.or(upload).is_none() {
-        let said = "specify what to change: --sample, --upload or both. To see the current intervals: gateway wearables --wide";
-        return Err(exit::usage(said));
+        let message = "specify what to change: --sample, --upload or both. To see the current intervals: gateway wearables --wide";
+        return Err(exit::usage(message));
     }
     let wanted = RequestedIntervals::new(sample, upload).map_err(exit::usage)?;
     let request = |name, before| {
@@ -162,7 +162,7 @@ pub(super) async fn settings(
         op::Settings { name, sample_ms, upload_ms }
     };
     let called = device_names(common).await;
-    let said = |set: &SettingsView| format_settings(set, &called(&set.wearable));
+    let render = |set: &SettingsView| format_settings(set, &called(&set.wearable));
     let mut gateway = common.connect().await?;
     let mut all: Vec<WearableView> = gateway.ask(&Request::Wearables {}).await?;
     if let Some(list) =
@@ -183,8 +183,9 @@ pub(super) async fn settings(
         let waits =
             upload.is_none() && wanted.applied_to(before).upload_ms > wanted.applied_to(before).sample_ms;
         let waits = if waits { "\nto receive its values sooner, also set --upload" } else { "" };
-        let said = |set: &SettingsView| if set.kept_live { said(set) } else { said(set) + &slower + waits };
-        return common.print(request(wearable, before), said).await;
+        let render =
+            |set: &SettingsView| if set.kept_live { render(set) } else { render(set) + &slower + waits };
+        return common.print(request(wearable, before), render).await;
     }
     all.sort_by_cached_key(|wearable| (natural_sort_key(&wearable.patient), wearable.name.clone()));
     all.retain(|wearable| !wearable.only_sends());
@@ -195,7 +196,7 @@ pub(super) async fn settings(
     for wearable in all {
         let set = gateway.ask(&request(wearable.id.clone(), cadence_of(&wearable)).into()).await?;
         if !common.json {
-            line(&said(&set))?;
+            line(&render(&set))?;
         }
         done.push(set);
     }
@@ -208,14 +209,14 @@ pub(super) async fn settings(
 
 pub(super) async fn set_clock(common: &CommonArgs, wearable: Option<String>) -> Result<(), ExitError> {
     let called = device_names(common).await;
-    let said = |set: &Vec<ClockSet>| {
-        let said = |set: &ClockSet| {
+    let render = |set: &Vec<ClockSet>| {
+        let describe = |set: &ClockSet| {
             format!("wearable {} was sent the time {}", called(&set.wearable), time::exactly(&set.time))
         };
         let none = "no connected wearable that supports this needs its clock set; see: gateway wearables";
-        if set.is_empty() { none.into() } else { set.iter().map(said).collect::<Vec<_>>().join("\n") }
+        if set.is_empty() { none.into() } else { set.iter().map(describe).collect::<Vec<_>>().join("\n") }
     };
-    common.print(op::SetClock { name: wearable }, said).await
+    common.print(op::SetClock { name: wearable }, render).await
 }
 
 fn format_settings(set: &SettingsView, name: &str) -> String {
@@ -230,8 +231,8 @@ fn format_settings(set: &SettingsView, name: &str) -> String {
     format!("wearable {name} will measure every {sample} and send every {upload}; {when}")
 }
 
-pub(super) async fn firmware_command(verb: FirmwareCommand) -> Result<(), ExitError> {
-    match verb {
+pub(super) async fn firmware_command(command: FirmwareCommand) -> Result<(), ExitError> {
+    match command {
         FirmwareCommand::Publish { common, file: image, key, only } => {
             let image = read(&image, MAX_IMAGE)?;
             let key = key.as_deref().map(read_public_key).transpose()?;
@@ -254,9 +255,9 @@ pub(super) async fn firmware_command(verb: FirmwareCommand) -> Result<(), ExitEr
             let published = common.call(op::PublishFirmware { image: hex::encode(image), key, only }).await?;
             let offered = if published.behind.is_some() { Eligibility::default() } else { offered };
             if common.json {
-                let told =
+                let report =
                     Published { image: &published, offered: offered.fits, not_connected: offered.absent };
-                return line(&serde_json::to_string(&told).unwrap_or_default());
+                return line(&serde_json::to_string(&report).unwrap_or_default());
             }
             let judged = if published.verified {
                 "its signature was checked"
@@ -304,9 +305,9 @@ pub(super) async fn firmware_command(verb: FirmwareCommand) -> Result<(), ExitEr
                 .map(|one| format!("version {image} for {} is image {}", one.hardware, one.image))
                 .collect();
             if !meant.is_empty() {
-                let said =
+                let message =
                     format!("there is no image {image}, and nothing was withdrawn; {}", meant.join(", "));
-                return Err(exit::failed(said));
+                return Err(exit::failed(message));
             }
             let what = known.map(|known| format!(" (version {} for {})", known.version, known.hardware));
             let next =
@@ -318,8 +319,8 @@ pub(super) async fn firmware_command(verb: FirmwareCommand) -> Result<(), ExitEr
             let kept = known.and_then(|known| still_running_line(known, &wearables));
             let kept = kept.map(|kept| format!("{kept}\n{NO_WAY_BACK}"));
             let [what, next, kept] = [what, next, kept].map(Option::unwrap_or_default);
-            let said = |image: &u32| format!("image {image}{what} is withdrawn{next}{kept}");
-            common.print(op::WithdrawFirmware { image }, said).await
+            let render = |image: &u32| format!("image {image}{what} is withdrawn{next}{kept}");
+            common.print(op::WithdrawFirmware { image }, render).await
         }
     }
 }
@@ -399,7 +400,7 @@ impl Eligibility {
 
     fn sentence(&self, hardware: &str, which: &str) -> String {
         let Self { fits, absent, up_to_date, unknown, others, .. } = self;
-        let mut said = match (fits, up_to_date) {
+        let mut text = match (fits, up_to_date) {
             (0, 0) if others.is_empty() => format!("no wearable {which} has reported its hardware yet"),
             (0, 0) => {
                 let others = others.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
@@ -409,17 +410,17 @@ impl Eligibility {
             (fits, _) => format!("offered to {fits} wearable{}", if *fits == 1 { "" } else { "s" }),
         };
         if *absent > 0 {
-            said += &format!(", {absent} of them not connected now: offered when they reconnect");
+            text += &format!(", {absent} of them not connected now: offered when they reconnect");
         }
         if *fits > 0 && *up_to_date > 0 {
-            said += &format!("; {up_to_date} run this version or a higher one, and keep it");
+            text += &format!("; {up_to_date} run this version or a higher one, and keep it");
         }
         if *unknown > 0 {
-            said += &format!(
+            text += &format!(
                 "; {unknown} not seen since the gateway started: offered on connection if compatible"
             );
         }
-        said
+        text
     }
 }
 
@@ -467,19 +468,19 @@ mod tests {
             });
             serde_json::from_value(view).unwrap()
         };
-        let said = |wearables: &[WearableView]| Eligibility::of("x", 7, wearables).sentence("x", "here");
+        let describe = |wearables: &[WearableView]| Eligibility::of("x", 7, wearables).sentence("x", "here");
         let others =
             [wearable(Some("z"), 1, true), wearable(Some("y"), 1, false), wearable(Some("y"), 1, true)];
-        assert_eq!(said(&others), "no wearable here has the hardware x; found: y, z");
+        assert_eq!(describe(&others), "no wearable here has the hardware x; found: y, z");
         let [here, away, newer] =
             [(6, true), (6, false), (7, true)].map(|(v, there)| wearable(Some("x"), v, there));
-        assert_eq!(said(std::slice::from_ref(&here)), "offered to 1 wearable");
-        let told = said(&[here, away, newer.clone(), wearable(None, 0, false)]);
+        assert_eq!(describe(std::slice::from_ref(&here)), "offered to 1 wearable");
+        let text = describe(&[here, away, newer.clone(), wearable(None, 0, false)]);
         assert!(
-            told.starts_with("offered to 2 wearables, 1 of them not connected now")
-                && told.contains("; 1 run this version or a higher one, and keep it; 1 not seen")
+            text.starts_with("offered to 2 wearables, 1 of them not connected now")
+                && text.contains("; 1 run this version or a higher one, and keep it; 1 not seen")
         );
         assert_eq!(Eligibility::of("x", 7, &[newer.clone(), wearable(Some("x"), 8, true)]).higher, 1);
-        assert!(said(&[newer]).contains("run this version"));
+        assert!(describe(&[newer]).contains("run this version"));
     }
 }

@@ -78,9 +78,9 @@ impl ReadTx<'_> {
         let mut found = self.all(sql, asked, |row| {
             entry(row).or_else(|_| {
                 let (what, detail) = ("UNREADABLE ROW".to_owned(), row.get("happening")?);
-                let happening =
+                let event =
                     JournalEvent::Audited { what, subject: String::new(), source: String::new(), detail };
-                Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening })
+                Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening: event })
             })
         })?;
         let earlier = "SELECT * FROM audit NOT INDEXED WHERE n > ?1 AND n <= ?2 AND time >= ?3 AND time < ?4

@@ -98,9 +98,9 @@ impl WriteTx<'_> {
 
     /// # Errors
     /// If the store fails.
-    pub fn save_delivery_state(&self, contact: &Contact, told: &str) -> Result<()> {
+    pub fn save_delivery_state(&self, contact: &Contact, saved_state: &str) -> Result<()> {
         let sql = "UPDATE channels SET told = ?4 WHERE member = ?1 AND kind = ?2 AND added = ?3";
-        self.run(sql, params![contact.member, Text(&contact.kind), Millis(contact.added), told])
+        self.run(sql, params![contact.member, Text(&contact.kind), Millis(contact.added), saved_state])
     }
 
     /// Deletes a staff member's contact, and returns whether it existed.

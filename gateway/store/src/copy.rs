@@ -298,8 +298,8 @@ impl BackupDatabase {
         }
         let sum = "SELECT coalesce(sum(bytes), 0) AS bytes FROM files";
         let bytes = self.db.query_row(sum, [], |row| unsigned(row, "bytes"))?;
-        let told = "UPDATE backup SET copied = ?1, lacks_until = ?2";
-        self.db.execute(told, params![Millis(now), lacks_until.map(Millis)])?;
+        let sql = "UPDATE backup SET copied = ?1, lacks_until = ?2";
+        self.db.execute(sql, params![Millis(now), lacks_until.map(Millis)])?;
         Ok(Some(BackupOutcome { rows, lacks_until, bytes }))
     }
 

@@ -166,7 +166,7 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn note(&self, happening: &JournalEvent, now: UnixMillis) -> Result<()> {
+    pub fn note(&self, event: &JournalEvent, now: UnixMillis) -> Result<()> {
         let last = |row: &Row<'_>| Ok((unsigned(row, "n")?, row.get::<_, [u8; 32]>("hash")?));
         let newest = "SELECT n, hash FROM journal WHERE n = (SELECT max(n) FROM journal)";
         let last = match self.first(newest, [], last)? {
@@ -176,7 +176,7 @@ impl WriteTx<'_> {
         let ((last, before), planted) = (last.unwrap_or_default(), self.tree_size()?);
         // Do not reuse the number of a row that was deleted from the end of the journal.
         let n = last.max(planted) + 1;
-        let text = to_json(happening)?;
+        let text = to_json(event)?;
         let mut row = audit::Row { doctor: self.doctor.to_string(), time: now, salt: [0; 16], text };
         system_rng().fill_bytes(&mut row.salt);
         let leaf = row.salted();
@@ -185,11 +185,11 @@ impl WriteTx<'_> {
             "INSERT INTO journal VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
             params![integer(n), row.doctor, Millis(now), VERSION, row.salt, row.text, leaf, hash],
         )?;
-        if let JournalEvent::Restored { .. } = happening {
+        if let JournalEvent::Restored { .. } = event {
             self.execute("INSERT INTO restores VALUES (?1, ?2)", params![integer(n), Millis(now)])?;
         }
         // If the Merkle tree is still backfilling older rows, it adds this row later.
-        if planted + 1 == n { self.append_leaf(n, Some(&row), happening.shown_to()) } else { Ok(()) }
+        if planted + 1 == n { self.append_leaf(n, Some(&row), event.shown_to()) } else { Ok(()) }
     }
 
     /// Appends several events to the journal, in order.
@@ -205,26 +205,26 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn note_late(&self, happening: &JournalEvent, at: UnixMillis) -> Result<()> {
-        if let JournalEvent::Session { session, .. } = happening {
+    pub fn note_late(&self, event: &JournalEvent, at: UnixMillis) -> Result<()> {
+        if let JournalEvent::Session { session, .. } = event {
             let lately = "SELECT 1 FROM journal WHERE doctor = ?1 AND n > (SELECT max(n) FROM journal) - 1000
                           AND happening ->> 'session' = ?2 LIMIT 1";
             if self.exists(lately, params![Text(self.doctor), Text(session)])? {
                 return Ok(());
             }
         }
-        self.note(happening, at)
+        self.note(event, at)
     }
 
     /// Journals a wearable's firmware update result, unless it repeats the previous one.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
-    pub fn note_update(&self, device: DeviceId, happening: &JournalEvent, now: UnixMillis) -> Result<()> {
+    pub fn note_update(&self, device: DeviceId, event: &JournalEvent, now: UnixMillis) -> Result<()> {
         let sql = "SELECT * FROM journal
                    WHERE doctor = ?1 AND happening ->> 'device' = ?2 AND happening ->> 'event' = 'firmware' ORDER BY n DESC LIMIT 1";
         let last = self.first(sql, params![Text(self.doctor), Text(device)], entry)?;
-        if last.is_some_and(|last| last.happening == *happening) { Ok(()) } else { self.note(happening, now) }
+        if last.is_some_and(|last| last.happening == *event) { Ok(()) } else { self.note(event, now) }
     }
 
     /// Registers a stream consumer and returns its cursor. A new consumer starts at the end of the stream.
@@ -299,16 +299,16 @@ fn audit_hash(row: &Row<'_>) -> rusqlite::Result<[u8; 32]> {
 }
 
 pub(crate) fn entry(row: &Row<'_>) -> rusqlite::Result<Entry> {
-    let happening = json(row, "happening")?;
-    Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening })
+    let event = json(row, "happening")?;
+    Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening: event })
 }
 
 pub(crate) fn audited(row: &Row<'_>) -> rusqlite::Result<Entry> {
-    let happening = JournalEvent::Audited {
+    let event = JournalEvent::Audited {
         what: row.get("event")?,
         subject: row.get("subject")?,
         source: row.get("source")?,
         detail: row.get("detail")?,
     };
-    Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening })
+    Ok(Entry { n: unsigned(row, "n")?, time: time(row, "time")?, happening: event })
 }

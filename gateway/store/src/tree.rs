@@ -117,8 +117,8 @@ impl WriteTx<'_> {
                 break;
             }
             (size + 1..kept.n).try_for_each(|missing| self.append_leaf(missing, None, None))?;
-            let happening = serde_json::from_str::<JournalEvent>(&kept.row.text).ok();
-            self.append_leaf(kept.n, Some(&kept.row), happening.as_ref().and_then(JournalEvent::shown_to))?;
+            let event = serde_json::from_str::<JournalEvent>(&kept.row.text).ok();
+            self.append_leaf(kept.n, Some(&kept.row), event.as_ref().and_then(JournalEvent::shown_to))?;
             size = kept.n;
         }
         Ok(size > from)

@@ -250,9 +250,9 @@ async fn archived_segment_and_old_heads_remain_verifiable() {
 #[tokio::test]
 async fn search_filters_rows_and_tolerates_an_unreadable_one() {
     let journal = Journal::of(2).await;
-    for (minute, whose, who) in [(10, "P001", "Ann"), (20, "P002", "Ann"), (30, "P001", "Bob")] {
+    for (minute, patient_id, who) in [(10, "P001", "Ann"), (20, "P002", "Ann"), (30, "P001", "Bob")] {
         let read = JournalEvent::Read {
-            patient: Some(patient(whose)),
+            patient: Some(patient(patient_id)),
             what: ViewedData::Vitals,
             by: Actor::program(who),
         };

@@ -263,10 +263,10 @@ async fn backup_is_consistent_during_concurrent_writes() {
     let store = both.store.clone();
     let writing = tokio::spawn(async move {
         for number in 1..=100 {
-            let (sent, happening) =
+            let (sent, event) =
                 (alert(number, None, "test"), gateway_model::journal::JournalEvent::KeyRotated {});
             let job = move |ledger: &WriteTx<'_>| {
-                ledger.note(&happening, NOW)?;
+                ledger.note(&event, NOW)?;
                 ledger.record_alert(&sent, &[patient("P001")].into())
             };
             store.write(job).await.unwrap();
@@ -296,8 +296,8 @@ async fn backup_newer_than_the_gateway_is_detected() {
     let both = StoreWithBackup::new().await;
     both.update_backup(false);
     let earlier = both.folder.copy();
-    let happening = gateway_model::journal::JournalEvent::KeyRotated {};
-    both.change(move |ledger| ledger.note(&happening, NOW)).await;
+    let event = gateway_model::journal::JournalEvent::KeyRotated {};
+    both.change(move |ledger| ledger.note(&event, NOW)).await;
     both.update_backup(false);
     assert!(both.copy().is_of_the_past().unwrap());
     let put_back = earlier.open();

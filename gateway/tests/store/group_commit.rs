@@ -45,7 +45,7 @@ async fn failing_job_does_not_affect_others_in_its_transaction() {
     }
     let (entries, chain) =
         store.read(|view| Ok((view.journal_after(0, 100)?, view.verify_journal()))).await.unwrap();
-    let number = |happening: &JournalEvent| match happening {
+    let number = |event: &JournalEvent| match event {
         JournalEvent::MoreRefused { count } => *count,
         other => panic!("{other:?}"),
     };

@@ -40,8 +40,8 @@ async fn intervals_are_sent_immediately_and_after_each_login() {
     assert_eq!(clinic.run_command(&slow, "").await.0, 64, "uploads cannot be more frequent than samples");
     let odd = ["settings", "--wearable", "W001", "--sample", "2s", "--upload", "30s"];
     assert!(clinic.run_command(&odd, "").await.2.contains("1s (live) or 30s to 5m"));
-    let nobody = ["settings", "--wearable", "W009", "--sample", "1s", "--upload", "1s"];
-    assert!(clinic.run_command(&nobody, "").await.2.contains("no wearable called W009"));
+    let unknown_wearable = ["settings", "--wearable", "W009", "--sample", "1s", "--upload", "1s"];
+    assert!(clinic.run_command(&unknown_wearable, "").await.2.contains("no wearable called W009"));
 }
 
 #[tokio::test]
@@ -49,7 +49,7 @@ async fn wearables_command_shows_the_reported_status() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
     assert_eq!(clinic.json(&["wearables"]).await[0]["status"], json!(null));
-    let told = DeviceStatus {
+    let reported = DeviceStatus {
         cadence: Cadence { sample_ms: 1_000, upload_ms: 60_000 },
         battery: Some(Battery { percent: 42, charging: Some(true) }),
         link: LinkQuality { signal_dbm: Some(-61), reconnects: 3 },
@@ -57,7 +57,7 @@ async fn wearables_command_shows_the_reported_status() {
         lost: 7,
         ..status(5)
     };
-    device.send(&FromClient::Status(&told));
+    device.send(&FromClient::Status(&reported));
     device.settle().await;
     let shown = &clinic.json(&["wearables"]).await[0];
     for (field, value) in [
@@ -85,10 +85,10 @@ async fn waveform_is_streamed_and_marked_as_simulated() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
     let ask = ["waveform", "--wearable", "W001", "--signal", "ecg", "--seconds", "2", "--csv"];
-    let (asked, said) =
+    let (asked, stderr) =
         tokio::join!(device.instruction_then_waves(&[(0, 100), (100, 100)]), clinic.run_command(&ask, ""));
     assert_eq!(asked, Instruction::Waveform(WaveformRequest { signal: Signal::ECG, seconds: 2 }));
-    let (code, text, _) = said;
+    let (code, text, _) = stderr;
     assert_eq!(code, 0);
     assert!(text.starts_with("# ecg, 100 Hz, mV SIMULATED\nnumber,value\n0,0\n1,0.005\n"), "{text}");
     assert_eq!(text.lines().count(), 202);
@@ -104,11 +104,11 @@ async fn interrupting_a_waveform_stops_it_on_the_device() {
     let pid = watching.id().unwrap().to_string();
     assert!(Command::new("kill").args(["-INT", &pid]).status().await.unwrap().success());
     assert_eq!(device.instruction().await, request(0));
-    let (code, _, said) = command_output(watching).await;
+    let (code, _, stderr) = command_output(watching).await;
     assert_eq!(
-        (code, said.contains("stopped; missing: everything: no samples arrived")),
+        (code, stderr.contains("stopped; missing: everything: no samples arrived")),
         (3, true),
-        "{said}"
+        "{stderr}"
     );
 }
 
@@ -117,14 +117,14 @@ async fn waveform_with_a_gap_reports_the_missing_samples() {
     let clinic = Clinic::open().await;
     let mut device = clinic.pair("W001", &[]).await;
     let ask = ["waveform", "--wearable", "W001", "--signal", "ppg-red", "--seconds", "2", "--json"];
-    let (_, said) =
+    let (_, stderr) =
         tokio::join!(device.instruction_then_waves(&[(0, 100), (150, 50)]), clinic.run_command(&ask, ""));
-    let (code, text, _) = said;
+    let (code, text, _) = stderr;
     assert_eq!(code, 3);
     let last: serde_json::Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
     assert_eq!(last, json!({ "complete": false, "missing": ["samples 100 to 149"] }));
-    let (_, said) = tokio::join!(device.instruction_then_waves(&[(0, 0)]), clinic.run_command(&ask, ""));
-    assert!((said.0, said.2.contains("the device has no ppg-red now")) == (1, true), "{said:?}");
+    let (_, stderr) = tokio::join!(device.instruction_then_waves(&[(0, 0)]), clinic.run_command(&ask, ""));
+    assert!((stderr.0, stderr.2.contains("the device has no ppg-red now")) == (1, true), "{stderr:?}");
     drop(device);
     clinic.wait_until_gone().await;
     assert!(clinic.run_command(&ask, "").await.2.contains("W001 is not connected"));
@@ -140,8 +140,8 @@ async fn unrequested_waveform_is_dropped_and_reported_once() {
     }
     device.settle().await;
     let ask = ["waveform", "--wearable", "W001", "--signal", "ppg-red", "--seconds", "2"];
-    let (_, said) = tokio::join!(device.instruction_then_waves(&[(0, 200)]), clinic.run_command(&ask, ""));
-    assert_eq!(said.0, 0, "the requested waveform must be shown: {}", said.2);
+    let (_, stderr) = tokio::join!(device.instruction_then_waves(&[(0, 200)]), clinic.run_command(&ask, ""));
+    assert_eq!(stderr.0, 0, "the requested waveform must be shown: {}", stderr.2);
     // Request one second but send ten; the gateway must forward no more than five.
     let asked = tokio::join!(device.instruction(), clinic.ask_waveform("ppg-infrared", 1)).0;
     assert!(matches!(asked, Instruction::Waveform(_)));
@@ -245,9 +245,9 @@ async fn firmware_is_served_only_to_eligible_devices() {
     let file = clinic.image(&[7; 99], BOARD, 2);
     let image =
         u32::try_from(clinic.json(&["firmware", "publish", &file]).await["image"].as_u64().unwrap()).unwrap();
-    let mut fetch = async |told: Option<DeviceStatus>, offered: bool| {
-        if let Some(told) = told {
-            device.send(&FromClient::Status(&told));
+    let mut fetch = async |reported: Option<DeviceStatus>, offered: bool| {
+        if let Some(reported) = reported {
+            device.send(&FromClient::Status(&reported));
         }
         if offered {
             assert!(matches!(device.instruction().await, Instruction::Offer(_)));
@@ -272,9 +272,9 @@ async fn invalid_or_wrongly_signed_images_are_not_published() {
     let good = clinic.image(&[1, 2, 3], BOARD, 7);
     let publish = |file: &str| ["firmware", "publish", file].map(str::to_owned);
     let refused = async |arguments: &[&str]| {
-        let (code, _, said) = clinic.run_command(arguments, "").await;
-        assert_eq!(code, 1, "{said}");
-        said
+        let (code, _, stderr) = clinic.run_command(arguments, "").await;
+        assert_eq!(code, 1, "{stderr}");
+        stderr
     };
     let altered = clinic.file("altered", &[&std::fs::read(&good).unwrap()[..154], &[9][..]].concat());
     for bad in [altered, clinic.file("nonsense", b"not an image"), clinic.file("empty", b"")] {
@@ -312,8 +312,8 @@ async fn pairing_can_deliver_wifi_credentials() {
     let granted = clinic.try_pair("W001", offer["code"].as_str().unwrap()).await.unwrap();
     let network = granted.network.as_ref().unwrap();
     assert_eq!((network.ssid(), network.expose()), ("Ward 7", "correct horse"));
-    let (code, _, said) = clinic.run_command(&pair, "short\n").await;
-    assert!(code == 64 && said.contains("8 to 128"), "{said}");
+    let (code, _, stderr) = clinic.run_command(&pair, "short\n").await;
+    assert!(code == 64 && stderr.contains("8 to 128"), "{stderr}");
 }
 
 #[tokio::test]
@@ -321,15 +321,15 @@ async fn open_network_requires_an_explicit_flag() {
     let clinic = Clinic::open().await;
     let pair = ["pair", "--wearable", "--patient", PATIENT, "--network", "Ward 7", "--json"];
     for nothing in ["", "\n", "\r\ncorrect horse\r\n"] {
-        let (code, out, said) = clinic.run_command(&pair, nothing).await;
-        assert!(code == 64 && out.is_empty() && said.contains("--open-network"), "{nothing:?}: {said}");
+        let (code, out, stderr) = clinic.run_command(&pair, nothing).await;
+        assert!(code == 64 && out.is_empty() && stderr.contains("--open-network"), "{nothing:?}: {stderr}");
     }
     let open = [&pair[..], &["--open-network"]].concat();
     for (line, input, passphrase) in
         [(&open[..], "", ""), (&pair, "\u{feff}correct horse\r\n", "correct horse")]
     {
-        let (code, text, said) = clinic.run_command(line, input).await;
-        assert_eq!(code, 0, "{said}");
+        let (code, text, stderr) = clinic.run_command(line, input).await;
+        assert_eq!(code, 0, "{stderr}");
         let offer: serde_json::Value = serde_json::from_str(&text).unwrap();
         let granted = clinic.try_pair("W001", offer["code"].as_str().unwrap()).await.unwrap();
         assert_eq!(granted.network.unwrap().expose(), passphrase);

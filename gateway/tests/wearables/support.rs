@@ -102,9 +102,9 @@ impl Clinic {
 
     /// Runs a gateway command that must succeed, and returns its JSON output.
     pub(crate) async fn json(&self, arguments: &[&str]) -> Value {
-        let (code, said, err) = self.run_command(&[arguments, &["--json"]].concat(), "").await;
+        let (code, stdout, err) = self.run_command(&[arguments, &["--json"]].concat(), "").await;
         assert_eq!(code, 0, "{arguments:?}: {err}");
-        serde_json::from_str(&said).unwrap()
+        serde_json::from_str(&stdout).unwrap()
     }
 
     pub(crate) fn file(&self, name: &str, content: &[u8]) -> String {
@@ -206,8 +206,8 @@ impl Clinic {
 }
 
 /// Waits for a command and returns its exit status, standard output and standard error.
-pub(crate) async fn command_output(verb: Child) -> (i32, String, String) {
-    let ended = tokio::time::timeout(TIMEOUT, verb.wait_with_output()).await.unwrap().unwrap();
+pub(crate) async fn command_output(process: Child) -> (i32, String, String) {
+    let ended = tokio::time::timeout(TIMEOUT, process.wait_with_output()).await.unwrap().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
     (ended.status.code().unwrap(), text(ended.stdout), text(ended.stderr))
 }

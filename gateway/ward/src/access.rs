@@ -158,12 +158,12 @@ impl AccessService<'_> {
             until: Some(until),
         };
         let step = AccessStep::Emergency { reason, until: rfc3339(until) };
-        let told = JournalEvent::Access { patient: patient.clone(), step, by: by.clone() };
+        let event = JournalEvent::Access { patient: patient.clone(), step, by: by.clone() };
         let taken = EmergencyAccess { grant, entry, by: by.clone() };
-        match self.save_emergency_access(taken.clone(), Some(told.clone())).await {
+        match self.save_emergency_access(taken.clone(), Some(event.clone())).await {
             Err(error) if error.is_of_the_disk() => {
                 self.ward.state().directory.add_emergency(taken);
-                self.ward.log_event(told);
+                self.ward.log_event(event);
             }
             kept => kept?,
         }
@@ -173,7 +173,7 @@ impl AccessService<'_> {
     async fn save_emergency_access(
         self,
         EmergencyAccess { grant, entry, by }: EmergencyAccess,
-        told: Option<JournalEvent>,
+        event: Option<JournalEvent>,
     ) -> Result<(), StoreError> {
         let patient = grant.patient.clone();
         let kept = self.ward.messaging().change_conversation(&patient, move |ledger, patient, now| {
@@ -181,7 +181,7 @@ impl AccessService<'_> {
             let message = ledger.add_message(patient, &entry, None, now)?;
             let step = ConsultationStep::Notified { message };
             let written = JournalEvent::Consultation { patient: patient.clone(), step, by: Some(by) };
-            Ok(((), told.into_iter().chain([written]).collect()))
+            Ok(((), event.into_iter().chain([written]).collect()))
         });
         kept.await?;
         self.ward.personnel().load_staff().await

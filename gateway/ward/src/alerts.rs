@@ -290,12 +290,12 @@ impl BroadcastService<'_> {
                 .send(sessions.roster_mut(), &alert, &recipients, now.mono)
                 .map_err(|_| AlertError::Seal)?
         };
-        let mut told = raised(&alert, recipients.len(), by);
-        if let JournalEvent::Alert { epoch: in_epoch, sent: to, recorded, .. } = &mut told {
+        let mut event = raised(&alert, recipients.len(), by);
+        if let JournalEvent::Alert { epoch: in_epoch, sent: to, recorded, .. } = &mut event {
             (*in_epoch, *to, *recorded) =
                 (epoch.map(|epoch| epoch.to_string()), Some(sent.len()), is_recorded);
         }
-        self.ward.publish(told);
+        self.ward.publish(event);
         Ok(())
     }
 
@@ -339,8 +339,8 @@ impl BroadcastService<'_> {
         };
         // Use the wall clock if the alert is no longer tracked in memory, for example after a restart.
         let after_ms = millis(after.unwrap_or_else(|| now.wall.since(alert.made())));
-        let happening = JournalEvent::Receipt { alert, patient: patient.clone(), stage, after_ms };
-        let received = ReceivedReceipt { receipt, at: now.wall, happenings: vec![happening.clone()] };
+        let event = JournalEvent::Receipt { alert, patient: patient.clone(), stage, after_ms };
+        let received = ReceivedReceipt { receipt, at: now.wall, journal_events: vec![event.clone()] };
         let stored = match is_unwritten {
             Some(true) => Err(StoreError::Reserved),
             Some(false) => Err(StoreError::OtherContent),
@@ -369,7 +369,7 @@ impl BroadcastService<'_> {
         };
         self.ward.state().broadcasts.confirm(alert, &patient, stage, self.ward.now().mono);
         if outcome == ReceiptOutcome::New {
-            self.ward.publish(happening);
+            self.ward.publish(event);
         }
         Ok(())
     }
@@ -399,11 +399,11 @@ fn raised(alert: &Alert, recipients: usize, by: Option<Actor>) -> JournalEvent {
 fn record_receipt(
     ledger: &WriteTx<'_>,
     patient: &PatientId,
-    ReceivedReceipt { receipt, at, happenings }: &ReceivedReceipt,
+    ReceivedReceipt { receipt, at, journal_events }: &ReceivedReceipt,
 ) -> Result<ReceiptOutcome, StoreError> {
     let outcome = ledger.record_receipt(patient, receipt, *at)?;
     if outcome == ReceiptOutcome::New {
-        ledger.append_events(happenings, *at)?;
+        ledger.append_events(journal_events, *at)?;
     }
     Ok(outcome)
 }

@@ -116,7 +116,7 @@ impl AuditService<'_> {
         }
         let dispute = Dispute { patient, head, shown: self.ward.now().wall };
         let shown = dispute.shown;
-        let told = self.ward.store.write(move |ledger| {
+        let outcome = self.ward.store.write(move |ledger| {
             let Dispute { patient, head, .. } = &dispute;
             let is_there = if head.size <= ledger.tree_size()? {
                 ledger.frontier(head.size)?.root() == head.root
@@ -133,15 +133,15 @@ impl AuditService<'_> {
                 signed: rfc3339(head.time),
                 restored,
             };
-            let happening = JournalEvent::Audit { step };
-            ledger.note(&happening, shown)?;
-            Ok(Some((happening, restored)))
+            let event = JournalEvent::Audit { step };
+            ledger.note(&event, shown)?;
+            Ok(Some((event, restored)))
         });
-        if let Some((happening, restored)) = told.await? {
+        if let Some((event, restored)) = outcome.await? {
             if !restored {
                 self.ward.state().audit.record_dispute(Some(shown));
             }
-            self.ward.publish(happening);
+            self.ward.publish(event);
         }
         Ok(())
     }
@@ -167,9 +167,9 @@ impl AuditService<'_> {
                 return Ok(Err(ArchiveError::Unread(unread)));
             }
             ledger.close_segment(last)?;
-            let happening = JournalEvent::Audit { step: AuditStep::Archived { first, last, by } };
-            ledger.note(&happening, now)?;
-            Ok(Ok(happening))
+            let event = JournalEvent::Audit { step: AuditStep::Archived { first, last, by } };
+            ledger.note(&event, now)?;
+            Ok(Ok(event))
         });
         self.ward.publish(closed.await??);
         Ok(self.run_in_steps(|ledger| ledger.drop_archived()).await?)

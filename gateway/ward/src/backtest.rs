@@ -172,11 +172,11 @@ pub async fn rehearse(
     let courses = bed.limits.clone().map(AlarmReplay::new);
     let mut both =
         LimitComparison { bed, paces: BTreeMap::new(), courses, measured: Duration::ZERO, now: Monotonic(0) };
-    let whose = patient.clone();
-    let mut after = Some(store.list(move |view| view.came_after(&whose, since)).await?);
+    let patient_id = patient.clone();
+    let mut after = Some(store.list(move |view| view.came_after(&patient_id, since)).await?);
     while let Some(cursor) = after {
-        let whose = patient.clone();
-        let stretch = store.list(move |view| view.stretch(&whose, cursor)).await?;
+        let patient_id = patient.clone();
+        let stretch = store.list(move |view| view.stretch(&patient_id, cursor)).await?;
         after = stretch.until;
         let heard = spawn_blocking(move || {
             stretch.read(since, is_evaluated, |came| both.replay_sample(came)).map(|()| both)

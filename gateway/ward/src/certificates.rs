@@ -248,7 +248,9 @@ impl ProvisioningService<'_> {
     pub async fn rotate_certificate(self, name: &str, by: &Actor) -> Result<CertificateView, ProvisionError> {
         let device = self.find_device(name).await?;
         self.installed(&device.id).await?;
-        let renewed = self.ward.next_journal_event(|happening| matches!(happening, JournalEvent::CertificateRenewed { client, .. } if *client == device.id));
+        let renewed = self.ward.next_journal_event(
+            |event| matches!(event, JournalEvent::CertificateRenewed { client, .. } if *client == device.id),
+        );
         self.renew(&device.id, Some(by.clone())).await?;
         timeout(DEVICE_REPLY_TIMEOUT, renewed).await.map_err(|_| ProvisionError::NoAnswer)?;
         let installed = self.installed(&device.id).await?;

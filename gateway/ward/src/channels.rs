@@ -68,11 +68,11 @@ impl NotificationService<'_> {
         let removed = self.ward.personnel().change_staff(move |ledger, _| {
             let who = require_member(ledger, &name)?.name;
             let was_there = ledger.delete_contact(&key(&who), kind)?;
-            let told = JournalEvent::Channel {
+            let event = JournalEvent::Channel {
                 channel: personal_channel_name(&who, kind),
                 step: ChannelStep::Removed { by },
             };
-            Ok((was_there, was_there.then_some(told)))
+            Ok((was_there, was_there.then_some(event)))
         });
         removed.await
     }
@@ -94,7 +94,7 @@ impl NotificationService<'_> {
     }
 
     /// Records a notification channel's latest result: an error message, or `None` for success.
-    pub fn report_channel(self, channel: &str, trouble: Option<String>) {
-        self.ward.report_health(|health| health.set_channel(channel, trouble, self.ward.now()));
+    pub fn report_channel(self, channel: &str, error: Option<String>) {
+        self.ward.report_health(|health| health.set_channel(channel, error, self.ward.now()));
     }
 }

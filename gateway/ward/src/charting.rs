@@ -76,23 +76,23 @@ impl ObservationService<'_> {
             };
             ledger.withdraw_observed(&id, number, &author.to_string(), now)?;
             let left = ledger.observed_since(&id, since)?;
-            let happening = JournalEvent::ObservationWithdrawn {
+            let event = JournalEvent::ObservationWithdrawn {
                 patient: id,
                 number,
                 observation: wrong.observation.clone(),
                 by: author,
             };
-            ledger.note(&happening, now)?;
-            Ok(Ok((happening, wrong, left)))
+            ledger.note(&event, now)?;
+            Ok(Ok((event, wrong, left)))
         });
-        let (happening, wrong, left) = withdrawn.await??;
+        let (event, wrong, left) = withdrawn.await??;
         let now = self.ward.now();
         self.ward.change_monitor(|monitor, cx| {
             monitor.administer(cx, patient, Latch::Correction, Some(by), now, |monitor| {
                 monitor.forget_observed(cx, &wrong, &left, now);
             });
         });
-        self.ward.publish(happening);
+        self.ward.publish(event);
         self.ward.monitoring().check_patients(std::slice::from_ref(patient));
         Ok(self.ward.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.ward.now(), true)))
     }

@@ -154,17 +154,17 @@ impl BroadcastService<'_> {
         let why = missing.iter().map(|one| (one.patient.clone(), one.reason.clone())).collect();
         let keys = computers.clone().unwrap_or_default();
         let file = self.write_proof(probe.clone(), receipts, why, keys, now).await?;
-        let happening = JournalEvent::Drill { drill: probe.id(), recipients, reached, by: by.clone() };
+        let event = JournalEvent::Drill { drill: probe.id(), recipients, reached, by: by.clone() };
         let record = DrillRecord { drill: probe.id(), held: probe.created(), recipients, reached, file };
-        let keep = || self.ward.record(&happening, now, move |ledger| ledger.keep_drill(&record));
+        let keep = || self.ward.record(&event, now, move |ledger| ledger.keep_drill(&record));
         // Do not store the proof if the patients' keys could not be read, because it then has no verified receipts.
         let kept = if computers.is_some() { Some(timeout(DRILL_STORE_TIMEOUT, keep()).await) } else { None };
         let recorded = matches!(kept, Some(Ok(Ok(()))));
         if recorded || matches!(kept, Some(Err(_))) {
             // A write that timed out still commits the event, so only publish it here.
-            self.ward.publish(happening);
+            self.ward.publish(event);
         } else {
-            self.ward.log_event(happening);
+            self.ward.log_event(event);
         }
         Ok(DrillView {
             drill: probe.id().to_string(),

@@ -87,11 +87,11 @@ impl ProvisioningService<'_> {
     ) -> Result<ResetView, ProvisionError> {
         let device = self.find_device(name).await?;
         if !confirmed {
-            let said = format!(
+            let message = format!(
                 "This revokes {} until it is provisioned again. No alarm will report it as missing. If it is lost, revoke it as lost instead: under Devices, or with gateway revoke --lost.",
                 described(&device)
             );
-            return Err(ProvisionError::Unconfirmed(said));
+            return Err(ProvisionError::Unconfirmed(message));
         }
         self.ward.pairing().revoke_client(device.clone(), false, by).await?;
         Ok(ResetView { name: name_of(&device), erased_samples: None })
@@ -128,10 +128,10 @@ impl ProvisioningService<'_> {
         self.ward
             .commit_event(JournalEvent::FactoryReset { client, patient, unsent, by: by.clone() })
             .await?;
-        let (tell, told) = oneshot::channel();
-        self.ward.state().sessions.link_mut(&device.id).erasing = Some(tell);
+        let (sender, receiver) = oneshot::channel();
+        self.ward.state().sessions.link_mut(&device.id).erasing = Some(sender);
         self.order(&device.id, &ProvisionCommand::Erase)?;
-        let heard = await_reply(told).await;
+        let heard = await_reply(receiver).await;
         self.ward.pairing().revoke_client(device.clone(), false, by).await?;
         heard.map_err(|_| ProvisionError::PerhapsNotErased)?;
         Ok(ResetView { name: name_of(&device), erased_samples: Some(unsent) })
@@ -147,11 +147,11 @@ impl ProvisioningService<'_> {
     /// Queries a device's number of unsent samples. The device does not report changes to it, so this resends the
     /// settings, which triggers a status reply.
     async fn unsent_samples(self, client: &ClientId) -> Result<u64, ProvisionError> {
-        let (tell, told) = oneshot::channel();
-        link_for_orders(&mut self.ward.state().sessions, client)?.unsent = Some(tell);
+        let (sender, receiver) = oneshot::channel();
+        link_for_orders(&mut self.ward.state().sessions, client)?.unsent = Some(sender);
         let ClientId::Wearable(device) = *client else { return Ok(0) };
         self.ward.devices().send_settings(device).await?;
-        await_reply(told).await
+        await_reply(receiver).await
     }
 
     /// Lists admitted patients' devices, however they were paired; then open pairing codes; then devices known only
@@ -234,8 +234,8 @@ impl ProvisioningService<'_> {
     }
 }
 
-async fn await_reply<T>(told: oneshot::Receiver<T>) -> Result<T, ProvisionError> {
-    timeout(DEVICE_REPLY_TIMEOUT, told).await.ok().and_then(Result::ok).ok_or(ProvisionError::NoAnswer)
+async fn await_reply<T>(receiver: oneshot::Receiver<T>) -> Result<T, ProvisionError> {
+    timeout(DEVICE_REPLY_TIMEOUT, receiver).await.ok().and_then(Result::ok).ok_or(ProvisionError::NoAnswer)
 }
 
 /// The view of a device that has never connected.

@@ -92,8 +92,8 @@ impl RecordService<'_> {
         if erased.is_none() {
             self.ward.write_journal().await?;
             let (id, now) = (patient.clone(), self.ward.now().wall);
-            let happening = JournalEvent::PatientErased { patient: id.clone(), by: by.clone() };
-            let noted = happening.clone();
+            let event = JournalEvent::PatientErased { patient: id.clone(), by: by.clone() };
+            let noted = event.clone();
             let erased = self.ward.store.write_alone(move |ledger| {
                 if let Err(refusal) = erasable(ledger, &id) {
                     return Ok(Err(refusal));
@@ -103,7 +103,7 @@ impl RecordService<'_> {
             });
             erased.await??;
             self.forget(patient).await;
-            self.ward.publish(happening);
+            self.ward.publish(event);
         }
         self.wipe().await;
         Ok(amounts)

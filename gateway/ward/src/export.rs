@@ -105,8 +105,8 @@ impl RecordService<'_> {
             since: since.clone(),
             until: until.clone(),
         };
-        let happening = JournalEvent::RecordExported { patient, since, until, conversation, by: by.clone() };
-        self.ward.commit_event(happening).await?;
+        let event = JournalEvent::RecordExported { patient, since, until, conversation, by: by.clone() };
+        self.ward.commit_event(event).await?;
         let came = had.iter().map(|had| had.since).chain(time::parsed(&person.admitted)).min();
         let was_here = restored > span.start && came.is_some_and(|came| came < restored);
         let mut entries =

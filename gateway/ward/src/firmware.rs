@@ -154,9 +154,9 @@ impl UpdateService<'_> {
         if self.ward.state().trials.have_another(&header) {
             return Err(StoreError::SameVersion.into());
         }
-        let (published, told) =
+        let (published, event) =
             self.save_image(header.clone(), body.to_vec(), maker.is_some(), &named, by).await?;
-        self.ward.publish(told);
+        self.ward.publish(event);
         let fitting: Vec<(DeviceId, Firmware)> = {
             let mut state = self.ward.state();
             let before = state.trials.take(&header);
@@ -218,9 +218,9 @@ impl UpdateService<'_> {
             if !only.is_empty() {
                 ledger.withdraw_firmware(image)?;
             }
-            let told = JournalEvent::FirmwarePublished { image, hardware, version, verified, only, by };
-            ledger.note(&told, now)?;
-            Ok((published, told))
+            let event = JournalEvent::FirmwarePublished { image, hardware, version, verified, only, by };
+            ledger.note(&event, now)?;
+            Ok((published, event))
         });
         Ok(kept.await?)
     }
@@ -243,12 +243,12 @@ impl UpdateService<'_> {
     /// [`WearableError::NoSuchImage`], [`WearableError::People`].
     pub async fn withdraw_firmware(self, image: u32, by: &Actor) -> Result<u32, WearableError> {
         let now = self.ward.now().wall;
-        let told = JournalEvent::FirmwareWithdrawn { image, by: by.clone() };
+        let event = JournalEvent::FirmwareWithdrawn { image, by: by.clone() };
         let gone =
             self.firmware().await?.into_iter().find(|known| known.image == image && known.behind.is_none());
         let was_tried = self.ward.state().trials.withdraw(image);
         let withdrawn = self.ward.commit_if_changed(now, move |ledger| {
-            Ok((was_tried || ledger.withdraw_firmware(image)?).then_some(told))
+            Ok((was_tried || ledger.withdraw_firmware(image)?).then_some(event))
         });
         if !withdrawn.await? {
             return Err(WearableError::NoSuchImage(image));

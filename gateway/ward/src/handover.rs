@@ -99,11 +99,11 @@ pub async fn page(
 /// Filters observations (newest first) for the handover. Retains those made from `since` onwards, and the latest
 /// observation of each vital sign, however old.
 fn relevant_observations(mut observed: Vec<ObservedView>, since: UnixMillis) -> Vec<ObservedView> {
-    let mut untold = Part::ALL.to_vec();
+    let mut unavailable = Part::ALL.to_vec();
     observed.retain(|one| {
-        let (signs, before) = (one.observation.signs().unwrap_or_default(), untold.len());
-        untold.retain(|part| one.withdrawn_by.is_some() || signs.get(*part).is_none());
-        untold.len() < before || time::parsed(&one.time) >= Some(since)
+        let (signs, before) = (one.observation.signs().unwrap_or_default(), unavailable.len());
+        unavailable.retain(|part| one.withdrawn_by.is_some() || signs.get(*part).is_none());
+        unavailable.len() < before || time::parsed(&one.time) >= Some(since)
     });
     observed
 }

@@ -18,9 +18,9 @@ pub(crate) const DISK_TIMEOUT: Duration = Duration::from_millis(400);
 
 impl Ward {
     /// Publishes a standalone event and queues it for the journal.
-    pub fn log_event(&self, happening: JournalEvent) {
-        self.publish(happening.clone());
-        self.queue_event(happening);
+    pub fn log_event(&self, event: JournalEvent) {
+        self.publish(event.clone());
+        self.queue_event(event);
     }
 
     /// Commits a standalone event, then publishes it. Use this for actions that must not proceed unless they are
@@ -28,8 +28,8 @@ impl Ward {
     ///
     /// # Errors
     /// Fails if the store returns an error.
-    pub async fn commit_event(&self, happening: JournalEvent) -> Result<(), StoreError> {
-        self.commit(happening, self.now().wall, |_| Ok(())).await
+    pub async fn commit_event(&self, event: JournalEvent) -> Result<(), StoreError> {
+        self.commit(event, self.now().wall, |_| Ok(())).await
     }
 
     /// Stores a change and its journal event in one transaction. The caller applies the change, and then publishes the event.
@@ -71,9 +71,9 @@ impl Ward {
     }
 
     /// Queues an event for the background journal writer, without publishing it.
-    pub(crate) fn queue_event(&self, happening: JournalEvent) {
+    pub(crate) fn queue_event(&self, event: JournalEvent) {
         let now = self.now().wall;
-        self.state().journal.push_event(now, happening);
+        self.state().journal.push_event(now, event);
         self.events.wake_writer();
     }
 

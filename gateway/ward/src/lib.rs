@@ -206,9 +206,9 @@ impl Ward {
         &self,
         mut is_it: impl FnMut(&JournalEvent) -> bool,
     ) -> impl Future<Output = ()> {
-        let mut happenings = self.subscribe_to_journal();
+        let mut events = self.subscribe_to_journal();
         // The ward outlives this wait, so the receiver can only fail by lagging.
-        async move { while !happenings.recv().await.is_ok_and(|happening| is_it(&happening)) {} }
+        async move { while !events.recv().await.is_ok_and(|event| is_it(&event)) {} }
     }
 
     /// Publishes an event to all subscribers.

@@ -505,8 +505,8 @@ impl SessionService<'_> {
         };
         self.ward.monitoring().check_patients(std::slice::from_ref(&admitted.patient));
         // A client displaced by its own newer session is still connected, so report no disconnection.
-        let is_told = was_current || !matches!(reason, SessionEnd::ByWard(DisconnectReason::Displaced));
-        let end = is_told.then(|| disconnected(admitted, reason));
+        let should_report = was_current || !matches!(reason, SessionEnd::ByWard(DisconnectReason::Displaced));
+        let end = should_report.then(|| disconnected(admitted, reason));
         end.iter().for_each(|end| self.ward.publish(end.clone()));
         let (id, noted_end) = (admitted.client.clone(), end.clone());
         // If the client has already reconnected, the stored token belongs to the new session and must stay.

@@ -142,8 +142,8 @@ impl MaintenanceService<'_> {
         by: &Actor,
     ) -> Result<Vec<HoldView>, PeopleError> {
         let (id, now) = (patient.clone(), self.ward.now().wall);
-        let happening = JournalEvent::Hold { patient: id.clone(), held, by: by.clone() };
-        let done = self.ward.commit(happening, now, move |ledger| ledger.hold(&id, held, now));
+        let event = JournalEvent::Hold { patient: id.clone(), held, by: by.clone() };
+        let done = self.ward.commit(event, now, move |ledger| ledger.hold(&id, held, now));
         done.await.map_err(|error| PeopleError::of_patient(error, patient))?;
         Ok(self.holds().await?)
     }

@@ -59,12 +59,11 @@ impl ObservationService<'_> {
         };
         observed.score = self.ward.read_monitor(|monitor, cx| monitor.score_with(cx, &observed, now));
         let news2 = observed.score.map(|score| score.points);
-        let happening =
-            JournalEvent::Observed { patient: patient.clone(), observation, news2, by: by.clone() };
+        let event = JournalEvent::Observed { patient: patient.clone(), observation, news2, by: by.clone() };
         let row = observed.clone();
-        self.ward.record(&happening, now.wall, move |ledger| ledger.keep_observed(&row)).await?;
+        self.ward.record(&event, now.wall, move |ledger| ledger.keep_observed(&row)).await?;
         self.ward.change_monitor(|monitor, cx| monitor.observe(cx, &observed, now));
-        self.ward.publish(happening);
+        self.ward.publish(event);
         self.ward.monitoring().check_patients(std::slice::from_ref(patient));
         Ok(self.ward.read_monitor(|monitor, cx| monitor.news2_view(cx, patient, self.ward.now(), true)))
     }

@@ -309,7 +309,7 @@ impl PatientService<'_> {
         self.ward.state().discharge(patient, &gone, by, self.ward.now());
         let view = self.refresh(patient).await?;
         self.ward.personnel().load_staff().await?;
-        happened.into_iter().for_each(|happening| self.ward.publish(happening));
+        happened.into_iter().for_each(|event| self.ward.publish(event));
         Ok(view)
     }
 
@@ -337,13 +337,13 @@ impl PatientService<'_> {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
             person.limits = person.limits.changed(profile, &own);
             ledger.keep_person(&person)?;
-            let happening = JournalEvent::Limits { patient: id, limits: person.limits.clone(), by: author };
-            ledger.note(&happening, now)?;
-            Ok((person.limits, happening))
+            let event = JournalEvent::Limits { patient: id, limits: person.limits.clone(), by: author };
+            ledger.note(&event, now)?;
+            Ok((person.limits, event))
         });
-        let (limits, happening) = changed.await.map_err(|error| PeopleError::of_patient(error, patient))?;
+        let (limits, event) = changed.await.map_err(|error| PeopleError::of_patient(error, patient))?;
         self.refresh_by(patient, Some(by)).await?;
-        self.ward.publish(happening);
+        self.ward.publish(event);
         Ok(limits)
     }
 
@@ -366,9 +366,9 @@ impl PatientService<'_> {
         let tidied = |text: Option<String>, what| text.map(|text| person::name(&text, what)).transpose();
         let name = tidied(name, "name").map_err(StayError::from)?;
         let phone = tidied(phone, "telephone number").map_err(StayError::from)?;
-        let (now, happening) = (self.ward.now().wall, JournalEvent::ClinicNamed { by: by.clone() });
+        let (now, event) = (self.ward.now().wall, JournalEvent::ClinicNamed { by: by.clone() });
         let _alone = self.ward.refreshing.lock().await;
-        let named = self.ward.record(&happening, now, move |ledger| {
+        let named = self.ward.record(&event, now, move |ledger| {
             let (before, number) = ledger.clinic()?;
             let changed = |change: Option<String>, before| {
                 change.map_or(before, |change| Some(change).filter(|text| !text.is_empty()))
@@ -383,7 +383,7 @@ impl PatientService<'_> {
             state.directory.set_clinic(clinic.clone());
             state.directory.paired().iter().for_each(|patient| state.send_names(patient));
         }
-        self.ward.publish(happening);
+        self.ward.publish(event);
         Ok(clinic)
     }
 
@@ -397,12 +397,12 @@ impl PatientService<'_> {
     /// # Errors
     /// [`PeopleError::Store`].
     pub async fn let_network_in(self, on_network: bool, by: &Actor) -> Result<(), PeopleError> {
-        let (now, happening) = (self.ward.now().wall, JournalEvent::Pages { on_network, by: by.clone() });
+        let (now, event) = (self.ward.now().wall, JournalEvent::Pages { on_network, by: by.clone() });
         let kept = self.ward.commit_if_changed(now, move |ledger| {
             if ledger.is_on_network()? == Some(on_network) {
                 return Ok(None);
             }
-            ledger.let_network_in(on_network).map(|()| Some(happening))
+            ledger.let_network_in(on_network).map(|()| Some(event))
         });
         kept.await?;
         Ok(())

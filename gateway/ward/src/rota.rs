@@ -58,7 +58,7 @@ impl StaffService<'_> {
             if !known.role.is_clinical() {
                 return Err(StaffError::NotClinical { name: known.name, role: known.role });
             }
-            let (member, said) = (key(&known.name), hours.as_ref().map(Hours::to_string));
+            let (member, hours_text) = (key(&known.name), hours.as_ref().map(Hours::to_string));
             match hours {
                 None => ledger.delete_timetable(&member, kind)?,
                 Some(hours) => {
@@ -70,7 +70,7 @@ impl StaffService<'_> {
                     ledger.save_timetable(&Timetable { member, kind, hours, changed, changed_by, shift })?;
                 }
             }
-            Ok(((), Some(JournalEvent::Hours { who: known.name, kind, hours: said, by })))
+            Ok(((), Some(JournalEvent::Hours { who: known.name, kind, hours: hours_text, by })))
         });
         changed.await?;
         self.follow_rotas().await;

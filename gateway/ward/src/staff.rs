@@ -165,7 +165,7 @@ impl StaffService<'_> {
         });
         let (done, happened) = changed.await??;
         self.load_staff().await?;
-        happened.into_iter().for_each(|happening| self.ward.publish(happening));
+        happened.into_iter().for_each(|event| self.ward.publish(event));
         Ok(done)
     }
 
@@ -253,24 +253,28 @@ impl StaffService<'_> {
         patient: Option<PatientId>,
         by: &Actor,
     ) -> Result<DutyView, StaffError> {
-        let (called, whose, by) = (name.to_owned(), patient.clone(), by.clone());
+        let (called, patient_id, by) = (name.to_owned(), patient.clone(), by.clone());
         let set = self.change_staff(move |ledger, now| {
             let member = require_member(ledger, &called)?;
             if !member.role.is_clinical() {
                 return Err(StaffError::NotClinical { name: member.name, role: member.role });
             }
             let has_changed = if on {
-                if let Some(patient) = &whose
+                if let Some(patient) = &patient_id
                     && ledger.person(patient)?.is_none_or(|person| person.discharged.is_some())
                 {
                     return Err(PeopleError::NoPatient(patient.clone()).into());
                 }
-                ledger.begin_duty(&Duty { member: key(&member.name), patient: whose.clone(), since: now })?
+                ledger.begin_duty(&Duty {
+                    member: key(&member.name),
+                    patient: patient_id.clone(),
+                    since: now,
+                })?
             } else {
-                ledger.end_duty(&member.name, whose.as_ref())?
+                ledger.end_duty(&member.name, patient_id.as_ref())?
             };
-            let told = JournalEvent::Duty { who: member.name, on, patient: whose, by };
-            Ok(((), has_changed.then_some(told)))
+            let event = JournalEvent::Duty { who: member.name, on, patient: patient_id, by };
+            Ok(((), has_changed.then_some(event)))
         });
         set.await?;
         if let Some(member) = self.member(name).filter(|_| !on) {
@@ -308,8 +312,8 @@ impl StaffService<'_> {
             let access = ApiToken { number: 0, hash, role, label, made: now, made_by, expires };
             let access = ledger.keep_access(access)?;
             let step = StaffStep::TokenMade { role, expires: rfc3339(expires) };
-            let told = JournalEvent::Staff { step, who: token_name(&access), by };
-            Ok((access, Some(told)))
+            let event = JournalEvent::Staff { step, who: token_name(&access), by };
+            Ok((access, Some(event)))
         });
         Ok(token_view(&created.await?))
     }

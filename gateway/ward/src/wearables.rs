@@ -148,13 +148,13 @@ impl DeviceService<'_> {
         let device = self.controllable(name).await?;
         let now = self.ward.now().wall;
         let Cadence { sample_ms, upload_ms } = settings.cadence();
-        let told = JournalEvent::Settings { device, sample_ms, upload_ms, by: Some(by.clone()) };
+        let event = JournalEvent::Settings { device, sample_ms, upload_ms, by: Some(by.clone()) };
         let _in_order = self.ward.setting.lock().await;
-        self.ward.commit(told, now, move |ledger| ledger.set(device, settings)).await?;
+        self.ward.commit(event, now, move |ledger| ledger.set(device, settings)).await?;
         let effective = self.effective_settings(device, Some(settings)).unwrap_or(settings);
-        let told = self.instruct(device, Instruction::Settings(effective));
+        let was_notified = self.instruct(device, Instruction::Settings(effective));
         let kept_live = effective != settings;
-        Ok(SettingsView { wearable: device.to_string(), sample_ms, upload_ms, told, kept_live })
+        Ok(SettingsView { wearable: device.to_string(), sample_ms, upload_ms, told: was_notified, kept_live })
     }
 
     /// Forces a wearable's clock to the gateway's time, even if that sets it back. `None` selects all connected

@@ -42,24 +42,24 @@ async fn scan_frame(
     if !serde_json::from_value::<JobView>(job)
         .is_ok_and(|job| job.actions.contains(&ProvisioningAction::Scan))
     {
-        let said = "QR codes can be scanned only during provisioning; start provisioning first";
-        return Err(ErrorCode::NotStarted.error(said).into());
+        let message = "QR codes can be scanned only during provisioning; start provisioning first";
+        return Err(ErrorCode::NotStarted.error(message).into());
     }
     let grey = read_body(body, MAX_SIDE * MAX_SIDE).await.unwrap_or_default();
     let side = grey.len().isqrt();
     if side < MIN_SIDE || side * side != grey.len() {
-        let said = format!(
+        let message = format!(
             "send a square greyscale image of {MIN_SIDE} to {MAX_SIDE} pixels a side, one byte per pixel"
         );
-        return Err(usage(said).into());
+        return Err(usage(message).into());
     }
     let turn = turn.lock_owned().await;
-    let (tell, texts) = oneshot::channel();
+    let (sender, texts) = oneshot::channel();
     // Use a detached thread: decoding can be slow, and shutdown would wait for a runtime thread.
     let reader = thread::Builder::new().name("camera".into()).spawn(move || {
         // Hold the lock until decoding ends, even if the browser disconnects.
         let _turn = turn;
-        tell.send(read(&grey, side)).ok();
+        sender.send(read(&grey, side)).ok();
     });
     reader.map_err(|error| exit::failed(format!("cannot scan the image: {error}; type the code instead")))?;
     // The decoder panics on some unusual images; treat that as no code found.

@@ -36,24 +36,24 @@ type Parameters = Vec<(String, String)>;
 /// A FHIR error: the HTTP status, a message and, optionally, the gateway's error code.
 pub(crate) struct Failure(pub(crate) StatusCode, pub(crate) String, pub(crate) Option<String>);
 
-fn failure(status: StatusCode, said: impl Into<String>) -> Failure {
-    Failure(status, said.into(), None)
+fn failure(status: StatusCode, message: impl Into<String>) -> Failure {
+    Failure(status, message.into(), None)
 }
 
 impl From<HttpError> for Failure {
     fn from(refusal: HttpError) -> Self {
         let (status, code) = refusal.coded();
-        let mut said = refusal.0.to_string();
+        let mut message = refusal.0.to_string();
         if status == StatusCode::UNAUTHORIZED {
-            said += "; send Authorization: Bearer with a token from: gateway token create --role nurse --expires 30d";
+            message += "; send Authorization: Bearer with a token from: gateway token create --role nurse --expires 30d";
         }
-        Self(if code == "erased" { StatusCode::GONE } else { status }, said, Some(code.into()))
+        Self(if code == "erased" { StatusCode::GONE } else { status }, message, Some(code.into()))
     }
 }
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
-        let Self(status, said, code) = self;
+        let Self(status, message, code) = self;
         let (issue, header) = match status {
             StatusCode::UNAUTHORIZED => ("login", Some([(WWW_AUTHENTICATE, "Bearer")])),
             StatusCode::METHOD_NOT_ALLOWED => ("not-supported", Some([(ALLOW, "GET, HEAD")])),
@@ -65,7 +65,7 @@ impl IntoResponse for Failure {
             StatusCode::SERVICE_UNAVAILABLE => ("transient", None),
             _ => ("processing", None),
         };
-        let body = outcome(issue, said.trim_end(), code.as_deref()).to_string();
+        let body = outcome(issue, message.trim_end(), code.as_deref()).to_string();
         (status, header, [(CONTENT_TYPE, JSON)], body).into_response()
     }
 }

@@ -39,8 +39,8 @@ const DISCARDED: usize = 16 << 10;
 
 pub(crate) async fn guard(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
     let mut response = match refusal(&api, &request) {
-        Some((status, said)) if request.uri().path().starts_with("/fhir") => {
-            crate::fhir::Failure(status, said, None).into_response()
+        Some((status, message)) if request.uri().path().starts_with("/fhir") => {
+            crate::fhir::Failure(status, message, None).into_response()
         }
         Some(refusal) => refusal.into_response(),
         None if request.version() == Version::HTTP_2 && request.method() == Method::POST => {
@@ -83,9 +83,9 @@ fn refusal(api: &Api, request: &Request) -> Option<(StatusCode, String)> {
     let headers = request.headers();
     let host = host_of(request.uri(), headers);
     if !is_ours(host, ends, &api.host_names()) {
-        let said =
+        let message =
             format!("{host:?} is not a host name of this gateway; to see its address: gateway status\n");
-        return Some((StatusCode::MISDIRECTED_REQUEST, said));
+        return Some((StatusCode::MISDIRECTED_REQUEST, message));
     }
     let changes = !matches!(*request.method(), Method::GET | Method::HEAD) || headers.contains_key(UPGRADE);
     let own = format!("https://{host}");

@@ -208,7 +208,7 @@ impl WebServer {
             (true, true) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, self.home.port())),
             _ => self.home,
         };
-        let mut trouble = None;
+        let mut failure = None;
         if now != wanted {
             // Release the port before binding it again, using a temporary listener as a placeholder.
             let Ok(meanwhile) = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await else { return };
@@ -220,22 +220,22 @@ impl WebServer {
                         break;
                     }
                     Err(error) => {
-                        let said = format!(
+                        let message = format!(
                             "the web interface cannot listen on {address}: {error}; wait for the retry, or choose another address with --web"
                         );
-                        trouble.get_or_insert(said);
+                        failure.get_or_insert(message);
                     }
                 }
             }
         }
         let listen = self.listener.local_addr().ok();
         let is_new = self.api.web_listener().send_if_modified(|served| {
-            let is_new = (served.listen, &served.trouble) != (listen, &trouble);
-            (served.listen, served.trouble) = (listen, trouble.clone());
+            let is_new = (served.listen, &served.trouble) != (listen, &failure);
+            (served.listen, served.trouble) = (listen, failure.clone());
             is_new
         });
-        if is_new && let Some(trouble) = trouble {
-            tracing::error!("{trouble}");
+        if is_new && let Some(failure) = failure {
+            tracing::error!("{failure}");
         }
         if listen.is_some_and(|listen| listen.ip().is_loopback()) && !now.ip().is_loopback() {
             // Network access was turned off, so close all connections. Local browsers reconnect automatically.

@@ -44,8 +44,8 @@ pub(crate) async fn live(
     let past = api.recent_events(PAST_EVENTS, &by).await.unwrap_or_default();
     let past = json!({ "event": "past", "entries": with_display_text(past) }).to_string();
     let looks = interval_at(Instant::now() + SESSION_CHECK_INTERVAL, SESSION_CHECK_INTERVAL);
-    let told = LiveStream { visitor, viewer: Viewer::new(by), events, values, looks };
-    let events = stream::unfold(told, async |mut told| Some((told.next().await?, told)));
+    let live = LiveStream { visitor, viewer: Viewer::new(by), events, values, looks };
+    let events = stream::unfold(live, async |mut live| Some((live.next().await?, live)));
     Ok(Sse::new(stream::iter([past]).chain(events).map(|text| Ok(Event::default().data(text)))))
 }
 
@@ -79,24 +79,24 @@ impl LiveStream {
 
 /// Serialises an event as JSON, adding display text to journal events. Returns `None` for a superseded snapshot.
 fn text(event: &WardEvent) -> Option<String> {
-    let WardEvent::Happened(happening) = event else { return serde_json::to_string(event).ok() };
-    let mut told = serde_json::to_value(event).ok()?;
-    add_display_text(happening, &mut told);
-    Some(told.to_string())
+    let WardEvent::Happened(journal_event) = event else { return serde_json::to_string(event).ok() };
+    let mut value = serde_json::to_value(event).ok()?;
+    add_display_text(journal_event, &mut value);
+    Some(value.to_string())
 }
 
 /// Adds display fields to a journal event's JSON: `said` (its text), `tone` and, if relevant to nurses, `care` (their
 /// wording).
-pub(crate) fn add_display_text(happening: &JournalEvent, told: &mut Value) {
-    let (tone, said) = happening.sentence(ToString::to_string);
+pub(crate) fn add_display_text(event: &JournalEvent, value: &mut Value) {
+    let (tone, sentence) = event.sentence(ToString::to_string);
     let tone = match tone {
         Tone::Plain => "plain",
         Tone::Good => "good",
         Tone::Warning => "warning",
         Tone::Severe => "severe",
     };
-    if let Value::Object(fields) = told {
-        fields.extend([("said".into(), said.into()), ("tone".into(), tone.into())]);
-        fields.extend(happening.for_nurses(ToString::to_string).map(|care| ("care".into(), care.into())));
+    if let Value::Object(fields) = value {
+        fields.extend([("said".into(), sentence.into()), ("tone".into(), tone.into())]);
+        fields.extend(event.for_nurses(ToString::to_string).map(|care| ("care".into(), care.into())));
     }
 }

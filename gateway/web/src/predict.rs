@@ -35,9 +35,9 @@ impl FromRequestParts<Arc<Api>> for Scorer {
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Response> {
         if let Err(why) = api.authenticate_scorer(bearer(parts)) {
-            let said =
+            let message =
                 format!("{why}; create a token with: gateway token create --role scorer --expires 30d");
-            let refusal = refusal(StatusCode::UNAUTHORIZED, "invalid_token", &said);
+            let refusal = refusal(StatusCode::UNAUTHORIZED, "invalid_token", &message);
             return Err(([(WWW_AUTHENTICATE, "Bearer")], refusal).into_response());
         }
         if let Some(ends) = parts.extensions.get::<ConnectionInfo>() {

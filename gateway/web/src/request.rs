@@ -176,10 +176,10 @@ pub(crate) async fn me(visitor: WebCaller) -> Response {
 /// Handles an API request: the path names the operation, and the JSON body has its fields.
 pub(crate) async fn handle_operation(
     visitor: WebCaller,
-    Path(verb): Path<String>,
+    Path(operation): Path<String>,
     Json(fields): Json<Map<String, Value>>,
 ) -> Result<Response, HttpError> {
-    let (done, visitor) = execute_operation(visitor, &verb, fields).await?;
+    let (done, visitor) = execute_operation(visitor, &operation, fields).await?;
     Ok(visitor.respond(done))
 }
 
@@ -211,13 +211,13 @@ pub(crate) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract
 /// Executes an operation, and returns its response and the caller with the updated session.
 async fn execute_operation(
     mut visitor: WebCaller,
-    verb: &str,
+    operation: &str,
     mut fields: Map<String, Value>,
 ) -> Result<(Value, WebCaller), HttpError> {
     // A `login` field runs this one request as a different user from the one who is signed in.
     let login =
         fields.remove("login").map(serde_json::from_value::<SignInCredentials>).transpose().map_err(usage)?;
-    fields.insert("verb".into(), verb.into());
+    fields.insert("verb".into(), operation.into());
     if let Some(wait) =
         fields.get_mut("wait_ms").filter(|wait| wait.as_u64().is_some_and(|ms| ms > LONGEST_WAIT_MS))
     {

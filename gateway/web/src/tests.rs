@@ -135,22 +135,23 @@ async fn every_route_enforces_the_permission_table() {
         let (name, pin) = (role.to_string(), "4071");
         let entered = browser.post("/enter", &json!({ "name": name, "pin": pin })).await;
         assert_eq!(entered.1["role"], name, "{entered:?}");
-        for verb in operation_names() {
-            let fields = fields(&verb);
-            let (unsigned, _) = stranger.post(&format!("/api/{verb}"), &fields).await;
-            assert_eq!(unsigned, StatusCode::UNAUTHORIZED, "{verb}");
-            let (status, said) = browser.post(&format!("/api/{verb}"), &fields).await;
+        for operation in operation_names() {
+            let fields = fields(&operation);
+            let (unsigned, _) = stranger.post(&format!("/api/{operation}"), &fields).await;
+            assert_eq!(unsigned, StatusCode::UNAUTHORIZED, "{operation}");
+            let (status, body) = browser.post(&format!("/api/{operation}"), &fields).await;
             let mut request = fields.clone();
-            request["verb"] = verb.clone().into();
+            request["verb"] = operation.clone().into();
             let request: Asked = serde_json::from_value(request).unwrap();
             assert_eq!(
                 status == StatusCode::FORBIDDEN,
                 !(request.is_for_browsers() && role.may(request.permission(), DutyRelation::Own)),
-                "{role} {verb}: {status} {said}"
+                "{role} {operation}: {status} {body}"
             );
             // Other errors are expected, because the test store has no gateway identity.
-            let is_told = ![StatusCode::UNAUTHORIZED, StatusCode::INTERNAL_SERVER_ERROR].contains(&status);
-            assert!(is_told, "{role} {verb}: {status} {said}");
+            let is_answered =
+                ![StatusCode::UNAUTHORIZED, StatusCode::INTERNAL_SERVER_ERROR].contains(&status);
+            assert!(is_answered, "{role} {operation}: {status} {body}");
         }
     }
 }

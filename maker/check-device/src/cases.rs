@@ -301,8 +301,8 @@ async fn old_image(bench: &mut TestGateway) -> Outcome {
     let offer =
         Offer::of(bench.old_image.as_ref(), &runs.ok_or("the device did not report its firmware version")?)?;
     let mut talk = bench.connect().await?;
-    let said = Instruction::Offer(offer.wire());
-    talk.queue_message(&FromGateway::Instruction(&said)).map_err(|fault| fault.to_string())?;
+    let instruction = Instruction::Offer(offer.wire());
+    talk.queue_message(&FromGateway::Instruction(&instruction)).map_err(|fault| fault.to_string())?;
     // Use a fixed deadline so that other messages from the device do not extend the wait.
     let until = talk.now().mono + RESPONSE_TIMEOUT;
     loop {

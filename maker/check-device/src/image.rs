@@ -26,9 +26,9 @@ const SIGNATURE: usize = 64;
 
 /// Reads the header of a signed image file. It checks that the file is complete, but does not verify the signature.
 pub(super) fn read(file: &Path) -> Result<Header, String> {
-    let said = |why: &dyn std::fmt::Display| format!("--old-image {}: {why}", file.display());
-    let bytes = std::fs::read(file).map_err(|error| said(&error))?;
-    let (header, _) = image::split(&bytes).map_err(|refusal| said(&format!("it {refusal}")))?;
+    let describe = |why: &dyn std::fmt::Display| format!("--old-image {}: {why}", file.display());
+    let bytes = std::fs::read(file).map_err(|error| describe(&error))?;
+    let (header, _) = image::split(&bytes).map_err(|refusal| describe(&format!("it {refusal}")))?;
     Ok(header)
 }
 
@@ -200,8 +200,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("old.img");
         std::fs::write(&file, [signed(6).bytes().as_slice(), b"bod"].concat()).unwrap();
-        let said = read(&file).unwrap_err();
-        assert!(said.contains("old.img") && said.contains("fetch the whole file again"), "{said}");
+        let error = read(&file).unwrap_err();
+        assert!(error.contains("old.img") && error.contains("fetch the whole file again"), "{error}");
         std::fs::write(&file, [signed(6).bytes().as_slice(), b"body"].concat()).unwrap();
         assert_eq!(read(&file).unwrap().version(), 6);
     }

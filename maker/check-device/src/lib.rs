@@ -112,15 +112,15 @@ impl CheckArgs {
 
     async fn run_cases(self) -> Result<Exit, ExitError> {
         let image = self.old_image.as_deref().map(image::read).transpose();
-        let image = image.map_err(|said| ExitError::new(Exit::Usage, said))?;
+        let image = image.map_err(|failure| ExitError::new(Exit::Usage, failure))?;
         let listener = TcpListener::bind(self.listen).await;
         let listener = listener.map_err(|error| {
-            let said = format!("cannot listen on {}: {error}; choose another with --listen", self.listen);
-            ExitError::new(Exit::Unavailable, said)
+            let message = format!("cannot listen on {}: {error}; choose another with --listen", self.listen);
+            ExitError::new(Exit::Unavailable, message)
         })?;
         let address = listener.local_addr().unwrap_or(self.listen);
         let bench = TestGateway::new(listener, self.code, image, self.wait);
-        let mut bench = bench.map_err(|said| ExitError::new(Exit::Failed, said))?;
+        let mut bench = bench.map_err(|failure| ExitError::new(Exit::Failed, failure))?;
         self.print_instructions(address, &bench)?;
 
         let chosen = |case: &&Case| **case == Case::Good || self.only.is_empty() || self.only.contains(case);
@@ -130,10 +130,10 @@ impl CheckArgs {
             let outcome = case.run(&mut bench).await;
             if *case == Case::Good && bench.never_connected() {
                 self.print_text("no device\n")?;
-                let said = format!("no device connected within {} s", self.wait.as_secs());
-                self.print_json(&CaseResult::of(*case, Err(said.clone())))?;
+                let message = format!("no device connected within {} s", self.wait.as_secs());
+                self.print_json(&CaseResult::of(*case, Err(message.clone())))?;
                 self.print_json(&Verdict { device: None, passed: 0, failed: 1, not_played: all - 1 })?;
-                return Err(ExitError::new(Exit::Unavailable, said));
+                return Err(ExitError::new(Exit::Unavailable, message));
             }
             let row = CaseResult::of(*case, outcome);
             self.print_text(&format!("{}  {}\n", if row.passed { "pass" } else { "FAIL" }, row.seen))?;

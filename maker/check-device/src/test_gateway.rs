@@ -310,12 +310,14 @@ impl TestGateway {
 
     /// Checks that after a fault the device reconnects automatically and has lost no samples.
     pub(super) async fn recover(&mut self) -> Result<(), String> {
-        let mut talk =
-            self.connect().await.map_err(|said| format!("during recovery with the good gateway: {said}"))?;
+        let mut talk = self
+            .connect()
+            .await
+            .map_err(|error| format!("during recovery with the good gateway: {error}"))?;
         let taken = self.receive_new_vitals(&mut talk).await;
         talk.flush().await;
         talk.disconnect().await;
-        taken.map(drop).map_err(|said| format!("during recovery with the good gateway: {said}"))
+        taken.map(drop).map_err(|error| format!("during recovery with the good gateway: {error}"))
     }
 
     /// Waits for the device to disconnect. Fails if it stays connected or continues the exchange.

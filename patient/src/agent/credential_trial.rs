@@ -178,9 +178,9 @@ fn store_pending(
     let ClientId::Patient(patient) = granted.identity.id.clone() else {
         return Err("the credentials are for a wearable, not a patient app".to_owned());
     };
-    let said = |error: StoreError| error.to_string();
-    let store = place.take(&patient, held).map_err(said)?;
-    if let Some(old) = store.binding().map_err(said)?
+    let describe = |error: StoreError| error.to_string();
+    let store = place.take(&patient, held).map_err(describe)?;
+    if let Some(old) = store.binding().map_err(describe)?
         && (old.patient != patient
             || !old.gateway.doctor.as_str().eq_ignore_ascii_case(granted.gateway.doctor.as_str()))
     {
@@ -199,7 +199,7 @@ fn store_pending(
         paired: clock.now().wall,
         certified: Some(ClientCertificate { configuration, key: key.into() }),
     };
-    store.save_pending(&binding).map_err(said)?;
+    store.save_pending(&binding).map_err(describe)?;
     Ok(PendingCredentials { store, binding })
 }
 
@@ -240,7 +240,7 @@ async fn log_in(binding: &Binding, clock: Clock) -> Result<Login, LoginFailure> 
                 return Err(LoginFailure::Refused(Failure::ConnectionTest));
             }
             Ok(Event::Closed(fault)) => return Err(unanswered(fault)),
-            Ok(Event::Disconnected(said)) => return Err(unanswered(said)),
+            Ok(Event::Disconnected(reason)) => return Err(unanswered(reason)),
             Ok(event) => login.heard.push_back(event),
             Err(error) if Rejection::of(&error).is_some() => {
                 return Err(LoginFailure::Refused(Failure::Certificate));

@@ -13,17 +13,17 @@ impl Agent {
     pub(super) async fn disconnected(
         &mut self,
         member: &mut PairedClient,
-        said: DisconnectReason,
+        cause: DisconnectReason,
     ) -> Result<Reconnect, Halt> {
-        if said == DisconnectReason::Revoked {
+        if cause == DisconnectReason::Revoked {
             self.try_pending(member).await?;
             self.provisioner.stand(None);
         }
-        let stays_out = matches!(said, DisconnectReason::EndedByDoctor | DisconnectReason::EndedByPatient);
-        let reason = said.to_string();
+        let stays_out = matches!(cause, DisconnectReason::EndedByDoctor | DisconnectReason::EndedByPatient);
+        let reason = cause.to_string();
         self.emit(AgentEvent::Disconnected { reason: reason.clone(), stays_out }).await;
         let patient = &member.binding.patient;
-        match said {
+        match cause {
             DisconnectReason::Shutdown | DisconnectReason::Spent => {
                 Ok(Reconnect::Again(wording::sentence(&reason)))
             }

@@ -42,12 +42,12 @@ impl Agent {
     /// Returns the retry delay after a persistent refusal. It is shorter after reaching a superseded gateway, whose
     /// successor may soon be found.
     pub(super) fn refusal_delay(&self) -> Duration {
-        let said = self.places.usual_address(&self.link);
+        let configured = self.places.usual_address(&self.link);
         if !self.places.met_old_copy {
             return self.link.patience;
         }
         let longest = self.link.patience.min(FAILOVER);
-        if discovery::is_this_machine(said) || !discovery::is_allowed() {
+        if discovery::is_this_machine(configured) || !discovery::is_allowed() {
             return longest;
         }
         let since = |asked| SEARCH_AGAIN.saturating_sub(self.clock.now().mono.since(asked));

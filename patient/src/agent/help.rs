@@ -34,7 +34,7 @@ pub(super) struct ActiveCall {
     /// False if the patient cancelled the call and the gateway has not confirmed that yet.
     is_needed: bool,
     /// When this run made or resumed the call. `before` is the age that a resumed call already had.
-    said: Monotonic,
+    sent_at: Monotonic,
     before: Duration,
     /// When the wait for the gateway's confirmation began; `None` once confirmed.
     waits: Option<Monotonic>,
@@ -43,7 +43,7 @@ pub(super) struct ActiveCall {
     /// Whether the gateway has already reported once that no call is active. The first such report is ignored, because
     /// it may predate this call.
     is_denied: bool,
-    told: HelpCallStatus,
+    status: HelpCallStatus,
 }
 
 impl Agent {
@@ -62,31 +62,32 @@ impl Agent {
     /// Starts or cancels a call for help.
     pub(super) async fn want_help(&mut self, member: &PairedClient, is_needed: bool, in_session: bool) {
         let now = self.clock.now().mono;
-        let told = if is_needed { HelpCallStatus::Sent } else { HelpCallStatus::Over };
+        let status = if is_needed { HelpCallStatus::Sent } else { HelpCallStatus::Over };
         let is_same = self.call.as_ref().is_some_and(|call| {
             // Calling again after the call was accepted, undelivered or unanswered means that help has not arrived, so
             // start a new call.
             let waits = matches!(
-                call.told,
+                call.status,
                 HelpCallStatus::Coming { .. }
                     | HelpCallStatus::NotReached { .. }
                     | HelpCallStatus::Unanswered { .. }
             );
-            call.is_needed == is_needed && (!is_needed || !waits || now.since(call.said) < KEY_REPEAT_WINDOW)
+            call.is_needed == is_needed
+                && (!is_needed || !waits || now.since(call.sent_at) < KEY_REPEAT_WINDOW)
         });
         if is_same || (self.call.is_none() && !is_needed) {
             return;
         }
         self.call = Some(ActiveCall {
             is_needed,
-            said: now,
+            sent_at: now,
             before: Duration::ZERO,
             waits: Some(now),
             next: in_session.then_some(now),
             is_denied: false,
-            told: told.clone(),
+            status: status.clone(),
         });
-        self.emit(AgentEvent::Help(told)).await;
+        self.emit(AgentEvent::Help(status)).await;
         self.store_call(member).await;
     }
 
@@ -95,7 +96,7 @@ impl Agent {
         let open = self
             .call
             .as_ref()
-            .filter(|call| call.is_needed && !matches!(call.told, HelpCallStatus::Coming { .. }));
+            .filter(|call| call.is_needed && !matches!(call.status, HelpCallStatus::Coming { .. }));
         member.save_call(open.map(|call| call.made(self.clock.now()))).await;
     }
 
@@ -108,12 +109,12 @@ impl Agent {
         };
         self.call = Some(ActiveCall {
             is_needed: true,
-            said: now.mono,
+            sent_at: now.mono,
             before: now.wall.since(called),
             waits: Some(now.mono),
             next: None,
             is_denied: false,
-            told: HelpCallStatus::Sent,
+            status: HelpCallStatus::Sent,
         });
         self.emit(AgentEvent::Help(HelpCallStatus::Sent)).await;
     }
@@ -140,9 +141,9 @@ impl Agent {
             call.next = Some(now + RESEND_INTERVAL);
         }
         if call.warning_deadline().is_some_and(|due| now >= due) {
-            call.told = HelpCallStatus::NotReached { phone: member.names.phone.clone() };
-            let told = call.told.clone();
-            self.emit(AgentEvent::Help(told)).await;
+            call.status = HelpCallStatus::NotReached { phone: member.names.phone.clone() };
+            let previous = call.status.clone();
+            self.emit(AgentEvent::Help(previous)).await;
             self.store_call(member).await;
         }
         Ok(())
@@ -152,7 +153,7 @@ impl Agent {
     pub(super) fn call_again(&mut self) {
         let now = self.clock.now().mono;
         if let Some(call) = &mut self.call {
-            let waits = Some(now).filter(|_| !matches!(call.told, HelpCallStatus::Coming { .. }));
+            let waits = Some(now).filter(|_| !matches!(call.status, HelpCallStatus::Coming { .. }));
             (call.next, call.waits, call.is_denied) = (Some(now), waits, false);
         }
     }
@@ -173,7 +174,7 @@ impl Agent {
         HelpState { stage, by }: HelpState,
     ) {
         let is_over = stage == HelpStage::OVER;
-        let told = match &mut self.call {
+        let status = match &mut self.call {
             None if is_over => return,
             Some(call) if !call.is_needed => {
                 if is_over {
@@ -194,22 +195,22 @@ impl Agent {
         };
         let before = self.call.take();
         if !is_over {
-            let known = before.as_ref().map(|call| (call.said, call.before));
-            let (said, before_then) = known.unwrap_or_else(|| (self.clock.now().mono, Duration::ZERO));
+            let known = before.as_ref().map(|call| (call.sent_at, call.before));
+            let (sent_at, before_then) = known.unwrap_or_else(|| (self.clock.now().mono, Duration::ZERO));
             let next = before.as_ref().and_then(|call| call.next);
             self.call = Some(ActiveCall {
                 is_needed: true,
-                said,
+                sent_at,
                 before: before_then,
                 waits: None,
                 next,
                 is_denied: false,
-                told: told.clone(),
+                status: status.clone(),
             });
         }
-        let before = before.map(|call| call.told);
-        if before.as_ref() != Some(&told) {
-            self.emit(AgentEvent::Help(told)).await;
+        let before = before.map(|call| call.status);
+        if before.as_ref() != Some(&status) {
+            self.emit(AgentEvent::Help(status)).await;
             self.store_call(member).await;
         }
     }
@@ -224,12 +225,12 @@ impl ActiveCall {
 
     /// Returns the time elapsed since the patient made or cancelled the call.
     fn ago(&self, now: Monotonic) -> Duration {
-        now.since(self.said).saturating_add(self.before)
+        now.since(self.sent_at).saturating_add(self.before)
     }
 
     /// Returns the deadline after which the patient is warned that the clinic was not reached.
     fn warning_deadline(&self) -> Option<Monotonic> {
-        let wait = match (&self.told, self.next) {
+        let wait = match (&self.status, self.next) {
             (HelpCallStatus::NotReached { .. }, _) => return None,
             (_, Some(_)) => CONFIRMATION_TIMEOUT,
             (HelpCallStatus::Coming { .. }, None) => ACCEPTED_OFFLINE_TIMEOUT,

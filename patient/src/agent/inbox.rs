@@ -111,12 +111,12 @@ impl Inbox {
 
     /// Returns the alerts whose read receipts are waiting to be sent.
     pub(super) fn pending_receipts(&self) -> Vec<AlertId> {
-        self.unconfirmed.iter().filter(|(_, said)| said.is_none()).map(|(id, _)| *id).collect()
+        self.unconfirmed.iter().filter(|(_, sent_at)| sent_at.is_none()).map(|(id, _)| *id).collect()
     }
 
     pub(super) fn mark_sent(&mut self, id: AlertId, now: Monotonic) {
-        if let Some(said) = self.unconfirmed.get_mut(&id) {
-            *said = Some(now);
+        if let Some(sent_at) = self.unconfirmed.get_mut(&id) {
+            *sent_at = Some(now);
         }
     }
 
@@ -125,12 +125,12 @@ impl Inbox {
     /// arrived.
     pub(super) fn confirm_delivered(&mut self, now: Monotonic) {
         let certain = SILENCE_LIMIT + HEARTBEAT_INTERVAL + HEARTBEAT_INTERVAL;
-        self.unconfirmed.retain(|_, said| said.is_none_or(|said| now.since(said) < certain));
+        self.unconfirmed.retain(|_, sent_at| sent_at.is_none_or(|sent_at| now.since(sent_at) < certain));
     }
 
     /// Queues all unconfirmed receipts again, because they may have been lost with the session.
     pub(super) fn requeue_unconfirmed(&mut self) {
-        self.unconfirmed.values_mut().for_each(|said| *said = None);
+        self.unconfirmed.values_mut().for_each(|sent_at| *sent_at = None);
     }
 
     /// Removes alerts that are too old to be accepted again.

@@ -72,8 +72,8 @@ impl ConversationHandle {
     pub(super) async fn close(&mut self) -> Vec<AgentEvent> {
         let (Self { mut output, orders, audit, .. }, mut last) = (std::mem::take(self), Vec::new());
         drop((orders, audit));
-        while let Some(said) = output.recv().await {
-            if let Output::Tell(event) = said {
+        while let Some(result) = output.recv().await {
+            if let Output::Tell(event) = result {
                 last.push(event);
             }
         }
@@ -83,16 +83,20 @@ impl ConversationHandle {
 
 impl Agent {
     pub(super) fn start_conversation_worker(&mut self, member: &PairedClient) {
-        let ((orders, taken), (said, output)) = (mpsc::channel(COMMAND_CAPACITY), mpsc::channel(16));
-        let audit =
-            AuditorHandle::open(Arc::clone(&member.store), member.binding.clone(), self.clock, said.clone());
+        let ((orders, taken), (output_sender, output)) = (mpsc::channel(COMMAND_CAPACITY), mpsc::channel(16));
+        let audit = AuditorHandle::open(
+            Arc::clone(&member.store),
+            member.binding.clone(),
+            self.clock,
+            output_sender.clone(),
+        );
         self.control.iter().for_each(|control| control.set_auditor(audit.shared()));
         let desk = WorkerContext {
             store: Arc::clone(&member.store),
             binding: member.binding.clone(),
             clock: self.clock,
             reads_all: self.config.acknowledges,
-            output: said,
+            output: output_sender,
         };
         // Use a plain thread: at shutdown, the runtime would wait indefinitely for a blocking task stuck on the disk.
         std::thread::spawn(move || desk.work(taken));

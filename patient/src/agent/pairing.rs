@@ -58,11 +58,11 @@ impl Agent {
             Err(StoreError::Folder { source: DataDirError::Unknown { wanted, existing }, .. })
                 if self.config.asks_for_code || self.shows_code =>
             {
-                let said = format!(
+                let message = format!(
                     "{wanted} is new on this computer, which is already set up for {}.",
                     existing.join(" and ")
                 );
-                return Box::pin(self.pair(None, None, Some(said))).await;
+                return Box::pin(self.pair(None, None, Some(message))).await;
             }
             found => found?,
         };
@@ -86,19 +86,19 @@ impl Agent {
     fn check(&self, binding: &Binding, store: &Store) -> Result<(), AgentError> {
         let folder = store.path().display();
         if let Some(id) = self.mismatched_patient(&binding.patient) {
-            let said = format!(
+            let message = format!(
                 "{folder} belongs to {}, not to {id}. Leave --id out, or give another --data-dir.",
                 binding.patient
             );
-            return Err(AgentError::Another(said));
+            return Err(AgentError::Another(message));
         }
         if let Some(wanted) = mismatched_doctor(self.config.doctor.as_ref(), &binding.gateway.doctor) {
-            let said = format!(
+            let message = format!(
                 "{} on this computer is paired with {}'s gateway, not with {wanted}'s. Check --doctor_id. To \
                  add a second clinic, pass --doctor_id once for each clinic, or use a separate --data-dir.",
                 binding.patient, binding.gateway.doctor
             );
-            return Err(AgentError::Another(said));
+            return Err(AgentError::Another(message));
         }
         Ok(())
     }
@@ -194,11 +194,11 @@ impl Agent {
         let member = off_thread(move || {
             let store = place.take(&binding.patient, held)?;
             if let Some(other) = store.binding()?.filter(|kept| !same(kept.gateway.doctor.as_str(), wanted.as_str())) {
-                let said = format!(
+                let message = format!(
                     "{} on this computer is already paired with {}'s gateway. Use a separate --data-dir for a second clinic.",
                     other.patient, other.gateway.doctor
                 );
-                return Err(AgentError::Another(said));
+                return Err(AgentError::Another(message));
             }
             store.keep_binding(&binding)?;
             Ok(PairedClient::open(store, binding, now)?)
@@ -247,41 +247,41 @@ impl Agent {
         match outcome {
             Ok((stream, identity, gateway)) => match &identity.id {
                 ClientId::Patient(patient) if self.mismatched_patient(patient).is_some() => {
-                    let said = wording::refusal(&Refusal::CodeForAnother, self.config.id.as_ref());
-                    Ok(Err(PairingFailure::Code(said, Some(Refusal::CodeForAnother))))
+                    let message = wording::refusal(&Refusal::CodeForAnother, self.config.id.as_ref());
+                    Ok(Err(PairingFailure::Code(message, Some(Refusal::CodeForAnother))))
                 }
                 _ => Ok(Ok((identity, gateway, Connection { stream, secured }))),
             },
             Err(Fault::Refused(refused)) => self.refused(&refused).map(Err),
             Err(Fault::DeniedGateway) => {
                 let address = &self.link.gateway;
-                let said = format!(
+                let message = format!(
                     "The server at {address} does not know this code. Check the address and the code."
                 );
-                Ok(Err(PairingFailure::Code(said, None)))
+                Ok(Err(PairingFailure::Code(message, None)))
             }
             Err(fault) => Ok(Err(PairingFailure::Again(wording::sentence(&fault.to_string())))),
         }
     }
 
     fn refused(&self, refused: &Refusal) -> Result<PairingFailure, Halt> {
-        let said = wording::refusal(refused, self.config.id.as_ref());
+        let message = wording::refusal(refused, self.config.id.as_ref());
         match refused {
             Refusal::Version { .. }
             | Refusal::Suite
             | Refusal::NotPostQuantum
             | Refusal::Protocol
-            | Refusal::OtherGateway => Err(AgentError::Protocol(said).into()),
+            | Refusal::OtherGateway => Err(AgentError::Protocol(message).into()),
             Refusal::Busy
             | Refusal::Storage
             | Refusal::Clock { .. }
             | Refusal::Token
-            | Refusal::OldCopy { .. } => Ok(PairingFailure::Again(said)),
+            | Refusal::OldCopy { .. } => Ok(PairingFailure::Again(message)),
             Refusal::NotPaired
             | Refusal::CodeUnknown
             | Refusal::CodeWrong { .. }
             | Refusal::CodeForAnother
-            | Refusal::PairedElsewhere { .. } => Ok(PairingFailure::Code(said, Some(refused.clone()))),
+            | Refusal::PairedElsewhere { .. } => Ok(PairingFailure::Code(message, Some(refused.clone()))),
         }
     }
 
@@ -338,8 +338,8 @@ impl Agent {
             self.unless_stopped(self.trial.wait_idle()).await?;
         }
         if !waits && !self.trial.is_open() {
-            let said = wording::not_paired_yet(self.config.id.as_ref(), self.config.doctor.as_ref());
-            return Err(AgentError::NotPaired(said).into());
+            let message = wording::not_paired_yet(self.config.id.as_ref(), self.config.doctor.as_ref());
+            return Err(AgentError::NotPaired(message).into());
         }
         self.emit(AgentEvent::CodeWanted { why }).await;
         loop {

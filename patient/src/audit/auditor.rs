@@ -68,8 +68,10 @@ impl AuditorHandle {
     ) -> Self {
         let (orders, mut taken) = mpsc::channel(COMMAND_CAPACITY);
         tokio::spawn(async move {
-            let (kept, whose) = (Arc::clone(&store), binding.clone());
-            let Ok(memory) = tokio::task::spawn_blocking(move || kept.audit(&whose)).await else { return };
+            let (kept, own_binding) = (Arc::clone(&store), binding.clone());
+            let Ok(memory) = tokio::task::spawn_blocking(move || kept.audit(&own_binding)).await else {
+                return;
+            };
             let witness = Witness::new(binding.gateway.gateway, memory);
             let (takes, waited, waiting) = (None, 0, Vec::new());
             let mut auditor = Auditor { store, binding, clock, output, witness, takes, waited, waiting };

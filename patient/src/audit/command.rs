@@ -120,9 +120,9 @@ impl Audit {
             });
         }
         if all.is_empty() {
-            let said = "this computer is not paired with a matching clinic; check --id, --doctor_id and \
+            let message = "this computer is not paired with a matching clinic; check --id, --doctor_id and \
                 --data-dir, or run patient to pair it";
-            return Err(ExitError::new(Exit::Configuration, said));
+            return Err(ExitError::new(Exit::Configuration, message));
         }
         Ok(all)
     }
@@ -138,18 +138,18 @@ async fn audit_standalone(folder: &Path, gateway: Option<String>) -> Result<Repo
     let binding =
         binding.ok_or_else(|| ExitError::new(Exit::Configuration, "this computer is not paired any more"))?;
     let settings = LinkSettings::at(gateway.or_else(|| store.address()).or_else(|| binding.address()));
-    let (output, mut said) = mpsc::channel(16);
+    let (output, mut receiver) = mpsc::channel(16);
     let mut line = AuditorHandle::open(Arc::clone(&store), binding.clone(), Clock::start(), output);
     let session = tokio::time::timeout(
         AUDIT_TIMEOUT,
-        Box::pin(session(&settings, &store, &binding, &mut line, &mut said)),
+        Box::pin(session(&settings, &store, &binding, &mut line, &mut receiver)),
     );
     let why = match session.await {
         Ok(Ok(report)) => return Ok(report),
         Ok(Err(why)) => why,
         Err(_) => "your clinic's computer took too long to finish the check".to_owned(),
     };
-    drop(said);
+    drop(receiver);
     let (to, report) = oneshot::channel();
     line.lost();
     line.try_send(AuditorCommand::Report(to));
@@ -164,7 +164,7 @@ async fn session(
     store: &Store,
     binding: &Binding,
     line: &mut AuditorHandle,
-    said: &mut mpsc::Receiver<Output>,
+    receiver: &mut mpsc::Receiver<Output>,
 ) -> Result<Report, String> {
     let connection = link::dial_as(settings, binding).await.map_err(|error| error.to_string())?;
     let login = Login::begin(binding, connection, None, Clock::start());
@@ -174,7 +174,7 @@ async fn session(
     loop {
         let event = tokio::select! {
             event = link.next_event() => event.map_err(|error| format!("the connection was lost ({error})"))?,
-            Some(output) = said.recv() => {
+            Some(output) = receiver.recv() => {
                 if let Output::Audit(body) = output {
                     link.say(&FromClient::Audit(&body)).map_err(|fault| fault.to_string())?;
                 }
@@ -207,9 +207,9 @@ async fn session(
             }
             Event::Disconnected(farewell) => return Err(format!("the connection ended ({farewell})")),
             Event::Closed(Fault::Refused(Refusal::NotPaired)) => {
-                let said = "your clinic does not know this computer any more, for example because you were \
+                let message = "your clinic does not know this computer any more, for example because you were \
                     discharged; ask the clinic for newer entries";
-                return Err(said.to_owned());
+                return Err(message.to_owned());
             }
             Event::Closed(fault) => return Err(format!("the login failed ({fault})")),
             _ => {}

@@ -37,8 +37,8 @@ pub(crate) const fn audit_warning(verdict: Verdict, is_shut_out: bool) -> Option
 /// Returns the actor and action of a journal entry as text. Unknown event types from newer gateways get a generic
 /// description.
 fn actor_and_action(row: &Row) -> (String, String) {
-    let told: Value = serde_json::from_str(&row.text).unwrap_or_default();
-    let field = |path: &str| told.pointer(path).and_then(Value::as_str).unwrap_or_default();
+    let journal_event: Value = serde_json::from_str(&row.text).unwrap_or_default();
+    let field = |path: &str| journal_event.pointer(path).and_then(Value::as_str).unwrap_or_default();
     let who = match (field("/by/person"), field("/by/role")) {
         ("", _) => "unknown user".to_owned(),
         (person, "owner") => format!("{person} (at the clinic's computer)"),
@@ -91,30 +91,30 @@ fn format_finding(Finding { n, fate, was, .. }: &Finding) -> String {
 
 /// Formats the audit report for the patient: the entries, oldest first, followed by the verification result.
 pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &Report) -> Vec<String> {
-    let mut said = vec![
+    let mut lines = vec![
         format!("Who read your data at your clinic (your number: {patient}, the clinic's: {doctor})"),
         String::new(),
     ];
     if memory.forgotten > 0 {
-        said.push("Older entries are not kept on this computer; your clinic has them.".to_owned());
+        lines.push("Older entries are not kept on this computer; your clinic has them.".to_owned());
     }
     if memory.archived > 0 {
-        said.push(format!(
+        lines.push(format!(
             "Older entries in your clinic's archive, not shown here: {}. Ask your clinic for them.",
             memory.archived
         ));
     }
-    said.extend((!memory.rows.is_empty()).then(|| format!("{:>7}  {:<16}  Who did what", "Entry", "When")));
-    said.extend(memory.rows.iter().map(|(n, row)| format!("{n:>7}  {}", format_entry(row))));
+    lines.extend((!memory.rows.is_empty()).then(|| format!("{:>7}  {:<16}  Who did what", "Entry", "When")));
+    lines.extend(memory.rows.iter().map(|(n, row)| format!("{n:>7}  {}", format_entry(row))));
     if memory.rows.is_empty() {
-        said.push(
+        lines.push(
             if unchecked.is_some() { "This computer has not received any entries." } else { "No entry." }
                 .to_owned(),
         );
     }
-    said.push(String::new());
-    said.extend(memory.findings.iter().map(format_finding));
-    said.extend(memory.breaks.iter().map(|one| {
+    lines.push(String::new());
+    lines.extend(memory.findings.iter().map(format_finding));
+    lines.extend(memory.breaks.iter().map(|one| {
         let (size, signed) = (one.before.size, day_and_time(one.before.time));
         if one.is_restore() {
             let when = day_and_time(one.after.life);
@@ -127,17 +127,17 @@ pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &R
     // Warn after every restore or failover, because the client cannot detect the loss of entries that it never
     // received.
     if let Some(head) = memory.head.as_ref().filter(|head| head.life.0 > 0) {
-        said.push(format!(
+        lines.push(format!(
             "On {} your clinic switched to a copy of its data. Entries from shortly before then MAY BE MISSING from this list.",
             day_and_time(head.life)
         ));
     }
     if let Some(why) = unchecked {
-        said.push(format!(
+        lines.push(format!(
             "NOT CHECKED just now: {why}. This list shows the entries saved on this computer."
         ));
     }
-    said.push(match (verdict, &memory.head) {
+    lines.push(match (verdict, &memory.head) {
         (Verdict::Altered, _) => {
             "THE RECORD WAS CHANGED. Please tell your clinic; this computer keeps the evidence.".to_owned()
         }
@@ -153,11 +153,11 @@ pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &R
             )
         }
     });
-    said.push(
+    lines.push(
         "This list does not include views of the ward overview, and may omit repeat views within an hour."
             .to_owned(),
     );
-    said
+    lines
 }
 
 /// Formats the audit report as JSON.
@@ -166,8 +166,8 @@ pub(super) fn json(Report { patient, doctor, verdict, unchecked, memory }: &Repo
         let (who, what) = actor_and_action(row);
         let time =
             i64::try_from(row.time.0).ok().and_then(|time| jiff::Timestamp::from_millisecond(time).ok());
-        let told = serde_json::from_str::<Value>(&row.text).ok();
-        json!({"n": n, "time": time.map(|time| format!("{time:.3}")), "who": who, "what": what, "happening": told})
+        let event = serde_json::from_str::<Value>(&row.text).ok();
+        json!({"n": n, "time": time.map(|time| format!("{time:.3}")), "who": who, "what": what, "happening": event})
     };
     let finding = |one: &Finding| json!({"n": one.n, "what": one.fate, "was": one.was.as_ref().map(|was| row(one.n, was))});
     json!({

@@ -201,13 +201,13 @@ pub(super) fn cannot_write(screen: &Screen) -> String {
 /// Returns the unread-messages notice, if any, and whether it reports emergency access to the patient's record.
 pub(super) fn unread_notice(screen: &Screen) -> Option<(String, bool)> {
     let is_access = screen.talk.letters.iter().any(|letter| letter.is_new() && letter.is_access());
-    let said = match screen.talk.unread {
+    let text = match screen.talk.unread {
         0 => return None,
         _ if is_access => format!("Staff at {} opened your record in an emergency.", clinic(screen)),
         1 => format!("{} has written to you.", clinic(screen)),
         new => format!("{} has written you {new} messages.", clinic(screen)),
     };
-    Some((said, is_access))
+    Some((text, is_access))
 }
 
 /// Formats a message's author and time.

@@ -59,8 +59,8 @@ fn typed(screen: &mut Screen, text: &str, now: Now) -> UiAction {
 }
 
 fn assert_shows(screen: &mut Screen, parts: &[&str]) {
-    let said = render_text(screen, SIZE, NOW).split_whitespace().collect::<Vec<_>>().join(" ");
-    parts.iter().for_each(|part| assert!(said.contains(part), "{part:?} is not in {said}"));
+    let rendered = render_text(screen, SIZE, NOW).split_whitespace().collect::<Vec<_>>().join(" ");
+    parts.iter().for_each(|part| assert!(rendered.contains(part), "{part:?} is not in {rendered}"));
 }
 
 /// Renders the screen and returns how many messages that marks as read.
@@ -183,13 +183,13 @@ fn only_own_messages_are_withdrawn_after_confirmation() {
 #[test]
 fn scrolling_past_top_requests_older_messages() {
     let mut screen = opened((1..=50).map(|n| own(n, &format!("<{n}>"), Status::Read)).collect(), 9_950);
-    let mut said = render_text(&mut screen, SIZE, NOW);
-    assert!(said.contains("<50>") && !said.contains("<1>"));
+    let mut rendered = render_text(&mut screen, SIZE, NOW);
+    assert!(rendered.contains("<50>") && !rendered.contains("<1>"));
     while matches!(key(&mut screen, KeyCode::Up), UiAction::Nothing) {
-        said += &render_text(&mut screen, SIZE, NOW);
-        assert!(said.len() < 100_000, "older messages were never requested");
+        rendered += &render_text(&mut screen, SIZE, NOW);
+        assert!(rendered.len() < 100_000, "older messages were never requested");
     }
-    assert!((1..=50).all(|n| said.contains(&format!("<{n}>"))) && said.contains("9950 older"));
+    assert!((1..=50).all(|n| rendered.contains(&format!("<{n}>"))) && rendered.contains("9950 older"));
 }
 
 fn two() -> Screens {

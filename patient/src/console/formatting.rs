@@ -70,21 +70,21 @@ pub(super) fn unread_summary(screen: &Screen) -> Option<String> {
     };
     let emergencies = count(emergencies.len(), "more EMERGENCY after this", "more EMERGENCIES after this");
     let messages = count(messages.len(), "new message", "new messages");
-    let said: Vec<_> = [emergencies, messages].into_iter().flatten().collect();
-    (!said.is_empty()).then(|| said.join(", "))
+    let parts: Vec<_> = [emergencies, messages].into_iter().flatten().collect();
+    (!parts.is_empty()).then(|| parts.join(", "))
 }
 
 /// Returns the status and readings of the patient's devices as text, or `None` if there is no device.
 pub(super) fn device(screen: &Screen, now: Now) -> Option<(String, String)> {
-    let (vitals, told) = screen.own.as_ref()?;
-    let is_told = now.mono.since(*told) < MAX_REPORT_AGE;
+    let (vitals, reported_at) = screen.own.as_ref()?;
+    let is_fresh = now.mono.since(*reported_at) < MAX_REPORT_AGE;
     // The gateway sends only values that are current.
-    let is_measuring = is_told && !vitals.quantities.is_empty();
-    let battery = vitals.battery.filter(|_| is_told).map(|charge| {
+    let is_measuring = is_fresh && !vitals.quantities.is_empty();
+    let battery = vitals.battery.filter(|_| is_fresh).map(|charge| {
         let please = if charge <= LOW_BATTERY { ": please charge it" } else { "" };
         format!("battery {charge} %{please}")
     });
-    let age = vitals.age_ms.map(|age| Duration::from_millis(age) + now.mono.since(*told));
+    let age = vitals.age_ms.map(|age| Duration::from_millis(age) + now.mono.since(*reported_at));
     let (state, last) = match age {
         None if battery.is_none() => return None,
         None => ("has not measured yet".to_owned(), None),

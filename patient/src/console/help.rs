@@ -89,7 +89,7 @@ const fn status_label(call: &HelpCallStatus) -> &'static str {
 
 /// Returns the call's status as a headline for large letters, and a fallback in case the headline cannot be drawn.
 pub(super) fn status_headline(call: &HelpCallStatus) -> [String; 2] {
-    let [said, otherwise] = match call {
+    let [label, otherwise] = match call {
         HelpCallStatus::Sent => ["Calling for help", "Calling"],
         HelpCallStatus::NotReached { phone } | HelpCallStatus::Unanswered { phone } if !phone.is_empty() => {
             [&*format!("Call\n{phone}"), "Call your clinic"]
@@ -99,7 +99,7 @@ pub(super) fn status_headline(call: &HelpCallStatus) -> [String; 2] {
         HelpCallStatus::Coming { by } if !by.is_empty() => [&*format!("{by} has your call"), "Call answered"],
         HelpCallStatus::Coming { .. } => ["Call answered", "Answered"],
     };
-    [said.to_owned(), otherwise.to_owned()]
+    [label.to_owned(), otherwise.to_owned()]
 }
 
 /// Returns the full status text of the call for help, with instructions for the patient.
@@ -109,36 +109,36 @@ pub(super) fn status_text(screen: &Screen) -> Option<String> {
     } else {
         " This app keeps trying and will show when your clinic gets the call."
     };
-    let whom =
+    let contact =
         |phone: &str| if phone.is_empty() { "your clinic by telephone".into() } else { phone.to_owned() };
-    let said = match screen.call.as_ref()? {
+    let text = match screen.call.as_ref()? {
         HelpCallStatus::Sent => "CALLING YOUR CLINIC FOR HELP ..".to_owned(),
         HelpCallStatus::NotReached { phone } => {
-            let whom = whom(phone);
-            format!("YOUR CLINIC WAS NOT REACHED. Call {whom}.{tries} Press x to cancel the call.")
+            let contact = contact(phone);
+            format!("YOUR CLINIC WAS NOT REACHED. Call {contact}.{tries} Press x to cancel the call.")
         }
         HelpCallStatus::Unanswered { phone } => {
-            let whom = whom(phone);
+            let contact = contact(phone);
             format!(
-                "NO ONE HAS ANSWERED YET. Call {whom}. Your clinic is still alerting staff. Press x to cancel the call."
+                "NO ONE HAS ANSWERED YET. Call {contact}. Your clinic is still alerting staff. Press x to cancel the call."
             )
         }
         HelpCallStatus::Heard | HelpCallStatus::Over => {
-            let whom = whom(&screen.names.phone);
+            let contact = contact(&screen.names.phone);
             format!(
                 "HELP REQUESTED. Your clinic received your call and is alerting staff. If no one responds, \
-                 call {whom}. Press x if it was a mistake."
+                 call {contact}. Press x if it was a mistake."
             )
         }
         HelpCallStatus::Coming { by } => {
             let who = if by.is_empty() { "A staff member" } else { by };
             // The client does not know whether the patient is on the ward or at home, so the text covers both.
-            let whom = whom(&screen.names.phone);
+            let contact = contact(&screen.names.phone);
             format!(
-                "{who} has your call, and will come or telephone you. If you cannot wait, call {whom}. Press \
+                "{who} has your call, and will come or telephone you. If you cannot wait, call {contact}. Press \
                  x if you no longer need help, or h to call again."
             )
         }
     };
-    Some(screen.with_clinic_name(&said))
+    Some(screen.with_clinic_name(&text))
 }

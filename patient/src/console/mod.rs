@@ -139,7 +139,7 @@ impl Frontend {
             (Some(UserInput::Line(line)), Self::Plain(plain)) => {
                 return plain.handle_line(screen, &line, now);
             }
-            (Some(UserInput::Said(said)), _) => return Ok(web::handle_action(screen, said, now)),
+            (Some(UserInput::Said(action)), _) => return Ok(web::handle_action(screen, action, now)),
             (Some(UserInput::Line(_)), Self::Screen { .. } | Self::Web(_)) => {}
             (None, _) => return Ok(UiAction::Quit),
         }
@@ -245,7 +245,7 @@ pub(crate) async fn run(
     // Exit with the message that the screen showed. Different wording would look like a second problem.
     let stopped = screens.iter().find(|screen| screen.is_stopped());
     ended.map_err(|stop| match stopped.and_then(|screen| problems::connection_problem(screen, clock.now())) {
-        Some(said) => ExitError::new(ExitError::exit_of(&stop), said),
+        Some(message) => ExitError::new(ExitError::exit_of(&stop), message),
         None => stop,
     })
 }

@@ -171,11 +171,11 @@ impl Screen {
     }
 
     /// Replaces "your clinic" in a text with the clinic's name if the patient has several clinics.
-    pub(super) fn with_clinic_name(&self, said: &str) -> String {
+    pub(super) fn with_clinic_name(&self, text: &str) -> String {
         if self.clinics.is_empty() {
-            return said.to_owned();
+            return text.to_owned();
         }
         let name = clinic(self);
-        said.replace("your clinic", &name).replace("Your clinic", &name).replace("YOUR CLINIC", &name)
+        text.replace("your clinic", &name).replace("Your clinic", &name).replace("YOUR CLINIC", &name)
     }
 }

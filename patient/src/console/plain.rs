@@ -123,8 +123,8 @@ impl Plain {
             self.call.clone_from(&screen.call);
             // If access was revoked, the status just printed already gives the number to call.
             if !screen.is_revoked() {
-                let said = help::status_text(screen);
-                self.teller.say(now.wall, said.as_deref().unwrap_or("Your call for help is over."))?;
+                let text = help::status_text(screen);
+                self.teller.say(now.wall, text.as_deref().unwrap_or("Your call for help is over."))?;
             }
         }
         if let Some(open) = self.open.filter(|open| screen.reading.page != Page::Message(*open)) {
@@ -168,18 +168,18 @@ impl Plain {
     }
 
     fn print_other_clinics(&mut self, screen: &Screen) -> io::Result<()> {
-        let said = screen
+        let lines = screen
             .others()
             .map(|other| format!("Also {}: {}. Type c to switch clinic.", other.name, other.stands));
-        let before = mem::replace(&mut self.others, said.collect());
+        let before = mem::replace(&mut self.others, lines.collect());
         self.others
             .iter()
-            .filter(|said| !before.contains(said))
-            .try_for_each(|said| print(&sanitise_line(said)))
+            .filter(|text| !before.contains(text))
+            .try_for_each(|text| print(&sanitise_line(text)))
     }
 
     fn print_status(&mut self, screen: &Screen, now: Now) -> io::Result<()> {
-        let said = match &screen.standing {
+        let text = match &screen.standing {
             // Do not prompt for a code while this computer is showing its own provisioning code.
             ConnectionState::Asking { .. } if screen.setup_offer().is_some() => return Ok(()),
             ConnectionState::Asking { why, .. } => {
@@ -190,7 +190,7 @@ impl Plain {
             ConnectionState::Connecting => "Connecting to your clinic.".to_owned(),
             _ => connection_problem(screen, now).unwrap_or_else(|| CONNECTED.to_owned()),
         };
-        self.teller.say(now.wall, &screen.with_clinic_name(&said))?;
+        self.teller.say(now.wall, &screen.with_clinic_name(&text))?;
         active_warnings(screen).chain(info_notice(screen)).try_for_each(|limit| print(&limit))
     }
 

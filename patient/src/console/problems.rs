@@ -50,7 +50,7 @@ pub(super) fn unmonitored_headline(screen: &Screen) -> [String; 2] {
 pub(super) fn connection_problem(screen: &Screen, now: Now) -> Option<String> {
     let since = moment(screen.since, now.wall);
     let call = call_advice(screen);
-    let said = match &screen.standing {
+    let text = match &screen.standing {
         ConnectionState::Connecting | ConnectionState::Connected | ConnectionState::Asking { .. } => {
             return None;
         }
@@ -97,7 +97,7 @@ pub(super) fn connection_problem(screen: &Screen, now: Now) -> Option<String> {
         }
         ConnectionState::Stopped { end, .. } => stop_message(*end, &since, &call),
     };
-    Some(screen.with_clinic_name(&said))
+    Some(screen.with_clinic_name(&text))
 }
 
 /// Returns warnings about problems other than a lost connection, such as storage or audit failures.
@@ -113,7 +113,7 @@ pub(super) fn active_warnings(screen: &Screen) -> impl Iterator<Item = String> {
         .into_iter()
         .chain((!screen.stores).then(|| keeps_nothing.to_owned()))
         .chain(held)
-        .chain(audit_warning(screen.audit, screen.is_revoked()).map(|said| screen.with_clinic_name(said)))
+        .chain(audit_warning(screen.audit, screen.is_revoked()).map(|text| screen.with_clinic_name(text)))
 }
 
 /// Returns an informational notice that needs no action and must not displace other content.

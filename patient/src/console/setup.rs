@@ -119,8 +119,10 @@ mod tests {
     #[test]
     fn missing_certificate_shows_silent_jargon_free_hint() {
         let mut screen = at(State::Provisioned);
-        let said = render_text(&mut screen, (80, 24), NOW);
-        assert!(said.contains("Only for") && !said.contains("ertificate") && screen.rings(NOW).is_none());
+        let rendered = render_text(&mut screen, (80, 24), NOW);
+        assert!(
+            rendered.contains("Only for") && !rendered.contains("ertificate") && screen.rings(NOW).is_none()
+        );
         screen.update_setup(
             View { certificate_status: Status::Valid, ..view(State::Provisioned) },
             true,

@@ -77,7 +77,7 @@ pub(super) enum ConfirmPrompt {
 impl ConfirmPrompt {
     /// Returns the confirmation prompt, including the consequences of answering yes.
     pub(super) fn prompt_text(self, call: Option<&HelpCallStatus>) -> String {
-        let said = match self {
+        let text = match self {
             Self::Close => {
                 "Close this app? This computer will get no messages or emergency alerts until you start the app again."
             }
@@ -86,7 +86,7 @@ impl ConfirmPrompt {
             }
         };
         let is_unheard = matches!(call, Some(HelpCallStatus::Sent | HelpCallStatus::NotReached { .. }));
-        if is_unheard { format!("YOUR CALL FOR HELP HAS NOT ARRIVED. {said}") } else { said.into() }
+        if is_unheard { format!("YOUR CALL FOR HELP HAS NOT ARRIVED. {text}") } else { text.into() }
     }
 }
 
@@ -425,14 +425,14 @@ impl Screen {
 
     /// Acknowledges the open alert once it has been read. The callback forwards each ID to the agent, and returns false
     /// to have it retried later.
-    pub(super) fn confirm(&mut self, now: Now, mut tell: impl FnMut(AlertId) -> bool) {
+    pub(super) fn confirm(&mut self, now: Now, mut send_receipt: impl FnMut(AlertId) -> bool) {
         let Page::Message(id) = self.reading.page else { return };
         if !self.reading.is_read() {
             return;
         }
         let unread = self.messages.with_cancellation(id).filter(|message| !message.notice.acknowledged);
         for id in unread.map(|message| message.notice.id).collect::<Vec<_>>() {
-            if !tell(id) {
+            if !send_receipt(id) {
                 return;
             }
             self.messages.confirm(id, now);
@@ -490,7 +490,7 @@ impl Screen {
     }
 
     pub(super) fn hint(&self, now: Now) -> Option<&str> {
-        let hint = self.hint.as_ref().filter(|(_, said)| now.mono.since(*said) < HINT);
+        let hint = self.hint.as_ref().filter(|(_, shown_at)| now.mono.since(*shown_at) < HINT);
         hint.map(|(text, _)| text.as_str())
     }
 

@@ -111,7 +111,7 @@ pub(super) struct Web {
     printed: Option<AlertId>,
     stands: watch::Sender<String>,
     files: watch::Sender<Vec<(String, LocalAttachment)>>,
-    said: mpsc::Receiver<PageAction>,
+    actions: mpsc::Receiver<PageAction>,
     serving: JoinHandle<()>,
 }
 
@@ -149,12 +149,12 @@ impl Drop for RedirectFile {
 struct ServerState {
     stands: watch::Receiver<String>,
     files: watch::Receiver<Vec<(String, LocalAttachment)>>,
-    said: mpsc::Sender<PageAction>,
+    actions: mpsc::Sender<PageAction>,
 }
 
 impl ServerState {
-    fn pass(&self, said: PageAction) -> StatusCode {
-        self.said.try_send(said).map_or(StatusCode::SERVICE_UNAVAILABLE, |()| StatusCode::NO_CONTENT)
+    fn pass(&self, action: PageAction) -> StatusCode {
+        self.actions.try_send(action).map_or(StatusCode::SERVICE_UNAVAILABLE, |()| StatusCode::NO_CONTENT)
     }
 }
 
@@ -167,9 +167,9 @@ impl Web {
         let root = format!("/{}", hex::encode(secret));
         let url = format!("http://{}{root}/", listener.local_addr()?);
         let (stands, standing) = watch::channel(String::new());
-        let (say, said) = mpsc::channel(16);
+        let (sender, receiver) = mpsc::channel(16);
         let (files, offered) = watch::channel(Vec::new());
-        let door = Arc::new(ServerState { stands: standing, files: offered, said: say });
+        let door = Arc::new(ServerState { stands: standing, files: offered, actions: sender });
         let file = |kind: &'static str, text: &'static str| {
             get(async move || {
                 (
@@ -196,8 +196,15 @@ impl Web {
         print(&format!(
             "Your messages are on this page: {url}\nLeave this program open; it rings when there is a message."
         ))?;
-        let web =
-            Self { signpost: RedirectFile::to(&url).ok(), url, printed: None, stands, files, said, serving };
+        let web = Self {
+            signpost: RedirectFile::to(&url).ok(),
+            url,
+            printed: None,
+            stands,
+            files,
+            actions: receiver,
+            serving,
+        };
         web.show();
         Ok(web)
     }
@@ -211,7 +218,7 @@ impl Web {
     }
 
     pub(super) async fn next(&mut self) -> Option<PageAction> {
-        self.said.recv().await
+        self.actions.recv().await
     }
 
     /// Pushes state changes to the page. If no page is open, prints an emergency alert to the terminal and reopens the
@@ -242,19 +249,19 @@ async fn stream_state(
 ) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
     let mut stands = door.stands.clone();
     stands.mark_changed();
-    let told = stream::unfold(stands, async |mut stands| {
+    let updates = stream::unfold(stands, async |mut stands| {
         stands.changed().await.ok()?;
         let text = stands.borrow_and_update().clone();
         Some((Ok(Event::default().data(text)), stands))
     });
-    Sse::new(told).keep_alive(KeepAlive::default())
+    Sse::new(updates).keep_alive(KeepAlive::default())
 }
 
 async fn post_action(
     State(door): State<Arc<ServerState>>,
-    Json(said): Json<PageAction>,
+    Json(action): Json<PageAction>,
 ) -> impl IntoResponse {
-    door.pass(said)
+    door.pass(action)
 }
 
 /// Builds the JSON state that the page renders.
@@ -269,14 +276,14 @@ fn page_state(screen: &Screen, now: Now) -> Value {
         ConnectionState::Asking { .. } => String::new(),
         _ => connection_problem(screen, now).map_or_else(
             || screen.with_clinic_name("Connecting to your clinic .."),
-            |trouble| without_keys(&trouble),
+            |error| without_keys(&error),
         ),
     };
     let call = screen.call.as_ref().map(|call| {
         let [short, _] = help::status_headline(call);
         json!({ "short": short, "full": help::status_text(screen).as_deref().map(without_keys) })
     });
-    let told = |message: &Message| {
+    let to_json = |message: &Message| {
         let (title, text) = title_and_text(screen, message, now);
         let notice = &message.notice;
         json!({
@@ -303,22 +310,22 @@ fn page_state(screen: &Screen, now: Now) -> Value {
         "can_call": screen.can_call(), "can_return": screen.can_reconnect(), "aside": info_notice(screen),
         "limits": active_warnings(screen).collect::<Vec<_>>(), "call": call, "hint": screen.hint(now),
         "device": device(screen, now).map(|(stands, values)| json!({ "stands": stands, "values": values })),
-        "pressing": screen.messages.next().map(told), "setup": setup,
-        "messages": screen.messages.newest_first().take(MESSAGES).map(told).collect::<Vec<_>>(),
+        "pressing": screen.messages.next().map(to_json), "setup": setup,
+        "messages": screen.messages.newest_first().take(MESSAGES).map(to_json).collect::<Vec<_>>(),
     })
 }
 
 /// Removes "Press ..." instructions from terminal text, because the browser page has buttons instead.
-fn without_keys(said: &str) -> String {
-    let sentences = said.split_inclusive(". ").filter(|sentence| !sentence.starts_with("Press "));
+fn without_keys(text: &str) -> String {
+    let sentences = text.split_inclusive(". ").filter(|sentence| !sentence.starts_with("Press "));
     sentences.collect::<String>().trim_end().to_owned()
 }
 
 /// Applies an action from the page to the screen state and returns any work for the main loop.
-pub(super) fn handle_action(screen: &mut Screen, said: PageAction, now: Now) -> UiAction {
+pub(super) fn handle_action(screen: &mut Screen, action: PageAction, now: Now) -> UiAction {
     screen.wakes(now);
     screen.forget_hint();
-    match said {
+    match action {
         PageAction::Help { needed: true } => screen.call_for_help(now),
         PageAction::Help { needed: false } => screen.end_call(now),
         PageAction::Clinic { at } => UiAction::Turn(at),

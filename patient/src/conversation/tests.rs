@@ -22,12 +22,12 @@ use crate::{
 
 /// Runs a conversation worker on these actions and returns the events that it emits.
 fn run_worker(store: &Arc<Store>, binding: &Binding, wishes: Vec<ConversationAction>) -> Vec<AgentEvent> {
-    let ((orders, taken), (output, mut said)) = (mpsc::channel(16), mpsc::channel(64));
+    let ((orders, taken), (output, mut receiver)) = (mpsc::channel(16), mpsc::channel(64));
     wishes.into_iter().for_each(|wish| orders.try_send(WorkerCommand::Wish(wish)).unwrap());
     drop(orders);
     let (store, binding) = (Arc::clone(store), binding.clone());
     WorkerContext { store, binding, clock: Clock::start(), reads_all: false, output }.work(taken);
-    let events = std::iter::from_fn(|| said.try_recv().ok());
+    let events = std::iter::from_fn(|| receiver.try_recv().ok());
     events.filter_map(|output| if let Output::Tell(event) = output { Some(event) } else { None }).collect()
 }
 
@@ -55,9 +55,9 @@ fn long_history_is_loaded_in_batches_from_newest() {
     };
     let mut log = Log::open(&Files::of(store.path(), &parties).folder, drop).unwrap();
     log.append(&(1..=10_000).map(record).collect::<Vec<_>>()).unwrap();
-    let told = run_worker(&store, &binding, vec![ConversationAction::Older]);
-    let [AgentEvent::Conversation(first), AgentEvent::Conversation(more)] = &*told else {
-        panic!("{told:?}")
+    let events = run_worker(&store, &binding, vec![ConversationAction::Older]);
+    let [AgentEvent::Conversation(first), AgentEvent::Conversation(more)] = &*events else {
+        panic!("{events:?}")
     };
     assert_eq!(
         (first.shown.len(), first.older, first.changed.len()),
@@ -70,10 +70,10 @@ fn long_history_is_loaded_in_batches_from_newest() {
 fn unreadable_log_is_reported_and_not_overwritten() {
     let (_parent, store, binding, parties) = paired();
     std::fs::create_dir_all(Files::of(store.path(), &parties).folder.join("log")).unwrap();
-    let told = run_worker(&store, &binding, vec![send_action()]);
+    let events = run_worker(&store, &binding, vec![send_action()]);
     assert!(
-        matches!(&*told, [AgentEvent::ConversationFault(Some(_)), AgentEvent::MessageRefused { .. }]),
-        "{told:?}"
+        matches!(&*events, [AgentEvent::ConversationFault(Some(_)), AgentEvent::MessageRefused { .. }]),
+        "{events:?}"
     );
 }
 
@@ -87,8 +87,8 @@ fn factory_reset_erases_messages_and_attachments() {
     assert!(!folder.exists());
 }
 
-fn losses(told: &[AgentEvent]) -> usize {
-    told.iter().filter(|event| matches!(event, AgentEvent::MessagesLost { .. })).count()
+fn losses(events: &[AgentEvent]) -> usize {
+    events.iter().filter(|event| matches!(event, AgentEvent::MessagesLost { .. })).count()
 }
 
 #[test]

@@ -107,7 +107,7 @@ impl WorkerContext {
             scribe.handle_command(order);
             scribe.advance();
         }
-        if scribe.has_untold {
+        if scribe.has_unreported {
             scribe.publish();
         }
     }
@@ -136,9 +136,9 @@ struct ConversationWorker<'a> {
     /// How many of the newest messages to include in each snapshot.
     window: usize,
     /// The last reported status of each message, and whether its attachment was complete.
-    told: HashMap<MessageId, (Status, bool)>,
-    told_at: Monotonic,
-    has_untold: bool,
+    reported: HashMap<MessageId, (Status, bool)>,
+    reported_at: Monotonic,
+    has_unreported: bool,
     /// Whether a messaging fault has been reported to the patient and not yet cleared.
     is_faulty: bool,
     /// The number of corrupt downloads of each message's attachment.
@@ -164,20 +164,20 @@ impl<'a> ConversationWorker<'a> {
             files,
             session: None,
             window: MESSAGE_BATCH,
-            told: HashMap::new(),
-            told_at: desk.clock.now().mono,
-            has_untold: false,
+            reported: HashMap::new(),
+            reported_at: desk.clock.now().mono,
+            has_unreported: false,
             is_faulty: false,
             damaged: HashMap::new(),
         };
         with_file.into_iter().for_each(|id| scribe.refresh_attachment(id));
-        scribe.told = scribe.thread.lines().map(|line| (line.id, state(&line))).collect();
-        let gone = scribe.told.iter().filter(|(_, (status, _))| *status == Status::Withdrawn);
+        scribe.reported = scribe.thread.lines().map(|line| (line.id, state(&line))).collect();
+        let gone = scribe.reported.iter().filter(|(_, (status, _))| *status == Status::Withdrawn);
         scribe.files.delete(&gone.map(|(id, _)| *id).collect::<Vec<_>>());
-        if !scribe.told.is_empty() {
+        if !scribe.reported.is_empty() {
             // Report unread messages again, in case the client crashed after storing them but before reporting them.
             for id in scribe.thread.unread() {
-                scribe.told.remove(&id);
+                scribe.reported.remove(&id);
             }
             scribe.publish();
         }
@@ -211,7 +211,7 @@ impl<'a> ConversationWorker<'a> {
             }
             WorkerCommand::Tick => {
                 // Publish any changes left unreported when a session dropped during a transfer.
-                if self.has_untold {
+                if self.has_unreported {
                     self.publish();
                 }
                 return self.thread.resume();
@@ -251,7 +251,7 @@ impl<'a> ConversationWorker<'a> {
                 // Publishing a snapshot scans every message, so avoid doing it for each page of a long history.
                 let is_news = (1..=PAGE as usize).contains(&records.len());
                 // A response without records may still carry upload progress.
-                self.has_untold |= !records.is_empty() || !self.told.is_empty();
+                self.has_unreported |= !records.is_empty() || !self.reported.is_empty();
                 self.store_records(records)?;
                 if is_news {
                     self.publish();
@@ -263,7 +263,7 @@ impl<'a> ConversationWorker<'a> {
                     Ok(held) => self.thread.holds(chunk.message, held),
                     Err(error) => self.handle_chunk_error(chunk.message, error)?,
                 }
-                self.has_untold = true;
+                self.has_unreported = true;
             }
         }
         Ok(())
@@ -348,7 +348,8 @@ impl<'a> ConversationWorker<'a> {
         if let Some((session, request)) = request {
             self.desk.output.blocking_send(Output::Ask(session, request)).ok();
         }
-        if self.has_untold && (is_idle || self.desk.clock.now().mono.since(self.told_at) >= PROGRESS) {
+        if self.has_unreported && (is_idle || self.desk.clock.now().mono.since(self.reported_at) >= PROGRESS)
+        {
             self.publish();
         }
     }
@@ -377,7 +378,7 @@ impl<'a> ConversationWorker<'a> {
         let (mut changed, mut all) = (Vec::new(), 0_usize);
         for line in self.thread.lines() {
             all += 1;
-            if self.told.insert(line.id, state(&line)) != Some(state(&line)) {
+            if self.reported.insert(line.id, state(&line)) != Some(state(&line)) {
                 changed.push(self.to_message(&line));
             }
         }
@@ -392,7 +393,7 @@ impl<'a> ConversationWorker<'a> {
             self.desk.publish(AgentEvent::ConversationFault(None));
         }
         self.desk.publish(AgentEvent::Conversation(Conversation { changed, shown, older, unread }));
-        (self.has_untold, self.told_at) = (false, self.desk.clock.now().mono);
+        (self.has_unreported, self.reported_at) = (false, self.desk.clock.now().mono);
     }
 
     fn to_message(&self, line: &Line<'_>) -> ChatMessage {

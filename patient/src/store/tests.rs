@@ -183,19 +183,19 @@ fn unsupported_or_damaged_files_are_reported() {
     store.folder.write(IDENTITY, b"{\"version\":2}").unwrap();
     assert!(matches!(store.binding(), Err(StoreError::Version { found: 2, .. })));
     store.folder.write(IDENTITY, b"{\"version\":1}").unwrap();
-    let said = store.binding().unwrap_err().to_string();
-    assert!(said.contains("identity.json is damaged"), "{said}");
+    let error = store.binding().unwrap_err().to_string();
+    assert!(error.contains("identity.json is damaged"), "{error}");
 }
 
 #[test]
 fn debug_output_hides_secrets() {
     let binding = binding("P001", "D001");
-    let said = format!("{binding:?} {:?}", IdentityFile::of(&binding));
+    let debug_text = format!("{binding:?} {:?}", IdentityFile::of(&binding));
     let identity = &binding.identity;
     let receipts = identity.receipts.as_ref().unwrap().to_secret();
     for secret in [identity.login.to_secret().expose().as_slice(), receipts.expose().as_slice()] {
-        assert!(!said.contains(&hex::encode(secret)));
-        assert!(!said.contains(&format!("{secret:?}")));
+        assert!(!debug_text.contains(&hex::encode(secret)));
+        assert!(!debug_text.contains(&format!("{secret:?}")));
     }
 }
 
@@ -212,8 +212,8 @@ fn sole_identity_is_found_and_unknown_id_is_rejected() {
         place(false).find(None, true).unwrap().is_none(),
         "when pairing, the gateway determines the patient"
     );
-    let said = place(false).find(Some(&id("P010")), false).unwrap_err().to_string();
-    assert!(said.contains("P010") && said.contains("P001") && said.contains("--create"), "{said}");
+    let error = place(false).find(Some(&id("P010")), false).unwrap_err().to_string();
+    assert!(error.contains("P010") && error.contains("P001") && error.contains("--create"), "{error}");
     assert!(place(true).find(Some(&id("P010")), false).unwrap().is_none());
     assert!(
         place(false).find(Some(&id("P010")), true).unwrap().is_none(),

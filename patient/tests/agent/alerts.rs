@@ -22,8 +22,8 @@ async fn redelivered_alert_is_marked_duplicate_and_gets_receipt() {
     let alert = again.next_alert().await;
     assert!(alert.repeated && alert.acknowledged && alert.epoch.is_none());
     ward.until_receipt(id, Stage::Acknowledged).await;
-    let told = again.stop().await;
-    let kept = told.iter().find_map(|event| match event {
+    let events = again.stop().await;
+    let kept = events.iter().find_map(|event| match event {
         AgentEvent::Identified { kept, .. } => Some(kept.clone()),
         _ => None,
     });
@@ -76,14 +76,14 @@ async fn unstored_alert_is_shown_but_gets_no_receipt() {
     let away = parent.path().join("away");
     fs::rename(&folder, &away).unwrap();
     let id = ward.raise("Fire", None).await;
-    let said = patient.next_refusal().await;
-    assert!(said.contains("cannot store anything") && said.contains("no receipt"), "{said}");
+    let refusal = patient.next_refusal().await;
+    assert!(refusal.contains("cannot store anything") && refusal.contains("no receipt"), "{refusal}");
     assert!(!patient.next_alert().await.repeated, "the alert is shown despite the storage failure");
     let reason = NoReceipt::NOT_KEPT.to_string();
-    let is_told = async |ward: &gateway::ward::Ward| {
+    let is_reported = async |ward: &gateway::ward::Ward| {
         ward.broadcasts().report(id).await.unwrap().missing[0].reason == reason
     };
-    ward.until("the reason for the missing receipt", is_told).await;
+    ward.until("the reason for the missing receipt", is_reported).await;
     assert_eq!(ward.stage(id).await, None);
     patient.send_command(AgentCommand::Acknowledge(id)).await;
     patient
@@ -114,8 +114,8 @@ async fn disk_recovery_stores_pending_alerts_and_sends_receipts() {
     patient.next("storage recovery", again).await;
     ward.until_receipt(id, Stage::Acknowledged).await;
     assert!(folder.join(format!("alert-{id}.json")).exists());
-    let told = patient.stop().await;
-    let faults = told.iter().filter(|event| matches!(event, AgentEvent::Storage { .. }));
+    let events = patient.stop().await;
+    let faults = events.iter().filter(|event| matches!(event, AgentEvent::Storage { .. }));
     assert_eq!(faults.count(), 2, "failure and recovery are each reported once");
 }
 
@@ -130,8 +130,8 @@ async fn cancelled_alert_is_marked() {
     assert_eq!(patient.next_alert().await.cancels, Some(fire));
     patient.stop().await;
     let again = Patient::start(config(None), &folder, ward.address);
-    let told = again.stop().await;
-    let mut cancelled: Vec<_> = told
+    let events = again.stop().await;
+    let mut cancelled: Vec<_> = events
         .iter()
         .filter_map(|event| match event {
             AgentEvent::Identified { kept, .. } => {
@@ -195,9 +195,9 @@ async fn test_broadcast_is_answered_but_not_shown_or_stored() {
             .unwrap()
             .all(|file| { !file.unwrap().file_name().to_string_lossy().starts_with("alert") })
     );
-    let told = patient.stop().await;
-    let mut since = told.iter().skip_while(|event| !matches!(event, AgentEvent::Group(_))).skip(1);
-    assert!(since.all(|event| matches!(event, AgentEvent::Names(_) | AgentEvent::Audit(_))), "{told:?}");
+    let events = patient.stop().await;
+    let mut since = events.iter().skip_while(|event| !matches!(event, AgentEvent::Group(_))).skip(1);
+    assert!(since.all(|event| matches!(event, AgentEvent::Names(_) | AgentEvent::Audit(_))), "{events:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -444,8 +444,8 @@ pub(crate) async fn disconnecting_gateway(ward: &Ward, reasons: &'static [Discon
                     answer(&ward, &mut endpoint, event).await;
                 }
                 if endpoint.is_established() {
-                    for said in [FromGateway::Names(&names()), FromGateway::OwnVitals(&vitals())] {
-                        endpoint.say(&said, ward.clock.now()).unwrap();
+                    for message in [FromGateway::Names(&names()), FromGateway::OwnVitals(&vitals())] {
+                        endpoint.say(&message, ward.clock.now()).unwrap();
                     }
                     endpoint.disconnect(*reason, ward.clock.now());
                 }
@@ -502,7 +502,7 @@ pub(crate) fn config(code: Option<PairingCode>) -> AgentConfig {
 pub(crate) struct Patient {
     pub(crate) handle: AgentHandle,
     pub(crate) task: JoinHandle<Result<(), AgentError>>,
-    pub(crate) told: Vec<AgentEvent>,
+    pub(crate) seen_events: Vec<AgentEvent>,
 }
 
 impl Patient {
@@ -510,7 +510,7 @@ impl Patient {
         let link =
             LinkSettings { patience: Duration::from_millis(20), ..LinkSettings::to(address.to_string()) };
         let (handle, task) = Agent::start(config, StoreLocation::Folder(folder.to_owned()), link);
-        Self { handle, task, told: Vec::new() }
+        Self { handle, task, seen_events: Vec::new() }
     }
 
     /// Pairs with a ward and waits for the session.
@@ -530,14 +530,14 @@ impl Patient {
             loop {
                 let event = self.handle.events.recv().await?;
                 let picked = pick(&event);
-                self.told.push(event);
+                self.seen_events.push(event);
                 if picked.is_some() {
                     return picked;
                 }
             }
         };
         let found = tokio::time::timeout(WAIT_TIMEOUT, waiting).await.ok().flatten();
-        found.unwrap_or_else(|| panic!("timed out waiting for {what}; received {:#?}", self.told))
+        found.unwrap_or_else(|| panic!("timed out waiting for {what}; received {:#?}", self.seen_events))
     }
 
     pub(crate) async fn next_alert(&mut self) -> patient::agent::AlertNotice {
@@ -581,20 +581,20 @@ impl Patient {
     /// Stops the agent cleanly and returns its events.
     pub(crate) async fn stop(self) -> Vec<AgentEvent> {
         self.send_command(AgentCommand::Stop).await;
-        let (told, ended) = self.end().await;
+        let (events, ended) = self.end().await;
         ended.unwrap();
-        told
+        events
     }
 
     /// Waits for the agent to exit and returns its events and result.
     pub(crate) async fn end(mut self) -> (Vec<AgentEvent>, Result<(), AgentError>) {
         let draining = async {
             while let Some(event) = self.handle.events.recv().await {
-                self.told.push(event);
+                self.seen_events.push(event);
             }
             self.task.await.unwrap()
         };
         let ended = tokio::time::timeout(WAIT_TIMEOUT, draining).await.expect("the agent never ended");
-        (self.told, ended)
+        (self.seen_events, ended)
     }
 }

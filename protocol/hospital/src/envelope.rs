@@ -174,7 +174,7 @@ impl Envelope {
     pub fn read(payload: &[u8], bed: &Bed) -> Result<Self, Refusal> {
         let fitting = Some(payload).filter(|payload| payload.len() <= MAX_MESSAGE);
         let written: EnvelopeJson = fitting.and_then(json::parse).ok_or(Refusal::Malformed)?;
-        let differs = |said: Value, topic: &str| json::id(said).is_some_and(|said| said != topic);
+        let differs = |value: Value, topic: &str| json::id(value).is_some_and(|value| value != topic);
         if written.device_id.ok_or(Refusal::Malformed)? != bed.device.as_str()
             || differs(written.hospital, &bed.hospital)
             || differs(written.ward, &bed.ward)

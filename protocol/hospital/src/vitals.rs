@@ -80,8 +80,8 @@ impl Vitals {
     #[must_use]
     pub fn quantities(&self, method: Method, score: Option<Score>) -> Vec<Quantity> {
         let measured = |value, method| Measurement { value, quality: None, method, calibration: 0 };
-        let told = INPUTS.iter().zip(self.values);
-        let told = told
+        let readings = INPUTS.iter().zip(self.values);
+        let readings = readings
             .filter_map(|((_, known), value)| Some(known.reading(Ok(measured(decimal(value?, 3), method)))));
         let [_, _, upper, lower, ..] = self.values;
         let mean = upper.zip(lower).map(|(upper, lower)| decimal((upper + 2.0 * lower) / 3.0, 0));
@@ -91,7 +91,8 @@ impl Vitals {
             calibration: score::VERSION,
             ..measured(rounded(score.normalized, 2), Method::CALCULATED)
         });
-        told.chain(mean)
+        readings
+            .chain(mean)
             .chain([KnownQuantity::ANOMALY_SCORE.reading(score.ok_or(Reason::NO_SCORE))])
             .collect()
     }

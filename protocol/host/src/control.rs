@@ -228,9 +228,9 @@ async fn answer<D: ControlHandler>(stream: UnixStream, own_uid: u32, desk: &D) -
         let done = match request {
             Ok(request) if D::watches(&request) => match desk.may_watch(&request, &caller).await {
                 Ok(mut filter) => {
-                    let told =
+                    let select_event =
                         |event| Some(event).filter(|event| D::tells(&request, event)).and_then(&mut filter);
-                    return watch(&mut writer, desk.subscribe(&request), told).await;
+                    return watch(&mut writer, desk.subscribe(&request), select_event).await;
                 }
                 Err(stop) => Err(stop),
             },
@@ -284,13 +284,13 @@ async fn next_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Optio
 async fn watch<E: Serialize + Clone>(
     writer: &mut OwnedWriteHalf,
     mut events: broadcast::Receiver<E>,
-    mut told: impl FnMut(E) -> Option<E>,
+    mut select_event: impl FnMut(E) -> Option<E>,
 ) -> io::Result<()> {
     loop {
         match events.recv().await {
             // Skip an event that cannot be serialised; it is obsolete by now.
             Ok(event) => {
-                if let Some(Ok(line)) = told(event).map(|event| serde_json::to_vec(&event)) {
+                if let Some(Ok(line)) = select_event(event).map(|event| serde_json::to_vec(&event)) {
                     send_line(writer, line).await?;
                 }
             }
@@ -468,13 +468,13 @@ mod tests {
     }
 
     /// Sends raw bytes to a test server and returns the first `count` reply lines.
-    async fn answers(said: &[u8], count: usize) -> Vec<String> {
+    async fn answers(bytes: &[u8], count: usize) -> Vec<String> {
         let (ours, theirs) = UnixStream::pair().unwrap();
         let uid = theirs.peer_cred().unwrap().uid();
         let desk = Echo(broadcast::channel(2).0);
         let (reader, mut writer) = ours.into_split();
         let talk = async {
-            writer.write_all(said).await.unwrap();
+            writer.write_all(bytes).await.unwrap();
             let mut lines = BufReader::new(reader).lines();
             let mut heard = Vec::new();
             for _ in 0..count {
@@ -491,8 +491,8 @@ mod tests {
     #[tokio::test]
     async fn oversized_line_is_rejected_and_next_request_is_served() {
         // The end of the oversized line is valid JSON, but must not be treated as a request.
-        let said = [&vec![b' '; MAX_REQUEST][..], b"1\n2\n"].concat();
-        let heard = answers(&said, 2).await;
+        let bytes = [&vec![b' '; MAX_REQUEST][..], b"1\n2\n"].concat();
+        let heard = answers(&bytes, 2).await;
         assert!(heard[0].contains("at most 3145728 bytes"), "{heard:?}");
         assert_eq!(heard[1], r#"{"done":2}"#);
         let longest = [&vec![b' '; MAX_REQUEST - 2][..], b"1\n\xff\n2\n"].concat();

@@ -61,23 +61,24 @@ pub fn announce(
     patients: SocketAddr,
     wearables: SocketAddr,
 ) -> Result<Option<Announced>, String> {
-    let mut told: Vec<(String, String)> =
+    let mut properties: Vec<(String, String)> =
         [(ClientKind::Patient, patients), (ClientKind::Wearable, wearables)]
             .into_iter()
             .filter(|(_, address)| !address.ip().is_loopback())
             .map(|(kind, address)| (kind.to_string(), address.port().to_string()))
             .collect();
-    let port = told.first().and_then(|(_, port)| port.parse().ok()).filter(|_| is_allowed());
+    let port = properties.first().and_then(|(_, port)| port.parse().ok()).filter(|_| is_allowed());
     let Some(port) = port else { return Ok(None) };
     // Put the gateway ID in the TXT record, because mDNS renames an instance whose name conflicts.
-    told.push((ID.to_owned(), gateway.to_string()));
+    properties.push((ID.to_owned(), gateway.to_string()));
     let named = [patients, wearables].map(|address| address.ip());
     let named: BTreeSet<IpAddr> =
         named.into_iter().filter(|ip| !ip.is_unspecified() && !ip.is_loopback()).collect();
     let named: Vec<IpAddr> = named.into_iter().collect();
     let (name, host) = (gateway.to_string(), format!("vitalward-{gateway}.local."));
     let failed = |error: mdns_sd::Error| error.to_string();
-    let service = ServiceInfo::new(SERVICE, &name, &host, &named[..], port, &told[..]).map_err(failed)?;
+    let service =
+        ServiceInfo::new(SERVICE, &name, &host, &named[..], port, &properties[..]).map_err(failed)?;
     let service = if named.is_empty() { service.enable_addr_auto() } else { service };
     let daemon = ServiceDaemon::new().map_err(failed)?;
     let announced = Announced(daemon);

@@ -142,8 +142,8 @@ mod tests {
         lines.emit(&json!({ "last": true }));
         drop(lines);
         let rest: Vec<String> = was_read.iter().map(|line| String::from_utf8(line).unwrap()).collect();
-        let told = rest.iter().position(|line| line.contains("lines_lost")).unwrap();
-        assert!(rest[told + 1].contains("last"), "{:?}", &rest[told..]);
+        let loss_index = rest.iter().position(|line| line.contains("lines_lost")).unwrap();
+        assert!(rest[loss_index + 1].contains("last"), "{:?}", &rest[loss_index..]);
         assert!(rest.len() < sent, "some lines must have been dropped");
     }
 

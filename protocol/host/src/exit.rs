@@ -127,9 +127,9 @@ impl ExitError {
 #[must_use]
 pub fn failed(program: &str, error: &(dyn std::error::Error + 'static)) -> ExitCode {
     let chain = std::iter::successors(Some(error), |error| error.source());
-    let said = chain.map(ToString::to_string).collect::<Vec<_>>().join(": ");
+    let message = chain.map(ToString::to_string).collect::<Vec<_>>().join(": ");
     // If standard error is closed, the exit status still reports the failure.
-    writeln!(io::stderr(), "{program}: {}", strip_os_error_codes(&said)).ok();
+    writeln!(io::stderr(), "{program}: {}", strip_os_error_codes(&message)).ok();
     ExitError::exit_of(error).into()
 }
 
@@ -138,7 +138,7 @@ pub fn failed(program: &str, error: &(dyn std::error::Error + 'static)) -> ExitC
 pub fn strip_os_error_codes(text: &str) -> String {
     let mut parts = text.split(" (os error ");
     let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |said, part| said + part.split_once(')').map_or(part, |(_, rest)| rest))
+    parts.fold(first, |message, part| message + part.split_once(')').map_or(part, |(_, rest)| rest))
 }
 
 /// Checks the result of writing output. A broken pipe counts as success, because the reader chose to stop.

@@ -102,8 +102,8 @@ fn normalise_line_endings(chars: impl Iterator<Item = char>, room: usize) -> Str
 }
 
 fn not_text(line: usize) -> io::Error {
-    let said = format!("line {line} is not UTF-8 text; save the file as UTF-8");
-    io::Error::new(ErrorKind::InvalidData, said)
+    let message = format!("line {line} is not UTF-8 text; save the file as UTF-8");
+    io::Error::new(ErrorKind::InvalidData, message)
 }
 
 /// Writes an owner-only file (0600) atomically, by syncing a temporary file and renaming it.

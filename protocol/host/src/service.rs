@@ -131,17 +131,17 @@ impl Service {
     /// advice.
     pub fn new(name: String, user: bool, line: &str) -> Result<Self, ExitError> {
         if !Path::new(SYSTEMD).exists() {
-            let said = format!(
+            let message = format!(
                 "this machine has no systemd. Run this command at boot another way, for example with \"@reboot ..\" in crontab -e:\n  {line}"
             );
-            return Err(ExitError::new(Exit::Unavailable, said).coded("no_systemd"));
+            return Err(ExitError::new(Exit::Unavailable, message).coded("no_systemd"));
         }
         let is_through_sudo =
             geteuid().is_root() && std::env::var_os("SUDO_USER").is_some_and(|who| who != "root");
         if is_through_sudo {
-            let said = "run this command without sudo: the service runs as your user with your data, and you \
+            let message = "run this command without sudo: the service runs as your user with your data, and you \
                 are asked for your password when needed";
-            return Err(ExitError::new(Exit::Usage, said));
+            return Err(ExitError::new(Exit::Usage, message));
         }
         Ok(Self { name, scope: if user { Scope::User } else { Scope::Machine } })
     }
@@ -174,14 +174,15 @@ impl Service {
     /// A [`ExitError`] describing the step that failed.
     pub fn install(&self, unit: &Unit<'_>) -> Result<(), ExitError> {
         if let Some(other) = Self::installed(&self.name).filter(|other| other.scope != self.scope) {
-            let whose = if other.scope == Scope::User { "a user" } else { "a system" };
-            let said = format!("{} is already installed as {whose} service; uninstall it first", self.name);
-            return Err(ExitError::new(Exit::Failed, said));
+            let scope_name = if other.scope == Scope::User { "a user" } else { "a system" };
+            let message =
+                format!("{} is already installed as {scope_name} service; uninstall it first", self.name);
+            return Err(ExitError::new(Exit::Failed, message));
         }
         let is_plain = |word: &OsString| word.to_str().is_some_and(|word| !word.contains(char::is_control));
         if !unit.command.iter().all(is_plain) {
-            let said = "the service's command contains unsupported characters; choose a directory without special characters";
-            return Err(ExitError::new(Exit::Usage, said));
+            let message = "the service's command contains unsupported characters; choose a directory without special characters";
+            return Err(ExitError::new(Exit::Usage, message));
         }
         let file = self
             .file()

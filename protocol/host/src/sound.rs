@@ -221,10 +221,10 @@ mod tests {
                 Err(error) if error.kind() == ErrorKind::NotFound => return None,
                 daemon => daemon.unwrap(),
             };
-            let mut said = BufReader::new(daemon.stderr.take().unwrap()).lines().map_while(Result::ok);
-            assert!(said.any(|line| line.contains("startup complete")), "pulseaudio did not start");
+            let mut stderr = BufReader::new(daemon.stderr.take().unwrap()).lines().map_while(Result::ok);
+            assert!(stderr.any(|line| line.contains("startup complete")), "pulseaudio did not start");
             // Drain the daemon's log so that it does not block on a full pipe.
-            thread::spawn(move || said.count());
+            thread::spawn(move || stderr.count());
             let recorder = command("parec")
                 .args(["--device=room.monitor", "--raw", "--format=s16le", "--channels=1"])
                 .args([&format!("--rate={}", RECORDED * 1_000), "--latency-msec=20"])

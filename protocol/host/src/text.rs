@@ -119,12 +119,12 @@ mod tests {
     #[test]
     fn control_and_bidi_characters_are_removed() {
         let hostile = "on\u{202e}eriF\u{202c} \u{2067}\u{1b}[2J\u{9b}31m\u{7}\u{2029}\u{200f}x \u{5d0}";
-        for said in
+        for text in
             [wrap(hostile, 40).concat(), truncate_to_width(hostile, 40), truncate_to_width(hostile, 9)]
         {
             let is_harmful =
                 |c: char| c.is_control() || "\u{202e}\u{202c}\u{2067}\u{2029}\u{200f}".contains(c);
-            assert!(said.starts_with("oneriF") && !said.contains(is_harmful), "{said:?}");
+            assert!(text.starts_with("oneriF") && !text.contains(is_harmful), "{text:?}");
         }
         assert!(wrap(hostile, 40).concat().ends_with("x \u{5d0}"), "right-to-left letters are preserved");
     }

@@ -71,7 +71,7 @@ pub struct Link {
     numbered: u16,
     confirmed: Instant,
     /// When this subscriber last pinged the broker. `asked` is the time of the oldest unanswered ping.
-    said: Instant,
+    pinged_at: Instant,
     asked: Option<Instant>,
     /// The requested quality of service, until the broker answers the subscription.
     wanted: Option<QoS>,
@@ -142,7 +142,7 @@ impl Link {
             unread: BytesMut::new(),
             numbered: 0,
             confirmed: Instant::now(),
-            said: Instant::now(),
+            pinged_at: Instant::now(),
             asked: None,
             wanted: None,
             skipping: 0,
@@ -228,10 +228,10 @@ impl Link {
     pub async fn next(&mut self) -> Result<Option<Publish>, BrokerError> {
         loop {
             let Some(packet) = self.buffered()? else {
-                if self.said.elapsed() >= PING_INTERVAL {
+                if self.pinged_at.elapsed() >= PING_INTERVAL {
                     self.keep_alive().await?;
                 }
-                match timeout_at(self.said + PING_INTERVAL, self.fill()).await {
+                match timeout_at(self.pinged_at + PING_INTERVAL, self.fill()).await {
                     Ok(filled) => filled?,
                     Err(_) if self.asked.is_some_and(|asked| asked.elapsed() >= REPLY_TIMEOUT) => {
                         return Err(BrokerError::Silent);
@@ -275,8 +275,8 @@ impl Link {
     /// # Errors
     /// Fails if the connection is lost.
     pub async fn keep_alive(&mut self) -> Result<(), BrokerError> {
-        self.said = Instant::now();
-        self.asked.get_or_insert(self.said);
+        self.pinged_at = Instant::now();
+        self.asked.get_or_insert(self.pinged_at);
         self.send(&Packet::PingReq).await
     }
 

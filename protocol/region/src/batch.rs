@@ -173,8 +173,8 @@ mod tests {
         let refused = |change: fn(&mut Batch), cause| {
             let mut batch = longest();
             change(&mut batch);
-            let said = Batch::decode(&batch.encode().unwrap()).map(drop).unwrap_err();
-            assert!(said.contains(cause), "{said}");
+            let error = Batch::decode(&batch.encode().unwrap()).map(drop).unwrap_err();
+            assert!(error.contains(cause), "{error}");
         };
         refused(|batch| batch.rows.push(batch.rows[0].clone()), "too many");
         refused(|batch| batch.life = u64::MAX, "too high");

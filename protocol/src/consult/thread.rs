@@ -436,7 +436,7 @@ impl Thread {
             // Withdrawals and previously accepted entries are retried later instead of being marked as rejected.
             Reply::Rejected(id, Rejection::TOO_MUCH)
                 if self.rewound.contains(&id)
-                    || self.get(id).is_some_and(|said| matches!(said.body, Body::Withdrawal(_))) =>
+                    || self.get(id).is_some_and(|target| matches!(target.body, Body::Withdrawal(_))) =>
             {
                 self.session.put_off.insert(id);
             }

@@ -130,7 +130,7 @@ pub struct ClientEndpoint {
     link: Link,
     state: State,
     /// Whether the gateway's incarnation has been checked in this session.
-    has_told_life: bool,
+    has_checked_incarnation: bool,
     events: VecDeque<Event>,
 }
 
@@ -150,8 +150,15 @@ impl ClientEndpoint {
     ) -> Result<Self, Fault> {
         let link = Link::new(now);
         let events = VecDeque::new();
-        let mut endpoint =
-            Self { identity, pinned, terms, link, state: State::Closed, has_told_life: false, events };
+        let mut endpoint = Self {
+            identity,
+            pinned,
+            terms,
+            link,
+            state: State::Closed,
+            has_checked_incarnation: false,
+            events,
+        };
         match ticket.filter(|ticket| endpoint.terms.suites.contains(&ticket.suite)) {
             Some(ticket) => {
                 let identity = Arc::clone(&endpoint.identity);
@@ -257,9 +264,9 @@ impl ClientEndpoint {
         let event = match ToClient::decode(record.opcode, &plaintext)? {
             ToClient::Life(life) => return self.check_incarnation(life, now),
             ToClient::Keys(next) => Event::Keys(Box::new(next.verify(&self.pinned)?)),
-            ToClient::Token(said) => Event::Ticket {
-                ticket: Ticket { token: said.token, suite: *suite, key: resume.duplicate() },
-                expires: said.expires,
+            ToClient::Token(issued) => Event::Ticket {
+                ticket: Ticket { token: issued.token, suite: *suite, key: resume.duplicate() },
+                expires: issued.expires,
             },
             ToClient::GroupKey(key) if SUPPORTS_PATIENTS => Event::GroupKey(group.handle_key(&key)?),
             ToClient::DirectMsg(alert) if SUPPORTS_PATIENTS => match alert.verify(&self.pinned.alerts)? {
@@ -308,16 +315,16 @@ impl ClientEndpoint {
 
     /// Compares the gateway's incarnation with the newest known one. If the gateway is superseded, notifies it and
     /// disconnects.
-    fn check_incarnation(&mut self, told: SignedIncarnation, now: Now) -> Result<(), Fault> {
-        if core::mem::replace(&mut self.has_told_life, true) {
+    fn check_incarnation(&mut self, announced: SignedIncarnation, now: Now) -> Result<(), Fault> {
+        if core::mem::replace(&mut self.has_checked_incarnation, true) {
             return Ok(());
         }
         let since = self.terms.life.claimed();
-        match told.claimed().cmp(&since) {
+        match announced.claimed().cmp(&since) {
             Ordering::Equal => Ok(()),
             Ordering::Greater => {
-                told.verify(&self.pinned.alerts)?;
-                self.events.push_back(Event::Life(told));
+                announced.verify(&self.pinned.alerts)?;
+                self.events.push_back(Event::Life(announced));
                 Ok(())
             }
             Ordering::Less => {
@@ -395,9 +402,9 @@ impl ClientEndpoint {
 
     /// Closes the session cleanly and sends the reason to the gateway.
     pub fn disconnect(&mut self, farewell: DisconnectReason, now: Now) {
-        let said = self.say(&FromClient::Disconnect(farewell), now);
+        let result = self.say(&FromClient::Disconnect(farewell), now);
         self.state = State::Closed;
-        self.events.extend(said.err().map(Event::Closed));
+        self.events.extend(result.err().map(Event::Closed));
     }
 
     fn close(&mut self, fault: Fault) {

@@ -135,7 +135,7 @@ pub struct GatewayEndpoint {
     channel: Channel,
     link: Link,
     /// When the gateway last sent its time to the client.
-    told: Monotonic,
+    time_sent_at: Monotonic,
     state: State,
     events: VecDeque<Event>,
 }
@@ -148,7 +148,7 @@ impl GatewayEndpoint {
             kind,
             channel,
             link: Link::new(now),
-            told: now.mono,
+            time_sent_at: now.mono,
             state: State::AwaitFirst,
             events: VecDeque::new(),
         }
@@ -274,7 +274,7 @@ impl GatewayEndpoint {
             return;
         }
         self.link.send(frame, now);
-        self.told = now.mono;
+        self.time_sent_at = now.mono;
         // Restart the timeout so that the gateway's processing time does not count against the client.
         self.link.mark_alive(now);
         self.state = match next {
@@ -360,9 +360,9 @@ impl GatewayEndpoint {
 
     /// Closes the session cleanly and sends the reason to the client.
     pub fn disconnect(&mut self, farewell: DisconnectReason, now: Now) {
-        let said = self.say(&FromGateway::Disconnect(farewell), now);
+        let result = self.say(&FromGateway::Disconnect(farewell), now);
         self.state = State::Closed;
-        self.events.extend(said.err().map(Event::Closed));
+        self.events.extend(result.err().map(Event::Closed));
     }
 
     /// Closes the endpoint after the transport is lost, without emitting an event. Returns a fault if a login frame was
@@ -406,7 +406,7 @@ impl GatewayEndpoint {
     /// Sends the gateway's time to the client. Call this before each alert, so that the client evaluates the alert
     /// correctly even after a clock change.
     pub fn tell_time(&mut self, now: Now) {
-        self.told = now.mono;
+        self.time_sent_at = now.mono;
         if let Err(fault) = self.say(&FromGateway::Heartbeat(now.wall), now) {
             self.refuse(fault, now);
         }
@@ -418,7 +418,7 @@ impl GatewayEndpoint {
         match &self.state {
             State::Closed | State::Working => None,
             State::Established(session) => {
-                let heartbeat = self.told + HEARTBEAT_INTERVAL;
+                let heartbeat = self.time_sent_at + HEARTBEAT_INTERVAL;
                 Some(heartbeat.min(self.link.silence_due()).min(session.expires()))
             }
             _ => Some(self.link.last_heard + LOGIN_LIMIT),
@@ -437,7 +437,7 @@ impl GatewayEndpoint {
                     self.disconnect(DisconnectReason::Spent, now);
                     return self.events.push_back(Event::Closed(Fault::LocalSessionSpent));
                 }
-                if now.mono >= self.told + HEARTBEAT_INTERVAL {
+                if now.mono >= self.time_sent_at + HEARTBEAT_INTERVAL {
                     self.tell_time(now);
                 }
             }

@@ -126,8 +126,8 @@ impl AwaitConfirmation {
     pub fn handle_confirmation(self, record: &Frame, now: Now) -> Result<Established, Fault> {
         let Self { identity, suite, keys, th3, gateway_time } = self;
         let mut session = Session::new(&keys, Side::Client, now);
-        let said = session.open(record, now).ok().flatten().ok_or(Fault::DeniedGateway)?;
-        if record.opcode != Opcode::KeyVerification || said != confirmation(&keys, &th3) {
+        let plaintext = session.open(record, now).ok().flatten().ok_or(Fault::DeniedGateway)?;
+        if record.opcode != Opcode::KeyVerification || plaintext != confirmation(&keys, &th3) {
             return Err(Fault::DeniedGateway);
         }
         Ok(Established {

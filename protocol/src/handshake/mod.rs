@@ -185,8 +185,8 @@ impl Extension {
 
 impl Hello {
     fn abilities(&self) -> Result<Abilities, Fault> {
-        let said = self.extensions.iter().find(|extension| extension.kind == ABILITIES);
-        Abilities::from_bytes(said.map_or(&[], |extension| &extension.data))
+        let abilities = self.extensions.iter().find(|extension| extension.kind == ABILITIES);
+        Abilities::from_bytes(abilities.map_or(&[], |extension| &extension.data))
     }
 }
 

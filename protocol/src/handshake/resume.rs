@@ -189,8 +189,9 @@ impl Resumption {
         let record = record
             .filter(|record| record.client.kind() == self.kind && record.suite.kind() == self.kind)
             .ok_or(Fault::DeniedToken)?;
-        let (said, mac) = self.body.split_last_chunk::<32>().ok_or(Fault::PeerMalformed(Opcode::Resume))?;
-        verify_mac(&record.key, "resume c", &[said, &self.channel.binding().1], mac)
+        let (authenticated, mac) =
+            self.body.split_last_chunk::<32>().ok_or(Fault::PeerMalformed(Opcode::Resume))?;
+        verify_mac(&record.key, "resume c", &[authenticated, &self.channel.binding().1], mac)
             .map_err(|_| Fault::Mistake(ClientProtocolError::ResumeMac))?;
         Ok(VerifiedResumption { request: self, record })
     }

@@ -151,9 +151,9 @@ mod tests {
         for bad in ["", "ABC-DEF-GH22", "ABC-DEF-GH0", "ABC-DEF-GHI", "ÄBC-DEF-GH2", "ABC-0"] {
             assert_eq!(bad.parse::<PairingCode>(), Err(InvalidCode::Other), "{bad}");
         }
-        let said = |typed: &str| typed.parse::<PairingCode>().unwrap_err().to_string();
-        assert_eq!(said("ABC-DEF-GH"), "1 character is missing");
-        assert_eq!(said("ABC-DEF"), "3 characters are missing");
+        let parse_error = |typed: &str| typed.parse::<PairingCode>().unwrap_err().to_string();
+        assert_eq!(parse_error("ABC-DEF-GH"), "1 character is missing");
+        assert_eq!(parse_error("ABC-DEF"), "3 characters are missing");
     }
 
     #[test]

@@ -187,11 +187,11 @@ mod tests {
         let candidate =
             Candidate { kind: KIND, wanted: Some(device()), name: None, login: key(7), receipts: None };
         let (state, start) = AwaitPairReply::start(candidate, code(), Channel::Plain, &mut rng);
-        let said: Start = codec::decode(&start).unwrap();
+        let decoded: Start = codec::decode(&start).unwrap();
         let (client, gateway) = pake_identities(KIND, code().selector.as_bytes());
         let (pake, message) = Pake::start_b(&mut rng, code().password.expose(), &client, &gateway);
         let reply = codec::encode(&Reply { pake: message });
-        let keys = PairingKeys::derive(&pake.finish(&said.pake).unwrap(), &start, &reply, &Channel::Plain);
+        let keys = PairingKeys::derive(&pake.finish(&decoded.pake).unwrap(), &start, &reply, &Channel::Plain);
         let (state, _) = state.handle_reply(&reply, &mut rng)?;
         let alerts = |seed| SigningKey::from_secret(&Secret::new([seed; 32]));
         let content = Grant {

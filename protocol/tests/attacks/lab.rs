@@ -454,8 +454,8 @@ pub(crate) fn nonce(rng: &mut ChaCha20Rng) -> Hash {
 }
 
 pub(crate) fn seal_broadcast(group_key: Hash, text: &str, signature: [u8; 64]) -> Vec<u8> {
-    let said = [&signature[..], text.as_bytes()].concat();
-    AeadKey::new(&Secret::<purpose::GroupKey>::new(group_key)).seal(&[0; 12], b"", &said).unwrap()
+    let plaintext = [&signature[..], text.as_bytes()].concat();
+    AeadKey::new(&Secret::<purpose::GroupKey>::new(group_key)).seal(&[0; 12], b"", &plaintext).unwrap()
 }
 
 /// Returns the text that a client with `group_key` would display, or `None` if it rejects the broadcast.
@@ -466,8 +466,8 @@ pub(crate) fn read_broadcast(
     sealed: &[u8],
 ) -> Option<String> {
     let key = AeadKey::new(&Secret::<purpose::GroupKey>::new(group_key));
-    let said = key.open(&[0; 12], b"", sealed).ok()?;
-    let (signature, text) = said.split_first_chunk::<64>()?;
+    let plaintext = key.open(&[0; 12], b"", sealed).ok()?;
+    let (signature, text) = plaintext.split_first_chunk::<64>()?;
     let signature = identity::Signature::from_bytes(signature).unwrap();
     let signed = gateway.verify("alert", &[text], &signature).is_ok();
     (signed || !rules.signs_broadcasts).then(|| String::from_utf8(text.to_vec()).unwrap())

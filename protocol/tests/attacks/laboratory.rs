@@ -572,11 +572,11 @@ fn neutral_key_is_stopped_by_key_validation() {
         let (mut lab, (p, _, g)) = (Gateway::new(rules), group());
         let neutral = Key::of(BigUint::ZERO, p, g);
         let possession = neutral.sign(possession_of("P001"), &mut rng());
-        let mut anybody = Patient { key: neutral, ..Patient::new(&lab, "P001", 12) };
-        if !lab.enrol("P001", &anybody.key.public, Some(&possession)) {
+        let mut forger = Patient { key: neutral, ..Patient::new(&lab, "P001", 12) };
+        if !lab.enrol("P001", &forger.key.public, Some(&possession)) {
             return false;
         }
-        lab.log_in(1, &mut anybody).session == lab.sessions[&1].1
+        lab.log_in(1, &mut forger).session == lab.sessions[&1].1
     };
     assert_eq!(stopped_by(&ALL_DEFENCES, pinned(), works), ["checks keys"]);
 

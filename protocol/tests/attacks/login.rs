@@ -113,8 +113,8 @@ impl Exchange {
     /// Builds the proof that `name` sends to `peer`: its name, signature and MAC.
     fn prove(&self, name: Name, peer: Name, key: &identity::SigningKey) -> Vec<u8> {
         let signature = key.sign("login", &[&self.transcript, &self.intended_peer(peer)]).to_bytes();
-        let said = [&[name][..], &signature, &self.mac(name)].concat();
-        if self.rules.seals { self.sealer().seal(&[name; 12], b"", &said).unwrap() } else { said }
+        let plaintext = [&[name][..], &signature, &self.mac(name)].concat();
+        if self.rules.seals { self.sealer().seal(&[name; 12], b"", &plaintext).unwrap() } else { plaintext }
     }
 
     /// Returns the sender's name if `proof` verifies under one of `keys`.
@@ -125,8 +125,8 @@ impl Exchange {
         keys: &BTreeMap<Name, identity::VerifyingKey>,
     ) -> Option<Name> {
         let opened = keys.keys().find_map(|name| self.sealer().open(&[*name; 12], b"", proof).ok());
-        let said = if self.rules.seals { opened? } else { proof.to_vec() };
-        let (name, (signature, mac)) = (said[0], said[1..].split_at(64));
+        let plaintext = if self.rules.seals { opened? } else { proof.to_vec() };
+        let (name, (signature, mac)) = (plaintext[0], plaintext[1..].split_at(64));
         let signature = identity::Signature::from_bytes(signature).unwrap();
         keys.get(&name)?.verify("login", &[&self.transcript, &self.intended_peer(peer)], &signature).ok()?;
         (!self.rules.macs || mac == self.mac(name)).then_some(name)
@@ -553,8 +553,8 @@ fn reflected_hello_or_resume_is_rejected_by_client() {
         let ticket = clinic.session(&identity, None).ticket();
         let mut talk = clinic.connect(&identity, Some(ticket));
         let resume = talk.endpoint.poll_transmit().unwrap();
-        let (said, mac) = resume[frame::HEADER_LEN..].split_last_chunk::<32>().unwrap();
-        let reflected = [&said[17..said.len() - 1], mac].concat();
+        let (authenticated, mac) = resume[frame::HEADER_LEN..].split_last_chunk::<32>().unwrap();
+        let reflected = [&authenticated[17..authenticated.len() - 1], mac].concat();
         talk.endpoint.handle_bytes(
             &frame::encode(Opcode::ResumeReply, &reflected),
             clinic.now,

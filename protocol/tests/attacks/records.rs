@@ -140,9 +140,9 @@ fn reflected_repeated_or_missing_record_ends_the_session() {
         let refused = Fault::PeerRecord(Opcode::Heartbeat);
 
         // Reflect a record when both directions have the same sequence number, so that only their keys differ.
-        let (mut talk, said) = clinic.recorded(&identity, None);
+        let (mut talk, frames) = clinic.recorded(&identity, None);
         let records =
-            said.iter().filter(|(to, frame)| *to == To::Client && opcode_of(frame) != Opcode::HelloReply);
+            frames.iter().filter(|(to, frame)| *to == To::Client && opcode_of(frame) != Opcode::HelloReply);
         for _ in records {
             heartbeat(&clinic, &mut talk);
         }

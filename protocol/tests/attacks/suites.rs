@@ -84,16 +84,16 @@ fn tampered_login(
     let mut talk = clinic.connect(&identity, None);
     clinic.run(&mut talk, |_, bytes| match opcode_of(&bytes) {
         Opcode::Hello => {
-            let mut said = Hello::read(&bytes);
-            assert_eq!(said.write(), bytes, "HELLO must round-trip");
-            hello(&mut said);
-            said.write()
+            let mut decoded = Hello::read(&bytes);
+            assert_eq!(decoded.write(), bytes, "HELLO must round-trip");
+            hello(&mut decoded);
+            decoded.write()
         }
         Opcode::HelloReply => {
-            let mut said = Reply::read(&bytes);
-            assert_eq!(said.write(), bytes, "HELLO_REPLY must round-trip");
-            reply(&mut said);
-            said.write()
+            let mut decoded = Reply::read(&bytes);
+            assert_eq!(decoded.write(), bytes, "HELLO_REPLY must round-trip");
+            reply(&mut decoded);
+            decoded.write()
         }
         _ => bytes,
     });
@@ -238,7 +238,7 @@ fn hybrid_share_substitution_fails_the_login() {
 #[test]
 fn invalid_or_wrong_length_shares_are_rejected() {
     let refused = |hello: &dyn Fn(&mut Hello)| {
-        let (_, refused) = tampered_login(&ALL, |said| hello(said), |_| ());
+        let (_, refused) = tampered_login(&ALL, |message| hello(message), |_| ());
         assert!(
             matches!(refused, Some(Fault::PeerLimit(_) | Fault::Mistake(ClientProtocolError::Share { .. }))),
             "{refused:?}"
@@ -252,7 +252,7 @@ fn invalid_or_wrong_length_shares_are_rejected() {
     // ML-KEM keys with coefficients of q or above are invalid (FIPS 203, 7.2).
     refused(&|hello| hello.share[POINT..].fill(0xff));
     let answered = |reply: &dyn Fn(&mut Reply)| {
-        let (ended, _) = tampered_login(&ALL, |_| (), |said| reply(said));
+        let (ended, _) = tampered_login(&ALL, |_| (), |message| reply(message));
         assert!(matches!(ended, Some(Fault::PeerLimit(_))), "{ended:?}");
     };
     answered(&|reply| reply.share.truncate(POINT));

@@ -274,10 +274,10 @@ pub(super) fn login_scene(
     let (from_client, mut from_gateway) =
         (Records::new(aead, keys.c2g, keys.session), Records::new(aead, keys.g2c, keys.session));
     scene.frame(confirmation);
-    let said = from_gateway.open(&confirmation.bytes);
+    let plaintext = from_gateway.open(&confirmation.bytes);
     let confirm = Secret::<purpose::ConfirmKey>::new(keys.confirm);
-    assert_eq!(said, crypto::mac(&confirm, "confirm g", &[&th3]));
-    scene.value("KEY_VERIFICATION of the gateway opened", &said);
+    assert_eq!(plaintext, crypto::mac(&confirm, "confirm g", &[&th3]));
+    scene.value("KEY_VERIFICATION of the gateway opened", &plaintext);
     (scene, keys, from_client, from_gateway)
 }
 
@@ -295,8 +295,8 @@ pub(super) fn resume_scene(
     scene.frame(resume);
     scene.frame(reply);
     let psk = || Secret::<purpose::ResumeKey>::new(*ticket_key);
-    let (said, tag) = resume.body().split_last_chunk::<32>().unwrap();
-    assert_eq!(*tag, crypto::mac(&psk(), "resume c", &[said, &exporter]));
+    let (authenticated, tag) = resume.body().split_last_chunk::<32>().unwrap();
+    assert_eq!(*tag, crypto::mac(&psk(), "resume c", &[authenticated, &exporter]));
     let (clear, tag) = reply.body().split_last_chunk::<32>().unwrap();
     let th = sha256("resume th", &[&[number], resume.body(), clear]);
     scene.value("resume th", &th);

@@ -105,7 +105,7 @@ fn messages() -> Vec<Value> {
             (*kind, *opcode, |body| body.push(0), false, "a byte too many"),
         ]
     });
-    let said = cut.chain(CASES.iter().copied()).map(|(kind, opcode, change, goes_on, why)| {
+    let lines = cut.chain(CASES.iter().copied()).map(|(kind, opcode, change, goes_on, why)| {
         let mut plaintext = golden_plaintext(opcode);
         change(&mut plaintext);
         assert_eq!(is_accepted(kind, opcode, &plaintext), goes_on, "{opcode:?} to a {kind}: {why}");
@@ -114,7 +114,7 @@ fn messages() -> Vec<Value> {
             "plain": hex::encode(plaintext), "goes_on": goes_on, "why": why,
         })
     });
-    said.collect()
+    lines.collect()
 }
 
 /// Builds a wearable's HELLO and several replies, of which only the first must be accepted.
@@ -177,7 +177,7 @@ fn replies() -> Value {
 fn errors() -> Vec<Value> {
     let since = START.wall;
     let clock = Fault::DeniedClock { client: UnixMillis(1), gateway: START.wall, tolerance: TOLERANCE };
-    let told = [
+    let faults = [
         Fault::PeerVersion(9),
         Fault::PeerSuite,
         Fault::DeniedOtherGateway,
@@ -194,7 +194,7 @@ fn errors() -> Vec<Value> {
         Fault::DeniedNotPostQuantum,
         Fault::DeniedOldCopy { since },
     ];
-    let named = told.map(|fault| {
+    let named = faults.map(|fault| {
         let refusal = format!("{:?}", fault.refusal().unwrap());
         let name = refusal.split(' ').next().unwrap().to_owned();
         (name, error_frame(fault))

@@ -129,8 +129,8 @@ fn flipped_bit_fails_a_pairing() {
                     break;
                 }
                 assert!(outcome.is_err(), "{kind}: byte {at} of frame {nth}");
-                let nobody = clinic.gateway.clients.is_empty();
-                assert!(nobody || nth == 3, "{kind}: byte {at} of frame {nth}");
+                let has_no_clients = clinic.gateway.clients.is_empty();
+                assert!(has_no_clients || nth == 3, "{kind}: byte {at} of frame {nth}");
                 clinic.gateway.clients.clear();
             }
         }
@@ -147,7 +147,7 @@ fn flipped_bit_in_a_record_ends_the_session() {
     let update =
         FirmwareStatus { state: UpdateState::TRYING, version: 2, received: 1, length: 1, refusal: None };
     let batch = batch(1..=2);
-    let said: [FromClient<'_>; 7] = [
+    let messages: [FromClient<'_>; 7] = [
         FromClient::Vitals(&batch),
         FromClient::Status(&status),
         FromClient::Waveform(&wave),
@@ -156,7 +156,7 @@ fn flipped_bit_in_a_record_ends_the_session() {
         FromClient::Heartbeat,
         FromClient::Disconnect(DisconnectReason::EndedByPatient),
     ];
-    for message in &said {
+    for message in &messages {
         for at in 0.. {
             let mut talk = clinic.session(&device, None);
             let refusals = clinic.gateway.refusals.len();
@@ -183,20 +183,20 @@ fn alert_with_a_flipped_bit_is_never_shown() {
     for at in 0.. {
         let mut talk = clinic.session(&identity, None);
         clinic.direct(&identity.id, "to you");
-        let (mut said, _) = clinic.answers(talk.conn);
-        let opcodes: Vec<Opcode> = said.iter().map(|frame| opcode_of(frame)).collect();
+        let (mut replies, _) = clinic.answers(talk.conn);
+        let opcodes: Vec<Opcode> = replies.iter().map(|frame| opcode_of(frame)).collect();
         assert_eq!(opcodes, [Opcode::Heartbeat, Opcode::DirectMsg]);
-        let Some(byte) = said[1].get_mut(at) else { break };
+        let Some(byte) = replies[1].get_mut(at) else { break };
         *byte ^= 1 << (at % 8);
-        talk.endpoint.handle_bytes(&said.concat(), clinic.now, &mut clinic.rng);
+        talk.endpoint.handle_bytes(&replies.concat(), clinic.now, &mut clinic.rng);
         assert!(talk.alerts().is_empty(), "byte {at} of DIRECT_MSG");
         assert!(talk.fault().is_some() || at < 4);
     }
     // A broadcast with a corrupt body is rejected without ending the session.
     let mut talk = clinic.session(&identity, None);
     let frame = clinic.broadcast("to all");
-    let (said, _) = clinic.answers(talk.conn);
-    let opcodes: Vec<Opcode> = said.iter().map(|frame| opcode_of(frame)).collect();
+    let (replies, _) = clinic.answers(talk.conn);
+    let opcodes: Vec<Opcode> = replies.iter().map(|frame| opcode_of(frame)).collect();
     assert_eq!(opcodes, [Opcode::Heartbeat, Opcode::EncMsg], "the gateway's time precedes the alert");
     for at in frame::HEADER_LEN..frame.len() {
         let mut altered = frame.clone();

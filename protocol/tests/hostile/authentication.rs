@@ -39,18 +39,18 @@ fn unknown_wrong_key_and_revoked_clients_get_the_same_refusal() {
         let unknown = clinic.identity(id.clone());
         let mut talk = clinic.session(&unknown, None);
         assert_eq!(clinic.last_refusal(), &Fault::DeniedUnknown);
-        let told = talk.refusal().cloned();
+        let refusal = talk.refusal().cloned();
 
         let right = clinic.enrolled(id.clone());
         let mut talk = clinic.session(&unknown, None);
         assert_eq!(clinic.last_refusal(), &Fault::DeniedKey);
-        assert_eq!(talk.refusal().cloned(), told);
+        assert_eq!(talk.refusal().cloned(), refusal);
 
         clinic.gateway.revoke(&id, clinic.now);
         let mut talk = clinic.session(&right, None);
         assert_eq!(clinic.last_refusal(), &Fault::DeniedUnknown);
-        assert_eq!(talk.refusal().cloned(), told);
-        assert_eq!(told, Some(Refusal::NotPaired));
+        assert_eq!(talk.refusal().cloned(), refusal);
+        assert_eq!(refusal, Some(Refusal::NotPaired));
         assert!(clinic.gateway.in_session().is_empty());
     }
 }
@@ -159,7 +159,7 @@ fn clock_skew_allows_login_and_notifies_the_patient() {
             let mut talk =
                 clinic.connect_with(&identity, ticket, conn, clinic.pinned(kind), channel(kind), skewed);
             clinic.run(&mut talk, pass_through);
-            let told = talk.events.iter().find_map(|event| match event {
+            let notice = talk.events.iter().find_map(|event| match event {
                 Event::Notice(why) => Some(why.clone()),
                 _ => None,
             });
@@ -170,7 +170,7 @@ fn clock_skew_allows_login_and_notifies_the_patient() {
                 tolerance_ms: u32::try_from(TOLERANCE.as_millis()).unwrap(),
             });
             assert!(talk.endpoint.is_established());
-            assert_eq!(told, expected, "{kind} {skew} {resuming}");
+            assert_eq!(notice, expected, "{kind} {skew} {resuming}");
         }
     }
 }
@@ -189,10 +189,14 @@ fn only_wearables_may_log_in_without_a_clock() {
             TestClient { endpoint: endpoint.unwrap(), conn, events: vec![], closed_by_gateway: false };
         clinic.run(&mut talk, pass_through);
         assert_eq!(talk.endpoint.is_established(), kind == ClientKind::Wearable);
-        let told = talk.events.iter().find_map(|event| match event {
+        let reported_time = talk.events.iter().find_map(|event| match event {
             Event::Established { gateway_time, .. } => Some(*gateway_time),
             _ => None,
         });
-        assert_eq!(told, (kind == ClientKind::Wearable).then_some(now.wall), "time from a verified message");
+        assert_eq!(
+            reported_time,
+            (kind == ClientKind::Wearable).then_some(now.wall),
+            "time from a verified message"
+        );
     }
 }

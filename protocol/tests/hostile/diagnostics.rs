@@ -24,8 +24,8 @@ fn first(kind: ClientKind, bytes: &[u8]) -> (Fault, String) {
     let (_, closed) = clinic.send(conn, bytes);
     assert!(closed);
     let fault = clinic.last_refusal().clone();
-    let said = fault.to_string();
-    (fault, said)
+    let message = fault.to_string();
+    (fault, message)
 }
 
 /// Builds a valid HELLO frame and applies `change` to its body.
@@ -54,8 +54,8 @@ fn malformed_message_error_names_field_and_offset() {
         ),
     ];
     for (bytes, expected) in cases {
-        let (fault, said) = first(ClientKind::Wearable, &bytes);
-        assert_eq!(said, format!("peer sent a malformed {expected}"));
+        let (fault, message) = first(ClientKind::Wearable, &bytes);
+        assert_eq!(message, format!("peer sent a malformed {expected}"));
         assert_eq!(fault.refusal(), Some(Refusal::Protocol), "the client gets no details");
     }
 }
@@ -99,8 +99,8 @@ fn overstated_frame_length_is_reported_at_timeout() {
     clinic.gateway.handle_timeout(now, &mut clinic.rng.clone());
     let (answers, closed) = clinic.answers(conn);
     assert!(answers.is_empty() && closed, "the client gets no reply");
-    let said = clinic.last_refusal().to_string();
-    assert_eq!(said, format!("login not complete: {counted} bytes announced, {came} came"));
+    let message = clinic.last_refusal().to_string();
+    assert_eq!(message, format!("login not complete: {counted} bytes announced, {came} came"));
 }
 
 #[test]
@@ -119,21 +119,21 @@ fn disconnect_in_mid_frame_is_reported() {
 #[test]
 fn key_share_error_states_the_expected_length() {
     // Offer suite 4 as well as suite 2, but omit the ML-KEM key.
-    let (fault, said) = first(
+    let (fault, message) = first(
         ClientKind::Wearable,
         &hello(|body| {
             body[1] = 2;
             body.insert(3, 4);
         }),
     );
-    assert_eq!(said, "key share of 32 bytes; the offered suites need 1216");
+    assert_eq!(message, "key share of 32 bytes; the offered suites need 1216");
     assert_eq!(fault.refusal(), Some(Refusal::Protocol));
 }
 
 #[test]
 fn tls_on_the_wearable_port_gets_a_specific_error() {
     let client_hello = [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3];
-    let (fault, said) = first(ClientKind::Wearable, &client_hello);
-    assert!(said.contains("speaks TLS") && said.contains("wearables' port"), "{said}");
+    let (fault, message) = first(ClientKind::Wearable, &client_hello);
+    assert!(message.contains("speaks TLS") && message.contains("wearables' port"), "{message}");
     assert_eq!(fault.refusal(), Some(Refusal::Protocol));
 }

@@ -479,8 +479,8 @@ unsafe fn text<'a>(pointer: *const c_char, most: usize) -> Option<&'a str> {
 unsafe fn read_config(config: &VwConfig, strip_pages: u8) -> Option<(Identity, Storage, Random)> {
     let made_up = config.storage_key.iter().all(|byte| Some(byte) == config.storage_key.first());
     // Reject a device ID that looks like zeroed memory or erased flash.
-    let nobody = [[0; 16], [0xff; 16]].contains(&config.device_id);
-    if made_up || nobody {
+    let is_blank_id = [[0; 16], [0xff; 16]].contains(&config.device_id);
+    if made_up || is_blank_id {
         return None;
     }
     // SAFETY: the caller guarantees that each string is null or NUL-terminated.

@@ -263,10 +263,10 @@ fn pairing_shows_a_code_and_starts_the_handshake() {
         "an unpaired device must not connect unprompted"
     );
     assert_eq!(unsafe { vw_device_act(device, VW_ACT_PAIR, null(), 1) }, VW_OK);
-    let said: Vec<_> = std::iter::from_fn(|| next_event(device)).collect();
+    let events: Vec<_> = std::iter::from_fn(|| next_event(device)).collect();
     assert!(
-        said.iter().any(|(kind, text)| *kind == 2 && text.len() == 11),
-        "expected a pairing code event: {said:?}"
+        events.iter().any(|(kind, text)| *kind == 2 && text.len() == 11),
+        "expected a pairing code event: {events:?}"
     );
     assert_eq!(unsafe { vw_device_tick(device, 1, &mut next) }, VW_LINK_DIAL);
     assert!(next > 1);

@@ -13,13 +13,13 @@ fn compile(text: &str) -> Result<(), String> {
     let file = folder.path().join("check.c");
     fs::write(&file, format!("#include \"vitalward_device.h\"\n{text}")).unwrap();
     let include = Path::new(env!("CARGO_MANIFEST_DIR")).join("include");
-    let said = Command::new("gcc")
+    let output = Command::new("gcc")
         .args(["-std=c11", "-Wall", "-Wextra", "-Wpedantic", "-Werror", "-fsyntax-only", "-I"])
         .arg(include)
         .arg(&file)
         .output()
         .expect("gcc is installed");
-    if said.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&said.stderr).into_owned()) }
+    if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
 }
 
 macro_rules! fields {
@@ -78,11 +78,11 @@ fn constants_sizes_and_offsets_match_the_library() {
 fn header_is_valid_c99_with_cpp_guard() {
     compile("int main(void) { return VW_OK; }").unwrap();
     let header = Path::new(env!("CARGO_MANIFEST_DIR")).join("include/vitalward_device.h");
-    let said = Command::new("gcc")
+    let output = Command::new("gcc")
         .args(["-std=c99", "-x", "c", "-Wall", "-Wextra", "-Wpedantic", "-Werror", "-fsyntax-only"])
         .arg(header)
         .status();
-    assert!(said.expect("gcc is installed").success());
+    assert!(output.expect("gcc is installed").success());
     assert!(HEADER.contains("extern \"C\" {"));
 }
 

@@ -67,12 +67,12 @@ impl DeviceClock {
     /// # Errors
     /// [`BeforeFloor`] if the time is too early. Either this time or a previous one was wrong, so the wall-clock time
     /// is cleared.
-    pub fn learn(&mut self, said: UnixMillis, now: Monotonic) -> Result<(), BeforeFloor> {
-        if said < self.floor {
+    pub fn learn(&mut self, gateway_time: UnixMillis, now: Monotonic) -> Result<(), BeforeFloor> {
+        if gateway_time < self.floor {
             self.started = None;
-            return Err(BeforeFloor { said, floor: self.floor });
+            return Err(BeforeFloor { said: gateway_time, floor: self.floor });
         }
-        let started = said.0.saturating_sub(self.since_boot_ms(now));
+        let started = gateway_time.0.saturating_sub(self.since_boot_ms(now));
         if self.doubted || self.started.is_none_or(|own| own.0.wrapping_sub(started) >= DELAY_TOLERANCE_MS) {
             self.started = Some(UnixMillis(started));
         }
@@ -195,9 +195,9 @@ mod tests {
         clock.keep_floor(floor);
         assert_eq!(clock.floor_to_keep(Monotonic(60_000)), None, "the floor is not rewritten at every login");
         let mut next = DeviceClock::start(floor, Monotonic(0));
-        let said = UnixMillis(floor.0 - 1_000);
-        let refused = next.learn(said, Monotonic(5)).unwrap_err();
-        assert_eq!(refused, BeforeFloor { said, floor });
+        let gateway_time = UnixMillis(floor.0 - 1_000);
+        let refused = next.learn(gateway_time, Monotonic(5)).unwrap_err();
+        assert_eq!(refused, BeforeFloor { said: gateway_time, floor });
         assert!(refused.to_string().contains("2027-01-14 07:59:59 UTC"), "{refused}");
         assert_eq!(next.wall(Monotonic(6)), None);
     }
@@ -221,9 +221,11 @@ mod tests {
         let mut clock = DeviceClock::start(UnixMillis(0), Monotonic(0));
         clock.learn(GATEWAY_TIME, Monotonic(0)).unwrap();
         clock.keep_floor(clock.floor_to_keep(Monotonic(0)).unwrap());
-        for said in [GATEWAY_TIME.0 - 90_000, GATEWAY_TIME.0 + 3_600_000, GATEWAY_TIME.0 - 23 * 3_600_000] {
-            clock.learn(UnixMillis(said), Monotonic(5)).unwrap();
-            assert_eq!(clock.wall(Monotonic(7)), Some(UnixMillis(said + 2)));
+        for gateway_time in
+            [GATEWAY_TIME.0 - 90_000, GATEWAY_TIME.0 + 3_600_000, GATEWAY_TIME.0 - 23 * 3_600_000]
+        {
+            clock.learn(UnixMillis(gateway_time), Monotonic(5)).unwrap();
+            assert_eq!(clock.wall(Monotonic(7)), Some(UnixMillis(gateway_time + 2)));
         }
     }
 
@@ -253,7 +255,7 @@ mod tests {
 
     #[test]
     fn utc_formats_timestamps() {
-        let said = [
+        let cases = [
             (0, "1970-01-01 00:00:00 UTC"),
             (951_782_400_000, "2000-02-29 00:00:00 UTC"),
             (1_735_689_599_999, "2024-12-31 23:59:59 UTC"),
@@ -262,7 +264,7 @@ mod tests {
             (253_402_300_800_000, "an impossible time"),
             (u64::MAX, "an impossible time"),
         ];
-        for (millis, text) in said {
+        for (millis, text) in cases {
             assert_eq!(utc(UnixMillis(millis)).to_string(), text);
         }
     }

@@ -163,8 +163,8 @@ mod tests {
         ];
         assert_eq!(run(ONE, &other, Tmp10x::start), Err(Fault::WrongPart { expected: 0x61, found: 0 }));
         let nack = ErrorKind::NoAcknowledge(NoAcknowledgeSource::Address);
-        let nobody = [Transaction::write(0x49, vec![0]).with_error(nack)];
-        assert_eq!(run(ONE, &nobody, Tmp10x::temperature), Err(Fault::Absent));
+        let absent_chip = [Transaction::write(0x49, vec![0]).with_error(nack)];
+        assert_eq!(run(ONE, &absent_chip, Tmp10x::temperature), Err(Fault::Absent));
         let held = [Transaction::write(0x49, vec![0]), {
             Transaction::read(0x49, vec![0, 0]).with_error(ErrorKind::Bus)
         }];

@@ -66,7 +66,7 @@ fn record(record: &Scored) -> Value {
         .iter()
         .map(|(quantity, trend)| (key(*quantity).to_owned(), trend_value(trend)))
         .collect();
-    let said = scores.said.iter().map(|(quantity, measured, reasons)| {
+    let quantities = scores.said.iter().map(|(quantity, measured, reasons)| {
         (key(*quantity).to_owned(), json!({"measured_s": measured, "no_reading_s": reasons}))
     });
     json!({
@@ -84,7 +84,7 @@ fn record(record: &Scored) -> Value {
             ClipResult::Unanswered => json!("unanswered"),
         }),
         "contradicted_s": scores.contradicted_s,
-        "said": said.collect::<Map<_, _>>(),
+        "said": quantities.collect::<Map<_, _>>(),
     })
 }
 

@@ -131,11 +131,12 @@ fn absorbances(pulse: impl Iterator<Item = f64> + Clone) -> Vec<i64> {
 pub(super) fn clip(text: &str) -> Result<(Signals, Truth), Fault> {
     // Spreadsheets may pad the header line with separators or quote it.
     let first = text.lines().next().unwrap_or_default().trim_matches(['"', ',', ';', '\t']);
-    let said = |name: &str| {
+    let header_field = |name: &str| {
         let field = first.split_whitespace().find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
         field.map(|field| finite(1, field)).transpose()
     };
-    let rate_hz = said("fs_hz")?.ok_or_else(|| Fault::Header("does not begin with # fs_hz=".into()))?;
+    let rate_hz =
+        header_field("fs_hz")?.ok_or_else(|| Fault::Header("does not begin with # fs_hz=".into()))?;
     if !(1.0..=1000.0).contains(&rate_hz) {
         return Err(Fault::Line {
             line: 1,
@@ -153,8 +154,8 @@ pub(super) fn clip(text: &str) -> Result<(Signals, Truth), Fault> {
         Series::new(times.map(|time| (time, value)).collect())
     };
     let truth = Truth {
-        spo2: said("ref_spo2")?.and_then(throughout),
-        pulse_rate: said("ref_hr")?.and_then(throughout),
+        spo2: header_field("ref_spo2")?.and_then(throughout),
+        pulse_rate: header_field("ref_hr")?.and_then(throughout),
         ..Truth::default()
     };
     Ok((Signals { light: Some(light), acceleration: Some(acceleration), ..Signals::default() }, truth))
@@ -203,8 +204,10 @@ impl Layout {
         let rows: Vec<[i32; 3]> =
             file::interleaved::<3>(bytes)?.into_iter().map(|row| row.map(int)).collect();
         if rows.len() != self.samples {
-            let (held, said) = (rows.len(), self.samples);
-            return Err(Fault::Header(format!("contains {held} samples, but its .txt file declares {said}")));
+            let (held, declared) = (rows.len(), self.samples);
+            return Err(Fault::Header(format!(
+                "contains {held} samples, but its .txt file declares {declared}"
+            )));
         }
         let column = |place: usize| rows.iter().map(move |row| row.get(place).copied().unwrap_or(0));
         #[expect(

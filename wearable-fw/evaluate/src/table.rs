@@ -141,12 +141,12 @@ fn details(record: &Scored, colours: Colours) -> String {
         None => {}
     }
     if !scores.is_scored() {
-        let said = scores.said.iter().map(|(quantity, measured, reasons)| {
+        let pieces = scores.said.iter().map(|(quantity, measured, reasons)| {
             let share = percent(*measured, measured + reasons.values().sum::<usize>()).unwrap_or(0.0);
             format!("{} {share:.0} %", name(*quantity))
         });
-        let said: Vec<String> = said.collect();
-        parts.push(format!("{} {}", colours.dim("unscored:"), said.join(", ")));
+        let pieces: Vec<String> = pieces.collect();
+        parts.push(format!("{} {}", colours.dim("unscored:"), pieces.join(", ")));
     }
     parts.join("; ")
 }

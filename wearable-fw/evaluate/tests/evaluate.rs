@@ -501,16 +501,16 @@ fn metrics_match_the_independent_scorer() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let mut compared = 0;
     let manifest = fs::read_to_string(manifest).unwrap();
-    for (asked, said) in manifest.lines().zip(String::from_utf8(output.stdout).unwrap().lines()) {
-        let said: Value = serde_json::from_str(said).unwrap();
-        compared += assert_scores_match(asked, &said, &document, folder.path());
+    for (asked, output_line) in manifest.lines().zip(String::from_utf8(output.stdout).unwrap().lines()) {
+        let actual: Value = serde_json::from_str(output_line).unwrap();
+        compared += assert_scores_match(asked, &actual, &document, folder.path());
     }
     assert!(compared > 6, "only {compared} figures to compare");
     println!("{compared} figures agree with score.py");
 }
 
 /// Asserts that the metrics for one manifest line match those of `score.py`, and returns how many were compared.
-fn assert_scores_match(asked: &str, said: &Value, document: &Value, folder: &Path) -> usize {
+fn assert_scores_match(asked: &str, actual: &Value, document: &Value, folder: &Path) -> usize {
     let fields: Vec<&str> = asked.split(',').collect();
     let folder = folder.canonicalize().unwrap();
     let file =
@@ -555,11 +555,11 @@ fn assert_scores_match(asked: &str, said: &Value, document: &Value, folder: &Pat
     let mut compared = 0;
     for (theirs, key, tolerance) in pairs {
         // Without measurements, `score.py` reports only the count and coverage.
-        let Some(theirs) = said.get(theirs).and_then(Value::as_f64) else { continue };
+        let Some(theirs) = actual.get(theirs).and_then(Value::as_f64) else { continue };
         let ours = ours[*key].as_f64().unwrap_or_else(|| panic!("{asked}: {key} of {ours}"));
         assert!((theirs - ours).abs() <= tolerance + 1e-9, "{asked}: {key} {ours}, score.py {theirs}");
         compared += 1;
     }
-    assert!(compared > 0, "{asked}: {said}");
+    assert!(compared > 0, "{asked}: {actual}");
     compared
 }

@@ -202,8 +202,9 @@ impl Args {
             shared.iter().find(|(_, not_of, is_given)| *is_given && *not_of == self.protocol)
         {
             let of = if is_ascon { "vitalward or pico" } else { "pico or ascon" };
-            let said = format!("--{flag} is for --protocol {of} only; leave it out, or choose one of these");
-            return Err(ExitError::new(Exit::Usage, said));
+            let message =
+                format!("--{flag} is for --protocol {of} only; leave it out, or choose one of these");
+            return Err(ExitError::new(Exit::Usage, message));
         }
         let bedside = self.bedside.given();
         let flags = [
@@ -225,9 +226,9 @@ impl Args {
         ];
         if let Some((flag, of, _)) = flags.iter().find(|(_, of, is_given)| *is_given && *of != self.protocol)
         {
-            let said =
+            let message =
                 format!("--{flag} is for --protocol {of:?} only; leave it out, or choose that protocol");
-            return Err(ExitError::new(Exit::Usage, said.to_lowercase()));
+            return Err(ExitError::new(Exit::Usage, message.to_lowercase()));
         }
         if let Some(address) = &mut self.gateway {
             if self.protocol == Pico && (!address.contains(':') || address.ends_with(']')) {
@@ -284,11 +285,11 @@ impl Args {
             [] => first()?,
             several if several.iter().any(|kept| kept == DEFAULT_NAME) => first()?,
             several => {
-                let said = format!(
+                let message = format!(
                     "several wearables are stored here; choose one: --name {}",
                     several.join(" or --name ")
                 );
-                return Err(ExitError::new(Exit::Usage, said));
+                return Err(ExitError::new(Exit::Usage, message));
             }
         };
         let folder = place(&name);

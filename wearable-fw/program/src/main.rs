@@ -120,7 +120,7 @@ fn on_this_thread(device: impl Future<Output = anyhow::Result<()>>) -> anyhow::R
 }
 
 fn run_wearable(args: Args, form: OutputMode) -> anyhow::Result<()> {
-    let (headless, tells_samples) = (form == OutputMode::Json, args.tell_samples);
+    let (headless, emits_samples) = (form == OutputMode::Json, args.tell_samples);
     let (name, data_dir) = args.device()?;
     let pairing = match &args.pair {
         Some(given) => Some(Pairing::Enter(given.read(&mut io::stdin().lock())?)),
@@ -136,7 +136,7 @@ fn run_wearable(args: Args, form: OutputMode) -> anyhow::Result<()> {
         if headless {
             let lines = EventLines::to_stdout();
             lines.emit(&headless::started(&name, device.id, device.is_new));
-            print_events(device, &lines, tells_samples).await
+            print_events(device, &lines, emits_samples).await
         } else {
             let (StopReason::Stopped | StopReason::Delivered) =
                 screen::show(device, form).await?.map_err(to_exit_error)?;
@@ -146,13 +146,13 @@ fn run_wearable(args: Args, form: OutputMode) -> anyhow::Result<()> {
 }
 
 /// Prints events as JSON lines until the device stops. A termination signal stops the device.
-async fn print_events(mut device: Device, lines: &EventLines, tells_samples: bool) -> anyhow::Result<()> {
+async fn print_events(mut device: Device, lines: &EventLines, emits_samples: bool) -> anyhow::Result<()> {
     let mut signals = Signals::listen(false).context("cannot wait for signals")?;
     loop {
         tokio::select! {
             event = device.events.recv() => match event {
                 Some(event) => {
-                    let taken = tells_samples.then(|| headless::taken(&event)).flatten();
+                    let taken = emits_samples.then(|| headless::taken(&event)).flatten();
                     headless::lines(&event).iter().chain(&taken).for_each(|line| lines.emit(line));
                 }
                 None => break,
@@ -168,6 +168,6 @@ async fn print_events(mut device: Device, lines: &EventLines, tells_samples: boo
 /// Converts a device error to a message that includes its causes, with the matching exit status.
 fn to_exit_error(error: DeviceError) -> anyhow::Error {
     let exit = error.exit();
-    let said = format!("{:#}", anyhow::Error::new(error));
-    ExitError::new(exit, said).into()
+    let message = format!("{:#}", anyhow::Error::new(error));
+    ExitError::new(exit, message).into()
 }

@@ -18,8 +18,8 @@ fn evaluate_plots_and_rejects_invalid_options() {
     let svg = svg.to_str().unwrap();
     let arguments = ["evaluate", "--record", "shipped/mitdb-208", "--plot", svg, "--from", "60"];
     let drawn = program(&arguments);
-    let said = String::from_utf8(drawn.stdout).unwrap();
-    assert!(drawn.status.success() && said.contains(svg), "{said}");
+    let stdout = String::from_utf8(drawn.stdout).unwrap();
+    assert!(drawn.status.success() && stdout.contains(svg), "{stdout}");
     let picture = fs::read_to_string(svg).unwrap();
     assert!(picture.contains("shipped/mitdb-208, 60 s to 80 s") && picture.contains("class=\"hit\""));
     let missing = folder.path().join("none");
@@ -35,8 +35,8 @@ fn evaluate_plots_and_rejects_invalid_options() {
         beyond,
     ] {
         let refused = program(contradiction);
-        let said = String::from_utf8(refused.stderr).unwrap();
-        assert_eq!(refused.status.code(), Some(64), "{contradiction:?}: {said}");
-        assert!(!said.is_empty() && refused.stdout.is_empty(), "{contradiction:?}");
+        let stderr = String::from_utf8(refused.stderr).unwrap();
+        assert_eq!(refused.status.code(), Some(64), "{contradiction:?}: {stderr}");
+        assert!(!stderr.is_empty() && refused.stdout.is_empty(), "{contradiction:?}");
     }
 }

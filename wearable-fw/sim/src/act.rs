@@ -540,11 +540,11 @@ mod tests {
 
     #[test]
     fn commands_listed_in_help_parse() {
-        for verb in
+        for action in
             ["temperature usual", "mcu +0.5", "x +0.1", "retry", "finish", "stop", "confirm", "flash flip"]
         {
-            assert!(verb.parse::<SimCommand>().is_ok(), "{verb}");
-            let first = verb.split(' ').next().unwrap();
+            assert!(action.parse::<SimCommand>().is_ok(), "{action}");
+            let first = action.split(' ').next().unwrap();
             assert!(COMMAND_HELP.contains(first), "{first}");
         }
     }

@@ -65,8 +65,9 @@ impl Target {
             }
         };
         ControlClient::connect("wearable", &folder).await.map_err(|_| {
-            let said = format!("wearable {name} is not running here; start it with: wearable --name {name}");
-            ExitError::new(Exit::Unavailable, said)
+            let message =
+                format!("wearable {name} is not running here; start it with: wearable --name {name}");
+            ExitError::new(Exit::Unavailable, message)
         })
     }
 }

@@ -150,11 +150,11 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
     let given = datadir::resolve("wearable", serial.as_str(), args.data_dir.as_deref(), true)?;
     let folder: PathBuf = given.components().collect();
     if folder.file_name().is_none() {
-        let said = format!(
+        let message = format!(
             "{} does not end in a directory name; set --data-dir to the directory to create",
             given.display()
         );
-        return Err(ExitError::new(Exit::Usage, said).into());
+        return Err(ExitError::new(Exit::Usage, message).into());
     }
     for path in args.manifest.iter().map(PathBuf::as_path).chain([label_path]) {
         if path.exists() {
@@ -162,9 +162,9 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
         }
     }
     if fs::read_dir(&folder).is_ok_and(|mut files| files.next().is_some()) {
-        let said =
+        let message =
             format!("{} already contains a device; use another --serial or --data-dir", folder.display());
-        return Err(ExitError::new(Exit::Usage, said).into());
+        return Err(ExitError::new(Exit::Usage, message).into());
     }
     // Build the device in a staging directory and rename that last, so that creation is atomic.
     let dir = staging_dir(&folder)?;
@@ -218,8 +218,8 @@ fn staging_dir(folder: &Path) -> Result<DataDir, ExitError> {
     for name in [FLASH, STORAGE_KEY, MAKER, DEVICE_ID] {
         match fs::remove_file(dir.path().join(name)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                let said = format!("cannot clear {}: {error}", dir.path().display());
-                return Err(ExitError::new(Exit::Configuration, said));
+                let message = format!("cannot clear {}: {error}", dir.path().display());
+                return Err(ExitError::new(Exit::Configuration, message));
             }
             _ => {}
         }

@@ -91,8 +91,8 @@ pub fn run(args: &FirmwareArgs, out: &mut impl Write) -> anyhow::Result<()> {
             let key = key::read_secret(key)?;
             let body = key::read_bounded(image, HEADER + MAX_BODY as usize)?;
             if let Ok((signed, _)) = image::split(&body) {
-                let said = format!("{} is signed already: {}", image.display(), describe_header(&signed));
-                return Err(ExitError::new(Exit::Usage, said).into());
+                let message = format!("{} is signed already: {}", image.display(), describe_header(&signed));
+                return Err(ExitError::new(Exit::Usage, message).into());
             }
             if body.is_empty() {
                 return Err(ExitError::new(Exit::Usage, format!("{} is empty", image.display())).into());
@@ -118,8 +118,8 @@ pub fn run(args: &FirmwareArgs, out: &mut impl Write) -> anyhow::Result<()> {
             }
         }
     };
-    let said = if args.json { fields.to_string() } else { sentence };
-    writeln!(out, "{said}")?;
+    let text = if args.json { fields.to_string() } else { sentence };
+    writeln!(out, "{text}")?;
     Ok(())
 }
 

@@ -65,7 +65,7 @@ pub struct FileFlash {
     file: Arc<File>,
     capacity: u32,
     durable: Durable,
-    trouble: FaultInjector,
+    faults: FaultInjector,
     /// The file and size of a second flash chip, addressed after the first.
     second: Option<(PathBuf, u32)>,
 }
@@ -100,24 +100,24 @@ impl FileFlash {
                 file.sync_all()?;
             }
             length if length != u64::from(capacity) => {
-                let said = format!(
+                let message = format!(
                     "the file has {length} bytes instead of {capacity}; restore it, or start a new device with another --name"
                 );
-                return Err(io::Error::new(io::ErrorKind::InvalidData, said));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, message));
             }
             _ => {}
         }
         let file = Arc::new(file);
-        let trouble = FaultInjector { file: Arc::clone(&file), capacity, power: Arc::default() };
-        Ok(Self { file, capacity, durable, trouble, second: None })
+        let faults = FaultInjector { file: Arc::clone(&file), capacity, power: Arc::default() };
+        Ok(Self { file, capacity, durable, faults, second: None })
     }
 
     /// Restores power and reopens the flash for a reboot.
     #[must_use]
-    pub fn power_on(trouble: &FaultInjector, durable: Durable) -> Self {
-        *trouble.power() = Power::default();
-        let FaultInjector { file, capacity, .. } = trouble;
-        Self { file: Arc::clone(file), capacity: *capacity, durable, trouble: trouble.clone(), second: None }
+    pub fn power_on(faults: &FaultInjector, durable: Durable) -> Self {
+        *faults.power() = Power::default();
+        let FaultInjector { file, capacity, .. } = faults;
+        Self { file: Arc::clone(file), capacity: *capacity, durable, faults: faults.clone(), second: None }
     }
 
     /// Adds a second flash chip, addressed after the first and subject to the same power cuts.
@@ -140,12 +140,12 @@ impl FileFlash {
     /// Returns the fault injector for this flash.
     #[must_use]
     pub fn trouble(&self) -> FaultInjector {
-        self.trouble.clone()
+        self.faults.clone()
     }
 
     /// Returns how many of `length` bytes get written: all of them, or half if a scheduled power cut occurs now.
     fn allowed(&self, length: usize) -> Result<usize, FlashError> {
-        let mut power = self.trouble.power();
+        let mut power = self.faults.power();
         if power.is_off {
             return Err(FlashError::NoPower);
         }
@@ -215,7 +215,7 @@ impl ReadNorFlash for FileFlash {
     const READ_SIZE: usize = WORD;
 
     fn read(&mut self, offset: u32, bytes: &mut [u8]) -> Result<(), FlashError> {
-        if self.trouble.is_off() {
+        if self.faults.is_off() {
             return Err(FlashError::NoPower);
         }
         check_read(self, offset, bytes.len()).map_err(FlashError::Address)?;
@@ -303,15 +303,15 @@ mod tests {
     #[test]
     fn power_cut_tears_the_write_and_blocks_access() {
         let (_folder, mut flash) = flash();
-        let trouble = flash.trouble();
-        trouble.cut_at(2);
+        let faults = flash.trouble();
+        faults.cut_at(2);
         flash.write(0, &[0; 4]).unwrap();
-        assert!(!trouble.is_off());
+        assert!(!faults.is_off());
         assert!(matches!(flash.write(4, &[0; 4]), Err(FlashError::NoPower)));
-        assert!(trouble.is_off());
+        assert!(faults.is_off());
         assert!(matches!(flash.read(0, &mut [0; 4]), Err(FlashError::NoPower)));
         drop(flash);
-        let mut flash = FileFlash::power_on(&trouble, Durable::Disk);
+        let mut flash = FileFlash::power_on(&faults, Durable::Disk);
         assert_eq!((read(&mut flash, 0), read(&mut flash, 4)), ([0; 4], [0, 0, 0xff, 0xff]));
     }
 

@@ -470,12 +470,12 @@ async fn wait_for_deadline(at: Option<Instant>) {
 
 fn print_progress(progress: &mut impl Write, tally: &FleetStats, count: usize, after: Duration, over: bool) {
     let FleetStats { paired, taken, acknowledged, lost, .. } = tally;
-    let said = format!(
+    let text = format!(
         "SIMULATED fleet, {:>4} s: {paired} of {count} paired, {taken} samples, {acknowledged} acknowledged, {lost} lost",
         after.as_secs()
     );
     // A failure to print progress must not stop the fleet.
-    if over { write!(progress, "\r{said}") } else { writeln!(progress, "{said}") }.ok();
+    if over { write!(progress, "\r{text}") } else { writeln!(progress, "{text}") }.ok();
     progress.flush().ok();
 }
 
@@ -485,16 +485,16 @@ pub fn summary(count: usize, tally: &FleetStats, ran: Duration, as_json: bool) -
     let FleetStats { paired, sessions, disconnected, taken, acknowledged, lost, trouble, .. } = tally;
     let [p50, p95] = [50, 95].map(|percent| tally.percentile(percent));
     if as_json {
-        let said = json!({
+        let report = json!({
             "simulated": true, "wearables": count, "paired": paired, "seconds": ran.as_secs(), "sessions": sessions,
             "disconnected": disconnected, "taken": taken, "acknowledged": acknowledged,
             "waiting": taken.saturating_sub(*acknowledged + lost), "lost": lost,
             "acknowledged_ms": {"p50": p50, "p95": p95}, "trouble": trouble,
         });
-        return format!("{said}\n");
+        return format!("{report}\n");
     }
     let millis = |time: Option<usize>| time.map_or_else(|| "--".into(), |millis| format!("{millis} ms"));
-    let mut said = format!(
+    let mut text = format!(
         "SIMULATED fleet of {count} wearables, {} s\n\
          paired                 {paired}\n\
          sessions               {sessions} ({disconnected} connections lost)\n\
@@ -507,10 +507,10 @@ pub fn summary(count: usize, tally: &FleetStats, ran: Duration, as_json: bool) -
         millis(p95),
         taken.saturating_sub(*acknowledged + lost),
     );
-    if let Some(trouble) = trouble {
-        said += &format!("first error            {trouble}\n");
+    if let Some(error) = trouble {
+        text += &format!("first error            {error}\n");
     }
-    said
+    text
 }
 
 /// Returns the exit status: success only if every device paired and every sample was acknowledged.

@@ -65,8 +65,8 @@ pub fn read_secret(path: &Path) -> Result<SigningKey, ExitError> {
         & 0o777;
     if mode & 0o077 != 0 {
         let path = path.display();
-        let said = format!("{path} can be read by others (mode {mode:o}); run: chmod go-rwx {path}");
-        return Err(ExitError::new(Exit::Configuration, said));
+        let message = format!("{path} can be read by others (mode {mode:o}); run: chmod go-rwx {path}");
+        return Err(ExitError::new(Exit::Configuration, message));
     }
     let digits = text.trim().strip_prefix(SECRET);
     let mut seed = Zeroizing::new([0; 32]);
@@ -74,11 +74,11 @@ pub fn read_secret(path: &Path) -> Result<SigningKey, ExitError> {
         .and_then(|digits| hex::decode_to_slice(digits, &mut *seed).ok())
         .map(|()| SigningKey::from_secret(&Secret::new(*seed)))
         .ok_or_else(|| {
-            let said = format!(
+            let message = format!(
                 "{} is not a manufacturer's private key; create one with wearable firmware keygen --out KEY",
                 path.display()
             );
-            ExitError::new(Exit::Usage, said)
+            ExitError::new(Exit::Usage, message)
         })
 }
 
@@ -89,13 +89,13 @@ pub fn read_secret(path: &Path) -> Result<SigningKey, ExitError> {
 pub fn read_public(path: &Path) -> Result<VerifyingKey, ExitError> {
     let text = Zeroizing::new(read_text(path)?);
     if text.starts_with(SECRET) {
-        let said = format!("{0} is a private key; use the public key, {0}.pub", path.display());
-        return Err(ExitError::new(Exit::Usage, said));
+        let message = format!("{0} is a private key; use the public key, {0}.pub", path.display());
+        return Err(ExitError::new(Exit::Usage, message));
     }
     parse_maker(text.as_bytes()).ok_or_else(|| {
-        let said =
+        let message =
             format!("{} is not a public key (64 hex digits); use the manufacturer's KEY.pub", path.display());
-        ExitError::new(Exit::Usage, said)
+        ExitError::new(Exit::Usage, message)
     })
 }
 
@@ -149,11 +149,11 @@ fn public_path(path: &Path) -> PathBuf {
 
 /// Returns the error for an output file that already exists.
 pub(crate) fn exists(path: &Path) -> ExitError {
-    let said = format!(
+    let message = format!(
         "{} exists and will not be overwritten; choose another name, or move the file",
         path.display()
     );
-    ExitError::new(Exit::Usage, said)
+    ExitError::new(Exit::Usage, message)
 }
 
 fn io_error(what: &str, path: &Path, error: &io::Error) -> ExitError {

@@ -22,9 +22,9 @@ impl Radio {
         data_dir: &Path,
         program: Option<PathBuf>,
         granted: Option<&NetworkCredentials>,
-        tell: impl Fn(&View) + Send + Sync + 'static,
+        on_change: impl Fn(&View) + Send + Sync + 'static,
     ) -> Self {
-        let hotspot = Hotspot::start(data_dir, program, granted.cloned(), Clock::start(), tell);
+        let hotspot = Hotspot::start(data_dir, program, granted.cloned(), Clock::start(), on_change);
         Self {
             hotspot,
             folder: HotspotDir::within(data_dir),

@@ -118,9 +118,12 @@ fn default_patients_stay_in_range_over_several_loops() {
             let wrong: Vec<f64> =
                 steps.iter().filter_map(sign).filter(|it| !(low..=high).contains(it)).collect();
             assert!(wrong.is_empty(), "seed {seed}: {name} {wrong:?}");
-            let told = settled.iter().filter_map(sign).count();
-            println!("seed {seed}: {name} in {told} of {} s", settled.len());
-            assert!(100 * told >= percent * settled.len(), "seed {seed}: {name} in {told} s");
+            let reported_count = settled.iter().filter_map(sign).count();
+            println!("seed {seed}: {name} in {reported_count} of {} s", settled.len());
+            assert!(
+                100 * reported_count >= percent * settled.len(),
+                "seed {seed}: {name} in {reported_count} s"
+            );
         };
         is("heart rate", &heart_rate, 50.0, 120.0, 99);
         is("pulse", &pulse_rate, 50.0, 120.0, 90);

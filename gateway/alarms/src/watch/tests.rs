@@ -11,9 +11,9 @@ const DEVICE: DeviceId = DeviceId::from_bytes([1; 16]);
 const LIMIT: Duration = Duration::from_secs(12);
 
 fn sample(quantities: &[(KnownQuantity, Result<i32, Reason>)]) -> Sample {
-    let quantity = |(known, said): &(KnownQuantity, Result<i32, Reason>)| {
-        let measured = known.measured(said.unwrap_or_default(), 0);
-        Quantity { reading: said.and(measured.reading), ..measured }
+    let quantity = |(known, reading): &(KnownQuantity, Result<i32, Reason>)| {
+        let measured = known.measured(reading.unwrap_or_default(), 0);
+        Quantity { reading: reading.and(measured.reading), ..measured }
     };
     let taken = SampleTime { since_boot_ms: 0, wall: None };
     let quantities = quantities.iter().map(quantity).collect();
@@ -115,8 +115,8 @@ fn temperature_without_body_contact_is_ignored() {
     let hear = |heart, expected: bool| {
         let mut watch = SignEvaluator::default();
         for second in 0..20 {
-            let said = [(KnownQuantity::HEART_RATE, heart), (KnownQuantity::BODY_TEMPERATURE, Ok(25))];
-            watch.hear(DEVICE, &sample(&said), Monotonic(second * 1_000), LIMIT);
+            let readings = [(KnownQuantity::HEART_RATE, heart), (KnownQuantity::BODY_TEMPERATURE, Ok(25))];
+            watch.hear(DEVICE, &sample(&readings), Monotonic(second * 1_000), LIMIT);
         }
         assert_eq!(watch.beyond(Sign::Temperature, Side::Low, Monotonic(0)).is_some(), expected);
     };
@@ -144,8 +144,9 @@ fn skin_temperature_alarms_only_when_high() {
 fn pulse_replaces_a_missing_heart_rate() {
     let mut watch = SignEvaluator::default();
     for second in 0..20 {
-        let said = [(KnownQuantity::HEART_RATE, Err(Reason::LEAD_OFF)), (KnownQuantity::PULSE_RATE, Ok(130))];
-        watch.hear(DEVICE, &sample(&said), Monotonic(second * 1_000), LIMIT);
+        let readings =
+            [(KnownQuantity::HEART_RATE, Err(Reason::LEAD_OFF)), (KnownQuantity::PULSE_RATE, Ok(130))];
+        watch.hear(DEVICE, &sample(&readings), Monotonic(second * 1_000), LIMIT);
     }
     assert_eq!(
         watch.beyond(Sign::HeartRate, Side::High, Monotonic(0)).unwrap().value,

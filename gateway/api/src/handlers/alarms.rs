@@ -85,14 +85,17 @@ impl Handle<op::PreviewLimits> for Api {
 
 impl Handle<op::Rehearse> for Api {
     async fn handle(&self, op: op::Rehearse, by: &Actor) -> Reply<Vec<view::BacktestView>> {
-        let mut whose = Vec::with_capacity(op.patients.len());
+        let mut patient_ids = Vec::with_capacity(op.patients.len());
         for patient in op.patients {
             let patient = self.resolve_patient(&patient).await?;
             self.must_see(by, patient.as_str())?;
-            whose.push(patient);
+            patient_ids.push(patient);
         }
-        let mut all =
-            self.ward.monitoring().rehearse(whose, UnixMillis(op.since_ms), op.profile, &op.own).await?;
+        let mut all = self
+            .ward
+            .monitoring()
+            .rehearse(patient_ids, UnixMillis(op.since_ms), op.profile, &op.own)
+            .await?;
         all.retain(|one| self.check_and_audit_read(&one.patient, ViewedData::Vitals, by));
         Ok(all)
     }

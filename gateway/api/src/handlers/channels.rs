@@ -56,10 +56,10 @@ impl Handle<op::AddChannel> for Api {
         };
         let Some(server) = channels(self, by).into_iter().find(|one| one.kind == kind && one.who.is_none())
         else {
-            let said = format!(
+            let message = format!(
                 "the configuration file has no [{kind}] section; add it as described in docs/guides/administration/notifications.md, and restart the gateway"
             );
-            return Err(ErrorCode::NotSetUp.error(said));
+            return Err(ErrorCode::NotSetUp.error(message));
         };
         if let Some(address) = &added.address {
             added.link =
@@ -67,9 +67,9 @@ impl Handle<op::AddChannel> for Api {
             self.ward.notifications().add_contact(who, (kind, address.clone()), names, by).await?;
             return Ok(added);
         }
-        if let Some(trouble) = server.trouble {
+        if let Some(error) = server.trouble {
             return Err(ErrorCode::Down
-                .error(format!("no sign-in code was created, because the Telegram bot is down: {trouble}")));
+                .error(format!("no sign-in code was created, because the Telegram bot is down: {error}")));
         }
         let now = self.ward.now();
         let offered = JournalEvent::Channel {
@@ -103,10 +103,10 @@ impl Handle<op::TestChannel> for Api {
         };
         let views: Vec<ChannelView> = channels(self, by).into_iter().filter(is_it).collect();
         if views.is_empty() {
-            let said = format!(
+            let message = format!(
                 "no notification channel matches {name}; a Telegram chat must send its sign-in code first. gateway channel lists all channels"
             );
-            return Err(ErrorCode::Unknown.error(said));
+            return Err(ErrorCode::Unknown.error(message));
         }
         let mut tests = Vec::new();
         for view in views {

@@ -56,8 +56,8 @@ impl Exports {
 fn export_start_error(error: PeopleError) -> ExitError {
     match &error {
         PeopleError::Store(cause @ (StoreError::Full | StoreError::Reserved)) => {
-            let said = format!("not done: an export must be recorded in the journal first, and {cause}");
-            ErrorCode::Storage.error(said)
+            let message = format!("not done: an export must be recorded in the journal first, and {cause}");
+            ErrorCode::Storage.error(message)
         }
         _ => ExitError::from(error),
     }
@@ -81,8 +81,8 @@ impl Handle<op::ExportMore> for Api {
     async fn handle(&self, op: op::ExportMore, by: &Actor) -> Reply<ExportPart> {
         let patient = self.resolve_patient(&op.patient).await?;
         let may_read = self.patient_access(by, &patient).conversation;
-        let is_theirs = |_: &u64, (whose, Export { wanted, .. }): &mut (Actor, Export)| {
-            whose.is_same_person(by) && wanted.patient == patient && (may_read || !wanted.conversation)
+        let is_theirs = |_: &u64, (owner, Export { wanted, .. }): &mut (Actor, Export)| {
+            owner.is_same_person(by) && wanted.patient == patient && (may_read || !wanted.conversation)
         };
         let found = lock(&self.exports.0).all.extract_if(op.export..=op.export, is_theirs).next();
         let Some((_, (_, mut export))) = found else {

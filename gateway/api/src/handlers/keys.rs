@@ -103,12 +103,12 @@ impl Handle<op::RotateOwnKeys> for Api {
         let is_pinned =
             names.iter().any(|name| !matches!(name, KeyName::Web | KeyName::Group | KeyName::Samples));
         let back_up = async || if is_pinned && !without_backup { back_up_now(self).await } else { None };
-        if let Some(trouble) = back_up().await {
-            let said = format!(
+        if let Some(error) = back_up().await {
+            let message = format!(
                 "no key was changed, because clients would reject a gateway restored from a backup without the new key. \
-                 The backup is not current: {trouble}. Fix that, or add --without-backup"
+                 The backup is not current: {error}. Fix that, or add --without-backup"
             );
-            return Err(ErrorCode::BackupFolder.error(said));
+            return Err(ErrorCode::BackupFolder.error(message));
         }
         let mut not_backed_up = self.ward.keys().rotate_own_keys(names, by, back_up()).await?;
         if is_pinned && without_backup && self.backup.ask().is_ok() {

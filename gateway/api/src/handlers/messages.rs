@@ -67,8 +67,9 @@ impl Handle<op::Alert> for Api {
         let id = self.ward.broadcasts().raise_alert(request).await?;
         let report = self.ward.broadcasts().await_receipts(id, Duration::from_millis(wait_ms)).await;
         report.map(|report| self.filter_report(by, report)).map_err(|error| {
-            let said = format!("the alert was sent, but {error}; check its receipts later: gateway alerts");
-            exit::partial(said)
+            let description =
+                format!("the alert was sent, but {error}; check its receipts later: gateway alerts");
+            exit::partial(description)
         })
     }
 }

@@ -76,8 +76,9 @@ impl Handle<op::Discharge> for Api {
         // An unanswered call for help would remain after the discharge, without the patient's name or telephone
         // number.
         if self.ward.monitoring().has_unanswered_call(&patient) {
-            let said = format!("not discharged: {patient} has an unanswered call for help; accept it first");
-            return Err(ErrorCode::AlarmOpen.error(said));
+            let message =
+                format!("not discharged: {patient} has an unanswered call for help; accept it first");
+            return Err(ErrorCode::AlarmOpen.error(message));
         }
         Ok(self.ward.admissions().discharge(&patient, by).await?)
     }

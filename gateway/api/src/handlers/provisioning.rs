@@ -75,9 +75,9 @@ impl Handle<op::ProvisionSimulate> for Api {
     async fn handle(&self, _: op::ProvisionSimulate, by: &Actor) -> Reply<view::JobView> {
         let Some(simulate) = self.simulator.filter(|_| self.facts.profile == Some(Profile::Development))
         else {
-            let said =
+            let message =
                 "provisioning is simulated only by a gateway that was started with --profile development";
-            return Err(ErrorCode::NotDevelopment.error(said));
+            return Err(ErrorCode::NotDevelopment.error(message));
         };
         simulate(by).await.map_err(|error| exit::failed(format!("{error:#}")))
     }

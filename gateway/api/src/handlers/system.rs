@@ -113,8 +113,9 @@ impl Handle<op::Web> for Api {
                 served.listen.is_some_and(|listen| listen.ip().is_loopback() != network)
             };
             if timeout(REBIND_TIMEOUT, served.wait_for(is_done)).await.is_err() {
-                let said = "the web interface's address did not change; see the gateway's log for the cause";
-                return Err(ErrorCode::WebAddress.error(said));
+                let message =
+                    "the web interface's address did not change; see the gateway's log for the cause";
+                return Err(ErrorCode::WebAddress.error(message));
             }
         }
         let served = self.web_listener().borrow().clone();

@@ -56,7 +56,7 @@ impl Process {
     /// Waits until the process's log contains `words`.
     pub(crate) fn wait_for_log(&mut self, words: &str) -> anyhow::Result<()> {
         let log = self.log.clone();
-        self.until(|| std::fs::read_to_string(&log).ok().filter(|said| said.contains(words))).map(drop)
+        self.until(|| std::fs::read_to_string(&log).ok().filter(|text| text.contains(words))).map(drop)
     }
 
     /// Polls `ask` until it returns a value. Fails if the process exits or the start-up timeout passes.

@@ -179,18 +179,18 @@ impl Site {
         };
         let read =
             timeout(DATABASE_TIMEOUT, Box::pin(read)).await.context("PostgreSQL is not responding").flatten();
-        let mut troubles: Vec<String> = self.shared.task_errors().values().flatten().cloned().collect();
-        troubles.retain(|trouble| trouble != WRITER_LOCK_HELD);
+        let mut errors: Vec<String> = self.shared.task_errors().values().flatten().cloned().collect();
+        errors.retain(|failure| failure != WRITER_LOCK_HELD);
         let (code, main) = match read.map(|clinics| draw(&clinics)) {
             Ok(Some(main)) => (StatusCode::OK, main),
             Ok(None) => (StatusCode::NOT_FOUND, pages::unknown()),
             Err(error) => {
-                troubles = vec![format!("Cannot load the clinics: {error:#}")];
+                errors = vec![format!("Cannot load the clinics: {error:#}")];
                 (StatusCode::SERVICE_UNAVAILABLE, Markup::default())
             }
         };
-        troubles.dedup();
-        (code, Html(pages::signed_in_page(&troubles, &main))).into_response()
+        errors.dedup();
+        (code, Html(pages::signed_in_page(&errors, &main))).into_response()
     }
 }
 

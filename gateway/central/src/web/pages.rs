@@ -47,7 +47,7 @@ pub(super) fn sign_in_page(was_wrong: bool) -> String {
     page(false, &body)
 }
 
-pub(super) fn signed_in_page(troubles: &[String], main: &Markup) -> String {
+pub(super) fn signed_in_page(errors: &[String], main: &Markup) -> String {
     let body = html! {
         div.above {
             header {
@@ -58,7 +58,7 @@ pub(super) fn signed_in_page(troubles: &[String], main: &Markup) -> String {
             p.silent #silent role="alert" hidden { "THE CENTRAL SERVER IS NOT RESPONDING: the state of all clinics is unknown." }
         }
         main {
-            @for trouble in troubles { p.bad { (trouble) } }
+            @for error in errors { p.bad { (error) } }
             (main)
         }
     };

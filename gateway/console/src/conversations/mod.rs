@@ -41,7 +41,7 @@ pub(crate) struct OpenConversation {
     awaits: Option<ConversationAction>,
     /// The state of each message as last printed in plain mode. Stored here so that it is discarded with the
     /// conversation.
-    pub(crate) told: BTreeMap<u64, String>,
+    pub(crate) printed: BTreeMap<u64, String>,
 }
 
 /// The value that a conversation prompt asks for.
@@ -153,10 +153,10 @@ impl State {
 
     /// The patient app's current status. An outdated app is detected only while the conversation is open.
     pub(crate) fn computer(&self, patient: &str) -> Computer {
-        let told =
+        let conversation =
             self.conversation().filter(|talk| talk.patient == patient).and_then(|talk| talk.shown.as_ref());
         match self.patient(patient) {
-            Some(bed) if bed.connected => match told.map(|told| told.computer) {
+            Some(bed) if bed.connected => match conversation.map(|conversation| conversation.computer) {
                 Some(Computer::CannotAnswer) => Computer::CannotAnswer,
                 _ => Computer::Connected,
             },
@@ -183,9 +183,9 @@ impl State {
 
     /// Applies a journal event to the open conversation. Reads by staff cause no reload, or two consoles would trigger
     /// each other forever.
-    pub(crate) fn apply_conversation_event(&mut self, happening: &JournalEvent, now: Now) {
+    pub(crate) fn apply_conversation_event(&mut self, event: &JournalEvent, now: Now) {
         let Some(talk) = self.conversation_mut() else { return };
-        match happening {
+        match event {
             JournalEvent::Consultation { patient, step, by } if patient.as_str() == talk.patient => {
                 let is_looking =
                     matches!(step, ConsultationStep::Read { .. } | ConsultationStep::FileOpened { .. });

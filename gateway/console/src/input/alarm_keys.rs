@@ -23,8 +23,9 @@ pub(super) fn answer(state: &mut State, letter: char, now: Now) -> KeyOutcome {
     };
     let (alarm, owner) = (alarm.alarm, alarm.owner.as_deref().map(text::owner));
     if state.banner_just_changed(now.mono) {
-        let said = format!("The alarm in the banner has just changed. Read it, then press {letter} again.");
-        return warn(state, said, now);
+        let message =
+            format!("The alarm in the banner has just changed. Read it, then press {letter} again.");
+        return warn(state, message, now);
     }
     match (letter, owner) {
         ('a', None) => {
@@ -34,8 +35,8 @@ pub(super) fn answer(state: &mut State, letter: char, now: Now) -> KeyOutcome {
             submit_request(state, ConsoleRequest::call(op::Silence { time_ms: millis(LONGEST_SILENCE) }), now)
         }
         ('r', None) if !state.calls.has_clinical_staff() => {
-            let said = "There are no staff to escalate this alarm to. To add a nurse: gateway staff add NAME --role nurse";
-            hint(state, said, now)
+            let message = "There are no staff to escalate this alarm to. To add a nurse: gateway staff add NAME --role nurse";
+            hint(state, message, now)
         }
         ('r', _) => respond_as_staff(state, ConsoleRequest::call(op::PassAlarm { alarm, name: None }), now),
         (_, owner) => {
@@ -65,9 +66,9 @@ fn respond_as_staff(state: &mut State, ask: ConsoleRequest, now: Now) -> KeyOutc
 /// Signs the current user out, or starts sign-in if there is none.
 pub(super) fn sign_in(state: &mut State, now: Now) -> KeyOutcome {
     if let Some(name) = state.desk.name() {
-        let said = format!("{name} is signed out.");
+        let message = format!("{name} is signed out.");
         state.desk.sign_out();
-        hint(state, said, now)
+        hint(state, message, now)
     } else if state.calls.list.staff.is_empty() {
         hint(state, "There are no staff accounts yet. To add one: gateway staff add NAME --role nurse", now)
     } else {

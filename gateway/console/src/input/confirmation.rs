@@ -27,7 +27,7 @@ pub(super) fn decide(state: &mut State, question: Confirmation, key: KeyEvent, n
     // Esc opens the discard dialog, so a second Esc confirms it; otherwise repeated Esc would never reach the ward.
     let leaves = question == Confirmation::Forget && key.code == KeyCode::Esc;
     if !is_letter(key, 'y') && !leaves {
-        let said = match question {
+        let description = match question {
             // The user may have cancelled to correct a typo.
             Confirmation::Send(_) | Confirmation::Talk { deed: ConversationAction::Write { .. }, .. } => {
                 "Not sent. Change the text, or Esc to leave."
@@ -40,7 +40,7 @@ pub(super) fn decide(state: &mut State, question: Confirmation, key: KeyEvent, n
             Confirmation::Stop => "Monitoring continues.",
             _ => "Nothing was changed.",
         };
-        return hint(state, said, now);
+        return hint(state, description, now);
     }
     let ask = match question {
         Confirmation::Stop => ConsoleRequest::call(op::Stop {}),
@@ -115,14 +115,14 @@ fn cancellation_notice(state: &State, message: &str) -> String {
 /// A confirmation dialog's title, and the lines that explain the consequences.
 pub(crate) fn wording(question: &Confirmation, state: &State, now: Now) -> (String, Vec<String>) {
     let connected = state.patients.iter().filter(|patient| patient.connected).count();
-    let one = |said: &str| vec![said.to_owned()];
+    let one = |rendered: &str| vec![rendered.to_owned()];
     match question {
         Confirmation::Send(draft) => sending(draft, state, now),
         Confirmation::Talk { patient, deed } => conversation_keys::wording(patient, deed, state),
         Confirmation::CallOff { message } => {
             let text = state.message(message).map_or_else(String::new, |report| state.title(report));
-            let told = format!("Its recipients will see: {}", cancellation_notice(state, message));
-            ("Cancel this message? y/N".into(), vec![text, String::new(), told])
+            let notice = format!("Its recipients will see: {}", cancellation_notice(state, message));
+            ("Cancel this message? y/N".into(), vec![text, String::new(), notice])
         }
         Confirmation::PutAway { message } => {
             let report = state.message(message);
@@ -142,8 +142,9 @@ pub(crate) fn wording(question: &Confirmation, state: &State, now: Now) -> (Stri
         Confirmation::Again { person } => {
             let [name, room] = [&person.name, &person.room].map(|text| text.as_deref().unwrap_or_default());
             let room = if room.is_empty() { "without a room".into() } else { format!("in room {room}") };
-            let said = "This patient may already be admitted. To pair their device or app, press n, then c.";
-            (format!("Admit a second {name} {room}? y/N"), one(said))
+            let description =
+                "This patient may already be admitted. To pair their device or app, press n, then c.";
+            (format!("Admit a second {name} {room}? y/N"), one(description))
         }
         Confirmation::Replace { patient } => (
             format!("Replace the patient app of {}? y/N", state.names.get(patient)),
@@ -180,10 +181,10 @@ pub(crate) fn wording(question: &Confirmation, state: &State, now: Now) -> (Stri
             one("The code stops working at once, even if it is being entered."),
         ),
         Confirmation::Give { device, patient } => {
-            let whom =
+            let patient_label =
                 state.patient(patient).map_or_else(|| patient.clone(), |bed| name_with_room(state, bed));
-            let said = "This device monitors only temperature, over an insecure link.";
-            (format!("Assign {device} to {whom}? y/N"), one(said))
+            let description = "This device monitors only temperature, over an insecure link.";
+            (format!("Assign {device} to {patient_label}? y/N"), one(description))
         }
         Confirmation::TakeOff { device, patient } => (
             format!("Unassign {device} from {}? y/N", state.names.get(patient)),
@@ -204,14 +205,14 @@ pub(crate) fn wording(question: &Confirmation, state: &State, now: Now) -> (Stri
                 0 => "Stop the gateway? y/N".into(),
                 count => format!("Stop monitoring {}? y/N", text::patients(count)),
             };
-            let said = "While the gateway is stopped, no patient is monitored and no message is sent. Devices store \
+            let description = "While the gateway is stopped, no patient is monitored and no message is sent. Devices store \
                         their readings until it restarts. To close only this console, press q.";
             let alarms = match state.calls.urgent().count() {
                 0 => None,
                 1 => Some("There is an active ALARM.".to_owned()),
                 count => Some(format!("There are {count} active ALARMS.")),
             };
-            (what, alarms.into_iter().chain(one(said)).collect())
+            (what, alarms.into_iter().chain(one(description)).collect())
         }
     }
 }
@@ -252,7 +253,7 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
         return conversation_keys::wording(&patient, &deed, state);
     }
     let what = if draft.is_emergency { "this EMERGENCY" } else { "this message" };
-    let whom = recipients_label(draft, state);
+    let recipients = recipients_label(draft, state);
     let name = |patient: &PatientView| state.names.get(&patient.id).to_owned();
     let mut lines = Vec::new();
     if draft.to.is_some() && meant.len() > MAX_TITLE_NAMES {
@@ -293,7 +294,7 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
     }
     // The message text comes last, so that a long one cannot push the warnings off the screen.
     lines.extend([String::new(), text::quoted(&draft.text)]);
-    (format!("Send {what} to {whom}? y/N"), lines)
+    (format!("Send {what} to {recipients}? y/N"), lines)
 }
 
 /// A patient's name and room, such as `Anna Berg (room 12)`.

@@ -96,7 +96,7 @@ pub(super) fn choices(state: &State) -> Vec<(char, String)> {
     ];
     all.into_iter()
         .filter(|(.., is_possible)| *is_possible)
-        .map(|(key, said, _)| (key, said.into()))
+        .map(|(key, label, _)| (key, label.into()))
         .collect()
 }
 
@@ -192,10 +192,10 @@ pub(super) fn wording(patient: &str, deed: &ConversationAction, state: &State) -
             )
         }
         ConversationAction::Open { reason, .. } => {
-            let told =
+            let notice =
                 "Access lasts one hour. Your name and reason are logged and shown to the patient:".into();
             let reason = text::quoted(reason.as_deref().unwrap_or_default());
-            (format!("Take EMERGENCY ACCESS to {name}? y/N"), vec![told, reason])
+            (format!("Take EMERGENCY ACCESS to {name}? y/N"), vec![notice, reason])
         }
         _ => (
             format!("Mark the messages from {name} as needing no answer? y/N"),

@@ -104,8 +104,9 @@ pub(super) fn handle_key(state: &mut State, mut step: Screen, key: KeyEvent, now
 pub(crate) fn choices(menu: &Menu, state: &State) -> Vec<(char, String)> {
     match menu {
         Menu::Whom => {
-            let said = |patient: &PatientView| format!("{}, the selected bed", state.names.get(&patient.id));
-            let chosen = state.chosen().map(|patient| ('c', said(patient)));
+            let describe =
+                |patient: &PatientView| format!("{}, the selected bed", state.names.get(&patient.id));
+            let chosen = state.chosen().map(|patient| ('c', describe(patient)));
             let all = ('a', format!("all {}", text::patients(state.patients.len())));
             [Some(all), chosen, Some(('s', "several, from a list".into()))].into_iter().flatten().collect()
         }
@@ -117,7 +118,7 @@ pub(crate) fn choices(menu: &Menu, state: &State) -> Vec<(char, String)> {
                 .map(|offered| ('o', format!("show the pairing code {}", offered.offer.code)));
             let new = [('p', "a new patient"), ('c', "an app or device for an admitted patient")];
             let old = state.unassigned_devices().first().map(|_| ('g', "an unassigned legacy device".into()));
-            new.into_iter().map(|(key, said)| (key, said.to_owned())).chain(old).chain(open).collect()
+            new.into_iter().map(|(key, label)| (key, label.to_owned())).chain(old).chain(open).collect()
         }
         Menu::Connect { .. } => vec![
             ('c', "the patient app: shows messages and sends read receipts".into()),
@@ -170,10 +171,10 @@ fn decide(state: &mut State, menu: Menu, key: KeyEvent, now: Now) -> KeyOutcome 
 }
 
 /// Sets the draft's recipients and returns to the message editor.
-fn address(state: &mut State, whom: Option<Vec<String>>) {
+fn address(state: &mut State, recipients: Option<Vec<String>>) {
     while let Some(screen) = state.screens.last_mut() {
         if let Screen::Write { draft, .. } = screen {
-            draft.to = whom;
+            draft.to = recipients;
             return;
         }
         state.screens.pop();

@@ -231,8 +231,8 @@ fn handle_global_key(state: &mut State, key: KeyEvent, now: Now) -> KeyOutcome {
         }
         '3' => state.open_screen(Screen::ask(Confirmation::DisconnectAll)),
         'q' if state.was_loud => {
-            let said = "Sound muted; the gateway is still not responding. Press q once more to close.";
-            state.show_notice(Tone::Warning, said, now);
+            let text = "Sound muted; the gateway is still not responding. Press q once more to close.";
+            state.show_notice(Tone::Warning, text, now);
         }
         'q' => return KeyOutcome::Close,
         '4' => state.open_screen(Screen::ask(Confirmation::Stop)),
@@ -367,9 +367,9 @@ fn hide_broadcast(state: &mut State, message: String, now: Now) {
     if state.is_of_emergency(report) && state.is_open(report, now.wall) {
         state.screens.push(Screen::ask(Confirmation::PutAway { message }));
     } else {
-        let said = format!("Message hidden; press l to find it: {}", state.title(report));
+        let text = format!("Message hidden; press l to find it: {}", state.title(report));
         state.put_away.insert(message);
-        state.show_notice(Tone::Plain, said, now);
+        state.show_notice(Tone::Plain, text, now);
     }
 }
 

@@ -26,7 +26,7 @@ impl Announcer {
         let (mut before, mut calls) = (std::mem::take(&mut self.0), Vec::new());
         for alarm in &state.calls.list.alarms {
             let patient = alarm.patient.as_deref().and_then(|id| state.patient(id));
-            let whose = patient
+            let patient_label = patient
                 .map_or_else(|| state.alarm_location(alarm).1, |patient| name_with_room(state, patient));
             let (is_accepted, has_latch) = (alarm.owner.is_some(), alarm.course.latch.is_some());
             let known = before.remove(&alarm.alarm);
@@ -34,8 +34,11 @@ impl Announcer {
             let unchanged =
                 known.filter(|known| known.has_latch == has_latch && (is_accepted || !known.is_accepted));
             let text = unchanged.map(|known| known.text).unwrap_or_else(|| {
-                let text =
-                    format!("{whose}: {}{}", BedLabel::of(alarm, Duration::ZERO).brief(), alarm.whence());
+                let text = format!(
+                    "{patient_label}: {}{}",
+                    BedLabel::of(alarm, Duration::ZERO).brief(),
+                    alarm.whence()
+                );
                 calls.push(match alarm.priority {
                     Priority::High => format!("HIGH ALARM: {text}"),
                     Priority::Medium => format!("MEDIUM ALARM: {text}"),

@@ -34,9 +34,9 @@ pub(super) fn news(state: &mut State, is_first: bool, now: Now) -> Vec<String> {
                 .filter(|file| message_format::is_fully_received(file))
                 .map(message_format::file);
             let stands = format!("{:?} {} {file:?}", message.state, message.waits);
-            match talk.told.insert(message.number, stands.clone()) {
+            match talk.printed.insert(message.number, stands.clone()) {
                 None => lines.extend([heading].into_iter().chain(message_format::body(message, width))),
-                Some(told) if told != stands => lines.extend([heading].into_iter().chain(file)),
+                Some(previous) if previous != stands => lines.extend([heading].into_iter().chain(file)),
                 Some(_) => {}
             }
         }
@@ -53,7 +53,7 @@ fn keys(state: &State) -> String {
         .map_or_else(String::new, |unread| format!(", {unread}"));
     let earlier = shown.map(|_| ('b', format!("earlier messages{unread}")));
     let all = choices(&Menu::Talk, state).into_iter().filter(|(key, _)| *key != 'e').chain(earlier);
-    let all: Vec<String> = all.map(|(key, said)| format!("{key}: {said}")).collect();
+    let all: Vec<String> = all.map(|(key, label)| format!("{key}: {label}")).collect();
     format!("Type a message, or one letter. {}; q: close the conversation.", all.join("; "))
 }
 
@@ -64,11 +64,11 @@ pub(super) fn at_bed(state: &mut State, key: char, words: &str, now: Now) -> Key
         found = vec![exact];
     }
     let [patient] = found.as_slice() else {
-        let said = format!(
+        let message = format!(
             "That matches {}. Type {key} and one patient's name or id: {key} P001",
             text::patients(found.len())
         );
-        state.show_notice(Tone::Plain, said, now);
+        state.show_notice(Tone::Plain, message, now);
         return KeyOutcome::Nothing;
     };
     state.choose(&patient.id.clone());
@@ -126,8 +126,11 @@ mod tests {
             panic!("{:?}", state.screens)
         };
         respond_with_messages(&mut state, &ask, vec![written(5, None, "It hurts")]);
-        let said = news(&mut state, true, START).join("\n");
-        assert!(said.contains("| It hurts") && said.contains("n: mark as needing no answer"), "{said}");
+        let message = news(&mut state, true, START).join("\n");
+        assert!(
+            message.contains("| It hurts") && message.contains("n: mark as needing no answer"),
+            "{message}"
+        );
         assert!(news(&mut state, false, START).is_empty());
         assert_eq!(handle_line(&mut state, "Come in", START), KeyOutcome::Nothing);
         let sent = pressed(&mut state, "y");

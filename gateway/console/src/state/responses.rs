@@ -56,10 +56,10 @@ impl State {
         self.apply_response(answer, now)
     }
 
-    /// Opens a follow-up screen or, if the user is busy, shows the notice `said` instead.
-    fn open_follow_up(&mut self, screen: Screen, said: String, now: Now) {
+    /// Opens a follow-up screen or, if the user is busy, shows the notice `message` instead.
+    fn open_follow_up(&mut self, screen: Screen, message: String, now: Now) {
         if self.is_busy() {
-            self.show_notice(Tone::Good, said, now);
+            self.show_notice(Tone::Good, message, now);
         } else {
             self.notice = None;
             self.screens.push(screen);
@@ -68,8 +68,8 @@ impl State {
 
     /// Shows a gateway error, with patient ids replaced by names and times localised.
     fn show_error(&mut self, why: &str, now: Now) {
-        let said = self.names.in_prose(&time::localised(why, now.wall));
-        self.show_notice(Tone::Warning, said, now);
+        let message = self.names.in_prose(&time::localised(why, now.wall));
+        self.show_notice(Tone::Warning, message, now);
     }
 
     /// Reopens a rejected request's form once the user is not busy, so that nothing has to be retyped.
@@ -87,7 +87,7 @@ impl State {
         self.contact.any = now.mono;
         match answer {
             ConsoleResponse::Listed(lists) => return self.listed(lists, now),
-            ConsoleResponse::NotListed(why) => self.trouble = Some(time::localised(&why, now.wall)),
+            ConsoleResponse::NotListed(why) => self.reload_error = Some(time::localised(&why, now.wall)),
             ConsoleResponse::People(people) => self.people = people,
             ConsoleResponse::Shifts(shifts) => self.shifts = Some(shifts),
             ConsoleResponse::Past(entries) => {
@@ -97,8 +97,8 @@ impl State {
             }
             ConsoleResponse::Trend { patient, span, trend } => self.trends.take(patient, span, trend, now),
             ConsoleResponse::Sent(report) => {
-                let said = format!("Sent; l shows who has not read it: {}", text::quoted(&report.text));
-                self.open_follow_up(Screen::Receipts { message: report.alert.clone(), first: 0 }, said, now);
+                let text = format!("Sent; l shows who has not read it: {}", text::quoted(&report.text));
+                self.open_follow_up(Screen::Receipts { message: report.alert.clone(), first: 0 }, text, now);
                 self.messages.retain(|message| message.alert != report.alert);
                 self.messages.insert(0, *report);
             }
@@ -106,16 +106,16 @@ impl State {
                 self.show_notice(Tone::Plain, "No patient app was connected.", now)
             }
             ConsoleResponse::Disconnected(count) => {
-                let said = format!(
+                let text = format!(
                     "{count} disconnected. Patients get no messages until they press r in their app."
                 );
-                self.show_notice(Tone::Good, said, now);
+                self.show_notice(Tone::Good, text, now);
             }
             ConsoleResponse::Offered { offer, is_shown_here } => {
                 let left =
                     time::parsed(&offer.expires).map_or(Duration::ZERO, |expires| expires.since(now.wall));
-                let said = format!("Pairing code {} is ready; press n, then o to show it.", offer.code);
-                self.open_follow_up(Screen::Offered { code: offer.code.clone() }, said, now);
+                let text = format!("Pairing code {} is ready; press n, then o to show it.", offer.code);
+                self.open_follow_up(Screen::Offered { code: offer.code.clone() }, text, now);
                 let expires = now.mono + left;
                 self.offered.push(Offered { offer, is_shown_here, since: now.mono, expires });
             }
@@ -124,22 +124,22 @@ impl State {
                 self.show_notice(Tone::Plain, format!("The code {code} no longer works."), now);
             }
             ConsoleResponse::Given { device, patient } => {
-                let said = format!("{} is now assigned {device}.", self.names.get(&patient));
-                self.show_notice(Tone::Good, said, now);
+                let text = format!("{} is now assigned {device}.", self.names.get(&patient));
+                self.show_notice(Tone::Good, text, now);
             }
             ConsoleResponse::TakenOff => self.show_notice(Tone::Good, "The device is now unassigned.", now),
             ConsoleResponse::Admitted(person) => {
                 let name = person.name.clone().unwrap_or_else(|| person.id.clone());
-                let said = format!("{name} is admitted as {}.", person.id);
+                let text = format!("{name} is admitted as {}.", person.id);
                 if !self.is_busy() {
                     self.chosen = Some(person.id.clone());
                 }
-                self.open_follow_up(Screen::Menu(Menu::Connect { patient: person.id }), said.clone(), now);
-                self.show_notice(Tone::Good, said, now);
+                self.open_follow_up(Screen::Menu(Menu::Connect { patient: person.id }), text.clone(), now);
+                self.show_notice(Tone::Good, text, now);
             }
             ConsoleResponse::Changed(person) => {
                 let name = person.name.clone().unwrap_or_else(|| person.id.clone());
-                let said = match (&person.discharged, &person.standby_until) {
+                let text = match (&person.discharged, &person.standby_until) {
                     (Some(_), _) => format!("{name} is discharged."),
                     (None, Some(until)) => {
                         let end = time::parsed(until).map(|end| time::ahead(end, now.wall));
@@ -153,11 +153,11 @@ impl State {
                 }
                 self.people.retain(|known| known.id != person.id);
                 self.people.push(person);
-                self.show_notice(Tone::Good, said, now);
+                self.show_notice(Tone::Good, text, now);
             }
             ConsoleResponse::Observed(score) => {
                 let name = self.names.get(&score.patient);
-                let (tone, said) = match score.total {
+                let (tone, text) = match score.total {
                     _ if score.child => (Tone::Plain, "recorded. Children get no score".into()),
                     Some(total) if score.risk > Risk::Low => {
                         (Tone::Warning, format!("NEWS2 {total}. {}", text::capitalise_first(&score.response)))
@@ -168,18 +168,18 @@ impl State {
                         (Tone::Plain, format!("recorded. NEWS2 still needs: {}", missing.join(", ")))
                     }
                 };
-                self.show_notice(tone, format!("{name}: {said}. A mistake? z withdraws it."), now);
+                self.show_notice(tone, format!("{name}: {text}. A mistake? z withdraws it."), now);
             }
             ConsoleResponse::LastObserved { patient, last } => {
-                let said =
+                let text =
                     format!("{}, {}: {}", time::shortly(&last.time, now.wall), last.by, last.observation);
                 let question = Confirmation::WithdrawObservation {
                     patient,
                     number: last.number,
-                    said: sanitise_line(&said),
+                    said: sanitise_line(&text),
                 };
-                let said = "Nothing was withdrawn; press z on the bed screen to try again.";
-                self.open_follow_up(Screen::ask(question), said.into(), now);
+                let text = "Nothing was withdrawn; press z on the bed screen to try again.";
+                self.open_follow_up(Screen::ask(question), text.into(), now);
             }
             ConsoleResponse::Withdrawn => self.show_notice(Tone::Good, "The observation is withdrawn.", now),
             ConsoleResponse::Taken(alarm) => {
@@ -208,18 +208,18 @@ impl State {
                 self.show_notice(Tone::Plain, "Alarms sound again.", now)
             }
             ConsoleResponse::Silent(time) => {
-                let said =
+                let text =
                     format!("Alarms silenced for {}. A new urgent alarm will still sound.", Readable(time));
-                self.show_notice(Tone::Plain, said, now);
+                self.show_notice(Tone::Plain, text, now);
             }
             ConsoleResponse::SignedIn => {
                 let name = self.desk.name().unwrap_or_default();
-                let said =
+                let text =
                     format!("{name} is signed in until u is pressed or the console is idle for 5 minutes.");
-                self.show_notice(Tone::Good, said, now);
+                self.show_notice(Tone::Good, text, now);
             }
-            ConsoleResponse::Talked(ConversationResult::Done(said)) => {
-                self.show_notice(Tone::Good, said, now)
+            ConsoleResponse::Talked(ConversationResult::Done(text)) => {
+                self.show_notice(Tone::Good, text, now)
             }
             ConsoleResponse::Done | ConsoleResponse::Talked(_) => {}
             ConsoleResponse::Refused(why) | ConsoleResponse::Unproven(why) => {
@@ -233,7 +233,7 @@ impl State {
     }
 
     fn listed(&mut self, Lists { messages, offers, refusals, asked }: Lists, now: Now) -> Option<usize> {
-        self.trouble = None;
+        self.reload_error = None;
         if let Some(refusals) = refusals {
             self.refusals = refusals;
         }
@@ -280,12 +280,12 @@ impl State {
             }
             _ => "",
         };
-        let said = format!(
+        let message = format!(
             "The {} of {} is connected now.{other}",
             events::client_label(kind),
             self.names.get(patient)
         );
-        self.show_notice(Tone::Good, said, now);
+        self.show_notice(Tone::Good, message, now);
     }
 
     /// Removes an invalid pairing code and closes its dialog.

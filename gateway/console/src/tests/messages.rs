@@ -79,11 +79,15 @@ fn broadcast_is_cancelled_once_after_confirmation() {
     state.messages = vec![report(2, &["P002"])];
     keys(&mut state, "lc");
     assert!(question(&state).1.contains("Leave the building"));
-    let told = "Called off: \"Leave the building\"".to_owned();
-    assert!(question(&state).1.contains(&told));
+    let notice_text = "Called off: \"Leave the building\"".to_owned();
+    assert!(question(&state).1.contains(&notice_text));
     assert_eq!(
         keys(&mut state, "y"),
-        KeyOutcome::Ask(ConsoleRequest::cancel_broadcast("alert-1".into(), told, DEFAULT_ALERT_LIFETIME))
+        KeyOutcome::Ask(ConsoleRequest::cancel_broadcast(
+            "alert-1".into(),
+            notice_text,
+            DEFAULT_ALERT_LIFETIME
+        ))
     );
     state.messages[0].cancelled_by = Some("alert-2".into());
     keys(&mut state, "lc");
@@ -222,12 +226,12 @@ fn messages_expire_after_a_week_and_emergencies_after_a_day() {
     let mut state = three_patients();
     let off = PatientView { connected: false, ..named("P002", "Ben Carr", "2") };
     state.apply_event(snapshot_event(vec![off], Vec::new()), START);
-    for (steps, said) in
+    for (steps, expected) in
         [("m\taTea\n", "within 7 days"), ("mTea\n", "when it reconnects"), ("eFire\n", "within 24 h")]
     {
         state.screens.clear();
         keys(&mut state, steps);
-        assert!(question(&state).1.contains(said), "{:?}", question(&state));
+        assert!(question(&state).1.contains(expected), "{:?}", question(&state));
     }
     state.messages = vec![AlertReport { kind: AlertKind::Message, ..report(1, &["P002"]) }];
     state.screens.clear();

@@ -159,7 +159,7 @@ fn event_log_includes_past_events_with_names() {
         JournalEvent::Refused { source: "10.0.0.9:1".into(), client: None, reason: "unknown".into() };
     state.apply_event(WardEvent::Happened(refused), START);
     state.apply_event(WardEvent::Happened(lost.clone()), START);
-    let entry = |n, happening| EntryView { n, time: rfc3339(START.wall), happening };
+    let entry = |n, event| EntryView { n, time: rfc3339(START.wall), happening: event };
     state.apply_response(ConsoleResponse::Past(vec![entry(2, lost), entry(1, beats)]), START);
     assert_eq!(event_texts(&state), ["Anna Berg: device W001 offline", "Ben Carr: HEARTBEAT LOST"]);
 }
@@ -278,14 +278,14 @@ fn unbracketed_paste_cannot_confirm_a_dialog() {
 #[test]
 fn gateway_errors_are_shown_with_local_times() {
     let mut state = ward();
-    let said = format!("P001 is paired since {}.", rfc3339(START.wall));
-    state.apply_response(ConsoleResponse::Refused(said), START);
+    let message = format!("P001 is paired since {}.", rfc3339(START.wall));
+    state.apply_response(ConsoleResponse::Refused(message), START);
     assert_eq!(notice(&state), format!("P001 is paired since {}.", time::clock(START.wall)));
     assert_eq!(state.notice.as_ref().unwrap().tone, Tone::Warning);
     let lists = Lists { refusals: Some(Vec::new()), ..lists(Vec::new(), START) };
-    state.trouble = Some("disk".into());
+    state.reload_error = Some("disk".into());
     state.apply_response(ConsoleResponse::Listed(lists), START);
-    assert_eq!(state.trouble, None);
+    assert_eq!(state.reload_error, None);
 }
 
 #[test]

@@ -41,9 +41,9 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> bool {
     let Context { state, palette, now } = cx;
     let width = usize::from(area.width);
     if let Some(silence) = state.silence(now.mono) {
-        let said =
+        let text =
             format!(" GATEWAY NOT RESPONDING FOR {}: displayed data is out of date", Readable(silence));
-        frame.render_widget(Line::raw(cut(&said, width)).style(palette.severe_banner()), area);
+        frame.render_widget(Line::raw(cut(&text, width)).style(palette.severe_banner()), area);
         return false;
     }
     let silence = state.calls.silence(now.mono).map(|left| {
@@ -60,11 +60,11 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> bool {
     };
     let elsewhere = elsewhere(state, alarm);
     let room = width.saturating_sub(columns(&silence) + columns(&elsewhere));
-    let said = alarm.map_or_else(String::new, |alarm| banner_text(state, alarm, room, now));
+    let text = alarm.map_or_else(String::new, |alarm| banner_text(state, alarm, room, now));
     let keys: String =
         keys(state, now).iter().map(|(key, meaning)| format!("  {key} {meaning}")).collect::<String>() + " ";
-    let has_keys = !is_taken && columns(&said) + columns(&keys) <= room;
-    frame.render_widget(Line::raw(said).style(ground), area);
+    let has_keys = !is_taken && columns(&text) + columns(&keys) <= room;
+    frame.render_widget(Line::raw(text).style(ground), area);
     let worst = state.calls.unaccepted().next().map_or(Priority::Low, |alarm| alarm.priority);
     let mut right = vec![Span::styled(elsewhere, palette.highlight(worst))];
     right.extend(has_keys.then(|| Span::raw(keys)));

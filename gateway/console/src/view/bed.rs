@@ -45,8 +45,8 @@ pub(super) fn draw(
 ) {
     let Context { state, palette, now } = cx;
     let Some(view) = state.patient(patient) else {
-        let said = "  This patient has left the ward; Esc goes back.";
-        return frame.render_widget(Line::styled(said, strong()), area);
+        let text = "  This patient has left the ward; Esc goes back.";
+        return frame.render_widget(Line::styled(text, strong()), area);
     };
     let bed = state.bed(view, now);
     let spare = area.height.saturating_sub(20);
@@ -187,8 +187,8 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
             lines.push(Line::styled("  --", strong()));
             lines.push(Line::styled(format!("  {why}"), palette.warning()));
         } else if number.value.is_none() && bed.has_only_temperature() {
-            let said = if area.width >= 14 { "  not measured" } else { "  none" };
-            lines.extend([Line::default(), Line::raw(said)]);
+            let text = if area.width >= 14 { "  not measured" } else { "  none" };
+            lines.extend([Line::default(), Line::raw(text)]);
         } else {
             lines
                 .extend(glyphs::number(shown).into_iter().map(|row| Line::styled(format!("  {row}"), large)));

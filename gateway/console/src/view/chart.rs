@@ -136,7 +136,7 @@ pub(super) fn wave(frame: &mut Frame<'_>, area: Rect, name: &str, wave: &Wave, p
         });
         frame.render_widget(canvas, area);
     }
-    let (said, style) = if wave.is_missing {
+    let (text, style) = if wave.is_missing {
         ("not available on this device", palette.faint())
     } else if wave.is_silent {
         ("no signal", palette.warning())
@@ -145,7 +145,7 @@ pub(super) fn wave(frame: &mut Frame<'_>, area: Rect, name: &str, wave: &Wave, p
     } else {
         return;
     };
-    frame.render_widget(Line::styled(said, style), first_line(area));
+    frame.render_widget(Line::styled(text, style), first_line(area));
 }
 
 fn first_line(area: Rect) -> Rect {

@@ -37,9 +37,10 @@ pub(super) fn draw(
     let Context { state, palette, .. } = cx;
     let place = if room.free.height >= LEAST { room.free } else { room.whole };
     let name = state.names.get(&talk.patient);
-    let whose =
+    let patient_label =
         state.patient(&talk.patient).map_or_else(|| name.to_owned(), |bed| name_with_room(state, bed));
-    let title = cut(&format!(" Conversation with {whose} "), usize::from(place.width.saturating_sub(2)));
+    let title =
+        cut(&format!(" Conversation with {patient_label} "), usize::from(place.width.saturating_sub(2)));
     let block = Block::bordered().padding(Padding::horizontal(1)).title(Span::styled(title, strong()));
     let inner = block.inner(place);
     frame.render_widget(Clear, place);
@@ -62,19 +63,19 @@ pub(super) fn draw(
     let up = talk.up.min(last);
     let mut seen: Vec<Line<'_>> = lines.into_iter().skip(up).take(height).collect();
     if seen.is_empty() {
-        let said = if talk.shown.is_some() { "No messages yet." } else { "Loading messages ..." };
-        seen.push(Line::styled(said, palette.faint()));
+        let text = if talk.shown.is_some() { "No messages yet." } else { "Loading messages ..." };
+        seen.push(Line::styled(text, palette.faint()));
     }
     seen.resize(height, Line::default());
     seen.reverse();
     frame.render_widget(Paragraph::new(seen), messages);
     if (up < last || talk.earlier().is_some()) && !state.is_small {
         let unread = talk.shown.as_ref().and_then(message_format::unread_before);
-        let said = unread.map_or_else(
+        let text = unread.map_or_else(
             || Line::from(" Up: earlier "),
             |unread| Line::styled(format!(" Up: {unread} "), palette.warning()),
         );
-        frame.render_widget(said.right_aligned(), Rect { y: place.y, height: 1, ..inner });
+        frame.render_widget(text.right_aligned(), Rect { y: place.y, height: 1, ..inner });
     }
     last
 }
@@ -95,7 +96,7 @@ fn of_message(message: &MessageView, name: &str, width: usize, cx: Context<'_>) 
 /// The lines below the messages: a rule with a delivery warning or scroll hint, the attachment and the input field.
 fn below(talk: &OpenConversation, width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
     let Context { state, palette, .. } = cx;
-    let (said, style) = match state.computer(&talk.patient) {
+    let (text, style) = match state.computer(&talk.patient) {
         _ if talk.up > 0 && talk.is_stale => ("End: show new activity".into(), palette.warning()),
         _ if talk.up > 0 => ("End: back to the last message".into(), Style::new()),
         Computer::Connected => (String::new(), palette.faint()),
@@ -104,9 +105,9 @@ fn below(talk: &OpenConversation, width: usize, cx: Context<'_>) -> Vec<Line<'st
         }
         computer => (text::capitalise_first(message_format::computer(computer)), palette.warning()),
     };
-    let said = if said.is_empty() { said } else { cut(&format!("── {said} "), width) };
-    let rule = "─".repeat(width.saturating_sub(host::text::columns(&said)));
-    let mut lines = vec![Line::styled(said + &rule, style)];
+    let text = if text.is_empty() { text } else { cut(&format!("── {text} "), width) };
+    let rule = "─".repeat(width.saturating_sub(host::text::columns(&text)));
+    let mut lines = vec![Line::styled(text + &rule, style)];
     lines.extend(
         talk.file
             .iter()

@@ -184,12 +184,12 @@ mod tests {
 
     #[test]
     fn long_rows_wrap_with_a_hanging_indent() {
-        let said = |row: &Row, width| row.lines(width).iter().map(Line::to_string).collect::<Vec<_>>();
+        let render = |row: &Row, width| row.lines(width).iter().map(Line::to_string).collect::<Vec<_>>();
         let row = Row::after(vec!["ab  ".into()], "one two", Style::new());
-        assert_eq!(said(&row, 20), ["ab  one two"]);
-        assert_eq!(said(&row, 8), ["ab  one", "    two"]);
-        assert_eq!(said(&row, 7), ["ab  ", "  one", "  two"], "the text does not fit beside the prefix");
-        assert_eq!(said(&Row::default(), 7), [""]);
+        assert_eq!(render(&row, 20), ["ab  one two"]);
+        assert_eq!(render(&row, 8), ["ab  one", "    two"]);
+        assert_eq!(render(&row, 7), ["ab  ", "  one", "  two"], "the text does not fit beside the prefix");
+        assert_eq!(render(&Row::default(), 7), [""]);
         let typed = Row::typed("to: ".into(), &Field::with(9, "Fire"), true).lines(9);
         assert_eq!(typed[0].to_string(), "to: Fire ", "the cursor takes one column");
         let mut lines = row.lines(8);

@@ -40,11 +40,11 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, has_keys: bool, cx: Contex
     frame.render_widget(Line::from(spans), last);
     if above.height > 0 && state.calls.has_clinical_staff() {
         let on_duty = &state.calls.list.on_duty;
-        let (said, style) = match on_duty.as_slice() {
+        let (text, style) = match on_duty.as_slice() {
             [] => (" NO STAFF on duty: gateway duty NAME on".into(), palette.warning()),
             on_duty => (format!(" On duty: {}", on_duty.join(", ")), palette.faint()),
         };
-        frame.render_widget(Line::styled(cut(&said, usize::from(above.width)), style), above);
+        frame.render_widget(Line::styled(cut(&text, usize::from(above.width)), style), above);
     }
     if let Some(corner) = corner {
         room = room.saturating_sub(cells(Span::raw(&corner).width()));
@@ -53,9 +53,9 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, has_keys: bool, cx: Contex
         frame.render_widget(Line::styled(corner, marked()), place);
     }
     // A long notice grows upwards, briefly covering less urgent content. Pending requests stay at the bottom.
-    let fitting = |said: &str, style, most| {
+    let fitting = |text: &str, style, most| {
         let width = usize::from(room);
-        let mut lines = Row::after(vec![Span::raw(" ")], said, style).lines(width);
+        let mut lines = Row::after(vec![Span::raw(" ")], text, style).lines(width);
         shorten(&mut lines, most, "", width);
         lines
     };
@@ -64,7 +64,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, has_keys: bool, cx: Contex
         fitting(&notice.text, palette.tone(notice.tone).patch(strong()), most)
     });
     let wishes = state.wishes.status_text(now.mono);
-    let wishes = wishes.iter().take(2).flat_map(|said| fitting(said, palette.warning().patch(strong()), 2));
+    let wishes = wishes.iter().take(2).flat_map(|text| fitting(text, palette.warning().patch(strong()), 2));
     let lines: Vec<Line<'_>> = notice.chain(wishes).collect();
     if !lines.is_empty() {
         let height = cells(lines.len()).min(row.bottom());
@@ -177,8 +177,8 @@ fn corner(state: &State, now: Now, width: usize) -> Option<String> {
         format!(" code {} {}{more} ", offered.offer.code, left(offered, now))
     });
     let who = state.desk.name().map(|name| format!(" {name} is signed in "));
-    let said: String = who.into_iter().chain(code).collect();
-    Some(cut(&said, width)).filter(|said| !said.is_empty())
+    let text: String = who.into_iter().chain(code).collect();
+    Some(cut(&text, width)).filter(|text| !text.is_empty())
 }
 
 /// The time until a pairing code expires, such as `8:59`.

@@ -60,8 +60,8 @@ pub(super) fn list(
     let most = room.lines().saturating_sub(3).clamp(1, 16);
     let widest = devices.iter().map(|device| device.name.len()).max().unwrap_or_default();
     let rows = devices.iter().enumerate().skip(chosen / most * most).take(most).map(|(at, device)| {
-        let whose = device.patient.as_ref().map_or("sending, unassigned", |id| state.names.get(id));
-        Row::choice(format!("{}  {}", pad(&device.name, widest), pad(whose, 28)), at == chosen)
+        let owner = device.patient.as_ref().map_or("sending, unassigned", |id| state.names.get(id));
+        Row::choice(format!("{}  {}", pad(&device.name, widest), pad(owner, 28)), at == chosen)
     });
     let title = format!("Legacy devices: {} of {}", chosen + 1, devices.len());
     dialog(frame, room, &title, &rows.collect::<Vec<_>>(), 0)

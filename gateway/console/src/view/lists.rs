@@ -70,9 +70,9 @@ const NAME: usize = 28;
 pub(super) fn help(frame: &mut Frame<'_>, room: WindowArea, first: usize) -> usize {
     /// Width of the help screen's left column.
     const HALF: usize = 38;
-    let row = |(key, said): &(&str, &str)| match *key {
-        "" => Row::new(*said, strong()),
-        key => Row::labelled(format!(" {key:<12}"), *said),
+    let row = |(key, label): &(&str, &str)| match *key {
+        "" => Row::new(*label, strong()),
+        key => Row::labelled(format!(" {key:<12}"), *label),
     };
     let [left, right] = KEYS;
     let rows: Vec<Row> = if usize::from(room.whole.width) < 2 * HALF + 4 {
@@ -100,20 +100,20 @@ pub(super) fn computers(
     now: Now,
 ) -> usize {
     if state.patients.is_empty() {
-        let said = Row::plain("There are no patients: press n to admit one.");
-        return list(frame, room, "Patient apps", &[said], 0);
+        let placeholder = Row::plain("There are no patients: press n to admit one.");
+        return list(frame, room, "Patient apps", &[placeholder], 0);
     }
     let id = state.patients.iter().map(|patient| patient.id.len()).max().unwrap_or_default();
     let row = |patient: &PatientView| {
         let since = super::bed::since(&patient.since, now);
-        let said = match (patient.connected, patient.has_computer) {
+        let text = match (patient.connected, patient.has_computer) {
             (true, _) => format!("on{since}"),
             (false, true) => format!("OFF{since}"),
             (false, false) => "none".into(),
         };
         let name = format!("{}  ", pad(state.names.get(&patient.id), NAME));
         let id = format!("{}  ", pad(&patient.id, id));
-        Row::after(vec![Span::styled(name, strong()), Span::raw(id)], said, Style::new())
+        Row::after(vec![Span::styled(name, strong()), Span::raw(id)], text, Style::new())
     };
     let on = state.patients.iter().filter(|patient| patient.connected).count();
     let title = format!("Patient apps: {on} of {} online", state.patients.len());
@@ -134,9 +134,9 @@ pub(super) fn refusals(
             Span::raw(format!("{}  ", time::moment_of(&refusal.time, now.wall))),
             Span::styled(format!("{}  ", cut(client, NAME)), strong()),
         ];
-        let said =
+        let text =
             format!("from {}: {}", refusal.source, time::localised(text::refusal(&refusal.reason), now.wall));
-        Row::after(before, said, Style::new())
+        Row::after(before, text, Style::new())
     };
     let mut rows: Vec<Row> = state.refusals.iter().map(row).collect();
     if rows.is_empty() {
@@ -163,8 +163,8 @@ pub(super) fn messages(
 ) -> usize {
     let Context { state, palette, now } = cx;
     if state.messages.is_empty() {
-        let said = Row::plain("No message was sent yet; press m to write one.");
-        return list(frame, room, "Messages", &[said], 0);
+        let placeholder = Row::plain("No message was sent yet; press m to write one.");
+        return list(frame, room, "Messages", &[placeholder], 0);
     }
     let order = state.in_order(now);
     let at = order.iter().position(|report| Some(report.alert.as_str()) == chosen);

@@ -110,8 +110,8 @@ fn draw_connection_lost(frame: &mut Frame<'_>, area: Rect, state: &State, now: N
     // List unsent messages, so that the user does not assume they were delivered.
     let unsent = state.unsent().map(|text| format!("Perhaps NOT SENT: {}", text::quoted(text)));
     let unsent = state.wishes.status_text(now.mono).into_iter().chain(unsent).take(3);
-    let unsent =
-        unsent.map(|said| Line::styled(cut(&said, usize::from(area.width).saturating_sub(2)), strong()));
+    let unsent = unsent
+        .map(|message| Line::styled(cut(&message, usize::from(area.width).saturating_sub(2)), strong()));
     let mut lines = vec![
         Line::styled("Lost the connection to the gateway.", strong()),
         Line::default(),
@@ -158,8 +158,8 @@ fn draw_head(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     }
     let count = state.patients.iter().filter(is_low).count();
     if count > 0 {
-        let said = if state.is_small { format!("{count} !") } else { format!("{count} low priority") };
-        parts.push(Span::styled(said, palette.priority(Priority::Low)));
+        let text = if state.is_small { format!("{count} !") } else { format!("{count} low priority") };
+        parts.push(Span::styled(text, palette.priority(Priority::Low)));
     }
     let is_simulated = match open {
         Some(patient) => state.bed(patient, now).is_simulated(),
@@ -175,8 +175,8 @@ fn draw_head(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
         usize::from(area.width).saturating_sub(needed + clock.len() + 1)
     };
     let reach = if open.is_some() { Vec::new() } else { state.reach(now) };
-    if let Some(said) = reach.into_iter().find(|said| room(&parts) >= said.len() + gap.len() + title.len()) {
-        parts.insert(0, Span::raw(said));
+    if let Some(text) = reach.into_iter().find(|text| room(&parts) >= text.len() + gap.len() + title.len()) {
+        parts.insert(0, Span::raw(text));
     }
     // On a narrow screen, drop the patient count rather than truncate the title.
     let least = if open.is_some() { 12 } else { (host::text::columns(&title) + gap.len()).max(12) };

@@ -23,9 +23,9 @@ use crate::{
 pub(super) fn draw(frame: &mut Frame<'_>, room: WindowArea, screen: &Screen, cx: Context<'_>) -> usize {
     let Context { state, palette, now } = cx;
     let typing = |frame: &mut Frame<'_>, title: &str, field: &Field, hint: &str| {
-        let said =
+        let content =
             vec![Row::typed(String::new(), field, true), Row::default(), Row::new(hint, palette.faint())];
-        dialog(frame, room, title, &said, 0)
+        dialog(frame, room, title, &content, 0)
     };
     match screen {
         Screen::Bed { .. } => 0,
@@ -66,7 +66,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: WindowArea, screen: &Screen, cx:
                     format!("Pair an app or device for {}", state.names.get(patient))
                 }
             };
-            let choice = |(key, said): (char, String)| Row::labelled(format!("{key}  "), said);
+            let choice = |(key, label): (char, String)| Row::labelled(format!("{key}  "), label);
             let mut rows: Vec<Row> = choices(menu, state).into_iter().map(choice).collect();
             if matches!(menu, Menu::Connect { .. }) {
                 let hint = "To pair both, finish one, then press n and c to return here.";
@@ -101,8 +101,8 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: WindowArea, screen: &Screen, cx:
         Screen::Offered { code } => match state.offered.iter().find(|offered| offered.offer.code == *code) {
             Some(offered) => offer(frame, room, offered, cx),
             None => {
-                let said = "The code was used, mistyped too often, or cancelled. Press n for a new one.";
-                dialog(frame, room, "This code no longer works", &[Row::plain(said)], 0)
+                let text = "The code was used, mistyped too often, or cancelled. Press n for a new one.";
+                dialog(frame, room, "This code no longer works", &[Row::plain(text)], 0)
             }
         },
     }
@@ -130,14 +130,14 @@ fn draw_picker(frame: &mut Frame<'_>, room: WindowArea, picker: &Picker, cx: Con
         let name = gateway_model::text::name_or_id(patient);
         let id = if name == patient.id { "" } else { &patient.id };
         let place = names::room(patient).unwrap_or_default();
-        let said = format!("{mark}{}  {}  {}", pad(&name, 28), pad(id, 8), pad(&place, 12));
-        Row::choice(said, Some(at) == chosen)
+        let text = format!("{mark}{}  {}  {}", pad(&name, 28), pad(id, 8), pad(&place, 12));
+        Row::choice(text, Some(at) == chosen)
     }));
     if found.is_empty() {
         rows.push(Row::new("no match", cx.palette.faint()));
     } else if found.len() > most {
-        let said = format!("{} of {}", chosen.unwrap_or_default() + 1, found.len());
-        rows.push(Row::new(said, cx.palette.faint()));
+        let text = format!("{} of {}", chosen.unwrap_or_default() + 1, found.len());
+        rows.push(Row::new(text, cx.palette.faint()));
     }
     dialog(frame, room, &title, &rows, 0)
 }
@@ -166,8 +166,8 @@ fn offer(frame: &mut Frame<'_>, room: WindowArea, offered: &Offered, cx: Context
     if *is_shown_here {
         rows.push(Row::after(vec![Span::raw("The code is  ")], &offer.code, strong()));
     } else {
-        let said = format!("The device that shows {} may connect for {name} now.", offer.code);
-        rows.push(Row::new(said, strong()));
+        let message = format!("The device that shows {} may connect for {name} now.", offer.code);
+        rows.push(Row::new(message, strong()));
     }
     rows.push(Row::default());
     if let Some(status) = cx.state.status.as_ref().filter(|_| *is_shown_here) {

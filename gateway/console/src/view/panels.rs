@@ -42,7 +42,7 @@ const TALL: u16 = 14;
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
     let width = usize::from(area.width);
     let about =
-        cx.state.about.iter().flat_map(|said| Row::after(vec![Span::raw(" ")], said, strong()).lines(width));
+        cx.state.about.iter().flat_map(|text| Row::after(vec![Span::raw(" ")], text, strong()).lines(width));
     let worries: Vec<Line<'_>> = gateway_warnings(width, cx).into_iter().chain(about).collect();
     let [above, area] = Layout::vertical([Length(cells(worries.len())), Fill(1)]).areas(area);
     frame.render_widget(Paragraph::new(worries), above);
@@ -54,16 +54,16 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) {
         Layout::vertical([Length(lines), Fill(1)]).areas(area)
     };
     draw_chosen(frame, left, cx);
-    let said = broadcast_lines(right, cx);
+    let text_lines = broadcast_lines(right, cx);
     // Give the event log at least two lines or omit it, since its title alone is useless.
-    let needed = if said.is_empty() { 0 } else { cells(said.len()) + 1 };
+    let needed = if text_lines.is_empty() { 0 } else { cells(text_lines.len()) + 1 };
     let height = if needed + 2 > right.height && right.height < 8 {
         right.height
     } else {
         needed.min(right.height.saturating_sub(3))
     };
     let [above, below] = Layout::vertical([Length(height), Fill(1)]).areas(right);
-    frame.render_widget(Paragraph::new(said).block(titled("Messages", cx.palette)), above);
+    frame.render_widget(Paragraph::new(text_lines).block(titled("Messages", cx.palette)), above);
     if below.height > 1 {
         draw_event_log(frame, below, None, cx);
     }
@@ -88,15 +88,15 @@ fn gateway_warnings(width: usize, cx: Context<'_>) -> Vec<Line<'static>> {
     let is_severe = status.storage != StoreHealth::Ok || status.replaced_since.is_some();
     let style = if is_severe { palette.severe() } else { palette.warning() };
     let old = status.legacy.as_mut().map(for_nurses).unwrap_or_default();
-    let mut said: Vec<_> =
+    let mut warnings: Vec<_> =
         status.all_worries().iter().map(|worry| time::localised(worry, now.wall)).collect();
-    let at = if is_severe { said.len() } else { 0 };
-    said.splice(at..at, old);
-    said.extend(
-        state.trouble.as_ref().map(|trouble| format!("the message list may be out of date: {trouble}")),
+    let at = if is_severe { warnings.len() } else { 0 };
+    warnings.splice(at..at, old);
+    warnings.extend(
+        state.reload_error.as_ref().map(|error| format!("the message list may be out of date: {error}")),
     );
     let worry = |worry| Row::after(vec![Span::styled(" ! ", style)], worry, style).lines(width);
-    let mut lines: Vec<Line<'_>> = said.into_iter().flat_map(worry).collect();
+    let mut lines: Vec<Line<'_>> = warnings.into_iter().flat_map(worry).collect();
     shorten(&mut lines, MAX_WARNING_LINES, "all: gateway status", width);
     lines
 }
@@ -165,14 +165,14 @@ pub(super) fn trend_lines(
     for sign in trend_signs(cx.state, patient, span) {
         let points = points(trend, sign.quantity());
         let middles = middles(points);
-        let said = |value: f32| sign.said(value.into());
+        let format_value = |value: f32| sign.said(value.into());
         // Exclude the last point: it is incomplete and would differ between consoles.
         let whole = middles.split_last().map_or(&[][..], |(_, whole)| whole);
         // The label avoids "usual", which would make a deterioration look like the patient's baseline.
         let word = if typical_range(whole).is_some() { "mostly" } else { "so far" };
         let usual = typical_range(whole)
             .or_else(|| typical_range(&middles))
-            .map(|(low, high)| (said(low), said(high)));
+            .map(|(low, high)| (format_value(low), format_value(high)));
         let is_insecure =
             trend.signs.iter().any(|drawn| drawn.name == sign.quantity() && drawn.origin.is_some());
         let mark = if is_insecure { "~" } else { "" };
@@ -228,9 +228,9 @@ fn broadcast_lines(area: Rect, cx: Context<'_>) -> Vec<Line<'static>> {
             Span::raw(format!(" {progress}")),
         ]));
         if is_open {
-            let said = unread_recipients(state, state.unread(message, now.wall), width);
+            let text = unread_recipients(state, state.unread(message, now.wall), width);
             let before = vec![Span::styled("          unread: ", palette.warning())];
-            let mut unread = Row::after(before, said, palette.warning()).lines(width);
+            let mut unread = Row::after(before, text, palette.warning()).lines(width);
             shorten(&mut unread, most, "l: all", width);
             lines.extend(unread);
         }
@@ -245,16 +245,16 @@ fn unread_recipients<'a>(
     unread: impl Iterator<Item = (&'a PatientView, String)>,
     width: usize,
 ) -> String {
-    let mut said = String::new();
+    let mut text = String::new();
     for (patient, why) in unread {
-        if said.chars().count() > 2 * width {
+        if text.chars().count() > 2 * width {
             break;
         }
-        let comma = if said.is_empty() { "" } else { ", " };
+        let comma = if text.is_empty() { "" } else { ", " };
         let place = names::room(patient).map_or_else(String::new, |room| format!("{room}; "));
-        said += &format!("{comma}{} ({place}{why})", state.names.get(&patient.id));
+        text += &format!("{comma}{} ({place}{why})", state.names.get(&patient.id));
     }
-    said
+    text
 }
 
 /// Draws the event log, newest first, for one patient or the whole ward.
@@ -309,12 +309,12 @@ mod tests {
     fn unread_list_stops_after_two_lines() {
         let state = ward();
         // The iterator is infinite, so this returns only if the list is cut off.
-        let said = unread_recipients(
+        let text = unread_recipients(
             &state,
             std::iter::repeat_with(|| (&state.patients[0], "computer off".into())),
             80,
         );
-        assert!((160..200).contains(&said.len()), "{said}");
-        assert!(said.starts_with("P001 (computer off), P001"));
+        assert!((160..200).contains(&text.len()), "{text}");
+        assert!(text.starts_with("P001 (computer off), P001"));
     }
 }

@@ -202,13 +202,13 @@ fn draw_empty(frame: &mut Frame<'_>, area: Rect, state: &State) {
 }
 
 fn title(columns: &Columns, has_pulse: bool, has_spot: bool, width: u16) -> Line<'static> {
-    let mut said = format!("     {} ", pad("PATIENT", columns.name));
+    let mut text = format!("     {} ", pad("PATIENT", columns.name));
     if columns.room > 0 {
-        said += &format!("{} ", pad("ROOM", columns.room));
+        text += &format!("{} ", pad("ROOM", columns.room));
     }
     for sign in columns.signs {
         let is_skin = *sign == Sign::Temperature && columns.has_skin && !columns.has_body;
-        said += &format!("{:>width$} ", if is_skin { "SKIN" } else { sign.label() }, width = SIGN - 1);
+        text += &format!("{:>width$} ", if is_skin { "SKIN" } else { sign.label() }, width = SIGN - 1);
     }
     let optional = [
         (columns.has_pressure, "     BP "),
@@ -216,12 +216,12 @@ fn title(columns: &Columns, has_pulse: bool, has_spot: bool, width: u16) -> Line
         (columns.has_age, "  AGE "),
         (columns.has_anomaly, "ANOM "),
     ];
-    said.extend(optional.into_iter().filter_map(|(is_shown, heading)| is_shown.then_some(heading)));
+    text.extend(optional.into_iter().filter_map(|(is_shown, heading)| is_shown.then_some(heading)));
     if columns.has_trend {
-        said += &format!("{} BATTERY  ", pad("HR, LAST HOUR", TREND));
+        text += &format!("{} BATTERY  ", pad("HR, LAST HOUR", TREND));
     }
-    said += ALARMS_HEADING;
-    let room = usize::from(width).saturating_sub(said.len());
+    text += ALARMS_HEADING;
+    let room = usize::from(width).saturating_sub(text.len());
     let marks = [
         (has_pulse, PULSE),
         (columns.has_insecure, INSECURE),
@@ -232,7 +232,7 @@ fn title(columns: &Columns, has_pulse: bool, has_spot: bool, width: u16) -> Line
         marks.into_iter().filter(|(is_used, _)| *is_used).map(|(_, [long, short])| (long, short)).unzip();
     let first = |count| [&long, &short].map(|all| all.iter().take(count).copied().collect::<String>());
     let explained = (1..=long.len()).rev().flat_map(first).find(|way| way.len() <= room).unwrap_or_default();
-    Line::from(format!("{said}{explained:>room$}"))
+    Line::from(format!("{text}{explained:>room$}"))
 }
 
 fn line(
@@ -331,9 +331,9 @@ fn line(
     let first = first.max(host::text::columns(&tersely(words.iter().filter(|word| word.calls.is_some()))));
     let simulated = (columns.is_mixed && bed.is_simulated()).then_some("SIMULATED");
     let mut behind = String::new();
-    for said in simulated.into_iter().chain(bed.origin()) {
-        if first + behind.len() + 2 + said.len() <= room {
-            behind += &format!("  {said}");
+    for label in simulated.into_iter().chain(bed.origin()) {
+        if first + behind.len() + 2 + label.len() <= room {
+            behind += &format!("  {label}");
         }
     }
     let words = Span::styled(fitting(&words, room - behind.len()), style);
@@ -367,7 +367,7 @@ pub(super) fn fitting(words: &[BedLabel], width: usize) -> String {
         0 => [String::new(), String::new()],
         more => [format!("; {more} more{}", hidden(count)), format!(";+{more}{}", hidden(count))],
     };
-    let said = |count: usize, lasting: usize| {
+    let describe = |count: usize, lasting: usize| {
         let word = |(at, word): (usize, &BedLabel)| if at < lasting { word.short() } else { word.brief() };
         words.iter().enumerate().take(count).map(word).collect::<Vec<_>>().join("; ")
     };
@@ -379,7 +379,7 @@ pub(super) fn fitting(words: &[BedLabel], width: usize) -> String {
     let calling = words.iter().filter(|word| word.calls.is_some()).count();
     let ways = (1..=words.len()).rev().flat_map(|count| {
         let last = (calling > 1 && count <= calling).then(|| terse(count)).into_iter().flatten();
-        let texts = [count, 1, 0].map(|lasting| said(count, lasting)).into_iter().chain(last);
+        let texts = [count, 1, 0].map(|lasting| describe(count, lasting)).into_iter().chain(last);
         texts.flat_map(move |text| more(count).map(|more| text.clone() + &more))
     });
     let first = || {
@@ -387,7 +387,7 @@ pub(super) fn fitting(words: &[BedLabel], width: usize) -> String {
         cut(&words.first().map_or_else(String::new, BedLabel::least), width.saturating_sub(more.len()))
             + &more
     };
-    ways.into_iter().find(|said| columns(said) <= width).unwrap_or_else(first)
+    ways.into_iter().find(|message| columns(message) <= width).unwrap_or_else(first)
 }
 
 /// The page indicator: the range of visible beds, and the alarms of beds on other pages.
@@ -400,9 +400,9 @@ fn page_indicator(order: &[&PatientView], seen: &Range<usize>, width: u16, cx: C
     let mut spans = vec![Span::raw(format!(" {} to {} of {}  ", seen.start + 1, seen.end, order.len()))];
     if !alarms.is_empty() {
         let room = usize::from(width).saturating_sub(45);
-        let said = format!(" ALARM off screen (Tab): {} ", cut(&alarms.join(", "), room));
+        let text = format!(" ALARM off screen (Tab): {} ", cut(&alarms.join(", "), room));
         let worst = if of(Rank::High).next().is_some() { Priority::High } else { Priority::Medium };
-        spans.push(Span::styled(said, palette.highlight(worst)));
+        spans.push(Span::styled(text, palette.highlight(worst)));
     }
     match of(Rank::Low).count() {
         0 => {}

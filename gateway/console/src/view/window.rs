@@ -66,10 +66,10 @@ pub(super) fn dialog(
     frame: &mut Frame<'_>,
     room: WindowArea,
     title: &str,
-    said: &[Row],
+    rows: &[Row],
     first: usize,
 ) -> usize {
-    let longest = said.iter().map(Row::width).max().unwrap_or_default().max(columns(title));
+    let longest = rows.iter().map(Row::width).max().unwrap_or_default().max(columns(title));
     let width = cells(longest + 4).clamp(44, 84).min(room.whole.width);
     let inner = usize::from(width.saturating_sub(4));
     // Move a long title into the body, because truncating it would hide the question.
@@ -78,7 +78,7 @@ pub(super) fn dialog(
     } else {
         (title, Vec::new())
     };
-    let lines: Vec<Line<'_>> = above.iter().chain(said).flat_map(|row| row.lines(inner)).collect();
+    let lines: Vec<Line<'_>> = above.iter().chain(rows).flat_map(|row| row.lines(inner)).collect();
     // Add vertical padding only if the content still fits.
     let air = u16::from(cells(lines.len() + 4) <= room.whole.height);
     let place = room.for_dialog(width, cells(lines.len() + 2).saturating_add(2 * air));
@@ -104,8 +104,8 @@ fn window(
         block = block.title(Span::styled(format!(" {title} "), strong()));
     }
     if last > 0 {
-        let said = format!(" line {} of {total} ", first + room);
-        block = block.title_bottom(Line::styled(said, Style::new()).alignment(Alignment::Right));
+        let text = format!(" line {} of {total} ", first + room);
+        block = block.title_bottom(Line::styled(text, Style::new()).alignment(Alignment::Right));
     }
     frame.render_widget(Clear, place);
     frame.render_widget(Paragraph::new(lines).scroll((cells(first), 0)).block(block), place);

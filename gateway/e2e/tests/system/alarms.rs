@@ -57,10 +57,10 @@ fn alarm_escalation_and_owner_survive_a_crash() {
     ward.crash_and_restart();
     assert_eq!((&alarm(&ward)["owner"], &alarm(&ward)["state"]), (&json!("Bob"), &json!("ack")));
 
-    let told = ward.cli_json(&["alarm", "show", &number]);
+    let details = ward.cli_json(&["alarm", "show", &number]);
     let steps: Vec<&str> =
-        told["history"].as_array().unwrap().iter().map(|step| step["step"].as_str().unwrap()).collect();
-    assert_eq!(steps, ["began", "call", "passed", "call", "resumed", "call"], "{told}");
+        details["history"].as_array().unwrap().iter().map(|step| step["step"].as_str().unwrap()).collect();
+    assert_eq!(steps, ["began", "call", "passed", "call", "resumed", "call"], "{details}");
 }
 
 #[test]

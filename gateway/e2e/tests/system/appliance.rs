@@ -100,9 +100,9 @@ fn passphrase_on(label: &Path) -> String {
 fn passphrase_of(ward: &Ward) -> String {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("label.svg");
-    let said = ward.cli_json(&["label", file.to_str().unwrap()]);
+    let output = ward.cli_json(&["label", file.to_str().unwrap()]);
     let passphrase = passphrase_on(&file);
-    assert!(!said.to_string().contains(&passphrase));
+    assert!(!output.to_string().contains(&passphrase));
     passphrase
 }
 
@@ -144,7 +144,7 @@ fn appliance_joins_network_without_leaking_passphrases() {
     ward.gateway().wait(&joined(&name));
     assert!(phone.page_is_closed());
 
-    let answers = ["status", "journal", "hotspot"].map(|verb| ward.cli(&[verb, "--json"]));
+    let answers = ["status", "journal", "hotspot"].map(|command| ward.cli(&[command, "--json"]));
     let kept = read_private_file(&ward.folder().join("hotspot/network"));
     let all = format!("{open} {page} {answers:?} {kept} {:?}", ward.take_gateway().kill());
     assert!(!all.contains(&label) && !all.contains(&secret));
@@ -288,8 +288,8 @@ fn wearable_joins_newest_network_until_factory_reset() {
         wearable.wait(&joined(name));
     };
     let restarted = |wearable: Program, more: &[&str]| {
-        let said = format!("{:?}", wearable.kill());
-        assert!(!said.contains(&label) && !said.contains("horse"));
+        let output = format!("{:?}", wearable.kill());
+        assert!(!output.contains(&label) && !output.contains("horse"));
         ward.wearable("SN-1", &[&["--button"], more].concat())
     };
     let wearable = ward.wearable("SN-1", &["--button"]);

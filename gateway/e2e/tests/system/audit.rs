@@ -30,9 +30,9 @@ fn read_by_ann() -> (Ward, Program, u64) {
     ward.wait_for_journal(&json!({"event": "read", "patient": "P002"}));
     let rows = ward.cli_json(&["audit", "list", "--patient", "P001", "--person", "Ann"]);
     assert_eq!(rows.as_array().unwrap().len(), 1, "a repeated read must not add a row: {rows}");
-    let told = patient_audit(&ward);
-    told.assert_exit(0, &[]);
-    let own = &told.json()["rows"];
+    let output = patient_audit(&ward);
+    output.assert_exit(0, &[]);
+    let own = &output.json()["rows"];
     assert!(
         json_includes(
             &own[0],
@@ -40,7 +40,7 @@ fn read_by_ann() -> (Ward, Program, u64) {
         ),
         "{own}"
     );
-    assert!(!told.text().contains("P002"), "{told:?}");
+    assert!(!output.text().contains("P002"), "{output:?}");
     (ward, patient, rows[0]["n"].as_u64().unwrap())
 }
 
@@ -93,18 +93,18 @@ fn rebuild(db: &Connection) {
 
 #[track_caller]
 fn verify_findings(ward: &Ward, more: &[&str], code: i32) -> Value {
-    let said = ward.cli(&[&["audit", "verify", "--json"], more].concat());
-    said.assert_exit(code, &[]);
-    said.json()["findings"].clone()
+    let output = ward.cli(&[&["audit", "verify", "--json"], more].concat());
+    output.assert_exit(code, &[]);
+    output.json()["findings"].clone()
 }
 
 #[track_caller]
 fn assert_patient_detects_change(ward: &Ward, n: u64) {
-    let told = patient_audit(ward);
-    told.assert_exit(1, &[]);
-    let findings = told.json()["findings"].as_array().unwrap();
+    let output = patient_audit(ward);
+    output.assert_exit(1, &[]);
+    let findings = output.json()["findings"].as_array().unwrap();
     let wanted = json!({"n": n, "what": "changed", "was": {"who": "Ann (doctor)"}});
-    assert!(findings.len() == 1 && json_includes(&findings[0], &wanted), "{told:?}");
+    assert!(findings.len() == 1 && json_includes(&findings[0], &wanted), "{output:?}");
 }
 
 #[test]
@@ -120,8 +120,8 @@ fn modified_row_is_detected_online_and_offline() {
     ward.start();
     assert_eq!(verify_findings(&ward, &[], 1), changed);
     assert_patient_detects_change(&ward, n);
-    let said = ward.spot.run("patient", &["audit"]).text();
-    assert!(said.contains(&format!("Entry {n} was CHANGED")), "{said}");
+    let output = ward.spot.run("patient", &["audit"]).text();
+    assert!(output.contains(&format!("Entry {n} was CHANGED")), "{output}");
     // The patient app shows the finding that `patient audit` stored.
     let screen = Program::interactive(ward.spot.command("patient", &["--plain"]));
     screen.wait_for("the alarm", |line| line.as_str().is_some_and(|line| line.contains("WAS CHANGED")));
@@ -185,10 +185,10 @@ fn restore_is_not_reported_as_tampering() {
 
     patient.wait(&json!({"event": "audit", "verdict": "restored", "named": [last]}));
     assert!(patient.all(&json!({"verdict": "altered"})).is_empty());
-    let told = patient_audit(&ward);
-    told.assert_exit(3, &[]);
+    let output = patient_audit(&ward);
+    output.assert_exit(3, &[]);
     assert_eq!(
-        (&told.json()["rows"][0]["n"], &told.json()["findings"][0]["what"]),
+        (&output.json()["rows"][0]["n"], &output.json()["findings"][0]["what"]),
         (&json!(n), &json!("lost"))
     );
     let printed = ward.spot.run("patient", &["audit", "--id", "P001"]).text();
@@ -196,8 +196,8 @@ fn restore_is_not_reported_as_tampering() {
     ward.gateway().wait(&json!({"event": "audit", "step": "disputed", "restored": true}));
     assert_eq!(ward.cli_json(&["status"])["audit_disputed"], Value::Null);
     assert_eq!(verify_findings(&ward, &[], 0), json!([]));
-    for verb in [["audit", "verify"], ["audit", "list"], ["journal", "--verify"]] {
-        assert!(ward.cli(&verb).text().contains("RESTORED from a copy"));
+    for command in [["audit", "verify"], ["audit", "list"], ["journal", "--verify"]] {
+        assert!(ward.cli(&command).text().contains("RESTORED from a copy"));
     }
     assert_eq!(verify_findings(&ward, &["--against", &kept], 3)[0]["what"], "lost");
     // Comparing two exports gives the same finding, once the journal has regrown past its former length.
@@ -208,9 +208,12 @@ fn restore_is_not_reported_as_tampering() {
     let since = format!("{kept}.since");
     ward.cli_json(&["audit", "export", "--out", &since]);
     assert_eq!(verify_offline(&since, &[]).json()["restores"].as_array().unwrap().len(), 1);
-    for verb in ["verify", "list"] {
+    for command in ["verify", "list"] {
         assert!(
-            TestHost::new().run("gateway", &["audit", verb, &since]).text().contains("RESTORED from a copy")
+            TestHost::new()
+                .run("gateway", &["audit", command, &since])
+                .text()
+                .contains("RESTORED from a copy")
         );
     }
     let compared = verify_offline(&since, &["--against", &kept]);
@@ -250,8 +253,8 @@ fn archived_rows_remain_verifiable() {
     ward.cli_json(&["clinic", "--name", "Clinic West"]);
     let remove = ["audit", "export", "--until", "2999-01-01", "--remove", "--out"];
     ward.cli(&[&remove[..], &[&early]].concat()).assert_exit(1, &["slow", "--even-unread"]);
-    let told = ward.cli_json(&[&remove[..], &[&file, "--even-unread"]].concat());
-    assert!(told["removed"] == true && told["head"]["size"].as_u64().unwrap() > n, "{told}");
+    let output = ward.cli_json(&[&remove[..], &[&file, "--even-unread"]].concat());
+    assert!(output["removed"] == true && output["head"]["size"].as_u64().unwrap() > n, "{output}");
     assert_eq!(ward.cli_json(&["audit", "list", "--person", "Ann"]), json!([]));
     ward.crash_and_restart();
     ward.cli(&["journal", "--verify"]).assert_exit(0, &[]);
@@ -284,9 +287,9 @@ fn archived_rows_remain_verifiable() {
     verify_offline(&file, &["--against", &next]).assert_exit(1, &["the later file first"]);
     fs::write(&file, fs::read_to_string(&file).unwrap().replace("Ann", "Bob")).unwrap();
     listed(&[]).assert_exit(1, &["NOT PROVED"]);
-    let told = patient_audit(&ward);
-    told.assert_exit(0, &[]);
-    assert_eq!(told.json()["rows"][0]["n"], n);
+    let output = patient_audit(&ward);
+    output.assert_exit(0, &[]);
+    assert_eq!(output.json()["rows"][0]["n"], n);
 }
 
 #[test]
@@ -297,13 +300,13 @@ fn patient_audit_shows_who_viewed_the_ecg() {
     more_acknowledgements(&wearable, 1);
     ward.cli(&["waveform", "--wearable", "W1", "--signal", "ecg", "--seconds", "1"]);
     ward.wait_for_journal(&json!({"event": "waveform_asked"}));
-    let told = patient_audit(&ward);
-    assert_eq!(told.text().matches("watched your ECG").count(), 1, "{told:?}");
+    let output = patient_audit(&ward);
+    assert_eq!(output.text().matches("watched your ECG").count(), 1, "{output:?}");
     // After discharge the access log stays readable, and the message gives discharge as a likely cause.
     end(patient);
     ward.cli_json(&["patient", "discharge", "P001", "--yes"]);
-    let told = ward.spot.run("patient", &["audit", "--id", "P001"]);
-    assert!(told.text().contains("watched your ECG") && told.text().contains("discharge"), "{told:?}");
+    let output = ward.spot.run("patient", &["audit", "--id", "P001"]);
+    assert!(output.text().contains("watched your ECG") && output.text().contains("discharge"), "{output:?}");
 }
 
 #[test]

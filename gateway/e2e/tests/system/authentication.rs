@@ -15,16 +15,16 @@ fn wrong_doctor_id_is_refused_and_nothing_is_stored() {
     let code = ward.code(&["--patient", "P001"]);
     let elsewhere = TestHost::new();
     let line = ["--id", "P001", "--doctor_id", "D002", "--gateway", &ward.patients, "--headless"];
-    let said = elsewhere.run("patient", &[&line[..], &["--pair", &code]].concat());
-    said.assert_exit(78, &["belongs to D001, not to D002. Nothing was stored."]);
+    let output = elsewhere.run("patient", &[&line[..], &["--pair", &code]].concat());
+    output.assert_exit(78, &["belongs to D001, not to D002. Nothing was stored."]);
     assert!(!elsewhere.path().join("patient-P001/identity.json").exists());
     assert_eq!(ward.cli_json(&["patients"]), json!([]), "a client that never logged in must not be paired");
 
     let patient = ward.pair("P001", &[]);
     patient.signal("TERM");
     patient.end().assert_exit(0, &[]);
-    let said = ward.spot.run("patient", &line);
-    said.assert_exit(
+    let output = ward.spot.run("patient", &line);
+    output.assert_exit(
         78,
         &["P001 on this computer is paired with D001's gateway, not with D002's. Check --doctor_id"],
     );
@@ -33,14 +33,14 @@ fn wrong_doctor_id_is_refused_and_nothing_is_stored() {
 #[test]
 fn unpaired_clients_explain_how_to_pair() {
     let ward = Ward::open();
-    let said = ward.patient("P001", &[]).end();
-    said.assert_exit(
+    let output = ward.patient("P001", &[]).end();
+    output.assert_exit(
         78,
         &["This computer is not paired with D001's gateway", "gateway pair --patient P001", "--pair CODE"],
     );
     assert!(!ward.spot.path().join("patient-P001").exists(), "nothing is left behind");
-    let said = ward.wearable("W1", &[]).end();
-    said.assert_exit(78, &["not paired yet", "--pair CODE", "--show-code"]);
+    let output = ward.wearable("W1", &[]).end();
+    output.assert_exit(78, &["not paired yet", "--pair CODE", "--show-code"]);
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn clients_send_nothing_to_an_impostor_gateway() {
     wearable.signal("TERM");
     wearable.end().assert_exit(0, &[]);
 
-    let ask = |verb: &str| stranger.run("gateway", &[verb, "--json"]).json().clone();
+    let ask = |command: &str| stranger.run("gateway", &[command, "--json"]).json().clone();
     let status = ask("status");
     assert_ne!(status["gateway"], own["gateway"]);
     for id in [&status, &own].map(|status| status["gateway"].as_str().unwrap()) {
@@ -120,9 +120,9 @@ fn revoked_patient_is_disconnected_and_gets_no_alerts() {
     let (exit, report) = ward.alert(&["For those who belong here"]);
     assert_eq!((exit, &report["recipients"], &report["decrypted"]), (0, &json!(1), &json!(1)));
     stays.wait(&json!({"event": "alert", "text": "For those who belong here"}));
-    let said = goes.end();
-    said.assert_exit(78, &["The clinic has removed this computer's access", "gateway pair --patient P002"]);
-    assert!(said.lines.iter().all(|line| line["event"] != "alert"), "{said:?}");
+    let output = goes.end();
+    output.assert_exit(78, &["The clinic has removed this computer's access", "gateway pair --patient P002"]);
+    assert!(output.lines.iter().all(|line| line["event"] != "alert"), "{output:?}");
     ward.cli(&["revoke", "--patient", "P002"]).assert_exit(1, &["no patient called P002 is paired"]);
 }
 
@@ -142,11 +142,11 @@ fn revoked_wearable_exits_and_keeps_its_samples() {
     wearable.end().assert_exit(78, &["has revoked this wearable", "The samples taken so far are kept."]);
     assert_eq!(ward.cli_json(&["wearables"]), json!([]));
     ward.cli_json(&["patient", "add", "New", "--patient", "P777"]);
-    for (list, said) in
+    for (list, expected) in
         [("wearables", "without a device: P001, P777"), ("patients", "nothing is paired: P777")]
     {
         let listed = ward.cli(&[list]).text();
-        assert!(listed.contains(said), "{listed}");
+        assert!(listed.contains(expected), "{listed}");
     }
     ward.wearable("Watch", &[]).end().assert_exit(78, &["not paired yet"]);
     // A refusal outside a session is unauthenticated, so the wearable keeps running.

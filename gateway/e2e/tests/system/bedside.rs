@@ -126,7 +126,7 @@ fn simulator_bounds_its_backlog_and_runs_10000_monitors() {
 fn peer(site: &BrokerSetup, role: &str) -> Option<Program> {
     let python = std::env::var("VITALWARD_PYTHON").unwrap_or_else(|_| "python3".into());
     let imports = Command::new(&python).args(["-c", "import ascon, paho.mqtt.enums"]).output();
-    if !imports.is_ok_and(|said| said.status.success()) {
+    if !imports.is_ok_and(|output| output.status.success()) {
         eprintln!(
             "SKIP: {python} cannot import ascon and paho-mqtt 2: pip install ascon==0.0.9 paho-mqtt==2.2.0"
         );

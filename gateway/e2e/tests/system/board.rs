@@ -123,8 +123,8 @@ impl Board {
         }
     }
 
-    fn execute(&mut self, verb: &str, arguments: &Value) {
-        let request = json!({"execute": verb, "arguments": arguments});
+    fn execute(&mut self, command: &str, arguments: &Value) {
+        let request = json!({"execute": command, "arguments": arguments});
         self.hands.write_all(format!("{request}\n").as_bytes()).unwrap();
         self.answer("return");
     }

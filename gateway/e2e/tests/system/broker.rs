@@ -36,8 +36,8 @@ fn broker_requires_tls_1_2_and_clients_verify_its_ca() {
         ));
     }
     for (flag, version) in [("", "New, TLSv1.3"), ("-tls1_2", "New, TLSv1.2")] {
-        let said = site.run_ok(&format!("{S_CLIENT} {flag}")).text();
-        assert!(said.contains(version) && said.contains("Verify return code: 0 (ok)"), "{said}");
+        let output = site.run_ok(&format!("{S_CLIENT} {flag}")).text();
+        assert!(output.contains(version) && output.contains("Verify return code: 0 (ok)"), "{output}");
     }
     // At its default security level, OpenSSL would reject TLS 1.1 before the broker could.
     site.run(&format!("{S_CLIENT} -tls1_1 -cipher ALL:@SECLEVEL=0"))
@@ -192,8 +192,8 @@ fn repeated_setup_keeps_secrets_and_renews_certificates() {
     let files =
         |site: &BrokerSetup| secrets.iter().chain(&others).map(|name| site.read(name)).collect::<Vec<_>>();
     let renewed = |site: &BrokerSetup, flags: &str| {
-        let said = site.run_ok(&format!("gateway broker setup DIR --json {flags}"));
-        [0, 1].map(|n| said.json()["certificates"][n]["is_new"] == true)
+        let output = site.run_ok(&format!("gateway broker setup DIR --json {flags}"));
+        [0, 1].map(|n| output.json()["certificates"][n]["is_new"] == true)
     };
     let (before, clock) = (files(&site), AdjustableClock::new());
     assert_eq!(renewed(&site, ""), [false, false]);

@@ -10,8 +10,8 @@ use crate::{
 /// Runs a `wearable ctl` command and asserts that it succeeds.
 #[track_caller]
 fn ctl(ward: &Ward, name: &str, words: &str) {
-    let said = try_ctl(ward, name, words);
-    assert_eq!(said.code, Some(0), "{words}: {said:?}");
+    let output = try_ctl(ward, name, words);
+    assert_eq!(output.code, Some(0), "{words}: {output:?}");
 }
 
 fn try_ctl(ward: &Ward, name: &str, words: &str) -> ProgramOutput {
@@ -42,10 +42,10 @@ fn holding_the_button_shows_a_working_pairing_code() {
     let _patient = ward.pair("P001", &[]);
     let wearable = unpaired(&ward, "W1");
     assert_eq!(status(&ward, "W1")["mode"], "Unprovisioned");
-    let said = ward.spot.run("wearable", &["press", "--name", "W1", "--hold", "2.1"]).text();
+    let output = ward.spot.run("wearable", &["press", "--name", "W1", "--hold", "2.1"]).text();
     wearable.wait(&json!({"event": "mode", "from": "Unprovisioned", "to": "PairingOpen"}));
     let code = wearable.wait(&json!({"event": "code"}))["code"].as_str().unwrap().to_owned();
-    assert!(said.starts_with("done") && said.ends_with(&code), "{said}");
+    assert!(output.starts_with("done") && output.ends_with(&code), "{output}");
     assert_eq!(status(&ward, "W1")["code"], code);
     ward.cli_json(&["pair", "--wearable", "--patient", "P001", "--code", &code]);
     wearable.wait(&json!({"event": "mode", "from": "PairingOpen", "to": "Validating"}));
@@ -123,10 +123,10 @@ fn offline_samples_are_delivered_in_order() {
     let _patient = ward.pair("P001", &[]);
     // The network is off from second 60 to 180.
     let limits = ["--scenario", "offline", "--speed", "60", "--samples", "240"];
-    let said = ward.pair_wearable("W1", "P001", &limits).end();
-    said.assert_exit(0, &[]);
+    let output = ward.pair_wearable("W1", "P001", &limits).end();
+    output.assert_exit(0, &[]);
     for words in ["network off", "network on"] {
-        assert!(said.lines.iter().any(|line| line["what"] == words), "{said:?}");
+        assert!(output.lines.iter().any(|line| line["what"] == words), "{output:?}");
     }
     let stored = vitals(&ward);
     assert_eq!(has_no_gap(&stored), 240);
@@ -149,8 +149,8 @@ fn power_cuts_during_writes_lose_no_stored_samples() {
     ctl(&ward, "W1", "reboot");
     wearable.wait(&json!({"event": "boot", "reason": "reboot"}));
     ctl(&ward, "W1", "finish");
-    let said = wearable.end();
-    said.assert_exit(0, &[]);
+    let output = wearable.end();
+    output.assert_exit(0, &[]);
     let mut stored = numbers(&vitals(&ward));
     assert!(
         stored.is_sorted_by(|newer, older| newer > older),
@@ -159,23 +159,25 @@ fn power_cuts_during_writes_lose_no_stored_samples() {
     stored.reverse();
     // Sequence numbers skipped after a power cut are reported as gaps. Each cut may also lose the one sample that was
     // being written.
-    let told = |number: u64| {
-        let mut gaps = said.lines.iter().filter(|line| line["event"] == "gap" && line["reason"] == "restart");
+    let is_in_gap = |number: u64| {
+        let mut gaps =
+            output.lines.iter().filter(|line| line["event"] == "gap" && line["reason"] == "restart");
         gaps.any(|gap| (gap["first"].as_u64()..=gap["last"].as_u64()).contains(&Some(number)))
     };
-    let missing = (1..=*stored.last().unwrap()).filter(|n| stored.binary_search(n).is_err() && !told(*n));
-    assert!(missing.clone().count() <= 4, "{:?}: {:#?}", missing.collect::<Vec<_>>(), said.lines);
+    let missing =
+        (1..=*stored.last().unwrap()).filter(|n| stored.binary_search(n).is_err() && !is_in_gap(*n));
+    assert!(missing.clone().count() <= 4, "{:?}: {:#?}", missing.collect::<Vec<_>>(), output.lines);
 }
 
 #[test]
 fn nineteen_samples_a_second_are_all_acknowledged() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
-    let said = ward.pair_wearable("W1", "P001", &["--speed", "19", "--samples", "95"]).end();
-    said.assert_exit(0, &[]);
+    let output = ward.pair_wearable("W1", "P001", &["--speed", "19", "--samples", "95"]).end();
+    output.assert_exit(0, &[]);
     assert!(
-        said.lines.iter().all(|line| line["event"] != "gap" && line["event"] != "disconnected"),
-        "{said:?}"
+        output.lines.iter().all(|line| line["event"] != "gap" && line["event"] != "disconnected"),
+        "{output:?}"
     );
     assert_eq!(has_no_gap(&vitals(&ward)), 95);
 }
@@ -247,18 +249,21 @@ fn fleet_pairs_once_and_delivers_all_samples() {
     };
     let codes = codes.display().to_string();
     for more in [&["--codes", &codes][..], &[]] {
-        let said = fleet("5", more);
-        said.assert_exit(0, &[]);
-        let told = said.json();
+        let output = fleet("5", more);
+        output.assert_exit(0, &[]);
+        let report = output.json();
         assert_eq!(
-            (&told["paired"], &told["lost"], &told["waiting"]),
+            (&report["paired"], &report["lost"], &report["waiting"]),
             (&json!(5), &json!(0), &json!(0)),
-            "{told}"
+            "{report}"
         );
-        assert!(told["acknowledged"].as_u64() >= Some(5) && told["acknowledged"] == told["taken"], "{told}");
+        assert!(
+            report["acknowledged"].as_u64() >= Some(5) && report["acknowledged"] == report["taken"],
+            "{report}"
+        );
     }
-    let told = fleet("6", &[]);
-    told.assert_exit(3, &[]);
-    assert!(told.json()["trouble"].as_str().unwrap().contains("no code is left"), "{told:?}");
+    let report = fleet("6", &[]);
+    report.assert_exit(3, &[]);
+    assert!(report.json()["trouble"].as_str().unwrap().contains("no code is left"), "{report:?}");
     assert_eq!(ward.cli_json(&["wearables"]).as_array().unwrap().len(), 5);
 }

@@ -53,15 +53,15 @@ fn c_device_pairs_uploads_and_continues_after_restart() {
 
     ward.spot.run(device, &[host, port, storage]).assert_exit(1, &["it is not paired"]);
     let code = ward.code(&["--wearable", "--patient", "P001"]);
-    let said = ward.spot.run(device, &[host, port, storage, &code]);
-    said.assert_exit(0, &[]);
+    let output = ward.spot.run(device, &[host, port, storage, &code]);
+    output.assert_exit(0, &[]);
     for part in [
         "paired with D001",
         "logged in at D001",
         "acknowledged up to sample 10",
         "all 10 SIMULATED samples up to number 10 are acknowledged",
     ] {
-        assert!(said.text().contains(part), "{part}: {said:?}");
+        assert!(output.text().contains(part), "{part}: {output:?}");
     }
     let vitals = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100"]);
     assert_eq!(has_no_gap(&vitals), 10);
@@ -71,9 +71,9 @@ fn c_device_pairs_uploads_and_continues_after_restart() {
         "the reason for a missing value must be stored: {vitals}"
     );
 
-    let said = ward.spot.run(device, &[host, port, storage]);
-    said.assert_exit(0, &[]);
-    assert!(said.text().contains("up to number 20"), "{said:?}");
+    let output = ward.spot.run(device, &[host, port, storage]);
+    output.assert_exit(0, &[]);
+    assert!(output.text().contains("up to number 20"), "{output:?}");
     let vitals = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100"]);
     assert_eq!(has_no_gap(&vitals), 20, "sequence numbers must not be reused");
 }
@@ -122,7 +122,7 @@ fn check_device_passes_c_example_and_stops_when_it_exits() {
     }
     device.signal("TERM");
     device.end().assert_exit(0, &[]);
-    let said = checking.end();
-    assert_eq!(said.code, Some(1), "{said:?}");
-    assert!(said.lines.last().unwrap()["not_played"].as_u64() > Some(0), "{said:?}");
+    let output = checking.end();
+    assert_eq!(output.code, Some(1), "{output:?}");
+    assert!(output.lines.last().unwrap()["not_played"].as_u64() > Some(0), "{output:?}");
 }

@@ -54,8 +54,8 @@ fn south_misbehaves(region: &Region, north: &Clinic) {
     late.samples[0].patient = "P009".parse().unwrap();
     late.samples[1].received.0 -= 400 * 86_400_000;
     late.samples[1].sample.taken.wall = None;
-    let happening = json!({"event": "patient_erased", "patient": "P009"}).to_string();
-    let rows = vec![Row { n: 1, time: batch.made, happening }];
+    let event = json!({"event": "patient_erased", "patient": "P009"}).to_string();
+    let rows = vec![Row { n: 1, time: batch.made, happening: event }];
     let erasure = region::Batch {
         rows,
         until: PerStream { samples: 0, journal: 1 },
@@ -164,13 +164,13 @@ fn wrong_clinic_clock_is_reported_and_loses_no_records() {
     region.spot = region.spot.with(&centres);
     region.restart_with("");
     let mut north = region.north(TestHost::new().with(&clinics));
-    for (days, said) in [(30, "d ahead of"), (-800, "d behind")] {
+    for (days, expected) in [(30, "d ahead of"), (-800, "d behind")] {
         clinics.set(days * 86_400, 0);
         north.sends_while(|| {});
         region.assert_received_once(&north, &format!("a clock is off by {days} days"));
         let clinic: Value = north.until("the central server reports the clock offset", || {
             Some(region.status()["clinics"][0].clone())
-                .filter(|clinic| clinic["worries"].to_string().contains(said))
+                .filter(|clinic| clinic["worries"].to_string().contains(expected))
         });
         assert_eq!(clinic["silent"], false);
     }

@@ -156,10 +156,10 @@ fn records_arrive_once_after_a_network_partition() {
         inside
             .arg(std::env::current_exe().unwrap())
             .args(["--exact", std::thread::current().name().unwrap()]);
-        let said = inside.env(INSIDE, "1").env("VITALWARD_PROGRAMS", path_of("")).output().unwrap();
-        let [out, err] = [said.stdout, said.stderr].map(|text| String::from_utf8(text).unwrap());
+        let output = inside.env(INSIDE, "1").env("VITALWARD_PROGRAMS", path_of("")).output().unwrap();
+        let [out, err] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
         print_uncaptured(err.trim_end());
-        assert!(said.status.success() && out.contains("1 passed"), "{out}");
+        assert!(output.status.success() && out.contains("1 passed"), "{out}");
     }
 }
 

@@ -155,15 +155,15 @@ fn quiet_hours_suppress_ntfy_until_on_duty() {
     let phone = subscribe(&spot, &url, &topic);
     let message = json!({"event": "message"});
     let token = ward.cli_json(&["token", "create", "--role", "nurse", "--expires", "1h"]);
-    for (verb, code) in [
+    for (arguments, code) in [
         (&["channel", "list"][..], 0),
         (&["channel", "add", "Ann", "ntfy"], 1),
         (&["quiet", "Ann", "0-24"], 1),
     ] {
-        let mut command = ward.spot.command("gateway", verb);
+        let mut command = ward.spot.command("gateway", arguments);
         command.env("VITALWARD_TOKEN", token["token"].as_str().unwrap());
-        let said = Program::start(command, None).end();
-        assert!(said.code == Some(code) && !said.text().contains(topic.as_str().unwrap()), "{said:?}");
+        let output = Program::start(command, None).end();
+        assert!(output.code == Some(code) && !output.text().contains(topic.as_str().unwrap()), "{output:?}");
     }
     assert_eq!(ward.cli_json(&["quiet", "Ann", "0-24"])["now"], true);
     let _wearable = admit_with_wearable(&ward);
@@ -264,7 +264,7 @@ fn alarm_email_uses_starttls_and_a_password() {
 fn invalid_channel_settings_are_refused_without_leaks() {
     let (spot, server) = (TestHost::new(), MockServer::start(handle_webhook));
     let url = &server.url;
-    for (text, said) in [
+    for (text, expected) in [
         (format!("[telegram]\napi = '{url}'\ntoken = '{SECRET}'"), "token_file"),
         (format!("[telegram]\napi = '{url}'\ntoken_file = '{SECRET}'"), "cannot read the file"),
         (
@@ -279,7 +279,7 @@ fn invalid_channel_settings_are_refused_without_leaks() {
         let line =
             ["--id", "D001", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
         let ended = spot.run("gateway", &[&line[..], &["--config", &settings(&spot, &text)]].concat());
-        ended.assert_exit(78, &[said]);
+        ended.assert_exit(78, &[expected]);
         assert!(!ended.err.contains(SECRET), "{ended:?}");
     }
 }

@@ -68,8 +68,8 @@ fn vitals_recover_quickly_after_a_gateway_clock_change() {
     wait_for_current_vitals(&ward, &wearable);
     for by in [-90, 3_600, 0] {
         clock.set(by, 0);
-        let is_told = |bed: Value| bed["clock_was_set"] == true;
-        assert!((0..1_000).any(|_| is_told(bed(&ward))), "the clock change of {by} s was not reported");
+        let was_clock_set = |bed: Value| bed["clock_was_set"] == true;
+        assert!((0..1_000).any(|_| was_clock_set(bed(&ward))), "the clock change of {by} s was not reported");
         let acknowledged = || wearable.all(&json!({"event": "acknowledged"})).len();
         let before = acknowledged();
         let offset = |sample: &Value| {
@@ -186,8 +186,8 @@ fn gateway_with_wrong_clock_warns_and_delivers_alerts() {
     }
     let (exit, report) = ward.alert(&["Leave the building"]);
     assert_eq!((exit, &report["decrypted"]), (0, &json!(2)), "{report:#}");
-    let is_wrong = |said: &Value| {
-        said["gateway_clock_ahead_ms"].as_i64().is_some_and(|ahead| (ahead + 10_800_000).abs() < 5_000)
+    let is_wrong = |status: &Value| {
+        status["gateway_clock_ahead_ms"].as_i64().is_some_and(|ahead| (ahead + 10_800_000).abs() < 5_000)
     };
     assert!(is_wrong(&report) && is_wrong(&ward.cli_json(&["status"])), "{report:#}");
 }

@@ -35,8 +35,8 @@ fn wait_for_fresh_vitals(ward: &Ward, before: Tiles, old: Tiles) -> Tiles {
 /// Asserts that an alert reaches all patients although the full disk cannot store it.
 fn assert_alert_reaches_all(ward: &Ward, text: &str) {
     let (exit, report) = ward.alert(&[text]);
-    let said = (exit, &report["decrypted"], &report["recorded"]);
-    assert_eq!(said, (0, &json!(BEDS.len()), &json!(false)), "{report:#}");
+    let actual = (exit, &report["decrypted"], &report["recorded"]);
+    assert_eq!(actual, (0, &json!(BEDS.len()), &json!(false)), "{report:#}");
 }
 
 #[test]

@@ -116,10 +116,10 @@ fn vitals_and_broadcast_receipts_have_the_expected_fields() {
     assert_eq!(ward.cli_json(&["refusals"]), json!([]));
 
     // The text output shows the same data.
-    let said = ward.cli(&["alerts"]).text();
-    assert!(said.contains("1 of 1 have read it"), "{said}");
-    let said = ward.cli(&["patients"]).text();
-    assert!(said.contains("P001") && said.contains("SIMULATED"), "{said}");
+    let output = ward.cli(&["alerts"]).text();
+    assert!(output.contains("1 of 1 have read it"), "{output}");
+    let output = ward.cli(&["patients"]).text();
+    assert!(output.contains("P001") && output.contains("SIMULATED"), "{output}");
 }
 
 #[test]
@@ -140,9 +140,9 @@ fn exit_status_reflects_delivery_and_usage_errors() {
     assert!(reason.starts_with("not connected since 20"), "{reason}");
     present.wait(&json!({"event": "alert", "text": "Fire"}));
 
-    let said = ward.cli(&["alert", "Only you", "--to", "P001", "--yes"]);
-    assert_eq!(said.code, Some(0));
-    assert!(said.text().contains("it has reached 1"), "{said:?}");
+    let output = ward.cli(&["alert", "Only you", "--to", "P001", "--yes"]);
+    assert_eq!(output.code, Some(0));
+    assert!(output.text().contains("it has reached 1"), "{output:?}");
     ward.cli(&["alert", "x", "--to", "P001,P009", "--yes"]).assert_exit(1, &["unknown patients: P009"]);
     ward.cli(&["alert", "", "--yes"]).assert_exit(64, &["the alert text must be 1 to"]);
     ward.cli(&["alert", &"x".repeat(5_000), "--yes"]).assert_exit(64, &["the alert text must be 1 to"]);
@@ -160,34 +160,34 @@ fn unwritable_output_is_an_error() {
     let patient = ward.pair("P001", &[]);
     let folder = ward.folder();
     let folder = folder.to_str().unwrap();
-    let verbs: [&[&str]; 4] = [
+    let commands: [&[&str]; 4] = [
         &["status", "--data-dir", folder],
         &["vitals", "--patient", "P001", "--data-dir", folder],
         &["alert", "Fire", "--yes", "--data-dir", folder],
         &["selftest"],
     ];
-    let onto = |file: &str, verb: &[&str]| {
+    let onto = |file: &str, arguments: &[&str]| {
         let line = ["-c", &format!("exec \"$0\" \"$@\" >{file}"), &path_of("gateway").display().to_string()]
             .map(str::to_owned);
-        let line: Vec<&str> = line.iter().map(String::as_str).chain(verb.iter().copied()).collect();
+        let line: Vec<&str> = line.iter().map(String::as_str).chain(arguments.iter().copied()).collect();
         ward.spot.run("sh", &line)
     };
-    for (verb, exit) in verbs.into_iter().zip([3, 1, 3, 1]) {
-        onto("/dev/full", verb)
+    for (arguments, exit) in commands.into_iter().zip([3, 1, 3, 1]) {
+        onto("/dev/full", arguments)
             .assert_exit(exit, &["the output could not be written: No space left on device"]);
-        assert_eq!(onto("/dev/null", verb).code, Some(0), "{verb:?}");
+        assert_eq!(onto("/dev/null", arguments).code, Some(0), "{arguments:?}");
     }
     // The alert is sent even if its report cannot be written, and the error states that.
     patient.wait(&json!({"event": "alert", "text": "Fire"}));
-    onto("/dev/full", verbs[2]).assert_exit(3, &["the command succeeded, but"]);
+    onto("/dev/full", commands[2]).assert_exit(3, &["the command succeeded, but"]);
 }
 
 #[test]
 fn selftest_checks_every_primitive_without_a_gateway() {
     let spot = TestHost::new();
-    let said = spot.run("gateway", &["selftest", "--json"]);
-    said.assert_exit(0, &[]);
-    let report = said.json();
+    let output = spot.run("gateway", &["selftest", "--json"]);
+    output.assert_exit(0, &[]);
+    let report = output.json();
     has_exactly(report, "passed run skipped ms suites operations");
     assert_eq!(report["passed"], true);
     let suites = report["suites"].as_array().unwrap();
@@ -223,7 +223,7 @@ fn selftest_checks_every_primitive_without_a_gateway() {
 #[test]
 fn commands_without_a_gateway_explain_how_to_start_one() {
     let spot = TestHost::new();
-    let verbs: [&[&str]; 9] = [
+    let commands: [&[&str]; 9] = [
         &["status"],
         &["patients"],
         &["wearables"],
@@ -234,8 +234,8 @@ fn commands_without_a_gateway_explain_how_to_start_one() {
         &["alert", "Fire", "--yes"],
         &["vitals", "--patient", "P001"],
     ];
-    for verb in verbs {
-        spot.run("gateway", verb)
+    for arguments in commands {
+        spot.run("gateway", arguments)
             .assert_exit(69, &["no gateway is running here; start one with: gateway, or"]);
     }
     spot.run("gateway", &["status", "--id", "D007"])
@@ -328,28 +328,32 @@ fn commands_find_the_right_gateway_in_any_data_directory() {
     first.wait(&json!({"event": "listening"}));
     let process = first.id().to_string();
     let there = [&["-t", &process][..], join].concat();
-    let verb = |words: &[&str]| spot.run("nsenter", &[&there[..], &typed, words].concat());
+    let run_command = |words: &[&str]| spot.run("nsenter", &[&there[..], &typed, words].concat());
     for words in [&["status", "--json"][..], &["status", "--json", "--id", "D001"]] {
-        assert_eq!(verb(words).json()["data_dir"], *service);
+        assert_eq!(run_command(words).json()["data_dir"], *service);
     }
-    verb(&["patient", "add", "A"]).assert_exit(0, &["using the running gateway of D001"]);
+    run_command(&["patient", "add", "A"]).assert_exit(0, &["using the running gateway of D001"]);
     let instead = format!("to use a running one, add --data-dir: {service}");
-    verb(&["status", "--id", "D002"]).assert_exit(69, &["no gateway is running for D002", &instead]);
-    verb(&["status", "--data-dir", &copy]).assert_exit(69, &["no gateway is running with"]);
+    run_command(&["status", "--id", "D002"]).assert_exit(69, &["no gateway is running for D002", &instead]);
+    run_command(&["status", "--data-dir", &copy]).assert_exit(69, &["no gateway is running with"]);
 
     let second = spot.start("nsenter", &[&there[..], &run(&copy)].concat());
     second.wait(&json!({"event": "listening"}));
     for words in [&["status"][..], &["status", "--id", "D001"]] {
-        let said = verb(words);
-        said.assert_exit(64, &["several gateways are running; add --data-dir: ", &service, &copy]);
+        let output = run_command(words);
+        output.assert_exit(64, &["several gateways are running; add --data-dir: ", &service, &copy]);
     }
-    assert_eq!(verb(&["status", "--json", "--data-dir", &copy]).json()["data_dir"], *copy);
+    assert_eq!(run_command(&["status", "--json", "--data-dir", &copy]).json()["data_dir"], *copy);
     second.kill();
-    assert_eq!(verb(&["status", "--json"]).json()["data_dir"], *service, "a dead gateway must be ignored");
+    assert_eq!(
+        run_command(&["status", "--json"]).json()["data_dir"],
+        *service,
+        "a dead gateway must be ignored"
+    );
 
     // If the id's default data directory exists, `--id` selects that gateway, even when it is stopped.
     std::fs::create_dir_all(unused).unwrap();
-    verb(&["status", "--id", "D001"]).assert_exit(69, &["no gateway is running for D001", &instead]);
+    run_command(&["status", "--id", "D001"]).assert_exit(69, &["no gateway is running for D001", &instead]);
 }
 
 #[test]

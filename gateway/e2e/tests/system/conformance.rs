@@ -67,8 +67,8 @@ fn simulated_wearable_passes_every_conformance_case() {
             );
         }
     }
-    let said = checking.end();
-    assert_eq!(said.code, Some(0), "{said:?}");
-    assert_eq!(said.lines.last().map(|line| &line["failed"]), Some(&Value::from(0)), "{said:?}");
+    let output = checking.end();
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert_eq!(output.lines.last().map(|line| &line["failed"]), Some(&Value::from(0)), "{output:?}");
     drop(device);
 }

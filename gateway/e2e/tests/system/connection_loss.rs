@@ -80,9 +80,9 @@ fn assert_gateway_detects(loss: Loss) {
         home.ward.gateway().wait_within(within, &alarm);
     }
     let alarms = home.ward.cli_json(&["alarms"]);
-    let said: Vec<&str> =
+    let texts: Vec<&str> =
         alarms.as_array().unwrap().iter().map(|alarm| alarm["text"].as_str().unwrap()).collect();
-    assert!(said.contains(&"no data") && said.contains(&"app offline"), "{alarms}");
+    assert!(texts.contains(&"no data") && texts.contains(&"app offline"), "{alarms}");
 }
 
 #[test]

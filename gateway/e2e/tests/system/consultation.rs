@@ -40,9 +40,9 @@ fn received(patient: &Program, text: &str) -> Vec<u8> {
     fs::read(whole["attachment"]["path"].as_str().unwrap()).unwrap()
 }
 
-fn saved(ward: &Ward, said: impl FnOnce(&[&str]) -> ProgramOutput, number: &str) -> Vec<u8> {
+fn saved(ward: &Ward, run_command: impl FnOnce(&[&str]) -> ProgramOutput, number: &str) -> Vec<u8> {
     let path = ward.spot.path().join(format!("saved-{number}"));
-    said(&["messages", "P001", "--save", number, "--out", path.to_str().unwrap()]).assert_exit(0, &[]);
+    run_command(&["messages", "P001", "--save", number, "--out", path.to_str().unwrap()]).assert_exit(0, &[]);
     fs::read(path).unwrap()
 }
 
@@ -55,9 +55,12 @@ pub(crate) fn texts(conversation: &Value) -> Vec<&str> {
         .collect()
 }
 
-pub(crate) fn as_member(ward: &Ward, name: &str, verb: &[&str]) -> ProgramOutput {
-    Program::start(ward.spot.command("gateway", &[verb, &["--as", name, "--json"]].concat()), Some("4071\n"))
-        .end()
+pub(crate) fn as_member(ward: &Ward, name: &str, arguments: &[&str]) -> ProgramOutput {
+    Program::start(
+        ward.spot.command("gateway", &[arguments, &["--as", name, "--json"]].concat()),
+        Some("4071\n"),
+    )
+    .end()
 }
 
 #[test]
@@ -78,7 +81,7 @@ fn journal_records_every_read_of_a_week_long_conversation() {
     happens("file_came");
     assert_eq!(as_member(&ward, "Night", &["messages"]).json()[0]["unread"], 1);
     assert_eq!(texts(as_member(&ward, "Night", &["messages", "P001"]).json()), ["Is this infected?"]);
-    assert!(saved(&ward, |verb| as_member(&ward, "Night", verb), "1") == photo);
+    assert!(saved(&ward, |arguments| as_member(&ward, "Night", arguments), "1") == photo);
     patient.wait(&json!({"text": "Is this infected?", "state": "read"}));
     let (sheet, drawing) = picture(&ward, "care.jpg", 100_000);
     as_member(&ward, "Night", &["message", "No. Keep it dry.", "--to", "P001", "--attach", &sheet])
@@ -98,8 +101,8 @@ fn journal_records_every_read_of_a_week_long_conversation() {
         json!([both["messages"][0]["read_by"], both["messages"][1]["state"], both["question_since"]]),
         json!(["Night", "read", null])
     );
-    for verb in [&["messages", "P001"][..], &["vitals", "P001"], &["access", "grant", "Other", "P001"]] {
-        as_member(&ward, "Other", verb).assert_exit(1, &["Other has no access to P001"]);
+    for arguments in [&["messages", "P001"][..], &["vitals", "P001"], &["access", "grant", "Other", "P001"]] {
+        as_member(&ward, "Other", arguments).assert_exit(1, &["Other has no access to P001"]);
     }
     assert_eq!(as_member(&ward, "Other", &["patients"]).json().as_array().unwrap().len(), 1);
     for text in ["Meant for somebody else", "Come on Monday"] {
@@ -205,13 +208,15 @@ fn messages_missing_from_backup_are_recovered_from_client() {
     ward.start();
     ward.cli_json(&["message", "meanwhile", "--to", "P001"]);
     assert_eq!(texts(&ward.cli_json(&["messages", "P001"])), ["copied", "meanwhile"]);
-    assert!(saved(&ward, |verb| ward.cli(verb), "1") == copied);
+    assert!(saved(&ward, |arguments| ward.cli(arguments), "1") == copied);
     let patient = interactive_patient(&ward, "P001", &[]);
     patient.wait(&json!({"text": "meanwhile"}));
     ward.gateway().wait(&json!({"event": "consultation", "step": "file_came", "is_good": true}));
     let after = ward.cli_json(&["messages", "P001"]);
     assert_eq!(texts(&after), ["copied", "meanwhile", "lost", "lost, too"]);
-    assert!(saved(&ward, |verb| ward.cli(verb), "3") == lost && after["question_since"].is_string());
+    assert!(
+        saved(&ward, |arguments| ward.cli(arguments), "3") == lost && after["question_since"].is_string()
+    );
 }
 
 #[test]
@@ -261,13 +266,14 @@ fn emergency_access_works_on_full_disk_and_notifies_later() {
     }
     let Some(ward) = on_a_small_disk(TestHost::new(), &[]) else { return };
     let folder = ward.seen_folder().display().to_string();
-    let as_nurse = |verb: &[&str]| as_member(&ward, "Nurse", &[verb, &["--data-dir", &folder]].concat());
+    let as_nurse =
+        |arguments: &[&str]| as_member(&ward, "Nurse", &[arguments, &["--data-dir", &folder]].concat());
     let add = ["staff", "add", "Nurse", "--role", "nurse", "--pin", "-", "--data-dir", &folder];
     Program::start(ward.spot.command("gateway", &add), Some("4071\n")).end().assert_exit(0, &[]);
     let patient = newly_paired(&ward, "P001");
     ward.cli_json(&["message", "before", "--to", "P001"]);
-    for verb in ["grant", "revoke"] {
-        ward.cli_json(&["access", verb, "Nurse", "P001"]);
+    for command in ["grant", "revoke"] {
+        ward.cli_json(&["access", command, "Nurse", "P001"]);
     }
     let (disk, filler) = (rustix::fs::statvfs(&folder).unwrap(), ward.seen_folder().join("half"));
     fs::write(filler, vec![7; usize::try_from(disk.f_bavail * disk.f_frsize * 2 / 3).unwrap()]).unwrap();

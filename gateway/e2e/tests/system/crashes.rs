@@ -70,10 +70,10 @@ fn assert_counts(wanted: &[Count], tamper: impl FnOnce(&mut ExpectedHistory, &mu
 }
 
 /// Removes a sample from the gateway's record, optionally adding a gap event to the journal.
-fn lose(record: &mut GatewayRecord, seq: u64, is_told: bool) {
+fn lose(record: &mut GatewayRecord, seq: u64, is_reported: bool) {
     record.samples[0].retain(|(stored, _)| *stored != seq);
     let gap = json!({"event": "gap", "patient": "P001", "first": seq, "last": seq});
-    record.journal.extend(is_told.then_some(gap));
+    record.journal.extend(is_reported.then_some(gap));
 }
 
 #[test]
@@ -98,14 +98,14 @@ fn faults_excuse_only_unavoidable_and_reported_losses() {
         account.record_gateway_restore(&record.samples);
         record.journal.push(json!({"event": "restored", "reaches": "2026-01-01T00:00:00Z"}));
     };
-    for (seq, is_told, wanted) in [
+    for (seq, is_reported, wanted) in [
         (4, true, &[Count::SamplesAfterBackup][..]),
         (4, false, &[Count::SamplesAfterBackup, Count::SamplesUntold]),
         (3, true, &[Count::SamplesLost]),
     ] {
         assert_counts(wanted, |account, record| {
             restored(account, record);
-            lose(record, seq, is_told);
+            lose(record, seq, is_reported);
         });
     }
     assert_counts(&[Count::SamplesLost, Count::SamplesUntold], |account, record| {
@@ -123,14 +123,14 @@ fn faults_excuse_only_unavoidable_and_reported_losses() {
         restored(account, record);
         record.samples[0].pop();
     });
-    for (said, wanted) in [
+    for (sequence, wanted) in [
         (2, &[Count::SamplesOnReplacedFlash][..]),
         (1, &[Count::SamplesOnReplacedFlash, Count::SamplesUntold]),
     ] {
         assert_counts(wanted, |account, record| {
             measure(account, record, &[6], false);
             account.wearables[0].record_rollback(2);
-            record.renumbered[0].push(said);
+            record.renumbered[0].push(sequence);
         });
     }
     assert_counts(&[Count::SamplesWithoutTrace], |account, record| {

@@ -191,7 +191,7 @@ fn typed_passphrase_stays_hidden_from_screen_and_proc() {
     let answers = std::iter::repeat_with(|| clinic.run("gateway status --json")).take(4_000);
     let status = answers
         .into_iter()
-        .find(|said| said.code == Some(0))
+        .find(|output| output.code == Some(0))
         .expect("the gateway did not start")
         .json()
         .clone();
@@ -289,7 +289,7 @@ fn protection_change_survives_a_kill_at_every_sync() {
     let folder = clinic.ward.folder();
     let disk = Disk::new(&clinic.ward.spot, "disk").variables();
     let disk = disk.map(|(name, path)| format!("{name}={}", path.display())).join(" ");
-    let mut is_told = false;
+    let mut is_reported = false;
     for change in ["passphrase --new-secret-file words", "file --secret-file words"] {
         clinic.run("cp -a gateway-D001 before").assert_exit(0, &[]);
         let (mut protections, mut syncs) = (std::collections::BTreeSet::new(), 1);
@@ -311,7 +311,7 @@ fn protection_change_survives_a_kill_at_every_sync() {
             );
             drop(data_dir);
             if found.protection.contains("key has not been rotated yet")
-                && !std::mem::replace(&mut is_told, true)
+                && !std::mem::replace(&mut is_reported, true)
             {
                 let journal = clinic.assert_starts("gateway --secret-file words", found.protection);
                 assert!(journal.contains("a key change was interrupted"), "{journal}");
@@ -325,5 +325,5 @@ fn protection_change_survives_a_kill_at_every_sync() {
         assert!(protections.len() > 1, "kills must fall both before and after the change: {protections:?}");
         clinic.run("rm -r before").assert_exit(0, &[]);
     }
-    assert!(is_told);
+    assert!(is_reported);
 }

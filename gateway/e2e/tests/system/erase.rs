@@ -87,8 +87,8 @@ fn erasure_wipes_only_that_patient_from_database_and_backup() {
     before.retain(|row| row["patient"] == "P002");
 
     fs::rename(&stick, &away).unwrap();
-    let said = erase(Some("P001\n"));
-    assert!(said.code == Some(3) && said.text().contains("STILL HAS THE RECORD"), "{said:?}");
+    let output = erase(Some("P001\n"));
+    assert!(output.code == Some(3) && output.text().contains("STILL HAS THE RECORD"), "{output:?}");
     assert_eq!(found(&decrypted_database(&ward)), 0);
     let after = samples("0").lines;
     assert!(after.starts_with(&before) && after.iter().all(|row| row["patient"] == "P002"));
@@ -101,13 +101,13 @@ fn erasure_wipes_only_that_patient_from_database_and_backup() {
     assert_eq!((&again["wiped"], &again["in_backup"]), (&json!(true), &json!(false)));
 
     // The id P001 cannot be reused, and the patient's client can no longer log in.
-    for verb in [
+    for arguments in [
         &["patient", "add", "New", "--patient", "p001"][..],
         &["pair", "P001"],
         &["hold", "P001"],
         &["patient", "show", "P001"],
     ] {
-        ward.cli(verb).assert_exit(1, &["P001 was erased"]);
+        ward.cli(arguments).assert_exit(1, &["P001 was erased"]);
     }
     assert_eq!(ward.cli_json(&["patient", "add", "New"])["id"], "P003");
     ward.patient("P001", &[]).wait(&json!({"event": "refused"}));
@@ -174,10 +174,10 @@ fn released_patient_data_can_be_erased() {
         if !is_first {
             ward.cli_json(&["hold", "P001", "--release"]);
         }
-        let said = ward.cli(&["erase", "P001", "--yes", "--json"]);
+        let output = ward.cli(&["erase", "P001", "--yes", "--json"]);
         // Exit code 3: the release's backup folder is absent, so its copy could not be erased.
-        said.assert_exit(if is_first { 0 } else { 3 }, &[]);
-        let erased = said.json();
+        output.assert_exit(if is_first { 0 } else { 3 }, &[]);
+        let erased = output.json();
         assert_eq!(erased["in_backup"], !is_first);
         assert!(erased["samples"].as_u64() > Some(0) && erased["name"].is_null(), "{erased}");
         // The first release stored samples as JSON rows, so search for a JSON key too.

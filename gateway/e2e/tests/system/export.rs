@@ -170,10 +170,10 @@ fn failed_export_neither_overwrites_nor_leaves_files() {
     assert!(ward.gateway().all(&json!({"event": "record_exported"})).is_empty());
 
     fs::write(ward.folder().join("samples/1"), "damaged").unwrap();
-    let said = export("P001", "a.jsonl", &["--overwrite"]);
+    let output = export("P001", "a.jsonl", &["--overwrite"]);
     assert!(
-        said.code == Some(3) && said.text().contains("left out: the samples of a damaged file"),
-        "{said:?}"
+        output.code == Some(3) && output.text().contains("left out: the samples of a damaged file"),
+        "{output:?}"
     );
     assert_eq!(entries(&folder.join("a.jsonl"), "left_out")[0]["damaged"], true);
     assert!(
@@ -243,7 +243,7 @@ fn import_into_spreadsheet(table: &Path, language: u32) -> String {
         // row 1, detect special numbers, evaluate formulas.
         .arg(format!("--infilter=CSV:9/44/59,34,65535,1,,{language},false,true,false,false,false,0,true"))
         .output();
-    assert!(converted.as_ref().is_ok_and(|said| said.status.success()), "{converted:?}");
+    assert!(converted.as_ref().is_ok_and(|output| output.status.success()), "{converted:?}");
     let sheet = fs::read_to_string(table.with_extension("fods")).unwrap();
     fs::remove_file(table.with_extension("fods")).unwrap();
     sheet

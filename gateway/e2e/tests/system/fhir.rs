@@ -166,9 +166,9 @@ fn exported_and_served_fhir_passes_both_validators() {
 
     let (https, administrator) = (Https::to(&ward), token(&ward, "administrator", "1h"));
     let get = |path: &str, wanted| {
-        let (status, said) = https.curl(&format!("/fhir/{path}"), &administrator, &[]);
-        assert_eq!(status, wanted, "{path}: {said}");
-        serde_json::from_str::<Value>(&said).unwrap()
+        let (status, body) = https.curl(&format!("/fhir/{path}"), &administrator, &[]);
+        assert_eq!(status, wanted, "{path}: {body}");
+        serde_json::from_str::<Value>(&body).unwrap()
     };
     let last_night =
         jiff::Timestamp::from_millisecond((first + 364 * DAY + 6 * MINUTE).try_into().unwrap()).unwrap();
@@ -230,15 +230,15 @@ fn exported_and_served_fhir_passes_both_validators() {
         *pressure.pointer_mut(field).unwrap() = value.clone();
         pressure
     });
-    let Some(said) = validate(&ward, &pressures.collect::<Vec<_>>()) else { return };
+    let Some(output) = validate(&ward, &pressures.collect::<Vec<_>>()) else { return };
     for (field, _, error) in broken {
-        assert!(said["errors"].to_string().contains(error), "{field}: {said}");
+        assert!(output["errors"].to_string().contains(error), "{field}: {output}");
     }
     all.extend(served);
-    let said = validate(&ward, &all).unwrap();
-    println!("{said}");
-    assert_eq!(said["errors"], json!([]));
+    let output = validate(&ward, &all).unwrap();
+    println!("{output}");
+    assert_eq!(output["errors"], json!([]));
     let kinds = "Patient Device Observation Communication AuditEvent Bundle OperationOutcome CapabilityStatement \
                  vitalsigns heartrate oxygensat resprate bodytemp bp";
-    kinds.split(' ').for_each(|kind| assert!(said["kinds"][kind].is_u64(), "{kind}: {said}"));
+    kinds.split(' ').for_each(|kind| assert!(output["kinds"][kind].is_u64(), "{kind}: {output}"));
 }

@@ -67,8 +67,8 @@ fn firmware_update_completes_after_a_kill_mid_transfer() {
         }
     });
     let wearable = factory_wearable(&ward, &wire.address());
-    let said = ward.cli(&["firmware", "publish", &second]).text();
-    assert!(said.contains("may get a \"no data\" alarm"), "{said}");
+    let output = ward.cli(&["firmware", "publish", &second]).text();
+    assert!(output.contains("may get a \"no data\" alarm"), "{output}");
     wearable.wait(&json!({"event": "update", "state": "receiving", "version": 2}));
     wearable.kill();
     drop(holds);

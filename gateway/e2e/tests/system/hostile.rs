@@ -26,13 +26,13 @@ const UNAUTHENTICATED_LIMIT: Duration = Duration::from_secs(15);
 #[track_caller]
 fn read_to_close(stream: &mut TcpStream) -> Vec<u8> {
     stream.set_read_timeout(Some(UNAUTHENTICATED_LIMIT)).unwrap();
-    let mut said = Vec::new();
-    match stream.read_to_end(&mut said) {
+    let mut received = Vec::new();
+    match stream.read_to_end(&mut received) {
         Ok(_) => {}
         Err(error) if error.kind() == ErrorKind::ConnectionReset => {}
         Err(error) => panic!("the gateway did not close an unauthenticated connection: {error}"),
     }
-    said
+    received
 }
 
 /// Asserts that a new patient can pair and that a broadcast reaches all patients.
@@ -89,8 +89,8 @@ fn commands_and_alerts_work_at_the_connection_limit() {
         || ward.cli_json(&["status"]),
         |status| status["connections_free"] == 0,
     );
-    let said = ward.cli(&["status"]).text();
-    assert!(said.contains("0 of 12 connection slots are free"), "{said}");
+    let output = ward.cli(&["status"]).text();
+    assert!(output.contains("0 of 12 connection slots are free"), "{output}");
     let (exit, report) = ward.alert(&["Heard in a full house"]);
     assert_eq!(exit, 0, "{report:#}");
     patient.wait(&json!({"event": "alert", "text": "Heard in a full house"}));
@@ -185,17 +185,17 @@ fn malformed_frames_are_refused_and_logged() {
     // Send the same messages inside TLS, on the patient port.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     for (what, bytes, check) in &words {
-        let said = runtime.block_on(async {
+        let response = runtime.block_on(async {
             let connection =
                 link::dial(&LinkSettings::to(ward.patients.clone()), Trust::Anyone).await.unwrap();
             let mut stream = connection.stream;
             stream.write_all(bytes).await.unwrap();
             stream.flush().await.unwrap();
-            let mut said = Vec::new();
-            let closed = tokio::time::timeout(UNAUTHENTICATED_LIMIT, stream.read_to_end(&mut said)).await;
-            closed.unwrap_or_else(|_| panic!("{what}: not closed")).map(|_| said).unwrap_or_default()
+            let mut received = Vec::new();
+            let closed = tokio::time::timeout(UNAUTHENTICATED_LIMIT, stream.read_to_end(&mut received)).await;
+            closed.unwrap_or_else(|_| panic!("{what}: not closed")).map(|_| received).unwrap_or_default()
         });
-        assert!(said.is_empty() || said[4] == Opcode::Error as u8, "{what}: {said:?}");
+        assert!(response.is_empty() || response[4] == Opcode::Error as u8, "{what}: {response:?}");
         let refusal = &ward.cli_json(&["refusals", "--last", "1"])[0];
         assert!(refusal["reason"].as_str().unwrap().contains(check), "inside TLS, {what}: {refusal}");
     }

@@ -12,9 +12,9 @@ const WEEK: i64 = 7 * 24 * 3_600;
 
 /// Returns the rows of a stream that the reader has not received yet, and advances its cursor.
 fn unread_rows(ward: &Ward, stream: &str) -> Vec<Value> {
-    let said = ward.cli(&["follow", "--reader", "archive", "--stream", stream, "--once"]);
-    said.assert_exit(0, &[]);
-    said.lines
+    let output = ward.cli(&["follow", "--reader", "archive", "--stream", stream, "--once"]);
+    output.assert_exit(0, &[]);
+    output.lines
 }
 
 /// Normalises event lines or journal rows for comparison, dropping events and fields that only one of them has.
@@ -63,13 +63,13 @@ fn reader_gets_every_row_once_after_full_disk_and_a_week() {
     wearable.signal("TERM");
     let seen = acknowledged(&wearable.end().lines);
     ward.gateway().wait(&json!({"event": "disconnected", "kind": "wearable"}));
-    let told = |lines: &[Value]| normalised_events(lines).len();
+    let count_events = |lines: &[Value]| normalised_events(lines).len();
     let (mut lines, mut rows) = (Vec::new(), Vec::new());
     // Pending writes are retried once a second, so poll until the journal has caught up.
     assert!((0..1_000).any(|_| {
         lines = ward.gateway().all(&json!({}));
         rows.extend(unread_rows(&ward, "journal"));
-        told(&rows) == told(&lines)
+        count_events(&rows) == count_events(&lines)
     }));
     let numbers: Vec<u64> = rows.iter().map(|row| row["n"].as_u64().unwrap()).collect();
     let from = first.last().unwrap()["n"].as_u64().unwrap() + 1;

@@ -11,9 +11,9 @@ use crate::support::{
 };
 
 /// Runs a `gateway keys` command and returns the device with the key that it printed.
-fn rekeyed(ward: &Ward, device: &Device, verb: &[&str]) -> Device {
-    let keys =
-        keyfile::parse(&ward.cli_json(&[&["keys"], verb, &[device.name()]].concat()).to_string()).unwrap();
+fn rekeyed(ward: &Ward, device: &Device, arguments: &[&str]) -> Device {
+    let keys = keyfile::parse(&ward.cli_json(&[&["keys"], arguments, &[device.name()]].concat()).to_string())
+        .unwrap();
     Device { key: keys[&device.bed.device].key.clone(), ..device.clone() }
 }
 
@@ -89,8 +89,8 @@ fn keys_transfer_between_gateways_through_a_private_file() {
     let all = ward.cli_json(&["keys", "export"]);
     assert_eq!(other.cli_json(&["keys", "export"]), all);
     ward.wait_for_journal(&json!({"event": "key", "step": "exported", "device": "h_1"}));
-    for verb in [&["keys", "list"][..], &["journal"], &["status"]] {
-        assert!(!ward.cli_json(verb).to_string().contains(all["h_1"]["key"].as_str().unwrap()));
+    for arguments in [&["keys", "list"][..], &["journal"], &["status"]] {
+        assert!(!ward.cli_json(arguments).to_string().contains(all["h_1"]["key"].as_str().unwrap()));
     }
 
     ward.cli_json(&["keys", "revoke", "h_1"]);

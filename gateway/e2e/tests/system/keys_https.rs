@@ -15,14 +15,14 @@ fn only_technicians_and_administrators_can_manage_keys() {
     for (n, role) in ["technician", "administrator", "doctor", "nurse"].into_iter().enumerate() {
         let (token, may) = (token(&ward, role, "1h"), n < 2);
         let (made, brought) = (Device::new(n), Device::new(10 + n));
-        let ask = |verb: &str, fields| {
-            let (status, said) = https.post(&format!("/api/keys_{verb}"), &token, fields);
-            assert_eq!(status, if may { 200 } else { 403 }, "{role} {verb}: {said}");
-            said
+        let ask = |operation: &str, fields| {
+            let (status, body) = https.post(&format!("/api/keys_{operation}"), &token, fields);
+            assert_eq!(status, if may { 200 } else { 403 }, "{role} {operation}: {body}");
+            body
         };
         let (named, file) = (json!({"devices": [made.name()]}), json!({"keys": key_file(&[&brought])}));
-        let [first, second, exported] =
-            ["provision", "rotate", "export"].map(|verb| ask(verb, &named)[made.name()]["key"].clone());
+        let [first, second, exported] = ["provision", "rotate", "export"]
+            .map(|operation| ask(operation, &named)[made.name()]["key"].clone());
         let revoked = ask("revoke", &named);
         ask("import", &file);
         let (status, listed) = https.post("/api/keys", &token, &json!({}));
@@ -39,8 +39,8 @@ fn only_technicians_and_administrators_can_manage_keys() {
 fn token_can_change_only_keys_and_only_as_a_bearer() {
     let ward = Ward::open_with(&WEB);
     let (https, token) = (Https::to(&ward), token(&ward, "administrator", "1h"));
-    let (_, said) = https.post("/api/add_staff", &token, &json!({"name": "A", "role": "nurse"}));
-    assert_eq!(said["code"], "show_again");
+    let (_, body) = https.post("/api/add_staff", &token, &json!({"name": "A", "role": "nurse"}));
+    assert_eq!(body["code"], "show_again");
     assert_eq!(https.post("/api/keys", &token, &json!({})).0, 200);
     assert_eq!(
         https.post("/api/keys", "", &json!({})).0,

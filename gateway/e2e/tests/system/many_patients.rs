@@ -74,7 +74,7 @@ fn a_hundred_patients_receive_every_broadcast() {
     let ward = Ward::open();
     let homes = tempfile::tempdir().unwrap();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    let (tell, mut told) = mpsc::channel::<AgentReport>(1_024);
+    let (sender, mut receiver) = mpsc::channel::<AgentReport>(1_024);
     // The patient agents run in this process; other tests cover the full program.
     let commands = runtime.block_on(async {
         let mut control = Client::connect(&ward.folder()).await.unwrap();
@@ -99,7 +99,7 @@ fn a_hundred_patients_receive_every_broadcast() {
             let place = StoreLocation::Folder(homes.path().join(&offer.patient));
             let (mut handle, _task) = Agent::start(config, place, LinkSettings::to(ward.patients.clone()));
             commands.push(handle.commands);
-            let tell = tell.clone();
+            let sender = sender.clone();
             tokio::spawn(async move {
                 let mut in_group = false;
                 while let Some(event) = handle.events.recv().await {
@@ -112,13 +112,14 @@ fn a_hundred_patients_receive_every_broadcast() {
                         AgentEvent::Stopped { message } => panic!("P{number:03} stopped: {message}"),
                         _ => continue,
                     };
-                    tell.send((number, news)).await.unwrap();
+                    sender.send((number, news)).await.unwrap();
                 }
             });
         }
         commands
     });
-    let mut next = || runtime.block_on(async { timeout(2 * WAIT_TIMEOUT, told.recv()).await }).ok().flatten();
+    let mut next =
+        || runtime.block_on(async { timeout(2 * WAIT_TIMEOUT, receiver.recv()).await }).ok().flatten();
     let mut members = 0;
     while members < COUNT {
         let (_, news) = next().unwrap_or_else(|| panic!("only {members} of {COUNT} logged in"));

@@ -200,11 +200,11 @@ fn health_counts_beds_and_reports_a_lost_broker() {
     }
     let page = Page::of(&hospital.ward);
     assert_eq!(["lactate", "decryption_success_total"].map(|name| page.series(name)), [60, 60]);
-    let said = |status: &str, causes: &[&str]| json!({"status": status, "causes": causes, "mqtt_connected": causes.is_empty(), "crypto_available": true, "active_patients": 60});
-    assert_eq!(health(&hospital.ward), (200, said("healthy", &[])));
+    let health_json = |status: &str, causes: &[&str]| json!({"status": status, "causes": causes, "mqtt_connected": causes.is_empty(), "crypto_available": true, "active_patients": 60});
+    assert_eq!(health(&hospital.ward), (200, health_json("healthy", &[])));
     hospital.broker.kill();
     hospital.ward.gateway().wait(&json!({"event": "mqtt", "connected": false}));
-    assert_eq!(health(&hospital.ward), (503, said("unhealthy", &["broker_disconnected"])));
+    assert_eq!(health(&hospital.ward), (503, health_json("unhealthy", &["broker_disconnected"])));
 }
 
 #[test]

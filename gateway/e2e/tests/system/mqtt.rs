@@ -119,8 +119,8 @@ fn offline_broker_catches_up_after_crashes_and_compaction() {
         json_includes(&status["mqtt"][0], &json!({"topics": "pico", "connected": false, "behind": 300})),
         "{status}"
     );
-    let said = ward.cli(&["status"]).text();
-    assert!(said.contains("NOT CONNECTED") && said.contains("WARNING     MQTT broker"), "{said}");
+    let output = ward.cli(&["status"]).text();
+    assert!(output.contains("NOT CONNECTED") && output.contains("WARNING     MQTT broker"), "{output}");
     store(&ward, 310..330);
     let subscriber = broker.subscribe(PULSE);
     broker.open();
@@ -217,22 +217,22 @@ fn broker_authentication_works_and_failures_are_explained() {
     ] {
         fs::write(&file, good.replace(right, wrong)).unwrap();
         ward.crash_and_restart();
-        for said in
+        for output in
             [wait_for_connection(&ward, false).to_string(), ward.cli_json(&["status"])["worries"].to_string()]
         {
-            assert!(said.contains(words) && !said.contains("sesame"), "{words}: {said}");
+            assert!(output.contains(words) && !output.contains("sesame"), "{words}: {output}");
         }
     }
 }
 
 #[test]
 fn invalid_mqtt_settings_prevent_start_up() {
-    let (spot, nobody) = (TestHost::new(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let (spot, silent_listener) = (TestHost::new(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
     make_certificates(&spot);
     let file = spot.path().join("gateway.toml");
     let good = format!(
         "[[mqtt]]\nbroker = 'mqtts://{}'\ntopics = 'ward'\nca = 'ca.pem'\n",
-        nobody.local_addr().unwrap()
+        silent_listener.local_addr().unwrap()
     );
     let with = |more: &str| good.clone() + more;
     for (settings, words) in [
@@ -249,9 +249,9 @@ fn invalid_mqtt_settings_prevent_start_up() {
         (with(&good), "number 2"),
     ] {
         fs::write(&file, settings).unwrap();
-        let said = spot.run("gateway", &["--id", "D001", "--headless", "--config", file.to_str().unwrap()]);
-        said.assert_exit(78, &[words]);
-        assert!(!said.err.contains("sesame"), "{said:?}");
+        let output = spot.run("gateway", &["--id", "D001", "--headless", "--config", file.to_str().unwrap()]);
+        output.assert_exit(78, &[words]);
+        assert!(!output.err.contains("sesame"), "{output:?}");
     }
 }
 

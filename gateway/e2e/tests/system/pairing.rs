@@ -56,9 +56,9 @@ fn pairing_code_works_once_and_only_for_its_patient() {
 #[test]
 fn printed_pairing_command_works_without_an_id() {
     let ward = Ward::open();
-    let said = ward.cli(&["pair", "--patient", "P001"]).text();
-    assert!(said.contains("good for 10 minutes and 3 tries"), "{said}");
-    let line = said.split("machine:").nth(1).unwrap().trim();
+    let output = ward.cli(&["pair", "--patient", "P001"]).text();
+    assert!(output.contains("good for 10 minutes and 3 tries"), "{output}");
+    let line = output.split("machine:").nth(1).unwrap().trim();
     assert!(line.starts_with("patient --id P001 --doctor_id D001 --gateway "), "{line}");
     let words: Vec<&str> =
         line.split_whitespace().skip(1).filter(|w| !["--id", "P001"].contains(w)).collect();
@@ -105,8 +105,11 @@ fn wearable_code_can_be_entered_at_the_gateway() {
     wearable.wait(&json!({"event": "session"}));
     wearable.wait(&json!({"event": "acknowledged"}));
     assert_eq!(ward.cli_json(&["wearables"])[0]["patient"], "P001");
-    let said = ward.cli(&["status"]).text();
-    assert!(said.contains("refused     0 since start, plus") && !said.contains("who and why"), "{said}");
+    let output = ward.cli(&["status"]).text();
+    assert!(
+        output.contains("refused     0 since start, plus") && !output.contains("who and why"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -116,8 +119,8 @@ fn second_pairing_requires_replace() {
     let [early, late] = [(); 2].map(|()| ward.code(&["--patient", "P001"]));
     let first = ward.patient("P001", &["--pair", &early]);
     wait_for_group_key(&first);
-    let said = try_code(&ward, "P001", &late);
-    said.assert_exit(
+    let output = try_code(&ward, "P001", &late);
+    output.assert_exit(
         78,
         &[
             "P001 is paired with another computer (since 20",
@@ -148,9 +151,9 @@ fn replacing_a_computer_revokes_the_old_one() {
     let (exit, report) = ward.alert(&["After"]);
     assert_eq!((exit, &report["recipients"], &report["decrypted"]), (0, &json!(1), &json!(1)));
     new.wait(&json!({"event": "alert", "text": "After"}));
-    let said = old.end();
-    let shown: Vec<&Value> = said.lines.iter().filter(|line| line["event"] == "alert").collect();
-    assert_eq!(shown.len(), 1, "{said:?}");
+    let output = old.end();
+    let shown: Vec<&Value> = output.lines.iter().filter(|line| line["event"] == "alert").collect();
+    assert_eq!(shown.len(), 1, "{output:?}");
     // The old computer can neither resume its session nor log in again.
     let old = ward.patient("P001", &[]);
     let refused = old.wait_for("how to pair", |line| {

@@ -133,12 +133,12 @@ fn device_sends_after_setup_and_restart_is_not_a_replay() {
     station.request("POST /", &station.encrypt_form(&conf, for_page), 200);
     pico.wait(&json!({"event": "joined", "network": conf["Wifi_name"]}));
     pico.wait(&json!({"event": "sent", "records": 500}));
-    let said = pico.end();
-    said.assert_exit(0, &[]);
+    let output = pico.end();
+    output.assert_exit(0, &[]);
     assert!(
         [for_page[0], for_records[0], "than 16 bytes"]
             .iter()
-            .all(|secret| !format!("{said:?}").contains(secret))
+            .all(|secret| !format!("{output:?}").contains(secret))
     );
     assert_eq!(read("conf_file.txt"), conf);
     assert_eq!(file(&ward.spot, "conf_file.txt").metadata().unwrap().permissions().mode() & 0o777, 0o600);

@@ -118,8 +118,8 @@ fn ids_are_positional_and_case_insensitive() {
     // An unambiguous prefix of an alert's id is enough to cancel it.
     let (_, first) = ward.alert(&["Fire"]);
     let id = first["alert"].as_str().unwrap();
-    let said = ward.cli(&["alert", "--cancel", &id[..13], "--json", "--wait", "0s"]);
-    assert_eq!(said.json()["cancels"], *id, "{said:?}");
+    let output = ward.cli(&["alert", "--cancel", &id[..13], "--json", "--wait", "0s"]);
+    assert_eq!(output.json()["cancels"], *id, "{output:?}");
     ward.cli(&["alert", "--cancel", "0"]).assert_exit(1, &["type more of the id", "\"Fire\""]);
     ward.cli(&["alert", "--cancel", "ffff"]).assert_exit(1, &["no recent alert"]);
 }

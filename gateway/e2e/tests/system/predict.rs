@@ -43,8 +43,8 @@ fn hs256_config(spot: &TestHost, secret: &str) -> String {
 #[track_caller]
 fn assert_unauthorised(https: &Https<'_>, token: &str, why: &str) {
     // Send an incomplete body, to prove that the token is rejected before the body is read.
-    let (status, said) = https.curl("/predict", token, &["--http1.1", "-H", "content-length: 99", "-d", "{"]);
-    assert!(status == 401 && said.contains(why) && said.contains("NEWS2"), "{why}: {status} {said}");
+    let (status, body) = https.curl("/predict", token, &["--http1.1", "-H", "content-length: 99", "-d", "{"]);
+    assert!(status == 401 && body.contains(why) && body.contains("NEWS2"), "{why}: {status} {body}");
 }
 
 #[test]
@@ -58,12 +58,12 @@ fn stored_score_matches_the_predict_endpoint() {
         let stored = hospital.ward.cli_json(&["vitals", "patient_1", "--last", "1"]);
         let mut quantities = stored[0]["quantities"].as_array().unwrap().iter();
         let stored = quantities.find(|quantity| quantity["name"] == "anomaly score").unwrap();
-        let (_, said) = https.post("/predict", &token, &reading.write());
-        let score = said["normalized_score"].as_f64().unwrap();
+        let (_, body) = https.post("/predict", &token, &reading.write());
+        let score = body["normalized_score"].as_f64().unwrap();
         assert_eq!(stored["text"], format!("{score:.2}"));
-        assert!(expected.contains(&score) && said["inference_time_ms"].is_number(), "{said}");
-        assert_eq!(said["original_score"].as_f64().unwrap() > 1.0, score > 0.5);
-        assert!(said["notice"].as_str().unwrap().contains("neither NEWS2 nor an alarm"));
+        assert!(expected.contains(&score) && body["inference_time_ms"].is_number(), "{body}");
+        assert_eq!(body["original_score"].as_f64().unwrap() > 1.0, score > 0.5);
+        assert!(body["notice"].as_str().unwrap().contains("neither NEWS2 nor an alarm"));
     }
 }
 
@@ -74,16 +74,16 @@ fn incomplete_reading_gets_no_score_and_lists_missing_inputs() {
     let mut reading = vitals(72).write();
     reading.as_object_mut().unwrap().remove("spo2");
     (reading["etco2"], reading["lactate"]) = (Value::Null, "NaN".into());
-    let (status, said) = https.post("/predict", &token, &reading);
-    let told = ["status", "missing", "original_score", "normalized_score"].map(|field| &said[field]);
-    assert_eq!((status, json!(told)), (200, json!(["no score", ["spo2", "etco2", "lactate"], null, null])));
+    let (status, body) = https.post("/predict", &token, &reading);
+    let actual = ["status", "missing", "original_score", "normalized_score"].map(|field| &body[field]);
+    assert_eq!((status, json!(actual)), (200, json!(["no score", ["spo2", "etco2", "lactate"], null, null])));
     for wrong in [json!([72]), json!({"note": "x".repeat(17_000)})] {
         assert_eq!(https.post("/predict", &token, &wrong).0, 400);
     }
     let document: Value = serde_json::from_str(&https.curl("/openapi.json", "", &[]).1).unwrap();
     let described = &document["paths"]["/predict"]["post"]["responses"]["200"]["content"]["application/json"];
     assert!(
-        described["schema"]["properties"].as_object().unwrap().keys().eq(said.as_object().unwrap().keys())
+        described["schema"]["properties"].as_object().unwrap().keys().eq(body.as_object().unwrap().keys())
     );
 }
 
@@ -163,8 +163,8 @@ fn weak_hs256_secrets_are_refused() {
         let ports = ["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
         let start =
             ["--id", "D001", "--headless", "--profile", profile, "--config", &hs256_config(&spot, secret)];
-        let said = spot.run("gateway", &[&start[..], &ports].concat());
-        said.assert_exit(78, &[why]);
+        let output = spot.run("gateway", &[&start[..], &ports].concat());
+        output.assert_exit(78, &[why]);
     }
 }
 
@@ -185,9 +185,9 @@ print(json.dumps([spearmanr(ours, theirs)[0], abs(theirs - ours).mean()]))";
     let ours: Vec<f64> = new.iter().map(|row| score::of(&row.map(Some)).unwrap().original).collect();
     fs::write(ward.spot.path().join("training.csv"), set).unwrap();
     fs::write(ward.spot.path().join("new.json"), json!([new, ours]).to_string()).unwrap();
-    let Some(said) = python(&ward.spot, "scikit-learn", SCRIPT, &[]) else { return };
-    let [rank, apart]: [f64; 2] = serde_json::from_value(said).unwrap();
-    let said = format!("rank correlation with scikit-learn {rank:.3}, mean difference {apart:.3}");
-    writeln!(std::io::stderr(), "{said}").unwrap();
-    assert!(rank >= 0.95 && apart < 0.01, "{said}");
+    let Some(output) = python(&ward.spot, "scikit-learn", SCRIPT, &[]) else { return };
+    let [rank, apart]: [f64; 2] = serde_json::from_value(output).unwrap();
+    let message = format!("rank correlation with scikit-learn {rank:.3}, mean difference {apart:.3}");
+    writeln!(std::io::stderr(), "{message}").unwrap();
+    assert!(rank >= 0.95 && apart < 0.01, "{message}");
 }

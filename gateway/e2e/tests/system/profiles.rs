@@ -16,11 +16,11 @@ const PRODUCTION: &[&str] = &["--profile", "production"];
 #[test]
 fn production_lists_every_unsafe_configuration_line() {
     let spot = TestHost::new();
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let silent_listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let settings = format!(
         "allow_sample_keys = true\n[[mqtt]]\nbroker = 'mqtt://{0}'\nallow_plain = true\ntopics = 'ward'\n\
          [[mqtt]]\nsubscribe = 'hospital/#'\nbroker = 'mqtt://{0}'\nallow_plain = true\nuser = 'a'\npassword_file = 'word'\nkeys = 'keys.json'",
-        nobody.local_addr().unwrap()
+        silent_listener.local_addr().unwrap()
     );
     let file = spot.legacy_settings(&legacy::keys(1..2), &settings);
     fs::write(spot.path().join("word"), "please-change-me-soon").unwrap();

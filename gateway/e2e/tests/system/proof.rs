@@ -34,24 +34,24 @@ fn receipts_verify_offline_with_the_key_fingerprint() {
 
     let stranger = TestHost::new();
     let path = file.to_str().unwrap();
-    let said = stranger.run("gateway", &["alerts", "verify", path, "--gateway-key", &key.to_uppercase()]);
-    said.assert_exit(0, &[]);
-    let text = said.text();
+    let output = stranger.run("gateway", &["alerts", "verify", path, "--gateway-key", &key.to_uppercase()]);
+    output.assert_exit(0, &[]);
+    let text = output.text();
     for part in ["Leave by the west stairs", "1 of 2 have read it", "not read: P002", "PROVED"] {
         assert!(text.contains(part), "{part} is not in {text}");
     }
-    let said = stranger.run("gateway", &["alerts", "verify", path]);
-    assert!(said.text().contains("Compare this key"), "{said:?}");
+    let output = stranger.run("gateway", &["alerts", "verify", path]);
+    assert!(output.text().contains("Compare this key"), "{output:?}");
     let other_key = "0".repeat(32);
-    let said = stranger.run("gateway", &["alerts", "verify", path, "--gateway-key", &other_key]);
-    said.assert_exit(1, &["NOT PROVED", &key]);
+    let output = stranger.run("gateway", &["alerts", "verify", path, "--gateway-key", &other_key]);
+    output.assert_exit(1, &["NOT PROVED", &key]);
 
     let mut lines: Vec<String> = fs::read_to_string(&file).unwrap().lines().map(str::to_owned).collect();
     lines[1] = lines[1].replacen("acknowledged", "acknowledgeD", 1);
     fs::write(&file, lines.join("\r\n")).unwrap();
-    let said = stranger.run("gateway", &["alerts", "verify", path, "--gateway-key", &key, "--json"]);
-    said.assert_exit(1, &["NOT PROVED", "P001"]);
-    assert_eq!(said.json()["wrong"][0]["patient"], "P001");
+    let output = stranger.run("gateway", &["alerts", "verify", path, "--gateway-key", &key, "--json"]);
+    output.assert_exit(1, &["NOT PROVED", "P001"]);
+    assert_eq!(output.json()["wrong"][0]["patient"], "P001");
 }
 
 #[test]
@@ -60,9 +60,9 @@ fn test_broadcast_reports_reach_and_is_hidden_from_patients() {
     let present = ward.pair("P001", &[]);
     ward.pair("P002", &[]).kill();
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P002"}));
-    let said = ward.cli(&["drill", "--json"]);
-    said.assert_exit(3, &[]);
-    let drill = said.json();
+    let output = ward.cli(&["drill", "--json"]);
+    output.assert_exit(3, &[]);
+    let drill = output.json();
     assert_eq!(
         (&drill["recipients"], &drill["reached"], &drill["recorded"]),
         (&json!(2), &json!(1), &json!(true))
@@ -72,19 +72,19 @@ fn test_broadcast_reports_reach_and_is_hidden_from_patients() {
     let status = ward.cli_json(&["status"]);
     assert_eq!((&status["reach"]["patients"], &status["reach"]["proved"]), (&json!(2), &json!(1)));
     assert_eq!(status["last_drill"]["reached"], 1);
-    let said = ward.cli(&["status"]).text();
-    assert!(said.contains("1 of 2 reachable") && said.contains("last drill"), "{said}");
+    let output = ward.cli(&["status"]).text();
+    assert!(output.contains("1 of 2 reachable") && output.contains("last drill"), "{output}");
 
     let id = drill["drill"].as_str().unwrap();
     let file = exported(&ward, id);
-    let said = ward.cli(&["alerts", "verify", file.to_str().unwrap(), "--json"]);
-    said.assert_exit(0, &[]);
-    assert_eq!((&said.json()["decrypted"], &said.json()["wrong"]), (&json!(1), &json!([])));
+    let output = ward.cli(&["alerts", "verify", file.to_str().unwrap(), "--json"]);
+    output.assert_exit(0, &[]);
+    assert_eq!((&output.json()["decrypted"], &output.json()["wrong"]), (&json!(1), &json!([])));
 
     // A later real alert must be the first one that the patient client shows.
     ward.alert(&["This is real", "--to", "P001"]);
     present.wait(&json!({"event": "alert", "text": "This is real"}));
     assert_eq!(present.all(&json!({"event": "alert"})).len(), 1);
-    let told = present.all(&json!({}));
-    assert!(told.iter().all(|line: &Value| !line.to_string().contains(id)), "{told:?}");
+    let events = present.all(&json!({}));
+    assert!(events.iter().all(|line: &Value| !line.to_string().contains(id)), "{events:?}");
 }

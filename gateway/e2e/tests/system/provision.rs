@@ -108,18 +108,18 @@ fn replacement_wearable_inherits_intervals_and_gets_a_label() {
     ward.cli_json(&["settings", "W1", "--upload", "30s"]);
     let uuid = ward.cli_json(&["revoke", "W1"]).as_str().unwrap().to_owned();
     for history in [&["journal"][..], &["audit", "list"]] {
-        let said = ward.cli(history).text();
+        let output = ward.cli(history).text();
         assert!(
-            said.contains("W1") && !said.contains(&uuid[..8]),
-            "a revoked device must still be shown by name: {said}"
+            output.contains("W1") && !output.contains(&uuid[..8]),
+            "a revoked device must still be shown by name: {output}"
         );
     }
     let new = start_unprovisioned(&ward, "W2");
     let typed = ward.cli(&["provision", "enter", "ABC-DEF-GH2", "--patient", "P001"]);
     typed.assert_exit(1, &["multicast DNS is off at this gateway"]);
     ward.cli_json(&["provision", "cancel"]);
-    let said = ward.cli(&["provision", "scan", &wait_for_qr_code(&new).0, "--patient", "P001"]).text();
-    assert!(said.contains("sends every 30 s") && said.contains("gateway provision label W2"), "{said}");
+    let output = ward.cli(&["provision", "scan", &wait_for_qr_code(&new).0, "--patient", "P001"]).text();
+    assert!(output.contains("sends every 30 s") && output.contains("gateway provision label W2"), "{output}");
     new.wait(&json!({"event": "settings", "upload_ms": 30_000}));
     let sheet = ward.spot.path().join("label.html").display().to_string();
     ward.cli(&["provision", "label", "W1", "--out", &sheet]).assert_exit(1, &["no device called W1"]);
@@ -257,8 +257,12 @@ fn provisioning_enforces_roles_and_journals_refusals() {
             (&["factory-reset", "W1", "--yes"], "administrator"),
         ] {
             let command = ward.spot.command("gateway", &[&["provision"], line, &["--as", &name]].concat());
-            let said = Program::start(command, Some(&pin)).end();
-            assert_eq!(said.err.contains(&format!("may only be done by: {who}")), role != who, "{said:?}");
+            let output = Program::start(command, Some(&pin)).end();
+            assert_eq!(
+                output.err.contains(&format!("may only be done by: {who}")),
+                role != who,
+                "{output:?}"
+            );
             if role != who {
                 ward.gateway().wait(&json!({"step": "provisioning_failed", "by": {"person": name}}));
             }

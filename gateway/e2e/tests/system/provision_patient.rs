@@ -40,8 +40,8 @@ fn ctl(spot: &TestHost, action: &str) -> Value {
 
 fn scan_line(shown: &Value) -> Vec<&str> {
     // An already paired computer identifies its own patient, so `--patient` is omitted.
-    let whose: &[&str] = if shown["isProvisioned"] == true { &[] } else { &["--patient", "P001"] };
-    [&["provision", "scan", shown["qrCodeData"].as_str().unwrap()], whose].concat()
+    let patient_flags: &[&str] = if shown["isProvisioned"] == true { &[] } else { &["--patient", "P001"] };
+    [&["provision", "scan", shown["qrCodeData"].as_str().unwrap()], patient_flags].concat()
 }
 
 fn scan(ward: &Ward, shown: &Value) -> ProgramOutput {
@@ -112,13 +112,13 @@ struct FaultyRoute {
 
 fn ward_with_faulty_route() -> (Ward, FaultyRoute) {
     let mut ward = Ward::open();
-    let (is_broken, (tell, used)) = (Arc::new(AtomicBool::new(true)), mpsc::channel());
+    let (is_broken, (sender, used)) = (Arc::new(AtomicBool::new(true)), mpsc::channel());
     let breaks = Arc::clone(&is_broken);
     let proxy = Proxy::tampering(&ward.patients, move |_, _, bytes| {
         if breaks.load(Ordering::SeqCst) {
             bytes.fill(0);
         }
-        tell.send(()).ok();
+        sender.send(()).ok();
     });
     ward.take_gateway().kill();
     let line = format!(
@@ -352,8 +352,8 @@ fn computer_cannot_move_to_another_doctor_or_patient() {
     let (ward, elsewhere) = (Ward::open(), TestHost::new());
     let patient = provisioned(&ward);
     let shown = ctl(&ward.spot, "start");
-    let said = ward.cli(&["provision", "scan", shown["qrCodeData"].as_str().unwrap(), "--patient", "P002"]);
-    assert_ne!(said.code, Some(0));
+    let output = ward.cli(&["provision", "scan", shown["qrCodeData"].as_str().unwrap(), "--patient", "P002"]);
+    assert_ne!(output.code, Some(0));
     let line = ["--id", "D002", "--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
     let other = elsewhere.start("gateway", &line);
     other.wait(&json!({"event": "listening"}));

@@ -110,13 +110,13 @@ fn released_data_and_clients_work_without_pairing_again() {
     for release in all() {
         let ward = Ward::launched(unpacked(&release), &[], &[]);
 
-        for (verb, name) in [("status", "status.json"), ("patients", "patients.json")] {
-            has_all_fields(&ward.cli_json(&[verb]), &recorded_json(&release, name));
+        for (command, name) in [("status", "status.json"), ("patients", "patients.json")] {
+            has_all_fields(&ward.cli_json(&[command]), &recorded_json(&release, name));
         }
-        let same = |verb: &str, name: &str, fields: &[&str]| {
-            let (now, then) = (ward.cli_json(&[verb]), recorded_json(&release, name));
+        let same = |command: &str, name: &str, fields: &[&str]| {
+            let (now, then) = (ward.cli_json(&[command]), recorded_json(&release, name));
             has_all_fields(&now, &then);
-            assert_eq!(select_fields(&now, fields), select_fields(&then, fields), "{verb}");
+            assert_eq!(select_fields(&now, fields), select_fields(&then, fields), "{command}");
         };
         same("patients", "patients.json", &["id"]);
         same("wearables", "wearables.json", &["id", "name", "patient", "set", "suite"]);
@@ -157,8 +157,8 @@ fn released_data_and_clients_work_without_pairing_again() {
             wearables.iter().for_each(|wearable| more_acknowledgements(wearable, 2));
             let (exit, report) = ward.alert(&["Old friends"]);
             assert_eq!((exit, &report["decrypted"]), (0, &json!(2)), "{report:#}");
-            let said = start("gateway", &["status", "--json"]).end();
-            assert_eq!((said.code, &said.json()["patients_connected"]), (Some(0), &json!(2)));
+            let output = start("gateway", &["status", "--json"]).end();
+            assert_eq!((output.code, &output.json()["patients_connected"]), (Some(0), &json!(2)));
         }
     }
 }
@@ -172,9 +172,9 @@ fn released_gateway_accepts_current_list_and_revoke() {
         for list in ["patients", "wearables"] {
             ward.cli(&[list]).assert_exit(0, &[]);
         }
-        let said = ward.cli(&["revoke", "--wearable", "W1", "--lost"]).text();
-        assert!(said.contains("is revoked"), "{said}");
-        assert!(!release.ends_with(FIRST) || said.contains("erase it first"), "{said}");
+        let output = ward.cli(&["revoke", "--wearable", "W1", "--lost"]).text();
+        assert!(output.contains("is revoked"), "{output}");
+        assert!(!release.ends_with(FIRST) || output.contains("erase it first"), "{output}");
     }
 }
 

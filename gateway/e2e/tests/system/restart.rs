@@ -45,13 +45,13 @@ fn crash_under_load_loses_no_acknowledged_data() {
         });
         ward.take_gateway().kill();
         for broadcast in broadcasts {
-            let said = broadcast.end();
-            if let Some(report) = said.lines.first() {
+            let output = broadcast.end();
+            if let Some(report) = output.lines.first() {
                 let decrypted = report["decrypted"].as_u64().unwrap();
                 promised.insert(report["alert"].as_str().unwrap().to_owned(), decrypted);
             } else {
                 // The command started after the kill, or lost its connection.
-                said.assert_exit(69, &["gateway: "]);
+                output.assert_exit(69, &["gateway: "]);
             }
         }
         let down = clock.now().mono;
@@ -83,10 +83,10 @@ fn crash_under_load_loses_no_acknowledged_data() {
 
     for (wearable, patient) in wearables.into_iter().zip(["P001", "P002"]) {
         wearable.signal("TERM");
-        let said = wearable.end();
-        said.assert_exit(0, &[]);
+        let output = wearable.end();
+        output.assert_exit(0, &[]);
         let stored = ward.cli_json(&["vitals", "--patient", patient, "--last", "100000"]);
-        assert!(has_no_gap(&stored) >= acknowledged(&said.lines));
+        assert!(has_no_gap(&stored) >= acknowledged(&output.lines));
     }
     // Every stored alert must be shown to each patient exactly once, and have all its receipts.
     let recorded = ward.cli_json(&["alerts", "--last", "100"]);
@@ -154,9 +154,9 @@ fn clean_shutdown_notifies_clients_and_they_reconnect() {
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "10"]);
     more_acknowledgements(&wearable, 1);
     ward.gateway().signal("TERM");
-    let said = ward.take_gateway().end();
-    said.assert_exit(0, &[]);
-    assert!(said.lines.contains(&json!({"event": "stopping"})), "{said:?}");
+    let output = ward.take_gateway().end();
+    output.assert_exit(0, &[]);
+    assert!(output.lines.contains(&json!({"event": "stopping"})), "{output:?}");
     for client in [&patient, &wearable] {
         let gone = client.wait(&json!({"event": "disconnected"}));
         assert!(gone["reason"].as_str().unwrap().contains("shut"), "{gone}");

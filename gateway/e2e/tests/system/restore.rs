@@ -33,10 +33,10 @@ fn recovery_key_and_restore_print_the_next_steps() {
     ward.cli_json(&["backup", &stick]);
     let words = ward.cli_json(&["recovery-key", "--new"])["words"].as_str().unwrap().to_owned();
     let line = ["restore", &stick, "--recovery-key", "-", "--data-dir", &new];
-    let said = Program::start(ward.spot.command("gateway", &line), Some(&words)).end().text();
-    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    let output = Program::start(ward.spot.command("gateway", &line), Some(&words)).end().text();
+    let output = output.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in ["new --lan", "some vitals are missing", "The same recovery key"] {
-        assert!(said.contains(part), "{part} in {said}");
+        assert!(output.contains(part), "{part} in {output}");
     }
 }
 
@@ -77,10 +77,10 @@ fn restored_gateway_serves_existing_clients() {
     let other = "legal winner thank year wave sausage worth useful legal winner thank yellow";
     start_restore(&ward, other, &[]).end().assert_exit(1, &["do not open this backup"]);
     assert!(!ward.folder().exists());
-    let told = start_restore(&ward, &words, &[]).end().json().clone();
-    assert_eq!(told["lost_files"], 0, "{told}");
+    let summary = start_restore(&ward, &words, &[]).end().json().clone();
+    assert_eq!(summary["lost_files"], 0, "{summary}");
     let let_in: Vec<&Value> =
-        told["let_in"].as_array().unwrap().iter().map(|client| &client["patient"]).collect();
+        summary["let_in"].as_array().unwrap().iter().map(|client| &client["patient"]).collect();
     assert_eq!(let_in, ["P001", "P001"]);
     ward.start();
 
@@ -128,9 +128,9 @@ fn status_lists_clients_paired_after_the_backup() {
 
     ward.gateway().wait(&json!({"event": "refused", "reason": "no client of this id is enrolled"}));
     ward.gateway().wait(&json!({"event": "vitals", "patient": "P001"}));
-    let said = ward.cli(&["status"]).text();
-    assert!(said.contains("only had to log in again") && said.contains("gateway pair P002"), "{said}");
-    assert_eq!(said.matches("not paired").count(), 1, "{said}");
+    let output = ward.cli(&["status"]).text();
+    assert!(output.contains("only had to log in again") && output.contains("gateway pair P002"), "{output}");
+    assert_eq!(output.matches("not paired").count(), 1, "{output}");
     drop(later);
     ward.cli_json(&["patient", "add", "Patient B", "--patient", "P002"]);
     let _anew = ward.pair("P002", &[]);
@@ -220,8 +220,9 @@ fn restore_reports_a_full_target_disk() {
 
 #[test]
 fn restore_explains_a_backup_owned_by_another_user() {
-    let nobody = ["--reuid=65534", "--regid=65534", "--clear-groups"];
-    if !Command::new("setpriv").args(nobody).arg("true").output().is_ok_and(|out| out.status.success()) {
+    let unprivileged = ["--reuid=65534", "--regid=65534", "--clear-groups"];
+    if !Command::new("setpriv").args(unprivileged).arg("true").output().is_ok_and(|out| out.status.success())
+    {
         return skipped("the test of another user's backup");
     }
     let spot = TestHost::new();
@@ -230,7 +231,7 @@ fn restore_explains_a_backup_owned_by_another_user() {
     for folder in [spot.path(), &stick] {
         fs::set_permissions(folder, Permissions::from_mode(0o755)).unwrap();
     }
-    let mut command = spot.command("setpriv", &nobody);
+    let mut command = spot.command("setpriv", &unprivileged);
     command.arg(path_of("gateway")).arg("restore").arg(&stick);
     Program::start(command, None).end().assert_exit(78, &["is readable only by", "as root"]);
 }

@@ -90,12 +90,12 @@ fn restart_reports_writes_lost_in_a_crash_on_a_full_disk() {
     let left = &disk.ward.cli_json(&["status"])["left_unrecorded"];
     assert_eq!((&left["alerts"], &left["receipts"]), (&json!(1), &json!(1)));
     assert!(left["events"].as_u64() >= Some(1), "{left}");
-    let said = disk.ward.cli(&["status"]).lines;
-    let is_told = |line: &serde_json::Value| {
+    let lines = disk.ward.cli(&["status"]).lines;
+    let is_warning = |line: &serde_json::Value| {
         line.as_str()
             .is_some_and(|line| line.contains("1 alert and 1 receipt") && line.contains("NOT RECORDED"))
     };
-    assert!(said.iter().any(is_told), "{said:?}");
+    assert!(lines.iter().any(is_warning), "{lines:?}");
     // The alert that was never stored can still be cancelled, and the revocation still holds.
     disk.ward.cli(&["alert", "--cancel", report["alert"].as_str().unwrap()]).assert_exit(0, &[]);
     patient.wait(&json!({"event": "alert", "cancels": report["alert"]}));

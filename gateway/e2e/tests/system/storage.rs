@@ -199,8 +199,8 @@ fn full_disk_at_start_up_is_reported() {
     // After a crash, the database opens without needing space, so the failure comes at the first write.
     ward.start();
     ward.take_gateway().kill();
-    let said = on_full_disk(&line).err;
-    assert!(said.contains("gateway: the disk is full") && !said.contains("gateway::"), "{said}");
+    let stderr = on_full_disk(&line).err;
+    assert!(stderr.contains("gateway: the disk is full") && !stderr.contains("gateway::"), "{stderr}");
 }
 
 #[test]
@@ -233,9 +233,9 @@ fn client_on_read_only_disk_shows_alerts_without_receipts() {
         until("the report explains the missing receipt", why, |why| why.contains("cannot store anything"));
         patient.wait(&json!({"event": "alert", "text": text}));
         patient.signal("TERM");
-        let said = patient.end();
-        said.assert_exit(0, &[]);
-        assert!(!said.lines.iter().any(|line| line["event"] == "receipt"), "{said:?}");
+        let output = patient.end();
+        output.assert_exit(0, &[]);
+        assert!(!output.lines.iter().any(|line| line["event"] == "receipt"), "{output:?}");
     }
 }
 
@@ -324,9 +324,9 @@ fn full_disk_raises_alarm_and_recovers_without_data_loss() {
     );
     assert_eq!(wearable.all(&json!({"event": "disconnected"})), Vec::<Value>::new());
     wearable.signal("TERM");
-    let said = wearable.end();
+    let output = wearable.end();
     let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
-    assert!(has_no_gap(&stored) >= acknowledged(&said.lines));
+    assert!(has_no_gap(&stored) >= acknowledged(&output.lines));
 }
 
 #[test]

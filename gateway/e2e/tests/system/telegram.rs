@@ -66,8 +66,8 @@ fn step(step: &str, who: &str) -> Value {
 /// Asserts that no API limit was exceeded and no token or patient name leaked. Prints all messages with `--nocapture`.
 #[expect(clippy::print_stdout, reason = "prints the messages for review")]
 fn assert_no_leaks_or_violations(mut ward: Ward, phones: &Telegram) {
-    let said = ward.take_gateway().kill();
-    assert!(!format!("{said:?}").contains("token_of_a_story"), "{said:?}");
+    let output = ward.take_gateway().kill();
+    assert!(!format!("{output:?}").contains("token_of_a_story"), "{output:?}");
     let (broken, messages) = phones.with(|state| (state.broken.clone(), state.messages.clone()));
     assert_eq!(broken, [""; 0]);
     for message in messages {
@@ -83,9 +83,9 @@ fn type_check(spot: &TestHost, traffic: &[(String, Value)]) -> Option<String> {
     let head = format!("import type {{ Opts, Update }} from '{tools}/node_modules/@grammyjs/types/mod';");
     fs::write(&file, Vec::from_iter([head].into_iter().chain(lines)).join("\n")).unwrap();
     let flags = ["--noEmit", "--strict", "--skipLibCheck", "--lib", "es2020", file.to_str().unwrap()];
-    let said = spot.run(&format!("{tools}/node_modules/.bin/tsc"), &flags);
-    assert_eq!(said.code == Some(0), said.text().trim().is_empty(), "{said:?}");
-    Some(said.text().trim().to_owned())
+    let output = spot.run(&format!("{tools}/node_modules/.bin/tsc"), &flags);
+    assert_eq!(output.code == Some(0), output.text().trim().is_empty(), "{output:?}");
+    Some(output.text().trim().to_owned())
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn alarm_reaches_phone_in_5_s_and_is_accepted_on_a_full_disk() {
     assert_eq!(type_check(&ward.spot, &traffic).unwrap_or_default(), "");
     let misspelt =
         ("Opts<never>['sendMessage']".into(), json!({"chat_id": 1, "text": "", "protected": true}));
-    assert!(type_check(&ward.spot, &[misspelt]).is_none_or(|said| said.contains("'\"protected\"'")));
+    assert!(type_check(&ward.spot, &[misspelt]).is_none_or(|output| output.contains("'\"protected\"'")));
     assert_no_leaks_or_violations(ward, &phones);
 }
 
@@ -206,20 +206,20 @@ fn failed_notification_is_reported_while_the_alarm_escalates() {
     let _patient = call_for_help(&ward);
     assert!(ward.gateway().wait(&step("not_told", "Ann"))["why"].as_str().unwrap().contains("blocked"));
     phones.press_button(BOB, BOB, &phones.wait_for_message(BOB, "CALLS FOR HELP").buttons[0]);
-    for verb in [&["status"][..], &["channel", "list"], &["channel", "test", "Ann"]] {
-        let said = ward.cli(verb).text();
-        println!("{said}");
-        assert!(said.contains("Ann's telegram") && said.contains("unblock"), "{said}");
+    for arguments in [&["status"][..], &["channel", "list"], &["channel", "test", "Ann"]] {
+        let output = ward.cli(arguments).text();
+        println!("{output}");
+        assert!(output.contains("Ann's telegram") && output.contains("unblock"), "{output}");
     }
     phones.with(|state| state.blocked.clear());
     assert!(!phones.wait_for_message(ANN, "You missed 1 alarm on this channel").rang);
     assert_eq!(ward.cli_json(&["channel", "test", "ann"])[0]["confirmed"], true);
     for (code, advice) in [(401, "the token is wrong"), (409, "a bot of its own")] {
         phones.with(|state| state.fails = Some(code));
-        let said = ward.cli(&["channel", "test", "telegram"]);
+        let output = ward.cli(&["channel", "test", "telegram"]);
         assert!(
-            said.code == Some(1) && said.text().contains(advice) && said.text().contains("[secret]"),
-            "{said:?}"
+            output.code == Some(1) && output.text().contains(advice) && output.text().contains("[secret]"),
+            "{output:?}"
         );
     }
     ward.gateway().wait(&json!({"event": "channel", "channel": "telegram", "step": "down"}));

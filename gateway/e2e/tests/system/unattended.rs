@@ -25,8 +25,8 @@ impl Machine {
         let script = format!("{{ {script}; }} && echo ready || echo none; exec sleep 600");
         let spot = TestHost::new();
         let first = spot.start("unshare", &[parts, "bash", "-c", &script]);
-        let said = first.wait_for("the namespace setup", |line| line == "ready" || line == "none");
-        (said == "ready").then_some(Self { first, parts, spot })
+        let first_line = first.wait_for("the namespace setup", |line| line == "ready" || line == "none");
+        (first_line == "ready").then_some(Self { first, parts, spot })
     }
 
     /// Returns the process id that identifies this machine's namespaces.
@@ -56,9 +56,9 @@ impl Machine {
     /// Runs a gateway command on this machine and returns its JSON output.
     #[track_caller]
     pub(crate) fn ask(&self, arguments: &[&str]) -> Value {
-        let said = self.start("gateway", &[arguments, &["--json"]].concat()).end();
-        assert_eq!(said.code, Some(0), "{said:?}");
-        said.json().clone()
+        let output = self.start("gateway", &[arguments, &["--json"]].concat()).end();
+        assert_eq!(output.code, Some(0), "{output:?}");
+        output.json().clone()
     }
 }
 
@@ -94,9 +94,9 @@ fn window(spot: &TestHost, arguments: &str) -> Child {
 fn gateway_survives_closed_terminal_and_failed_reconfigure() {
     let spot = TestHost::new();
     let status = |is_meant: &dyn Fn(&Value) -> bool| {
-        let said = || spot.run("gateway", &["status", "--json"]);
-        let answers = std::iter::repeat_with(said).take(4_000).filter(|said| said.code == Some(0));
-        answers.map(|said| said.json().clone()).find(is_meant).expect("the gateway answers")
+        let run_status = || spot.run("gateway", &["status", "--json"]);
+        let answers = std::iter::repeat_with(run_status).take(4_000).filter(|output| output.code == Some(0));
+        answers.map(|output| output.json().clone()).find(is_meant).expect("the gateway answers")
     };
     let mut first = window(&spot, "--id D001 --listen 127.0.0.1:0 --wearable-listen 127.0.0.1:0");
     let begun = status(&|_| true);

@@ -50,8 +50,8 @@ fn wearable_crashes_lose_no_acknowledged_samples() {
     let mut seen = 0;
     for _ in 0..3 {
         more_acknowledgements(&wearable, 3);
-        let said = wearable.kill();
-        let acknowledged = acknowledged(&said.lines);
+        let output = wearable.kill();
+        let acknowledged = acknowledged(&output.lines);
         assert!(acknowledged > seen, "sequence numbers must increase: {acknowledged} after {seen}");
         seen = acknowledged;
         let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
@@ -61,21 +61,21 @@ fn wearable_crashes_lose_no_acknowledged_samples() {
     }
     more_acknowledgements(&wearable, 3);
     wearable.signal("TERM");
-    let said = wearable.end();
-    said.assert_exit(0, &[]);
+    let output = wearable.end();
+    output.assert_exit(0, &[]);
     let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
     let mut all = numbers(&stored);
     assert!(all.is_sorted_by(|a, b| a > b), "samples are duplicated or out of order: {all:?}");
-    assert!(all[0] >= acknowledged(&said.lines));
+    assert!(all[0] >= acknowledged(&output.lines));
     // Sequence numbers skipped after a crash must be reported as gaps.
     all.reverse();
     let missing: Vec<u64> = (all[0]..=all[all.len() - 1]).filter(|n| all.binary_search(n).is_err()).collect();
     let gaps = ward.gateway().all(&json!({"event": "gap"}));
     for number in missing {
-        let said = gaps
+        let is_in_gap = gaps
             .iter()
             .any(|gap| gap["first"].as_u64() <= Some(number) && Some(number) <= gap["last"].as_u64());
-        assert!(said, "sample {number} is missing but in no reported gap: {gaps:?}");
+        assert!(is_in_gap, "sample {number} is missing but in no reported gap: {gaps:?}");
     }
 }
 
@@ -90,10 +90,10 @@ fn wearable_buffers_samples_while_the_gateway_is_down() {
     // Wait for a failed reconnection, so that samples accumulate.
     wearable.wait(&json!({"event": "disconnected"}));
     ward.start();
-    let said = wearable.end();
-    said.assert_exit(0, &[]);
+    let output = wearable.end();
+    output.assert_exit(0, &[]);
     let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
-    assert_eq!(has_no_gap(&stored), acknowledged(&said.lines));
+    assert_eq!(has_no_gap(&stored), acknowledged(&output.lines));
     assert_eq!(numbers(&stored).len(), 300);
 }
 
@@ -139,7 +139,7 @@ fn faulty_device_stays_listed_after_a_spare_is_paired() {
     oxygen_is_of("W1");
     ward.spot.run("wearable", &["ctl", "--name", "W1", "nack", "optical", "on"]).assert_exit(0, &[]);
     let (list, named) = (|| ward.cli(&["wearables"]).text(), "\nW1: no sensor signal");
-    until("the faulty device is listed", list, |said| said.contains(named));
+    until("the faulty device is listed", list, |text| text.contains(named));
     let _spare = ward.pair_wearable("W2", "P001", &[]);
     oxygen_is_of("W2");
     assert!(list().contains(named), "{}", list());
@@ -168,18 +168,18 @@ fn finger_off_replaces_optical_values_with_a_reason() {
     for name in ["SpO2", "pulse rate", "perfusion index"] {
         let course = course(name);
         for (second, quantity) in course.iter().enumerate().take(45).skip(31) {
-            let said = (&quantity["value"], &quantity["reason"]);
-            assert_eq!(said, (&Value::Null, &json!("finger off")), "{name} in second {second}");
+            let reading = (&quantity["value"], &quantity["reason"]);
+            assert_eq!(reading, (&Value::Null, &json!("finger off")), "{name} in second {second}");
         }
     }
     let spo2 = &course("SpO2")[29];
     assert_eq!((&spo2["method"], &spo2["calibration"]), (&json!("ratio of ratios"), &json!(1)));
     assert!(spo2["quality"].as_u64() > Some(0), "{spo2}");
     assert!(course("heart rate")[40]["value"].is_number(), "the ECG must not depend on the finger sensor");
-    let said = ward.cli(&["vitals", "--patient", "P001", "--last", "20", "--all"]).text();
-    assert!(said.contains("SpO2 -- finger off") && said.contains("skin temperature 3"), "{said}");
-    let said = ward.cli(&["vitals", "P001", "--last", "20"]).text();
-    assert!(said.contains("  --  ") && said.contains("SpO2: finger off"), "{said}");
+    let output = ward.cli(&["vitals", "--patient", "P001", "--last", "20", "--all"]).text();
+    assert!(output.contains("SpO2 -- finger off") && output.contains("skin temperature 3"), "{output}");
+    let output = ward.cli(&["vitals", "P001", "--last", "20"]).text();
+    assert!(output.contains("  --  ") && output.contains("SpO2: finger off"), "{output}");
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn sensor_faults_give_no_signal_instead_of_stale_values() {
     let mut samples =
         ward.cli_json(&["vitals", "--patient", "P001", "--last", "200"]).as_array().unwrap().clone();
     samples.reverse();
-    let said = |name: &str, second: usize| -> (Value, Value) {
+    let reading_at = |name: &str, second: usize| -> (Value, Value) {
         let all = samples[second]["quantities"].as_array().unwrap();
         let found =
             all.iter().find(|quantity| quantity["name"] == name).expect("every sample has this quantity");
@@ -206,21 +206,24 @@ fn sensor_faults_give_no_signal_instead_of_stale_values() {
     // A scenario action takes effect in the following second.
     for second in 41..=50 {
         for name in ["SpO2", "pulse rate", "skin temperature", "acceleration x"] {
-            assert_eq!(said(name, second), no_signal, "{name} in second {second}");
+            assert_eq!(reading_at(name, second), no_signal, "{name} in second {second}");
         }
-        assert!(said("heart rate", second).0.is_number(), "the ECG has a bus of its own: {second}");
+        assert!(reading_at("heart rate", second).0.is_number(), "the ECG has a bus of its own: {second}");
     }
     for second in 81..=90 {
         for name in ["SpO2", "pulse rate", "heart rate"] {
-            assert_eq!(said(name, second), no_signal, "{name} in second {second}");
+            assert_eq!(reading_at(name, second), no_signal, "{name} in second {second}");
         }
         assert!(
-            said("acceleration x", second).0.is_number(),
+            reading_at("acceleration x", second).0.is_number(),
             "the accelerometer's FIFO must not overflow: {second}"
         );
     }
     for name in ["SpO2", "heart rate", "skin temperature"] {
-        assert!(said(name, 75).0.is_number() && said(name, 129).0.is_number(), "{name} must recover");
+        assert!(
+            reading_at(name, 75).0.is_number() && reading_at(name, 129).0.is_number(),
+            "{name} must recover"
+        );
     }
 }
 
@@ -290,8 +293,8 @@ fn flipped_bit_ends_the_session_and_loses_no_samples() {
     });
     let address = wire.address();
     let line = ["--name", "W1", "--gateway", &address, "--headless", "--speed", "0", "--samples", "600"];
-    let said = ward.spot.start("wearable", &line).end();
-    said.assert_exit(0, &[]);
+    let output = ward.spot.start("wearable", &line).end();
+    output.assert_exit(0, &[]);
     assert!(wire.captures().len() >= 2, "the wearable must have reconnected");
     let refusals = ward.cli_json(&["refusals"]);
     let reason = refusals[0]["reason"].as_str().unwrap_or_default();

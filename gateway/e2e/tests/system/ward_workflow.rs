@@ -47,10 +47,10 @@ fn nurse_sees_asystole_and_who_has_not_read_an_alert() {
     ward.gateway().wait(&json!({"event": "disconnected", "client": "P002"}));
     let reason = unread()[0]["reason"].as_str().unwrap().to_owned();
     assert!(reason.starts_with("was on the screen, computer off since 20"), "{reason}");
-    let said = ward.cli(&["alerts"]).text();
+    let output = ward.cli(&["alerts"]).text();
     assert!(
-        said.contains("not read: Patient B (P002)") && said.contains("NO APP: Patient C (P003)"),
-        "{said}"
+        output.contains("not read: Patient B (P002)") && output.contains("NO APP: Patient C (P003)"),
+        "{output}"
     );
 
     // The journal, which other systems follow, must not contain patients' names.
@@ -61,15 +61,15 @@ fn nurse_sees_asystole_and_who_has_not_read_an_alert() {
 fn new_patient_receives_unexpired_announcement() {
     let ward = Ward::open();
     let _present = ward.pair("P001", &[]);
-    let said = ward.cli(&["message", "Visitors from 3 to 5", "--yes", "--json"]);
-    assert_eq!((said.code, &said.json()["kind"]), (Some(0), &json!("message")));
-    let id = said.json()["alert"].as_str().unwrap();
+    let output = ward.cli(&["message", "Visitors from 3 to 5", "--yes", "--json"]);
+    assert_eq!((output.code, &output.json()["kind"]), (Some(0), &json!("message")));
+    let id = output.json()["alert"].as_str().unwrap();
     let proof = ward.spot.path().join("receipts.jsonl").display().to_string();
     ward.cli(&["alerts", "export", id, "--out", &proof]).assert_exit(0, &[]);
     ward.cli(&["alerts", "export", id, "--out", &proof]).assert_exit(1, &["already exists"]);
-    for verb in [&["alerts"][..], &["alerts", "verify", &proof]] {
-        let said = ward.cli(verb).text();
-        assert!(said.contains(&format!("  announcement  {id}")), "{said}");
+    for arguments in [&["alerts"][..], &["alerts", "verify", &proof]] {
+        let output = ward.cli(arguments).text();
+        assert!(output.contains(&format!("  announcement  {id}")), "{output}");
     }
     ward.alert(&["Only you", "--to", "P001"]);
     let newcomer = ward.pair("P002", &[]);
@@ -92,6 +92,6 @@ fn discharge_revokes_client_and_reserves_the_id() {
     assert_eq!(ward.cli_json(&["patient", "add", "Patient B"])["id"], "P002");
     ward.cli(&["patient", "add", "Patient B", "--patient", "P001"])
         .assert_exit(1, &["P001 belonged to Patient A"]);
-    let everybody = ward.cli_json(&["patient", "list"]);
-    assert_eq!((&everybody[0]["room"], &everybody[1]["name"]), (&json!("14"), &json!("Patient B")));
+    let all_patients = ward.cli_json(&["patient", "list"]);
+    assert_eq!((&all_patients[0]["room"], &all_patients[1]["name"]), (&json!("14"), &json!("Patient B")));
 }

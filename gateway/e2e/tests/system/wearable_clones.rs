@@ -36,9 +36,9 @@ fn rolled_back_wearable_loses_no_samples() {
         let (folder, kept) = (ward.spot.path().join("wearable-W1"), ward.spot.path().join("kept"));
         let forty = |more: &[&str]| {
             let line = [&["--speed", "0", "--samples", "40"], more].concat();
-            let said = start(&ward, version.as_deref(), &line).end();
-            said.assert_exit(0, &[]);
-            acknowledged(&said.lines)
+            let output = start(&ward, version.as_deref(), &line).end();
+            output.assert_exit(0, &[]);
+            acknowledged(&output.lines)
         };
         let code = ward.code(&["--wearable", "--patient", "P001"]);
         assert_eq!(forty(&["--pair", &code, "--create"]), 40);

@@ -26,7 +26,7 @@ impl Connection {
         if matches!(outbound, Outbound::Direct(_) | Outbound::Broadcast(_)) {
             self.endpoint.tell_time(now);
         }
-        let said = match outbound {
+        let result = match outbound {
             Outbound::GroupKey(key) => self.endpoint.say(&FromGateway::GroupKey(&key), now),
             Outbound::Instruction(instruction) => {
                 if let Instruction::Offer(_) = instruction {
@@ -56,7 +56,7 @@ impl Connection {
                 Ok(())
             }
         };
-        if let Err(fault) = said {
+        if let Err(fault) = result {
             self.endpoint.refuse(fault, now);
         }
     }
@@ -75,7 +75,7 @@ impl Connection {
     pub(super) fn handle_outcome(&mut self, outcome: Result<TaskOutcome, Refused>) {
         let now = self.context.ward.now();
         self.logs_in = false;
-        let said = match outcome {
+        let result = match outcome {
             Ok(TaskOutcome::Noted | TaskOutcome::Audit(None)) => Ok(()),
             Ok(TaskOutcome::Stored(seq)) => self.endpoint.say(&FromGateway::VitalsAck(seq), now),
             Ok(TaskOutcome::NotStored(device, batches)) => {
@@ -106,7 +106,7 @@ impl Connection {
                 Err(fault)
             }
         };
-        if let Err(fault) = said {
+        if let Err(fault) = result {
             // Record a rejected token now: the client may continue with a full login, so no disconnect would record
             // it.
             if fault.refusal() == Some(Refusal::Token) {

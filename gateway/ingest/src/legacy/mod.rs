@@ -72,10 +72,10 @@ impl LegacyPort {
             return Ok(None);
         };
         let refused = |error: std::io::Error| {
-            let said = format!(
+            let message = format!(
                 "[legacy] cannot listen on {wanted}: {error}; is that this machine's address, and is the old server stopped?"
             );
-            exit::unavailable(said)
+            exit::unavailable(message)
         };
         let listener = TcpListener::bind(wanted).await.map_err(refused)?;
         let address = listener.local_addr().map_err(refused)?;

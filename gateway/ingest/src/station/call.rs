@@ -177,9 +177,9 @@ impl Station {
         job.change(|job| job.advance(Input::Apply))?;
 
         let mut is_enrolled = false;
-        let in_session = self.ward.next_journal_event(|happening| {
-            is_enrolled |= matches!(happening, JournalEvent::Pairing { step: Step::Enrolled { key, .. }, .. } if *key == Some(login));
-            is_enrolled && matches!(happening, JournalEvent::Session { client: came, .. } if came.id == client)
+        let in_session = self.ward.next_journal_event(|event| {
+            is_enrolled |= matches!(event, JournalEvent::Pairing { step: Step::Enrolled { key, .. }, .. } if *key == Some(login));
+            is_enrolled && matches!(event, JournalEvent::Session { client: came, .. } if came.id == client)
         });
         let failure = tokio::select! {
             biased;

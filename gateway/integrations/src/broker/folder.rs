@@ -38,8 +38,8 @@ pub(super) struct BrokerDir {
 
 /// Runs `id`, which also finds users that are not in /etc/passwd.
 fn id(arguments: &[&str]) -> Option<String> {
-    let said = Command::new("id").args(arguments).output().ok().filter(|said| said.status.success())?;
-    Some(str::from_utf8(&said.stdout).ok()?.trim().to_owned())
+    let output = Command::new("id").args(arguments).output().ok().filter(|output| output.status.success())?;
+    Some(str::from_utf8(&output.stdout).ok()?.trim().to_owned())
 }
 
 fn ignore_missing<T>(done: io::Result<T>) -> io::Result<Option<T>> {

@@ -71,10 +71,10 @@ listener {port} 127.0.0.1
 pub(super) fn access_list(plan: &Plan) -> String {
     // On reload, mosquitto forgets the permissions of persisted sessions that have not reconnected, and queues nothing
     // for them. A `pattern` rule still covers those sessions, but would also cover network devices.
-    let anybody = if plan.network.is_some() { "topic" } else { "pattern" };
+    let acl_keyword = if plan.network.is_some() { "topic" } else { "pattern" };
     let logins = format!(
         "# Anybody on this machine.
-{anybody} read hospital/#
+{acl_keyword} read hospital/#
 
 user gateway
 topic read hospital/#

@@ -81,8 +81,8 @@ impl Bridge {
 
     async fn reconnect_loop(&self) {
         loop {
-            let Err(trouble) = self.run_connection().await;
-            self.books().stream = Some(Err(trouble));
+            let Err(error) = self.run_connection().await;
+            self.books().stream = Some(Err(error));
             sleep(TICK).await;
         }
     }
@@ -93,7 +93,7 @@ impl Bridge {
         let answers =
             client.subscribe(self.centre.name.answers()).await.map_err(|error| error.to_string())?;
         tokio::select! {
-            trouble = self.send_loop(&client) => Err(trouble),
+            error = self.send_loop(&client) => Err(error),
             () = self.receive_replies(answers) => Err("the connection to NATS broke; reconnecting".into()),
             never = self.publish_snapshots(&client) => match never {},
         }
@@ -114,11 +114,11 @@ impl Bridge {
     /// Sends batches until the connection breaks. Stream errors leave it open so that snapshots are still published.
     async fn send_loop(&self, client: &Client) -> String {
         loop {
-            let Err(trouble) = self.send_all(client).await;
+            let Err(error) = self.send_all(client).await;
             if client.connection_state() != State::Connected {
-                return trouble;
+                return error;
             }
-            self.books().stream = Some(Err(trouble));
+            self.books().stream = Some(Err(error));
             sleep(TICK).await;
         }
     }
@@ -222,12 +222,12 @@ impl Bridge {
 
     async fn publish_snapshots(&self, client: &Client) -> Infallible {
         loop {
-            let (place, behind, trouble) = {
+            let (place, behind, error) = {
                 let books = self.books();
                 (books.place, books.behind, books.delivery_status(self.ward.now().mono).err())
             };
             if let Some(place) = place
-                && let Ok(message) = ward_snapshot::of(&self.ward, place.life, behind, trouble).await.encode()
+                && let Ok(message) = ward_snapshot::of(&self.ward, place.life, behind, error).await.encode()
             {
                 // Ignore the error: the batch sender reports connection failures.
                 client.publish(self.centre.name.pictures(), message.into()).await.ok();

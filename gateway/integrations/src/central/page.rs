@@ -87,9 +87,9 @@ impl Page {
 }
 
 /// Serialises a journal event without its free-text field, which could contain a patient's name.
-fn redacted_json(happening: &JournalEvent) -> String {
-    let Ok(Value::Object(mut fields)) = serde_json::to_value(happening) else { return "{}".into() };
-    let typed = match happening {
+fn redacted_json(event: &JournalEvent) -> String {
+    let Ok(Value::Object(mut fields)) = serde_json::to_value(event) else { return "{}".into() };
+    let typed = match event {
         JournalEvent::Alert { .. } => "text",
         JournalEvent::Access { .. } => "reason",
         JournalEvent::Audited { .. } => "detail",

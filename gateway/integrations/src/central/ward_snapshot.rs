@@ -19,7 +19,7 @@ const SIGNS: [(Sign, [&str; 2], usize); 4] = [
     (Sign::Temperature, [KnownQuantity::BODY_TEMPERATURE.name, KnownQuantity::SKIN_TEMPERATURE.name], 1),
 ];
 
-pub(super) async fn of(ward: &Ward, life: u64, behind: PerStream, trouble: Option<String>) -> ClinicSnapshot {
+pub(super) async fn of(ward: &Ward, life: u64, behind: PerStream, error: Option<String>) -> ClinicSnapshot {
     let (mut patients, mut beds) = (0, Vec::new());
     // Alarms are held in memory, so they are sent even if reading the beds from the store fails.
     if let Ok(paired) = ward.overview().paired().await {
@@ -38,7 +38,7 @@ pub(super) async fn of(ward: &Ward, life: u64, behind: PerStream, trouble: Optio
         clock: ward.now().wall,
         title: ward.admissions().clinic().name,
         behind,
-        trouble,
+        trouble: error,
         patients,
         beds,
         open_alarms: alarms.len(),

@@ -51,7 +51,7 @@ struct Chats {
     /// Rate limit for each unknown chat's messages, including its sign-in attempts.
     tries: DefaultKeyedRateLimiter<i64>,
     /// Rate limit for replies to all unknown chats combined. The next field limits their journal entries.
-    refusals_said: DefaultDirectRateLimiter,
+    refusal_replies: DefaultDirectRateLimiter,
     refusals_noted: DefaultDirectRateLimiter,
     unnoted: u64,
 }
@@ -67,7 +67,7 @@ pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
         replies: JoinSet::new(),
         commands: RateLimiter::keyed(quota(5, seconds(3))),
         tries: RateLimiter::keyed(quota(5, seconds(180))),
-        refusals_said: RateLimiter::direct(quota(10, seconds(1))),
+        refusal_replies: RateLimiter::direct(quota(10, seconds(1))),
         refusals_noted: RateLimiter::direct(quota(10, seconds(300))),
         unnoted: 0,
     };
@@ -142,7 +142,7 @@ impl Chats {
         let command = command.split('@').next().unwrap_or_default().to_lowercase();
         match (kind, member) {
             ("callback_query", member) => {
-                let (said, is_bad) = match member {
+                let (response, is_bad) = match member {
                     Some((reader, by)) => self.press(chat, text(what, "/data"), &reader, &by).await,
                     None if self.refuse(chat, "button pressed in a chat that is not signed in") => {
                         ("Nothing was done: this chat is not signed in.".into(), true)
@@ -150,12 +150,12 @@ impl Chats {
                     None => return,
                 };
                 let (bot, query) = (Arc::clone(&self.bot), text(what, "/id").chars().take(64).collect());
-                self.spawn_reply(async move { bot.answer(query, &said, is_bad).await });
+                self.spawn_reply(async move { bot.answer(query, &response, is_bad).await });
             }
             ("my_chat_member", Some((reader, _))) => {
-                let trouble = (text(what, "/new_chat_member/status") == "kicked").then(|| BLOCKED.into());
+                let error = (text(what, "/new_chat_member/status") == "kicked").then(|| BLOCKED.into());
                 let channel = personal_channel_name(&reader.name, ChannelKind::Telegram);
-                self.api.ward.notifications().report_channel(&channel, trouble);
+                self.api.ward.notifications().report_channel(&channel, error);
             }
             ("message", member) if is_private && command == "/start" && !rest.is_empty() => {
                 self.sign_in(chat, rest, member.map(|(_, by)| by)).await;
@@ -168,8 +168,8 @@ impl Chats {
             (_, Some((reader, by))) => {
                 let (api, bot, rest) = (Arc::clone(&self.api), Arc::clone(&self.bot), rest.trim().to_owned());
                 self.spawn_reply(async move {
-                    let said = run_command(&api, &command, &rest, &reader, &by).await;
-                    let text = said.unwrap_or_else(|stop| format!("The command failed: {stop}"));
+                    let response = run_command(&api, &command, &rest, &reader, &by).await;
+                    let text = response.unwrap_or_else(|stop| format!("The command failed: {stop}"));
                     bot.send(chat, &Notification { text, ..Notification::default() }).await.ok();
                 });
             }
@@ -190,7 +190,7 @@ impl Chats {
             self.refuse(chat, "too many sign-in attempts");
             return;
         }
-        let said = match (self.api.sign_in(chat, code).await, before) {
+        let response = match (self.api.sign_in(chat, code).await, before) {
             (Ok(Some(by)), _) => format!("This chat is signed in as {by}.\n{}", messages::HELP),
             (Err(_), _) => {
                 "Not signed in: the gateway cannot write to its disk. Ask for a new code later.".into()
@@ -203,7 +203,7 @@ impl Chats {
             }
             (Ok(None), None) => return,
         };
-        self.send_text(chat, said);
+        self.send_text(chat, response);
     }
 
     /// Performs a button's action if the button is still valid. Returns the reply text and whether the press was
@@ -258,7 +258,7 @@ impl Chats {
         } else {
             self.unnoted += 1;
         }
-        self.refusals_said.check().is_ok()
+        self.refusal_replies.check().is_ok()
     }
 
     fn send_text(&mut self, chat: i64, text: String) {
@@ -330,12 +330,12 @@ async fn run_command(
 
 fn journal_line(EntryView { time, happening, .. }: &EntryView, reader: &Recipient) -> String {
     // Omit free text, which could contain a patient's name.
-    let said = match happening {
+    let text = match happening {
         JournalEvent::Alert { .. } if !reader.names => "an alert was sent".into(),
         JournalEvent::Access { patient, by, .. } if !reader.names => {
             format!("access to {patient}, by {by}: see gateway journal")
         }
         _ => happening.sentence(|device| format!("{:.8}", device.to_string())).1,
     };
-    format!("{} {said}", time::shortly(time, reader.now))
+    format!("{} {text}", time::shortly(time, reader.now))
 }

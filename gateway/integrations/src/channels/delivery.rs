@@ -67,13 +67,13 @@ pub(super) fn backoff(failures: u32, longest_s: u64) -> Duration {
 }
 
 /// Sanitises a server's response for the journal: one short line, with `secrets` redacted.
-pub(super) fn sanitise_response(said: &str, secrets: &[&str]) -> String {
+pub(super) fn sanitise_response(text: &str, secrets: &[&str]) -> String {
     let secrets = secrets.iter().filter(|secret| !secret.is_empty());
-    let said = secrets.fold(said.to_owned(), |said, secret| said.replace(secret, "[secret]"));
+    let text = secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "[secret]"));
     // Replace the obscure error that rustls reports when a server replies in plain text.
-    let said =
-        said.replace("received corrupt message of type InvalidContentType", "this port does not use TLS");
-    sanitise_line(&said).trim().chars().take(160).collect()
+    let text =
+        text.replace("received corrupt message of type InvalidContentType", "this port does not use TLS");
+    sanitise_line(&text).trim().chars().take(160).collect()
 }
 
 /// Reads a secret from a single-line file.
@@ -172,8 +172,8 @@ mod tests {
         for bad in
             ["", "localhost", "ftp://localhost", "http://u:hunter2@localhost", "http://localhost:70000"]
         {
-            let said = place(bad, true).err().unwrap();
-            assert!(said.contains("write https://HOST") && !said.contains("hunter2"), "{bad}");
+            let error = place(bad, true).err().unwrap();
+            assert!(error.contains("write https://HOST") && !error.contains("hunter2"), "{bad}");
         }
     }
 

@@ -222,10 +222,10 @@ mod tests {
         let (url, served) = serve("HTTP/1.1 403 Forbidden\r\n\r\n").await;
         let (proxy, target) = (Url(url.replace("//", "//user:secret@")), url.replace("http", "https"));
         let server = Server::of("url", &target, None, Some(&proxy), false).unwrap();
-        let trouble = server.send("/secret", &[], None, DELIVERY_TIMEOUT).await.unwrap_err();
+        let error = server.send("/secret", &[], None, DELIVERY_TIMEOUT).await.unwrap_err();
         let head = served.await.unwrap();
         assert!(head.starts_with("CONNECT 127.0.0.1:") && head.contains("Basic dXNlcjpzZWNyZXQ="), "{head}");
-        assert!(!(head + &trouble.why).contains("secret"));
+        assert!(!(head + &error.why).contains("secret"));
         assert!(Server::of("url", &url, None, Some(&proxy), false).is_err());
     }
 }

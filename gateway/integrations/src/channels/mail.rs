@@ -98,9 +98,9 @@ impl Mail {
         };
         let mail =
             mail.header(ContentType::TEXT_PLAIN).body(format!("{}\n", note.text)).map_err(|_| unfit())?;
-        let said = self.with_server(move |server| server.send(&mail)).await?;
-        let words = sanitise_response(said.first_line().unwrap_or_default(), &[&self.password]);
-        Ok(Sent { message: 0, answer: format!("the mail server says {} {words}", said.code()) })
+        let response = self.with_server(move |server| server.send(&mail)).await?;
+        let words = sanitise_response(response.first_line().unwrap_or_default(), &[&self.password]);
+        Ok(Sent { message: 0, answer: format!("the mail server says {} {words}", response.code()) })
     }
 
     pub(super) async fn probe(&self) -> Result<String, DeliveryError> {
@@ -117,13 +117,13 @@ impl Mail {
     ) -> Result<T, DeliveryError> {
         let done = async {
             let place = Arc::clone(&self.threads).acquire_owned().await.ok()?;
-            let ((tell, told), transport) = (oneshot::channel(), self.transport.clone());
+            let ((sender, receiver), transport) = (oneshot::channel(), self.transport.clone());
             let thread = std::thread::Builder::new().name("mail".into()).spawn(move || {
-                tell.send(job(&transport)).ok();
+                sender.send(job(&transport)).ok();
                 drop(place);
             });
             thread.ok()?;
-            told.await.ok()
+            receiver.await.ok()
         };
         let server = &self.shown;
         let result = timeout(SEND_TIMEOUT, done)

@@ -69,11 +69,11 @@ impl Recipient {
 
     /// Formats an alarm's patient and condition.
     fn describe_alarm(&self, alarm: &AlarmView) -> String {
-        let whose =
+        let patient_label =
             alarm.patient.as_ref().map(|id| self.patient(id, alarm.room.as_deref(), alarm.name.as_deref()));
         format!(
             "{}: {}{}",
-            whose.as_deref().unwrap_or("the gateway"),
+            patient_label.as_deref().unwrap_or("the gateway"),
             sanitise_line(&alarm.text),
             alarm.whence()
         )
@@ -208,24 +208,24 @@ pub(super) fn beds(beds: &[PatientView], wanted: &str, reader: &Recipient) -> St
         let needs =
             bed.needs.iter().map(|alarm| format!("{}  {}", marked(alarm), reader.response_status(alarm)));
         let value = |Reading { quantity, age_ms, current, origin, .. }: &Reading| {
-            let said = if *current { quantity.said() } else { format!("{} --", quantity.name) };
+            let text = if *current { quantity.said() } else { format!("{} --", quantity.name) };
             let origin = origin.as_ref().map(|origin| format!(", {origin}")).unwrap_or_default();
-            format!("{said} ({} old{origin})", duration(*age_ms))
+            format!("{text} ({} old{origin})", duration(*age_ms))
         };
         let signs =
             SIGNS.iter().filter_map(|sign| bed.readings.iter().find(|one| one.quantity.name == sign.name));
         let lines = [head(bed)].into_iter().chain(needs).chain(without(bed)).chain(signs.map(value));
         lines.map(|line| sanitise_line(line.trim_end())).collect::<Vec<_>>().join("\n")
     };
-    let said: Vec<String> = if wanted.is_empty() {
+    let text_lines: Vec<String> = if wanted.is_empty() {
         beds.iter().map(brief).collect()
     } else {
         beds.iter().filter(|bed| matches_bed(bed, wanted, reader)).map(whole).collect()
     };
-    if said.is_empty() {
+    if text_lines.is_empty() {
         return "There is no such bed, or you do not have access. Send /bed for a list.".into();
     }
-    format!("At {}\n{}", time::clock(reader.now), said.join("\n"))
+    format!("At {}\n{}", time::clock(reader.now), text_lines.join("\n"))
 }
 
 /// Formats the recent alarms, newest first.

@@ -1,6 +1,6 @@
 //! Notification channels: alarms to staff and journal events to other programs. The ward never waits for them.
 //!
-//! - Staff get the current alarm state: `told` decides what is due, `messages` formats it, `pager` sends it and `chat`
+//! - Staff get the current alarm state: `notified` decides what is due, `messages` formats it, `pager` sends it and `chat`
 //!   handles responses.
 //! - Programs get every subscribed journal event through `webhook`.
 //! - `telegram`, `ntfy`, `mail` and `http` are the transports, with shared types in `delivery`.
@@ -103,9 +103,9 @@ impl Channel {
             Self::Telegram(bot) => chat::listen(api, Arc::clone(bot), pagers).await,
             Self::Webhook(webhook) => webhook.follow(&api.ward).await,
             Self::Ntfy(_) | Self::Mail(_) => loop {
-                let trouble = self.probe().await.err().map(|trouble| trouble.why);
-                let pause = if trouble.is_some() { PROBE_RETRY_DELAY } else { PROBE_EVERY };
-                api.ward.notifications().report_channel(&self.display_name(), trouble);
+                let error = self.probe().await.err().map(|error| error.why);
+                let pause = if error.is_some() { PROBE_RETRY_DELAY } else { PROBE_EVERY };
+                api.ward.notifications().report_channel(&self.display_name(), error);
                 sleep(pause).await;
             },
         }
@@ -177,8 +177,8 @@ impl Channels {
         }
         for contact in ward.notifications().contacts() {
             let of = contact.clone();
-            let told = ward.store().read(move |view| view.delivery_state(&of)).await?;
-            self.resumed.extend(Pager::new(ward, &self.servers, contact, &told));
+            let saved_state = ward.store().read(move |view| view.delivery_state(&of)).await?;
+            self.resumed.extend(Pager::new(ward, &self.servers, contact, &saved_state));
         }
         Ok(self)
     }
@@ -191,19 +191,19 @@ impl Channels {
         }
         let ((asking, mut trials), mut testing) = (mpsc::channel(MAX_CONCURRENT_TESTS), JoinSet::new());
         api.chats.trials.set(asking).ok();
-        let (calls, mut happenings) =
+        let (calls, mut events) =
             (watch::Sender::<Option<Arc<[StaffCall]>>>::new(None), ward.subscribe_to_journal());
         let mut second = interval(Duration::from_secs(1));
         second.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 _ = second.tick() => {}
-                happened = happenings.recv() => {
+                happened = events.recv() => {
                     if !matches!(happened, Ok(JournalEvent::Alarm { .. } | JournalEvent::Channel { .. } | JournalEvent::Staff { .. })) {
                         continue;
                     }
                     // Skip the queued events: one read of the ward's state covers them all.
-                    happenings = happenings.resubscribe();
+                    events = events.resubscribe();
                 }
                 Some(trial) = trials.recv(), if testing.len() < MAX_CONCURRENT_TESTS => {
                     testing.spawn(test_channel(Arc::clone(ward), self.servers.clone(), trial));
@@ -245,7 +245,7 @@ async fn test_channel(ward: Arc<Ward>, servers: Vec<Channel>, (view, answer): Ch
         Some(to) => server.send(&to, &messages::test()).await.map(|sent| sent.answer),
         None => server.probe().await,
     };
-    let answered = answered.map_err(|trouble| trouble.why);
+    let answered = answered.map_err(|error| error.why);
     // The Telegram test does not prove that button presses arrive, so `chat` reports that channel's health.
     if view.channel != ChannelKind::Telegram.to_string() {
         ward.notifications().report_channel(&view.channel, answered.clone().err());

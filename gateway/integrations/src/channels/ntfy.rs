@@ -60,9 +60,9 @@ impl Ntfy {
             .server
             .fetch(path, &headers, body.map(|body| body.to_string().into()), DELIVERY_TIMEOUT)
             .await?;
-        let said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        let response: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         let text = |field| {
-            let found: &Value = said.get(field)?;
+            let found: &Value = response.get(field)?;
             Some(sanitise_response(
                 &found.as_str().map_or_else(|| found.to_string(), str::to_owned),
                 &[token, topic],

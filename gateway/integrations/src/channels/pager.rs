@@ -33,22 +33,22 @@ pub(super) struct Pager {
     /// Whether the staff member is a nurse or doctor. Other roles can use chat commands but receive no alarms.
     is_clinical: bool,
     channel: Channel,
-    told: Mutex<Notified>,
+    notified: Mutex<Notified>,
 }
 
 impl Pager {
     /// Creates a sender from its saved state. Returns `None` if the staff member is unknown or the channel is not
     /// configured.
-    pub(super) fn new(ward: &Ward, servers: &[Channel], contact: Contact, told: &str) -> Option<Self> {
+    pub(super) fn new(ward: &Ward, servers: &[Channel], contact: Contact, saved_state: &str) -> Option<Self> {
         let member = ward.personnel().member(&contact.member)?;
         let channel = servers.iter().find(|server| server.kind_and_address().0 == contact.kind)?.clone();
         // If the saved state is unreadable, start empty and resend the notifications.
-        let told = Mutex::new(serde_json::from_str(told).unwrap_or_default());
-        Some(Self { contact, name: member.name, is_clinical: member.role.is_clinical(), channel, told })
+        let notified = Mutex::new(serde_json::from_str(saved_state).unwrap_or_default());
+        Some(Self { contact, name: member.name, is_clinical: member.role.is_clinical(), channel, notified })
     }
 
     pub(super) fn notified(&self) -> MutexGuard<'_, Notified> {
-        lock(&self.told)
+        lock(&self.notified)
     }
 
     /// Sends notifications and saves their state forever.
@@ -80,14 +80,14 @@ impl Pager {
             self.notified().update(&calls, &reader);
             excuse(UndeliveredReason::Quiet, "quiet hours, and not on duty");
             let mut due = self.notified().next(&calls, &reader, is_quiet);
-            if let Some((failures, at, trouble)) = &failed {
+            if let Some((failures, at, failure)) = &failed {
                 let pause = match due.as_ref().map(|due| &due.what) {
                     Some(NotificationKind::Ring { is_new: true, .. }) => Duration::ZERO,
                     Some(NotificationKind::Ring { .. }) => backoff(*failures, MAX_BACKOFF_SECONDS.0),
                     _ => backoff(*failures, MAX_BACKOFF_SECONDS.1),
                 };
-                if at.elapsed() < pause.max(trouble.wait) {
-                    excuse(UndeliveredReason::Down, &trouble.why);
+                if at.elapsed() < pause.max(failure.wait) {
+                    excuse(UndeliveredReason::Down, &failure.why);
                     due = None;
                 }
             }
@@ -98,7 +98,7 @@ impl Pager {
                 continue;
             };
             let sent = self.channel.send(address, &due.note).await;
-            let error = sent.as_ref().err().map(|trouble| trouble.why.clone());
+            let error = sent.as_ref().err().map(|failure| failure.why.clone());
             ward.notifications().report_channel(&personal_channel_name(&self.name, *kind), error);
             match sent {
                 Ok(sent) => {
@@ -108,10 +108,10 @@ impl Pager {
                     self.notified().confirm(due, sent.message);
                     failed = None;
                 }
-                Err(trouble) => {
-                    excuse(UndeliveredReason::Down, &trouble.why);
+                Err(failure) => {
+                    excuse(UndeliveredReason::Down, &failure.why);
                     let failures = failed.map_or(1, |(failures, ..)| failures.saturating_add(1));
-                    failed = Some((failures, Instant::now(), trouble));
+                    failed = Some((failures, Instant::now(), failure));
                 }
             }
         }
@@ -119,9 +119,14 @@ impl Pager {
 
     async fn save_state_loop(&self, ward: &Ward, mut remembered: watch::Receiver<String>) {
         while remembered.changed().await.is_ok() {
-            let (contact, told) = (self.contact.clone(), remembered.borrow_and_update().clone());
+            let (contact, saved_state) = (self.contact.clone(), remembered.borrow_and_update().clone());
             // The store reports write failures itself, so just retry.
-            if ward.store().write(move |ledger| ledger.save_delivery_state(&contact, &told)).await.is_err() {
+            if ward
+                .store()
+                .write(move |ledger| ledger.save_delivery_state(&contact, &saved_state))
+                .await
+                .is_err()
+            {
                 remembered.mark_changed();
                 sleep(Duration::from_secs(1)).await;
             }

@@ -67,16 +67,18 @@ impl Bot {
         let (path, body) =
             (Zeroizing::new(format!("/bot{}/{method}", *self.token)), serde_json::to_vec(&params).ok());
         let answer = self.server.fetch(&path, &[], body, patience).await?;
-        let mut said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        if answer.status.is_success() && said.get("ok") == Some(&Value::Bool(true)) {
-            return Ok(said.get_mut("result").map(Value::take).unwrap_or_default());
+        let mut response: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        if answer.status.is_success() && response.get("ok") == Some(&Value::Bool(true)) {
+            return Ok(response.get_mut("result").map(Value::take).unwrap_or_default());
         }
-        let Some(code) = said.get("error_code").and_then(Value::as_u64) else {
+        let Some(code) = response.get("error_code").and_then(Value::as_u64) else {
             return Err(answer.to_error("not a valid Telegram response; check api in the configuration file"));
         };
         let hidden = self.token.split_once(':').map_or("", |(_, secret)| secret);
-        let words =
-            sanitise_response(said.get("description").and_then(Value::as_str).unwrap_or_default(), &[hidden]);
+        let words = sanitise_response(
+            response.get("description").and_then(Value::as_str).unwrap_or_default(),
+            &[hidden],
+        );
         let what = match code {
             401 | 404 => {
                 "the token is wrong; put the one from @BotFather into token_file, and start the gateway again"
@@ -88,7 +90,7 @@ impl Bot {
             429 => "Telegram's rate limit was reached; retrying after the requested delay",
             _ => "Telegram rejected the request; retrying",
         };
-        let wait = said.pointer("/parameters/retry_after").and_then(Value::as_u64).or(answer.retry_after);
+        let wait = response.pointer("/parameters/retry_after").and_then(Value::as_u64).or(answer.retry_after);
         Err(DeliveryError {
             code: Some(code),
             ..DeliveryError::new(format!("{what} ({code} {words})")).with_retry_after(wait)
@@ -122,7 +124,7 @@ impl Bot {
                 Ok(_) | Err(DeliveryError { code: Some(400), .. }) => {
                     Ok(Sent { message, answer: String::new() })
                 }
-                Err(trouble) => Err(trouble),
+                Err(error) => Err(error),
             };
         }
         let params = json!({
@@ -184,9 +186,9 @@ mod tests {
 
     #[test]
     fn long_text_is_truncated_at_a_line_break() {
-        let said = truncate_text(&"🫀 SpO2 97\n".repeat(999), MAX_TEXT_LEN);
-        assert!((MAX_TEXT_LEN - 11..=MAX_TEXT_LEN).contains(&said.encode_utf16().count()));
-        assert!(said.ends_with("SpO2 97\n(and more)"));
+        let text = truncate_text(&"🫀 SpO2 97\n".repeat(999), MAX_TEXT_LEN);
+        assert!((MAX_TEXT_LEN - 11..=MAX_TEXT_LEN).contains(&text.encode_utf16().count()));
+        assert!(text.ends_with("SpO2 97\n(and more)"));
         assert!(
             truncate_text(&"🫀".repeat(101), MAX_CALLBACK_TEXT_LEN).encode_utf16().count()
                 <= MAX_CALLBACK_TEXT_LEN

@@ -69,10 +69,10 @@ pub(super) fn collect(ward: &Ward, places: &DeviceLocations, page: &mut Vec<Fami
             alarms.add(&labels.and("priority", &variant_name(priority)), 1);
         }
         for (gauge, (.., sources)) in gauges.iter_mut().zip(GAUGES) {
-            let told = sources
+            let values = sources
                 .iter()
                 .filter_map(|known| bed.values.iter().find(|value| value.of.code == known.code));
-            let Some(value) = told.min_by_key(|value| value.current.is_none()) else { continue };
+            let Some(value) = values.min_by_key(|value| value.current.is_none()) else { continue };
             let labels = labels(value.is_simulated);
             let Some(number) = value.current else {
                 missing.add(&labels.and("metric", gauge.name), 1);

@@ -129,12 +129,12 @@ impl MetricsHandler {
         let shown = text(header::AUTHORIZATION).and_then(|value| value.split_once(' '));
         let shown = shown.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
         Some(if self.token.is_some() && self.token != shown.map(|(_, token)| hash(token.trim())) {
-            let said = "send the token from [metrics] token_file: Authorization: Bearer TOKEN\n";
-            (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], said).into_response()
+            let message = "send the token from [metrics] token_file: Authorization: Bearer TOKEN\n";
+            (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], message).into_response()
         } else if self.token.is_none() && !text(header::HOST).is_some_and(is_loopback) {
             // Reject other host names to prevent DNS rebinding attacks.
-            let said = "use the host localhost or 127.0.0.1; other names need [metrics] token_file\n";
-            (StatusCode::MISDIRECTED_REQUEST, said).into_response()
+            let message = "use the host localhost or 127.0.0.1; other names need [metrics] token_file\n";
+            (StatusCode::MISDIRECTED_REQUEST, message).into_response()
         } else if request.method != Method::GET {
             (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "GET")], "only GET is supported\n")
                 .into_response()

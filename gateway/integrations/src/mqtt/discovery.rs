@@ -18,16 +18,16 @@ const ALARM: &str = "alarm";
 pub(super) struct Discovery {
     doctor: DoctorId,
     /// The name and unit announced for each topic on this connection. No other property can change.
-    told: BTreeMap<String, (String, Option<String>)>,
+    announced: BTreeMap<String, (String, Option<String>)>,
 }
 
 impl Discovery {
     pub(super) fn new(doctor: &DoctorId) -> Self {
-        Self { doctor: doctor.clone(), told: BTreeMap::new() }
+        Self { doctor: doctor.clone(), announced: BTreeMap::new() }
     }
 
     pub(super) fn forget(&mut self) {
-        self.told.clear();
+        self.announced.clear();
     }
 
     /// Returns a bed's discovery node id. Dots are not allowed, and the escaping ensures that two beds never share an
@@ -46,7 +46,7 @@ impl Discovery {
         });
         for (key, looks) in sensors.chain([(ALARM, (marked(ALARM, &bed.readings), None))]) {
             let topic = topic(&node, key);
-            if self.told.get(&topic) == Some(&looks) {
+            if self.announced.get(&topic) == Some(&looks) {
                 continue;
             }
             let (name, unit) = &looks;
@@ -62,7 +62,7 @@ impl Discovery {
             let own = if key == ALARM { alarm(state) } else { sensor(key, unit.as_deref()) };
             config.extend(own.into_iter().filter(|(_, value)| !value.is_null()));
             link.publish(topic.clone(), json!(config).to_string(), Delivery::Retained);
-            self.told.insert(topic, looks);
+            self.announced.insert(topic, looks);
         }
     }
 
@@ -70,7 +70,7 @@ impl Discovery {
     pub(super) fn withdraw(&mut self, link: &mut Link, patient: &str) {
         let node = self.node(patient);
         for topic in KEYS.values().map(String::as_str).chain([ALARM]).map(|key| topic(&node, key)) {
-            self.told.remove(&topic);
+            self.announced.remove(&topic);
             link.publish(topic, "", Delivery::Retained);
         }
     }

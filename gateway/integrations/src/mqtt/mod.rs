@@ -116,8 +116,8 @@ impl Bridge {
         let mut outbox = Outbox::new(self.confirmed.borrow().samples, self.started);
         let mut pause = ReconnectBackoff::new();
         while !self.is_stopping() {
-            if let Err(trouble) = self.call(tree.as_mut(), &mut outbox).await {
-                self.tell(false, Some(trouble.to_string()));
+            if let Err(error) = self.call(tree.as_mut(), &mut outbox).await {
+                self.tell(false, Some(error.to_string()));
             }
             pause.wait().await;
         }
@@ -182,7 +182,7 @@ impl Bridge {
         self.stopping.load(Ordering::SeqCst)
     }
 
-    fn tell(&self, connected: bool, trouble: Option<String>) {
-        self.ward.report_health(|health| health.set_broker(self.place, connected, trouble));
+    fn tell(&self, connected: bool, error: Option<String>) {
+        self.ward.report_health(|health| health.set_broker(self.place, connected, error));
     }
 }

@@ -43,8 +43,8 @@ pub(super) struct Session<'a> {
     new_samples: watch::Receiver<()>,
     new_rows: watch::Receiver<()>,
     /// Live journal events, which report alarm changes even while disk writes fail.
-    happenings: broadcast::Receiver<JournalEvent>,
-    beds_told: Option<Instant>,
+    journal_events: broadcast::Receiver<JournalEvent>,
+    beds_published_at: Option<Instant>,
     alarms_changed: bool,
     /// The most recent store read error and its time.
     unreadable: Option<(StoreError, Instant)>,
@@ -66,8 +66,8 @@ impl<'a> Session<'a> {
             outbox,
             new_samples: commits.clone(),
             new_rows: commits,
-            happenings: bridge.ward.subscribe_to_journal(),
-            beds_told: None,
+            journal_events: bridge.ward.subscribe_to_journal(),
+            beds_published_at: None,
             alarms_changed: false,
             unreadable: None,
         }
@@ -129,11 +129,13 @@ impl<'a> Session<'a> {
 
     /// Publishes the current state of all beds if an update is due.
     async fn beds(&mut self) -> Result<(), BrokerError> {
-        while let Ok(happening) = self.happenings.try_recv() {
-            self.alarms_changed |= matches!(happening, JournalEvent::Alarm { .. });
+        while let Ok(event) = self.journal_events.try_recv() {
+            self.alarms_changed |= matches!(event, JournalEvent::Alarm { .. });
         }
         let pause = if self.alarms_changed { BEDS_ALARM_INTERVAL } else { BEDS_INTERVAL };
-        if self.tree.is_none() || self.beds_told.is_some_and(|told| told.elapsed() < pause) {
+        if self.tree.is_none()
+            || self.beds_published_at.is_some_and(|reported_at| reported_at.elapsed() < pause)
+        {
             return Ok(());
         }
         let ward = &self.bridge.ward;
@@ -158,11 +160,11 @@ impl<'a> Session<'a> {
             }
         }
         // Publish `online` last, so that states retained from an earlier connection never appear current.
-        if self.beds_told.is_none() {
+        if self.beds_published_at.is_none() {
             tree.status(&mut self.link, ONLINE);
         }
         self.link.confirm().await?;
-        (self.beds_told, self.alarms_changed) = (Some(Instant::now()), false);
+        (self.beds_published_at, self.alarms_changed) = (Some(Instant::now()), false);
         Ok(())
     }
 

@@ -75,11 +75,11 @@ impl Subscriber {
     async fn read_loop(&self) {
         let mut pause = ReconnectBackoff::new();
         loop {
-            if let Err(trouble) = self.read().await
+            if let Err(error) = self.read().await
                 && !self.ward.is_stopping()
             {
                 self.ward
-                    .report_health(|health| health.set_broker(self.place, false, Some(trouble.to_string())));
+                    .report_health(|health| health.set_broker(self.place, false, Some(error.to_string())));
             }
             pause.wait().await;
         }
@@ -132,8 +132,8 @@ impl Subscriber {
             let previewing = async {
                 let mut pause = ReconnectBackoff::new();
                 loop {
-                    if let Err(trouble) = self.preview().await {
-                        tracing::debug!(%trouble, "the live preview failed, so new readings wait behind the backlog");
+                    if let Err(error) = self.preview().await {
+                        tracing::debug!(trouble = %error, "the live preview failed, so new readings wait behind the backlog");
                     }
                     pause.wait().await;
                 }

@@ -99,11 +99,11 @@ impl TopicTree {
             // Skip notification results, which do not change the alarm's state.
             JournalEvent::Alarm { step: Step::Told { .. } | Step::NotTold { .. }, .. } => {}
             JournalEvent::Alarm { alarm, patient, condition, priority, step } => {
-                let told = json!({
+                let payload = json!({
                     "n": n, "time": rfc3339(*time), "alarm": alarm, "patient": patient,
                     "condition": condition, "priority": priority, "step": json!(step).get("step"),
                 });
-                link.publish(format!("{}/alarms", self.root), told.to_string(), Delivery::Queued);
+                link.publish(format!("{}/alarms", self.root), payload.to_string(), Delivery::Queued);
             }
             JournalEvent::Patient { step: Stay::Discharged { .. }, patient, .. } => self.clear(link, patient),
             _ => {}

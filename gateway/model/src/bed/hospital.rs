@@ -24,10 +24,11 @@ const FURTHER: [KnownQuantity; 6] = [
 pub fn pressure<'a>(of: impl Fn(&str) -> Option<&'a QuantityView>) -> DisplayValue {
     let both = [KnownQuantity::SYSTOLIC, KnownQuantity::DIASTOLIC].map(|known| of(known.name));
     let values = both.map(|quantity| Some(quantity?.measured()?.value));
-    let said = values.map(|value| value.map_or_else(|| "--".into(), |value| format!("{:.0}", value.round())));
+    let shown_values =
+        values.map(|value| value.map_or_else(|| "--".into(), |value| format!("{:.0}", value.round())));
     DisplayValue {
         source: None,
-        value: values.iter().any(Option::is_some).then(|| said.join("/")),
+        value: values.iter().any(Option::is_some).then(|| shown_values.join("/")),
         is_pulse: false,
         is_skin: false,
         is_plausible: true,

@@ -33,9 +33,9 @@ impl JournalEvent {
             (None, Some(AlertKind::Message)) => "message to",
             (None, None) => "alert to",
         };
-        let whom = if *recipients == 0 { "no patient apps".into() } else { patients(*recipients) };
+        let audience = if *recipients == 0 { "no patient apps".into() } else { patients(*recipients) };
         let at_once = at_once.map_or_else(String::new, |count| format!(", {count} reached at once"));
         let by = prefixed(", by ", by.as_ref());
-        format!("{what} {whom}{at_once}{by}: {}", quoted(text))
+        format!("{what} {audience}{at_once}{by}: {}", quoted(text))
     }
 }

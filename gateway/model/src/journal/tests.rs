@@ -230,7 +230,7 @@ fn all() -> Vec<JournalEvent> {
 
 #[test]
 fn released_journal_rows_decode_and_keep_every_field() {
-    let encode = |happening: &JournalEvent| serde_json::to_string(happening).unwrap();
+    let encode = |event: &JournalEvent| serde_json::to_string(event).unwrap();
     for row in crate::released::released("journal.jsonl", || all().iter().map(encode).collect()) {
         let decoded = serde_json::from_str(&row).unwrap_or_else(|error| panic!("{error}: {row}"));
         let [new, old] = [&encode(&decoded), &row].map(|text| serde_json::from_str(text).unwrap());
@@ -240,18 +240,20 @@ fn released_journal_rows_decode_and_keep_every_field() {
 
 #[test]
 fn events_round_trip_in_every_serialised_form() {
-    for happening in all() {
-        let entry = EntryView { n: 9, time: "then".into(), happening: happening.clone() };
+    for journal_event in all() {
+        let entry = EntryView { n: 9, time: "then".into(), happening: journal_event.clone() };
         let line = serde_json::to_string(&entry).unwrap();
         let read: EntryView = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line}"));
-        assert_eq!((read.n, &*read.time, &read.happening), (9, "then", &happening), "{line}");
-        assert!(matches!(serde_json::from_str(&line), Ok(Row::Happened(row)) if row.happening == happening));
-        let event = serde_json::to_string(&WardEvent::from(happening.clone())).unwrap();
+        assert_eq!((read.n, &*read.time, &read.happening), (9, "then", &journal_event), "{line}");
         assert!(
-            matches!(WardEvent::of_line(&event), Ok(WardEvent::Happened(read)) if read == happening),
+            matches!(serde_json::from_str(&line), Ok(Row::Happened(row)) if row.happening == journal_event)
+        );
+        let event = serde_json::to_string(&WardEvent::from(journal_event.clone())).unwrap();
+        assert!(
+            matches!(WardEvent::of_line(&event), Ok(WardEvent::Happened(read)) if read == journal_event),
             "{event}"
         );
-        assert!(!happening.sentence(ToString::to_string).1.is_empty());
+        assert!(!journal_event.sentence(ToString::to_string).1.is_empty());
     }
 }
 
@@ -268,12 +270,12 @@ fn alert_message_for_nurses_names_kind_and_sender() {
 fn nurses_see_care_events_but_not_technical_ones() {
     let talk = [ConsultationStep::Written { message: 1 }, ConsultationStep::Delivered { last: 1 }]
         .map(|step| JournalEvent::Consultation { patient: "P001".parse().unwrap(), step, by: None });
-    let told: Vec<String> =
+    let texts: Vec<String> =
         all().iter().chain(&talk).filter_map(|one| one.for_nurses(|_| "W001".into())).collect();
-    let told = told.join("\n");
-    assert!(told.contains("ALARM: NO HEARTBEAT") && told.contains("P001 wrote to the clinic"), "{told}");
+    let text = texts.join("\n");
+    assert!(text.contains("ALARM: NO HEARTBEAT") && text.contains("P001 wrote to the clinic"), "{text}");
     for word in ["logged in", "session", "up to", "key", "backup", "firmware", "MQTT", "version"] {
-        assert!(!told.contains(word), "{word} in {told}");
+        assert!(!text.contains(word), "{word} in {text}");
     }
 }
 

@@ -94,7 +94,7 @@ impl JournalEvent {
             }
             Self::Provisioning(Provisioning { step, device: id, error, by: who, .. }) => {
                 let (device, by) = (id.parse().map_or_else(|_| "a device".into(), |id| device(&id)), by(who));
-                let said = match step {
+                let message = match step {
                     ProvisioningStep::ProvisioningModeEntered => format!("provisioning started{by}"),
                     ProvisioningStep::ReprovisioningStarted => {
                         format!("re-provisioning of {device} started{by}")
@@ -114,8 +114,8 @@ impl JournalEvent {
                     ProvisioningStep::ProvisioningFailed => format!("{device} was not provisioned{by}"),
                 };
                 match error {
-                    Some(error) => (Warning, format!("{said}: {error}")),
-                    None => (Plain, said),
+                    Some(error) => (Warning, format!("{message}: {error}")),
+                    None => (Plain, message),
                 }
             }
             Self::CertificateRenewed { client, expires, by: who } => (
@@ -155,13 +155,13 @@ impl JournalEvent {
             }
             Self::Dropped { reason, count, devices } => {
                 let others = if devices.len() > 1 { " and others" } else { "" };
-                let whose =
+                let origin =
                     devices.first().map(|device| format!(" from \"{device}\"{others}")).unwrap_or_default();
                 let each = if *count == 1 { "was dropped" } else { "were dropped, each" };
-                (Warning, format!("{}{whose} {each} because {reason}", pluralise(*count, "message")))
+                (Warning, format!("{}{origin} {each} because {reason}", pluralise(*count, "message")))
             }
             Self::Patient { step, patient, by } => {
-                let said = match step {
+                let message = match step {
                     Stay::Admitted {} => "was admitted".into(),
                     Stay::Edited {} => "had their details updated".into(),
                     Stay::Moved {} => "was moved to another room".into(),
@@ -169,7 +169,7 @@ impl JournalEvent {
                     Stay::Watched {} => "was taken off standby".into(),
                     Stay::Discharged {} => "was discharged".into(),
                 };
-                (Plain, format!("{patient} {said} by {by}"))
+                (Plain, format!("{patient} {message} by {by}"))
             }
             Self::Alarm { patient, condition, priority, step, .. } => {
                 let whose = patient.as_ref().map_or_else(|| "the gateway".into(), ToString::to_string);
@@ -220,13 +220,13 @@ impl JournalEvent {
                 StaffStep::TokenRevoked {} => (Plain, format!("{who} was revoked by {by}")),
             },
             Self::Duty { who, on, patient, by } => {
-                let whose = match (on, patient) {
+                let scope = match (on, patient) {
                     (_, Some(patient)) => format!(" for {patient}"),
                     (true, None) => " for the ward".into(),
                     (false, None) => String::new(),
                 };
                 let state = if *on { "is on duty" } else { "is off duty" };
-                (Plain, format!("{who} {state}{whose}, set by {by}"))
+                (Plain, format!("{who} {state}{scope}, set by {by}"))
             }
             Self::Channel { channel, step } => step.sentence(channel),
             Self::Hours { who, kind, hours, by } => kind.sentence(who, hours.as_deref(), by),
@@ -248,12 +248,12 @@ impl JournalEvent {
                 (Warning, format!("{patient}: samples {first} to {last} of {device} are missing{when}"))
             }
             Self::NobodysSamples { patient, device, count } => {
-                let said = format!(
+                let message = format!(
                     "{} of {} NOT stored: undated, and possibly from a wearer other than {patient}; reset the device between patients",
                     pluralise(*count, "sample"),
                     name(device)
                 );
-                (Severe, said)
+                (Severe, message)
             }
             Self::UnwornSamples { device, count } => {
                 let (samples, device) = (pluralise(*count, "sample"), name(device));
@@ -264,18 +264,18 @@ impl JournalEvent {
                 (Warning, format!("{samples} of {} stored for {patient}, who wore it then", name(device)))
             }
             Self::Renumbered { patient, device, .. } => {
-                let said = format!(
+                let message = format!(
                     "{patient}: {} restarted its sample numbering (its memory was rolled back or wiped); nothing is lost",
                     name(device)
                 );
-                (Warning, said)
+                (Warning, message)
             }
             Self::BrokenChain { patient, device } => {
-                let said = format!(
+                let message = format!(
                     "{patient}: the chain of sample batches from {} is broken: a batch was altered or lost (as after a restore from backup), or the device is faulty",
                     name(device)
                 );
-                (Warning, said)
+                (Warning, message)
             }
             Self::Drill { recipients, reached, by, .. } => {
                 let tone = if reached == recipients { Good } else { Warning };
@@ -304,10 +304,10 @@ impl JournalEvent {
             }
             Self::FirmwarePublished { hardware, version, verified, only, by, .. } => {
                 let names: Vec<String> = only.iter().map(&name).collect();
-                let whom =
+                let audience =
                     if only.is_empty() { String::new() } else { format!(" to {} only", names.join(", ")) };
                 let checked = if *verified { "" } else { " (signature NOT checked)" };
-                (Plain, format!("firmware {version} for {hardware} was published{whom}{checked} by {by}"))
+                (Plain, format!("firmware {version} for {hardware} was published{audience}{checked} by {by}"))
             }
             Self::FirmwareWithdrawn { image, by } => {
                 (Plain, format!("firmware image {image} was withdrawn by {by}"))
@@ -356,10 +356,10 @@ impl JournalEvent {
             Self::Restored { reaches, second } => {
                 let reaches = reaches.as_deref().unwrap_or("an unknown time");
                 let how = if *second { "failed over to its replica" } else { "was restored" };
-                let said = format!(
+                let message = format!(
                     "the gateway {how} with data as of {reaches}; keys and logins revoked after that are valid again"
                 );
-                (Warning, said)
+                (Warning, message)
             }
             Self::Backup { step } => match step {
                 BackupStep::SetUp { folder, by } => {
@@ -381,10 +381,10 @@ impl JournalEvent {
                 (Plain, format!("{by} rotated the gateway's keys: {}", keys.join(", ")))
             }
             Self::NotKept { count } => {
-                let said = format!(
+                let message = format!(
                     "{count} more events occurred during the storage failure and are not in the journal"
                 );
-                (Severe, said)
+                (Severe, message)
             }
             Self::Stopping { by } => {
                 let by = by.as_ref().map_or_else(String::new, |by| format!(", as requested by {by}"));
@@ -394,7 +394,7 @@ impl JournalEvent {
             Self::Audit { step } => step.sentence(),
             Self::Audited { what, subject, source, detail } => {
                 let parts = [subject, source, detail].into_iter().filter(|part| !part.is_empty());
-                (Plain, parts.fold(what.clone(), |said, part| format!("{said}  {part}")))
+                (Plain, parts.fold(what.clone(), |message, part| format!("{message}  {part}")))
             }
         }
     }
@@ -413,8 +413,8 @@ impl ViewedData {
             Self::Ward => "overview of the ward",
             Self::Samples => "stream of all samples",
         };
-        let whose = prefixed(" of ", patient);
-        (Plain, format!("{by} read the {what}{whose}"))
+        let subject = prefixed(" of ", patient);
+        (Plain, format!("{by} read the {what}{subject}"))
     }
 }
 
@@ -473,7 +473,7 @@ impl ConsultationStep {
     fn sentence(&self, patient: &PatientId, by: Option<&Actor>) -> (Tone, String) {
         let who = by.map_or_else(|| patient.to_string(), ToString::to_string);
         let of = by.map_or_else(String::new, |_| format!(" of {patient}'s conversation"));
-        let said = match *self {
+        let text = match *self {
             Self::Written { message } if by.is_some() => {
                 format!("{who} wrote message {message} to {patient}")
             }
@@ -505,7 +505,7 @@ impl ConsultationStep {
             Self::FileOpened { message } => format!("{who} opened the attachment of message {message}{of}"),
             Self::NeedsNoAnswer {} => format!("{who} marked {patient}'s messages as needing no reply"),
         };
-        (Plain, said)
+        (Plain, text)
     }
 }
 

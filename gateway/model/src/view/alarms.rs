@@ -395,11 +395,11 @@ impl AlarmView {
     /// The alarm's text with its duration and origin. `later` is the time since the gateway sent this view.
     #[must_use]
     pub fn sentence(&self, later: Duration) -> String {
-        let said = match self.lasts(later) {
+        let text = match self.lasts(later) {
             Some(lasts) => format!("{} for {}", self.text, Readable(lasts)),
             None => self.text.clone(),
         };
-        said + &self.whence()
+        text + &self.whence()
     }
 
     /// Sort key within a bed: cardiac arrests and unaccepted medium or high alarms come first, by priority.
@@ -485,7 +485,7 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<NoVitalsReason>) ->
     let is_over = alarm.state() == State::Latched && alarm.latch.is_none();
     let value = format_level(alarm.worst.filter(|_| is_over).or(alarm.value), alarm);
     let limit = alarm.limit.map_or_else(String::new, |limit| limit.to_string());
-    let whose = device.map_or_else(String::new, |device| format!("{device}: "));
+    let prefix = device.map_or_else(String::new, |device| format!("{device}: "));
     match alarm.condition {
         Condition::DevicesDisagree if device.is_some() => {
             format!("no heartbeat on {}, a pulse on another device", device.unwrap_or_default())
@@ -498,11 +498,11 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<NoVitalsReason>) ->
             _ if alarm.recurrences > 0 => "unstable connection, no data".into(),
             _ => "no data".into(),
         },
-        Condition::Battery => format!("{whose}battery {value} %"),
+        Condition::Battery => format!("{prefix}battery {value} %"),
         Condition::Score => format!("NEWS2 {}", format_level(alarm.worst, alarm)),
         Condition::DeviceOff if device.is_some() => format!("device {} offline", device.unwrap_or_default()),
         Condition::Rhythm(_) => alarm.condition.said() + &per_minute(alarm.value.map(Level::to_f64)),
-        condition => whose + &condition.said(),
+        condition => prefix + &condition.said(),
     }
 }
 

@@ -92,9 +92,9 @@ impl ChannelView {
         sorted.sort_by_key(|one| (one.kind == ChannelKind::Webhook, one.kind != ChannelKind::Telegram));
         sorted.into_iter().filter_map(|one| {
             let is_its_server = |other: &Self| other.kind == one.kind && other.who.is_none();
-            let is_said =
+            let is_reported =
                 one.who.is_some() && all.iter().any(|other| is_its_server(other) && other.trouble.is_some());
-            let why = one.trouble.as_ref().filter(|_| !is_said)?;
+            let why = one.trouble.as_ref().filter(|_| !is_reported)?;
             let means = if one.kind == ChannelKind::Webhook { "" } else { ", alarms may not arrive" };
             Some(format!("{} is DOWN{means}: {why}", one.channel))
         })

@@ -109,12 +109,12 @@ mod tests {
     #[test]
     fn reachability_expires_after_two_probe_intervals() {
         let all = ReachView { patients: 12, proved: 12, proved_ago_ms: Some(4_000), unproved: 0 };
-        let said = |view: &ReachView, seconds| view.said(Duration::from_secs(seconds)).swap_remove(0);
-        assert_eq!(said(&all, 0), "12 of 12 reachable, verified 4 s ago");
-        assert_eq!(said(&all, 15), "12 of 12 reachable, verified 19 s ago");
-        assert_eq!(said(&all, 16), "12 connected, unverified");
+        let describe = |view: &ReachView, seconds| view.said(Duration::from_secs(seconds)).swap_remove(0);
+        assert_eq!(describe(&all, 0), "12 of 12 reachable, verified 4 s ago");
+        assert_eq!(describe(&all, 15), "12 of 12 reachable, verified 19 s ago");
+        assert_eq!(describe(&all, 16), "12 connected, unverified");
         let missing = ReachView { proved: 8, unproved: 3, ..all };
-        assert_eq!(said(&missing, 0), "8 of 12 reachable; 3 connected, unverified");
-        assert_eq!(said(&ReachView { proved: 11, ..all }, 0), "11 of 12 reachable");
+        assert_eq!(describe(&missing, 0), "8 of 12 reachable; 3 connected, unverified");
+        assert_eq!(describe(&ReachView { proved: 11, ..all }, 0), "11 of 12 reachable");
     }
 }

@@ -61,7 +61,7 @@ impl ReplicaView {
                 "not yet added to a primary; for a code: gateway second follow".into()
             }
             (ReplicaState::InStep, ..) => "in sync".into(),
-            (ReplicaState::Behind, Some(trouble), _) => format!("LAGGING: {trouble}{whole}"),
+            (ReplicaState::Behind, Some(error), _) => format!("LAGGING: {error}{whole}"),
             (ReplicaState::Behind, None, Some(ReplicaProgress { done, all })) => {
                 format!("LAGGING, catching up ({} %){whole}", (done * 100).checked_div(all).unwrap_or(0))
             }

@@ -177,7 +177,7 @@ impl CheckResult {
 #[derive(Debug)]
 pub(super) struct BackupDir {
     pub(super) path: PathBuf,
-    pub(super) whose: BackupLabel,
+    pub(super) label: BackupLabel,
     pub(super) store: Store,
     pub(super) data_dir: PathBuf,
     pub(super) key: Secret<purpose::DatabaseKey>,
@@ -213,32 +213,32 @@ impl BackupDir {
             return Err(BackupFailure::Other(name()));
         }
         DirBuilder::new().recursive(true).mode(0o700).create(self.path.join(SAMPLES))?;
-        write_atomically(&self.path.join(README), readme(&self.whose.doctor).as_bytes())?;
+        write_atomically(&self.path.join(README), readme(&self.label.doctor).as_bytes())?;
         self.write_label()
     }
 
     fn write_label(&self) -> Result<(), BackupFailure> {
         write_atomically(
             &self.path.join(LABEL_FILE),
-            serde_json::to_string(&self.whose).unwrap_or_default().as_bytes(),
+            serde_json::to_string(&self.label).unwrap_or_default().as_bytes(),
         )
     }
 
     /// Checks that the backup exists and that this gateway may update it.
     fn check_label(&self) -> Result<(), BackupFailure> {
         let name = || self.path.display().to_string();
-        let whose = fs::read(self.path.join(LABEL_FILE)).map_err(|_| BackupFailure::NotThere(name()))?;
-        let whose: BackupLabel = serde_json::from_slice(&whose).map_err(|_| BackupFailure::Other(name()))?;
-        if whose.gateway != self.whose.gateway || whose.doctor != self.whose.doctor {
+        let label = fs::read(self.path.join(LABEL_FILE)).map_err(|_| BackupFailure::NotThere(name()))?;
+        let label: BackupLabel = serde_json::from_slice(&label).map_err(|_| BackupFailure::Other(name()))?;
+        if label.gateway != self.label.gateway || label.doctor != self.label.doctor {
             return Err(BackupFailure::Foreign(name()));
         }
-        if whose.life > self.whose.life {
+        if label.life > self.label.life {
             return Err(BackupFailure::Later(name()));
         }
-        if whose.key_made > self.whose.key_made {
+        if label.key_made > self.label.key_made {
             return Err(BackupFailure::Ahead(name()));
         }
-        if whose.life < self.whose.life { self.write_label() } else { Ok(()) }
+        if label.life < self.label.life { self.write_label() } else { Ok(()) }
     }
 
     /// Updates the backup. With `whole`, compares all rows instead of only recent changes.
@@ -375,7 +375,7 @@ impl BackupDir {
             let is_damaged = match damage {
                 Ok(damage) => damage.is_some(),
                 Err(BackupFailure::Unusable(_)) => true,
-                Err(trouble) => return Err(trouble),
+                Err(error) => return Err(error),
             };
             if is_damaged {
                 self.rebuild(now)?

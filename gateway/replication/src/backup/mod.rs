@@ -75,9 +75,9 @@ struct State {
     is_on_same_disk: bool,
     trouble: Option<BackupFailure>,
     /// When a backup failure was last reported.
-    told: Option<Monotonic>,
+    reported_at: Option<Monotonic>,
     /// Whether a failure has been reported with no recovery reported since.
-    was_told: bool,
+    was_reported: bool,
     /// Time of the first urgent change that has not been backed up.
     changed: Option<Monotonic>,
     tried: Option<Monotonic>,
@@ -168,8 +168,8 @@ impl Backup {
             bytes: None,
             is_on_same_disk: false,
             trouble: None,
-            told: None,
-            was_told: false,
+            reported_at: None,
+            was_reported: false,
             changed: None,
             tried: None,
             asked: 0,
@@ -194,12 +194,12 @@ impl Backup {
 
     /// Runs scheduled backups and checks for as long as the ward exists.
     pub async fn run(&self) {
-        let mut happenings = self.ward.subscribe_to_journal();
+        let mut events = self.ward.subscribe_to_journal();
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                happened = happenings.recv() => match happened {
+                happened = events.recv() => match happened {
                     Ok(happened) if !happened.needs_backup_now() => {}
                     // Missed events may have included an urgent change.
                     Ok(_) | Err(RecvError::Lagged(_)) => self.mark_changed(),
@@ -242,16 +242,16 @@ impl Backup {
         match copied.await {
             // The backup directory changed during the run. The new directory gets its own run.
             Err(BackupFailure::Stopped) => return,
-            Err(trouble) => self.report_failure(trouble),
+            Err(error) => self.report_failure(error),
             Ok((BackupOutcome { lacks_until, bytes, .. }, database, is_on_same_disk)) => {
-                let was_told = {
+                let was_reported = {
                     let mut state = self.state();
                     state.bytes = Some(bytes.saturating_add(database));
                     (state.is_on_same_disk, state.trouble) = (is_on_same_disk, None);
                     (state.record.copied, state.record.lacks_until) = (Some(now.wall), lacks_until);
-                    std::mem::take(&mut state.was_told)
+                    std::mem::take(&mut state.was_reported)
                 };
-                if was_told {
+                if was_reported {
                     self.record_event(BackupStep::Works {});
                 }
                 self.save_status(move |record| {
@@ -268,9 +268,9 @@ impl Backup {
         let (now, found) = (self.ward.now().wall, self.state().check);
         let (found, is_over) = match self.job(move |folder| folder.check(found, now)).await {
             Err(BackupFailure::Stopped) => return,
-            Err(trouble) => {
+            Err(error) => {
                 self.state().check = None;
-                return self.report_failure(trouble);
+                return self.report_failure(error);
             }
             Ok(found) => found,
         };
@@ -280,16 +280,16 @@ impl Backup {
             self.wake.notify_one();
             return;
         }
-        let said = found.describe();
+        let text = found.describe();
         {
             let mut state = self.state();
             state.check = None;
-            (state.record.checked, state.record.found) = (Some(now), said.clone());
+            (state.record.checked, state.record.found) = (Some(now), text.clone());
         }
-        if let Some(found) = said.clone() {
+        if let Some(found) = text.clone() {
             self.record_event(BackupStep::Damaged { found });
         }
-        self.save_status(move |record| (record.checked, record.found) = (Some(now), said)).await;
+        self.save_status(move |record| (record.checked, record.found) = (Some(now), text)).await;
     }
 
     /// Runs a job on its own thread until it finishes or the backup directory changes.
@@ -323,15 +323,15 @@ impl Backup {
 
     async fn folder(&self, place: &Path) -> Result<BackupDir, BackupFailure> {
         let identity = self.ward.identity();
-        let whose = BackupLabel {
+        let label = BackupLabel {
             doctor: identity.doctor.to_string(),
             gateway: identity.gateway.to_string(),
             life: self.store.read(|view| view.life()).await?,
             key_made: self.state().record.key_made.0,
         };
         Ok(BackupDir {
-            path: BackupDir::path_in(place, &whose.doctor),
-            whose,
+            path: BackupDir::path_in(place, &label.doctor),
+            label,
             store: self.store.clone(),
             data_dir: self.data_dir.clone(),
             key: self.state().record.copy_key.duplicate(),
@@ -339,13 +339,15 @@ impl Backup {
         })
     }
 
-    fn report_failure(&self, trouble: BackupFailure) {
+    fn report_failure(&self, error: BackupFailure) {
         let now = self.ward.now().mono;
-        let reason = trouble.to_string();
+        let reason = error.to_string();
         let mut state = self.state();
-        state.trouble = Some(trouble);
-        if !state.was_told && state.told.is_none_or(|told| now.since(told) >= REPORT_INTERVAL) {
-            (state.told, state.was_told) = (Some(now), true);
+        state.trouble = Some(error);
+        if !state.was_reported
+            && state.reported_at.is_none_or(|reported_at| now.since(reported_at) >= REPORT_INTERVAL)
+        {
+            (state.reported_at, state.was_reported) = (Some(now), true);
             drop(state);
             self.record_event(BackupStep::Fails { reason });
         }
@@ -365,18 +367,18 @@ impl Backup {
     async fn change(
         &self,
         change: impl FnOnce(&mut BackupRecord) + Send + 'static,
-        told: Option<BackupStep>,
+        backup_step: Option<BackupStep>,
     ) -> Result<(), StoreError> {
         let now = self.ward.now().wall;
-        let told = told.map(|step| JournalEvent::Backup { step });
-        let noted = told.clone();
+        let event = backup_step.map(|step| JournalEvent::Backup { step });
+        let noted = event.clone();
         let changed = self.store.write(move |ledger| {
             let mut record = ledger
                 .backup()?
                 .ok_or_else(|| StoreError::Damaged("the backup settings are missing".into()))?;
             change(&mut record);
             ledger.save_backup(&record)?;
-            noted.map_or(Ok(()), |happening| ledger.note(&happening, now))?;
+            noted.map_or(Ok(()), |journal_event| ledger.note(&journal_event, now))?;
             Ok(record)
         });
         let record = changed.await?;
@@ -388,8 +390,8 @@ impl Backup {
             }
             state.record = record;
         }
-        if let Some(told) = told {
-            self.ward.publish(told);
+        if let Some(event) = event {
+            self.ward.publish(event);
         }
         Ok(())
     }
@@ -411,14 +413,14 @@ impl Backup {
         run_detached(move || folder.set_up()).await?;
         let (kept, by) = (name.clone(), by.clone());
         let is_new = self.state().record.folder.as_ref() != Some(&name);
-        let told = is_new.then_some(BackupStep::SetUp { folder: name, by });
+        let step = is_new.then_some(BackupStep::SetUp { folder: name, by });
         let change = move |record: &mut BackupRecord| {
             if is_new {
                 (record.copied, record.lacks_until, record.checked, record.found) = (None, None, None, None);
             }
             record.folder = Some(kept);
         };
-        self.change(change, told).await?;
+        self.change(change, step).await?;
         self.ask()
     }
 

@@ -89,11 +89,11 @@ impl BackupSource {
     /// If there is not exactly one readable backup.
     pub fn at(place: &Path) -> Result<Self, ExitError> {
         let no_backup = |what: &str| {
-            let said = format!(
+            let message = format!(
                 "{} {what}; plug in the backup disk, and specify the directory shown by `gateway backup`",
                 place.display()
             );
-            usage(said)
+            usage(message)
         };
         let inside = fs::read_dir(place).map_err(|error| no_backup(&format!("cannot be read: {error}")))?;
         let folders: Vec<PathBuf> =
@@ -103,11 +103,11 @@ impl BackupSource {
                 && fs::read_dir(folder).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
         };
         if let Some(closed) = folders.iter().find(is_closed) {
-            let said = format!(
+            let message = format!(
                 "{} is readable only by the original gateway's system user; restore it as root, then make the new gateway's user the owner of the data directory: chown -R",
                 closed.display()
             );
-            return Err(configuration(said));
+            return Err(configuration(message));
         }
         let mut found: Vec<Self> = folders.into_iter().filter_map(Self::in_folder).collect();
         match found.len() {
@@ -116,23 +116,23 @@ impl BackupSource {
             _ => {
                 let names: Vec<String> =
                     found.iter().map(|found| found.folder.display().to_string()).collect();
-                let said = format!("there are several backups; specify one of them: {}", names.join(", "));
-                Err(usage(said))
+                let message = format!("there are several backups; specify one of them: {}", names.join(", "));
+                Err(usage(message))
             }
         }
     }
 
     /// Identifies the backup in `folder` by its label file, or by the directory name if the label is damaged.
     fn in_folder(folder: PathBuf) -> Option<Self> {
-        let whose = fs::read(folder.join(LABEL_FILE)).ok();
-        let whose = whose
+        let label = fs::read(folder.join(LABEL_FILE)).ok();
+        let label = label
             .and_then(|text| serde_json::from_slice::<BackupLabel>(&text).ok())
-            .map(|whose| whose.doctor);
+            .map(|label| label.doctor);
         let named = || {
             let has_database = [DATABASE, REBUILT_DATABASE].iter().any(|name| folder.join(name).is_file());
             name_of(&folder).filter(|_| has_database)
         };
-        let doctor = whose.or_else(named)?.parse().ok()?;
+        let doctor = label.or_else(named)?.parse().ok()?;
         Some(Self { folder, doctor })
     }
 
@@ -146,7 +146,7 @@ impl BackupSource {
         key: &RecoveryKey,
         data_dir: &Path,
         now: UnixMillis,
-        said: impl Fn(u64, u64),
+        on_progress: impl Fn(u64, u64),
     ) -> Result<Restored, ExitError> {
         let draft = staging_dir(data_dir)?;
         let data_dir = &draft.with_extension("");
@@ -160,7 +160,7 @@ impl BackupSource {
             let folder = DataDir::open(&draft)?;
             let own = keyfile::obtain(&folder)?.key;
             let store = self.open(key, &folder, own).await?;
-            let lost = self.restore_samples(&store, &draft, said).await?;
+            let lost = self.restore_samples(&store, &draft, on_progress).await?;
             let backup = store.read(|view| view.backup()).await.map_err(failed)?;
             let reaches = backup.and_then(|backup| backup.copied).map(rfc3339);
             let gone = lost.clone();
@@ -247,7 +247,7 @@ impl BackupSource {
         &self,
         store: &Store,
         draft: &Path,
-        said: impl Fn(u64, u64),
+        on_progress: impl Fn(u64, u64),
     ) -> Result<Vec<u64>, ExitError> {
         let files = store.list(|view| view.copied_files()).await.map_err(failed)?;
         let all = files.iter().map(|file| file.bytes).sum();
@@ -255,7 +255,7 @@ impl BackupSource {
         DirBuilder::new().mode(0o700).create(&to).map_err(failed)?;
         for file in files {
             let name = file.file.to_string();
-            let so_far = |bytes| said(done + bytes, all);
+            let so_far = |bytes| on_progress(done + bytes, all);
             let copied = copy(&self.folder.join(SAMPLES).join(&name), &to.join(&name), so_far);
             match copied {
                 Ok(hash) if hash == file.hash => {}
@@ -329,11 +329,11 @@ pub fn staging_dir(data_dir: &Path) -> Result<PathBuf, ExitError> {
 /// If the directory is in use.
 pub fn require_empty(data_dir: &Path) -> Result<(), ExitError> {
     if fs::read_dir(data_dir).is_ok_and(|mut files| files.next().is_some()) {
-        let said = format!(
+        let message = format!(
             "{0} is not empty. If a gateway was started there by mistake, stop it (gateway stop) and move the directory away: mv {0} {0}.mistake. Or choose another directory with --data-dir",
             data_dir.display()
         );
-        return Err(configuration(said));
+        return Err(configuration(message));
     }
     Ok(())
 }

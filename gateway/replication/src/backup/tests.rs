@@ -38,7 +38,7 @@ impl TimeSource for ManualClock {
 
 struct Gateway {
     backup: Arc<Backup>,
-    happenings: Receiver<JournalEvent>,
+    events: Receiver<JournalEvent>,
     hand: &'static ManualClock,
     data: TempDir,
 }
@@ -60,7 +60,7 @@ impl Gateway {
         let ward = Ward::new(Arc::new(identity.keys), store, Clock::start_by(hand));
         fs::create_dir_all(data.path().join("samples")).unwrap();
         let backup = Backup::open(Arc::clone(&ward), data.path()).await.unwrap();
-        Self { backup, happenings: ward.subscribe_to_journal(), hand, data }
+        Self { backup, events: ward.subscribe_to_journal(), hand, data }
     }
 
     /// Runs SQL directly on the gateway's database to simulate a change by the store.
@@ -94,14 +94,14 @@ impl Gateway {
 
     /// Returns the backup events published since the last call.
     fn take_events(&mut self) -> Vec<BackupStep> {
-        let mut told = Vec::new();
-        while let Ok(happening) = self.happenings.try_recv() {
-            told.extend(match happening {
+        let mut steps = Vec::new();
+        while let Ok(event) = self.events.try_recv() {
+            steps.extend(match event {
                 JournalEvent::Backup { step } => Some(step),
                 _ => None,
             });
         }
-        told
+        steps
     }
 
     fn opens(&self, place: &Path, key: &Secret<purpose::DatabaseKey>) -> bool {
@@ -315,8 +315,8 @@ async fn restore_accepts_damaged_label_and_trailing_slash() {
     fs::write(&label, [0; 75]).unwrap();
     let new = tempfile::tempdir().unwrap();
     for (name, end) in [("a", "/"), ("b", "/.")] {
-        let told = restored(&gateway, stick.path(), &format!("{}/{name}{end}", new.path().display())).await;
-        assert_eq!(told.doctor, "D001");
+        let report = restored(&gateway, stick.path(), &format!("{}/{name}{end}", new.path().display())).await;
+        assert_eq!(report.doctor, "D001");
         assert!(new.path().join(name).join(DATABASE).exists());
         fs::remove_file(&label).ok();
     }

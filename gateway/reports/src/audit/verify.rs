@@ -99,7 +99,7 @@ pub struct Verifier {
     /// Numbers and times of the rows that record a restore.
     restores: Vec<(u64, UnixMillis)>,
     /// The last archived row according to the journal's own archive events.
-    told: u64,
+    last_archived: u64,
     verdict: Verdict,
 }
 
@@ -122,7 +122,7 @@ impl Verifier {
             wanted: BTreeMap::new(),
             strays: HashMap::new(),
             restores: Vec::new(),
-            told: 0,
+            last_archived: 0,
             verdict: Verdict::default(),
         };
         judge.check_heads();
@@ -181,8 +181,8 @@ impl Verifier {
                 self.contradict(&head, witness, FindingKind::CutOff, self.end + 1);
             }
         }
-        if self.told < self.verdict.archived {
-            self.add_finding(FindingKind::Removed, self.told + 1, self.verdict.archived, None);
+        if self.last_archived < self.verdict.archived {
+            self.add_finding(FindingKind::Removed, self.last_archived + 1, self.verdict.archived, None);
         }
         let moved: BTreeMap<u64, u64> = (self.wanted.iter())
             .filter_map(|(n, (mark, _))| Some((*n, *self.strays.get(mark).filter(|to| *to != n)?)))
@@ -208,14 +208,16 @@ impl Verifier {
 
     /// Collects restore and archive events from a journal row.
     fn read(&mut self, n: u64, row: &audit::Row) {
-        if !["{\"event\":\"restored\"", "{\"event\":\"audit\""].iter().any(|told| row.text.starts_with(told))
+        if !["{\"event\":\"restored\"", "{\"event\":\"audit\""]
+            .iter()
+            .any(|prefix| row.text.starts_with(prefix))
         {
             return;
         }
         match serde_json::from_str(&row.text) {
             Ok(JournalEvent::Restored { .. }) => self.restores.push((n, row.time)),
             Ok(JournalEvent::Audit { step: AuditStep::Archived { last, .. } }) => {
-                self.told = self.told.max(last);
+                self.last_archived = self.last_archived.max(last);
             }
             _ => {}
         }

@@ -80,8 +80,8 @@ impl ResourceKey {
 
     /// Parses a resource id into its patient and position.
     pub fn of_id(id: &str) -> Option<(PatientId, Self)> {
-        let (whose, place) = id.rsplit_once('.')?;
-        Some((patient(whose)?, Self::read(place)?))
+        let (owner, place) = id.rsplit_once('.')?;
+        Some((patient(owner)?, Self::read(place)?))
     }
 }
 

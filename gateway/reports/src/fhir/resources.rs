@@ -79,8 +79,8 @@ pub fn communication(patient: &str, entry: &Entry) -> Option<(ResourceKey, Value
 /// Converts a journal row into an `AuditEvent`. Fields are looked up by name, so that new event types need no change
 /// here.
 pub fn audit_event(row: &gateway_model::journal::Entry, doctor: &str) -> Value {
-    let told = serde_json::to_value(&row.happening).unwrap_or_default();
-    let text = |pointer| told.pointer(pointer).and_then(Value::as_str);
+    let value = serde_json::to_value(&row.happening).unwrap_or_default();
+    let text = |pointer| value.pointer(pointer).and_then(Value::as_str);
     let (event, step) = (text("/event").unwrap_or("unknown"), text("/step"));
     let gateway = json!({ "display": format!("Vitalward gateway {doctor}") });
     // DICOM code for the role "Application".
@@ -89,9 +89,9 @@ pub fn audit_event(row: &gateway_model::journal::Entry, doctor: &str) -> Value {
     let person = text("/by/person").or_else(|| text("/by")).or_else(|| text("/standing/by"));
     // An automatic actor, such as the rota, is not reported as a person.
     let (itself, person) = if text("/by/via") == Some("program") { (person, None) } else { (None, person) };
-    let (browser, process) = (text("/by/via/browser"), told.pointer("/by/via/process"));
+    let (browser, process) = (text("/by/via/browser"), value.pointer("/by/via/process"));
     let program = match (browser, process, itself.or_else(|| text("/client"))) {
-        _ if told.pointer("/by/via/chat").is_some() => json!({ "display": "a chat in Telegram" }),
+        _ if value.pointer("/by/via/chat").is_some() => json!({ "display": "a chat in Telegram" }),
         (Some(_), ..) => json!({ "display": "a browser or program over HTTPS" }),
         (_, Some(process), _) => json!({ "display": format!("process {process} at the control socket") }),
         (.., Some(client)) if person.is_none() => json!({ "display": client }),
@@ -131,9 +131,9 @@ pub fn audit_event(row: &gateway_model::journal::Entry, doctor: &str) -> Value {
 }
 
 /// Builds an `OperationOutcome`. `issue` is a FHIR issue type, and `code` is the gateway's error code.
-pub fn outcome(issue: &str, said: &str, code: Option<&str>) -> Value {
+pub fn outcome(issue: &str, message: &str, code: Option<&str>) -> Value {
     let coding = code.map(|code| json!({ "system": "urn:vitalward:refusal", "code": code }));
     let issue =
-        json!({ "severity": "error", "code": issue, "details": { "coding": [coding], "text": said } });
+        json!({ "severity": "error", "code": issue, "details": { "coding": [coding], "text": message } });
     sanitise(json!({ "resourceType": "OperationOutcome", "issue": [issue] }))
 }

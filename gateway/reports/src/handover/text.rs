@@ -51,7 +51,7 @@ impl Translator {
     pub(super) fn numbers(self, bed: &gateway_model::bed::Bed<'_>, now: UnixMillis) -> Option<String> {
         let taken = UnixMillis(now.0.saturating_sub(u64::try_from(bed.age()?.as_millis()).ok()?));
         let taken = self.fill("measured.at", "{time}", time::moment_in(taken, now, self.language));
-        let said = |sign: Sign| {
+        let describe = |sign: Sign| {
             let number = bed.number(sign);
             let Some(value) = &number.value else {
                 return format!("{} {}", sign.label(), number.placeholder());
@@ -62,7 +62,15 @@ impl Translator {
             format!("{label} {value}{doubt} {}{skin}", sign.unit())
         };
         let pressure = bed.pressure().value.map(|both| format!("{} {both} mmHg", self.t("observe.pressure")));
-        Some(Sign::ALL.map(said).into_iter().chain(pressure).chain([taken]).collect::<Vec<_>>().join(" · "))
+        Some(
+            Sign::ALL
+                .map(describe)
+                .into_iter()
+                .chain(pressure)
+                .chain([taken])
+                .collect::<Vec<_>>()
+                .join(" · "),
+        )
     }
 
     /// Describes the heart rhythm, an earlier cuff blood pressure with its time, and the vital signs that are not
@@ -95,7 +103,7 @@ impl Translator {
         };
         let lower = diastolic.map_or_else(String::new, |lower| format!("/{lower}"));
         let awake = Consciousness::ALL.iter().find(|(known, ..)| Some(*known) == *consciousness);
-        let said = [
+        let parts = [
             systolic.map(|upper| self.fill("observed.pressure", "{value}", format!("{upper}{lower}"))),
             awake.map(|(_, letter, _)| self.t(&format!("awake.{letter}")).to_owned()),
             oxygen.map(|given| self.t(if given { "given.oxygen" } else { "given.air" }).to_owned()),
@@ -104,7 +112,7 @@ impl Translator {
             number("pulse", pulse),
             number("temperature", temperature),
         ];
-        said.into_iter().flatten().collect::<Vec<_>>().join(", ")
+        parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
     }
 
     /// Describes a NEWS2 score, its risk level, missing parameters and when observations are next due.
@@ -120,21 +128,21 @@ impl Translator {
             (!names.is_empty()).then(|| self.fill(key, "{parts}", names))
         };
         let next = score.next.as_ref().map(|next| self.with_time("observe.again", next, now) + ".");
-        let said = [
+        let pieces = [
             Some(format!("{points}, {}.", self.t(&risk))),
             lacks("score.due", true),
             lacks("score.missing", false),
             next,
         ];
-        said.into_iter().flatten().collect::<Vec<_>>().join(" ")
+        pieces.into_iter().flatten().collect::<Vec<_>>().join(" ")
     }
 
     /// Explains why a patient has not read an alert: `computer off since 14:03:22`.
-    pub(super) fn unread_reason(self, said: &str, since: Option<&str>, now: UnixMillis) -> String {
-        let key = format!("unread.{said}");
-        let said = self.language.get(&key).unwrap_or(said);
+    pub(super) fn unread_reason(self, reason: &str, since: Option<&str>, now: UnixMillis) -> String {
+        let key = format!("unread.{reason}");
+        let reason = self.language.get(&key).unwrap_or(reason);
         let since = since.map(|since| format!(" {}", self.with_time("since_then", since, now)));
-        format!("{said}{}", since.unwrap_or_default())
+        format!("{reason}{}", since.unwrap_or_default())
     }
 
     /// Describes the worst value or heart rhythm during an alarm.
@@ -220,12 +228,12 @@ impl Translator {
             let both = low.into_iter().chain(high).collect::<Vec<_>>().join(", ");
             if both.is_empty() { self.t("no_alarm").to_owned() } else { both }
         };
-        let said = |(sign, rule): (&alarms::Sign, &RuleView)| {
+        let describe = |(sign, rule): (&alarms::Sign, &RuleView)| {
             let far = rule.far.map(|far| format!(" ({} {})", self.t("limits.urgent"), beyond(far)));
             format!("{} {}{}", self.named("limit", sign), beyond(rule.range), far.unwrap_or_default())
         };
         let profile = (limits.profile == alarms::Profile::Minute).then(|| self.t("limits.minute").to_owned());
-        limits.limits.iter().filter(|(_, rule)| rule.own).map(said).chain(profile).collect()
+        limits.limits.iter().filter(|(_, rule)| rule.own).map(describe).chain(profile).collect()
     }
 
     /// Translates an enum value, using its JSON name in the translation key.
@@ -277,19 +285,19 @@ mod tests {
 
     #[test]
     fn every_condition_and_rhythm_is_translated() {
-        let says = Translator { language: Language::German };
+        let translator = Translator { language: Language::German };
         for condition in Condition::all() {
             let is_numeric =
                 matches!(condition, Condition::TooLow(_) | Condition::TooHigh(_) | Condition::Score);
             assert_eq!(
-                says.alarm(&fixtures::alarm_fixture(condition, "English")) == "English",
+                translator.alarm(&fixtures::alarm_fixture(condition, "English")) == "English",
                 is_numeric,
                 "{condition}"
             );
         }
         for rhythm in protocol::rhythm::Rhythm::ALL {
             let view = RhythmView::of(&[rhythm.quantity()]);
-            assert!(!says.rhythm(&view).contains(&rhythm.to_string()), "{rhythm}");
+            assert!(!translator.rhythm(&view).contains(&rhythm.to_string()), "{rhythm}");
             assert_eq!(Translator { language: Language::English }.rhythm(&view), view.to_string());
         }
     }

@@ -216,12 +216,12 @@ fn verdict(head: Head, alert: &Alert, found: Vec<Option<VerifiedLine>>, gateway_
             unreadable += 1;
             continue;
         };
-        let Recipient { place: said, patient, .. } = &found.line;
-        let is_of_this = *said == LinePosition { line: said.line, ..place.clone() };
-        match said.line.checked_sub(1).and_then(|line| lines.get_mut(line)).filter(|_| is_of_this) {
+        let Recipient { place: claimed_place, patient, .. } = &found.line;
+        let is_of_this = *claimed_place == LinePosition { line: claimed_place.line, ..place.clone() };
+        match claimed_place.line.checked_sub(1).and_then(|line| lines.get_mut(line)).filter(|_| is_of_this) {
             Some(Some(_)) => wrong.push(because(patient, "the line is duplicated")),
             Some(line) => {
-                if is_whole && said.line != at {
+                if is_whole && claimed_place.line != at {
                     moved.push(because(patient, "the line was moved"));
                 }
                 *line = Some(found);

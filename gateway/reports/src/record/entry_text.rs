@@ -70,8 +70,8 @@ impl EntryFormatter {
                 row("device", since, name.as_deref().unwrap_or_default(), text, until.unwrap_or_default())
             }
             Entry::Event { time, happening } => {
-                let (_, said) = happening.sentence(|device| self.device(&device.to_string()));
-                row("event", time, "", dated(&said), String::new())
+                let (_, sentence) = happening.sentence(|device| self.device(&device.to_string()));
+                row("event", time, "", dated(&sentence), String::new())
             }
             Entry::Observation { time, by, observation, news2, withdrawn_by, .. } => {
                 let withdrawn =

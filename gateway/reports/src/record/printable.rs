@@ -108,14 +108,14 @@ impl<W: Write> HtmlWriter<W> {
         self.close_list()?;
         self.lists.flush()?;
         let name = self.facts.iter().find(|fact| fact.kind == "name");
-        let whose = name.map_or_else(
+        let patient_label = name.map_or_else(
             || self.head.patient.clone(),
             |name| format!("{} ({})", sanitise_line(&name.text), self.head.patient),
         );
         let simulated = if self.summary.simulated > 0 { "SIMULATED" } else { "" };
         let margins = format!(
             "@page {{ @top-left {{ content: {} }} @top-right {{ content: {} }} @bottom-left {{ content: {} }} }}",
-            quoted(&whose),
+            quoted(&patient_label),
             quoted(simulated),
             quoted(&format!("Exported {} by {}", exactly(&self.head.time), self.head.by)),
         );
@@ -124,12 +124,12 @@ impl<W: Write> HtmlWriter<W> {
                 meta charset="utf-8";
                 meta http-equiv="Content-Security-Policy" content=(POLICY);
                 meta name="viewport" content="width=device-width";
-                title { "Record of " (whose) }
+                title { "Record of " (patient_label) }
                 style { (PreEscaped(STYLE)) (PreEscaped(margins)) }
             }
         };
         let first = html! {
-            h1 { "Record of " bdi { (whose) } }
+            h1 { "Record of " bdi { (patient_label) } }
             p { (about(&self.head)) br; "Exported " (exactly(&self.head.time)) " by " bdi { (self.head.by) } "." }
             @if self.summary.simulated > 0 {
                 p class="note" { "SIMULATED: " (self.summary.simulated) " of " (self.summary.all.samples) " samples were not measured on a person." }
@@ -157,7 +157,7 @@ impl<W: Write> HtmlWriter<W> {
             return html! { p { "Nothing was measured." } };
         }
         let (periods, (by, rows)) = (self.summary.periods(), self.summary.rows());
-        let said = |time: u64| exactly(&rfc3339(protocol::time::UnixMillis(time)));
+        let format_time = |time: u64| exactly(&rfc3339(protocol::time::UnixMillis(time)));
         let is_measured = |at: &usize| all.signs.get(*at).is_some_and(|values| values.range.is_some());
         let signs: Vec<_> = SIGNS.into_iter().enumerate().filter(|(at, _)| is_measured(at)).collect();
         let row = |name: &str, stretch: &Bucket| {
@@ -176,7 +176,7 @@ impl<W: Write> HtmlWriter<W> {
                 @if !trend.signs.is_empty() {
                     figure {
                         (PreEscaped(chart::draw(&trend, &self.alarms, period.clone(), (720, height), true, Language::English).unwrap_or_default()))
-                        figcaption { (said(period.start)) " to " (said(period.end)) ". Coloured bands span the lowest to the highest value. Full-height shading marks an alarm. Gaps mean no data. Manual observations are not shown." }
+                        figcaption { (format_time(period.start)) " to " (format_time(period.end)) ". Coloured bands span the lowest to the highest value. Full-height shading marks an alarm. Gaps mean no data. Manual observations are not shown." }
                     }
                 }
             }

@@ -206,8 +206,8 @@ fn observed(observation: &Observation) -> [Option<(Decimal, Option<u8>)>; KNOWN]
         (KnownQuantity::BODY_TEMPERATURE, observation.temperature),
     ];
     let decimal = |value: f64| {
-        let said = format!("{value:.3}");
-        let (whole, part) = said.trim_end_matches('0').split_once('.')?;
+        let text = format!("{value:.3}");
+        let (whole, part) = text.trim_end_matches('0').split_once('.')?;
         Some(Decimal {
             mantissa: format!("{whole}{part}").parse().ok()?,
             exponent: -i8::try_from(part.len()).ok()?,

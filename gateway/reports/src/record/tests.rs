@@ -84,9 +84,9 @@ fn unusable_values_are_described_in_the_text_column() {
     ];
     let entries = [sample(None, quantities)];
     assert_eq!(column(&entries, Decimals::Any, "heart rate (/min)"), [""]);
-    let said = column(&entries, Decimals::Any, "text").concat();
+    let text = column(&entries, Decimals::Any, "text").concat();
     for part in ["time unknown", "72 Hz", "MDC 9 72 /min", "900 /min (implausible)", "SpO2 -- finger off"] {
-        assert!(said.contains(part), "{said}");
+        assert!(text.contains(part), "{text}");
     }
 }
 

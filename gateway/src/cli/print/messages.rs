@@ -85,7 +85,7 @@ mod tests {
         let one = fixtures::conversation("P001", vec![written(21, None, "It hurts")]);
         let list = conversations(std::slice::from_ref(&one), UnixMillis(0));
         assert!(list.contains("WAITING SINCE") && list.contains("Nov") && !list.contains("hurts"), "{list}");
-        let said = conversation(&ConversationView { unread: 3, ..one }, None, UnixMillis(0));
+        let output = conversation(&ConversationView { unread: 3, ..one }, None, UnixMillis(0));
         for part in [
             "| It hurts",
             "3 not read: gateway messages P001 --before 21",
@@ -93,7 +93,7 @@ mod tests {
             "--to P001",
             "P001 --done",
         ] {
-            assert!(said.contains(part), "{part} in {said}");
+            assert!(output.contains(part), "{part} in {output}");
         }
     }
 }

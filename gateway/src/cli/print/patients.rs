@@ -200,10 +200,10 @@ mod tests {
     fn a_question_is_shown_before_it_is_an_alarm() {
         let question_since = Some("2026-11-20T14:03:22Z".into());
         let beds = [PatientView { question_since, ..gateway_model::fixtures::patient("P001") }];
-        let said = patients(&beds, false);
+        let output = patients(&beds, false);
         assert!(
-            said.contains("P001: awaiting reply for") && said.contains("gateway messages P001"),
-            "{said}"
+            output.contains("P001: awaiting reply for") && output.contains("gateway messages P001"),
+            "{output}"
         );
         assert!(patients(&beds, true).contains("awaiting reply"));
     }
@@ -258,9 +258,9 @@ mod tests {
         let sample = patient.last_vitals.clone().unwrap();
         let whole = crate::cli::print::vitals::every_quantity(&[sample], &mut None);
         assert!(whole.contains("respiration -- reason 77, motion moving"), "{whole}");
-        let said = patients(std::slice::from_ref(&patient), false);
+        let output = patients(std::slice::from_ref(&patient), false);
         let numbers = "P001     Anna Berg  -     72   --    --    --    0.4 s  connected";
-        assert!(said.contains(numbers) && said.contains("All numbers are SIMULATED"), "{said}");
+        assert!(output.contains(numbers) && output.contains("All numbers are SIMULATED"), "{output}");
         patient.readings.iter_mut().for_each(|reading| reading.current = false);
         patient.vitals_age_ms = Some(13_000);
         assert_eq!(newest_vitals(&patient), "-- NO DATA for 13 s");

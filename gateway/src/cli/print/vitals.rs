@@ -27,16 +27,16 @@ pub(super) fn label(sign: Sign, is_skin: bool) -> &'static str {
     if is_skin && sign == Sign::Temperature { "SKIN" } else { sign.label() }
 }
 
-/// Formats one page of samples as the four main vital signs with notes. The first page includes the header; `says_skin`
+/// Formats one page of samples as the four main vital signs with notes. The first page includes the header; `shows_skin`
 /// remembers for later pages whether the temperature column is headed SKIN.
-pub(in crate::cli) fn vitals(samples: &[SampleView], says_skin: &mut Option<bool>) -> String {
+pub(in crate::cli) fn vitals(samples: &[SampleView], shows_skin: &mut Option<bool>) -> String {
     let temperature = |sample: &SampleView| {
         DisplayValue::of(Sign::Temperature, |name| {
             sample.quantities.iter().find(|quantity| quantity.name == name)
         })
     };
-    let is_first = says_skin.is_none();
-    let says_skin = *says_skin.get_or_insert_with(|| is_all_skin(samples.iter().map(temperature)));
+    let is_first = shows_skin.is_none();
+    let shows_skin = *shows_skin.get_or_insert_with(|| is_all_skin(samples.iter().map(temperature)));
     // Truncate the notes to the terminal's width.
     let room = plain::width().map_or(usize::MAX, |width| width.saturating_sub(VALUES_WIDTH));
     let row = |time: &str, numbers: [String; 4], notes: &str| {
@@ -44,7 +44,7 @@ pub(in crate::cli) fn vitals(samples: &[SampleView], says_skin: &mut Option<bool
         format!("{time:<19}{numbers}  {}", truncate_to_width(notes, room)).trim_end().to_owned() + "\n"
     };
     let head =
-        is_first.then(|| row("TIME", Sign::ALL.map(|sign| format!("{} ", label(sign, says_skin))), "NOTES"));
+        is_first.then(|| row("TIME", Sign::ALL.map(|sign| format!("{} ", label(sign, shows_skin))), "NOTES"));
     let rows = samples.iter().map(|sample| {
         let of = |name: &str| sample.quantities.iter().find(|quantity| quantity.name == name);
         let numbers = Sign::ALL.map(|sign| DisplayValue::of(sign, of));
@@ -60,7 +60,7 @@ pub(in crate::cli) fn vitals(samples: &[SampleView], says_skin: &mut Option<bool
             of(KnownQuantity::RHYTHM_RATE.name).and_then(QuantityView::measured).map(|rate| rate.value);
         let rhythm = of(KnownQuantity::RHYTHM.name).filter(|rhythm| !rhythm.is_rhythm(Rhythm::NO_FINDING));
         let [.., warmth] = &numbers;
-        let other = (warmth.value.is_some() && warmth.is_skin != says_skin)
+        let other = (warmth.value.is_some() && warmth.is_skin != shows_skin)
             .then(|| if warmth.is_skin { "SKIN, not body" } else { "body, not skin" }.to_owned());
         let rhythm = rhythm.map(|rhythm| rhythm.said() + &per_minute(rate));
         let notes = [simulated, sample.origin.clone(), rhythm, other, reckoned].into_iter().flatten();

@@ -59,7 +59,7 @@ pub(in crate::cli) fn wearables(
         (any(|wearable| wearable.origin.is_some()), old),
         (is_wide, columns),
     ];
-    let legend = legend.iter().filter(|(is, _)| *is).map(|(_, said)| (*said).to_owned());
+    let legend = legend.iter().filter(|(is, _)| *is).map(|(_, label)| (*label).to_owned());
     let below: Vec<String> = notes.chain(legend).chain(summary(&sorted)).collect();
     if below.is_empty() { table } else { format!("{table}\n{}", below.join("\n")) }
 }
@@ -77,7 +77,7 @@ fn summary(wearables: &[&WearableView]) -> Vec<String> {
         }
     };
     let is_low = |one: &WearableView| {
-        one.status.as_ref().and_then(|told| told.battery).is_some_and(|percent| percent <= BATTERY_LOW.0)
+        one.status.as_ref().and_then(|status| status.battery).is_some_and(|percent| percent <= BATTERY_LOW.0)
     };
     let silent = those("silent", |one| !one.connected || one.overdue);
     silent.into_iter().chain(those("low on battery", is_low)).collect()
@@ -130,21 +130,22 @@ fn name(wearable: &WearableView) -> String {
 /// The `--wide` device table, about 120 columns wide. `--json` has the remaining fields.
 fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
     let rows = wearables.iter().map(|wearable| {
-        let told = wearable.status.as_ref();
-        let of = |say: &dyn Fn(&StatusView) -> String| told.map_or_else(|| missing_status(wearable), say);
+        let status = wearable.status.as_ref();
+        let of =
+            |render: &dyn Fn(&StatusView) -> String| status.map_or_else(|| missing_status(wearable), render);
         [
             or_dash(&wearable.name),
             wearable.id.chars().take(8).collect(),
             wearable.patient.clone(),
             state(wearable).into(),
             wearable.since.as_deref().map_or_else(|| "never".into(), |since| time::moment_of(since, now)),
-            of(&|told| reported_intervals(told, wearable.set)),
+            of(&|status| reported_intervals(status, wearable.set)),
             of(&battery),
             of(&link),
-            of(&|told| format!("{}/{}", told.waiting, told.lost)),
-            of(&|told| told.firmware_version.to_string()),
-            of(&|told| told.update.as_ref().map_or_else(|| "-".into(), update)),
-            of(&|told| duration(told.age_ms)),
+            of(&|status| format!("{}/{}", status.waiting, status.lost)),
+            of(&|status| status.firmware_version.to_string()),
+            of(&|status| status.update.as_ref().map_or_else(|| "-".into(), update)),
+            of(&|status| duration(status.age_ms)),
             match (wearable.suite, wearable.post_quantum) {
                 (Some(suite), Some(true)) => format!("{suite} yes"),
                 (Some(suite), Some(false)) => format!("{suite} NO"),
@@ -191,8 +192,8 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
         )
     });
     let first = copied.into_iter().chain(timeless);
-    let Some(told) = &wearable.status else { return first.collect() };
-    let refusal = told.update.as_ref().and_then(|update| Some((update, update.refusal.as_ref()?)));
+    let Some(status) = &wearable.status else { return first.collect() };
+    let refusal = status.update.as_ref().and_then(|update| Some((update, update.refusal.as_ref()?)));
     let refused = refusal.map(|(UpdateView { version, .. }, why)| {
         if *why != Refusal::BATTERY.to_string() {
             return format!(
@@ -201,12 +202,12 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
         }
         // The device may have been charged since it refused the update.
         let is_low =
-            told.charging != Some(true) && told.battery.is_none_or(|percent| percent <= BATTERY_LOW.0);
+            status.charging != Some(true) && status.battery.is_none_or(|percent| percent <= BATTERY_LOW.0);
         let todo = if is_low { "; charge the device" } else { "" };
         let delay = Readable(OFFER_RETRY_INTERVAL);
         format!("firmware {version}: the battery was too low; it is tried again within {delay}{todo}")
     });
-    let set = wearable.set.filter(|set| *set != (told.sample_ms, told.upload_ms));
+    let set = wearable.set.filter(|set| *set != (status.sample_ms, status.upload_ms));
     // Only the wide table has the `*` that this note explains.
     let mark = if is_wide { "* " } else { "" };
     let set = set.map(|(sample, upload)| {
@@ -230,18 +231,18 @@ pub(in crate::cli) fn interval(ms: u32) -> String {
 }
 
 /// The intervals that the device reports, marked `*` if they differ from the configured ones.
-fn reported_intervals(told: &StatusView, set: Option<(u32, u32)>) -> String {
-    let mark = if set.is_none_or(|set| set == (told.sample_ms, told.upload_ms)) { "" } else { "*" };
-    intervals(told.sample_ms, told.upload_ms) + mark
+fn reported_intervals(status: &StatusView, set: Option<(u32, u32)>) -> String {
+    let mark = if set.is_none_or(|set| set == (status.sample_ms, status.upload_ms)) { "" } else { "*" };
+    intervals(status.sample_ms, status.upload_ms) + mark
 }
 
-fn battery(told: &StatusView) -> String {
-    let percent = told.battery.map_or_else(|| "?".into(), |percent| format!("{percent} %"));
-    if told.charging == Some(true) { percent + " up" } else { percent }
+fn battery(status: &StatusView) -> String {
+    let percent = status.battery.map_or_else(|| "?".into(), |percent| format!("{percent} %"));
+    if status.charging == Some(true) { percent + " up" } else { percent }
 }
 
-fn link(told: &StatusView) -> String {
-    format!("{}/{}", or_dash(&told.signal_dbm), told.reconnects)
+fn link(status: &StatusView) -> String {
+    format!("{}/{}", or_dash(&status.signal_dbm), status.reconnects)
 }
 
 fn update(UpdateView { state, version, received, length, .. }: &UpdateView) -> String {
@@ -327,9 +328,9 @@ mod tests {
             readings: vec![reading(&wearable.id, 3_000)],
             ..bed("P001")
         };
-        let said = |wearable: &WearableView, is_wide| {
-            let said = wearables(std::slice::from_ref(wearable), std::slice::from_ref(&bed), now, is_wide);
-            said.lines().map(str::to_owned).collect::<Vec<_>>()
+        let render = |wearable: &WearableView, is_wide| {
+            let output = wearables(std::slice::from_ref(wearable), std::slice::from_ref(&bed), now, is_wide);
+            output.lines().map(str::to_owned).collect::<Vec<_>>()
         };
         let since = time::moment_of("2026-11-21T20:15:00.123Z", now);
         let row = format!(
@@ -348,15 +349,15 @@ mod tests {
             "INTERVALS: sample/upload. WAIT/LOST: samples buffered/lost. AGE: age of this status report. up: charging",
             "1 of 1 silent: W001",
         ];
-        assert_eq!(said(&wearable, true), wide);
+        assert_eq!(render(&wearable, true), wide);
         assert!(wide.iter().all(|line| line.chars().count() <= 120));
         let short = [
             "DEVICE  PATIENT            STATE    BATTERY   LAST DATA",
             "W001    Jörg Müßig (P001)  OVERDUE  100 % up  3.0 s ago",
         ];
-        assert_eq!(said(&wearable, false)[..2], short);
-        assert!(said(&wearable, false).iter().all(|line| !line.contains('*')));
-        let update = wearable.status.as_mut().and_then(|told| told.update.as_mut()).unwrap();
+        assert_eq!(render(&wearable, false)[..2], short);
+        assert!(render(&wearable, false).iter().all(|line| !line.contains('*')));
+        let update = wearable.status.as_mut().and_then(|reported| reported.update.as_mut()).unwrap();
         *update = UpdateView {
             state: "receiving".into(),
             received: 82,
@@ -364,17 +365,17 @@ mod tests {
             refusal: None,
             ..update.clone()
         };
-        assert!(said(&wearable, true)[1].contains("  v2 82 %  "));
+        assert!(render(&wearable, true)[1].contains("  v2 82 %  "));
 
         let well = WearableView { overdue: false, ..wearable.clone() };
         let mut many = vec![well; 11];
         many[0] =
             WearableView { name: Some("W002".into()), connected: false, worn_with_another: true, ..wearable };
         many[1].status.as_mut().unwrap().battery = Some(8);
-        let said = wearables(&many, &[], now, false);
-        assert!(said.ends_with("\n1 of 11 silent: W002\n1 of 11 low on battery: W001"), "{said}");
-        assert!(said.contains("W002: worn with another device"), "{said}");
-        assert_eq!(said.matches("HAS NO TIME").count(), 1, "{said}");
+        let output = wearables(&many, &[], now, false);
+        assert!(output.ends_with("\n1 of 11 silent: W002\n1 of 11 low on battery: W001"), "{output}");
+        assert!(output.contains("W002: worn with another device"), "{output}");
+        assert_eq!(output.matches("HAS NO TIME").count(), 1, "{output}");
     }
 
     #[test]

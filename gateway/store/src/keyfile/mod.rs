@@ -217,7 +217,7 @@ pub fn rotate(
     };
     // Seal the key first, so that a PKCS#11 token failure occurs before anything changes.
     let inherited = is_other.then(|| protection.seal(&present, true)).transpose()?;
-    let was_untold = has_unjournalled_change(data_dir);
+    let was_unjournalled = has_unjournalled_change(data_dir);
     data_dir.write(CHANGING, b"")?;
     if let Some(inherited) = inherited {
         data_dir.write(protection.file(), &inherited)?;
@@ -233,13 +233,13 @@ pub fn rotate(
     }
     let why =
         outcome.err().map_or_else(|| "there was not enough disk space".into(), |error| error.to_string());
-    let mut said = format!("the database keeps its old key: {why}");
+    let mut message = format!("the database keeps its old key: {why}");
     if is_other {
-        said += ". The new protection is in force; for a new key: gateway rotate-database-key";
-    } else if !was_untold {
+        message += ". The new protection is in force; for a new key: gateway rotate-database-key";
+    } else if !was_unjournalled {
         mark_journalled(data_dir);
     }
-    Err(ExitError::new(Exit::Failed, said))
+    Err(ExitError::new(Exit::Failed, message))
 }
 
 /// Whether a key change was started but not yet recorded in the journal.

@@ -98,8 +98,8 @@ fn damaged_sealed_key_is_reported_and_not_replaced() {
     };
     for text in [String::new(), "{}".into(), sealed(2, &"0".repeat(32)), sealed(1, "no"), sealed(1, "00")] {
         data_dir.write(SEALED, text.as_bytes()).unwrap();
-        let said = unlock(&data_dir, Some(&Password::typed("anything"))).unwrap_err().to_string();
-        assert!(said.contains("is damaged") && said.contains("gateway restore"), "{text}: {said}");
+        let error = unlock(&data_dir, Some(&Password::typed("anything"))).unwrap_err().to_string();
+        assert!(error.contains("is damaged") && error.contains("gateway restore"), "{text}: {error}");
         assert_eq!(data_dir.read(SEALED).unwrap().unwrap(), text.as_bytes());
     }
 }

@@ -91,13 +91,13 @@ impl MessagingService<'_> {
         let read = self.ward.store.read(move |view| {
             // A corrupt entry must not block start-up or hide a question. The error appears when the conversation is
             // opened.
-            let last = |whose| (view.last_unread(&whose).ok().flatten(), whose);
+            let last = |patient_id| (view.last_unread(&patient_id).ok().flatten(), patient_id);
             Ok((view.open_questions(of.as_ref())?, beds.into_iter().map(last).collect::<Vec<_>>()))
         });
         let (open, last) = read.await?;
         let (now, mut state) = (self.ward.now(), self.ward.state());
-        for (written, whose) in last {
-            state.messaging.set_unread(&whose, written);
+        for (written, patient_id) in last {
+            state.messaging.set_unread(&patient_id, written);
         }
         state.messaging.load_questions(patient, open, now);
         Ok(())
@@ -126,10 +126,9 @@ impl MessagingService<'_> {
             tracing::error!(%error, %patient, "cannot reload a conversation's unread messages and open questions");
         }
         // Do not notify the patient client of its own changes.
-        let is_news = happened
-            .iter()
-            .any(|happening| !matches!(happening, JournalEvent::Consultation { by: None, .. }));
-        happened.into_iter().for_each(|happening| self.ward.publish(happening));
+        let is_news =
+            happened.iter().any(|event| !matches!(event, JournalEvent::Consultation { by: None, .. }));
+        happened.into_iter().for_each(|event| self.ward.publish(event));
         self.ward.monitoring().check_patients(std::slice::from_ref(patient));
         if is_news {
             self.ward.state().sessions.roster().send(&ClientId::Patient(patient.clone()), Outbound::News);

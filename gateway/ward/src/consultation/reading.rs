@@ -151,20 +151,20 @@ impl MessagingService<'_> {
         read: Option<[u64; 2]>,
         by: &Actor,
     ) -> Result<(), StoreError> {
-        let (happening, now) = (consultation_event(patient, step, Some(by)), self.ward.now().mono);
-        if self.ward.state().messaging.was_just_shown(&happening, now) {
+        let (event, now) = (consultation_event(patient, step, Some(by)), self.ward.now().mono);
+        if self.ward.state().messaging.was_just_shown(&event, now) {
             return Ok(());
         }
-        let (noted, who) = (happening.clone(), by.to_string());
+        let (noted, who) = (event.clone(), by.to_string());
         let marked = self.change_conversation(patient, move |ledger, patient, now| {
             read.map(|range| ledger.mark_read(patient, range, &who, now)).transpose()?;
             Ok(((), vec![noted]))
         });
         match marked.await {
-            Err(error) if error.is_of_the_disk() => self.ward.log_event(happening.clone()),
+            Err(error) if error.is_of_the_disk() => self.ward.log_event(event.clone()),
             marked => marked?,
         }
-        self.ward.state().messaging.record_shown(happening, now);
+        self.ward.state().messaging.record_shown(event, now);
         Ok(())
     }
 }

@@ -115,12 +115,12 @@ impl MessagingService<'_> {
     ) -> Result<Reply, StoreError> {
         // Validate the whole file before storing its last chunk. Do so off the writer thread, so that samples are not
         // delayed.
-        let whose = patient.clone();
+        let patient_id = patient.clone();
         let judged = self.ward.store.list(move |view| {
             let upload =
-                active_upload(view, &whose, id)?.filter(|upload| upload.accepts(offset, bytes.0.len()));
+                active_upload(view, &patient_id, id)?.filter(|upload| upload.accepts(offset, bytes.0.len()));
             let last = upload.filter(|upload| (upload.size - upload.held) as usize == bytes.0.len());
-            let Some((upload, message)) = last.zip(view.message_of_id(&whose, id)?) else {
+            let Some((upload, message)) = last.zip(view.message_of_id(&patient_id, id)?) else {
                 return Ok((bytes, None));
             };
             let mut whole = view.file_bytes(&upload, 0, MAX_FILE)?;

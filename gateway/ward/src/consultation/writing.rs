@@ -100,8 +100,8 @@ impl MessagingService<'_> {
         let (seen, by) = (self.ward.state().messaging.seen_by(by, patient), by.clone());
         let sent = self.change_conversation(patient, move |ledger, patient, now| {
             if let Some(known) = ledger.message_of_id(patient, id)? {
-                let (said, again) = (known.entry.content(), entry.content());
-                let is_same = (&said.author, &said.body) == (&again.author, &again.body);
+                let (original, again) = (known.entry.content(), entry.content());
+                let is_same = (&original.author, &original.body) == (&again.author, &again.body);
                 return Ok((is_same.then_some(known.cursor.number), Vec::new()));
             }
             let message = ledger.add_message(patient, &entry, None, now)?;
@@ -139,8 +139,8 @@ impl MessagingService<'_> {
         number: u64,
         wait: Duration,
     ) -> Result<MessageView, ConsultError> {
-        let delivered = self.ward.next_journal_event(|happening| {
-            matches!(happening, JournalEvent::Consultation { patient: whose, step: ConsultationStep::Delivered { last }, .. }
+        let delivered = self.ward.next_journal_event(|event| {
+            matches!(event, JournalEvent::Consultation { patient: whose, step: ConsultationStep::Delivered { last }, .. }
                 if whose == patient && *last >= number)
         });
         let message = self.message_view(patient, number).await?;
@@ -163,8 +163,8 @@ impl MessagingService<'_> {
         number: u64,
         by: &Actor,
     ) -> Result<MessageView, ConsultError> {
-        let whose = patient.clone();
-        let message = self.ward.store.read(move |view| view.message(&whose, number)).await?;
+        let patient_id = patient.clone();
+        let message = self.ward.store.read(move |view| view.message(&patient_id, number)).await?;
         let message = message.ok_or_else(|| ConsultError::NoMessage(patient.clone(), number))?;
         let Content { id, author: wrote, body, .. } = message.entry.content();
         if *wrote != author(by) || !matches!(body, Body::Text { .. }) {

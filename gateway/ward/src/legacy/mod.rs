@@ -63,9 +63,9 @@ struct ConnectionStats {
     counts: Counts,
     /// The count of refused records at the time of the last valid record.
     refused_before_good: u64,
-    /// When an invalid record was last logged. `waiting_told` is when the device was last logged as unassigned.
-    bad_told: Option<Monotonic>,
-    waiting_told: Option<Monotonic>,
+    /// When an invalid record was last logged. `waiting_logged_at` is when the device was last logged as unassigned.
+    invalid_logged_at: Option<Monotonic>,
+    waiting_logged_at: Option<Monotonic>,
 }
 
 /// Counts of the records received from a legacy device since start-up.
@@ -265,11 +265,11 @@ impl<'a> LegacyService<'a> {
         });
         let (view, happened) = imported.await??;
         self.load_legacy().await?;
-        for happening in happened {
-            if let JournalEvent::Patient { patient, .. } = &happening {
+        for event in happened {
+            if let JournalEvent::Patient { patient, .. } = &event {
                 self.ward.admissions().refresh(patient).await?;
             }
-            self.ward.publish(happening);
+            self.ward.publish(event);
         }
         self.ward.overview().paired().await?;
         Ok(view)

@@ -111,10 +111,11 @@ impl LegacyService<'_> {
             if counts.replayed > heard.counts.replayed {
                 self.ward.state().devices.entry(device, now).replayed_at = Some(now);
             }
-            let is_told = counts.refused > heard.counts.refused && is_due(&mut heard.bad_told, now);
+            let should_report =
+                counts.refused > heard.counts.refused && is_due(&mut heard.invalid_logged_at, now);
             let before = std::mem::replace(&mut heard.source, source);
             heard.counts = counts;
-            counts.last_refusal.zip(source.or(before)).filter(|_| is_told)
+            counts.last_refusal.zip(source.or(before)).filter(|_| should_report)
         };
         if let Some((why, source)) = bad {
             let reason = format!("a record of {name}: {why}; `gateway legacy list` counts them");
@@ -136,22 +137,22 @@ impl LegacyService<'_> {
         let Some(feed) = self.ward.inputs().attach(device, &source.to_string(), Cadence::UNTOLD).await?
         else {
             let now = self.ward.now().mono;
-            if is_due(&mut self.legacy_state().heard.entry(device).or_default().waiting_told, now) {
+            if is_due(&mut self.legacy_state().heard.entry(device).or_default().waiting_logged_at, now) {
                 let step = LegacyStep::Waiting { source: source.to_string() };
                 self.ward.log_event(JournalEvent::Legacy { step, name: name.clone() });
             }
             return Ok(None);
         };
-        self.legacy_state().heard.entry(device).or_default().waiting_told = None;
+        self.legacy_state().heard.entry(device).or_default().waiting_logged_at = None;
         Ok(Some(feed))
     }
 }
 
 /// Whether enough time has passed to log a repeated problem again. If so, updates its last-logged time.
-fn is_due(told: &mut Option<Monotonic>, now: Monotonic) -> bool {
-    let is_due = told.is_none_or(|told| now.since(told) >= REPEAT_LOG_INTERVAL);
+fn is_due(reported_at: &mut Option<Monotonic>, now: Monotonic) -> bool {
+    let is_due = reported_at.is_none_or(|reported_at| now.since(reported_at) >= REPEAT_LOG_INTERVAL);
     if is_due {
-        *told = Some(now);
+        *reported_at = Some(now);
     }
     is_due
 }

@@ -134,15 +134,15 @@ impl MqttService<'_> {
             }
             Ok(happened)
         });
-        for happening in kept.await? {
-            match &happening {
+        for event in kept.await? {
+            match &event {
                 JournalEvent::Patient { patient, .. } => drop(self.ward.admissions().refresh(patient).await),
                 JournalEvent::Key { step: KeyStep::Assigned { patient }, device, .. } => {
                     self.apply_assignment(device, patient);
                 }
                 _ => {}
             }
-            self.ward.publish(happening);
+            self.ward.publish(event);
         }
         self.reload_devices(names).await.map(drop)
     }

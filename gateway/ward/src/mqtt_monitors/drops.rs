@@ -25,10 +25,10 @@ pub(super) struct Drops(BTreeMap<Refusal, Dropped>);
 struct Dropped {
     count: u64,
     last: Option<(Monotonic, Option<WearableName>)>,
-    told: Option<Monotonic>,
+    reported_at: Option<Monotonic>,
     /// Whether the device whose message was dropped last has since had its key or patient changed.
     is_mended: bool,
-    untold: (u64, BTreeSet<WearableName>),
+    unreported: (u64, BTreeSet<WearableName>),
 }
 
 impl Drops {
@@ -55,10 +55,10 @@ impl MqttMonitors {
     pub(super) fn drop_message(&mut self, device: Option<WearableName>, why: Refusal, now: Monotonic) {
         let known = device.as_ref().and_then(|name| self.devices.get_mut(name));
         *known.map_or(&mut self.strangers, |known| &mut known.heard.dropped).entry(why).or_default() += 1;
-        let Dropped { count, last, is_mended, untold: (untold, names), .. } =
+        let Dropped { count, last, is_mended, unreported: (unreported, names), .. } =
             self.drops.0.entry(why).or_default();
         *count += 1;
-        *untold += 1;
+        *unreported += 1;
         if names.len() < MAX_NAMED_DEVICES {
             names.extend(device.clone());
         }
@@ -70,10 +70,13 @@ impl MqttService<'_> {
     pub(crate) fn publish_drops(self) {
         let (now, is_last) = (self.ward.now().mono, self.ward.state().sessions.is_stopping());
         for (reason, dropped) in &mut self.hospital().drops.0 {
-            let is_due = is_last || dropped.told.is_none_or(|told| now.since(told) >= DROP_REPORT_INTERVAL);
-            if dropped.untold.0 > 0 && is_due {
-                dropped.told = Some(now);
-                let (count, devices) = mem::take(&mut dropped.untold);
+            let is_due = is_last
+                || dropped
+                    .reported_at
+                    .is_none_or(|reported_at| now.since(reported_at) >= DROP_REPORT_INTERVAL);
+            if dropped.unreported.0 > 0 && is_due {
+                dropped.reported_at = Some(now);
+                let (count, devices) = mem::take(&mut dropped.unreported);
                 let devices = devices.into_iter().collect();
                 self.ward.log_event(JournalEvent::Dropped { reason: *reason, count, devices });
             }

@@ -244,10 +244,10 @@ impl MqttService<'_> {
 fn log(opened: &ValidatedReading, score: Option<Score>, is_usual: bool) {
     let ValidatedReading { bed: Bed { device, patient, .. }, vitals, mark, .. } = opened;
     if is_usual || tracing::enabled!(target: "hospital", tracing::Level::DEBUG) {
-        let (verb, form) = if mark.is_some() { ("Decrypted", "encrypted") } else { ("PLAIN", "plain") };
+        let (action, form) = if mark.is_some() { ("Decrypted", "encrypted") } else { ("PLAIN", "plain") };
         let score = score.map_or_else(|| "no score".into(), |score| format!("{:.2}", score.normalized));
         let simulated = if vitals.simulated { " | SIMULATED" } else { "" };
-        tracing::info!(target: "hospital", "{verb} vitals from {device} | Patient: {patient}{simulated}");
+        tracing::info!(target: "hospital", "{action} vitals from {device} | Patient: {patient}{simulated}");
         tracing::info!(target: "hospital", "{form} | {device} | Score: {score}{simulated}");
     }
 }

@@ -154,7 +154,7 @@ impl MqttService<'_> {
         });
         let happened = changed.await??;
         let devices = self.reload_devices(names).await?;
-        happened.into_iter().for_each(|happening| self.ward.publish(happening));
+        happened.into_iter().for_each(|event| self.ward.publish(event));
         Ok(devices.into_iter().map(|device| (device.name.clone(), device.entry())).collect())
     }
 
@@ -188,7 +188,7 @@ impl MqttService<'_> {
         });
         let (view, happened) = imported.await??;
         self.reload_devices(names).await?;
-        happened.into_iter().for_each(|happening| self.ward.publish(happening));
+        happened.into_iter().for_each(|event| self.ward.publish(event));
         Ok(view)
     }
 
@@ -203,13 +203,13 @@ impl MqttService<'_> {
             some => some.iter().map(|typed| self.keyed_device(typed)).collect::<Result<_, _>>()?,
         };
         let keys: Keys = devices.into_iter().map(|device| (device.name.clone(), device.entry())).collect();
-        let told = |device| key_event(KeyStep::Exported {}, device, by);
-        let (happened, now) = (keys.keys().map(told).collect::<Vec<_>>(), self.ward.now().wall);
+        let export_event = |device| key_event(KeyStep::Exported {}, device, by);
+        let (happened, now) = (keys.keys().map(export_event).collect::<Vec<_>>(), self.ward.now().wall);
         let noted = self.ward.store.write(move |ledger| {
             ledger.append_events(&happened, now)?;
             Ok(happened)
         });
-        noted.await?.into_iter().for_each(|happening| self.ward.publish(happening));
+        noted.await?.into_iter().for_each(|event| self.ward.publish(event));
         Ok(keys)
     }
 
@@ -249,10 +249,10 @@ struct KeyTransaction<'a> {
 
 impl KeyTransaction<'_> {
     fn save(&mut self, device: &HospitalDevice, step: KeyStep) -> Result<(), StoreError> {
-        let happening = key_event(step, &device.name, &self.by);
+        let event = key_event(step, &device.name, &self.by);
         self.ledger.save_hospital_device(device)?;
-        self.ledger.note(&happening, self.now)?;
-        self.happened.push(happening);
+        self.ledger.note(&event, self.now)?;
+        self.happened.push(event);
         Ok(())
     }
 

@@ -44,7 +44,7 @@ pub(crate) struct Clocks {
     own: Option<Now>,
     /// When a jump in the gateway's clock was last detected.
     set: Option<Monotonic>,
-    said: BTreeMap<ClientId, ClockReport>,
+    reports: BTreeMap<ClientId, ClockReport>,
 }
 
 fn is_wrong(ahead: i64) -> bool {
@@ -69,19 +69,20 @@ impl Clocks {
         self.record_offset(client, ahead(established.peer_time.0, gateway.0), now);
         // Compare all clients' clocks only if this client's appears wrong.
         let wrong = established.check_clock(tolerance).filter(|_| self.own_error(now).is_none());
-        let Some(said) = self.said.get_mut(client) else { return Ok(None) };
+        let Some(report) = self.reports.get_mut(client) else { return Ok(None) };
         let Some(fault) = wrong else { return Ok(None) };
-        let is_told = said.refused.is_some_and(|refused| !is_wrong(said.ahead.saturating_sub(refused)));
-        if is_told || established.session.peer().takes(Opcode::Notice) {
+        let is_reported =
+            report.refused.is_some_and(|refused| !is_wrong(report.ahead.saturating_sub(refused)));
+        if is_reported || established.session.peer().takes(Opcode::Notice) {
             return Ok(fault.refusal());
         }
-        said.refused = Some(said.ahead);
+        report.refused = Some(report.ahead);
         Err(fault)
     }
 
     /// Detects jumps in the gateway's clock and expires old client reports. Called several times a second.
     pub(crate) fn watch(&mut self, now: Now) {
-        self.said.retain(|_, said| now.mono.since(said.at.mono) < CLOCK_REPORT_LIFETIME);
+        self.reports.retain(|_, report| now.mono.since(report.at.mono) < CLOCK_REPORT_LIFETIME);
         if let Some(before) = self.own.replace(now) {
             let expected = before.wall + now.mono.since(before.mono);
             if expected.abs_diff(now.wall) > Duration::from_secs(1) {
@@ -96,20 +97,20 @@ impl Clocks {
     }
 
     fn record_offset(&mut self, client: &ClientId, ahead: i64, now: Now) {
-        let refused = self.said.get(client).and_then(|said| said.refused);
-        self.said.insert(client.clone(), ClockReport { at: now, ahead, refused });
+        let refused = self.reports.get(client).and_then(|report| report.refused);
+        self.reports.insert(client.clone(), ClockReport { at: now, ahead, refused });
     }
 
     /// By how many milliseconds a client's clock is ahead, if it is wrong.
     pub(crate) fn of(&self, client: &ClientId, now: Now) -> Option<i64> {
-        self.said.get(client).map(|said| said.ahead(now)).filter(|ahead| is_wrong(*ahead))
+        self.reports.get(client).map(|report| report.ahead(now)).filter(|ahead| is_wrong(*ahead))
     }
 
     /// Milliseconds by which the gateway's clock is ahead, if a majority of patient computers (at least two) agree that
     /// it is wrong. Wearables are ignored because they get their time from the gateway.
     pub(crate) fn own_error(&self, now: Now) -> Option<i64> {
-        let witnesses = self.said.iter().filter(|(client, _)| matches!(client, ClientId::Patient(_)));
-        let mut all: Vec<i64> = witnesses.map(|(_, said)| said.ahead(now)).collect();
+        let witnesses = self.reports.iter().filter(|(client, _)| matches!(client, ClientId::Patient(_)));
+        let mut all: Vec<i64> = witnesses.map(|(_, report)| report.ahead(now)).collect();
         all.sort_unstable();
         let median = *all.get(all.len() / 2)?;
         let agree = all.iter().filter(|ahead| !is_wrong(ahead.saturating_sub(median))).count();
@@ -202,7 +203,7 @@ mod tests {
 
     #[test]
     fn clock_offset_text_shows_size_and_direction() {
-        let said = [25 * HOUR, -90_000, 1_500 - 3 * HOUR].map(format_clock_offset);
-        assert_eq!(said, ["25 h ahead", "90 s behind", "3 h behind"]);
+        let actual = [25 * HOUR, -90_000, 1_500 - 3 * HOUR].map(format_clock_offset);
+        assert_eq!(actual, ["25 h ahead", "90 s behind", "3 h behind"]);
     }
 }

@@ -72,7 +72,7 @@ impl Messaging {
     pub(crate) fn forget(&mut self, patient: &PatientId) {
         self.questions.remove(patient);
         self.unread.remove(patient);
-        self.seen.retain(|(whose, _), _| whose != patient);
+        self.seen.retain(|(owner, _), _| owner != patient);
     }
 
     pub(crate) fn waits_since(&self, patient: &PatientId) -> Option<UnixMillis> {

@@ -37,7 +37,7 @@ pub(crate) struct Refusals {
     /// The number of unknown-code attempts from addresses where a wearable paired soon afterwards.
     before_pairing: u64,
     not_paired: VecDeque<(ClientId, String, Monotonic)>,
-    untold: u64,
+    unreported: u64,
     noise: Bucket,
     claims: Bucket,
 }
@@ -59,9 +59,9 @@ impl Refusals {
         self.resumptions += u64::from(*fault == Fault::DeniedToken);
         self.push(refusal);
         let Bucket(bucket) = if is_auth_failure(fault) { &self.claims } else { &self.noise };
-        let told = bucket.check().is_ok();
-        self.untold += u64::from(!told);
-        told
+        let should_report = bucket.check().is_ok();
+        self.unreported += u64::from(!should_report);
+        should_report
     }
 
     /// Records an attempt with a pairing code that is not open.
@@ -140,7 +140,7 @@ impl Refusals {
 
     /// Returns and resets the number of refusals that the rate limit kept out of the journal.
     pub(crate) const fn take_suppressed(&mut self) -> u64 {
-        std::mem::replace(&mut self.untold, 0)
+        std::mem::replace(&mut self.unreported, 0)
     }
 }
 
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn only_tries_that_led_to_a_pairing_count_as_harmless() {
+    fn only_successful_pairing_attempts_count_as_harmless() {
         let mut refusals = Refusals::default();
         refusals.record_unknown_code("192.0.2.1:1", Monotonic(0));
         let later = Monotonic(0) + PAIRING_RETRY_WINDOW;
@@ -211,11 +211,12 @@ mod tests {
     #[test]
     fn protocol_error_flood_does_not_hide_failed_logins() {
         let mut refusals = Refusals::default();
-        let told = (0..MAX_REFUSALS + 500).filter(|n| refusals.note(refusal(*n), &Fault::PeerSlow)).count();
-        assert!(told < MAX_REFUSALS, "{told}");
+        let reported_count =
+            (0..MAX_REFUSALS + 500).filter(|n| refusals.note(refusal(*n), &Fault::PeerSlow)).count();
+        assert!(reported_count < MAX_REFUSALS, "{reported_count}");
         assert!(refusals.note(refusal(9), &Fault::DeniedCodeWrong { tries_left: 1 }));
         assert_eq!(refusals.total(), u64::try_from(MAX_REFUSALS).unwrap() + 501);
-        assert_eq!(refusals.take_suppressed(), refusals.total() - 1 - u64::try_from(told).unwrap());
+        assert_eq!(refusals.take_suppressed(), refusals.total() - 1 - u64::try_from(reported_count).unwrap());
         assert_eq!(refusals.take_suppressed(), 0);
         assert_eq!(refusals.last(usize::MAX).len(), MAX_REFUSALS);
         assert_eq!(refusals.last(1).first().unwrap().time, "9", "newest first");

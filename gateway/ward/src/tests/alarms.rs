@@ -81,26 +81,26 @@ impl Bed {
         }
     }
 
-    pub(super) fn sample(&mut self, ago: u64, said: &[TestReading]) -> Sample {
+    pub(super) fn sample(&mut self, ago: u64, readings: &[TestReading]) -> Sample {
         self.seq += 1;
-        let quantity = |(known, said): &TestReading| {
-            let quantity = known.measured(said.unwrap_or_default(), 0);
-            Quantity { reading: said.and(quantity.reading), ..quantity }
+        let quantity = |(known, reading): &TestReading| {
+            let quantity = known.measured(reading.unwrap_or_default(), 0);
+            Quantity { reading: reading.and(quantity.reading), ..quantity }
         };
         let wall = Some(UnixMillis(self.ward.now().wall.0 - ago * 1_000));
         let taken = SampleTime { since_boot_ms: self.seq, wall };
-        let quantities = said.iter().map(quantity).collect();
+        let quantities = readings.iter().map(quantity).collect();
         Sample { seq: Seq(self.seq), boot: BootId(1), taken, simulated: true, quantities }
     }
 
     /// Sends these readings from a device and returns the resulting bed view.
-    pub(super) async fn send_readings(&mut self, device: DeviceId, said: &[TestReading]) -> PatientView {
-        let sample = self.sample(0, said);
+    pub(super) async fn send_readings(&mut self, device: DeviceId, readings: &[TestReading]) -> PatientView {
+        let sample = self.sample(0, readings);
         self.ward.show_vitals(device, &id("P001"), UnixMillis(0), &[sample], true);
-        if said.contains(&NO_BEAT) {
+        if readings.contains(&NO_BEAT) {
             // Asystole must persist for a few seconds before it raises an alarm.
             self.wait(3);
-            let sample = self.sample(0, said);
+            let sample = self.sample(0, readings);
             self.ward.show_vitals(device, &id("P001"), UnixMillis(0), &[sample], true);
         }
         beds(&self.ward).await.remove(0)
@@ -208,9 +208,9 @@ async fn high_heart_rate_alarms_after_delay_and_requests_ecg() {
         (alarm.condition, alarm.priority, &*alarm.text),
         (Condition::TooHigh(Sign::HeartRate), Priority::Medium, "HR 130 > 120")
     );
-    let asked = std::iter::from_fn(|| bed.session.queue.try_recv().ok()).map(|said| *said);
-    assert!(asked.into_iter().any(|said| {
-        matches!(said, Outbound::Instruction(Instruction::Waveform(asked)) if asked.signal == Signal::ECG)
+    let asked = std::iter::from_fn(|| bed.session.queue.try_recv().ok()).map(|outbound| *outbound);
+    assert!(asked.into_iter().any(|outbound| {
+        matches!(outbound, Outbound::Instruction(Instruction::Waveform(asked)) if asked.signal == Signal::ECG)
     }));
 }
 
@@ -303,9 +303,8 @@ async fn alarm_escalates_until_accepted_and_survives_restart() {
     // Bob goes off duty, so the alarm calls Ann again.
     bed.ward.personnel().set_duty("Bob", false, None, &by()).await.unwrap();
     assert_eq!(with(&bed.ward), asked("Ann"));
-    let steps =
-        journal_messages(&bed.ward, |happening| matches!(happening, JournalEvent::Alarm { .. })).await;
-    let who: Vec<&str> = steps.iter().filter_map(|said| said.strip_prefix("P001: ")).collect();
+    let steps = journal_messages(&bed.ward, |event| matches!(event, JournalEvent::Alarm { .. })).await;
+    let who: Vec<&str> = steps.iter().filter_map(|text| text.strip_prefix("P001: ")).collect();
     assert_eq!(
         who,
         [
@@ -352,8 +351,8 @@ async fn low_battery_alarms_until_charged() {
     for (percent, expected) in [(21, ""), (20, "battery 20 %"), (22, "battery 22 %"), (24, "")] {
         bed.ward.devices().handle_status(BODY, &id("P001"), &status(Cadence::UNTOLD, Some(percent)));
         let seen = beds(&bed.ward).await.remove(0);
-        let said: Vec<&str> = seen.needs.iter().map(|need| &*need.text).collect();
-        assert_eq!(said.concat(), expected, "{percent} %");
+        let texts: Vec<&str> = seen.needs.iter().map(|need| &*need.text).collect();
+        assert_eq!(texts.concat(), expected, "{percent} %");
     }
 }
 
@@ -502,9 +501,9 @@ async fn failed_device_is_identified_beside_a_working_one() {
 #[tokio::test]
 async fn heart_rate_alarm_is_marked_outdated_during_asystole() {
     let mut bed = Bed::new().await;
-    for said in [&[(HEART, Ok(130))][..], &[NO_BEAT, NO_PULSE]] {
+    for readings in [&[(HEART, Ok(130))][..], &[NO_BEAT, NO_PULSE]] {
         for _ in 0..6 {
-            bed.send_readings(BODY, said).await;
+            bed.send_readings(BODY, readings).await;
             bed.wait(5);
         }
     }

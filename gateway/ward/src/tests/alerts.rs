@@ -36,8 +36,8 @@ async fn alert_is_sent_during_a_disk_stall_and_stored_once() {
     assert_eq!(ward.unrecorded(), UnsavedWrites::default());
     ward.broadcasts().write_pending().await;
     let reports = ward.broadcasts().alerts(10).await.unwrap();
-    let said: Vec<_> = reports.iter().map(|report| (report.text.as_str(), report.recorded)).collect();
-    assert_eq!(said, [("It is out", true), ("Fire", true)]);
+    let actual: Vec<_> = reports.iter().map(|report| (report.text.as_str(), report.recorded)).collect();
+    assert_eq!(actual, [("It is out", true), ("Fire", true)]);
     assert_eq!(journal_messages(&ward, |h| matches!(h, JournalEvent::Alert { .. })).await.len(), 2);
 }
 
@@ -64,13 +64,13 @@ fn a_receipt_is_not_written_before_its_alert() {
         without: [].into(),
         by: None,
     });
-    let happening = JournalEvent::Receipt {
+    let event = JournalEvent::Receipt {
         alert: alert.id(),
         patient: patient.clone(),
         stage: Stage::Decrypted,
         after_ms: 0,
     };
-    unwritten.receive(patient, ReceivedReceipt { receipt, at: UnixMillis(0), happenings: vec![happening] });
+    unwritten.receive(patient, ReceivedReceipt { receipt, at: UnixMillis(0), journal_events: vec![event] });
     assert_eq!(unwritten.receipts().len(), 0, "the store would discard a receipt for an unknown alert");
     unwritten.mark_alert_stored(alert.id());
     assert_eq!(unwritten.receipts().len(), 1);
@@ -101,7 +101,7 @@ async fn report_includes_a_receipt_stored_concurrently() {
     ward.state()
         .broadcasts
         .pending_mut()
-        .receive(patient, ReceivedReceipt { receipt, at: now, happenings: Vec::new() });
+        .receive(patient, ReceivedReceipt { receipt, at: now, journal_events: Vec::new() });
 
     // Force the race: the report reads the store, then the receipt is written, then the report completes.
     let (hold, held) = std::sync::mpsc::channel::<()>();

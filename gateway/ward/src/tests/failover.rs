@@ -29,11 +29,10 @@ async fn superseded_gateway_refuses_clients_until_promoted() {
         "the client is disconnected so that it moves to the new primary"
     );
     assert_eq!(ward.sessions().admit(on_its_way, connection_at(2)).await.err(), Some(Fault::DeniedBusy));
-    let is_about_lives = |happening: &JournalEvent| {
-        matches!(happening, JournalEvent::Replaced { .. } | JournalEvent::TookOver { .. })
-    };
-    let said = journal_messages(&ward, is_about_lives).await;
-    assert!(said.len() == 1 && said[0].contains("since 1970-01-01T00:00:00.009Z"), "{said:?}");
+    let is_about_lives =
+        |event: &JournalEvent| matches!(event, JournalEvent::Replaced { .. } | JournalEvent::TookOver { .. });
+    let messages = journal_messages(&ward, is_about_lives).await;
+    assert!(messages.len() == 1 && messages[0].contains("since 1970-01-01T00:00:00.009Z"), "{messages:?}");
 
     let ward = restarted(&ward).await;
     assert_eq!(

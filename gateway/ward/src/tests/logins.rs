@@ -42,7 +42,7 @@ async fn a_login_overtaken_by_its_revocation_is_refused() {
 }
 
 #[tokio::test]
-async fn no_session_stays_behind_when_its_connection_is_dropped() {
+async fn dropped_connection_leaks_no_session() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());
     let mut events = ward.subscribe();
@@ -89,9 +89,9 @@ async fn revocation_takes_effect_before_it_is_stored() {
     };
     let session = ward.sessions().admit(verified_login(&ward, stolen).await, connection_at(1)).await.unwrap();
     let held = hold_disk(&ward).await;
-    let said =
+    let error =
         ward.pairing().revoke(ClientKind::Wearable, &DEVICE.to_string(), &Actor::program("a test")).await;
-    assert!(matches!(said, Err(PeopleError::NotRecorded(_))), "{said:?}");
+    assert!(matches!(error, Err(PeopleError::NotRecorded(_))), "{error:?}");
     assert_eq!(session.0.end.get().copied(), Some(CloseReason::Farewell(DisconnectReason::Revoked)));
     let refused = ward.sessions().admit(verified_login(&ward, again()).await, connection_at(2)).await.err();
     assert_eq!(refused, Some(Fault::DeniedUnknown));

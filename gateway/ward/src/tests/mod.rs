@@ -71,15 +71,15 @@ fn every(seconds: u32) -> Settings {
     Settings::new(interval, interval).unwrap()
 }
 
-const fn is_about_samples(happening: &JournalEvent) -> bool {
+const fn is_about_samples(event: &JournalEvent) -> bool {
     use JournalEvent::*;
-    matches!(happening, NobodysSamples { .. } | LateSamples { .. } | Renumbered { .. } | BrokenChain { .. })
+    matches!(event, NobodysSamples { .. } | LateSamples { .. } | Renumbered { .. } | BrokenChain { .. })
 }
 
 /// Returns the messages of the journal events that match `wanted`, oldest first.
 async fn journal_messages(ward: &Ward, wanted: impl Fn(&JournalEvent) -> bool) -> Vec<String> {
     ward.write_journal().await.unwrap();
     let entries = ward.store.read(|view| view.journal_after(0, 99)).await.unwrap().into_iter();
-    let said = |entry: Entry| entry.happening.sentence(|_| "W1".into()).1;
-    entries.filter(|entry| wanted(&entry.happening)).map(said).collect()
+    let describe = |entry: Entry| entry.happening.sentence(|_| "W1".into()).1;
+    entries.filter(|entry| wanted(&entry.happening)).map(describe).collect()
 }

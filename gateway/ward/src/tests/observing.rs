@@ -86,11 +86,11 @@ async fn rising_news2_alarms_with_all_values_within_limits() {
 }
 
 /// Whether the NEWS2 alarm is open after sending these readings for `seconds`.
-async fn has_alarm_after(bed: &mut Bed, said: &[TestReading], seconds: u64) -> bool {
-    let mut seen = bed.send_readings(BODY, said).await;
+async fn has_alarm_after(bed: &mut Bed, readings: &[TestReading], seconds: u64) -> bool {
+    let mut seen = bed.send_readings(BODY, readings).await;
     for _ in 0..seconds / 10 {
         bed.wait(10);
-        seen = bed.send_readings(BODY, said).await;
+        seen = bed.send_readings(BODY, readings).await;
     }
     seen.needs.iter().any(|need| need.condition == Condition::Score)
 }
@@ -157,9 +157,9 @@ async fn spo2_scale_2_records_who_ordered_it() {
     assert_eq!(oxygen(ordered), (2, Some(0), Some("Doctor B".into())));
     bed.ward = restarted(&bed.ward).await;
     assert_eq!(bed.ward.observations().news2(Some(&patient)).unwrap()[0].scale, 2);
-    let said =
-        journal_messages(&bed.ward, |happening| matches!(happening, JournalEvent::OxygenScale { .. })).await;
-    assert_eq!(said, ["Doctor B prescribed NEWS2 SpO2 scale 2 for P001"]);
+    let messages =
+        journal_messages(&bed.ward, |event| matches!(event, JournalEvent::OxygenScale { .. })).await;
+    assert_eq!(messages, ["Doctor B prescribed NEWS2 SpO2 scale 2 for P001"]);
     assert_eq!(oxygen(bed.ward.observations().order_scale(&patient, false, &by).await.unwrap()).0, 1);
 }
 
@@ -210,7 +210,7 @@ async fn news2_advice_follows_the_score_not_the_priority() {
     bed.send_readings(BODY, &WELL).await;
     observe(&bed.ward, Observation { systolic: Some(85.0), ..at_the_bed() }).await;
     let fast = [(KnownQuantity::HEART_RATE, Ok(115)), WELL[1], WELL[2]];
-    for (wait, said, priority, text) in [
+    for (wait, readings, priority, text) in [
         (0, WELL, Urgency::Low, "NEWS2 3: ask a doctor"),
         (0, fast, Urgency::Low, "NEWS2 5, rising: doctor NOW"),
         (31, fast, Urgency::Medium, "NEWS2 5: doctor NOW"),
@@ -218,10 +218,10 @@ async fn news2_advice_follows_the_score_not_the_priority() {
         (0, WELL, Urgency::Medium, "NEWS2 3, was 9: ask a doctor"),
     ] {
         for _ in 0..wait {
-            bed.send_readings(BODY, &said).await;
+            bed.send_readings(BODY, &readings).await;
             bed.wait(10);
         }
-        let need = bed.send_readings(BODY, &said).await.needs.remove(0);
+        let need = bed.send_readings(BODY, &readings).await.needs.remove(0);
         assert_eq!((need.priority, &*need.text), (priority, text));
     }
 }
@@ -237,14 +237,14 @@ async fn handover_shows_each_signs_latest_observation() {
     let (since, style) =
         (UnixMillis(bed.ward.now().wall.0 - 3_600_000), gateway_reports::handover::Style::Linked);
     let page = handover::page(&bed.ward, |_| true, since, Language::English, style).await.unwrap();
-    for said in [
+    for expected in [
         "NEWS2 at least 4 (incomplete)",
         "OVERDUE, scored with the last recorded value: air or oxygen, systolic blood pressure, consciousness, body temperature.",
         "Missing: respiratory rate, SpO₂.",
         "<td>blood pressure 105/70, A: alert, on oxygen, 38.4 °C</td>",
         "<td>pulse 80</td>",
     ] {
-        assert!(page.contains(said), "{said}: {page}");
+        assert!(page.contains(expected), "{expected}: {page}");
     }
     assert!(!page.contains("36.1"), "a superseded temperature from an earlier shift is omitted");
 }
@@ -331,12 +331,12 @@ async fn withdrawn_observation_stays_excluded_after_restart() {
 async fn observed_fever_alarms_until_remeasured_or_due() {
     let mut bed = Bed::new().await;
     let fever = Observation { temperature: Some(39.6), ..at_the_bed() };
-    let said =
+    let describe =
         |needs: Vec<AlarmView>| needs.into_iter().map(|need| (need.priority, need.text)).collect::<Vec<_>>();
     bed.send_readings(BODY, &WELL).await;
     observe(&bed.ward, fever.clone()).await;
     assert_eq!(
-        said(bed.send_readings(BODY, &WELL).await.needs),
+        describe(bed.send_readings(BODY, &WELL).await.needs),
         [(Urgency::Medium, "observed TEMP 39.6: outside limits".into())]
     );
     observe(&bed.ward, at_the_bed()).await;
@@ -344,7 +344,10 @@ async fn observed_fever_alarms_until_remeasured_or_due() {
     observe(&bed.ward, fever).await;
     bed.accept_calls();
     bed.wait(6 * 3_600);
-    assert_eq!(said(bed.send_readings(BODY, &WELL).await.needs), [(Urgency::Low, "observation due".into())]);
+    assert_eq!(
+        describe(bed.send_readings(BODY, &WELL).await.needs),
+        [(Urgency::Low, "observation due".into())]
+    );
 }
 
 /// Waits one second, records the observation, then withdraws it.
@@ -432,16 +435,19 @@ async fn history_marks_the_effects_of_a_withdrawn_observation() {
         observe(&bed.ward, observation).await;
         bed.wait(6);
     }
-    let told = async || {
+    let recorded_totals = async || {
         bed.ward.write_journal().await.unwrap();
         let totals: Vec<_> =
             bed.ward.observations().observed(&patient).await.unwrap().iter().map(|one| one.total).collect();
         let alarms = bed.ward.monitoring().past_alarms(Some(patient.clone()), 9).await.unwrap();
         (totals, alarms.into_iter().find(|alarm| alarm.condition == Condition::Score).unwrap().origin)
     };
-    assert_eq!(told().await, (vec![Some(1), Some(6), Some(6)], None));
+    assert_eq!(recorded_totals().await, (vec![Some(1), Some(6), Some(6)], None));
     bed.ward.observations().withdraw_observation(&patient, 1, &Actor::program("Nurse B")).await.unwrap();
-    assert_eq!(told().await, (vec![Some(1), None, Some(6)], Some("after a mistaken observation".into())));
+    assert_eq!(
+        recorded_totals().await,
+        (vec![Some(1), None, Some(6)], Some("after a mistaken observation".into()))
+    );
 }
 
 #[tokio::test]

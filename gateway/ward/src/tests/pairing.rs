@@ -42,14 +42,14 @@ async fn concurrent_settings_leave_device_and_store_in_agreement() {
         for person in people {
             assert!(person.await.unwrap().unwrap().told);
         }
-        let mut told = None;
+        let mut stored_settings = None;
         while let Ok(Outbound::Instruction(Instruction::Settings(settings))) =
-            device.queue.try_recv().map(|said| *said)
+            device.queue.try_recv().map(|outbound| *outbound)
         {
-            told = Some(settings);
+            stored_settings = Some(settings);
         }
         let kept = ward.store.read(move |view| view.settings(id)).await.unwrap();
-        assert_eq!(told, kept);
+        assert_eq!(stored_settings, kept);
     }
 }
 
@@ -90,9 +90,9 @@ async fn wearable_inherits_intervals_only_from_the_one_it_replaces() {
     let comes = async |n: u8| {
         let client = pair_as(&ward, &format!("AB{n}-DEF-GH2"), "P001", ClientId::Wearable(device(n))).await;
         ward.sessions().admit(verified_login(&ward, client).await, connection_at(1)).await.unwrap();
-        let told = ward.store.read(move |view| view.settings(device(n))).await.unwrap().unwrap();
+        let settings = ward.store.read(move |view| view.settings(device(n))).await.unwrap().unwrap();
         ward.devices().set(&device(n).to_string(), every(60), &by).await.unwrap();
-        told
+        settings
     };
     comes(2).await;
     ward.pairing().revoke(ClientKind::Wearable, &device(2).to_string(), &by).await.unwrap();
@@ -100,8 +100,8 @@ async fn wearable_inherits_intervals_only_from_the_one_it_replaces() {
     ward.devices().set(&device(3).to_string(), every(300), &by).await.unwrap();
     let again = pair_as(&ward, "BCD-EFG-HJ3", "P001", ClientId::Wearable(device(3))).await;
     ward.sessions().admit(verified_login(&ward, again).await, connection_at(2)).await.unwrap();
-    let told = ward.store.read(move |view| view.settings(device(3))).await.unwrap();
-    assert_eq!(told, Some(Settings::LIVE), "a device that is paired again inherits nothing");
+    let settings = ward.store.read(move |view| view.settings(device(3))).await.unwrap();
+    assert_eq!(settings, Some(Settings::LIVE), "a device that is paired again inherits nothing");
     assert_eq!(comes(4).await, Settings::LIVE, "an additional device inherits nothing");
     ward.admissions().discharge(&people::id("P001"), &by).await.unwrap();
     assert_eq!(comes(5).await, Settings::LIVE, "nothing is inherited from an earlier stay");
@@ -154,11 +154,11 @@ async fn offer_is_logged_without_passphrase_and_cancelled_once() {
         by: Actor::program("a test"),
     };
     ward.pairing().invite(invitation).await.unwrap();
-    let said = "a pairing code for P001's device was issued with the network Ward 7 by a test";
+    let expected = "a pairing code for P001's device was issued with the network Ward 7 by a test";
     assert_eq!(
         journal_messages(&ward, |h| matches!(h, JournalEvent::Pairing { step: Step::Offered { .. }, .. }))
             .await,
-        [said]
+        [expected]
     );
     let selector = Selector::from_bytes(*b"BCD").unwrap();
     assert!(ward.pairing().cancel_offer(selector, &Actor::program("a test")).await.unwrap());

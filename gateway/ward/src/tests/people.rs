@@ -93,12 +93,15 @@ async fn patient_events_contain_no_personal_details() {
     ward.admissions().name_clinic(Some("Secret Clinic".into()), None, &by()).await.unwrap();
     ward.admissions().standby(&id, Some(ward.now().wall + Duration::from_secs(60)), &by()).await.unwrap();
     ward.admissions().discharge(&id, &by()).await.unwrap();
-    let told: Vec<String> = std::iter::from_fn(|| events.try_recv().ok())
+    let journal_events: Vec<String> = std::iter::from_fn(|| events.try_recv().ok())
         .map(|event| serde_json::to_string(&event).unwrap())
         .collect();
     let noted = journal_messages(&ward, |_| true).await;
-    assert!(told.len() >= 5 && noted.len() >= 5, "{told:?} {noted:?}");
-    assert!(!told.iter().chain(&noted).any(|said| said.contains("Secret")), "{told:?} {noted:?}");
+    assert!(journal_events.len() >= 5 && noted.len() >= 5, "{journal_events:?} {noted:?}");
+    assert!(
+        !journal_events.iter().chain(&noted).any(|text| text.contains("Secret")),
+        "{journal_events:?} {noted:?}"
+    );
 }
 
 #[tokio::test]

@@ -50,7 +50,8 @@ async fn enter(ward: &Ward, id: &str, session: u8, takes_probes: bool, now: Mono
 
 impl Computer {
     fn was_asked(&mut self) -> bool {
-        std::iter::from_fn(|| self.queue.try_recv().ok()).any(|said| matches!(*said, Outbound::Probe(_)))
+        std::iter::from_fn(|| self.queue.try_recv().ok())
+            .any(|outbound| matches!(*outbound, Outbound::Probe(_)))
     }
 
     fn answer(&self, ward: &Ward, probe: &Alert, now: Monotonic) -> bool {

@@ -17,8 +17,8 @@ const ANALYSED: TestReading = (KnownQuantity::RHYTHM, Ok(0));
 
 fn is_asked(bed: &mut Bed) -> bool {
     bed.ward.monitoring().check_all();
-    std::iter::from_fn(|| bed.session.queue.try_recv().ok()).any(|said| {
-        matches!(*said, Outbound::Instruction(Instruction::Waveform(asked)) if asked.signal == Signal::ECG_STRIPS)
+    std::iter::from_fn(|| bed.session.queue.try_recv().ok()).any(|outbound| {
+        matches!(*outbound, Outbound::Instruction(Instruction::Waveform(asked)) if asked.signal == Signal::ECG_STRIPS)
     })
 }
 

@@ -159,9 +159,9 @@ async fn late_and_discarded_samples_are_logged_once_per_batch() {
             ward.commit_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
         }
     }
-    let said = journal_messages(&ward, is_about_samples).await;
+    let messages = journal_messages(&ward, is_about_samples).await;
     assert_eq!(
-        said,
+        messages,
         [
             "1 sample of W1 NOT stored: undated, and possibly from a wearer other than P002; reset the device between patients",
             "1 late sample of W1 stored for P001, who wore it then",
@@ -188,8 +188,9 @@ async fn broken_hash_chain_is_reported_once() {
         ward.commit_vitals(device, Arc::new(vec![batch.clone()])).await.unwrap().unwrap();
         ward.commit_vitals(device, Arc::new(vec![batch])).await.unwrap().unwrap();
     }
-    let is_told = |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::BrokenChain { .. }));
-    assert_eq!(count_events(&mut events, is_told), 1, "a resent batch is not reported again");
+    let is_broken_chain =
+        |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::BrokenChain { .. }));
+    assert_eq!(count_events(&mut events, is_broken_chain), 1, "a resent batch is not reported again");
     let [listed] = &ward.sessions().refusals(9)[..] else {
         panic!("the error must also be listed in the refusals")
     };

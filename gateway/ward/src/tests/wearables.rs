@@ -50,18 +50,18 @@ async fn repeated_update_result_is_logged_once() {
     let ward = ward(folder.path());
     let ClientId::Wearable(device) = DEVICE else { unreachable!() };
     let mut now = ward.now().mono;
-    let mut tell = async |state, refusal| {
+    let mut report_update = async |state, refusal| {
         let update = FirmwareStatus { state, version: 2, received: 0, length: 9, refusal };
         ward.updates().handle_firmware_status(device, update);
         now = now + Duration::from_secs(1);
         ward.updates().publish_updates(now).await;
     };
     for _ in 0..3 {
-        tell(UpdateState::RECEIVING, None).await;
-        tell(UpdateState::REFUSED, Some(Unfit::BATTERY)).await;
+        report_update(UpdateState::RECEIVING, None).await;
+        report_update(UpdateState::REFUSED, Some(Unfit::BATTERY)).await;
     }
-    tell(UpdateState::TRYING, None).await;
-    tell(UpdateState::CONFIRMED, None).await;
+    report_update(UpdateState::TRYING, None).await;
+    report_update(UpdateState::CONFIRMED, None).await;
     let refused = format!("W1: firmware 2 refused: the image {}", Unfit::BATTERY);
     assert_eq!(
         journal_messages(&ward, |h| matches!(h, JournalEvent::Firmware { .. })).await,
@@ -172,8 +172,8 @@ async fn update_refused_for_low_battery_is_offered_again() {
         .await
         .unwrap();
     let mut offers = || {
-        let queued = std::iter::from_fn(|| device.queue.try_recv().ok()).map(|said| *said);
-        queued.filter(|said| matches!(said, Outbound::Instruction(Instruction::Offer(_)))).count()
+        let queued = std::iter::from_fn(|| device.queue.try_recv().ok()).map(|outbound| *outbound);
+        queued.filter(|outbound| matches!(outbound, Outbound::Instruction(Instruction::Offer(_)))).count()
     };
     assert_eq!(offers(), 1, "the image is offered on publication");
     let now = ward.now().mono;
@@ -207,9 +207,9 @@ async fn trial_image_reaches_only_the_named_wearables() {
         ward.devices().handle_status(device, &"P001".parse().unwrap(), &status);
     }
     let mut offers = || -> Vec<usize> {
-        let is_offer = |said: &Outbound| matches!(said, Outbound::Instruction(Instruction::Offer(_)));
+        let is_offer = |outbound: &Outbound| matches!(outbound, Outbound::Instruction(Instruction::Offer(_)));
         let count = |session: &mut ClientSession| {
-            std::iter::from_fn(|| session.queue.try_recv().ok()).filter(|said| is_offer(said)).count()
+            std::iter::from_fn(|| session.queue.try_recv().ok()).filter(|outbound| is_offer(outbound)).count()
         };
         sessions.iter_mut().map(count).collect()
     };
@@ -266,8 +266,8 @@ async fn trial_image_reaches_only_the_named_wearables() {
             .to_string()
             .contains("already offered to all wearables")
     );
-    let said = journal_messages(&ward, |h| matches!(h, JournalEvent::FirmwarePublished { .. })).await;
-    assert!(said[0].contains("is published to W1 only"), "{said:?}");
+    let messages = journal_messages(&ward, |h| matches!(h, JournalEvent::FirmwarePublished { .. })).await;
+    assert!(messages[0].contains("is published to W1 only"), "{messages:?}");
 }
 
 #[tokio::test]

@@ -144,9 +144,9 @@ async fn every_interface_enforces_the_access_matrix() {
         for path in ["/live", "/handover?hours=1"] {
             lists.push(browser.text(path).await.unwrap());
         }
-        for verb in ["people", "news2", "access"] {
-            lists.push(browser.post(&format!("/api/{verb}"), &json!({})).await.1.to_string());
-            lists.push(at_socket(&api, &login, json!({ "verb": verb })).await.unwrap().to_string());
+        for operation in ["people", "news2", "access"] {
+            lists.push(browser.post(&format!("/api/{operation}"), &json!({})).await.1.to_string());
+            lists.push(at_socket(&api, &login, json!({ "verb": operation })).await.unwrap().to_string());
         }
         let as_fhir = browser.text("/fhir/Patient").await.unwrap();
         for (n, may) in ALL.into_iter().zip(&line[1..]) {
@@ -183,7 +183,7 @@ async fn every_interface_enforces_the_access_matrix() {
                 conversation,
                 "{case}"
             );
-            let verbs = [
+            let operations = [
                 ("person", bed),
                 ("vitals", bed),
                 ("limits", bed),
@@ -197,22 +197,22 @@ async fn every_interface_enforces_the_access_matrix() {
                 ("grant_access", give),
                 ("revoke_access", give),
             ];
-            for (verb, is_allowed) in verbs {
-                let mut fields = fields(verb);
+            for (operation, is_allowed) in operations {
+                let mut fields = fields(operation);
                 // Case and whitespace in the id must not affect the access check.
                 fields["patient"] = format!(" {} ", patient.to_lowercase()).into();
-                let (status, said) = browser.post(&format!("/api/{verb}"), &fields).await;
+                let (status, body) = browser.post(&format!("/api/{operation}"), &fields).await;
                 assert_eq!(
                     ![StatusCode::FORBIDDEN, StatusCode::UNAUTHORIZED].contains(&status),
                     is_allowed,
-                    "{case}, {verb}: {said}"
+                    "{case}, {operation}: {body}"
                 );
-                if ["person", "messages", "grant_access"].contains(&verb) {
-                    fields["verb"] = verb.into();
+                if ["person", "messages", "grant_access"].contains(&operation) {
+                    fields["verb"] = operation.into();
                     let refusal = at_socket(&api, &login, fields).await.err();
                     let is_refused =
                         refusal.is_some_and(|stop| matches!(stop.code(), Some("no_access" | "not_allowed")));
-                    assert_eq!(!is_refused, is_allowed, "{case}, {verb} at the socket");
+                    assert_eq!(!is_refused, is_allowed, "{case}, {operation} at the socket");
                 }
             }
         }
@@ -232,12 +232,13 @@ async fn no_operation_reads_or_changes_an_inaccessible_patient() {
         let mut browser = Browser::new(&api);
         browser.post("/enter", &json!({ "name": role.to_string(), "pin": "4071" })).await;
         // Skip `open_access` for administrators, who may grant access to any patient.
-        for verb in
-            operation_names().into_iter().filter(|verb| verb != "open_access" || role != Role::Administrator)
+        for operation in operation_names()
+            .into_iter()
+            .filter(|operation| operation != "open_access" || role != Role::Administrator)
         {
-            let mut named = fields(&verb);
+            let mut named = fields(&operation);
             named["patient"] = "P005".into();
-            if verb == "revoke_access" {
+            if operation == "revoke_access" {
                 named["name"] = "nurse".into();
             }
             let more = [
@@ -253,17 +254,20 @@ async fn no_operation_reads_or_changes_an_inaccessible_patient() {
                     .for_each(|since| *since = (api.now().wall.0 - 9_000).into());
                 fields
             };
-            for fields in [with_since(fields(&verb)), named]
+            for fields in [with_since(fields(&operation)), named]
                 .into_iter()
                 .chain(more)
                 .filter(|fields| fields["patient"] != "P001")
             {
-                let said = browser.post(&format!("/api/{verb}"), &fields).await.1.to_string();
+                let body = browser.post(&format!("/api/{operation}"), &fields).await.1.to_string();
                 assert!(
-                    !role.is_clinical() || !said.contains(&code),
-                    "{role} {verb}: a leaked pairing code allows impersonating the patient"
+                    !role.is_clinical() || !body.contains(&code),
+                    "{role} {operation}: a leaked pairing code allows impersonating the patient"
                 );
-                assert!(!said.contains("NAME5") && !said.contains("WORDS"), "{role} {verb} {fields}: {said}");
+                assert!(
+                    !body.contains("NAME5") && !body.contains("WORDS"),
+                    "{role} {operation} {fields}: {body}"
+                );
             }
         }
     }
@@ -331,12 +335,12 @@ async fn large_ward_stream_omits_inaccessible_beds_and_samples() {
     }
     let sample =
         json!({ "time": null, "received": "", "device": "", "seq": 1, "simulated": true, "quantities": [] });
-    let mut is_told = |patient: &str| {
+    let mut is_delivered = |patient: &str| {
         let vitals =
             json!({ "event": "vitals", "patient": patient, "device": "", "sample": sample, "count": 1 });
         filter(serde_json::from_value(vitals).unwrap()).is_some()
     };
-    assert_eq!(["P002", "P030"].map(&mut is_told), [true, false]);
+    assert_eq!(["P002", "P030"].map(&mut is_delivered), [true, false]);
 }
 
 #[tokio::test]

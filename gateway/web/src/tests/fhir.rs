@@ -42,19 +42,19 @@ impl FhirClient {
             request.header(header[0], header[1]).header(HOST, HERE).header("authorization", &self.1);
         let request = request.body(Body::from(body.to_owned())).unwrap();
         let (parts, body) = routes(Arc::clone(&self.0)).oneshot(request).await.unwrap().into_parts();
-        let said: Value =
+        let response: Value =
             serde_json::from_slice(&to_bytes(body, usize::MAX).await.unwrap()).unwrap_or_default();
         assert_eq!(
-            said["resourceType"] == "OperationOutcome",
+            response["resourceType"] == "OperationOutcome",
             parts.status.as_u16() >= 400,
-            "{path}: {said}"
+            "{path}: {response}"
         );
-        (parts.status.as_u16(), parts.headers, said)
+        (parts.status.as_u16(), parts.headers, response)
     }
 
     async fn get(&self, path: &str) -> (u16, Value) {
-        let (status, _, said) = self.send(Method::GET, path, ["accept", "application/fhir+json"], "").await;
-        (status, said)
+        let (status, _, body) = self.send(Method::GET, path, ["accept", "application/fhir+json"], "").await;
+        (status, body)
     }
 
     /// Collects the resources of all pages, calling `meanwhile` after each page.

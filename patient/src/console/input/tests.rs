@@ -30,12 +30,12 @@ fn type_in(screen: &mut Screen, text: &str) {
 
 /// Returns the alerts that the preceding key presses acknowledged.
 fn confirmed(screen: &mut Screen, now: Now) -> Vec<protocol::id::AlertId> {
-    let mut told = Vec::new();
+    let mut confirmed = Vec::new();
     screen.confirm(now, |id| {
-        told.push(id);
+        confirmed.push(id);
         true
     });
-    told
+    confirmed
 }
 
 #[test]
@@ -43,9 +43,9 @@ fn quitting_or_pausing_requires_confirmation_with_y() {
     for (pressed, means) in [('q', "Close this app?"), ('2', "Close"), ('1', "Pause messages?")] {
         let mut screen = connected();
         assert!(matches!(key(&mut screen, KeyCode::Char(pressed), NOW), UiAction::Nothing));
-        let said = render_text(&mut screen, SIZE, NOW);
-        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(said.contains(means) && said.contains("messages or emergency alerts"), "{said}");
+        let rendered = render_text(&mut screen, SIZE, NOW);
+        let rendered = rendered.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(rendered.contains(means) && rendered.contains("messages or emergency alerts"), "{rendered}");
         assert!(matches!(key(&mut screen, KeyCode::Enter, NOW), UiAction::Nothing));
         assert_eq!(screen.question, None, "Enter means no");
         key(&mut screen, KeyCode::Char(pressed), NOW);
@@ -135,15 +135,15 @@ fn emergency_cannot_be_confirmed_before_its_end_is_shown() {
     let text = "Leave the building. ".repeat(60) + "Go to exit B.";
     screen.apply_event(&AgentEvent::Alert(notice(1, &text)), NOW);
     for step in 1..100 {
-        let said = render_text(&mut screen, SIZE, NOW);
+        let rendered = render_text(&mut screen, SIZE, NOW);
         let now = later(step * 20_000);
         key(&mut screen, KeyCode::Char(' '), now);
-        if said.contains("Press SPACE") {
-            assert!(said.contains("Go to exit B."), "{said}");
+        if rendered.contains("Press SPACE") {
+            assert!(rendered.contains("Go to exit B."), "{rendered}");
             assert_eq!(confirmed(&mut screen, now), [id(1)]);
             return assert!(step > 1);
         }
-        assert!(said.contains("Down shows the rest"), "{said}");
+        assert!(rendered.contains("Down shows the rest"), "{rendered}");
         assert_eq!(confirmed(&mut screen, now), []);
         key(&mut screen, KeyCode::Down, now);
     }
@@ -161,8 +161,8 @@ fn wake_key_does_not_confirm_emergency() {
         for held in [0, 660, 693, 726] {
             assert!(matches!(key(&mut screen, pressed, later(night + held)), UiAction::Nothing));
             assert_eq!((confirmed(&mut screen, later(night + held)), screen.question), (vec![], None));
-            let said = render_text(&mut screen, SIZE, later(night + held));
-            assert!(said.contains("Please read this"), "{said}");
+            let rendered = render_text(&mut screen, SIZE, later(night + held));
+            assert!(rendered.contains("Please read this"), "{rendered}");
             if pressed == KeyCode::Char('q') {
                 break;
             }
@@ -203,7 +203,8 @@ fn scroll_position_survives_idle_period() {
     screen.apply_event(&AgentEvent::Alert(notice(1, &text.join(" "))), NOW);
     render_text(&mut screen, SIZE, NOW);
     key(&mut screen, KeyCode::Down, later(60_000));
-    let page = |said: String| said.split_whitespace().find(|word| word.starts_with("no")).unwrap().to_owned();
+    let page =
+        |message: String| message.split_whitespace().find(|word| word.starts_with("no")).unwrap().to_owned();
     let second = page(render_text(&mut screen, SIZE, later(60_000)));
     assert_ne!(second, "no1.");
     key(&mut screen, KeyCode::Down, later(300_000));
@@ -256,8 +257,11 @@ fn resize_counts_text_as_seen_only_after_reading_time() {
         screen.apply_event(&AgentEvent::Alert(notice(1, &text)), NOW);
         render_text(&mut screen, (120, 40), NOW);
         screen.reading.resized(later(seconds * 1_000));
-        let said = render_text(&mut screen, SIZE, later(seconds * 1_000));
-        assert!(said.contains("Down shows the rest.") && said.contains("Press SPACE") == is_read, "{said}");
+        let rendered = render_text(&mut screen, SIZE, later(seconds * 1_000));
+        assert!(
+            rendered.contains("Down shows the rest.") && rendered.contains("Press SPACE") == is_read,
+            "{rendered}"
+        );
         key(&mut screen, KeyCode::Char(' '), later(100_000));
         assert_eq!(confirmed(&mut screen, later(100_000)).len(), usize::from(is_read));
     }
@@ -275,10 +279,10 @@ fn cancellation_of_read_emergency_fills_screen() {
     screen.apply_event(&AgentEvent::Alert(call_off), later(20_000));
     assert!(screen.rings(later(20_000)).is_some() && screen.rings(later(60_000)).is_none(), "once");
     key(&mut screen, KeyCode::Esc, later(20_000));
-    let said = render_text(&mut screen, SIZE, later(20_000));
+    let rendered = render_text(&mut screen, SIZE, later(20_000));
     assert!(
-        said.contains("CANCELLED") && said.contains("\"Fire\"") && said.contains("Press SPACE"),
-        "{said}"
+        rendered.contains("CANCELLED") && rendered.contains("\"Fire\"") && rendered.contains("Press SPACE"),
+        "{rendered}"
     );
     assert_eq!(confirmed(&mut screen, later(60_000)), []);
     key(&mut screen, KeyCode::Char(' '), later(60_000));
@@ -412,8 +416,11 @@ fn cancellation_is_read_before_next_emergency() {
     let call_off = AlertNotice { cancels: Some(id(1)), ..notice(3, "False alarm") };
     screen.apply_event(&AgentEvent::Alert(call_off), later(5_000));
     screen.apply_event(&AgentEvent::Alert(notice(4, "Storm")), later(6_000));
-    let said = render_text(&mut screen, SIZE, later(6_000));
-    assert!(said.contains("CANCELLED") && said.contains("\"Fire\"") && !said.contains("Flood"), "{said}");
+    let rendered = render_text(&mut screen, SIZE, later(6_000));
+    assert!(
+        rendered.contains("CANCELLED") && rendered.contains("\"Fire\"") && !rendered.contains("Flood"),
+        "{rendered}"
+    );
     key(&mut screen, KeyCode::Char(' '), later(20_000));
     assert_eq!(confirmed(&mut screen, later(20_000)), [id(1), id(3)]);
     assert!(render_text(&mut screen, SIZE, later(20_000)).contains("Flood"));
@@ -489,10 +496,10 @@ fn code_entry_ignores_separators_and_can_be_cleared() {
 fn incomplete_code_reports_missing_characters() {
     let mut screen = screen();
     screen.apply_event(&AgentEvent::CodeWanted { why: Some("Wrong code; 2 tries are left.".into()) }, NOW);
-    for (more, said) in [("abcdef", "3 characters are missing."), ("gh", "1 character is missing.")] {
+    for (more, expected) in [("abcdef", "3 characters are missing."), ("gh", "1 character is missing.")] {
         type_in(&mut screen, more);
         assert!(matches!(key(&mut screen, KeyCode::Enter, NOW), UiAction::Nothing));
-        assert_eq!(screen.hint(NOW), Some(said));
+        assert_eq!(screen.hint(NOW), Some(expected));
     }
     key(&mut screen, KeyCode::Char('o'), NOW);
     assert!(render_text(&mut screen, SIZE, NOW).contains("No code has a 0, O, 1, I or L."));
@@ -548,11 +555,11 @@ fn typing_help_in_plain_mode_calls_for_help() {
 
 #[test]
 fn quit_prompt_warns_of_undelivered_call() {
-    for (call, is_told) in [(HelpCallStatus::Sent, true), (HelpCallStatus::Heard, false)] {
+    for (call, is_reported) in [(HelpCallStatus::Sent, true), (HelpCallStatus::Heard, false)] {
         let mut screen = connected();
         screen.call = Some(call);
         key(&mut screen, KeyCode::Char('q'), NOW);
-        assert_eq!(render_text(&mut screen, SIZE, NOW).contains("HAS NOT ARRIVED"), is_told);
+        assert_eq!(render_text(&mut screen, SIZE, NOW).contains("HAS NOT ARRIVED"), is_reported);
     }
 }
 

@@ -53,9 +53,9 @@ impl PrintedConversation {
 
     pub(super) fn print_changes(&mut self, screen: &mut Screen) -> io::Result<()> {
         if mem::replace(&mut self.unread, screen.talk.unread) < screen.talk.unread
-            && let Some((said, _)) = unread_notice(screen)
+            && let Some((text, _)) = unread_notice(screen)
         {
-            print(&sanitise_line(&format!("{said} Type m to read it.")))?;
+            print(&sanitise_line(&format!("{text} Type m to read it.")))?;
         }
         if mem::replace(&mut self.answers, screen.talk.answers) != screen.talk.answers
             && let Some(why) = &screen.talk.refused
@@ -100,14 +100,14 @@ impl PrintedConversation {
             return Ok(Some(self.execute(screen, asked)));
         }
         self.drop_question()?;
-        let said = |text: &str| print(&sanitise_line(text)).map(|()| Some(UiAction::Nothing));
+        let print_line = |text: &str| print(&sanitise_line(text)).map(|()| Some(UiAction::Nothing));
         let file = source(&screen.talk.typed.file);
         match (&*word, rest) {
             ("m" | "o", "") => self.print_messages(screen, word == "o", now).map(Some),
             ("w", text) if is_help_request(text) => Ok(Some(screen.call_for_help(now))),
-            ("w", _) if !screen.can_write() => said(&cannot_write(screen)),
+            ("w", _) if !screen.can_write() => print_line(&cannot_write(screen)),
             ("w", "") if file.is_none() && screen.talk.typed.text.is_empty() => {
-                said("Type w, a space, and then what you want to say.")
+                print_line("Type w, a space, and then what you want to say.")
             }
             ("w", text) => {
                 print("Messages are not for emergencies: h calls for help.")?;
@@ -115,23 +115,23 @@ impl PrintedConversation {
                 let kept = mem::take(&mut screen.talk.typed);
                 let with =
                     if file.is_some() { format!(" with the file {}", kept.file) } else { String::new() };
-                let say = ConversationAction::Say(Draft {
+                let action = ConversationAction::Say(Draft {
                     text: if text.is_empty() { kept.text } else { text.to_owned() },
                     file,
                 });
                 if screen.clinics.is_empty() {
-                    return Ok(Some(self.execute(screen, say)));
+                    return Ok(Some(self.execute(screen, action)));
                 }
                 // Confirm the recipient, because the current clinic may have changed while the patient was typing.
-                self.asked = Some(say);
-                said(&format!(
+                self.asked = Some(action);
+                print_line(&format!(
                     "Send this{with} to {}? Type y for yes; anything else discards it.",
                     clinic(screen)
                 ))
             }
             ("f", path) => {
                 path.clone_into(&mut screen.talk.typed.file);
-                said(if path.is_empty() {
+                print_line(if path.is_empty() {
                     "No file is attached."
                 } else {
                     "The file will be attached to your next message. Type w and your message."
@@ -140,10 +140,10 @@ impl PrintedConversation {
             ("t", back) if back.chars().all(|c| c.is_ascii_digit()) => {
                 let Some(letter) = screen.talk.own().nth(back.parse().unwrap_or(1_usize).saturating_sub(1))
                 else {
-                    return said("There is no such message to withdraw.");
+                    return print_line("There is no such message to withdraw.");
                 };
                 self.asked = Some(ConversationAction::Withdraw(letter.id));
-                said(&format!("Withdraw {}? It may have been read. Type y for yes.", quoted(letter)))
+                print_line(&format!("Withdraw {}? It may have been read. Type y for yes.", quoted(letter)))
             }
             _ => Ok(None),
         }
@@ -181,8 +181,8 @@ impl PrintedConversation {
             .unwrap_or(letters.len());
         let first_new = letters.iter().position(ChatMessage::is_new).filter(|_| !older);
         let first = first_new.unwrap_or_else(|| end.saturating_sub(BATCH_SIZE));
-        let told = letters.get(first..end).unwrap_or_default();
-        for letter in told {
+        let shown = letters.get(first..end).unwrap_or_default();
+        for letter in shown {
             print(
                 sanitise_line(&format!("{}. {}", heading(screen, letter, now), progress(letter))).trim_end(),
             )?;
@@ -190,14 +190,14 @@ impl PrintedConversation {
             self.awaited
                 .extend(letter.file.iter().filter(|file| file.state != FileState::Whole).map(|_| letter.id));
         }
-        self.oldest = told.first().map(|letter| letter.id).or(self.oldest);
+        self.oldest = shown.first().map(|letter| letter.id).or(self.oldest);
         let has_older = first > 0 || screen.talk.older > 0;
         print(if has_older {
             "Type o for older messages, or w and your message to write."
         } else {
             "No older messages. Type w and your message to write."
         })?;
-        let new: Vec<_> = told.iter().filter(|letter| letter.is_new()).map(|letter| letter.id).collect();
+        let new: Vec<_> = shown.iter().filter(|letter| letter.is_new()).map(|letter| letter.id).collect();
         Ok(match new.is_empty() {
             false => conversation_action(ConversationAction::Read(new)),
             // Prefetch older messages before the user asks for them.

@@ -61,7 +61,7 @@ pub(super) fn draw(
         (seen.up.is_none() && older > 0).then(|| format!("Up loads {older} older")),
         seen.top.map(|_| "Down shows more".to_owned()),
     ];
-    let more: String = more.into_iter().flatten().map(|said| format!("   ({said})")).collect();
+    let more: String = more.into_iter().flatten().map(|text| format!("   ({text})")).collect();
     put(frame, title, rows(&format!("You and {}{more}", clinic(screen)), area, BOLD));
     put(frame, list, shown);
     put(frame, warned, warnings);
@@ -80,7 +80,7 @@ fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
         let all = rows(&format!("> {text}_"), area, BOLD);
         all.iter().skip(all.len().saturating_sub(TYPED)).cloned().collect::<Vec<_>>()
     };
-    let (title, mut said) = match talk.mode {
+    let (title, mut body) = match talk.mode {
         Mode::Text => (format!("Write to {}", clinic(screen)), typed(&talk.typed.text)),
         Mode::File => {
             ("Type where the picture or document is, or drag it here".to_owned(), typed(&talk.typed.file))
@@ -92,7 +92,7 @@ fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
         }
     };
     if talk.mode == Mode::Text && !talk.typed.file.is_empty() {
-        said.extend(rows(
+        body.extend(rows(
             &format!("Attached file {} (Tab, then Ctrl-U removes it)", talk.typed.file),
             area,
             Style::new(),
@@ -100,17 +100,17 @@ fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
     }
     if let Some(sent) = &talk.sent {
         let stored = format!("Being stored: {} {}", sent.text, sent.file);
-        said.extend(rows(&truncate_to_width(&stored, width.saturating_sub(2)), area, Style::new()));
+        body.extend(rows(&truncate_to_width(&stored, width.saturating_sub(2)), area, Style::new()));
     }
-    said.extend(
+    body.extend(
         talk.refused.iter().flat_map(|why| rows(&format!("NOT SENT. {why}"), area, palette.warning())),
     );
     let title = truncate_to_width(&title, width.saturating_sub(4));
-    said.insert(
+    body.insert(
         0,
         Line::from(format!("── {title} {}", "─".repeat(width.saturating_sub(columns(&title) + 4)))),
     );
-    said
+    body
 }
 
 fn messages(

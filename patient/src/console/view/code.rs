@@ -15,7 +15,7 @@ pub(super) fn draw(
     why: Option<&str>,
     now: Now,
 ) {
-    let said = |text: &str| rows(text, area, Style::new());
+    let render = |text: &str| rows(text, area, Style::new());
     let mut all = rows(&screen.with_clinic_name("Type the code that your clinic gave you:"), area, BOLD);
     all.extend([Line::default(), Line::styled(format!("     {typed}_"), BOLD), Line::default()]);
     // Show the error directly below the typed code.
@@ -24,14 +24,14 @@ pub(super) fn draw(
         all.extend(rows(&hint, area, BOLD));
         all.push(Line::default());
     }
-    all.extend(said("Enter\u{a0}continue    Ctrl-U\u{a0}clear    Ctrl-C\u{a0}close"));
+    all.extend(render("Enter\u{a0}continue    Ctrl-U\u{a0}clear    Ctrl-C\u{a0}close"));
     all.push(Line::default());
     if screen.can_call() {
         all.extend(rows(HOW_TO_CALL, area, BOLD));
     }
     if why.is_none() {
-        all.extend(said("No code yet? Ask your clinic for one."));
-        all.extend(said("Technicians: press Tab to set up this computer."));
+        all.extend(render("No code yet? Ask your clinic for one."));
+        all.extend(render("Technicians: press Tab to set up this computer."));
     }
     put(frame, area, all);
 }

@@ -44,7 +44,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, screen: &Screen, palette: 
     let [status_rows, foot_rows, head_rows, device_rows] = allocate_rows(spare, wanted);
     // Hide the device readings if they do not all fit, because a partial set would mislead.
     let device_rows = if usize::from(device_rows) < device.len() { 0 } else { device_rows };
-    let aside = info_notice(screen).map(|said| indented(&said, area, Style::new())).unwrap_or_default();
+    let aside = info_notice(screen).map(|text| indented(&text, area, Style::new())).unwrap_or_default();
     let free = spare.saturating_sub(status_rows + foot_rows + head_rows + device_rows);
     let aside_rows = u16::try_from(aside.len()).ok().filter(|rows| *rows <= free).unwrap_or(0);
     let [head_area, status_area, device_area, aside_area, list, foot_area] = Layout::vertical([
@@ -102,35 +102,35 @@ fn together(blanks: usize) -> String {
 
 /// Builds the status area: any call for help, the connection state, unread messages and warnings.
 fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'static>> {
-    let mut said: Vec<Line<'static>> = Vec::new();
+    let mut lines: Vec<Line<'static>> = Vec::new();
     if let Some(call) = &screen.call {
         let style = match call {
             HelpCallStatus::NotReached { .. } | HelpCallStatus::Unanswered { .. } => palette.emergency(),
             HelpCallStatus::Coming { .. } => BOLD,
             _ => palette.warning(),
         };
-        said.extend(large(&help::status_headline(call), area, style));
-        said.extend(help::status_text(screen).into_iter().flat_map(|text| rows(&text, area, style)));
+        lines.extend(large(&help::status_headline(call), area, style));
+        lines.extend(help::status_text(screen).into_iter().flat_map(|text| rows(&text, area, style)));
     }
     // A failed call for help already shows the number to call, so omit the connection warning.
-    let is_said = matches!(
+    let is_already_shown = matches!(
         (&screen.call, &screen.standing),
         (Some(HelpCallStatus::NotReached { .. }), ConnectionState::Waiting { .. })
     );
-    if let Some(trouble) = connection_problem(screen, now).filter(|_| !is_said) {
-        said.extend(screen.call.is_some().then(Line::default));
+    if let Some(error) = connection_problem(screen, now).filter(|_| !is_already_shown) {
+        lines.extend(screen.call.is_some().then(Line::default));
         let is_unseen = screen.is_unmonitored(now) && screen.call.is_none();
         let style = if is_unseen { palette.emergency() } else { palette.warning() };
-        said.extend(
+        lines.extend(
             is_unseen.then(|| large(&unmonitored_headline(screen), area, style)).into_iter().flatten(),
         );
         if screen.is_revoked() && screen.unheard.is_some() {
             // Show the number in large letters: the patient was waiting for help, perhaps in bed.
-            let whom =
+            let headline =
                 help::status_headline(&HelpCallStatus::NotReached { phone: screen.names.phone.clone() });
-            said.extend(large(&whom, area, style));
+            lines.extend(large(&headline, area, style));
         }
-        said.extend(rows(&trouble, area, style));
+        lines.extend(rows(&error, area, style));
     } else if screen.call.is_some() {
         // The status of the call for help replaces the connection status.
     } else if screen.standing == ConnectionState::Connected {
@@ -146,24 +146,24 @@ fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
             1 => format!("There is 1 new message. {how} to read it."),
             new => format!("There are {new} new messages. {how} to read them."),
         };
-        said.extend(indented(&screen.with_clinic_name("You are connected to your clinic."), area, BOLD));
+        lines.extend(indented(&screen.with_clinic_name("You are connected to your clinic."), area, BOLD));
         if new > 0 || screen.talk.unread == 0 {
-            said.extend(indented(&next, area, if new > 0 { BOLD } else { Style::new() }));
+            lines.extend(indented(&next, area, if new > 0 { BOLD } else { Style::new() }));
         }
     } else {
-        said.extend(indented(&screen.with_clinic_name("Connecting to your clinic .."), area, BOLD));
+        lines.extend(indented(&screen.with_clinic_name("Connecting to your clinic .."), area, BOLD));
     }
     if let Some((waiting, is_access)) = unread_notice(screen) {
         let waiting = format!("{waiting} Press\u{a0}m\u{a0}to\u{a0}read.");
-        said.extend(if is_access {
+        lines.extend(if is_access {
             rows(&waiting, area, palette.warning())
         } else {
             indented(&waiting, area, BOLD)
         });
     }
-    said.extend(active_warnings(screen).flat_map(|limit| rows(&limit, area, palette.warning())));
-    said.push(Line::default());
-    said
+    lines.extend(active_warnings(screen).flat_map(|limit| rows(&limit, area, palette.warning())));
+    lines.push(Line::default());
+    lines
 }
 
 /// Renders the first of `texts` that fits in large letters, readable from a bed.
@@ -195,17 +195,17 @@ fn conversation(screen: &Screen, area: Rect, now: Now) -> Vec<Line<'static>> {
     let width = usize::from(area.width);
     let last = screen.talk.letters.last().map(|letter| {
         let far = progress(letter);
-        let said = format!("{}: {}", heading(screen, letter, now), message_body(letter));
-        format!("{}   {far}", truncate_to_width(&said, width.saturating_sub(columns(&far) + 7)))
+        let text = format!("{}: {}", heading(screen, letter, now), message_body(letter));
+        format!("{}   {far}", truncate_to_width(&text, width.saturating_sub(columns(&far) + 7)))
     });
     let unsent = (screen.can_write() && !screen.talk.typed.text.is_empty())
         .then(|| "You have begun a message. It is not sent yet.".to_owned());
-    let said: Vec<_> = last.into_iter().chain(unsent).map(|said| Line::from(format!("   {said}"))).collect();
-    if said.is_empty() || usize::from(area.height) < said.len() + 2 + usize::from(SHORTEST) {
+    let lines: Vec<_> = last.into_iter().chain(unsent).map(|text| Line::from(format!("   {text}"))).collect();
+    if lines.is_empty() || usize::from(area.height) < lines.len() + 2 + usize::from(SHORTEST) {
         return Vec::new();
     }
     let title = format!("── Conversation: m opens it {}", "─".repeat(width.saturating_sub(28)));
-    [vec![Line::from(title)], said, vec![Line::default()]].concat()
+    [vec![Line::from(title)], lines, vec![Line::default()]].concat()
 }
 
 /// Builds the message list, newest first, scrolled to keep the selection visible.

@@ -85,11 +85,11 @@ fn keys(screen: &Screen, is_end: bool) -> String {
         true => is_seen.then_some("Press SPACE when you have read it."),
         false => Some("Esc\u{a0}back"),
     };
-    let mut said = done.into_iter().chain(rest).collect::<Vec<_>>().join("    ");
+    let mut text = done.into_iter().chain(rest).collect::<Vec<_>>().join("    ");
     if let ConnectionState::Waiting { .. } = screen.standing {
-        said.push_str("    r try now");
+        text.push_str("    r try now");
     }
-    said
+    text
 }
 
 /// Formats a message's sender and time.
@@ -122,15 +122,15 @@ fn cancellation_text(screen: &Screen, called_off: Option<&Message>, by: &Message
             )
         }
     };
-    let said = match called_off {
+    let comment = match called_off {
         Some(message) => {
             cancellation_comment(&by.notice.text, &message.notice.text).map(|own| format!("\"{own}\""))
         }
         None => orphan_cancellation_text(&by.notice.text),
     };
-    let said = said.map_or_else(|| ".".to_owned(), |said| format!(":\n\n{said}"));
+    let comment = comment.map_or_else(|| ".".to_owned(), |comment| format!(":\n\n{comment}"));
     let when = moment(by.notice.created, now.wall);
-    format!("{what}\n\n{} cancelled it at {when}{said}\n\nAll other messages still apply.", clinic(screen))
+    format!("{what}\n\n{} cancelled it at {when}{comment}\n\nAll other messages still apply.", clinic(screen))
 }
 
 fn indented(text: &str, area: Rect) -> Vec<Line<'static>> {

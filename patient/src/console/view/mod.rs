@@ -111,13 +111,13 @@ fn other_clinics(frame: &mut Frame<'_>, screen: &Screen, palette: Palette) -> Re
     let area = frame.area();
     // The arrow keys switch clinics only on the home page.
     let how = if screen.reading.page == Page::Home { "    Right\u{a0}arrow\u{a0}to\u{a0}switch" } else { "" };
-    let said = screen.others().flat_map(|other| {
+    let lines = screen.others().flat_map(|other| {
         let style = if other.is_notable { palette.warning() } else { Style::new() };
         rows(&format!("Also {}: {}{how}", other.name, other.stands), area, style)
     });
-    let said: Vec<_> = said.collect();
-    let [height] = allocate_rows(area.height / 3, [said.len()]);
-    put(frame, Rect { height, ..area }, said);
+    let lines: Vec<_> = lines.collect();
+    let [height] = allocate_rows(area.height / 3, [lines.len()]);
+    put(frame, Rect { height, ..area }, lines);
     Rect { y: area.y + height, height: area.height - height, ..area }
 }
 
@@ -126,9 +126,9 @@ fn persistent_notices(screen: &Screen, area: Rect, palette: Palette, now: Now) -
     // While composing, x enters text, so the instruction must mention Esc first.
     let is_writing = screen.is_typing() && screen.reading.page == Page::Talk;
     let call = help::status_text(screen)
-        .map(|said| if is_writing { said.replace("Press x", "Press Esc, then x") } else { said });
+        .map(|text| if is_writing { text.replace("Press x", "Press Esc, then x") } else { text });
     let beside = [call, unread_summary(screen), connection_problem(screen, now)].into_iter().flatten();
-    beside.flat_map(|said| rows(&said, area, palette.warning())).collect()
+    beside.flat_map(|text| rows(&text, area, palette.warning())).collect()
 }
 
 /// Wraps text with a one-column margin, padding each row so that its background spans the window.

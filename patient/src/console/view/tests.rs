@@ -34,9 +34,9 @@ fn words(screen: &mut Screen, size: (u16, u16), now: protocol::time::Now) -> Str
     render_text(screen, size, now).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn assert_shows(said: &str, parts: &[&str]) {
+fn assert_shows(rendered: &str, parts: &[&str]) {
     for part in parts {
-        assert!(said.contains(part), "{part:?} is not in\n{said}");
+        assert!(rendered.contains(part), "{part:?} is not in\n{rendered}");
     }
 }
 
@@ -61,13 +61,13 @@ fn vitals(quantities: Vec<protocol::vitals::Quantity>) -> AgentEvent {
 fn connected_home_page_has_no_jargon() {
     let mut screen = connected();
     screen.apply_event(&names(), NOW);
-    let said = words(&mut screen, SIZE, NOW);
+    let rendered = words(&mut screen, SIZE, NOW);
     let all_well =
         "You are connected to your clinic. Leave this window open. It rings when there is a message.";
-    assert_shows(&said, &["Name C", "Clinic West, 030 1234", all_well, "h call for help", "q close"]);
+    assert_shows(&rendered, &["Name C", "Clinic West, 030 1234", all_well, "h call for help", "q close"]);
     for jargon in ["epoch", "TLS", "roadcast", "eceipt", "ession", "decrypted", "os error", "gateway", "D001"]
     {
-        assert!(!said.contains(jargon), "{jargon} in {said}");
+        assert!(!rendered.contains(jargon), "{jargon} in {rendered}");
     }
     screen.open(Page::Details, NOW);
     let details = words(&mut screen, SIZE, NOW);
@@ -92,10 +92,10 @@ fn device_status_is_shown_in_plain_language() {
         KnownQuantity::BODY_TEMPERATURE.measured(3_683, -2),
     ];
     screen.apply_event(&vitals(measured), NOW);
-    let said = words(&mut screen, SIZE, later(3_000));
-    assert_shows(&said, &["Your device worn, battery 80 %, last measured 5 s ago"]);
-    assert_shows(&said, &["pulse 96 oxygen 97 % temperature 36.8 SIMULATED"]);
-    assert_eq!(said.matches("SIMULATED").count(), 1);
+    let rendered = words(&mut screen, SIZE, later(3_000));
+    assert_shows(&rendered, &["Your device worn, battery 80 %, last measured 5 s ago"]);
+    assert_shows(&rendered, &["pulse 96 oxygen 97 % temperature 36.8 SIMULATED"]);
+    assert_eq!(rendered.matches("SIMULATED").count(), 1);
     screen.apply_event(&vitals(vec![KnownQuantity::SKIN_TEMPERATURE.measured(334, -1)]), NOW);
     assert_shows(&words(&mut screen, SIZE, NOW), &["skin 33.4 °C"]);
     screen.apply_event(&vitals(vec![KnownQuantity::SPO2.reading(Err(Reason::FINGER_OFF))]), NOW);
@@ -141,9 +141,9 @@ fn stale_readings_are_not_shown_as_current() {
     assert_shows(&words(&mut screen, SIZE, later(10_000)), &["pulse 96"]);
     let since =
         format!("no readings since {}", crate::wording::moment(UnixMillis(NOW.wall.0 - 2_000), NOW.wall));
-    let is_old = |said: &str| {
-        assert_shows(said, &[&since]);
-        assert!(["pulse", "worn", "SIMULATED"].iter().all(|now| !said.contains(now)), "{said}");
+    let is_old = |rendered: &str| {
+        assert_shows(rendered, &[&since]);
+        assert!(["pulse", "worn", "SIMULATED"].iter().all(|now| !rendered.contains(now)), "{rendered}");
     };
     is_old(&words(&mut screen, SIZE, later(11_000)));
     // The gateway is still reporting, but the device sends no readings.
@@ -164,16 +164,16 @@ fn outage_time_and_phone_are_shown_even_during_emergency() {
         "Trying again in",
         "call Clinic West: 030 1234",
     ];
-    let said = words(&mut screen, SIZE, later(4_000));
-    assert_shows(&said, &parts);
-    assert!(!said.contains("os error") && said.contains("in 26 s"), "{said}");
+    let rendered = words(&mut screen, SIZE, later(4_000));
+    assert_shows(&rendered, &parts);
+    assert!(!rendered.contains("os error") && rendered.contains("in 26 s"), "{rendered}");
     screen.apply_event(&AgentEvent::Connecting { gateway: String::new() }, later(30_000));
     assert_shows(&words(&mut screen, SIZE, later(30_000)), &["Trying again now."]);
     screen.apply_event(&AgentEvent::Alert(notice(1, "Fire")), NOW);
     for size in [(60, 15), SIZE, (120, 40)] {
-        let said = words(&mut screen, size, NOW);
-        assert_shows(&said, &parts[..2]);
-        assert_shows(&said, &["E M E R G E N C Y", "From Clinic West", "030 1234"]);
+        let rendered = words(&mut screen, size, NOW);
+        assert_shows(&rendered, &parts[..2]);
+        assert_shows(&rendered, &["E M E R G E N C Y", "From Clinic West", "030 1234"]);
     }
     screen.apply_event(&AgentEvent::Alert(notice(2, "Flood")), NOW);
     assert_shows(&words(&mut screen, (40, 12), NOW), &["E M E R G E N C Y", "Fire", "NO CONNECTION"]);
@@ -211,9 +211,9 @@ fn device_wearer_is_warned_after_two_minutes_offline() {
     }
     let long = Names { phone: "+49 30 1234 5678-90".into(), ..Names::default() };
     screen.apply_event(&AgentEvent::Names(long), later(120_000));
-    let said = render_text(&mut screen, SIZE, later(120_000));
-    assert!(said.contains('█'), "{said}");
-    assert_shows(&said, &["+49 30 1234 5678-90", "close"]);
+    let rendered = render_text(&mut screen, SIZE, later(120_000));
+    assert!(rendered.contains('█'), "{rendered}");
+    assert_shows(&rendered, &["+49 30 1234 5678-90", "close"]);
     screen.open(Page::Keys, later(130_000));
     assert_shows(&words(&mut screen, SIZE, later(130_000)), &parts[..1]);
     let session = SessionId::from_bytes([2; 16]);
@@ -279,11 +279,11 @@ fn storage_warning_persists_until_recovery() {
     let mut screen = connected();
     let fault = "This computer cannot store anything (No space left on device (os error 28)).";
     screen.apply_event(&AgentEvent::Storage { fault: Some(fault.into()) }, NOW);
-    let said = "This computer cannot save messages";
-    assert_shows(&words(&mut screen, SIZE, NOW), &[said]);
+    let expected = "This computer cannot save messages";
+    assert_shows(&words(&mut screen, SIZE, NOW), &[expected]);
     screen.apply_event(&AgentEvent::Disconnected { reason: "lost".into(), stays_out: false }, NOW);
     screen.apply_event(&waiting(), NOW);
-    assert_shows(&words(&mut screen, SIZE, later(60_000)), &[said, "NO CONNECTION"]);
+    assert_shows(&words(&mut screen, SIZE, later(60_000)), &[expected, "NO CONNECTION"]);
     screen.apply_event(&AgentEvent::Storage { fault: None }, later(60_000));
     let again = words(&mut screen, SIZE, later(60_000));
     assert!(again.contains("can store messages again") && !again.contains("cannot save"), "{again}");
@@ -317,10 +317,13 @@ fn discharge_is_explained_live_and_at_next_start() {
     refuse_and_wait(&mut started, Refusal::NotPaired);
     for screen in [&mut running, &mut started] {
         screen.apply_event(&names(), NOW);
-        let said = words(screen, SIZE, NOW);
-        let whom = "If you need help, or this is a mistake, call Clinic West: 030 1234.";
-        assert_shows(&said, &["Your clinic no longer monitors you", whom]);
-        assert!(!screen.loses_by_closing() && !said.contains("h call") && !said.contains("r try"), "{said}");
+        let rendered = words(screen, SIZE, NOW);
+        let expected = "If you need help, or this is a mistake, call Clinic West: 030 1234.";
+        assert_shows(&rendered, &["Your clinic no longer monitors you", expected]);
+        assert!(
+            !screen.loses_by_closing() && !rendered.contains("h call") && !rendered.contains("r try"),
+            "{rendered}"
+        );
         screen.open(Page::Details, NOW);
         assert_shows(&words(screen, SIZE, NOW), &["gateway pair --patient P001"]);
     }
@@ -338,12 +341,12 @@ fn discharge_during_call_shows_phone_and_hides_unusable_keys() {
         later(1_000),
     );
     assert_eq!([1_000, 60_000].map(|at| screen.rings(later(at))), [Some(Priority::High), None]);
-    let said = words(&mut screen, SIZE, later(60_000));
-    assert_shows(&said, &["no longer monitors you", "call Clinic West: 030 1234."]);
+    let rendered = words(&mut screen, SIZE, later(60_000));
+    assert_shows(&rendered, &["no longer monitors you", "call Clinic West: 030 1234."]);
     screen.open(Page::Keys, later(60_000));
-    let said = said + &words(&mut screen, SIZE, later(60_000));
+    let rendered = rendered + &words(&mut screen, SIZE, later(60_000));
     for gone in ["NOT REACHED", "Ann", "h call for help", "no help", "r try"] {
-        assert!(!said.contains(gone), "{gone} in {said}");
+        assert!(!rendered.contains(gone), "{gone} in {rendered}");
     }
     screen.call_for_help(later(61_000));
     assert_shows(
@@ -369,22 +372,22 @@ fn rejected_client_keeps_call_for_help_while_retrying() {
 
 #[test]
 fn connection_errors_avoid_jargon_and_fit_small_window() {
-    let said = |act: &dyn Fn(&mut Screen)| {
+    let render = |act: &dyn Fn(&mut Screen)| {
         let mut screen = connected();
         screen.apply_event(&names(), NOW);
         act(&mut screen);
-        let said = words(&mut screen, (60, 15), NOW);
-        assert_shows(&said, &["030 1234.", "q close"]);
+        let rendered = words(&mut screen, (60, 15), NOW);
+        assert_shows(&rendered, &["030 1234.", "q close"]);
         for jargon in ["gateway", "pair", "/", "--", "sudo", "P001", "D001"] {
-            assert!(!said.contains(jargon), "{jargon} in {said}");
+            assert!(!rendered.contains(jargon), "{jargon} in {rendered}");
         }
     };
     for end in [StopReason::Revoked, StopReason::Displaced, StopReason::Stranger, StopReason::Unreadable] {
-        said(&|screen| stop(screen, end, "/home/x: gateway pair --patient P001"));
+        render(&|screen| stop(screen, end, "/home/x: gateway pair --patient P001"));
     }
     let old = Refusal::OldCopy { since: NOW.wall };
     for refusal in [Refusal::NotPaired, CLOCKS, old, Refusal::Version { supported: 2 }, Refusal::Busy] {
-        said(&|screen| refuse_and_wait(screen, refusal.clone()));
+        render(&|screen| refuse_and_wait(screen, refusal.clone()));
     }
 }
 
@@ -392,20 +395,23 @@ fn connection_errors_avoid_jargon_and_fit_small_window() {
 fn second_instance_points_to_other_window() {
     let mut screen = screen();
     stop(&mut screen, StopReason::RunsAlready, "/home/x/patient-P001 is in use by another running program");
-    let said = words(&mut screen, SIZE, NOW);
-    assert_shows(&said, &["already open in another window, and messages arrive there", "q close"]);
-    assert!(!said.contains("NO MESSAGES") && !said.contains("/home") && !said.contains("None yet"), "{said}");
+    let rendered = words(&mut screen, SIZE, NOW);
+    assert_shows(&rendered, &["already open in another window, and messages arrive there", "q close"]);
+    assert!(
+        !rendered.contains("NO MESSAGES") && !rendered.contains("/home") && !rendered.contains("None yet"),
+        "{rendered}"
+    );
 }
 
 #[test]
 fn offline_screen_explains_how_to_reconnect() {
     let mut screen = connected();
-    for (reason, said) in [
+    for (reason, expected) in [
         ("ended by the doctor", "your clinic ended the connection"),
         ("ended by the patient; the gateway could not be notified", "you paused them"),
     ] {
         screen.apply_event(&AgentEvent::Disconnected { reason: reason.into(), stays_out: true }, NOW);
-        assert_shows(&words(&mut screen, (60, 15), NOW), &[said, "Press r to get them again"]);
+        assert_shows(&words(&mut screen, (60, 15), NOW), &[expected, "Press r to get them again"]);
     }
 }
 
@@ -431,7 +437,7 @@ fn code_prompt_explains_how_to_get_a_code() {
     let mut screen = screen();
     screen.apply_event(&AgentEvent::CodeWanted { why: None }, NOW);
     assert_shows(&words(&mut screen, SIZE, NOW), &["Type the code", "Ask your clinic for one."]);
-    for (refusal, said) in [
+    for (refusal, expected) in [
         (Refusal::CodeWrong { tries_left: 1 }, "1 try is left"),
         (Refusal::CodeUnknown, "if it is the same, ask for a new one."),
         (Refusal::PairedElsewhere { since: NOW.wall, last_seen: None }, "ask your clinic for a new code"),
@@ -439,7 +445,7 @@ fn code_prompt_explains_how_to_get_a_code() {
         let reason = refuse(&mut screen, refusal);
         screen.apply_event(&AgentEvent::CodeWanted { why: Some(reason) }, NOW);
         let shown = words(&mut screen, SIZE, NOW);
-        assert_shows(&shown, &[said]);
+        assert_shows(&shown, &[expected]);
         assert!(!shown.contains("gateway"), "{shown}");
     }
 }
@@ -474,8 +480,8 @@ fn hostile_text_renders_safely_at_any_size() {
     for screen in &mut screens {
         for width in [0, 1, 2, 10, 59, 60, 61, 120] {
             for height in [0, 1, 2, 5, 14, 15, 16, 40] {
-                let said = render_text(screen, (width, height), NOW);
-                assert!(!said.contains('\u{1b}') && !said.contains('\u{7}'));
+                let rendered = render_text(screen, (width, height), NOW);
+                assert!(!rendered.contains('\u{1b}') && !rendered.contains('\u{7}'));
             }
         }
     }
@@ -502,7 +508,7 @@ fn call_status_is_shown_large_and_failure_rings_until_key() {
     let lost = HelpCallStatus::NotReached { phone: "030 1234".into() };
     let unanswered = HelpCallStatus::Unanswered { phone: "030 1234".into() };
     let coming = HelpCallStatus::Coming { by: "Ann".into() };
-    let said = [
+    let cases = [
         (HelpCallStatus::Sent, "Calling for help", "CALLING YOUR CLINIC"),
         (lost, "Call", "YOUR CLINIC WAS NOT REACHED. Call 030 1234."),
         (HelpCallStatus::Heard, "Help requested", "HELP REQUESTED."),
@@ -513,14 +519,14 @@ fn call_status_is_shown_large_and_failure_rings_until_key() {
             "Ann has your call, and will come or telephone you. If you cannot wait, call",
         ),
     ];
-    for (second, (call, letters, words)) in (1..).zip(said) {
+    for (second, (call, letters, words)) in (1..).zip(cases) {
         let now = later(second * 1_000);
         screen.apply_event(&AgentEvent::Help(call.clone()), now);
         for size in [SIZE, (120, 40)] {
-            let said = render_text(&mut screen, size, now);
-            assert!(said.contains(&large(letters, size)), "{call:?}\n{said}");
+            let rendered = render_text(&mut screen, size, now);
+            assert!(rendered.contains(&large(letters, size)), "{call:?}\n{rendered}");
             assert_shows(
-                &said.split_whitespace().collect::<Vec<_>>().join(" "),
+                &rendered.split_whitespace().collect::<Vec<_>>().join(" "),
                 &[words, "x no help needed"],
             );
         }

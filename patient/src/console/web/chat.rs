@@ -34,7 +34,7 @@ struct UploadHeader {
 }
 
 pub(super) fn conversation_state(screen: &Screen, now: Now) -> Value {
-    let told = |letter: &ChatMessage| {
+    let to_json = |letter: &ChatMessage| {
         let file = letter.file.as_ref().map(|file| {
             json!({
                 "said": describe_attachment(file), "name": file.attachment.file_name(), "is_here": is_here(file),
@@ -50,8 +50,8 @@ pub(super) fn conversation_state(screen: &Screen, now: Now) -> Value {
     };
     let talk = &screen.talk;
     json!({
-        "letters": talk.letters.iter().rev().map(told).collect::<Vec<_>>(), "older": talk.older,
-        "waiting": crate::console::chat::unread_notice(screen).map(|(said, _)| said),
+        "letters": talk.letters.iter().rev().map(to_json).collect::<Vec<_>>(), "older": talk.older,
+        "waiting": crate::console::chat::unread_notice(screen).map(|(text, _)| text),
         "can_write": screen.can_write(), "deafness": talk.unsupported_notice(), "answers": talk.answers, "refused": talk.refused,
         "is_file_refused": talk.file_refused == Some(talk.answers),
     })

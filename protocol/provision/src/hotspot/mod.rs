@@ -109,7 +109,7 @@ impl Hotspot {
         radio: Option<PathBuf>,
         granted: Option<NetworkCredentials>,
         clock: Clock,
-        tell: impl Fn(&View) + Send + Sync + 'static,
+        on_change: impl Fn(&View) + Send + Sync + 'static,
     ) -> Self {
         let (orders, taken) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
         let (shown, view) = watch::channel(View { simulated: radio.is_none(), ..View::default() });
@@ -120,7 +120,7 @@ impl Hotspot {
             granted,
             clock,
             shown,
-            tell: Box::new(tell),
+            on_change: Box::new(on_change),
         };
         match radio {
             Some(program) => tokio::spawn(setup.run(RadioProgram(program), taken)),

@@ -150,14 +150,15 @@ impl SetupSession {
     }
 
     fn respond(&mut self, head: &Parts, form: &[u8], from: IpAddr, outcome: &OnceLock<Outcome>) -> Response {
-        let said = |name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let header_value =
+            |name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         // Redirect other hosts and paths to the setup page. This handles captive-portal checks and prevents DNS
         // rebinding.
-        if said(header::HOST) != self.host || head.uri.path() != "/" {
+        if header_value(header::HOST) != self.host || head.uri.path() != "/" {
             return Redirect::to(&self.origin()).into_response();
         }
         let form = (head.method == Method::POST).then_some(form);
-        if form.is_some() && said(header::ORIGIN) != self.origin() {
+        if form.is_some() && header_value(header::ORIGIN) != self.origin() {
             return self.refusal(
                 StatusCode::FORBIDDEN,
                 "This form was sent from another origin. Use the device's own setup page.",
@@ -170,7 +171,7 @@ impl SetupSession {
             return self.authenticate(form, from, outcome);
         }
         let has_cookie =
-            said(header::COOKIE).split("; ").any(|cookie| constant_time_eq(cookie, &self.cookie));
+            header_value(header::COOKIE).split("; ").any(|cookie| constant_time_eq(cookie, &self.cookie));
         if *self.station.get_or_insert(from) != from || self.simulated && !has_cookie {
             return self.refusal(
                 StatusCode::CONFLICT,
@@ -273,8 +274,8 @@ fn field(form: &[u8], name: &str) -> Zeroizing<String> {
     found.map(|(_, value)| value.into_owned()).unwrap_or_default().into()
 }
 
-fn constant_time_eq(said: &str, secret: &str) -> bool {
-    verify_slices_are_equal(said.as_bytes(), secret.as_bytes()).is_ok()
+fn constant_time_eq(given: &str, secret: &str) -> bool {
+    verify_slices_are_equal(given.as_bytes(), secret.as_bytes()).is_ok()
 }
 
 fn network(name: &str, passphrase: Zeroizing<String>) -> Result<NetworkCredentials, &'static str> {

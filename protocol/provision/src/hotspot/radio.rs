@@ -47,8 +47,8 @@ pub(super) struct ListenAddress {
 }
 
 impl ListenAddress {
-    fn parse(said: &str) -> Option<Self> {
-        let (interface, address) = said.lines().next()?.trim().split_once(' ')?;
+    fn parse(output: &str) -> Option<Self> {
+        let (interface, address) = output.lines().next()?.trim().split_once(' ')?;
         let address = address.parse().ok().filter(|address: &SocketAddrV4| !address.ip().is_unspecified())?;
         Some(Self { interface: Some(interface.into()), address })
     }
@@ -95,11 +95,11 @@ impl Radio for Simulated {
 pub(super) struct RadioProgram(pub(super) PathBuf);
 
 impl RadioProgram {
-    async fn run(&self, verb: &str, input: &str, output: Stdio) -> Result<Child, String> {
-        let failed = |why: String| format!("The radio failed: {} {verb}: {why}.", self.0.display());
+    async fn run(&self, subcommand: &str, input: &str, output: Stdio) -> Result<Child, String> {
+        let failed = |why: String| format!("The radio failed: {} {subcommand}: {why}.", self.0.display());
         let ran = async {
             let mut command = Command::new(&self.0);
-            command.arg(verb).stdin(Stdio::piped()).stdout(output).stderr(Stdio::null());
+            command.arg(subcommand).stdin(Stdio::piped()).stdout(output).stderr(Stdio::null());
             let mut child = command.kill_on_drop(true).spawn()?;
             if let Some(mut stdin) = child.stdin.take() {
                 // Ignore write errors: if the program exits early, its exit status gives the reason.
@@ -109,7 +109,7 @@ impl RadioProgram {
         };
         let ran = timeout(PROGRAM_TIMEOUT, ran).await.map_err(|_| failed("no answer in a minute".into()))?;
         let (status, child) = ran.map_err(|why| failed(why.to_string()))?;
-        match (verb, status.code()) {
+        match (subcommand, status.code()) {
             (_, Some(0)) => Ok(child),
             ("join", Some(10)) => Err(NOT_FOUND.into()),
             ("join", Some(11)) => Err(REFUSED.into()),
@@ -122,12 +122,12 @@ impl Radio for RadioProgram {
     const GUARDS: bool = true;
 
     async fn open(&self, hotspot: &NetworkCredentials) -> Result<ListenAddress, String> {
-        let mut said = Vec::with_capacity(128);
+        let mut received = Vec::with_capacity(128);
         if let Some(mut output) = self.run("open", &hostapd(hotspot), Stdio::piped()).await?.stdout.take() {
             // Read once instead of to end of file, because a daemon started by the program may keep the pipe open.
-            timeout(PROGRAM_TIMEOUT, output.read_buf(&mut said)).await.ok();
+            timeout(PROGRAM_TIMEOUT, output.read_buf(&mut received)).await.ok();
         }
-        ListenAddress::parse(&String::from_utf8_lossy(&said)).ok_or_else(|| {
+        ListenAddress::parse(&String::from_utf8_lossy(&received)).ok_or_else(|| {
             format!(
                 "The radio failed: {} open must print a line such as: wlan0 192.168.4.1:80",
                 self.0.display()

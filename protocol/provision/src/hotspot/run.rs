@@ -23,7 +23,7 @@ pub(super) struct Setup {
     /// While the radio is connected, publishes the credentials last received through pairing.
     pub(super) on_network: watch::Sender<Option<NetworkCredentials>>,
     pub(super) shown: watch::Sender<View>,
-    pub(super) tell: Box<dyn Fn(&View) + Send + Sync>,
+    pub(super) on_change: Box<dyn Fn(&View) + Send + Sync>,
 }
 
 /// The network that the radio last tried to join, and whether it succeeded.
@@ -151,7 +151,7 @@ impl Setup {
         let network = network.map(|network| network.ssid().to_owned());
         let view = View { state, network, url, error, simulated: self.shown.borrow().simulated };
         if self.shown.send_replace(view.clone()) != view {
-            (self.tell)(&view);
+            (self.on_change)(&view);
         }
     }
 }

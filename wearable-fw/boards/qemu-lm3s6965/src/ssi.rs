@@ -41,9 +41,9 @@ impl Ssi {
     /// Runs `talk` with chip select active.
     pub(crate) fn selected<T>(&mut self, talk: impl FnOnce(&mut Self) -> T) -> T {
         select(true);
-        let said = talk(self);
+        let result = talk(self);
         select(false);
-        said
+        result
     }
 
     /// Sends one byte and returns the byte received.

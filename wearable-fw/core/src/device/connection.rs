@@ -427,8 +427,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.transmit(now);
     }
 
-    pub(super) fn sync_clock(&mut self, said: UnixMillis, now: Monotonic) {
-        if let Err(refused) = self.clock.learn(said, now) {
+    pub(super) fn sync_clock(&mut self, gateway_time: UnixMillis, now: Monotonic) {
+        if let Err(refused) = self.clock.learn(gateway_time, now) {
             return self.refuse(&refused.to_string());
         }
         if let Some(floor) = self.clock.floor_to_keep(now) {

@@ -107,9 +107,9 @@ mod tests {
     fn clock_refusal_reports_times_difference_and_tolerance() {
         let gateway = UnixMillis(1_800_000_090_000);
         let refusal = |gateway| Refusal::Clock { client: UnixMillis(7), gateway, tolerance_ms: 30_000 };
-        let said = refusal_message(&refusal(gateway), Some(UnixMillis(1_800_000_000_000)));
+        let message = refusal_message(&refusal(gateway), Some(UnixMillis(1_800_000_000_000)));
         for part in ["by 90 s", "30 s are allowed", "2027-01-15 08:00:00 UTC", "2027-01-15 08:01:30 UTC"] {
-            assert!(said.contains(part), "{part} in {said}");
+            assert!(message.contains(part), "{part} in {message}");
         }
         let forged = refusal_message(&refusal(UnixMillis(u64::MAX)), None);
         assert!(forged.contains("an impossible time") && forged.contains("has no time"), "{forged}");

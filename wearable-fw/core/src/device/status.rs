@@ -19,13 +19,13 @@ pub(super) struct Status {
     signal_dbm: Option<i8>,
     sessions: u32,
     /// The last status sent to the gateway in this session.
-    told: Option<DeviceStatus>,
+    last_sent: Option<DeviceStatus>,
 }
 
 impl Status {
     pub(super) fn begin_session(&mut self) {
         self.sessions = self.sessions.saturating_add(1);
-        self.told = None;
+        self.last_sent = None;
     }
 }
 
@@ -64,7 +64,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     pub(super) fn send_status(&mut self, now: Monotonic) {
         let status = self.status();
         self.send_message(&FromClient::Status(&status), now);
-        self.status.told = Some(status);
+        self.status.last_sent = Some(status);
     }
 
     /// Sends the status if it changed, unless the outbox is congested. The count of queued samples changes constantly,
@@ -75,8 +75,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             return;
         }
         let status = self.status();
-        let told = self.status.told.as_ref();
-        if told.is_none_or(|told| *told != DeviceStatus { waiting: told.waiting, ..status }) {
+        let previous = self.status.last_sent.as_ref();
+        if previous.is_none_or(|previous| *previous != DeviceStatus { waiting: previous.waiting, ..status }) {
             self.send_status(now);
         }
     }

@@ -45,7 +45,7 @@ pub(super) struct Updates {
     updater: Option<Updater>,
     /// The gateway's identifier for the image being downloaded.
     image: Option<u32>,
-    told_at: u32,
+    reported_at: u32,
     last: Option<FirmwareStatus>,
     /// The deadline for confirming the firmware on trial.
     trial_ends: Option<Monotonic>,
@@ -62,7 +62,7 @@ impl Updates {
                 Updater::open(flash, layout.clone(), trust.clone(), *running)
             })
             .transpose()?;
-        let mut updates = Self { updater, image: None, told_at: 0, last: None, trial_ends: None };
+        let mut updates = Self { updater, image: None, reported_at: 0, last: None, trial_ends: None };
         if let Some(updater) = &updates.updater {
             let status = |state, version| {
                 Some(FirmwareStatus { state, version, received: 0, length: 0, refusal: None })
@@ -121,7 +121,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         match wanted {
             Ok(offset) => {
                 self.updates.image = Some(offer.image);
-                self.updates.told_at = offset;
+                self.updates.reported_at = offset;
                 self.report_progress(offset, now);
                 self.fetch(offset, now);
             }
@@ -149,8 +149,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         }
         match updater.write(&mut self.flash, chunk.offset, &chunk.bytes) {
             Ok(offset) => {
-                if offset.saturating_sub(self.updates.told_at) >= PROGRESS_INTERVAL_BYTES {
-                    self.updates.told_at = offset;
+                if offset.saturating_sub(self.updates.reported_at) >= PROGRESS_INTERVAL_BYTES {
+                    self.updates.reported_at = offset;
                     self.report_progress(offset, now);
                 }
                 self.fetch(offset, now);

@@ -78,7 +78,7 @@ impl Chip {
         match self.state {
             State::On { has_brought: true, .. } => Ok(()),
             State::On { .. } => Err(SensorError::Starting),
-            State::Off(trouble) => Err(trouble),
+            State::Off(error) => Err(error),
         }
     }
 

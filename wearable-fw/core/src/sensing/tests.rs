@@ -62,8 +62,8 @@ impl I2c for Bus {
             operations.iter_mut().for_each(|operation| sleeper.answer(operation));
             return Ok(());
         }
-        let nobody = i2c::ErrorKind::NoAcknowledge(i2c::NoAcknowledgeSource::Address);
-        let chip = self.thermometer.as_mut().filter(|_| address == 0x49).ok_or(nobody)?;
+        let nack = i2c::ErrorKind::NoAcknowledge(i2c::NoAcknowledgeSource::Address);
+        let chip = self.thermometer.as_mut().filter(|_| address == 0x49).ok_or(nack)?;
         assert_eq!(operations.len(), 1, "a repeated start, which the emulated controller does not have");
         match &mut operations[0] {
             i2c::Operation::Write([pointer, settings @ ..]) => {

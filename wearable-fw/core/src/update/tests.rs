@@ -427,6 +427,6 @@ fn factory_install_rejects_unbootable_images() {
     assert_eq!(install(&image_by(&maker(1), HARDWARE, 1, &body(1, 6 * PAGE))), Err(Refusal::TOO_LARGE));
     assert!(vec![0_u8; 5 * PAGE].len() < MAX_BODY as usize);
     assert_eq!(install(&image(1)), Ok(1));
-    let said = format!("{:?}", boot_once(&mut flash));
-    assert!(said.contains("test-board version 1"), "{said}");
+    let text = format!("{:?}", boot_once(&mut flash));
+    assert!(text.contains("test-board version 1"), "{text}");
 }

@@ -125,8 +125,8 @@ fn long_outage_thins_oldest_samples_and_reports_loss() {
     assert_eq!(world.stored_at(0).len() as u64, waiting);
     let heard = world.received_by(0);
     assert!(heard.is_sorted() && *heard.last().unwrap() == taken);
-    let told = world.gateways[0].statuses.last().unwrap().lost;
-    assert_eq!(told, lost, "the gateway knows of the gap");
+    let reported_count = world.gateways[0].statuses.last().unwrap().lost;
+    assert_eq!(reported_count, lost, "the gateway knows of the gap");
 }
 
 #[test]
@@ -367,11 +367,11 @@ fn status_is_sent_after_login_and_on_change() {
     let statuses = |world: &World| world.gateways[0].statuses.len();
     world.sample_for(5);
     assert_eq!(statuses(&world), 1, "samples do not trigger a status report");
-    for (percent, told) in [(80, 2), (80, 2), (79, 3)] {
+    for (percent, expected) in [(80, 2), (80, 2), (79, 3)] {
         let now = world.now();
         world.device().set_battery(Some(Battery { percent, charging: Some(false) }), now);
         world.run(Duration::from_secs(1));
-        assert_eq!(statuses(&world), told);
+        assert_eq!(statuses(&world), expected);
     }
     let now = world.now();
     world.device().set_link_quality(Some(-71), now);

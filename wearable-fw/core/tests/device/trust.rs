@@ -112,10 +112,10 @@ fn repeated_displacement_reports_clone_and_backs_off() {
     let comes_back = |world: &mut World| {
         let left = world.time;
         world.displace();
-        let is_told =
+        let is_reported =
             world.device().refusal().is_some_and(|why| why.contains("another device with the same keys"));
         assert!(world.run_until(Duration::from_secs(3_600), World::is_online));
-        (is_told, (world.time - left + 30_000) / 60_000)
+        (is_reported, (world.time - left + 30_000) / 60_000)
     };
     // Each pair is (clone reported, minutes until reconnect). The first displacement causes no delay, because it may
     // be the device's own late session.
@@ -130,8 +130,8 @@ fn busy_refusal_after_displacement_reports_clone() {
     world.displace();
     assert_eq!(world.device().refusal(), None);
     world.stranger = Some(error_frame(&Refusal::Busy));
-    let is_told = |world: &World| has_refusal(world, "another device with the same keys is on");
-    assert!(world.run_until(SETTLE_TIME, is_told) && world.device().refusal().is_some());
+    let is_reported = |world: &World| has_refusal(world, "another device with the same keys is on");
+    assert!(world.run_until(SETTLE_TIME, is_reported) && world.device().refusal().is_some());
     world.stranger = None;
     assert!(world.run_until(REFUSED_WAIT, World::is_online) && world.device().refusal().is_none());
 }
@@ -186,15 +186,15 @@ fn error_frame(refusal: &Refusal) -> Vec<u8> {
 
 #[test]
 fn device_survives_garbage_and_partial_frames() {
-    for (seed, said) in (40..).zip([&[0xff; 300][..], &[0; 3], b"HTTP/1.1 400 Bad Request\r\n\r\n", &[]]) {
+    for (seed, bytes) in (40..).zip([&[0xff; 300][..], &[0; 3], b"HTTP/1.1 400 Bad Request\r\n\r\n", &[]]) {
         let mut world = World::bound(seed);
         world.set_network(false);
-        world.stranger = Some(said.to_vec());
+        world.stranger = Some(bytes.to_vec());
         world.set_network(true);
         world.sample_for(40);
         assert!(!world.is_online());
         world.stranger = None;
-        assert!(world.run_until(REFUSED_WAIT, World::is_online), "{said:?}");
+        assert!(world.run_until(REFUSED_WAIT, World::is_online), "{bytes:?}");
     }
 }
 

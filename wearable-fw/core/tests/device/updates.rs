@@ -150,8 +150,8 @@ fn image_that_cannot_reach_gateway_is_rolled_back() {
     world.set_network(true);
     assert!(world.run_until(SETTLE_TIME, World::is_online));
     world.run(Duration::from_secs(1));
-    let told = world.gateways[0].statuses.last().unwrap().update.unwrap();
-    assert_eq!((told.state, told.version), (UpdateState::ROLLED_BACK, 2));
+    let status = world.gateways[0].statuses.last().unwrap().update.unwrap();
+    assert_eq!((status.state, status.version), (UpdateState::ROLLED_BACK, 2));
     offer(&mut world, &new);
     assert_eq!(last_status(&world), (UpdateState::REFUSED, 2, Some(Refusal::ROLLED_BACK)));
 }

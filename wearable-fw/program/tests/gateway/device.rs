@@ -219,13 +219,13 @@ async fn forged_login_replies_cause_no_exit_or_data_loss() {
     let refused_wait = Duration::from_millis(1);
     let mut device =
         agent::start(DeviceConfig { samples: Some(499), refused_wait, ..home.config(&ward) }).unwrap();
-    let mut said = vec![];
-    while said.len() < 5 {
-        said.push(event(&mut device, refused).await);
+    let mut output = vec![];
+    while output.len() < 5 {
+        output.push(event(&mut device, refused).await);
     }
     let parts =
         [WRONG_GATEWAY_MESSAGE, "not paired", WRONG_GATEWAY_MESSAGE, "1970-01-01 00:00:00 UTC", "version"];
-    assert!(said.iter().zip(parts).all(|(said, part)| said.contains(part)), "{said:?}");
+    assert!(output.iter().zip(parts).all(|(line, part)| line.contains(part)), "{output:?}");
     event(&mut device, resumed).await;
     assert_eq!(ended(device).await.unwrap(), StopReason::Delivered);
 
@@ -246,8 +246,11 @@ async fn forged_clock_error_does_not_affect_timestamps() {
         memory.forged.push_back(Forged::Refusal(clock_fault()));
         memory.script.push_back(BatchResponse::Cut);
     }
-    let said = event(&mut device, refused).await;
-    assert!(said.contains("1970-01-01 00:00:00 UTC") && said.contains("30 s are allowed"), "{said}");
+    let journal_event = event(&mut device, refused).await;
+    assert!(
+        journal_event.contains("1970-01-01 00:00:00 UTC") && journal_event.contains("30 s are allowed"),
+        "{journal_event}"
+    );
     let taken = device.state.wait_for(|state| state.waiting >= 256).await.unwrap().taken;
     device.order(SimCommand::Retry).await;
     assert!(!event(&mut device, resumed).await, "the ticket was consumed by the forged connection");

@@ -72,8 +72,8 @@ async fn unpaired_headless_device_exits_78_with_advice() {
     let home = tempfile::tempdir().unwrap();
     let output = output(wearable(home.path(), "--headless")).await;
     assert_eq!(output.status.code(), Some(78));
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.contains("not paired yet") && said.contains("--pair CODE"), "{said}");
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.contains("not paired yet") && stderr.contains("--pair CODE"), "{stderr}");
     assert!(home.path().join("wearable-W001/device-id").exists());
 }
 
@@ -87,8 +87,8 @@ async fn invalid_arguments_and_unknown_names_exit_64() {
     std::fs::create_dir(home.path().join("wearable-W001")).unwrap();
     let output = output(wearable(home.path(), "--name W01 --headless")).await;
     assert_eq!(output.status.code(), Some(64));
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.contains("W001") && said.contains("--create"), "{said}");
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.contains("W001") && stderr.contains("--create"), "{stderr}");
 }
 
 #[tokio::test]

@@ -104,7 +104,7 @@ pub fn install_first(dir: &DataDir, maker: VerifyingKey, image: &[u8]) -> io::Re
 pub(super) struct Board {
     dir: DataDir,
     made: BoardSettings,
-    trouble: FaultInjector,
+    faults: FaultInjector,
 }
 
 /// The fixed settings of a simulated board.
@@ -121,7 +121,7 @@ impl Board {
     pub(super) fn open(dir: DataDir, made: BoardSettings) -> Result<Self, DeviceError> {
         Identity::open(&dir)?;
         let flash = FileFlash::open(&dir.path().join(FLASH), made.size.capacity(), made.size.durable)?;
-        Ok(Self { dir, made, trouble: flash.trouble() })
+        Ok(Self { dir, made, faults: flash.trouble() })
     }
 
     /// Saves the gateway's address.
@@ -141,20 +141,20 @@ impl Board {
 
     /// Returns the flash fault injector.
     pub(super) const fn fault_injector(&self) -> &FaultInjector {
-        &self.trouble
+        &self.faults
     }
 
     /// Flips the given flash bit, or a random bit in the sample region.
     pub(super) fn flip(&self, bit: Option<u32>) -> io::Result<()> {
         let samples = self.made.size.layout().samples;
         let by_chance = || samples.start * 8 + system_rng().next_u32() % ((samples.end - samples.start) * 8);
-        self.trouble.flip(bit.unwrap_or_else(by_chance))
+        self.faults.flip(bit.unwrap_or_else(by_chance))
     }
 
     /// Boots the device from flash, with no state carried over in RAM.
     pub(super) fn boot(&self, switch: Switch, now: Monotonic) -> Result<(Wearable, BootReport), DeviceError> {
         let Identity { device, storage_key } = Identity::open(&self.dir)?;
-        let mut flash = FileFlash::power_on(&self.trouble, self.made.size.durable)
+        let mut flash = FileFlash::power_on(&self.faults, self.made.size.durable)
             .with_second(self.dir.path().join(STRIPS), STRIP_PAGES * PAGE)?;
         let (update, version) = self.start_image(&mut flash)?.unzip();
         let setup = Setup {

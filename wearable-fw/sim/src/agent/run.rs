@@ -517,5 +517,5 @@ fn send_reply(done: ReplySender, outcome: Result<(), String>) {
 /// Formats an error followed by its causes.
 fn error_chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |error| error.source());
-    causes.fold(error.to_string(), |said, cause| format!("{said}: {cause}"))
+    causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
 }

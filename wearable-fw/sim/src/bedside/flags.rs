@@ -127,7 +127,7 @@ impl BedsideFlags {
         speed: Speed,
         samples: Option<u64>,
     ) -> Result<Config, ExitError> {
-        let usage = |said: &str| ExitError::new(Exit::Usage, said);
+        let usage = |message: &str| ExitError::new(Exit::Usage, message);
         let interval =
             speed.interval().ok_or_else(|| usage("with --protocol ascon, --speed must be 0.1 to 1000"))?;
         let (count, ill) = (self.patients.unwrap_or(1), self.deteriorate.unwrap_or(0));

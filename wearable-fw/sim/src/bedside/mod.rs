@@ -101,8 +101,8 @@ pub fn run<'a>(config: &'a Config, lines: &'a EventLines) -> LocalBoxed<'a, anyh
             }
         }
         let (sent, lost) = (devices.sent.get(), devices.taken.get() - devices.sent.get());
-        let said = format!("SIMULATED readings: {sent} confirmed by the broker, {lost} not");
-        devices.report(&json!({"event": "ended", "sent": sent, "lost": lost}), &said);
+        let message = format!("SIMULATED readings: {sent} confirmed by the broker, {lost} not");
+        devices.report(&json!({"event": "ended", "sent": sent, "lost": lost}), &message);
         Ok(())
     })
 }
@@ -124,8 +124,8 @@ impl<'a> Devices<'a> {
             (config.login.user.is_none() && config.login.certificate.is_none())
                 .then(|| "Without a login, a broker may confirm readings and throw them away.".into()),
         ];
-        let said = notes.into_iter().flatten().collect::<Vec<_>>().join(" ");
-        devices.report(&json!({"event": "started", "patients": count, "simulated": true}), &said);
+        let text = notes.into_iter().flatten().collect::<Vec<_>>().join(" ");
+        devices.report(&json!({"event": "started", "patients": count, "simulated": true}), &text);
         devices.report_keys(made);
         Ok(devices)
     }
@@ -138,16 +138,16 @@ impl<'a> Devices<'a> {
     fn report_keys(&self, made: usize) {
         let (keys, path) = (self.keys.borrow(), self.config.keys.display());
         let revoked = self.config.patients.iter().filter(|patient| keys.of(&patient.bed).is_none()).count();
-        let mut said = format!("Keys are read from {path}.");
+        let mut message = format!("Keys are read from {path}.");
         if revoked > 0 {
-            said += &format!(" Devices not sending because their key is revoked: {revoked}.");
+            message += &format!(" Devices not sending because their key is revoked: {revoked}.");
         }
         if made > 0 {
-            said += &format!(
+            message += &format!(
                 " New keys: {made}. A gateway that has no keys yet loads its `keys` file at start-up; otherwise run: gateway keys import {path}"
             );
         }
-        self.report(&json!({"event": "keys", "made": made, "revoked": revoked}), &said);
+        self.report(&json!({"event": "keys", "made": made, "revoked": revoked}), &message);
     }
 
     fn finish(&self) {
@@ -167,10 +167,10 @@ impl<'a> Devices<'a> {
             let (time, mut backlog) = (self.clock.now().wall, self.backlog.borrow_mut());
             let spare = backlog.len().saturating_sub((BACKLOG - 1) * patients.len());
             if spare > 0 && !was_full {
-                let said = format!(
+                let message = format!(
                     "The backlog is full ({BACKLOG} readings per patient); the oldest readings are now being dropped."
                 );
-                self.report(&json!({"event": "backlog_full"}), &said);
+                self.report(&json!({"event": "backlog_full"}), &message);
             }
             was_full = spare > 0 || was_full && !backlog.is_empty();
             backlog.drain(..spare);
@@ -186,32 +186,32 @@ impl<'a> Devices<'a> {
     async fn send_loop(&self) -> Result<(), ExitError> {
         let (login, broker) = (&self.config.login, &self.config.login.broker);
         let id = format!("bedside{:016x}", system_rng().next_u64());
-        let (mut unconfirmed, mut was_in, mut told) = (Unconfirmed::new(), false, String::new());
+        let (mut unconfirmed, mut was_in, mut last_error) = (Unconfirmed::new(), false, String::new());
         loop {
-            let trouble = match Box::pin(Link::open(login, &id, None)).await {
+            let error = match Box::pin(Link::open(login, &id, None)).await {
                 Ok(link) => {
                     was_in = true;
-                    told.clear();
+                    last_error.clear();
                     self.report(
                         &json!({"event": "mqtt", "connected": true}),
                         &format!("{broker}: connected"),
                     );
-                    let Err(trouble) = self.send(link, &mut unconfirmed).await else { return Ok(()) };
-                    trouble
+                    let Err(error) = self.send(link, &mut unconfirmed).await else { return Ok(()) };
+                    error
                 }
-                Err(
-                    trouble @ (BrokerError::Unreachable(_) | BrokerError::Silent | BrokerError::NoWelcome),
-                ) => trouble,
-                Err(trouble) if was_in => trouble,
-                Err(trouble) => {
-                    return Err(ExitError::new(Exit::Configuration, format!("{broker}: {trouble}")));
+                Err(error @ (BrokerError::Unreachable(_) | BrokerError::Silent | BrokerError::NoWelcome)) => {
+                    error
+                }
+                Err(error) if was_in => error,
+                Err(error) => {
+                    return Err(ExitError::new(Exit::Configuration, format!("{broker}: {error}")));
                 }
             };
-            let trouble = trouble.to_string();
-            if trouble != told {
-                let event = json!({"event": "mqtt", "connected": false, "trouble": trouble});
-                self.report(&event, &format!("Queueing readings until {broker} is available: {trouble}"));
-                told = trouble;
+            let error = error.to_string();
+            if error != last_error {
+                let event = json!({"event": "mqtt", "connected": false, "trouble": error});
+                self.report(&event, &format!("Queueing readings until {broker} is available: {error}"));
+                last_error = error;
             }
             sleep(RECONNECT_DELAY).await;
         }
@@ -245,9 +245,9 @@ impl<'a> Devices<'a> {
             Ok(false) => {}
             Ok(true) => self.report_keys(0),
             Err(why) => {
-                let said =
+                let message =
                     format!("Keeping the current keys; cannot reload {}: {why}", self.config.keys.display());
-                self.report(&json!({"event": "keys_unread", "trouble": why.to_string()}), &said);
+                self.report(&json!({"event": "keys_unread", "trouble": why.to_string()}), &message);
             }
         }
         let (keys, mut backlog) = (self.keys.borrow(), self.backlog.borrow_mut());

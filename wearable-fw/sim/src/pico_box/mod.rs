@@ -131,8 +131,8 @@ pub fn start(config: Config) -> anyhow::Result<Running> {
     let slide = config.flags.slide.unwrap_or(if has_server { Slide::Working } else { Slide::Configuration });
     let sensors = Sensors::new().context("cannot load the bundled ECG")?;
     let first = State { name: name.clone(), slide, doing: String::new(), advice: None, sensors, url: None };
-    let ((shown, state), (told, lines)) = (watch::channel(first), broadcast::channel(QUEUE_CAPACITY));
-    let pico = Arc::new(PicoBox { config, folder, state: shown, lines: told.clone() });
+    let ((shown, state), (sender, lines)) = (watch::channel(first), broadcast::channel(QUEUE_CAPACITY));
+    let pico = Arc::new(PicoBox { config, folder, state: shown, lines: sender.clone() });
     pico.emit(
         json!({"event": "started", "name": name.as_str(), "protocol": "pico", "new": pico.folder.is_new(), "simulated": true}),
         &format!("SIMULATED Pico box {name}. Not a medical device."),
@@ -141,7 +141,7 @@ pub fn start(config: Config) -> anyhow::Result<Running> {
     let mode = pico.mode(slide, pico.config.gateway.as_deref())?;
     let socket = ControlSocket::bind(pico.folder.path())?;
     let (orders, taken) = mpsc::channel(QUEUE_CAPACITY);
-    let counter = RequestHandler::new(orders.downgrade(), state.clone(), told);
+    let counter = RequestHandler::new(orders.downgrade(), state.clone(), sender);
     let task = tokio::spawn(async move {
         tokio::select! {
             ended = Box::pin(pico.run(mode, &key, taken)) => ended,

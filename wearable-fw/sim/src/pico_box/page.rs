@@ -120,9 +120,10 @@ impl SetupSession {
     }
 
     fn respond(&self, head: &Parts, form: &[u8], served: &OnceLock<Served>) -> Response {
-        let said = |name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let header_value =
+            |name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         // Redirect other host names to prevent DNS rebinding.
-        if said(header::HOST) != self.host {
+        if header_value(header::HOST) != self.host {
             return Redirect::to(&format!("http://{}", self.host)).into_response();
         }
         let mut stage = self.stage.lock().unwrap_or_else(PoisonError::into_inner);
@@ -132,7 +133,7 @@ impl SetupSession {
             _ if *stage == Stage::Saved => {
                 return self.refuse(StatusCode::GONE, "The configuration has already been saved.");
             }
-            _ if *stage == Stage::Taken && !said(header::COOKIE).split("; ").any(is_its) => {
+            _ if *stage == Stage::Taken && !header_value(header::COOKIE).split("; ").any(is_its) => {
                 return self.refuse(StatusCode::CONFLICT, TAKEN);
             }
             ("GET", "/") => {

@@ -121,12 +121,12 @@ impl Recording {
         let [least, most] = [*kind.rates().start(), *kind.rates().end()].map(f64::from);
         let (taken_hz, seconds) = (rate_hz.round().min(most), values.len() as f64 / rate_hz);
         if taken_hz < least {
-            let said = format!("has {rate_hz:.1} samples a second; this signal needs at least {least}");
-            return Err(Fault::Header(said));
+            let message = format!("has {rate_hz:.1} samples a second; this signal needs at least {least}");
+            return Err(Fault::Header(message));
         }
         if seconds < MIN_SECONDS as f64 {
-            let said = format!("is {seconds:.1} s long; looped playback needs at least {MIN_SECONDS} s");
-            return Err(Fault::Header(said));
+            let message = format!("is {seconds:.1} s long; looped playback needs at least {MIN_SECONDS} s");
+            return Err(Fault::Header(message));
         }
         // Round a rate that is within 0.1 % of an integer, which is less than a recorder's clock error.
         let rate_hz =

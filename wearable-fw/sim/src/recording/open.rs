@@ -42,8 +42,8 @@ impl Recording {
                 return Self::parse(&bytes);
             }
             let text = text(&bytes).map_err(|error| {
-                let said = "is not a Vitalward recording, WFDB record (.hea) or table";
-                Fault::Header(format!("{said}: {error}"))
+                let message = "is not a Vitalward recording, WFDB record (.hea) or table";
+                Fault::Header(format!("{message}: {error}"))
             })?;
             of_table(&text, title(path), hints)
         });

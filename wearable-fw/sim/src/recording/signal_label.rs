@@ -17,21 +17,21 @@ const VOLTS: [(&str, f64); 5] = [("uv", 1.0), ("µv", 1.0), ("μv", 1.0), ("mv",
 /// A signal's label, split into lower-case words for matching.
 #[derive(Clone, Debug)]
 pub(super) struct SignalLabel {
-    said: String,
+    label: String,
     words: Vec<String>,
 }
 
 impl SignalLabel {
-    pub(super) fn new(said: &[&str]) -> Self {
-        let said = said.join(" ").trim().to_owned();
-        let lower = said.to_lowercase();
+    pub(super) fn new(parts: &[&str]) -> Self {
+        let label = parts.join(" ").trim().to_owned();
+        let lower = label.to_lowercase();
         let words = lower.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
-        Self { words: words.map(str::to_owned).collect(), said }
+        Self { words: words.map(str::to_owned).collect(), label }
     }
 
     /// Combines this label with another description of the same signal.
     pub(super) fn and(&self, other: &Self) -> Self {
-        Self::new(&[&self.said, &other.said])
+        Self::new(&[&self.label, &other.label])
     }
 
     fn is(&self, any: &[&str]) -> bool {
@@ -53,9 +53,9 @@ impl SignalLabel {
             // Invert raw light intensity, because more blood absorbs more light.
             Kind::Ppg => Ok(if self.is(LIGHT) { -1.0 } else { 1.0 }),
             Kind::Ecg => self.microvolts().ok_or_else(|| {
-                let said =
+                let message =
                     "does not specify the unit of its ECG. Add it after the signal's name: \"ecg mV\" or \"ecg uV\"";
-                Fault::Header(format!("{said} (for a file with one signal, you can pass this to --recording-signal)"))
+                Fault::Header(format!("{message} (for a file with one signal, you can pass this to --recording-signal)"))
             }),
         }
     }
@@ -77,7 +77,7 @@ impl SignalLabel {
 
     /// Extracts a sample rate from text such as `256 Hz` or `fs_hz=64.1`.
     pub(super) fn rate_hz(&self) -> Option<f64> {
-        let lower = self.said.to_lowercase();
+        let lower = self.label.to_lowercase();
         let (before, after) = lower.split_once("hz")?;
         let is_other = |c: char| !(c.is_ascii_digit() || c == '.');
         let [before, after] = [
@@ -97,11 +97,11 @@ pub(super) fn choose(signals: &[&SignalLabel], wanted: Option<&str>) -> Result<(
     let found = known.clone().find(|(_, signal, _)| its_words(signal));
     let found = found.or_else(|| known.clone().find(|(.., kind)| Some(*kind) == its_kind));
     found.map(|(at, _, kind)| (at, kind)).ok_or_else(|| {
-        let names = signals.iter().map(|signal| format!("{:?}", signal.said)).collect::<Vec<_>>().join(", ");
+        let names = signals.iter().map(|signal| format!("{:?}", signal.label)).collect::<Vec<_>>().join(", ");
         Fault::Header(match (signals.len(), wanted.words.is_empty()) {
             (1, _) => "does not specify its signal type: add --recording-signal ppg (or \"ecg mV\")".into(),
             (_, true) => format!("has no signal labelled as an ECG or a pulse wave (ppg); it has {names}"),
-            (_, false) => format!("has no ECG or pulse wave named {:?}; it has {names}", wanted.said),
+            (_, false) => format!("has no ECG or pulse wave named {:?}; it has {names}", wanted.label),
         })
     })
 }

@@ -126,11 +126,11 @@ mod tests {
 
     #[test]
     fn invalid_input_gives_an_error_message() {
-        for (text, said) in
+        for (text, expected) in
             [("99\n", "no option 99"), ("?", "? is not an option"), (":fly\n", "not a valid command")]
         {
-            let InputAction::Wrong(told) = type_in(text) else { panic!("{text}") };
-            assert!(told.contains(said), "{told}");
+            let InputAction::Wrong(message) = type_in(text) else { panic!("{text}") };
+            assert!(message.contains(expected), "{message}");
         }
         assert_eq!(type_in("\n"), InputAction::Nothing);
         assert_eq!(type_in(&format!(":{}\u{1b}\n", "x".repeat(200))), InputAction::Nothing);

@@ -115,7 +115,7 @@ pub(super) fn step(number: usize) -> Option<SimCommand> {
 fn option(letter: char, state: &DeviceState) -> Option<(&'static str, SimCommand)> {
     let contact = state.contact;
     let choose = |now: bool, if_so: &'static str, if_not: &'static str| if now { if_so } else { if_not };
-    let board = |trouble| SimCommand::Board(trouble);
+    let board = |fault| SimCommand::Board(fault);
     Some(match letter {
         'h' => (
             choose(contact.beats, "heart stops", "heart beats"),

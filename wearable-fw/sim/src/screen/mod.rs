@@ -137,9 +137,9 @@ pub async fn show(mut device: Device, form: OutputMode) -> anyhow::Result<Result
             () = signals.next(), if !stopping => stopping = true,
         }
         if stopping {
-            let said = format!("stopping; {} unsent samples remain stored", screen.state.waiting);
-            is_news |= said != message;
-            message = said;
+            let text = format!("stopping; {} unsent samples remain stored", screen.state.waiting);
+            is_news |= text != message;
+            message = text;
             device.order(SimCommand::Stop).await;
         }
     }
@@ -149,14 +149,14 @@ pub async fn show(mut device: Device, form: OutputMode) -> anyhow::Result<Result
 async fn send_command(device: &Device, act: SimCommand) -> String {
     let holds = matches!(act, SimCommand::Person(UserInput::Press(_)));
     let (done, outcome) = oneshot::channel();
-    let said = act.to_string();
+    let text = act.to_string();
     if holds || device.orders.send(CommandRequest { act: act.clone(), done: Some(done) }).await.is_err() {
         device.order(act).await;
-        return said;
+        return text;
     }
     match outcome.await {
         Ok(Err(why)) => why,
-        Ok(Ok(())) | Err(_) => said,
+        Ok(Ok(())) | Err(_) => text,
     }
 }
 

@@ -130,7 +130,7 @@ impl Frontend {
     /// Waits for user input and returns the resulting action. Cancel-safe.
     async fn next_action(&mut self, state: &watch::Receiver<State>) -> io::Result<InputAction> {
         let now = || state.borrow().clone();
-        let tell =
+        let print_lines =
             |lines: Vec<String>| lines.iter().try_for_each(|line| print(line)).map(|()| InputAction::Nothing);
         match self {
             Self::Picture { page, keys, typed, message } => {
@@ -140,8 +140,8 @@ impl Frontend {
             }
             Self::Plain(lines, _) => match lines.next().await.as_deref() {
                 None | Some("quit") => Ok(InputAction::Act(SimCommand::Stop)),
-                Some("") => tell([head(&now()), numbers(&now())].concat()),
-                Some("?" | "help") => tell(options(&now())),
+                Some("") => print_lines([head(&now()), numbers(&now())].concat()),
+                Some("?" | "help") => print_lines(options(&now())),
                 Some(line) => Ok(parse_line(line, &now())),
             },
             Self::Json(_) => pending().await,

@@ -58,8 +58,8 @@ impl Plain {
             }
         }
         let notice: Vec<String> = screen.notice().iter().map(unpadded).collect();
-        let said = self.notice.replace(notice.clone()).unwrap_or_default();
-        notice.iter().filter(|line| !said.contains(line)).try_for_each(|line| self.teller.say(now, line))
+        let previous = self.notice.replace(notice.clone()).unwrap_or_default();
+        notice.iter().filter(|line| !previous.contains(line)).try_for_each(|line| self.teller.say(now, line))
     }
 
     /// Interprets an input line as a menu number, a shortcut letter or a command.

@@ -17,7 +17,7 @@ const MIN_SPAN: i32 = 1_000;
 pub(super) fn trace(microvolts: &[i32], colour: Color) -> impl Widget {
     let low = microvolts.iter().copied().min().unwrap_or_default();
     let high = microvolts.iter().copied().max().unwrap_or_default().max(low.saturating_add(MIN_SPAN));
-    let said = format!(
+    let text = format!(
         "ECG, the last {} samples, {:.1} to {:.1} mV ",
         microvolts.len(),
         f64::from(low) / 1000.0,
@@ -33,7 +33,7 @@ pub(super) fn trace(microvolts: &[i32], colour: Color) -> impl Widget {
         })
         .collect();
     Canvas::default()
-        .block(Block::new().title(Line::styled(said, Style::new().fg(colour))))
+        .block(Block::new().title(Line::styled(text, Style::new().fg(colour))))
         .marker(Marker::Braille)
         .x_bounds([0.0, strokes.len() as f64])
         .y_bounds([f64::from(low), f64::from(high)])

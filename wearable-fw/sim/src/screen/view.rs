@@ -164,34 +164,35 @@ impl Screen {
     /// Lists the active network and sensor faults for the status line.
     fn active_faults(&self) -> String {
         let condition = self.state.condition;
-        let mut said = String::new();
+        let mut text = String::new();
         if !condition.plugged {
-            said += "  NETWORK OFF";
+            text += "  NETWORK OFF";
         }
         if condition.delay > Duration::ZERO {
-            said += &format!("  DELAY {}", Readable(condition.delay));
+            text += &format!("  DELAY {}", Readable(condition.delay));
         }
         if condition.wrong_gateway {
-            said += "  FAKE GATEWAY";
+            text += "  FAKE GATEWAY";
         }
         for sensor in self.state.faults.mute() {
-            said += &format!("  {} NACKS", sensor.word());
+            text += &format!("  {} NACKS", sensor.word());
         }
         if self.state.faults.stuck {
-            said += "  BUS STUCK";
+            text += "  BUS STUCK";
         }
         if self.state.faults.late {
-            said += "  READS LATE";
+            text += "  READS LATE";
         }
-        said
+        text
     }
 
     /// Returns the notices to show: pairing code, refusal, pairing hint and disconnection reason.
     pub(super) fn notice(&self) -> Vec<Line<'static>> {
         let state = &self.state;
         let code = state.code.map(|code| {
-            let said = format!("The clinic types, for patient ID: gateway pair ID --wearable --code {code}");
-            Line::styled(said, self.style(Color::Cyan))
+            let message =
+                format!("The clinic types, for patient ID: gateway pair ID --wearable --code {code}");
+            Line::styled(message, self.style(Color::Cyan))
         });
         let refusal = state.refusal.clone().map(|refusal| Line::styled(refusal, self.style(Color::Red)));
         let is_idle =

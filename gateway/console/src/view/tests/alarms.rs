@@ -74,8 +74,8 @@ fn accepted_alarm_shows_its_owner_without_highlight() {
     let silent = gateway_model::view::AlarmList { silent_ms: Some(114_000), ..list };
     ward.apply_event(WardEvent::Alarms(silent), START);
     assert_eq!(grounds(&mut ward), [false, false]);
-    let said = ["Accepted by Ann: room 3, Name 3: NO HEARTBEAT for 7 min", "silent 1:54"];
-    assert_shows(&drawn(&mut ward, (80, 24), START), &said);
+    let expected = ["Accepted by Ann: room 3, Name 3: NO HEARTBEAT for 7 min", "silent 1:54"];
+    assert_shows(&drawn(&mut ward, (80, 24), START), &expected);
     assert_shows(&drawn(&mut ward, (80, 24), START), &["!!! Name 3", "NO HEARTBEAT 7 min (accepted by Ann)"]);
     assert_shows(&drawn(&mut ward, (80, 24), START), &["1 ALARM"]);
 }

@@ -91,14 +91,14 @@ fn events_distinguish_a_device_from_a_patient_with_its_id() {
         "session": WORN.to_string(), "resumed": false, "post_quantum": false, "source": "mqtts://127.0.0.1:8883",
     }));
     let names = names::Names::of(&[named(id, "Name A", "")]);
-    for (happening, said) in [
+    for (event, expected) in [
         (given, "Name A was assigned \"h_p\" by a test"),
         (dropped, "2 messages from \"h_p\" were dropped, each because the message is not encrypted"),
         (came.unwrap(), "Name A's device is sending through the broker"),
     ] {
         assert_eq!(
-            names.in_sentence(&happening.sentence(ToString::to_string).1, |id| names.get(id).into()),
-            said
+            names.in_sentence(&event.sentence(ToString::to_string).1, |id| names.get(id).into()),
+            expected
         );
     }
 }

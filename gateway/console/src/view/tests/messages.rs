@@ -55,8 +55,8 @@ fn unread_emergency_stays_visible_after_newer_messages() {
     for size in [(80, 24), (120, 40), (200, 60)] {
         assert_shows(&drawn(&mut beds, size, START), &["FIRE on floor 2", "unread: Name 2"]);
     }
-    let everybody: Vec<String> = beds.patients.iter().map(|bed| bed.id.clone()).collect();
-    beds.messages = vec![report(12, &everybody.iter().map(String::as_str).collect::<Vec<_>>())];
+    let all_patients: Vec<String> = beds.patients.iter().map(|bed| bed.id.clone()).collect();
+    beds.messages = vec![report(12, &all_patients.iter().map(String::as_str).collect::<Vec<_>>())];
     beds.status.as_mut().unwrap().backup = Some(BackupView::default());
     assert_shows(&drawn(&mut beds, (80, 24), START), &["NO BACKUP", "unread: Name 1 (", "… l: all"]);
 }
@@ -98,6 +98,6 @@ fn receipts_name_the_patients_who_have_read() {
     let mut beds = beds(2);
     beds.messages = vec![AlertReport { read: vec!["P001".into()], ..report(2, &["P002"]) }];
     keys(&mut beds, "l\n");
-    let said = format!("Read by: {}", beds.names.get("P001"));
-    assert_shows(&drawn(&mut beds, (80, 24), START), &["Not read by:", &said]);
+    let text = format!("Read by: {}", beds.names.get("P001"));
+    assert_shows(&drawn(&mut beds, (80, 24), START), &["Not read by:", &text]);
 }

@@ -120,8 +120,8 @@ impl Board {
     /// Waits for the next update progress line and returns the bytes received.
     #[track_caller]
     fn received(&self, version: u32) -> u32 {
-        let told = self.wait_for_line(&format!("update: receiving, version {version}, "));
-        told.split(' ').next().unwrap().parse().unwrap()
+        let output = self.wait_for_line(&format!("update: receiving, version {version}, "));
+        output.split(' ').next().unwrap().parse().unwrap()
     }
 
     /// Waits until the board resets itself.

@@ -148,9 +148,9 @@ impl Clinic {
             let who = Target::Wearable(bed);
             // The wearable may exit before it replies, so check its own exit status instead of the command's.
             self.home.run("wearable", &["ctl", "--name", &who.to_string(), "finish"]);
-            let said = self.clients.remove(&who).unwrap().end();
-            said.lines.iter().for_each(|line| self.record_event(who, line));
-            said.assert_exit(0, &[]);
+            let output = self.clients.remove(&who).unwrap().end();
+            output.lines.iter().for_each(|line| self.record_event(who, line));
+            output.assert_exit(0, &[]);
             self.record.samples[bed] = self.stored(bed);
         }
         self.record.journal = self.ask(&["follow", "--reader", "campaign", "--after", "0", "--once"]);
@@ -243,10 +243,10 @@ impl Clinic {
         let gateway =
             (who == Target::Gateway && self.ward.running().is_some()).then(|| self.ward.take_gateway());
         let Some(program) = gateway.or_else(|| self.clients.remove(&who)) else { return };
-        let said = program.kill();
-        said.lines.iter().for_each(|line| self.record_event(who, line));
-        said.err.lines().for_each(|line| self.write_log(&format!("{who} (standard error)"), line));
-        assert_eq!(said.code, None, "{who} exited unexpectedly: {}", said.err);
+        let output = program.kill();
+        output.lines.iter().for_each(|line| self.record_event(who, line));
+        output.err.lines().for_each(|line| self.write_log(&format!("{who} (standard error)"), line));
+        assert_eq!(output.code, None, "{who} exited unexpectedly: {}", output.err);
         match who {
             Target::Gateway => self.account.record_gateway_kill(),
             Target::Patient(bed) => self.account.patients[bed].record_kill(),
@@ -306,12 +306,12 @@ impl Clinic {
     fn ask(&self, arguments: &[&str]) -> Vec<Value> {
         let begun = self.time.now().mono;
         loop {
-            let said = self.ward.cli(arguments);
-            if !said.err.contains("is running but does not answer")
+            let output = self.ward.cli(arguments);
+            if !output.err.contains("is running but does not answer")
                 || self.time.now().mono.since(begun) > RECOVERY_TIMEOUT
             {
-                said.assert_exit(0, &[]);
-                return said.lines;
+                output.assert_exit(0, &[]);
+                return output.lines;
             }
         }
     }
@@ -328,11 +328,11 @@ impl Clinic {
     fn raise(&mut self, when: &str) -> String {
         let text = format!("Emergency {when} cycle {}", self.cycle);
         // The 7-day expiry exceeds the largest injected clock step.
-        let verb = self
+        let process = self
             .home
             .start("gateway", &["alert", &text, "--yes", "--json", "--wait", "0ms", "--expires", "7d"]);
         self.account.emergencies.insert(text.clone(), Emergency::raised(self.cycle));
-        self.raising.push((text.clone(), verb, AlertOutcome::Failed));
+        self.raising.push((text.clone(), process, AlertOutcome::Failed));
         text
     }
 
@@ -378,25 +378,25 @@ impl Clinic {
     }
 
     fn collect_alert_outcomes(&mut self) {
-        for (text, verb, answer) in std::mem::take(&mut self.raising) {
-            if let Some(lines) = verb.drain(Duration::ZERO) {
-                let said = |report: &Value| {
+        for (text, process, answer) in std::mem::take(&mut self.raising) {
+            if let Some(lines) = process.drain(Duration::ZERO) {
+                let outcome_of = |report: &Value| {
                     if report["recorded"] == true {
                         AlertOutcome::Recorded
                     } else {
                         AlertOutcome::NotRecorded
                     }
                 };
-                self.raising.push((text, verb, lines.first().map_or(answer, said)));
+                self.raising.push((text, process, lines.first().map_or(answer, outcome_of)));
                 continue;
             }
-            let said = verb.end();
-            self.write_log("campaign", &format!("{text}: {answer:?} {}", said.err.trim()));
+            let output = process.end();
+            self.write_log("campaign", &format!("{text}: {answer:?} {}", output.err.trim()));
             // An alert may fail only because the gateway is unavailable (status 69).
             assert!(
-                answer != AlertOutcome::Failed || said.code == Some(69),
+                answer != AlertOutcome::Failed || output.code == Some(69),
                 "{text} is refused: {}",
-                said.err
+                output.err
             );
             self.account.emergencies.get_mut(&text).unwrap().answer = answer;
         }

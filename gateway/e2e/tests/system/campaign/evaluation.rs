@@ -81,11 +81,11 @@ impl Finding {
 pub(crate) fn find_discrepancies(account: &ExpectedHistory, record: &GatewayRecord) -> Vec<Finding> {
     let restored =
         record.journal.iter().filter(|row| row["event"] == "restored" && row["reaches"].is_string());
-    let are_restorations_told = restored.count() >= account.restorations;
+    let are_restores_reported = restored.count() >= account.restorations;
     let mut findings = Vec::new();
     for bed in 0..BEDS {
-        samples(account, record, bed, are_restorations_told, &mut findings);
-        alerts(account, bed, are_restorations_told, &mut findings);
+        samples(account, record, bed, are_restores_reported, &mut findings);
+        alerts(account, bed, are_restores_reported, &mut findings);
     }
     findings
 }
@@ -94,7 +94,7 @@ fn samples(
     account: &ExpectedHistory,
     record: &GatewayRecord,
     bed: usize,
-    are_restorations_told: bool,
+    are_restores_reported: bool,
     all: &mut Vec<Finding>,
 ) {
     let wearable = &account.wearables[bed];
@@ -110,7 +110,7 @@ fn samples(
         let cycle = sample.map_or(0, |sample| sample.cycle);
         match at {
             _ if !seen.insert((seq, values)) => find(Count::SamplesDoubled, cycle, *seq),
-            None if wearable.unsaid.iter().any(|numbers| numbers.contains(seq)) => {}
+            None if wearable.unreported.iter().any(|numbers| numbers.contains(seq)) => {}
             None => find(Count::SamplesAltered, cycle, *seq),
             Some(at) => {
                 // A rolled-back wearable may resend a sample that the restored gateway lacks, so it arrives out of
@@ -137,18 +137,19 @@ fn samples(
             .filter(move |row| row["event"] == event)
     };
     // A kill can lose the event line of a journal row that was already committed.
-    let has_unsaid_row = rows("renumbered").count() > record.renumbered[bed].len();
+    let has_unreported_row = rows("renumbered").count() > record.renumbered[bed].len();
     for (_, sample) in wearable.samples.iter().enumerate().filter(|(at, _)| !stored.contains(at)) {
         let Sample { seq, cycle, undone, .. } = *sample;
         let is_gap =
             rows("gap").any(|gap| (gap["first"].as_u64()..=gap["last"].as_u64()).contains(&Some(seq)));
-        let is_renumbered = has_unsaid_row || record.renumbered[bed].iter().any(|said| Some(*said) >= undone);
-        let (count, is_told) = if sample.is_after_backup {
+        let is_renumbered =
+            has_unreported_row || record.renumbered[bed].iter().any(|sequence| Some(*sequence) >= undone);
+        let (count, is_reported) = if sample.is_after_backup {
             // If the wearable was rolled back too, two samples share a number, so losing one leaves no gap.
             let mut undone = wearable.samples.iter().filter(|other| other.undone.is_some());
             (
                 Some(Count::SamplesAfterBackup),
-                are_restorations_told && (is_gap || undone.any(|other| other.seq == seq)),
+                are_restores_reported && (is_gap || undone.any(|other| other.seq == seq)),
             )
         } else if sample.is_wiped && (is_gap || is_renumbered) {
             (Some(Count::SamplesOnReplacedFlash), true)
@@ -165,12 +166,12 @@ fn samples(
         };
         count
             .into_iter()
-            .chain((!is_told).then_some(Count::SamplesUntold))
+            .chain((!is_reported).then_some(Count::SamplesUntold))
             .for_each(|count| find(count, cycle, seq));
     }
 }
 
-fn alerts(account: &ExpectedHistory, bed: usize, are_restorations_told: bool, all: &mut Vec<Finding>) {
+fn alerts(account: &ExpectedHistory, bed: usize, are_restores_reported: bool, all: &mut Vec<Finding>) {
     for (text, emergency) in &account.emergencies {
         let mut find = |count, cycle| {
             all.push(Finding { count, cycle, what: format!("{text:?} at {}", Target::Patient(bed)) });
@@ -186,7 +187,7 @@ fn alerts(account: &ExpectedHistory, bed: usize, are_restorations_told: bool, al
             }
             None if !account.was_sent(text) => {}
             None if emergency.is_unrecorded() => find(Count::AlertsUnrecorded, emergency.cycle),
-            None if emergency.is_after_backup && are_restorations_told => {
+            None if emergency.is_after_backup && are_restores_reported => {
                 find(Count::AlertsAfterBackup, emergency.cycle);
             }
             None => find(Count::AlertsNeverShown, emergency.cycle),

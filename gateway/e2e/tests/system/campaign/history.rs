@@ -45,7 +45,7 @@ pub(crate) struct Wearable {
     /// The last known sequence number: now, and when the data directory was copied.
     last: (u64, u64),
     /// Sequence numbers that the wearable may have used just before a kill, without printing an event.
-    pub(crate) unsaid: Vec<RangeInclusive<u64>>,
+    pub(crate) unreported: Vec<RangeInclusive<u64>>,
     /// Samples that the wearable reported dropping: cycle, sequence numbers and count.
     pub(crate) given_up: Vec<(u32, RangeInclusive<u64>, u64)>,
 }
@@ -89,7 +89,7 @@ impl Wearable {
     }
 
     pub(crate) fn record_kill(&mut self) {
-        self.unsaid.push(self.last.0 + 1..=self.last.0 + MAX_UNREPORTED);
+        self.unreported.push(self.last.0 + 1..=self.last.0 + MAX_UNREPORTED);
         for at in &self.waiting {
             let sample = &mut self.samples[*at];
             sample.may_be_acknowledged = true;
@@ -128,17 +128,19 @@ pub(crate) struct Patient {
 
 impl Patient {
     pub(crate) fn record_event(&mut self, cycle: u32, line: &Value) {
-        let said = |field: &str| line[field].as_str().unwrap_or_default();
-        match said("event") {
+        let text_field = |field: &str| line[field].as_str().unwrap_or_default();
+        match text_field("event") {
             "alert" | "unread" => {
-                let is_forgotten = self.known.insert(said("text").into());
-                let shown = self.shown.entry(said("text").into()).or_default();
+                let is_forgotten = self.known.insert(text_field("text").into());
+                let shown = self.shown.entry(text_field("text").into()).or_default();
                 if shown.is_empty() || line["repeated"] == false {
                     shown.push((cycle, is_forgotten));
-                    self.unstored.iter_mut().for_each(|unstored| unstored.extend([said("text").into()]));
+                    self.unstored
+                        .iter_mut()
+                        .for_each(|unstored| unstored.extend([text_field("text").into()]));
                 }
             }
-            "refused" if said("reason").contains("cannot store anything") => {
+            "refused" if text_field("reason").contains("cannot store anything") => {
                 self.unstored.get_or_insert_default();
             }
             "stores_again" => self.unstored = None,

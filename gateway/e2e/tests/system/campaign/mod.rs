@@ -75,7 +75,7 @@ impl Campaign {
     /// stuck.
     pub(crate) fn run(
         &self,
-        told: impl Fn(&Report, Option<&(ExpectedHistory, GatewayRecord)>) + Sync,
+        on_report: impl Fn(&Report, Option<&(ExpectedHistory, GatewayRecord)>) + Sync,
     ) -> Report {
         let length = (self.cycles.end - self.cycles.start).div_ceil(self.jobs).min(ROUND);
         let rounds = Mutex::new(self.cycles.clone().step_by(length as usize));
@@ -91,7 +91,7 @@ impl Campaign {
                 let mut report = report.lock().unwrap();
                 report.seconds = clock.now().mono.since(begun).as_secs();
                 report.add(&round);
-                told(&report, round.ended.as_ref().ok());
+                on_report(&report, round.ended.as_ref().ok());
             }
         };
         std::thread::scope(|scope| (0..self.jobs).for_each(|_| drop(scope.spawn(job))));

@@ -53,11 +53,11 @@ impl Prometheus {
         let mut command = spot.command("sh", &["-c", line]);
         command.current_dir(spot.path());
         let process = Program::start(command, None);
-        let said = |start| {
-            process.wait_for(start, |line| line["msg"].as_str().is_some_and(|said| said.starts_with(start)))
+        let wait_for_log = |start| {
+            process.wait_for(start, |line| line["msg"].as_str().is_some_and(|text| text.starts_with(start)))
         };
-        let address = said("Listening on")["address"].as_str().unwrap().into();
-        said("Server is ready");
+        let address = wait_for_log("Listening on")["address"].as_str().unwrap().into();
+        wait_for_log("Server is ready");
         Self { _process: process, address }
     }
 
@@ -115,13 +115,13 @@ fn promtool_accepts_configuration_and_rule_tests() {
     if !is_installed() {
         return;
     }
-    for [verb, what, file] in [
+    for [command, what, file] in [
         ["check", "config", "prometheus.yml"],
         ["check", "rules", "alert.rules.yml"],
         ["test", "rules", "alert.rules.test.yml"],
     ] {
         TestHost::new()
-            .run("promtool", &[verb, what, &format!("{DEPLOY}/prometheus/{file}")])
+            .run("promtool", &[command, what, &format!("{DEPLOY}/prometheus/{file}")])
             .assert_exit(0, &[]);
     }
     let tests = shipped("prometheus/alert.rules.test.yml");
@@ -139,11 +139,11 @@ fn promtool_flags_only_the_established_hospital_metric_names() {
     hospital.publish_and_expect_dropped("auth_failed", Device::new(1).sealed(&vitals(1)));
     hospital.publish_and_expect_stored("patient_1", device.sealed(&vitals(25)));
     let check = hospital.ward.spot.command("promtool", &["check", "metrics"]);
-    let said = Program::start(check, Some(&Page::of(&hospital.ward).0)).end();
+    let output = Program::start(check, Some(&Page::of(&hospital.ward).0)).end();
     let units = ["decryption", "end_to_end", "mqtt_receive", "processing"]
         .map(|name| format!("{name}_latency_ms metric names should not contain abbreviated units\n"));
     assert_eq!(
-        said.err,
+        output.err,
         units.concat()
             + "wbc_count non-histogram and non-summary metrics should not have \"_count\" suffix\n"
     );

@@ -110,8 +110,8 @@ fn returning_primary_learns_that_it_is_superseded() {
     let off = TestHost::new();
     let [from, to] = [ward.folder(), off.path().join("gateway-D001")].map(|path| path.display().to_string());
     off.run("cp", &["-a", &from, &to]).assert_exit(0, &[]);
-    let said = second.spot.run("gateway", &["take-over"]);
-    assert!(said.code == Some(0) && said.text().contains("It has everything up to 20"), "{said:?}");
+    let output = second.spot.run("gateway", &["take-over"]);
+    assert!(output.code == Some(0) && output.text().contains("It has everything up to 20"), "{output:?}");
 
     // The primary resumes with samples queued in its socket, and no client knows of the failover yet.
     ward.gateway().signal("CONT");

@@ -18,9 +18,9 @@ const HEART_STOPS: &str = "format = \"vitalward-scenario 1\"\ntitle = \"The hear
 /// Runs a gateway command with `--json` on a machine and returns its output.
 #[track_caller]
 fn ask(spot: &TestHost, arguments: &[&str]) -> Value {
-    let said = spot.run("gateway", &[arguments, &["--json"]].concat());
-    assert_eq!(said.code, Some(0), "{arguments:?}: {said:?}");
-    said.json().clone()
+    let output = spot.run("gateway", &[arguments, &["--json"]].concat());
+    assert_eq!(output.code, Some(0), "{arguments:?}: {output:?}");
+    output.json().clone()
 }
 
 fn step(step: &str) -> Value {
@@ -164,13 +164,13 @@ fn replica_follows_only_its_paired_primary_until_removed() {
     second.spot.run("gateway", &["take-over"]).assert_exit(1, &["no complete copy yet"]);
     ward.cli(&["second", "follow", "--no-start"]).assert_exit(69, &["first: gateway stop"]);
     let [address, code] = second.address_and_code();
-    for (tried, said) in [
+    for (tried, expected) in [
         ("ABC-DEF-GH2", "2 tries are left"),
         ("ABC-DEF-GH3", "1 try is left"),
         ("ABC-DEF-GH4", "is wrong; for a new one"),
         (&code, "no valid pairing code"),
     ] {
-        stranger.cli(&["second", "add", &address, tried]).assert_exit(1, &[said]);
+        stranger.cli(&["second", "add", &address, tried]).assert_exit(1, &[expected]);
     }
     ward.cli(&["second", "add", &ward.patients, &code]).assert_exit(1, &["was not added"]);
 
@@ -184,8 +184,11 @@ fn replica_follows_only_its_paired_primary_until_removed() {
 
     // Even with a valid code, another gateway cannot overwrite the replica's data.
     let [_, code] = second.address_and_code();
-    let said = stranger.cli(&["second", "add", &address, &code]);
-    assert!(said.code == Some(3) && said.text().contains("it has data that this gateway lacks"), "{said:?}");
+    let output = stranger.cli(&["second", "add", &address, &code]);
+    assert!(
+        output.code == Some(3) && output.text().contains("it has data that this gateway lacks"),
+        "{output:?}"
+    );
     ward.gateway().wait(&step("behind"));
     second.add_to(&ward.spot, ward.gateway());
 

@@ -25,16 +25,16 @@ impl<'a> Https<'a> {
         if !token.is_empty() {
             curl.args(["-H", &format!("Authorization: Bearer {token}")]);
         }
-        let said = curl.args(more).arg(self.url.clone() + path).output().expect("curl is installed");
-        let said = String::from_utf8(said.stdout).unwrap();
-        let (body, status) = said.rsplit_once('\n').unwrap();
+        let output = curl.args(more).arg(self.url.clone() + path).output().expect("curl is installed");
+        let stdout = String::from_utf8(output.stdout).unwrap();
+        let (body, status) = stdout.rsplit_once('\n').unwrap();
         (status.parse().unwrap(), body.to_owned())
     }
 
     pub(crate) fn post(&self, path: &str, token: &str, body: &Value) -> (u16, Value) {
-        let (status, said) =
+        let (status, response) =
             self.curl(path, token, &["-H", "content-type: application/json", "-d", &body.to_string()]);
-        (status, serde_json::from_str(&said).unwrap_or_else(|_| said.into()))
+        (status, serde_json::from_str(&response).unwrap_or_else(|_| response.into()))
     }
 }
 

@@ -197,20 +197,20 @@ impl Program {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() || log.closed {
                 let why = if log.closed { "the program exited" } else { "timed out" };
-                let said = Self::everything(&log);
+                let output = Self::everything(&log);
                 drop(log);
-                panic!("{}\nfailed while waiting for {what} ({why}). Output:\n{said}", self.name);
+                panic!("{}\nfailed while waiting for {what} ({why}). Output:\n{output}", self.name);
             }
             log = self.log.1.wait_timeout(log, left).unwrap().0;
         }
     }
 
     fn everything(log: &Log) -> String {
-        let mut said = String::new();
+        let mut output = String::new();
         for (line, taken) in &log.lines {
-            writeln!(said, "{} {line}", if *taken { '+' } else { ' ' }).unwrap();
+            writeln!(output, "{} {line}", if *taken { '+' } else { ' ' }).unwrap();
         }
-        said + "standard error:\n" + &log.stderr
+        output + "standard error:\n" + &log.stderr
     }
 
     /// Waits for a line that includes the fields of `wanted`. Lines matched by earlier waits are skipped.
@@ -275,9 +275,9 @@ impl Program {
         let log = Arc::clone(&self.log);
         let (guard, waited) =
             log.1.wait_timeout_while(log.0.lock().unwrap(), WAIT_TIMEOUT, |log| !log.closed).unwrap();
-        let said = Self::everything(&guard);
+        let output = Self::everything(&guard);
         drop(guard);
-        assert!(!waited.timed_out(), "{}\ndid not exit. Output:\n{said}", self.name);
+        assert!(!waited.timed_out(), "{}\ndid not exit. Output:\n{output}", self.name);
         let code = self.child.wait().unwrap().code();
         for reader in self.readers.drain(..) {
             reader.join().unwrap();
@@ -328,9 +328,9 @@ impl Drop for Program {
         self.child.kill().ok();
         self.child.wait().ok();
         if std::thread::panicking() && std::env::var_os("STORY_LOGS").is_some() {
-            let said =
+            let output =
                 Self::everything(&self.log.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner));
-            std::io::stderr().write_all(format!("=== {}\n{said}\n", self.name).as_bytes()).ok();
+            std::io::stderr().write_all(format!("=== {}\n{output}\n", self.name).as_bytes()).ok();
         }
     }
 }

@@ -54,11 +54,11 @@ impl Region {
 
     #[track_caller]
     pub(crate) fn status(&self) -> Value {
-        let said = self
+        let output = self
             .spot
             .run("central", &["status", "--json", "--config", self.stage.settings().to_str().unwrap()]);
-        said.assert_exit(0, &[]);
-        said.json().clone()
+        output.assert_exit(0, &[]);
+        output.json().clone()
     }
 
     #[track_caller]
@@ -140,9 +140,9 @@ impl Clinic {
         let wearable = self.ward.wearable("W2", &["--speed", "0", "--samples", "300", "--tell-samples"]);
         wearable.wait(&json!({"event": "acknowledged"}));
         happens();
-        let said = wearable.end();
-        said.assert_exit(0, &[]);
-        self.note(&said.lines);
+        let output = wearable.end();
+        output.assert_exit(0, &[]);
+        self.note(&output.lines);
     }
 
     /// Restarts P001's wearable, to skip its reconnection backoff after a gateway restart.

@@ -69,9 +69,9 @@ impl BrokerSetup {
     /// Runs a command line and asserts that it succeeds.
     #[track_caller]
     pub(crate) fn run_ok(&self, line: &str) -> ProgramOutput {
-        let said = self.run(line);
-        said.assert_exit(0, &[]);
-        said
+        let output = self.run(line);
+        output.assert_exit(0, &[]);
+        output
     }
 
     /// Starts mosquitto from an unrelated working directory, which its configuration must not depend on.
@@ -114,10 +114,10 @@ impl BrokerSetup {
     }
 
     /// Provisions or rotates the key of `hospital_1_patient_1` and writes it to the key file.
-    pub(crate) fn key(&self, ward: &Ward, verb: &str) {
+    pub(crate) fn key(&self, ward: &Ward, command: &str) {
         ward.cli_json(&[
             "keys",
-            verb,
+            command,
             "hospital_1_patient_1",
             "--out",
             self.file("device_keys.json").to_str().unwrap(),

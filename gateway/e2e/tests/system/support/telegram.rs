@@ -119,9 +119,9 @@ impl State {
         }
         if let Some(seconds) = self.retry_after.take() {
             self.not_before.insert(chat, at + seconds * 1_000);
-            let (code, mut said) = error(429, "Too Many Requests");
-            said["parameters"] = json!({"retry_after": seconds});
-            return (code, said);
+            let (code, mut response) = error(429, "Too Many Requests");
+            response["parameters"] = json!({"retry_after": seconds});
+            return (code, response);
         }
         if self.blocked.contains(&chat) {
             return error(403, "Forbidden: bot was blocked by the user");

@@ -204,9 +204,9 @@ impl Ward {
     /// Runs a `gateway` command with `--json`, asserts that it succeeds and returns its output.
     #[track_caller]
     pub(crate) fn cli_json(&self, arguments: &[&str]) -> Value {
-        let said = self.cli(&[arguments, &["--json"]].concat());
-        assert_eq!(said.code, Some(0), "{arguments:?}: {said:?}");
-        said.json().clone()
+        let output = self.cli(&[arguments, &["--json"]].concat());
+        assert_eq!(output.code, Some(0), "{arguments:?}: {output:?}");
+        output.json().clone()
     }
 
     /// Runs `gateway pair` and returns the pairing code.
@@ -257,8 +257,8 @@ impl Ward {
     /// Runs `gateway alert` and returns its exit status and delivery report.
     #[track_caller]
     pub(crate) fn alert(&self, arguments: &[&str]) -> (i32, Value) {
-        let said = self.cli(&[&["alert"], arguments, &["--yes", "--json"]].concat());
-        (said.code.unwrap(), said.json().clone())
+        let output = self.cli(&[&["alert"], arguments, &["--yes", "--json"]].concat());
+        (output.code.unwrap(), output.json().clone())
     }
 }
 

@@ -35,13 +35,18 @@ fn with(how: &str) -> Value {
 }
 
 /// Returns all due notifications and confirms each as delivered.
-fn sent(told: &mut Notified, calls: &[StaffCall], reader: &Recipient, is_quiet: bool) -> Vec<Notification> {
-    told.update(calls, reader);
-    told.mark_undelivered(UndeliveredReason::Quiet, calls, reader, is_quiet);
+fn sent(
+    notified: &mut Notified,
+    calls: &[StaffCall],
+    reader: &Recipient,
+    is_quiet: bool,
+) -> Vec<Notification> {
+    notified.update(calls, reader);
+    notified.mark_undelivered(UndeliveredReason::Quiet, calls, reader, is_quiet);
     let next = || {
-        let due = told.next(calls, reader, is_quiet)?;
+        let due = notified.next(calls, reader, is_quiet)?;
         let note = due.note.clone();
-        told.confirm(due, 1);
+        notified.confirm(due, 1);
         Some(note)
     };
     std::iter::from_fn(next).collect()
@@ -49,31 +54,31 @@ fn sent(told: &mut Notified, calls: &[StaffCall], reader: &Recipient, is_quiet: 
 
 #[test]
 fn recovered_channel_gets_current_alarm_and_missed_count() {
-    let (mut told, ann) = (Notified::default(), ann(true));
+    let (mut notified, ann) = (Notified::default(), ann(true));
     for number in 1..=1_001 {
         let calls = [call(number, "high", &with("asked"))];
-        told.update(&calls, &ann);
-        assert_eq!(told.mark_undelivered(UndeliveredReason::Down, &calls, &ann, false), [number]);
+        notified.update(&calls, &ann);
+        assert_eq!(notified.mark_undelivered(UndeliveredReason::Down, &calls, &ann, false), [number]);
         assert!(
-            told.mark_undelivered(UndeliveredReason::Down, &calls, &ann, false).is_empty(),
+            notified.mark_undelivered(UndeliveredReason::Down, &calls, &ann, false).is_empty(),
             "the failure is recorded only once"
         );
     }
-    let kept = json_of(&told);
+    let kept = json_of(&notified);
     assert!(kept.len() < 300 && !kept.contains("J.M."), "{kept}");
-    let mut told: Notified = serde_json::from_str(&kept).unwrap();
+    let mut notified: Notified = serde_json::from_str(&kept).unwrap();
     let calls = [call(1_001, "high", &with("asked"))];
-    let [alarm, missed] = &sent(&mut told, &calls, &ann, false)[..] else { panic!() };
+    let [alarm, missed] = &sent(&mut notified, &calls, &ann, false)[..] else { panic!() };
     assert_eq!(alarm.title, "!!! room 12, J.M.: CALLS FOR HELP");
     assert!(missed.title.contains("1000 alarms"), "{missed:?}");
-    assert!(sent(&mut told, &calls, &ann, false).is_empty());
+    assert!(sent(&mut notified, &calls, &ann, false).is_empty());
 }
 
 #[test]
 fn phone_rings_at_each_escalation_stage() {
-    let (mut told, ann) = (Notified::default(), ann(true));
+    let (mut notified, ann) = (Notified::default(), ann(true));
     let mut rings = |call: StaffCall| {
-        sent(&mut told, &[call], &ann, false).iter().filter(|note| note.rings.is_some()).count()
+        sent(&mut notified, &[call], &ann, false).iter().filter(|note| note.rings.is_some()).count()
     };
     assert_eq!(rings(call(1, "high", &json!({"with": "asked", "who": "Bob"}))), 0);
     assert_eq!(
@@ -81,7 +86,7 @@ fn phone_rings_at_each_escalation_stage() {
         [1, 1, 1, 0]
     );
     assert_eq!(rings(StaffCall { asked_since: UnixMillis(2), ..call(1, "high", &with("asked")) }), 1);
-    assert_eq!(told.entries.len(), 1);
+    assert_eq!(notified.entries.len(), 1);
 }
 
 #[test]
@@ -98,23 +103,23 @@ fn quiet_hours_suppress_only_covered_medium_alarms() {
         ("medium", "unanswered", &["Bob"], true),
         ("medium", "asked", &["Bob"], true),
     ] {
-        let (mut told, ann) = (Notified::default(), ann(false));
+        let (mut notified, ann) = (Notified::default(), ann(false));
         let calls = [StaffCall {
             on_duty: on_duty.iter().map(ToString::to_string).collect(),
             ..call(1, priority, &with(how))
         }];
         assert_eq!(
-            sent(&mut told, &calls, &ann, true).len(),
+            sent(&mut notified, &calls, &ann, true).len(),
             usize::from(rings),
             "{priority} {how} {on_duty:?}"
         );
         assert_eq!(
-            sent(&mut told, &[], &ann, true).len(),
+            sent(&mut notified, &[], &ann, true).len(),
             usize::from(rings),
             "the notification that the alarm is resolved"
         );
         assert_eq!(
-            sent(&mut told, &[], &ann, false).len(),
+            sent(&mut notified, &[], &ann, false).len(),
             usize::from(!rings),
             "the missed count after quiet hours"
         );
@@ -123,7 +128,7 @@ fn quiet_hours_suppress_only_covered_medium_alarms() {
 
 #[test]
 fn recurring_alarm_rings_at_most_once_a_minute() {
-    let mut told = Notified::default();
+    let mut notified = Notified::default();
     for (second, priority, rings) in [
         (0, "high", 1),
         (9, "medium", 0),
@@ -135,7 +140,7 @@ fn recurring_alarm_rings_at_most_once_a_minute() {
     ] {
         let ann = Recipient { now: UnixMillis(second * 1_000), ..ann(false) };
         assert_eq!(
-            sent(&mut told, &[call(1, priority, &with("asked"))], &ann, false).len(),
+            sent(&mut notified, &[call(1, priority, &with("asked"))], &ann, false).len(),
             rings,
             "{second}"
         );
@@ -144,9 +149,9 @@ fn recurring_alarm_rings_at_most_once_a_minute() {
 
 #[test]
 fn phone_rings_when_escalation_returns_to_the_nurse() {
-    let (mut told, ann) = (Notified::default(), ann(false));
+    let (mut notified, ann) = (Notified::default(), ann(false));
     let rings = ["Ann", "Bob", "Ann"].map(|who| {
-        sent(&mut told, &[call(1, "high", &json!({"with": "asked", "who": who}))], &ann, false).len()
+        sent(&mut notified, &[call(1, "high", &json!({"with": "asked", "who": who}))], &ann, false).len()
     });
     assert_eq!(rings, [1, 0, 1]);
 }
@@ -154,45 +159,45 @@ fn phone_rings_when_escalation_returns_to_the_nurse() {
 #[test]
 fn outdated_notifications_are_superseded_or_closed() {
     for (kind, earlier) in [(ChannelKind::Mail, &[][..]), (ChannelKind::Ntfy, &["Earlier"])] {
-        let (mut told, ann) = (Notified::default(), Recipient { kind, ..ann(false) });
+        let (mut notified, ann) = (Notified::default(), Recipient { kind, ..ann(false) });
         let calls = ["asked", "everybody", "taken"].map(|how| vec![call(1, "high", &with(how))]);
         let notes = calls
             .iter()
             .chain([&Vec::new()])
-            .flat_map(|calls| sent(&mut told, calls, &ann, false))
+            .flat_map(|calls| sent(&mut notified, calls, &ann, false))
             .collect::<Vec<_>>();
         let heads = Vec::from_iter(notes.iter().map(|note| note.title.split([' ', ':']).next().unwrap()));
         assert_eq!(heads, [&["!!!", "!!!"], earlier, &["Bob", "Resolved"]].concat());
-        assert!(told.entries.is_empty());
+        assert!(notified.entries.is_empty());
     }
 }
 
 #[test]
 fn simulated_label_survives_a_restart() {
-    let (mut told, ann) = (Notified::default(), ann(true));
-    sent(&mut told, &[StaffCall { simulated: true, ..call(1, "high", &with("asked")) }], &ann, false);
-    let mut told: Notified = serde_json::from_str(&json_of(&told)).unwrap();
-    let notes = sent(&mut told, &[call(1, "high", &with("everybody"))], &ann, false);
+    let (mut notified, ann) = (Notified::default(), ann(true));
+    sent(&mut notified, &[StaffCall { simulated: true, ..call(1, "high", &with("asked")) }], &ann, false);
+    let mut notified: Notified = serde_json::from_str(&json_of(&notified)).unwrap();
+    let notes = sent(&mut notified, &[call(1, "high", &with("everybody"))], &ann, false);
     assert!(notes.len() == 2 && notes.iter().all(|note| note.title.ends_with("(SIMULATED)")), "{notes:?}");
 }
 
 #[test]
 fn button_token_is_valid_once_for_one_alarm_and_run() {
-    let (mut told, ann) = (Notified::default(), ann(true));
+    let (mut notified, ann) = (Notified::default(), ann(true));
     let (calls, alarm) = ([call(u64::MAX, "high", &with("asked"))], (u64::MAX, u64::MAX));
-    let ticket = |told: &mut Notified| {
-        let data = sent(told, &calls, &ann, false).remove(0).buttons.remove(0).1;
+    let ticket = |notified: &mut Notified| {
+        let data = sent(notified, &calls, &ann, false).remove(0).buttons.remove(0).1;
         assert!(data.len() <= 64, "{data}");
         data.rsplit_once(':').unwrap().1.to_owned()
     };
-    let first = ticket(&mut told);
-    assert!(!told.redeem_ticket((u64::MAX, 5), &first), "an alarm number reused after a restore");
-    assert!(told.redeem_ticket(alarm, &first) && !told.redeem_ticket(alarm, &first));
-    let second = ticket(&mut told);
-    let mut told: Notified = serde_json::from_str(&json_of(&told)).unwrap();
-    assert!(!told.redeem_ticket(alarm, "") && !told.redeem_ticket(alarm, &second));
-    let third = ticket(&mut told);
-    assert!(told.redeem_ticket(alarm, &third));
+    let first = ticket(&mut notified);
+    assert!(!notified.redeem_ticket((u64::MAX, 5), &first), "an alarm number reused after a restore");
+    assert!(notified.redeem_ticket(alarm, &first) && !notified.redeem_ticket(alarm, &first));
+    let second = ticket(&mut notified);
+    let mut notified: Notified = serde_json::from_str(&json_of(&notified)).unwrap();
+    assert!(!notified.redeem_ticket(alarm, "") && !notified.redeem_ticket(alarm, &second));
+    let third = ticket(&mut notified);
+    assert!(notified.redeem_ticket(alarm, &third));
 }
 
 #[test]
@@ -205,8 +210,8 @@ fn phone_number_is_sent_only_if_names_are_enabled() {
     }
 }
 
-fn rings(told: &mut Notified, calls: &[StaffCall], reader: &Recipient, is_quiet: bool) -> usize {
-    sent(told, calls, reader, is_quiet).iter().filter(|note| note.rings.is_some()).count()
+fn rings(notified: &mut Notified, calls: &[StaffCall], reader: &Recipient, is_quiet: bool) -> usize {
+    sent(notified, calls, reader, is_quiet).iter().filter(|note| note.rings.is_some()).count()
 }
 
 fn ann_at(second: u64) -> Recipient {
@@ -215,10 +220,10 @@ fn ann_at(second: u64) -> Recipient {
 
 #[test]
 fn a_reminder_rings_its_former_owner_in_quiet_hours() {
-    let mut told = Notified::default();
+    let mut notified = Notified::default();
     let reminder = StaffCall { asked_since: UnixMillis(2), ..call(1, "medium", &with("asked")) };
     let course = [call(1, "medium", &with("asked")), call(1, "medium", &with("taken")), reminder];
-    assert_eq!(course.map(|call| rings(&mut told, &[call], &ann(true), true)), [1, 0, 1]);
+    assert_eq!(course.map(|call| rings(&mut notified, &[call], &ann(true), true)), [1, 0, 1]);
 }
 
 #[test]
@@ -227,47 +232,48 @@ fn a_medium_alarm_rings_when_it_returns() {
     let mut latched = calls.clone();
     latched[0].alarm.state = State::Latched;
     for (between, is_delivered) in [(&[][..], true), (&[], false), (&latched, true)] {
-        let (mut told, ann) = (Notified::default(), ann(true));
-        sent(&mut told, &calls, &ann, false);
-        told.update(between, &ann);
+        let (mut notified, ann) = (Notified::default(), ann(true));
+        sent(&mut notified, &calls, &ann, false);
+        notified.update(between, &ann);
         if is_delivered {
-            assert_eq!(rings(&mut told, between, &ann, false), 0);
+            assert_eq!(rings(&mut notified, between, &ann, false), 0);
         }
-        assert_eq!(rings(&mut told, &calls, &ann, false), 1, "{between:?} {is_delivered}");
+        assert_eq!(rings(&mut notified, &calls, &ann, false), 1, "{between:?} {is_delivered}");
     }
 }
 
 #[test]
 fn unanswered_alarms_share_one_repeat_a_minute() {
     let calls = Vec::from_iter((1..=20).map(|number| call(number, "high", &with("unanswered"))));
-    let mut told = Notified::default();
-    assert_eq!(rings(&mut told, &calls, &ann_at(0), false), 20);
-    let repeats = (10..22 * 60).step_by(10).map(|second| rings(&mut told, &calls, &ann_at(second), false));
+    let mut notified = Notified::default();
+    assert_eq!(rings(&mut notified, &calls, &ann_at(0), false), 20);
+    let repeats =
+        (10..22 * 60).step_by(10).map(|second| rings(&mut notified, &calls, &ann_at(second), false));
     assert_eq!(repeats.sum::<usize>(), 20);
-    assert!(told.entries.len() == 20 && told.entries.iter().all(|entry| entry.is_repeat));
+    assert!(notified.entries.len() == 20 && notified.entries.iter().all(|entry| entry.is_repeat));
 }
 
 #[test]
 fn repeats_do_not_accumulate_during_an_outage() {
-    let (mut told, calls) =
+    let (mut notified, calls) =
         (Notified::default(), [1, 2].map(|number| call(number, "high", &with("unanswered"))));
-    sent(&mut told, &calls, &ann_at(0), false);
+    sent(&mut notified, &calls, &ann_at(0), false);
     for ann in (2..60).map(|minute| ann_at(minute * 60)) {
-        told.update(&calls, &ann);
+        notified.update(&calls, &ann);
         assert!(matches!(
-            told.next(&calls, &ann, false).unwrap().what,
+            notified.next(&calls, &ann, false).unwrap().what,
             NotificationKind::Ring { is_repeat: true, .. }
         ));
-        assert!(told.mark_undelivered(UndeliveredReason::Down, &calls, &ann, false).is_empty());
+        assert!(notified.mark_undelivered(UndeliveredReason::Down, &calls, &ann, false).is_empty());
     }
-    assert_eq!(told.entries.len(), 3);
+    assert_eq!(notified.entries.len(), 3);
 }
 
 #[test]
 fn an_alarm_repeats_after_the_clock_is_set_back() {
-    let (mut told, calls) = (Notified::default(), [call(1, "high", &with("unanswered"))]);
+    let (mut notified, calls) = (Notified::default(), [call(1, "high", &with("unanswered"))]);
     assert_eq!(
-        [9_000, 9_120, 100, 101].map(|second| rings(&mut told, &calls, &ann_at(second), false)),
+        [9_000, 9_120, 100, 101].map(|second| rings(&mut notified, &calls, &ann_at(second), false)),
         [1, 1, 1, 0]
     );
 }
@@ -347,20 +353,20 @@ async fn unaccepted_alarm_repeats_under_any_rota_and_quiet_hours() {
 
 #[test]
 fn merged_alarm_is_not_reported_as_resolved() {
-    let (mut told, ann) = (Notified::default(), ann(false));
+    let (mut notified, ann) = (Notified::default(), ann(false));
     let [first, second] = [1, 2].map(|number| call(number, "high", &with("asked")));
-    assert_eq!(sent(&mut told, &[first.clone(), second], &ann, false).len(), 2);
-    let notes = sent(&mut told, &[StaffCall { included: vec![2], ..first }], &ann, false);
+    assert_eq!(sent(&mut notified, &[first.clone(), second], &ann, false).len(), 2);
+    let notes = sent(&mut notified, &[StaffCall { included: vec![2], ..first }], &ann, false);
     let [update] = &notes[..] else { panic!("{notes:?}") };
     assert!(update.replaces.is_some() && update.title.starts_with("!!!"), "{update:?}");
 }
 
 #[test]
 fn no_alarm_is_reported_as_resolved_during_an_arrest() {
-    let (mut told, ann) = (Notified::default(), ann(true));
+    let (mut notified, ann) = (Notified::default(), ann(true));
     let [first, mut arrest] = [1, 2].map(|number| call(number, "high", &with("asked")));
     arrest.alarm.condition = "no_heartbeat".parse().unwrap();
-    sent(&mut told, &[first], &ann, false);
-    let notes = sent(&mut told, &[arrest], &ann, false);
+    sent(&mut notified, &[first], &ann, false);
+    let notes = sent(&mut notified, &[arrest], &ann, false);
     assert!(notes[1].title.starts_with("Earlier:"), "{notes:?}");
 }

@@ -30,7 +30,7 @@ pub(crate) struct ReceivedReceipt {
     /// When the receipt arrived.
     pub(crate) at: UnixMillis,
     /// The journal events for this receipt and for any unstored earlier-stage receipt that it replaced.
-    pub(crate) happenings: Vec<JournalEvent>,
+    pub(crate) journal_events: Vec<JournalEvent>,
 }
 
 #[derive(Debug, Default)]
@@ -65,7 +65,9 @@ impl PendingAlerts {
         if known.is_some_and(|known| known.receipt.stage() >= received.receipt.stage()) {
             return ReceiptOutcome::Repeated;
         }
-        received.happenings.splice(0..0, known.into_iter().flat_map(|known| known.happenings.clone()));
+        received
+            .journal_events
+            .splice(0..0, known.into_iter().flat_map(|known| known.journal_events.clone()));
         self.receipts.insert(key, received);
         ReceiptOutcome::New
     }

@@ -175,13 +175,13 @@ impl Broadcasts {
             let proved =
                 asked.and_then(|asked| asked.proved.filter(|proved| asked.cannot_keep < Some(*proved)));
             let proved = proved.filter(is_fresh);
-            let says_something = |asked: &ProbeState| {
+            let is_informative = |asked: &ProbeState| {
                 is_fresh(&asked.first) || asked.cannot_keep.as_ref().is_some_and(is_fresh)
             };
             if let Some(proved) = proved {
                 view.proved += 1;
                 view.proved_ago_ms = view.proved_ago_ms.max(Some(millis(now.since(proved))));
-            } else if asked.is_none_or(says_something) {
+            } else if asked.is_none_or(is_informative) {
                 view.unproved += 1;
             }
         }

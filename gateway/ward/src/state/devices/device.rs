@@ -30,7 +30,7 @@ struct ReportedStatus {
 /// A wearable's state since the gateway started.
 #[derive(Debug)]
 pub(crate) struct Device {
-    told: Option<ReportedStatus>,
+    reported: Option<ReportedStatus>,
     /// The sampling and upload intervals assumed until the device reports its own.
     pub(crate) expected: Cadence,
     /// When the last samples arrived, or when the session began if it has sent none.
@@ -64,7 +64,7 @@ impl Device {
     /// Creates the state for a device whose first session is starting.
     pub(crate) fn new(now: Monotonic) -> Self {
         Self {
-            told: None,
+            reported: None,
             expected: Cadence::UNTOLD,
             uploaded: now,
             heard: None,
@@ -133,12 +133,12 @@ impl Device {
     pub(crate) fn record_status(&mut self, status: DeviceStatus, now: Monotonic) {
         self.update.record_status(status.update, now);
         self.uptime.set_backlog(status.waiting);
-        self.told = Some(ReportedStatus { status, at: now });
+        self.reported = Some(ReportedStatus { status, at: now });
     }
 
     /// The device's sampling and upload intervals.
     pub(crate) fn cadence(&self) -> Cadence {
-        self.told.as_ref().map_or(self.expected, |told| told.status.cadence)
+        self.reported.as_ref().map_or(self.expected, |reported| reported.status.cadence)
     }
 
     /// Whether the device may hold back abnormal values until its next upload. Only firmware with rhythm analysis is
@@ -149,12 +149,12 @@ impl Device {
 
     /// The device's battery state, if reported.
     pub(crate) fn battery(&self) -> Option<Battery> {
-        self.told.as_ref()?.status.battery
+        self.reported.as_ref()?.status.battery
     }
 
     /// The device's running firmware, if reported.
     pub(crate) fn firmware(&self) -> Option<&Firmware> {
-        self.told.as_ref().map(|told| &told.status.firmware)
+        self.reported.as_ref().map(|reported| &reported.status.firmware)
     }
 
     /// Whether the device's next upload is overdue, assuming that it is connected.
@@ -164,7 +164,7 @@ impl Device {
 
     /// The device's last status report, formatted for display.
     pub(crate) fn view(&self, now: Monotonic) -> Option<StatusView> {
-        let ReportedStatus { status, at } = self.told.as_ref()?;
+        let ReportedStatus { status, at } = self.reported.as_ref()?;
         let DeviceStatus { cadence: Cadence { sample_ms, upload_ms }, battery, link, firmware, .. } = status;
         Some(StatusView {
             sample_ms: *sample_ms,

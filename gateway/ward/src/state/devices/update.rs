@@ -23,7 +23,7 @@ pub(crate) struct Update {
     /// Final update results that have not been journalled and published yet, oldest first.
     ends: VecDeque<FirmwareStatus>,
     /// The update status that was last published.
-    told: Option<FirmwareStatus>,
+    published: Option<FirmwareStatus>,
     /// When a poll last returned a status to publish.
     polled: Option<Monotonic>,
     /// The firmware version that the device deferred, and when it was deferred or last offered again.
@@ -58,7 +58,7 @@ impl Update {
         let runs = [UpdateState::TRYING, UpdateState::CONFIRMED].contains(&update.state);
         self.unannounced += u64::from(self.was_receiving && runs);
         self.was_receiving = update.state == UpdateState::RECEIVING;
-        if is_final_status(&update) && self.told != Some(update) && !self.ends.contains(&update) {
+        if is_final_status(&update) && self.published != Some(update) && !self.ends.contains(&update) {
             if self.ends.len() == MAX_QUEUED_RESULTS {
                 self.ends.pop_front();
             }
@@ -80,7 +80,7 @@ impl Update {
             return Vec::new();
         }
         let mut news: Vec<FirmwareStatus> = self.ends.iter().copied().collect();
-        let last = news.last().copied().or(self.told);
+        let last = news.last().copied().or(self.published);
         news.extend(self.newest.filter(|newest| last != Some(*newest)));
         if !news.is_empty() {
             self.polled = Some(now);
@@ -91,7 +91,7 @@ impl Update {
     /// Marks these update statuses as published.
     pub(crate) fn mark_published(&mut self, news: &[FirmwareStatus]) {
         self.ends.retain(|end| !news.contains(end));
-        self.told = news.last().copied().or(self.told);
+        self.published = news.last().copied().or(self.published);
     }
 
     /// Whether a deferred firmware offer should be repeated now.
@@ -118,12 +118,12 @@ mod tests {
     #[test]
     fn latest_progress_is_published_once_a_second() {
         let mut update = Update::default();
-        let mut told = Vec::new();
+        let mut events = Vec::new();
         for ms in 0..2_500 {
             update.record_status(Some(received(ms)), Monotonic(ms.into()));
-            told.extend(publish_due(&mut update, ms.into()).iter().map(|news| news.received));
+            events.extend(publish_due(&mut update, ms.into()).iter().map(|news| news.received));
         }
-        assert_eq!(told, [0, 1_000, 2_000]);
+        assert_eq!(events, [0, 1_000, 2_000]);
         assert_eq!(publish_due(&mut update, 2_999), []);
         assert_eq!(publish_due(&mut update, 3_000), [received(2_499)]);
         update.record_status(Some(received(2_499)), Monotonic(9_000));

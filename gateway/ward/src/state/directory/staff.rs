@@ -40,8 +40,8 @@ impl Directory {
     /// each in the order in which they went on duty.
     pub(crate) fn on_duty(&self, patient: Option<&PatientId>) -> Vec<String> {
         let mut names = Vec::new();
-        for whose in patient.map(Some).into_iter().chain([None]) {
-            let duties = self.staff.duties.iter().filter(|duty| duty.patient.as_ref() == whose);
+        for scope in patient.map(Some).into_iter().chain([None]) {
+            let duties = self.staff.duties.iter().filter(|duty| duty.patient.as_ref() == scope);
             for member in duties.filter_map(|duty| self.staff.members.get(&duty.member)) {
                 if !names.contains(&member.name) {
                     names.push(member.name.clone());

@@ -41,19 +41,19 @@ impl Health {
         self.channels.entry(channel.into()).or_default().behind = rows;
     }
 
-    pub(crate) fn set_channel(&mut self, channel: &str, trouble: Option<String>, now: Now) {
+    pub(crate) fn set_channel(&mut self, channel: &str, error: Option<String>, now: Now) {
         let health = self.channels.entry(channel.into()).or_default();
-        health.trouble.clone_from(&trouble);
-        let step = match trouble {
+        health.trouble.clone_from(&error);
+        let step = match error {
             None => {
                 health.confirmed = Some(now.wall);
                 std::mem::take(&mut health.is_noted).then_some(ChannelStep::Works {})
             }
             Some(_) if health.is_noted => None,
             Some(_) if health.noted.is_some_and(|at| now.mono.since(at) < FAILURE_LOG_INTERVAL) => None,
-            Some(trouble) => {
+            Some(error) => {
                 (health.is_noted, health.noted) = (true, Some(now.mono));
-                Some(ChannelStep::Down { trouble })
+                Some(ChannelStep::Down { trouble: error })
             }
         };
         self.events.extend(step.map(|step| JournalEvent::Channel { channel: channel.into(), step }));

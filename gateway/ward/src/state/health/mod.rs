@@ -46,21 +46,20 @@ impl Health {
         }
     }
 
-    pub fn set_broker(&mut self, index: usize, connected: bool, trouble: Option<String>) {
+    pub fn set_broker(&mut self, index: usize, connected: bool, error: Option<String>) {
         let Some(status) = self.brokers.get_mut(index) else { return };
         if status.connected != connected || status.is_untried() {
             let MqttStatus { broker, topics, .. } = status.clone();
-            self.events.push(JournalEvent::Mqtt { broker, topics, connected, trouble: trouble.clone() });
+            self.events.push(JournalEvent::Mqtt { broker, topics, connected, trouble: error.clone() });
         }
-        (status.connected, status.trouble) = (connected, trouble);
+        (status.connected, status.trouble) = (connected, error);
     }
 
     pub fn set_central(&mut self, status: CentralStatus) {
-        let (connected, trouble) = (status.connected, status.trouble.clone());
-        if (connected || trouble.is_some())
-            && self.central_was_connected.replace(connected) != Some(connected)
+        let (connected, error) = (status.connected, status.trouble.clone());
+        if (connected || error.is_some()) && self.central_was_connected.replace(connected) != Some(connected)
         {
-            self.events.push(JournalEvent::Central { connected, trouble });
+            self.events.push(JournalEvent::Central { connected, trouble: error });
         }
         self.central = Some(status);
     }

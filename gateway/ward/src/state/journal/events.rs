@@ -34,8 +34,8 @@ impl EventBus {
     pub(crate) fn publish(&self, event: impl Into<WardEvent>) {
         let event = event.into();
         // Sending fails only if there is no subscriber.
-        if let WardEvent::Happened(happening) = &event {
-            self.journal_only.send(happening.clone()).ok();
+        if let WardEvent::Happened(journal_event) = &event {
+            self.journal_only.send(journal_event.clone()).ok();
         }
         self.all.send(event).ok();
     }

@@ -62,9 +62,9 @@ impl JournalQueue {
         newest.filter(|alarm| alarm.condition.is_physiological()).filter_map(|alarm| alarm.patient.as_ref())
     }
 
-    pub(crate) fn push_event(&mut self, at: UnixMillis, happening: JournalEvent) {
+    pub(crate) fn push_event(&mut self, at: UnixMillis, event: JournalEvent) {
         if self.waiting.len() < QUEUE_CAPACITY {
-            self.waiting.push_back(Arc::new(QueuedEvent { at, happening, row: AtomicU64::new(0) }));
+            self.waiting.push_back(Arc::new(QueuedEvent { at, happening: event, row: AtomicU64::new(0) }));
         } else {
             self.dropped += 1;
         }

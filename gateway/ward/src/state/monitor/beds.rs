@@ -191,8 +191,11 @@ impl Beds {
         now: Monotonic,
     ) -> Option<bool> {
         let kept = self.0.get(patient).and_then(|devices| devices.get(&device)).into_iter().flatten();
-        let mut told = kept.filter(|kept| kept.is_current(now)).flat_map(|kept| &kept.sample.quantities);
-        told.find(|told| told.code == known.code).map(|told| told.reading != Err(Reason::NO_SIGNAL))
+        let mut quantities =
+            kept.filter(|kept| kept.is_current(now)).flat_map(|kept| &kept.sample.quantities);
+        quantities
+            .find(|quantity| quantity.code == known.code)
+            .map(|quantity| quantity.reading != Err(Reason::NO_SIGNAL))
     }
 
     /// Returns a patient's latest reading of each quantity, in the order that devices send them. Prefers a current
@@ -438,8 +441,8 @@ mod tests {
 
     #[test]
     fn sample_is_current_until_the_next_upload_is_overdue() {
-        let told = Cadence { sample_ms: 1_000, upload_ms: 300_000 };
-        let (live, _) = live(Some(at(0).wall), told, at(1_000));
+        let reported = Cadence { sample_ms: 1_000, upload_ms: 300_000 };
+        let (live, _) = live(Some(at(0).wall), reported, at(1_000));
         let newest = of(&live);
         assert!(newest.is_current(Monotonic(301_000)), "still current after one upload interval");
         assert!(!newest.is_current(Monotonic(612_001)));

@@ -52,7 +52,7 @@ fn is_call(sample: &Sample) -> bool {
     sample
         .quantities
         .iter()
-        .any(|said| said.code == KnownQuantity::CALL_FOR_HELP.code && said.reading.is_ok())
+        .any(|quantity| quantity.code == KnownQuantity::CALL_FOR_HELP.code && quantity.reading.is_ok())
 }
 
 /// Returns the sample without its call-for-help flag, which would otherwise stay on display after the call has ended.
@@ -61,7 +61,7 @@ pub(crate) fn without_call(sample: &Sample) -> Cow<'_, Sample> {
         return Cow::Borrowed(sample);
     }
     let mut measured = sample.clone();
-    measured.quantities.retain(|said| said.code != KnownQuantity::CALL_FOR_HELP.code);
+    measured.quantities.retain(|quantity| quantity.code != KnownQuantity::CALL_FOR_HELP.code);
     Cow::Owned(measured)
 }
 

@@ -171,9 +171,9 @@ impl Monitor {
         // After a restart, only the open alarm records which sensors used to work. Leave it unchanged until its device
         // sends again.
         let alarm = self.alarms.get(Some(patient), Condition::NoSignal);
-        let (whose, failed) = alarm.map(|alarm| (alarm.device, alarm.failing)).unwrap_or_default();
+        let (alarm_device, failed) = alarm.map(|alarm| (alarm.device, alarm.failing)).unwrap_or_default();
         let is_awaited = |worn: &AssignedDevice| {
-            Some(worn.device) == whose
+            Some(worn.device) == alarm_device
                 && cx.devices.get(&worn.device).is_none_or(|device| device.heard.is_none())
         };
         if sensors == [None; 3] || cx.devices.worn_by(patient).iter().any(is_awaited) {
@@ -185,7 +185,7 @@ impl Monitor {
             let Some(has_worked) = self.sensors.entry(device).or_default().get_mut(at) else {
                 continue;
             };
-            *has_worked |= whose == Some(device) && failed.get(at) == Some(&true);
+            *has_worked |= alarm_device == Some(device) && failed.get(at) == Some(&true);
             *fails = is_dead && *has_worked;
             if *fails || is_dead && is_sure {
                 dead.device.get_or_insert(device);
@@ -228,8 +228,8 @@ impl Monitor {
             Some((reading.quantity.reading.err(), reading.from.device))
         };
         let (ecg, oxygen) = (current(KnownQuantity::HEART_RATE), current(KnownQuantity::SPO2));
-        let sensor = |said: Option<(Option<Reason>, DeviceId)>, wanted: Reason| {
-            said.filter(|(reason, _)| *reason == Some(wanted)).map(|(_, device)| of_device(device))
+        let sensor = |measurement: Option<(Option<Reason>, DeviceId)>, wanted: Reason| {
+            measurement.filter(|(reason, _)| *reason == Some(wanted)).map(|(_, device)| of_device(device))
         };
         let watch = self.watches.get(patient);
         let has_stopped = watch.is_some_and(|watch| watch.is_in_arrest(now));
@@ -272,8 +272,8 @@ impl Monitor {
         let worn = cx.devices.worn_by(patient);
         let device = |worn: &AssignedDevice| cx.devices.get(&worn.device);
         let battery = worn.iter().filter_map(|worn| {
-            let told = device(worn)?.battery().filter(|battery| battery.charging != Some(true))?;
-            Some((told.percent, worn.device))
+            let battery_status = device(worn)?.battery().filter(|battery| battery.charging != Some(true))?;
+            Some((battery_status.percent, worn.device))
         });
         let limit = if stands(Condition::Battery).is_some() { BATTERY_LOW.1 } else { BATTERY_LOW.0 };
         let battery = battery.min().filter(|(percent, _)| *percent <= limit);
@@ -294,11 +294,11 @@ impl Monitor {
             first_known(&|device| device.replayed_at.is_some_and(|at| now.since(at) < REPLAY_ALARM_DURATION));
         let is_wrong = cx.clocks.of(&computer, time).is_some();
         // After a restart, leave a battery alarm open until the device reports its status.
-        let is_untold = |worn: &AssignedDevice| {
+        let is_unreported = |worn: &AssignedDevice| {
             stands(Condition::Battery).is_some_and(|alarm| alarm.device == Some(worn.device))
                 && device(worn).and_then(Device::firmware).is_none()
         };
-        if !worn.iter().any(is_untold) {
+        if !worn.iter().any(is_unreported) {
             found.push((Condition::Battery, battery));
         }
         found.extend([

@@ -582,7 +582,10 @@ mod tests {
         for _ in 0..OUTBOUND_CAPACITY {
             roster.probe(&alert(), &all, NOW, &mut rng).unwrap();
         }
-        assert_eq!(asked.drain().iter().filter(|said| **said == "probe").count(), OUTBOUND_CAPACITY / 2 - 1);
+        assert_eq!(
+            asked.drain().iter().filter(|outbound| **outbound == "probe").count(),
+            OUTBOUND_CAPACITY / 2 - 1
+        );
         assert_eq!((other.drain(), asked.end.get().copied()), (vec!["key"], None));
     }
 

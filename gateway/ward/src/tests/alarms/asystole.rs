@@ -35,8 +35,8 @@ async fn asystole_needs_absent_pulse_and_lasts_until_stable_beats() {
         bed.ward.monitoring().alarms().into_iter().find(|alarm| alarm.state == State::Latched).unwrap();
     assert_eq!((&*over.text, over.plain_text()), ("heartbeat returned: check soon", "NO HEARTBEAT"));
     assert_eq!(
-        journal_messages(&bed.ward, |happening| {
-            matches!(happening, JournalEvent::Alarm { condition: Condition::NoHeartbeat, .. })
+        journal_messages(&bed.ward, |event| {
+            matches!(event, JournalEvent::Alarm { condition: Condition::NoHeartbeat, .. })
         })
         .await,
         [
@@ -52,8 +52,8 @@ async fn asystole_needs_absent_pulse_and_lasts_until_stable_beats() {
 async fn short_pause_is_not_asystole() {
     let mut bed = Bed::new().await;
     let settling = (HEART, Err(Reason::SETTLING));
-    for said in [NO_BEAT, NO_BEAT, settling, settling, settling, settling] {
-        let sample = bed.sample(0, &[said]);
+    for reading in [NO_BEAT, NO_BEAT, settling, settling, settling, settling] {
+        let sample = bed.sample(0, &[reading]);
         bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), &[sample], true);
         assert_eq!(alarms(&beds(&bed.ward).await[0]), []);
         bed.wait(1);
@@ -86,7 +86,7 @@ async fn backlog_backdates_the_onset_of_asystole() {
     bed.send_readings(BODY, &[NO_BEAT]).await;
     // The device sends its newest sample first, then its backlog from oldest to newest.
     let late = [(50, NO_BEAT), (45, (HEART, Ok(60))), (40, NO_BEAT), (35, NO_BEAT)];
-    let late = late.map(|(ago, said)| bed.sample(ago, &[said]));
+    let late = late.map(|(ago, reading)| bed.sample(ago, &[reading]));
     bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), &late, false);
     let lasts = beds(&bed.ward).await[0].needs[0].for_ms;
     assert!(
@@ -98,7 +98,7 @@ async fn backlog_backdates_the_onset_of_asystole() {
 #[tokio::test]
 async fn spo2_counts_as_a_pulse_and_its_loss_raises_no_pulse() {
     let mut bed = Bed::new().await;
-    let oxygen = |said| (KnownQuantity::SPO2, said);
+    let oxygen = |reading| (KnownQuantity::SPO2, reading);
     assert_eq!(alarms(&bed.send_readings(BODY, &[NO_BEAT, oxygen(Ok(96))]).await), []);
     bed.send_readings(BODY, &[LEAD_OFF, oxygen(Err(Reason::LOW_PERFUSION))]).await;
     bed.wait(10);
@@ -110,7 +110,8 @@ async fn spo2_counts_as_a_pulse_and_its_loss_raises_no_pulse() {
 #[tokio::test]
 async fn asystole_in_the_middle_of_an_upload_alarms() {
     let mut bed = Bed::new().await;
-    let samples = [(3, NO_BEAT), (2, NO_BEAT), (1, LEAD_OFF)].map(|(ago, said)| bed.sample(ago, &[said]));
+    let samples =
+        [(3, NO_BEAT), (2, NO_BEAT), (1, LEAD_OFF)].map(|(ago, reading)| bed.sample(ago, &[reading]));
     bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), &samples, false);
     assert_eq!(alarms(&beds(&bed.ward).await[0]), [Condition::NoHeartbeat]);
 }

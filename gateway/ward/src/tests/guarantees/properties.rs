@@ -183,7 +183,7 @@ async fn every_reading_is_evaluated() {
 }
 
 #[tokio::test]
-async fn danger_across_an_outage_is_one_call() {
+async fn critical_episode_across_an_outage_alarms_once() {
     for mut dice in seeds() {
         let (danger, mut scene) = (dice.pick(&DANGERS), Scene::new().await);
         let kinds = [(danger.condition, danger.urgent(&mut dice)), ("no_heartbeat", arrest())];

@@ -120,7 +120,7 @@ async fn cuff_pressure_of_60_over_30_calls_and_is_scored() {
 }
 
 #[tokio::test]
-async fn single_low_spo2_followed_by_silence_calls() {
+async fn single_low_spo2_followed_by_no_data_raises_an_alarm() {
     for age in [0, 900] {
         let mut scene = Scene::silent().await;
         scene.ward.state().devices.register([BODY], MQTT_MONITOR);
@@ -160,7 +160,7 @@ async fn spo2_of_75_in_four_of_five_readings_is_urgent() {
 }
 
 #[tokio::test]
-async fn oximeter_that_never_gives_a_value_calls() {
+async fn oximeter_without_readings_raises_an_alarm() {
     for reason in [Reason::MOTION, Reason::FINGER_OFF] {
         let mut scene = Scene::silent().await;
         scene.run(245, &failing(SPO2, reason));
@@ -209,7 +209,7 @@ async fn repeated_spot_reading_calls_and_a_normal_recheck_ends_it() {
 }
 
 #[tokio::test]
-async fn danger_in_the_middle_of_an_upload_calls() {
+async fn critical_value_within_an_upload_raises_an_alarm() {
     let pulseless = vec![HR.reading(Err(Reason::LEAD_OFF)), SPO2.reading(Err(Reason::LOW_PERFUSION))];
     for (usual, danger) in
         [(with(SPO2, 82), with(SPO2, 55)), (normal(), pulseless), (normal(), with(HR, 135))]
@@ -304,7 +304,7 @@ async fn backlog_that_extends_an_alarm_keeps_its_identity_on_phones() {
 }
 
 #[tokio::test]
-async fn link_that_is_down_20_of_25_seconds_calls() {
+async fn link_down_for_20_of_25_seconds_raises_an_alarm() {
     let mut scene = Scene::new().await;
     for _ in 0..12 {
         scene.run(5, &normal());
@@ -314,7 +314,7 @@ async fn link_that_is_down_20_of_25_seconds_calls() {
 }
 
 #[tokio::test]
-async fn unresponsive_patient_calls_at_any_age() {
+async fn unresponsive_patient_raises_an_alarm_at_any_age() {
     for is_child in [false, true] {
         let mut scene = Scene::new().await;
         if is_child {
@@ -459,7 +459,7 @@ async fn spot_reading_calls_once_despite_a_crash_within_its_delay() {
 }
 
 #[tokio::test]
-async fn respiration_that_is_withheld_from_the_start_calls() {
+async fn respiration_withheld_from_the_start_raises_an_alarm() {
     let mut scene = Scene::silent().await;
     scene.run(250, &failing(RESP, Reason::LOW_QUALITY));
     assert_eq!([&scene.call()["condition"], &scene.call()["priority"]], ["respiration_lost", "medium"]);

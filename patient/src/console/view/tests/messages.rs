@@ -18,8 +18,8 @@ fn whole_emergency_text_is_shown_at_every_size() {
             if sizes.len() > 1 {
                 screen.reading.resized(later(step * 2_000));
             }
-            let said = render_text(&mut screen, *size, NOW);
-            seen.extend(said.split_whitespace().map(str::to_owned));
+            let rendered = render_text(&mut screen, *size, NOW);
+            seen.extend(rendered.split_whitespace().map(str::to_owned));
             if screen.reading.confirm(later(step * 2_000)).is_ok() {
                 break;
             }
@@ -38,9 +38,9 @@ fn next_emergency_waits_until_first_is_confirmed() {
     let mut screen = connected();
     screen.apply_event(&AgentEvent::Alert(notice(1, "Fire on floor 2")), NOW);
     screen.apply_event(&AgentEvent::Alert(notice(2, "Flood")), later(1_000));
-    let said = words(&mut screen, SIZE, later(2_000));
-    assert_shows(&said, &["E M E R G E N C Y", "Fire on floor 2", "1 more EMERGENCY after this"]);
-    assert!(!said.contains("Flood"));
+    let rendered = words(&mut screen, SIZE, later(2_000));
+    assert_shows(&rendered, &["E M E R G E N C Y", "Fire on floor 2", "1 more EMERGENCY after this"]);
+    assert!(!rendered.contains("Flood"));
     screen.reading.confirm(later(3_000)).unwrap();
     screen.confirm(later(3_000), |_| true);
     assert_shows(&words(&mut screen, SIZE, later(3_000)), &["Flood", "Press SPACE"]);
@@ -113,11 +113,14 @@ fn cancelled_alert_is_quoted_once_for_any_gateway_release() {
         let mut screen = connected();
         screen.apply_event(&AgentEvent::Alert(notice(1, fire)), NOW);
         screen.apply_event(&AgentEvent::Alert(AlertNotice { cancels: Some(id(1)), ..notice(3, text) }), NOW);
-        let said = words(&mut screen, SIZE, NOW);
-        assert_eq!(said.matches("Fire on floor 2").count(), 1, "{said}");
-        assert_shows(&said, &["\"Fire on floor 2. Leave by the west stairs.\"", "cancelled it at"]);
-        assert_shows(&said, own.as_slice());
-        assert!(own.is_some() || !said.contains("Called off: ") && !said.contains("earlier alert"), "{said}");
+        let rendered = words(&mut screen, SIZE, NOW);
+        assert_eq!(rendered.matches("Fire on floor 2").count(), 1, "{rendered}");
+        assert_shows(&rendered, &["\"Fire on floor 2. Leave by the west stairs.\"", "cancelled it at"]);
+        assert_shows(&rendered, own.as_slice());
+        assert!(
+            own.is_some() || !rendered.contains("Called off: ") && !rendered.contains("earlier alert"),
+            "{rendered}"
+        );
     }
 }
 

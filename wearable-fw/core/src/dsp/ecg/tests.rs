@@ -36,10 +36,10 @@ fn heart(rate_hz: u16, complex: impl Fn(f64) -> f64) -> impl Iterator<Item = i32
 fn timing_errors(rate_hz: u16, signal: impl Iterator<Item = i32>) -> Vec<i32> {
     let mut ecg = Ecg::new(rate_hz).unwrap();
     let samples = 63 * u32::from(rate_hz);
-    let told = |now: u32, beat: Beat| (now - beat.samples_ago) * 1000 / u32::from(rate_hz);
+    let beat_time_ms = |now: u32, beat: Beat| (now - beat.samples_ago) * 1000 / u32::from(rate_hz);
     let beats: Vec<u32> = (0..samples)
         .zip(signal)
-        .filter_map(|(now, sample)| ecg.push(sample).map(|beat| told(now, beat)))
+        .filter_map(|(now, sample)| ecg.push(sample).map(|beat| beat_time_ms(now, beat)))
         .filter(|at| (1200..60_700).contains(at))
         .collect();
     assert_eq!(beats.len(), 74, "{rate_hz} Hz: {beats:?}");
@@ -178,16 +178,18 @@ fn rhythm(intervals: &[f64], height: impl Fn(usize) -> f64) -> (Vec<f64>, Vec<i3
 fn assert_all_detected(name: &str, intervals: &[f64], height: impl Fn(usize) -> f64) {
     let (beats, signal) = rhythm(intervals, height);
     let mut ecg = Ecg::new(250).unwrap();
-    let told: Vec<f64> = (0_u32..)
+    let detected: Vec<f64> = (0_u32..)
         .zip(signal)
         .filter_map(|(now, sample)| Some(f64::from(now - ecg.push(sample)?.samples_ago) / 250.0))
         .collect();
-    let same = told.len() == beats.len() && told.iter().zip(&beats).all(|(a, b)| (a - b).abs() < 0.03);
-    let missed = beats.iter().filter(|beat| !told.iter().any(|told| (told - *beat).abs() < 0.03));
+    let same =
+        detected.len() == beats.len() && detected.iter().zip(&beats).all(|(a, b)| (a - b).abs() < 0.03);
+    let missed =
+        beats.iter().filter(|beat| !detected.iter().any(|detection| (detection - *beat).abs() < 0.03));
     assert!(
         same,
         "{name}: {} of {} detected, missed {:?}",
-        told.len(),
+        detected.len(),
         beats.len(),
         missed.collect::<Vec<_>>()
     );
@@ -388,9 +390,9 @@ fn amplifier_recovery_delays_asystole_report() {
     assert!(rate_after(&mut ecg, 20, heart(360, |time| wave(time, 0.0, 0.08, 1.0))).is_ok());
     let mut recovery =
         (0..).map(|sample: i32| synthetic::integer(30_000.0 * (-f64::from(sample) / 540.0).exp()));
-    let said = (1..20).find(|_| rate_after(&mut ecg, 1, recovery.by_ref()) == Err(Reason::NoBeat));
+    let asystole_after = (1..20).find(|_| rate_after(&mut ecg, 1, recovery.by_ref()) == Err(Reason::NoBeat));
     // The trace settles after about 4 s. Without waiting for a calm signal, asystole would be reported after 6 s.
-    assert!(said.is_some_and(|second| (8..=10).contains(&second)), "{said:?}");
+    assert!(asystole_after.is_some_and(|second| (8..=10).contains(&second)), "{asystole_after:?}");
 }
 
 #[test]

@@ -295,15 +295,15 @@ fn cardiogenic_oscillation_does_not_hide_apnoea() {
 #[test]
 fn flat_or_noisy_impedance_yields_no_rate() {
     assert_eq!(impedance_readings(125, 60, |_| 25_000.0)[59], LOW_QUALITY);
-    let mut told = 0;
+    let mut reported_count = 0;
     for seed in 0..20 {
         let mut respiration = ImpedanceRespiration::new(125).unwrap();
         for (sample, value) in noise(seed, 500).take(125 * 120).enumerate() {
             respiration.push(value);
-            told += usize::from(sample % 125 == 0 && respiration.rate().is_ok());
+            reported_count += usize::from(sample % 125 == 0 && respiration.rate().is_ok());
         }
     }
-    assert!(told <= 24, "{told} of 2400 s");
+    assert!(reported_count <= 24, "{reported_count} of 2400 s");
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn full() -> World {
 fn flipped(world: &World, held: &BTreeSet<u64>, address: usize, bits: u8, what_follows: impl Fn(&mut World)) {
     let taken = world.uplink.taken();
     let mut world = world.clone();
-    (world.untold, world.damaged) = (true, true);
+    (world.has_unreported_loss, world.damaged) = (true, true);
     world.flash.flip(address, bits);
     what_follows(&mut world);
     assert!(world.uplink.next_seq() > taken, "a sequence number could be reused");

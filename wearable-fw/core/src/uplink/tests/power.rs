@@ -28,8 +28,8 @@ fn scenario_fills_both_queues() {
     let mut world = World::new();
     scenario().into_iter().for_each(|step| world.step(step).unwrap());
     let lost = world.uplink.lost();
-    let told: u64 = world.gaps.iter().map(|gap| gap.samples).sum();
-    assert_eq!(lost, told);
+    let reported_count: u64 = world.gaps.iter().map(|gap| gap.samples).sum();
+    assert_eq!(lost, reported_count);
     assert!(world.gaps.windows(2).any(|pair| pair[1].first < pair[0].last), "thinned ones were dropped");
     let (acknowledged, waiting) = (world.uplink.acknowledged(), world.uplink.waiting());
     assert!(acknowledged > Seq(60) && waiting > 0, "{acknowledged:?} {waiting}");

@@ -86,7 +86,7 @@ pub(super) struct World {
     pub(super) durable: BTreeMap<u64, u64>,
     pub(super) gaps: Vec<Gap>,
     /// Whether power failed while pages were being freed, so that a loss was counted but not reported as a gap.
-    pub(super) untold: bool,
+    pub(super) has_unreported_loss: bool,
     /// Whether bits have flipped.
     pub(super) damaged: bool,
     tag: u64,
@@ -110,7 +110,7 @@ impl World {
             sent: Seq(0),
             durable: BTreeMap::new(),
             gaps: Vec::new(),
-            untold: false,
+            has_unreported_loss: false,
             damaged: false,
             tag: 0,
             committed: 0,
@@ -177,7 +177,8 @@ impl World {
         }
         // If power fails in a nearly full store, older samples may be dropped without a reported gap.
         let full = self.durable.len() > 20;
-        let gap = self.uplink.take(&mut self.flash, &sample).inspect_err(|_| self.untold |= full)?;
+        let gap =
+            self.uplink.take(&mut self.flash, &sample).inspect_err(|_| self.has_unreported_loss |= full)?;
         self.durable.insert(seq.0, self.tag);
         self.gaps.extend(gap);
         Ok(())
@@ -230,8 +231,8 @@ impl World {
             .map(|(seq, _)| *seq)
             .collect();
         assert!(missing.len() as u64 <= self.uplink.lost(), "{missing:?} of {}", self.uplink.lost());
-        let told = |seq: &u64| self.gaps.iter().any(|gap| (gap.first.0..=gap.last.0).contains(seq));
-        assert!(self.untold || missing.iter().all(told), "{missing:?} {:?}", self.gaps);
+        let is_in_gap = |seq: &u64| self.gaps.iter().any(|gap| (gap.first.0..=gap.last.0).contains(seq));
+        assert!(self.has_unreported_loss || missing.iter().all(is_in_gap), "{missing:?} {:?}", self.gaps);
         let newest = self.durable.keys().rev().take(25);
         assert!(newest.clone().all(|seq| self.gateway.samples.contains_key(seq)), "{missing:?} {newest:?}");
         let mut tags = BTreeSet::new();

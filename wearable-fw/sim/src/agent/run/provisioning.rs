@@ -44,7 +44,7 @@ pub(super) struct Provisioning {
     /// The provisioner's status when it was last read.
     seen: View,
     /// The last published status, with its countdown set to zero.
-    told: Option<View>,
+    published: Option<View>,
 }
 
 impl Provisioning {
@@ -61,7 +61,7 @@ impl Provisioning {
             owes_code: false,
             owes_sample: false,
             configuration: None,
-            told: None,
+            published: None,
         }
     }
 
@@ -292,8 +292,8 @@ impl Runner {
     pub(super) fn publish_provisioning(&mut self) -> View {
         let view = self.view();
         let lasting = Some(View { expiration_time: 0, ..view.clone() });
-        if self.provisioning.told != lasting {
-            self.provisioning.told = lasting;
+        if self.provisioning.published != lasting {
+            self.provisioning.published = lasting;
             self.wires.emit(DeviceEvent::Provisioning(Box::new(view.clone())));
         }
         view

@@ -188,15 +188,15 @@ fn interrupted_stream_reports_no_signal_then_restarts() {
         ecg.by_ref().take(360).for_each(|microvolt| _ = monitor.push_ecg(microvolt));
         light.by_ref().take(100).for_each(|[red, infrared]| monitor.push_ppg(red, infrared));
     }
-    let told = |monitor: &Monitor| {
+    let availability = |monitor: &Monitor| {
         let readings = monitor.readings();
         [readings.heart_rate.map(|_| ()), readings.pulse_rate.map(|_| ()), readings.spo2.map(|_| ())]
     };
-    assert_eq!(told(&monitor), [Ok(()); 3]);
+    assert_eq!(availability(&monitor), [Ok(()); 3]);
     monitor.interrupt(Stream::Ppg);
-    assert_eq!(told(&monitor), [Ok(()), Err(Reason::NoSignal), Err(Reason::NoSignal)]);
+    assert_eq!(availability(&monitor), [Ok(()), Err(Reason::NoSignal), Err(Reason::NoSignal)]);
     monitor.interrupt(Stream::Ecg);
     monitor.push_ecg(ecg.next().unwrap());
     light.take(100).for_each(|[red, infrared]| monitor.push_ppg(red, infrared));
-    assert_eq!(told(&monitor), [Err(Reason::Settling); 3]);
+    assert_eq!(availability(&monitor), [Err(Reason::Settling); 3]);
 }
