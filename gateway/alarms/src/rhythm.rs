@@ -249,7 +249,8 @@ impl Alarms {
             let is_incessant = kind == Arrhythmia::VentricularTachycardia
                 && open.is_some_and(|alarm| {
                     alarm.absent.is_none()
-                        && alarm.returned.unwrap_or(alarm.began).elapsed(now.mono) >= INCESSANT
+                        && alarm.returned.unwrap_or(alarm.began).elapsed(now.mono)
+                            >= INCESSANT + self.sample_age
                 })
                 && watch.is_present(kind, now.mono);
             let found = watch.arrhythmia(kind, open.is_some(), now.mono).map(|found| {

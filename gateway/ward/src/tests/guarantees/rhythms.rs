@@ -371,3 +371,16 @@ async fn brief_vt_becomes_high_priority_unless_the_rhythm_recovers() {
         assert_eq!([&call["condition"], &call["priority"]], ["ventricular_tachycardia", priority]);
     }
 }
+
+#[tokio::test]
+async fn upload_delay_does_not_count_as_vt_duration() {
+    let mut scene = monitored().await;
+    scene.upload_every(300);
+    scene.run(100, &[]);
+    let run = [HR.measured(110, 0), Rhythm::VENTRICULAR_TACHYCARDIA.quantity()];
+    let mut samples = Vec::from([72, 71, 70].map(|age| scene.sample(age, &run)));
+    samples.extend((0..70).rev().map(|age| scene.sample(age, &sinus())));
+    scene.upload(&samples);
+    let call = scene.call();
+    assert_eq!([&call["condition"], &call["priority"]], ["ventricular_tachycardia", "medium"]);
+}
