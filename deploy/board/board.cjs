@@ -27,7 +27,7 @@ let chosen = "";
 let wave = [];
 
 /** @param {{topic: string, payload: string}} message */
-exports.receive = ({ topic, payload }) => {
+exports.hear = ({ topic, payload }) => {
   const [, id = "", ...rest] = topic.split(/\/+/);
   const column = COLUMNS.get(rest.join("/"));
   // Validate the message: any client of the broker can publish, and the widgets render HTML.

@@ -77,7 +77,7 @@ pub enum Fault {
     #[error("login message replayed")]
     DeniedReplay,
     /// No client with this ID is enrolled.
-    #[error("no client of this id is enrolled")]
+    #[error("no client with this id is enrolled")]
     DeniedUnknown,
     /// The client's key is not the enrolled one.
     #[error("client key is not the enrolled one")]

@@ -44,11 +44,11 @@ open_set! {
     /// The reason for rejecting a firmware image. Each message includes a remedy.
     Refusal, "refusal":
     /// The file has no valid image header.
-    NOT_AN_IMAGE = 1, "is no firmware image; make one with maker firmware sign";
+    NOT_AN_IMAGE = 1, "is not a firmware image; make one with maker firmware sign";
     /// The image is not signed.
     UNSIGNED = 2, "is not signed; sign it with maker firmware sign";
     /// The image is signed with another manufacturer's key.
-    OTHER_MAKER = 3, "is signed by another maker's key; the device takes only its own maker's images";
+    OTHER_MAKER = 3, "is signed by another maker's key; the device accepts only its maker's images";
     /// The image is built for different hardware.
     OTHER_HARDWARE = 4, "is for other hardware; publish the image that was built for this device";
     /// The image's signature or body hash does not match.
@@ -58,17 +58,17 @@ open_set! {
     /// The image does not fit in the device's firmware slot.
     TOO_LARGE = 7, "is larger than the device's slot; make it smaller";
     /// The image is shorter or longer than its header declares.
-    INCOMPLETE = 8, "has not the length that its header says; fetch the whole file again";
+    INCOMPLETE = 8, "does not have the length in its header; fetch the whole file again";
     /// This version or a higher one has already failed on the device and been rolled back.
     ROLLED_BACK = 9, "or a higher one failed on this device and was rolled back; publish a corrected higher version";
     /// The running firmware is still on trial after the previous update.
-    BUSY = 10, "comes while the running firmware is on trial; it is taken when that is confirmed";
+    BUSY = 10, "must wait until the running firmware has passed its trial";
     /// Writing to the device's flash failed.
-    FLASH = 11, "could not be written; the device's flash fails, have it serviced";
+    FLASH = 11, "could not be written; the device's flash is faulty, have it serviced";
     /// The battery is too low for an update.
     BATTERY = 12, "needs more battery; charge the device";
     /// The device has no manufacturer key, so it cannot verify any image.
-    NO_MAKER = 13, "comes to a device without a maker's key, which takes none; if its firmware can be updated, see: maker factory --help";
+    NO_MAKER = 13, "cannot be verified: the device has no maker's key; if its firmware can be updated, see: maker factory --help";
 }
 
 impl core::error::Error for Refusal {}

@@ -39,7 +39,7 @@ pub struct Battery {
 /// Network link quality, as measured by the device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LinkQuality {
-    /// The signal strength in dBm, for wireless links.
+    /// The signal strength (RSSI) in dBm, for wireless links.
     pub signal_dbm: Option<i8>,
     /// The number of reconnections since the device was last reset.
     pub reconnects: u32,

@@ -1,7 +1,7 @@
 //! The baseline for modular exponentiation: AWS-LC's `BN_mod_exp_mont_consttime` with a precomputed Montgomery context,
 //! as in AWS-LC's own RSA and DH code.
 
-#![expect(unsafe_code, reason = "AWS-LC is C, and aws-lc-rs does not offer bare exponentiation")]
+#![expect(unsafe_code, reason = "calls AWS-LC's C API, because aws-lc-rs does not offer bare exponentiation")]
 
 use aws_lc_sys::{
     BIGNUM, BN_CTX, BN_CTX_free, BN_CTX_new, BN_MONT_CTX, BN_MONT_CTX_free, BN_MONT_CTX_new_for_modulus,

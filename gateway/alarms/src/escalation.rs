@@ -59,8 +59,7 @@ impl From<Moment> for UnixMillis {
 
 /// Escalation times for unanswered alarms, missing data and unanswered messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "described", derive(utoipa::ToSchema))]
-#[schema(as = Times)]
+#[cfg_attr(feature = "described", derive(utoipa::ToSchema), schema(as = Times))]
 pub struct EscalationTimes {
     /// Milliseconds until an unanswered alarm goes to the next person on duty.
     pub next_ms: u64,

@@ -62,7 +62,7 @@ impl fmt::Display for Observation {
             systolic.map(|upper| format!("blood pressure {upper}{lower}")),
             awake.map(|(.., word)| (*word).to_owned()),
             oxygen.map(|given| if given { "on oxygen" } else { "on air" }.into()),
-            respiration.map(|breaths| format!("RESP {breaths}")),
+            respiration.map(|breaths| format!("{breaths} breaths")),
             spo2.map(|percent| format!("SpO2 {percent} %")),
             pulse.map(|beats| format!("pulse {beats}")),
             temperature.map(|degrees| format!("{degrees} °C")),

@@ -44,7 +44,7 @@ macro_rules! operations {
             pub(super) const EXAMPLES: &[&str] = &[$(stringify!($example)),*];
 
             /// The rules for this request.
-            #[allow(unused_variables, reason = "a property may use any argument")]
+            #[allow(unused_variables, reason = "an operation's declaration need not use every argument")]
             pub fn policy(&self) -> Policy<'_> {
                 match self {
                     $(Self::$name { $($field),* } => Policy {

@@ -1,5 +1,6 @@
-//! Replication to a replica that can replace the gateway (docs/guides/administration/replication.md, decision 52). The primary opens the
-//! connection, so after an outage it finds out whether it has been superseded before it serves clients.
+//! High availability and disaster recovery: backups, and replication to a replica for failover
+//! (docs/guides/administration/replication.md, decision 52). The primary opens the connection, so after an outage it
+//! finds out whether it has been superseded before it serves clients.
 //!
 //! | topic | module |
 //! |---|---|

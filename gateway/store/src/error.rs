@@ -89,7 +89,7 @@ pub enum StoreError {
     #[error("an open pairing offer already uses this code prefix")]
     SelectorTaken,
     /// No client with this id is enrolled.
-    #[error("no client of this id is enrolled")]
+    #[error("no client with this id is enrolled")]
     UnknownClient,
     /// The alert does not exist, or the patient is not one of its recipients.
     #[error("no such alert for this patient")]
@@ -195,9 +195,7 @@ impl From<StoreError> for Fault {
             StoreError::NotPending | StoreError::UnknownClient => Self::DeniedUnknown,
             StoreError::TokenSpent => Self::DeniedToken,
             StoreError::OtherContent => Self::DeniedProof("content hash of DEC_MSG"),
-            StoreError::SequenceRange => {
-                Self::PeerLimit("sample numbers are below 2^48 and go on from one to the next")
-            }
+            StoreError::SequenceRange => Self::PeerLimit("sample numbers must be consecutive and below 2^48"),
             _ => {
                 // Log under the ward's target, which existing log filters expect.
                 tracing::error!(target: "gateway_ward", %error, "storage");

@@ -115,12 +115,12 @@ pub(super) fn status_text(screen: &Screen) -> Option<String> {
         HelpCallStatus::Sent => "CALLING YOUR CLINIC FOR HELP ..".to_owned(),
         HelpCallStatus::NotReached { phone } => {
             let contact = contact(phone);
-            format!("YOUR CLINIC WAS NOT REACHED. Call {contact}.{tries} Press x to cancel the call.")
+            format!("YOUR CLINIC WAS NOT REACHED. Call {contact}.{tries} Press x if you no longer need help.")
         }
         HelpCallStatus::Unanswered { phone } => {
             let contact = contact(phone);
             format!(
-                "NO ONE HAS ANSWERED YET. Call {contact}. Your clinic is still alerting staff. Press x to cancel the call."
+                "NO ONE HAS ANSWERED YET. Call {contact}. Your clinic is still alerting staff. Press x if you no longer need help."
             )
         }
         HelpCallStatus::Heard | HelpCallStatus::Over => {

@@ -154,7 +154,7 @@ pub(super) fn refusal_message(refusal: &Refusal) -> String {
             Readable(client.abs_diff(*gateway))
         ),
         Refusal::OldCopy { .. } => {
-            "This app reached an outdated clinic server. Please tell your clinic.".to_owned()
+            "This app reached a server that your clinic has replaced. Please tell your clinic.".to_owned()
         }
         Refusal::Busy | Refusal::Storage | Refusal::Token => "Your clinic's computer is busy.".to_owned(),
         Refusal::CodeWrong { tries_left: 1.. } => wording::refusal(refusal, None),

@@ -194,7 +194,7 @@ pub fn log_to_stderr(has_screen: bool) {
 }
 
 /// Starts logging to standard error, filtered by `VITALWARD_LOG` (such as `debug` or `gateway=debug,warn`) or else at
-/// level `usual`.
+/// the log level `usual`.
 pub fn start_log(usual: LevelFilter) {
     let asked = std::env::var("VITALWARD_LOG").ok().and_then(|asked| asked.parse::<Targets>().ok());
     let lines = fmt::layer().with_writer(io::stderr).with_ansi(io::stderr().is_terminal());

@@ -4,7 +4,7 @@
     clippy::expect_used,
     clippy::indexing_slicing,
     clippy::cast_possible_truncation,
-    reason = "where this goes wrong, there is no build"
+    reason = "a panic fails the build"
 )]
 
 use std::{env, fs, ops::Range, path::Path};
@@ -58,7 +58,7 @@ fn write(path: &Path, samples: impl Iterator<Item = i16>) {
 fn public_key(path: &str) -> Vec<u8> {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{path}: {error}"));
     let digits = text.trim_start_matches('\u{feff}').trim();
-    assert!(digits.is_ascii() && digits.len() == 64, "{path} is no maker's public key: 64 hex digits");
+    assert!(digits.is_ascii() && digits.len() == 64, "{path} is not a maker's public key: 64 hex digits");
     let byte =
         |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap_or_else(|_| panic!("{path} is no key"));
     (0..64).step_by(2).map(byte).collect()

@@ -508,7 +508,7 @@ pub fn summary(count: usize, tally: &FleetStats, ran: Duration, as_json: bool) -
         taken.saturating_sub(*acknowledged + lost),
     );
     if let Some(error) = trouble {
-        text += &format!("first error            {error}\n");
+        text += &format!("first trouble          {error}\n");
     }
     text
 }

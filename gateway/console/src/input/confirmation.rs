@@ -122,7 +122,7 @@ pub(crate) fn wording(question: &Confirmation, state: &State, now: Now) -> (Stri
         Confirmation::CallOff { message } => {
             let text = state.message(message).map_or_else(String::new, |report| state.title(report));
             let notice = format!("Its recipients will see: {}", cancellation_notice(state, message));
-            ("Cancel this message? y/N".into(), vec![text, String::new(), notice])
+            ("Cancel this sent alert for all recipients? y/N".into(), vec![text, String::new(), notice])
         }
         Confirmation::PutAway { message } => {
             let report = state.message(message);

@@ -134,12 +134,12 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
         Some(Screen::Messages { chosen }) => {
             let is_away = chosen.as_ref().is_some_and(|chosen| state.put_away.contains(chosen));
             let mut keys = vec![("Up Down", "select"), ("Enter", "who has read it")];
-            keys.extend(can_end(chosen.as_deref()).then_some(("c", "cancel")));
+            keys.extend(can_end(chosen.as_deref()).then_some(("c", "cancel alert")));
             keys.extend([("h", if is_away { "unhide" } else { "hide" }), back]);
             keys
         }
         Some(Screen::Receipts { message, .. }) => {
-            let call_off = can_end(Some(message)).then_some(("c", "cancel"));
+            let call_off = can_end(Some(message)).then_some(("c", "cancel alert"));
             [("Up Down", "scroll")].into_iter().chain(call_off).chain([back]).collect()
         }
         Some(Screen::Ask { question: Confirmation::Forget, .. }) => {

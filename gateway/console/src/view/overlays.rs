@@ -78,7 +78,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: WindowArea, screen: &Screen, cx:
         Screen::Pick(picker) => draw_picker(frame, room, picker, cx),
         Screen::Form(form) => draw_form(frame, room, form, state),
         Screen::Until { patient, field } => {
-            let hint = "A time such as 14:30, or a duration: 2 h, 30 min. Until then, only calls for help and observations raise alarms.";
+            let hint = "A time such as 14:30, or a duration: 2 h, 30 min. Until then, only calls for help, observations and unanswered messages raise alarms.";
             typing(frame, &format!("Standby for {}: until when?", state.names.get(patient)), field, hint)
         }
         Screen::Code { patient, field } => {

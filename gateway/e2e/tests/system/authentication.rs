@@ -59,7 +59,7 @@ fn revoked_login_is_logged_and_explains_how_to_pair() {
     let refusals = ward.cli_json(&["refusals"]);
     let reasons: Vec<&str> =
         refusals.as_array().unwrap().iter().map(|r| r["reason"].as_str().unwrap()).collect();
-    assert!(reasons.contains(&"no client of this id is enrolled"), "{refusals:#}");
+    assert!(reasons.contains(&"no client with this id is enrolled"), "{refusals:#}");
     assert!(ward.cli(&["refusals"]).text().contains("it was revoked"));
     for field in ["time", "source", "client", "reason"] {
         assert!(refusals[0][field].is_string(), "{refusals:#}");

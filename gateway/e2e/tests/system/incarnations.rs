@@ -59,7 +59,7 @@ fn clients_reject_the_superseded_primary() {
         |address: &str| ward.spot.start("wearable", &["--name", "W1", "--gateway", address, "--headless"]);
     let (patient, wearable) = (old.patient_at(&ward.spot, "P001", &[]), wearable_at(&old.wearables));
     wait_for_reason(&patient, "This gateway is an old copy: your clinic moved to another server on 20");
-    wait_for_reason(&wearable, "an old copy: the clinic has worked on another machine since 20");
+    wait_for_reason(&wearable, "an old copy: another gateway has been active since 20");
     let replaced = old.gateway().wait(&json!({"event": "replaced"}));
     patient.kill();
     wearable.kill();

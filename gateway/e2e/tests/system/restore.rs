@@ -126,7 +126,7 @@ fn status_lists_clients_paired_after_the_backup() {
     start_restore(&ward, &words, &[]).end().assert_exit(0, &[]);
     ward.start();
 
-    ward.gateway().wait(&json!({"event": "refused", "reason": "no client of this id is enrolled"}));
+    ward.gateway().wait(&json!({"event": "refused", "reason": "no client with this id is enrolled"}));
     ward.gateway().wait(&json!({"event": "vitals", "patient": "P001"}));
     let output = ward.cli(&["status"]).text();
     assert!(output.contains("only had to log in again") && output.contains("gateway pair P002"), "{output}");

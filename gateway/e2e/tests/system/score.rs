@@ -28,12 +28,9 @@ fn withdrawn_observation_is_marked_in_every_export() {
     ward.cli(&["observe", "P001", "--withdraw", "1", "--bp", "120/80"]).assert_exit(64, &[]);
     assert_eq!(ward.cli_json(&["observe", "P001", "--withdraw", "1"])["shown"], 0);
     assert!(ward.cli(&["news2", "P001"]).text().contains("WITHDRAWN by"));
-    for (format, mark) in [
-        ("html", "ENTERED IN ERROR"),
-        ("csv", "ENTERED IN ERROR"),
-        ("jsonl", "withdrawn_by"),
-        ("fhir", "entered-in-error"),
-    ] {
+    for (format, mark) in
+        [("html", "A MISTAKE"), ("csv", "A MISTAKE"), ("jsonl", "withdrawn_by"), ("fhir", "entered-in-error")]
+    {
         let file = ward.spot.path().join(format);
         ward.cli_json(&["export", "P001", "--format", format, "--out", file.to_str().unwrap()]);
         assert!(

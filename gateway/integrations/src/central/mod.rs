@@ -294,5 +294,5 @@ impl Bridge {
 
 #[expect(clippy::needless_pass_by_value, reason = "map_err passes the error by value")]
 fn unreadable(error: StoreError) -> String {
-    format!("the store cannot be read ({error})")
+    format!("the database cannot be read ({error})")
 }

@@ -37,7 +37,7 @@ pub(super) fn collect(ward: &Ward, places: &DeviceLocations, page: &mut Vec<Fami
         "vitalward_bed",
         "1 for each bed; the state label is current, or the reason for missing vitals.",
     );
-    let mut alarms = Family::new("vitalward_alarm", "1 for each alarm of a bed while its cause lasts.");
+    let mut alarms = Family::new("vitalward_alarm", "1 for each active alarm of a bed.");
     let mut missing = Family::new(
         "vitalward_value_missing",
         "1 if a bed still has vitals but this metric is no longer measured.",

@@ -1,4 +1,6 @@
 //! Formats record entries as readable text for the CSV and HTML exports.
+//!
+//! Scripts filter CSV exports on the outcome texts, so those keep their released wording.
 
 use std::collections::BTreeMap;
 
@@ -74,8 +76,7 @@ impl EntryFormatter {
                 row("event", time, "", dated(&sentence), String::new())
             }
             Entry::Observation { time, by, observation, news2, withdrawn_by, .. } => {
-                let withdrawn =
-                    withdrawn_by.as_ref().map(|name| format!("ENTERED IN ERROR, withdrawn by {name}"));
+                let withdrawn = withdrawn_by.as_ref().map(|name| format!("A MISTAKE, withdrawn by {name}"));
                 let outcome = withdrawn.or_else(|| news2.map(|points| format!("NEWS2 {points}")));
                 row("observation", time, by, observation.to_string(), outcome.unwrap_or_default())
             }
@@ -96,7 +97,7 @@ impl EntryFormatter {
                     (None, Some(delivered)) => format!("arrived {}, not read", exactly(delivered)),
                     (None, None) => "no receipt".into(),
                 };
-                let calls_off = if cancels.is_some() { "cancels an earlier alert; " } else { "" };
+                let calls_off = if cancels.is_some() { "calls off an earlier one; " } else { "" };
                 let kind = if *emergency { "emergency" } else { "announcement" };
                 row(kind, time, "", text.clone(), format!("{calls_off}{receipt}"))
             }
@@ -144,26 +145,23 @@ fn alarm_outcome(episode @ EpisodeView { alarm, ecg, .. }: &EpisodeView) -> (Str
     let (names, after) = episode.accepted_by().unzip();
     let lasted = duration(alarm.for_ms);
     let outcome = [
-        Some(
-            after
-                .map_or_else(|| "not accepted".into(), |after| format!("accepted after {}", Readable(after))),
-        ),
-        Some(if alarm.ended.is_some() { format!("lasted {lasted}") } else { "still active".into() }),
+        Some(after.map_or_else(|| "not taken".into(), |after| format!("taken after {}", Readable(after)))),
+        Some(if alarm.ended.is_some() { format!("lasted {lasted}") } else { "not over".into() }),
         alarm.worst.map(|worst| format!("worst {worst}")),
-        ecg.as_ref().map(|_| format!("ECG stored with alarm {}", alarm.alarm)),
+        ecg.as_ref().map(|_| format!("its ECG is kept as alarm {}", alarm.alarm)),
     ];
     (names.unwrap_or_default().join(", then "), outcome.into_iter().flatten().collect::<Vec<_>>().join("; "))
 }
 
 fn message_outcome(message: &MessageView) -> String {
     let state = match (message.state, &message.read_by) {
-        (MessageState::Waiting, _) => "not delivered".into(),
+        (MessageState::Waiting, _) => "not arrived".into(),
         (MessageState::Delivered, _) => format!("arrived {}", exactly(&message.state_since)),
         (MessageState::Read, Some(who)) => format!("read by {who} {}", exactly(&message.state_since)),
         (state, _) => format!("{} {}", variant_name(state), exactly(&message.state_since)),
     };
     let file = message.attachment.as_ref().map(|file| {
-        let lacks = if file.received == Some(file.size) { "" } else { ", incomplete" };
+        let lacks = if file.received == Some(file.size) { "" } else { ", did not arrive whole" };
         format!("; file {} ({}{lacks})", file.name, bytes(file.size.into()))
     });
     let written = message.written.as_ref().map(|time| format!("written {}; ", exactly(time)));

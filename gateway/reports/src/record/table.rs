@@ -144,8 +144,13 @@ impl<W: Write> Table<W> {
                 (_, Ok(measured)) if *code == KnownQuantity::RHYTHM_RATE.code && column.is_some() => {
                     rate = Some(measured.value);
                 }
-                // Describe missing, implausible and unknown values in the text column.
-                _ => notes.push(QuantityView::new(quantity).said()),
+                // Describe missing, implausible and unknown values in the text column, in the released wording.
+                _ => notes.push(
+                    QuantityView::new(quantity)
+                        .said()
+                        .replace("lead off", "electrode off")
+                        .replace("sensor saturated", "sensor at its end"),
+                ),
             }
         }
         self.time(time);

@@ -30,7 +30,7 @@ pub(in crate::cli) fn conversations(all: &[ConversationView], now: UnixMillis) -
         let name = or_dash(&one.name);
         [one.patient.clone(), name, time(&one.question_since), unread, time(&one.last), computer.into()]
     });
-    let table = table(["PATIENT", "NAME", "WAITING SINCE", "UNREAD", "LAST", "APP"], rows);
+    let table = table(["PATIENT", "NAME", "WAITS SINCE", "UNREAD", "LAST", "COMPUTER"], rows);
     format!("{table}\nTo read: gateway messages {}", first.patient)
 }
 
@@ -84,7 +84,7 @@ mod tests {
     fn conversations_show_open_questions_and_next_commands() {
         let one = fixtures::conversation("P001", vec![written(21, None, "It hurts")]);
         let list = conversations(std::slice::from_ref(&one), UnixMillis(0));
-        assert!(list.contains("WAITING SINCE") && list.contains("Nov") && !list.contains("hurts"), "{list}");
+        assert!(list.contains("WAITS SINCE") && list.contains("Nov") && !list.contains("hurts"), "{list}");
         let output = conversation(&ConversationView { unread: 3, ..one }, None, UnixMillis(0));
         for part in [
             "| It hurts",

@@ -52,7 +52,7 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
     });
     let [heart, oxygen, respiration, temperature] =
         Sign::ALL.map(|sign| label(sign, has_only_skin_temperature(patients)));
-    let head = ["PATIENT", "NAME", "ROOM", heart, oxygen, respiration, temperature, "AGE", "APP"];
+    let head = ["PATIENT", "NAME", "ROOM", heart, oxygen, respiration, temperature, "AGE", "COMPUTER"];
     let below = footnotes(patients);
     let table = if patients.iter().map(bed).any(|bed| bed.has_pressure() || bed.has_mqtt_monitor()) {
         let rows = rows.zip(patients.iter().map(bed)).map(|(row, bed)| {
@@ -154,7 +154,7 @@ fn wide(patients: &[PatientView]) -> String {
         let vitals = [vec![newest_vitals(patient)], bed.notes(), rhythm].concat();
         [patient.id.clone(), name, state, since, vitals.join("; ")]
     });
-    wide_table(["PATIENT", "NAME", "APP", "SINCE", "VITALS"], rows)
+    wide_table(["PATIENT", "NAME", "COMPUTER", "SINCE", "VITALS"], rows)
 }
 
 /// Formats a patient's latest vitals in one line, omitting stale values.

@@ -52,7 +52,7 @@ pub(in crate::cli) fn wearables(
         "NO: a recording of this link could be decrypted by a future quantum computer; suite 4 prevents it";
     let old =
         "insecure link: a legacy device, whose values can be altered in transit; see: gateway legacy list";
-    let columns = "INTERVALS: sample/upload. WAIT/LOST: samples buffered/lost. AGE: age of this status report. up: charging";
+    let columns = "INTERVALS: sample/upload. WAIT/LOST: samples buffered/lost. TOLD: age of this status report. up: charging";
     let legend = [
         (any(|wearable| wearable.connected && wearable.overdue), overdue),
         (is_wide && any(|wearable| wearable.post_quantum == Some(false)), open),
@@ -166,7 +166,7 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
         "WAIT/LOST",
         "FW",
         "UPDATE",
-        "AGE",
+        "TOLD",
         "SUITE PQ",
     ];
     wide_table(head, rows)
@@ -337,7 +337,7 @@ mod tests {
             "W001    07070707  P001     OVERDUE  {since}  1 s/60 s*  100 % up  -61/12     59/7       12  v2 refused  13 s  2 NO"
         );
         let wide = [
-            "DEVICE  UUID      PATIENT  STATE    SINCE     INTERVALS  BATTERY   dBm/DROPS  WAIT/LOST  FW  UPDATE      AGE   SUITE PQ",
+            "DEVICE  UUID      PATIENT  STATE    SINCE     INTERVALS  BATTERY   dBm/DROPS  WAIT/LOST  FW  UPDATE      TOLD  SUITE PQ",
             &row,
             "",
             "W001: TWO DEVICES use its keys, so its memory was cloned: pair the worn one again, without a reset",
@@ -346,7 +346,7 @@ mod tests {
             "W001: * set to 1 s/1 s; the device has not confirmed this yet",
             "OVERDUE: connected, but no samples arrive; check that the device is measuring, and restart it",
             "NO: a recording of this link could be decrypted by a future quantum computer; suite 4 prevents it",
-            "INTERVALS: sample/upload. WAIT/LOST: samples buffered/lost. AGE: age of this status report. up: charging",
+            "INTERVALS: sample/upload. WAIT/LOST: samples buffered/lost. TOLD: age of this status report. up: charging",
             "1 of 1 silent: W001",
         ];
         assert_eq!(render(&wearable, true), wide);

@@ -71,7 +71,7 @@ impl fmt::Display for View {
         let [network, url] = [&self.network, &self.url].map(|text| text.as_deref().unwrap_or_default());
         f.write_str(if self.simulated { "SIMULATED radio: " } else { "" })?;
         match self.state {
-            State::Waiting => write!(f, "on no network, the hotspot is closed"),
+            State::Waiting => write!(f, "no network configured, the hotspot is closed"),
             State::Open => write!(f, "hotspot {network} is open, go to {url}"),
             State::Joining => write!(f, "joining {network}"),
             State::Joined => write!(f, "joined {network}"),

@@ -102,7 +102,7 @@ fn main() -> ! {
     watchdog::start();
     Uart::LINK.start();
     Uart::CONSOLE.start();
-    #[expect(unsafe_code, reason = "the link's interrupt may come from now on")]
+    #[expect(unsafe_code, reason = "unmasks the link's interrupt")]
     // SAFETY: no critical section relies on this interrupt being masked.
     unsafe {
         NVIC::unmask(lm3s6965::Interrupt::UART0);

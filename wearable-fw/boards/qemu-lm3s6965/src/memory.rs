@@ -1,5 +1,5 @@
 //! Heap allocator and measurement of peak heap and stack usage.
-#![expect(unsafe_code, reason = "an allocator, and a look at the stack's paint")]
+#![expect(unsafe_code, reason = "implements an allocator and measures stack use")]
 
 use core::{
     alloc::{GlobalAlloc, Layout},

@@ -66,12 +66,12 @@ pub(super) const CODE_NOT_OPEN: &str =
     "the gateway rejected the code: it is wrong, used or expired; ask for a new one";
 
 pub(super) const NO_WEARABLES_PORT: &str =
-    "what answers at this address is no gateway's port for wearables (usually 7301); check the address";
+    "this address is not a gateway's wearable port (usually 7301); check the address";
 
 /// Returns the message for a superseded primary: a gateway that another machine replaced at `since`.
 pub(super) fn superseded_message(since: UnixMillis) -> String {
     format!(
-        "this gateway is an old copy: the clinic has worked on another machine since {}; ask the clinic to switch \
+        "this gateway is an old copy: another gateway has been active since {}; ask the clinic to switch \
          the old one off. The samples taken so far are kept.",
         utc(since)
     )

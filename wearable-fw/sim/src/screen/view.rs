@@ -190,8 +190,7 @@ impl Screen {
     pub(super) fn notice(&self) -> Vec<Line<'static>> {
         let state = &self.state;
         let code = state.code.map(|code| {
-            let message =
-                format!("The clinic types, for patient ID: gateway pair ID --wearable --code {code}");
+            let message = format!("On the gateway, run: gateway pair PATIENT --wearable --code {code}");
             Line::styled(message, self.style(Color::Cyan))
         });
         let refusal = state.refusal.clone().map(|refusal| Line::styled(refusal, self.style(Color::Red)));

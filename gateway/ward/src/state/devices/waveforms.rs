@@ -83,7 +83,7 @@ impl Waveforms {
         let taken = asked.taken + Duration::from_micros(length).max(MIN_BATCH_DURATION);
         let elapsed = now.since(asked.since);
         if taken > elapsed + elapsed / CLOCK_DRIFT_DIVISOR + SLACK {
-            return Err(Fault::PeerLimit("a signal comes faster than it is sampled"));
+            return Err(Fault::PeerLimit("waveform data arrives faster than its sample rate"));
         }
         asked.taken = taken;
         Ok(())

@@ -45,7 +45,7 @@ fn main() -> ! {
 /// The reason why the bootloader cannot boot an image.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    #[error("the loader was built with a maker's key that is none; build it with VITALWARD_MAKER_KEY")]
+    #[error("the loader was built with an invalid maker's key; build it with VITALWARD_MAKER_KEY")]
     Key,
     #[error(transparent)]
     Layout(#[from] update::LayoutError),
