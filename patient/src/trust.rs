@@ -34,7 +34,7 @@ const EXPORTER_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
 pub enum Trust {
     /// Accept any server. The connection may be used only for pairing.
     Anyone,
-    /// Accept only the key whose `SubjectPublicKeyInfo` has this SHA-256 hash.
+    /// Certificate pinning: accept only the key whose `SubjectPublicKeyInfo` has this SHA-256 hash.
     Pinned([u8; 32]),
 }
 

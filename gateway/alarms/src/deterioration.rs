@@ -10,11 +10,11 @@ use super::{Alarm, Condition, Level, Side, Sign, dwell::Timer};
 /// An improvement that lasts this long becomes the new baseline, so that a relapse counts as deterioration.
 const IMPROVED: Duration = Duration::from_secs(30);
 
-/// The value that the owner of an alarm knows about.
+/// The reference for detecting deterioration: the value when the alarm was accepted, or after a lasting improvement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Baseline {
     value: Level,
-    /// The side of an observed value, which can change within one alarm.
+    /// Whether the value was too low rather than too high. For manual observations, this can change within one alarm.
     is_low: bool,
     #[serde(skip)]
     worse: Timer,

@@ -231,7 +231,7 @@ impl Alarms {
         self.active.values_mut().find(|alarm| alarm.number == number).ok_or(AcceptError::Over(number))
     }
 
-    /// Accepts an alarm on behalf of `by`. If two people accept it, the first becomes its owner.
+    /// Accepts (acknowledges) an alarm on behalf of `by`. If two people accept it, the first becomes its owner.
     ///
     /// # Errors
     /// [`AcceptError`] if the alarm is not open or has another owner.
@@ -341,7 +341,7 @@ impl Alarms {
         }
     }
 
-    /// Silences alarm sounds for at most [`LONGEST_SILENCE`], and returns the duration applied.
+    /// Silences (snoozes) alarm sounds for at most [`LONGEST_SILENCE`], and returns the duration applied.
     pub fn silence(&mut self, time: Duration, now: Monotonic) -> Duration {
         let time = time.min(LONGEST_SILENCE);
         let covers = self.loudest().unwrap_or(Priority::Low);

@@ -1,4 +1,4 @@
-//! Alarm limits for each vital sign: profile defaults and per-patient overrides.
+//! Alarm limits (thresholds) for each vital sign: profile defaults and per-patient overrides.
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 

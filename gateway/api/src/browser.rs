@@ -41,7 +41,7 @@ use crate::{
 
 /// A session expires after this long without a request. An open page renews it much sooner.
 const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3_600);
-/// After this long without user activity, a change requires signing in again, because the screen may be unattended in a
+/// Session timeout. After this long without user activity, a change requires signing in again, because the screen may be unattended in a
 /// corridor.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Lifetime of a sign-in link.

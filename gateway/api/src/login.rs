@@ -28,7 +28,7 @@ const MAX_ATTEMPTS: u8 = 5;
 /// Limits on wrong PINs from browsers: per account across all addresses, and (below) per address across all accounts.
 const MAX_FAILURES_PER_ACCOUNT: u32 = 25;
 const MAX_FAILURES_PER_ADDRESS: u32 = 100;
-/// Duration of a lockout.
+/// Duration of a lockout, which limits brute-force PIN guessing.
 const LOCKOUT: Duration = Duration::from_secs(15 * 60);
 /// Maximum number of account and source pairs that are tracked.
 const MAX_TRACKED: usize = 1_000;

@@ -1,4 +1,4 @@
-//! The message catalogues in `messages/`, one per language. The browser loads the same files.
+//! Localisation: the message catalogues in `messages/`, one per language. The browser loads the same files.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 

@@ -11,7 +11,7 @@
 //! | primary: sending changes | `feed` |
 //! | replica: failover, state files and operations | `replica`, `folder`, `operations` |
 //! | replica: applying changes | `follow` |
-//! | fencing the old primary after a failover | `superseded` |
+//! | fencing the old primary after a failover (split-brain detection) | `superseded` |
 //! | backup and restore | [`backup`] |
 //!
 //! `store::mirror` captures changed pages and makes commits wait for the replica.

@@ -49,7 +49,7 @@ pub enum StaffCommand {
         #[command(flatten)]
         common: CommonArgs,
     },
-    /// Set a new PIN for a staff member.
+    /// Set a new PIN for a staff member (password reset).
     Pin {
         /// Gateway selection, login and output options.
         #[command(flatten)]

@@ -121,7 +121,7 @@ pub use self::{
     transaction::{ReadTx, WriteTx},
 };
 
-/// Job queue capacity per database connection. Callers wait while the queue is full.
+/// Job queue capacity per database connection. Callers wait while the queue is full (backpressure).
 const QUEUE: usize = 1024;
 /// Maximum number of queued sample writes, which leaves room for urgent jobs.
 const SAMPLES: usize = QUEUE / 2;

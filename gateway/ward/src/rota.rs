@@ -1,4 +1,4 @@
-//! Rotas, which put staff on and off duty automatically, and quiet hours.
+//! Rotas (on-call schedules), which put staff on and off duty automatically, and quiet hours.
 
 use gateway_model::{
     actor::Actor,

@@ -1,4 +1,4 @@
-//! Middleware that validates `Host` and `Origin` before routing, to block DNS rebinding and cross-site requests, and
+//! Middleware that validates `Host` and `Origin` before routing, to block DNS rebinding and CSRF, and
 //! adds security headers.
 
 use std::{sync::Arc, time::Duration};

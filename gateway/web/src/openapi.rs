@@ -163,7 +163,7 @@ fn pair() -> Value {
     ]);
     json!({ "post": post(
         "provisioning_pair",
-        "Provisions a device from its QR code; for a new bed unless provision_start was called.",
+        "Provisions a device from its QR code. Creates a bed unless provision_start was called.",
         &texts(&["deviceId", "pairingCode", "pairingToken"]),
         &object(&json!({ "success": { "const": true }, "configuration": configuration })),
         Some(&object(&json!({ "success": { "const": false }, "code": text, "error": text }))),

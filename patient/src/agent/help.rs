@@ -1,4 +1,4 @@
-//! The patient's call for help. It is resent, across reconnections, until the gateway confirms it. Without
+//! The patient's call for help (nurse call). It is resent, across reconnections, until the gateway confirms it. Without
 //! confirmation, the patient is advised to telephone.
 
 use std::time::Duration;

@@ -119,7 +119,7 @@ struct Auditor {
     witness: Witness,
     /// Whether the gateway accepts AUDIT messages; `None` without a session.
     takes: Option<bool>,
-    /// Heartbeats since the gateway last answered an audit request.
+    /// Heartbeats spent waiting for an audit reply. Set to the timeout if the gateway does not support audits.
     waited: u32,
     waiting: Vec<oneshot::Sender<Report>>,
 }

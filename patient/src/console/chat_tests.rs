@@ -311,7 +311,7 @@ fn unsaved_message_stays_visible_and_is_not_lost() {
     typed(&mut screen, "slow", NOW);
     key(&mut screen, KeyCode::Enter);
     key(&mut screen, KeyCode::Enter);
-    assert_shows(&mut screen, &["Being stored: slow", "still storing"]);
+    assert_shows(&mut screen, &["Saving: slow", "still storing"]);
     screen.talk.forget();
     assert_shows(&mut screen, &["> slow_"]);
 }

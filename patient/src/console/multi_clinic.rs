@@ -143,7 +143,7 @@ fn summary(screen: &Screen, is_shown: bool) -> Summary {
     };
     let call = screen.call.as_ref().map(|call| match call {
         HelpCallStatus::NotReached { .. } | HelpCallStatus::Unanswered { .. } => {
-            "no answer to your call".to_owned()
+            "call for help unconfirmed or unanswered".to_owned()
         }
         call => help::status_headline(call).into_iter().next().unwrap_or_default(),
     });

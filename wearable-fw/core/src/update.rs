@@ -1,4 +1,4 @@
-//! Signed A/B firmware updates: one slot runs while the other receives the next image. [`protocol::image`] defines the
+//! Signed A/B OTA firmware updates: one slot runs while the other receives the next image. [`protocol::image`] defines the
 //! image format and its verification.
 //!
 //! - [`Updater`] is used by the running firmware. [`Updater::offer`] checks a header, [`Updater::write`] streams the

@@ -1,4 +1,4 @@
-//! Export and erasure of a patient's record.
+//! Export and erasure of a patient's record, for example for GDPR requests.
 
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 

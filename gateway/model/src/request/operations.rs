@@ -454,7 +454,7 @@ operations! {
         permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: { "text": "" },
     }
-    /// Provisions a device from three fields of its QR code; for a new bed unless a job was started.
+    /// Provisions a device from three fields of its QR code. Creates a bed unless provision_start was called.
     #[serde(rename_all = "camelCase")]
     ProvisionPair {
         /// The device id from the QR code.

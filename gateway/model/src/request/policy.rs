@@ -13,7 +13,7 @@ use crate::{
 /// The history that counts as part of the ward's overview: an hour, plus a minute for the request to arrive.
 pub const OVERVIEW_MS: u64 = 61 * 60_000;
 
-/// The rules for one request.
+/// A request's required permission, patient scope, audit logging, exposure and extra timeout.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Policy<'a> {

@@ -58,7 +58,8 @@ impl ReplicaView {
         let whole = whole.unwrap_or_default();
         match (self.state, &self.trouble, self.copying) {
             (ReplicaState::Waiting, ..) => {
-                "not yet added to a primary; for a code: gateway second follow".into()
+                "not yet added to a primary; to show the code to enter there, run: gateway second follow"
+                    .into()
             }
             (ReplicaState::InStep, ..) => "in sync".into(),
             (ReplicaState::Behind, Some(error), _) => format!("LAGGING: {error}{whole}"),

@@ -83,7 +83,7 @@ fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
     let (title, mut body) = match talk.mode {
         Mode::Text => (format!("Write to {}", clinic(screen)), typed(&talk.typed.text)),
         Mode::File => {
-            ("Type where the picture or document is, or drag it here".to_owned(), typed(&talk.typed.file))
+            ("Type the path of a picture or document, or drag it here".to_owned(), typed(&talk.typed.file))
         }
         Mode::Withdraw(id) => {
             let text = talk.own().find(|letter| letter.id == id).map(message_body).unwrap_or_default();
@@ -99,7 +99,7 @@ fn line(screen: &Screen, area: Rect, palette: Palette) -> Vec<Line<'static>> {
         ));
     }
     if let Some(sent) = &talk.sent {
-        let stored = format!("Being stored: {} {}", sent.text, sent.file);
+        let stored = format!("Saving: {} {}", sent.text, sent.file);
         body.extend(rows(&truncate_to_width(&stored, width.saturating_sub(2)), area, Style::new()));
     }
     body.extend(

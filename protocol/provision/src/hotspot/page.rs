@@ -152,7 +152,7 @@ impl SetupSession {
     fn respond(&mut self, head: &Parts, form: &[u8], from: IpAddr, outcome: &OnceLock<Outcome>) -> Response {
         let header_value =
             |name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        // Redirect other hosts and paths to the setup page. This handles captive-portal checks and prevents DNS
+        // Redirect other hosts and paths to the setup page. This handles captive portal checks and prevents DNS
         // rebinding.
         if header_value(header::HOST) != self.host || head.uri.path() != "/" {
             return Redirect::to(&self.origin()).into_response();

@@ -169,7 +169,7 @@ impl Strips {
         };
         let (codes, level) = self.history.newest(if is_onset { usize::MAX } else { FOLLOW_UP_SAMPLES });
         let checksum = slot::checksum(codes);
-        // Start the search at a pseudo-random slot to spread flash wear.
+        // Start the search at a pseudo-random slot for wear levelling.
         let slot = self.min_slot_by_key(flash, (checksum >> 16) as u16, &|slot, header| {
             let held = header.map_or(0, |header| header.rank);
             (held < rank && Some(slot) != busy).then_some(held.into())

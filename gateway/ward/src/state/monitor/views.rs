@@ -164,7 +164,8 @@ impl Monitor {
         }
         let was_off = alarm.history.iter().any(|(_, step)| matches!(step, Step::Resumed {}));
         if was_off && alarm.condition.is_of_body() && alarm.gone.is_some() {
-            view.origin.get_or_insert_with(|| "perhaps shorter: the gateway was off meanwhile".into());
+            view.origin
+                .get_or_insert_with(|| "perhaps shorter: the duration includes gateway downtime".into());
         }
         if is_mistake {
             view.origin = Some("after a mistaken observation".into());
