@@ -65,7 +65,7 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().collect();
     let judged = arguments.iter().any(|a| a == "--bench") && !arguments.iter().any(|a| a == "--test");
     let seconds = arguments.iter().skip_while(|a| *a != "--seconds").nth(1);
-    let seconds = seconds.map_or(20, |n| n.parse().expect("--seconds takes a whole number"));
+    let seconds = seconds.map_or(20, |n| n.parse().expect("--seconds must be a whole number"));
     let mut lab = LeakTester {
         rng: ChaCha20Rng::seed_from_u64(7),
         judged,
@@ -358,7 +358,7 @@ fn key(x: &[u8; 32]) -> SigningKey {
     SigningKey::from_secret(&Secret::new(*x)).unwrap()
 }
 
-/// Signs with a nonce determined only by `key` and `hedge`.
+/// Signs deterministically, using the `hedge` bytes in place of the nonce's fresh randomness.
 fn sign(key: &SigningKey, hedge: &[u8; 32]) -> Signature {
     key.sign("bench", b"ids", MESSAGE, &mut Fixed(hedge))
 }

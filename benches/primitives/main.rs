@@ -1,4 +1,5 @@
-//! Plain `cargo bench`: measures every cryptographic primitive briefly and prints the timing table. Takes criterion's arguments.
+//! Plain `cargo bench`: measures every cryptographic primitive briefly and prints the timing table. Accepts criterion's
+//! arguments.
 
 #![expect(clippy::print_stdout, reason = "this program prints its results")]
 #![allow(dead_code, unreachable_pub, reason = "each module is also a benchmark with its own `main`")]

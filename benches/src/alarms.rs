@@ -198,7 +198,7 @@ fn measure_idle_cpu(clinic: &Clinic, seconds: u32) -> [Duration; 2] {
             let alarms: Vec<AlarmView> =
                 client.request(&Request::Alarms { past: None, patient: None }).await.unwrap();
             assert!(alarms.is_empty(), "{alarms:?}");
-            // Pause so that the CPU caches are as cold as they are for the regular evaluation once a second.
+            // Pause to let the CPU caches go cold, as they do between the gateway's once-per-second evaluations.
             sleep(Duration::from_millis(20)).await;
         }
         let looks = (Clinic::cpu_time() - begin)

@@ -1,6 +1,6 @@
-//! Authenticated encryption: AES-256-GCM (NIST SP 800-38D) and, with feature `ascon`, Ascon-AEAD128 (NIST SP 800-232).
-//! The caller must never reuse a nonce with the same key. The protocol layer defines sequence numbers and associated
-//! data.
+//! Authenticated encryption (AEAD): AES-256-GCM (NIST SP 800-38D) and, with feature `ascon`, Ascon-AEAD128 (NIST SP
+//! 800-232). The caller must never reuse a nonce with the same key. The protocol layer defines sequence numbers and
+//! associated data.
 
 use alloc::vec::Vec;
 use core::fmt;

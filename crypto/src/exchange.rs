@@ -1,4 +1,4 @@
-//! Ephemeral X25519 key exchange (RFC 7748), used by the cipher suites without ElGamal and for every session
+//! Ephemeral X25519 key exchange (ECDH, RFC 7748), used by the cipher suites without ElGamal and for every session
 //! resumption. Key shares are unauthenticated, so the login protocol signs them.
 
 use alloc::boxed::Box;

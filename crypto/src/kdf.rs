@@ -1,5 +1,5 @@
-//! HKDF-SHA256 (RFC 5869). Each key exchange yields one [`Prk`], from which every key is derived under its own label.
-//! The protocol layer defines the labels.
+//! Key derivation with HKDF-SHA256 (RFC 5869). Each key exchange yields one [`Prk`], from which every key is derived
+//! under its own label. The protocol layer defines the labels.
 
 use core::fmt;
 

@@ -41,9 +41,9 @@ fn framed_hmac(key: &[u8], purpose: &str, parts: &[&[u8]]) -> Hmac<Sha256> {
 }
 
 /// Creates an HMAC-SHA256 instance with no input or framing yet.
-#[expect(clippy::expect_used, reason = "HMAC takes keys of any length")]
+#[expect(clippy::expect_used, reason = "HMAC accepts any key length")]
 pub(crate) fn bare(key: &[u8]) -> Hmac<Sha256> {
-    Hmac::new_from_slice(key).expect("HMAC takes keys of any length")
+    Hmac::new_from_slice(key).expect("HMAC accepts any key length")
 }
 
 #[cfg(test)]

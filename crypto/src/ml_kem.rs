@@ -1,6 +1,6 @@
-//! Ephemeral ML-KEM-768 (FIPS 203), using the `ml-kem` crate. One side sends an encapsulation key and the other returns
-//! a ciphertext. It is always combined with X25519. The exchange is unauthenticated, so the login protocol signs both
-//! messages.
+//! Post-quantum key exchange with ephemeral ML-KEM-768 (FIPS 203, formerly Kyber), using the `ml-kem` crate. One side
+//! sends an encapsulation key and the other returns a ciphertext. It is always combined with X25519. The exchange is
+//! unauthenticated, so the login protocol signs both messages.
 
 use core::fmt;
 

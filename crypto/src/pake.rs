@@ -1,5 +1,6 @@
-//! SPAKE2 over the Ed25519 group, which derives a strong key from the short pairing code. An active attacker gets one
-//! guess per exchange, and a passive one gets none. The protocol layer limits attempts and confirms the key.
+//! Password-authenticated key exchange (PAKE): SPAKE2 over the Ed25519 group derives a strong key from the short
+//! pairing code. An active attacker gets one guess per exchange, and a passive one gets none. The protocol layer limits
+//! attempts and confirms the key.
 //!
 //! Only this file uses the `spake2` crate. That crate is unaudited, predates and differs from RFC 9382, describes
 //! itself as "probably not constant-time", and does not wipe its scalar or its copy of the password.

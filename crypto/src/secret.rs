@@ -1,6 +1,6 @@
 //! Secret bytes tagged with their purpose. A [`Secret`] is stored on the heap, so moving it leaves no copy. It is wiped
-//! on drop, compared in constant time and redacted in `Debug`. Its purpose is a type parameter, so using a key for the
-//! wrong purpose is a compile error.
+//! (zeroised) on drop, compared in constant time and redacted in `Debug`. Its purpose is a type parameter, so using a
+//! key for the wrong purpose is a compile error.
 
 use alloc::boxed::Box;
 use core::{fmt, marker::PhantomData};

@@ -98,7 +98,7 @@ impl Verifier {
         self.sign_as(group, x, &y, message, k, r)
     }
 
-    /// Signs for a key y and with a commitment r that need not be g^x and g^k.
+    /// Signs with an arbitrary public key y and commitment r, which an honest signer would compute as g^x and g^k.
     fn sign_as(
         self,
         group: &Group,

@@ -20,9 +20,9 @@ pub(crate) struct Operation {
 /// The baseline that an operation's time is divided by.
 #[derive(Debug)]
 pub(crate) enum Reference {
-    /// The same operation and input size in the named implementation.
+    /// The baseline is the same operation and input size in the named implementation.
     By(&'static str),
-    /// One fixed table row, regardless of input size.
+    /// The baseline is one specific row of the timing table, whatever the input size.
     Row { operation: &'static str, by: &'static str, size: &'static str },
     /// No comparable baseline exists.
     Nothing,

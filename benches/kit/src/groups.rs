@@ -20,7 +20,8 @@ pub fn signature_group() -> [BigUint; 3] {
         .unwrap()
 }
 
-/// Whether the published round and counter yield a prime p and q. This is quicker than repeating the full search.
+/// Whether the signature group's published seed index and counter yield primes p and q. This is quicker than repeating
+/// the full search.
 #[must_use]
 pub fn is_shipped_candidate() -> bool {
     let seed = sha256("elgamal/group", &[params::SENTENCE.as_bytes(), &params::ROUND.to_be_bytes()]);

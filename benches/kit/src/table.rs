@@ -117,7 +117,7 @@ impl Table {
         operations.filter(|operation| self.of(operation).next().is_none()).map(|it| it.name).collect()
     }
 
-    /// The rows of an operation.
+    /// Returns all benchmark results for one operation.
     fn of<'a>(&'a self, operation: &'a Operation) -> impl Iterator<Item = &'a Row> {
         self.rows.iter().filter(|row| row.operation == operation.name)
     }

@@ -41,7 +41,8 @@ use super::{milestone::Milestone, test_gateway::PortClients};
 
 type SessionError = Box<dyn Error + Send + Sync>;
 
-/// How far the clients may proceed with an incoming alert. Pausing them keeps their work out of the gateway's timings.
+/// The last stage of alert handling that clients may perform: noting its arrival, signing a receipt or sending it.
+/// Pausing them keeps their work out of the gateway's timings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Step {
     Note,

@@ -22,7 +22,8 @@ pub(super) struct Row {
     mosquitto: Option<f64>,
     nats: Option<f64>,
     goal: Option<Bound>,
-    /// The regression limit, enforced instead of a goal that is below the gateway's unavoidable cost.
+    /// The regression limit that `--check` enforces if the goal is missed. It is set for goals that the gateway cannot
+    /// reach.
     held: Option<Bound>,
 }
 

@@ -1,5 +1,5 @@
-//! Checks the gateway for memory growth while all patient clients are connected and each wearable sends ten samples per
-//! second.
+//! Soak test for memory leaks: tracks the gateway's memory while all patient clients are connected and each wearable
+//! sends ten samples per second.
 
 use std::{path::Path, sync::atomic::Ordering::Relaxed, time::Duration};
 

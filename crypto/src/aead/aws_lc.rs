@@ -12,7 +12,7 @@ pub(super) struct Cipher(LessSafeKey);
 impl Cipher {
     #[expect(clippy::expect_used, reason = "the key always has the required length")]
     pub(super) fn new(key: &[u8; 32]) -> Self {
-        Self(LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).expect("32 bytes are an AES-256 key")))
+        Self(LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).expect("AES-256 keys are 32 bytes")))
     }
 
     pub(super) fn seal(

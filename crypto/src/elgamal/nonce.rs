@@ -48,9 +48,9 @@ impl Nonces {
 }
 
 /// HMAC-SHA256 without this crate's length-prefix framing, as RFC 6979 requires.
-#[expect(clippy::expect_used, reason = "HMAC takes keys of any length")]
+#[expect(clippy::expect_used, reason = "HMAC accepts any key length")]
 fn hmac(key: &Block, parts: &[&[u8]]) -> Block {
-    let mut mac = Hmac::<Sha256>::new_from_slice(key.as_slice()).expect("HMAC takes keys of any length");
+    let mut mac = Hmac::<Sha256>::new_from_slice(key.as_slice()).expect("HMAC accepts any key length");
     parts.iter().for_each(|part| mac.update(part));
     Zeroizing::new(mac.finalize().into_bytes().into())
 }

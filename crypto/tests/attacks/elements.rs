@@ -72,7 +72,7 @@ impl Exchange {
         if self.safe_prime { Group::safe_prime() } else { Group::ours() }
     }
 
-    /// Returns the reply that the attacker observes in exchange `n`.
+    /// Returns the responder's reply to `share` in exchange `n`, as the attacker observes it.
     fn answer(self, n: usize, share: &BigUint) -> Option<[u8; 32]> {
         let p = self.group().p;
         let inside = *share > one() && *share < &p - 1u32;

@@ -201,7 +201,7 @@ fn identity(folder: &Folder, bytes: &[u8]) {
     let read = store.binding();
     assert_eq!(folder.get("identity.json"), bytes, "the identity file was overwritten");
     if let Ok(binding) = read {
-        let binding = binding.expect("the identity file exists");
+        let binding = binding.expect("the identity file must exist");
         store.keep_binding(&binding).unwrap();
         let again = store.binding().unwrap().unwrap();
         assert_eq!(

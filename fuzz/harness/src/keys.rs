@@ -36,7 +36,7 @@ pub fn keys(data: &[u8]) {
 }
 
 static ELGAMAL: LazyLock<(elgamal::VerifyingKey, elgamal::Signature)> = LazyLock::new(|| {
-    let LoginKey::ElGamal(key) = &PATIENT.login else { unreachable!("a patient's key is an ElGamal key") };
+    let LoginKey::ElGamal(key) = &PATIENT.login else { unreachable!("expected an ElGamal login key") };
     (key.verifying_key().clone(), key.sign("role", b"keys", b"message", &mut rng(1)))
 });
 

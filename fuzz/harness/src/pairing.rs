@@ -33,7 +33,7 @@ fn code(bytes: &[u8]) {
         let shown = code.to_string();
         assert_eq!(shown.parse(), Ok(code));
         assert_eq!(shown.len(), 11);
-        assert!(!format!("{code:?}").contains(&shown[4..7]), "Debug shows the password");
+        assert!(!format!("{code:?}").contains(&shown[4..7]), "Debug output leaks the pairing code");
     }
     if let Ok(three) = bytes.try_into()
         && let Ok(selector) = Selector::from_bytes(three)

@@ -118,7 +118,7 @@ impl Session {
         let mut gateway = GatewayEndpoint::new(kind, channel, NOW);
         gateway.handle_bytes(&client.poll_transmit().unwrap(), NOW);
         let Some(gateway::Event::Work(Work::Resume(resumption))) = gateway.poll_event() else {
-            unreachable!("the client sent a valid RESUME")
+            unreachable!("the gateway must accept the client's valid RESUME")
         };
         let verified = resumption.verify(Some(record)).unwrap();
         let (established, frame) = verified.answer(NOW, &mut rng).unwrap();

@@ -2,8 +2,8 @@
 //! [`Sim`] adds clients and a seeded network that cuts connections and delays or drops data. [`Ward`] injects faults
 //! and checks invariants.
 //!
-//! The same seed gives the same faults. The gateway's keys and the order of its simultaneous tasks are not seeded, so
-//! the invariants must hold in any order.
+//! The same seed gives the same faults. The gateway's keys and the order of its concurrent tasks are not seeded, so the
+//! invariants must hold in any order.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -1,5 +1,5 @@
-//! Alarm burden: how often ordinary recordings cause a call to staff, and how many alarms unstable links raise.
-//! `--nocapture` prints the figures.
+//! Alarm burden (alarm fatigue): how often ordinary recordings cause a call to staff, and how many alarms unstable
+//! links raise. `--nocapture` prints the figures.
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "test helpers")]
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
@@ -20,7 +20,7 @@ const COMPUTER: usize = 0;
 const WEARABLE: usize = 1;
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Whether the record's expert labels show three ventricular beats in a row in the 20 s before a time.
+/// Whether the record's expert labels show three consecutive ventricular beats in the 20 s before `time`.
 fn has_labelled_vt(labels: &str, time: f64) -> bool {
     let beats = labels.lines().skip(1).filter_map(|line| line.split_once(',')?.1.split_once(','));
     let recent = beats.filter(|(at, _)| (time - 20.0..time).contains(&at.parse().unwrap()));
@@ -88,7 +88,7 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
 #[test]
 fn unstable_links_raise_a_tenth_of_the_last_releases_alarms() {
     const RELEASED: [usize; 5] = [30; 5];
-    // `None` is a half-open connection.
+    // Outage lengths in seconds. `None` silently drops the traffic instead, leaving a half-open connection.
     let raised = [Some(5), Some(8), Some(15), Some(30), None].map(|outage| {
         let mut sim = Sim::ward(1, 1, 1);
         for second in 30..16 * 60 {

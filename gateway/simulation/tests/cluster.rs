@@ -152,7 +152,8 @@ fn group_key_rotates_before_first_alert_after_a_client_leaves() {
         let soon = ward.sim.time() + 1;
         ward.sim.step(soon);
     }
-    // Raise the alert during the delay that batches group key rotations.
+    // Raise the alert while the group key rotation is still pending; rotations are delayed so that they can be
+    // batched.
     ward.apply(Operation::Raise);
     assert_eq!(ward.sim.broadcasts[0].epoch.step, 0);
     ward.sim.run_until_quiet();

@@ -89,7 +89,8 @@ fn limit_preview_reports_alarms_that_wider_limits_miss() {
     let missed: Vec<_> = wider.missed.iter().map(|spell| (spell.condition, spell.priority)).collect();
     let fast = Condition::TooHigh(Sign::HeartRate);
     let low = Condition::TooLow(Sign::SpO2);
-    // Neither value is urgent under the wider limits: 83 % is too close to 88, and 170 is not more than 30 above 140.
+    // The wider limits raise no high-priority alarm: a saturation of 83 % is too close to the limit of 88 %, and a
+    // heart rate of 170 is not more than 30 above the limit of 140.
     assert_eq!(
         missed,
         [(low, Priority::High), (fast, Priority::High), (low, Priority::Medium), (fast, Priority::Medium)]

@@ -1,4 +1,4 @@
-//! Endurance tests: two days and a week of a clinic in simulated time.
+//! Endurance (soak) tests: runs a clinic for two days and for a week of simulated time.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -117,7 +117,8 @@ test("the patient sees who accepted their call for help", async () => {
   await page.keyboard.press("Escape");
   await page.getByText(/Press Esc again to discard/).waitFor();
   await line.getByRole("button", { name: "Accept" }).click();
-  // Ben was not called, so he needs a PIN. Cancelling the PIN dialog leaves the alarm in the banner.
+  // The alarm did not notify Ben, so he needs a PIN to accept it. Cancelling the PIN dialog leaves the alarm in the
+  // banner.
   await page.getByRole("dialog").last().getByRole("button", { name: /^Ben/ }).click();
   await page.getByRole("dialog", { name: "Ben" }).getByRole("button", { name: "Cancel" }).click();
   await line.getByRole("button", { name: "Accept" }).click();

@@ -170,7 +170,8 @@ async fn backup_matches_the_gateway_after_every_kind_of_change() {
     assert_eq!(both.copy().needless_files().unwrap(), [3]);
     both.folder.raw_connection().execute_batch("DELETE FROM sample_keys; DELETE FROM recent;").unwrap();
     both.assert_equal_after("deleting a patient's sample key");
-    // The copy must jump over this gap in the cursors; stepping through it 1,000 at a time would take too long.
+    // The backup must skip this huge gap in the sample cursors; stepping through it 1,000 at a time would take too
+    // long.
     both.folder
         .raw_connection()
         .execute_batch(
@@ -249,7 +250,7 @@ async fn backup_writes_only_new_rows() {
         add_file(&both.folder, file, file);
     }
     assert!(both.update_backup(false).rows > 700);
-    // Even an idle copy writes rows, because the backup status row is copied twice.
+    // A backup writes rows even if no data has changed, because its own status row is copied twice.
     let always = both.update_backup(false).rows;
     assert_eq!(always, 4);
     add_file(&both.folder, 101, 101);

@@ -369,7 +369,7 @@ async fn batches_resent_after_an_upgrade_keep_the_chain_valid() {
     let former = chain(1..41, 10);
     downgrade_to_first_schema(&folder, &former);
     folder.open().close().await;
-    // Link the batches as the previous release did.
+    // Make each batch point to its predecessor, as the previous release stored them.
     folder.raw_connection().execute("UPDATE batches SET earlier = batch - 1 WHERE batch > 1", []).unwrap();
     let store = folder.open();
     for sent in &former[1..] {

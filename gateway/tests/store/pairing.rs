@@ -72,7 +72,7 @@ async fn concurrent_guesses_are_limited_to_three() {
     left.sort_unstable();
     assert_eq!(left, [0, 1, 2]);
     assert!(store.read(|view| view.open_offers(NOW)).await.unwrap().is_empty());
-    // Pairing must still complete, because the third guess may have been correct.
+    // The code's three attempts are used up, but pairing must still complete, because the third may have been correct.
     let client = client(p001(), 1);
     pend(&store, &client, "ABC-DEF-GH2").await.unwrap();
     confirm(&store, &client, NOW).await.unwrap();

@@ -110,7 +110,7 @@ fn unbounded_step(db: &Connection, sql: &str) -> Option<String> {
         let (how, table) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
         // The store's SQL uses a table's initial as its alias.
         let grows = GROWING.iter().any(|growing| table == *growing || table == &growing[..1]);
-        // A search without terms reads only one end of an index, so it is bounded.
+        // A `SEARCH` step without constraints reads only one end of an index, so it is bounded.
         let Some((_, terms)) = step.split_once('(').or_else(|| (how == "SCAN").then_some(("", ""))) else {
             return false;
         };

@@ -33,7 +33,8 @@ use crate::support::status;
 /// The number of connections after which the device drops unacknowledged samples: two for the baseline case and one for
 /// the fault case.
 const DROPS_SAMPLES_AFTER: u32 = 3;
-/// The number of samples after a firmware offer at which the device requests the image, without validating the offer.
+/// How many samples the device sends between receiving a firmware offer and requesting the image, which it does without
+/// validating the offer.
 const ASKS_AFTER: u64 = 12;
 
 fn batch(number: u64) -> VitalsBatch {
@@ -132,7 +133,7 @@ async fn check_fails_a_device_that_drops_unacknowledged_samples() {
     fails("lost-ack", "is missing").await;
 }
 
-/// The device answers every acknowledgement with the next sample, so a duplicate makes it resend.
+/// This device transmits on every acknowledgement, so a duplicate acknowledgement makes it resend a sample.
 #[tokio::test]
 async fn check_fails_a_device_that_resends_on_a_duplicate_ack() {
     fails("two-acks", "was resent").await;

@@ -142,7 +142,7 @@ async fn unrequested_waveform_is_dropped_and_reported_once() {
     let ask = ["waveform", "--wearable", "W001", "--signal", "ppg-red", "--seconds", "2"];
     let (_, stderr) = tokio::join!(device.instruction_then_waves(&[(0, 200)]), clinic.run_command(&ask, ""));
     assert_eq!(stderr.0, 0, "the requested waveform must be shown: {}", stderr.2);
-    // Request one second but send ten; the gateway must forward no more than five.
+    // Request one second of waveform but send ten; the gateway must forward at most five seconds.
     let asked = tokio::join!(device.instruction(), clinic.ask_waveform("ppg-infrared", 1)).0;
     assert!(matches!(asked, Instruction::Waveform(_)));
     for first in 0..10 {

@@ -13,7 +13,7 @@ use super::{
     table,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::BeatCounts as Marks;
 
 const WIDTH: f64 = 1600.0;
@@ -457,7 +457,7 @@ mod tests {
         let (svg, marks) = draw(&record, &played(&record), Span { from: 10.0, seconds: 5.0 });
         assert_eq!(marks, BeatCounts { found: 3, missed: 2, invented: 1 });
         let count = |what: &str| svg.matches(what).count();
-        // The legend adds one more of each marker.
+        // Each count includes one marker in the plot's legend.
         assert_eq!((count("class=\"hit\""), count("class=\"untrusted\"")), (3, 2));
         assert_eq!((count("class=\"missed\""), count("class=\"inventedline\"")), (3, 1));
         assert!(svg.contains("mitdb/&lt;x&gt;, 10 s to 15 s") && svg.contains("2 missed"), "{svg}");

@@ -24,7 +24,7 @@ use super::{
     truth::{self, Truth},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::RecordEntry as Found;
 
 /// Maximum number of files per directory, more than any supported data set has.
@@ -148,7 +148,7 @@ fn entries(folder: &Path) -> Result<Vec<PathBuf>, Fault> {
     for entry in folder.read_dir().map_err(Fault::Unreadable)? {
         paths.push(entry.map_err(Fault::Unreadable)?.path());
         if paths.len() > MAX_FILES {
-            return Err(Fault::Header(format!("holds more than {MAX_FILES} files")));
+            return Err(Fault::Header(format!("contains more than {MAX_FILES} files")));
         }
     }
     paths.sort();

@@ -47,7 +47,8 @@ fn alarm_escalation_and_owner_survive_a_crash() {
         (number.clone(), &json!("Bob"))
     );
 
-    // Accepting requires a name, and a PIN unless the alarm is calling that nurse. Only one nurse can accept.
+    // Accepting an alarm requires the nurse's name, and a PIN unless that nurse is the one being notified. Only one
+    // nurse can accept it.
     ward.cli(&["alarm", "accept", &number]).assert_exit(64, &["name the staff member who is responding"]);
     ward.cli(&["alarm", "accept", &number, "--as", "Ann"]).assert_exit(64, &["PIN of Ann"]);
     assert_eq!(ward.cli_json(&["alarm", "accept", &number, "--as", "Bob"])["state"], "ack");

@@ -122,7 +122,7 @@ fn modified_row_is_detected_online_and_offline() {
     assert_patient_detects_change(&ward, n);
     let output = ward.spot.run("patient", &["audit"]).text();
     assert!(output.contains(&format!("Entry {n} was CHANGED")), "{output}");
-    // The patient app shows the finding that `patient audit` stored.
+    // The patient app also warns of the tampering that `patient audit` detected.
     let screen = Program::interactive(ward.spot.command("patient", &["--plain"]));
     screen.wait_for("the alarm", |line| line.as_str().is_some_and(|line| line.contains("WAS CHANGED")));
 }
@@ -147,7 +147,7 @@ fn rebuilt_journal_is_detected_at_next_login() {
     assert!(verify_findings(&ward, &[], 1)[0]["witness"].as_str().unwrap().starts_with("P001's computer"));
     assert_eq!(ward.alert(&["Still heard"]).0, 0);
 
-    // The dispute survives a restart of both programs and is journalled only once.
+    // The patient's tampering report survives a restart of both programs and is journalled only once.
     end(patient);
     ward.crash_and_restart();
     let patient = ward.patient("P001", &[]);
@@ -200,7 +200,7 @@ fn restore_is_not_reported_as_tampering() {
         assert!(ward.cli(&command).text().contains("RESTORED from a copy"));
     }
     assert_eq!(verify_findings(&ward, &["--against", &kept], 3)[0]["what"], "lost");
-    // Comparing two exports gives the same finding, once the journal has regrown past its former length.
+    // Comparing the old and new exports also reveals the lost rows, once the journal has grown past its former length.
     let size = verify_offline(&kept, &[]).json()["head"]["size"].as_u64().unwrap();
     while ward.cli_json(&["audit", "list", "--last", "1"])[0]["n"].as_u64().unwrap() <= size {
         ward.cli_json(&["patient", "add", "One More"]);
@@ -302,7 +302,7 @@ fn patient_audit_shows_who_viewed_the_ecg() {
     ward.wait_for_journal(&json!({"event": "waveform_asked"}));
     let output = patient_audit(&ward);
     assert_eq!(output.text().matches("watched your ECG").count(), 1, "{output:?}");
-    // After discharge the access log stays readable, and the message gives discharge as a likely cause.
+    // A discharged patient can still read the access log, and is told that discharge may be why it cannot be updated.
     end(patient);
     ward.cli_json(&["patient", "discharge", "P001", "--yes"]);
     let output = ward.spot.run("patient", &["audit", "--id", "P001"]);

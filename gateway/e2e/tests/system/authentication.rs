@@ -149,7 +149,7 @@ fn revoked_wearable_exits_and_keeps_its_samples() {
         assert!(listed.contains(expected), "{listed}");
     }
     ward.wearable("Watch", &[]).end().assert_exit(78, &["not paired yet"]);
-    // A refusal outside a session is unauthenticated, so the wearable keeps running.
+    // A login refusal is unauthenticated and could be forged, so the wearable keeps running.
     let line = ["--name", "Watch", "--gateway", &ward.wearables, "--headless"];
     let copied = copy.start("wearable", &line);
     let refused = copied.wait(&json!({"event": "refused"}));

@@ -20,7 +20,7 @@ fn paired(place: &Path, words: &str) -> Vec<String> {
     let key = words.parse::<RecoveryKey>().unwrap().copy_key();
     let database = place.join("vitalward-D001/ward.db");
     let copy = tempfile::tempdir().unwrap();
-    // The gateway may be in the middle of a commit.
+    // Reread the backup until it is stable, because the gateway may be committing to it.
     let at_rest = |read: &Vec<u8>| {
         !database.with_extension("db-journal").exists() && *read == fs::read(&database).unwrap()
     };

@@ -157,7 +157,7 @@ fn session_ended_by_doctor_cannot_be_resumed() {
     assert!(Command::new("cp").arg("-a").arg(from).arg(copy.path()).status().unwrap().success());
     assert_eq!(ward.cli_json(&["disconnect-all"]), 1);
     patient.end().assert_exit(0, &[]);
-    // The token is deleted with this journal row, which commits after the event line is printed.
+    // Wait for the journal row, because the same commit deletes the session token. The event line is printed earlier.
     ward.wait_for_journal(&json!({"event": "disconnected", "client": "P001"}));
     let returning = ward.patient_at(&copy, "P001", &[]);
     returning.wait(&json!({"event": "session", "resumed": false}));

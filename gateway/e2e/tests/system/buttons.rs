@@ -60,7 +60,8 @@ fn pairing_requires_an_open_window_on_both_sides() {
     let ward = Ward::open();
     let _patient = ward.pair("P001", &[]);
     let wearable = unpaired(&ward, "W1");
-    // With a pairing window open only on the gateway, the device rejects the code. A short press opens none.
+    // With a pairing window open only on the gateway, the device rejects the code. A short button press does not open
+    // the device's window.
     let code = ward.code(&["--wearable", "--patient", "P001"]);
     ctl(&ward, "W1", &format!("code {code}"));
     wearable.wait_for("no window", |line| {

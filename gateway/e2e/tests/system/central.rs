@@ -44,7 +44,7 @@ fn south_misbehaves(region: &Region, north: &Clinic) {
     batch.samples[0].sample.quantities[0].unit = "a\0b".into();
     batch.samples[0].sample.taken.wall = Some(protocol::time::UnixMillis(u64::MAX));
     let odd = batch.encode().unwrap();
-    // The same sample from another incarnation, dated a month earlier.
+    // Resend the sample as if from a restored gateway (a new incarnation), dated a month earlier.
     let mut again = region::Batch { life: 1, ..batch.clone() };
     again.samples[0].sample.taken.wall = None;
     again.samples[0].received.0 -= 30 * 86_400_000;

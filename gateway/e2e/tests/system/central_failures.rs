@@ -267,11 +267,12 @@ fn week_of_backlog_arrives_once_even_after_a_restore() {
     let gone = region.central().wait(&json!({"event": "gap", "clinic": "north"}))["gone"]["samples"]
         .as_u64()
         .unwrap();
-    // The count includes a few of P001's samples that were unsent, or whose cursor was not yet saved.
+    // Besides the 100 deleted samples, the loss count includes a few from P001 that were unsent or not yet recorded as
+    // sent.
     assert!((100..150).contains(&gone) && north.central_status()["gone"].as_u64() >= Some(100), "{gone}");
 
-    // Restore a copy in which the week is still unsent. Its new journal rows reuse numbers that the central server
-    // has.
+    // Restore the gateway from a copy made before the week of samples was uploaded. Its new journal rows reuse numbers
+    // that the central server already has.
     north.ward.take_gateway().kill();
     fs::remove_dir_all(&folder).and_then(|()| fs::rename(&copy, &folder)).unwrap();
     begin_incarnation(&folder);
@@ -296,7 +297,8 @@ fn week_of_backlog_arrives_once_even_after_a_restore() {
     );
     assert_eq!(region.number("SELECT count(*) - count(DISTINCT (device, boot, seq)) FROM samples"), 0);
 
-    // The gateway is superseded, then takes over again while running. The new incarnation must not resend the week.
+    // The gateway is superseded, then becomes primary again without a restart. It must not upload the week of samples
+    // again.
     while_stopped(&mut north.ward, async |store| {
         store.write(|ledger| ledger.hear_life(Clock::start().now().wall)).await.unwrap();
     });

@@ -1,4 +1,4 @@
-//! Notifications through real ntfy and SMTP servers and a mock webhook receiver; rotas and quiet hours.
+//! Notifications through real ntfy and SMTP servers and a mock webhook receiver; on-call rotas and quiet hours.
 
 use std::{fs, process::Command};
 
@@ -94,7 +94,7 @@ fn arrest_while_offline_reaches_ntfy_after_reconnect() {
     ward.cli_json(&["patient", "add", "Patient A"]);
     let ecg = concat!(env!("CARGO_MANIFEST_DIR"), "/../../wearable-fw/sim/recordings/mitdb-208.rec");
     let wearable = ward.pair_wearable("W1", "P001", &["--recording", ecg, "--tell-samples"]);
-    // The wearable takes one sample a second.
+    // Time each step by counting samples, which the wearable records once per second.
     for (seconds, part, action) in
         [(8, "network", "off"), (1, "heart", "stop"), (20, "heart", "beat"), (30, "network", "on")]
     {

@@ -94,7 +94,7 @@ fn programs() -> Vec<String> {
     released.chain(["patient".to_owned()]).collect()
 }
 
-/// Pairs P001 on a computer, with one of [`programs`].
+/// Pairs P001 on the given computer, using a patient client executable from [`programs`].
 fn pair(ward: &Ward, spot: &TestHost, program: &str) -> Program {
     let code = ward.code(&["--patient", "P001"]);
     let patient = spot.start(program, &ward.patient_line("P001", &["--pair", &code, "--create"]));
@@ -102,7 +102,8 @@ fn pair(ward: &Ward, spot: &TestHost, program: &str) -> Program {
     patient
 }
 
-/// Asserts that the patient decrypts the original broadcast. A copy resent after a clock comparison has no epoch.
+/// Asserts that the patient client decrypts the original broadcast, not a copy resent because its clock is wrong. Only
+/// the original has a group key epoch.
 #[track_caller]
 fn assert_reads_original_broadcast(ward: &Ward, patient: &Program, program: &str) {
     let (exit, report) = ward.alert(&["Leave the building"]);

@@ -22,7 +22,8 @@ fn tiles(ward: &Ward) -> Tiles {
     [0, 1].map(|n| beds[n]["last_vitals"]["seq"].as_u64().filter(|_| beds[n]["vitals_current"] == true))
 }
 
-/// Polls until every bed shows a sample newer than `before`. Meanwhile each must be blank or newer than `old`.
+/// Polls until every bed shows a sample newer than `before`. Fails if a bed ever shows a stale sample (up to `old`) as
+/// current.
 fn wait_for_fresh_vitals(ward: &Ward, before: Tiles, old: Tiles) -> Tiles {
     let is_newer = |tiles: Tiles, than: Tiles| tiles.iter().zip(than).all(|(now, then)| *now > then);
     let mut looks = (0..1_000).map(|_| tiles(ward)).inspect(|tiles| {

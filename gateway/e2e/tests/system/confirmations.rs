@@ -1,4 +1,4 @@
-//! Commands that prompt for confirmation in a terminal must, in a script, warn and take the safe outcome.
+//! Without a terminal, commands that normally prompt for confirmation must print a warning and choose the safe option.
 
 use jiff::{Timestamp, ToSpan, Zoned, tz::TimeZone};
 use serde_json::json;

@@ -32,7 +32,7 @@ fn simulated_wearable_passes_every_conformance_case() {
     spot.run("wearable", &[&line[..], &more].concat()).assert_exit(0, &[]);
     let config = DeviceConfig {
         pairing: Some(code),
-        // Shortened from the default of one minute.
+        // Retry quickly after a refused login; the default delay is one minute.
         refused_wait: Duration::from_millis(200),
         ..DeviceConfig::new("W001".parse().unwrap(), gateway, spot.path().join("wearable"))
     };

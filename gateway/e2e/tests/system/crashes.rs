@@ -112,7 +112,7 @@ fn faults_excuse_only_unavoidable_and_reported_losses() {
         measure(account, record, &[6], false);
         restored(account, record);
     });
-    // A restore does not excuse a sample that was already lost.
+    // A sample lost before the restore must still count as a failure.
     assert_counts(&[Count::SamplesLost], |account, record| {
         lose(record, 4, true);
         restored(account, record);
@@ -167,7 +167,7 @@ fn faults_excuse_only_unavoidable_and_reported_losses() {
 fn unread_alert_is_reported_after_a_client_crash() {
     let ward = Ward::open();
     let patient = ward.pair("P001", &[]);
-    // After the receipt, the gateway does not resend the alert, even if the client's event line was lost.
+    // The gateway never resends an alert once it has a receipt, so the restarted client must report it as unread.
     let (exit, report) = ward.alert(&["Leave the building", "--wait", "30s"]);
     assert_eq!(exit, 0, "{report:#}");
     patient.kill();

@@ -169,7 +169,7 @@ fn released_patient_data_can_be_erased() {
         let ward = upgraded(&release);
         let (key, others) = (key_of_p001(&ward), ward.cli_json(&["vitals", "P002", "--last", "1000000"]));
         ward.cli_json(&["patient", "discharge", "P001", "--yes"]);
-        // The first release had neither holds nor backups.
+        // The first release supported neither legal holds nor backups.
         let is_first = release.ends_with(releases::FIRST);
         if !is_first {
             ward.cli_json(&["hold", "P001", "--release"]);

@@ -1,4 +1,4 @@
-//! Firmware updates from signing to installation, and the images that a wearable must refuse.
+//! Over-the-air (OTA) firmware updates from signing to installation, and the images that a wearable must refuse.
 
 use std::sync::mpsc;
 

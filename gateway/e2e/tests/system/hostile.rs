@@ -1,4 +1,5 @@
-//! Connection floods, slow clients, malformed frames and replays against the gateway's listeners.
+//! Denial-of-service resistance: connection floods, slow clients, malformed frames and replays against the gateway's
+//! listeners.
 
 use std::{
     io::{ErrorKind, Read, Write},

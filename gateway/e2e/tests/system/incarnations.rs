@@ -1,4 +1,4 @@
-//! Two incarnations of a gateway at once: a restored one, and the superseded primary switched on again.
+//! Split brain: a gateway restored from backup (a new incarnation) and the superseded primary run at the same time.
 
 use std::path::Path;
 

@@ -65,7 +65,7 @@ fn ten_patients_receive_every_broadcast() {
     assert!(ward.cli_json(&["alerts"]).as_array().unwrap().iter().all(|alert| ids(alert) == Some(10)));
 }
 
-/// An agent's number, with an alert's text, or `None` once the agent has the group key.
+/// A patient agent's index and the alert text that it received. `None` signals that it received the group key.
 type AgentReport = (usize, Option<String>);
 
 #[test]

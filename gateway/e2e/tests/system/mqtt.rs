@@ -46,7 +46,8 @@ fn pulses(subscriber: &Subscriber, last: u32) -> Vec<u32> {
     lines.iter().map(|line| payload(line).replace('.', "").parse().unwrap()).collect()
 }
 
-/// Sends records and waits until they are stored. They must be the first since the gateway started.
+/// Sends legacy device records and waits until they are stored. Call it only once per gateway run, because the wait
+/// counts all samples since start-up.
 fn store(ward: &Ward, pulses: Range<u32>) {
     let count = pulses.len() as u64;
     ward.pico(1).send(pulses);
@@ -330,7 +331,8 @@ fn home_assistant_discovery_is_republished_until_discharge() {
     }
     drop(sends);
 
-    // Discharge while the broker is unreachable, so that a later run that never saw the bed must clear its topics.
+    // Discharge the patient while the broker is unreachable. The gateway must still clear the bed's retained topics
+    // after a restart.
     broker.open_for(0);
     ward.crash_and_restart();
     ward.cli_json(&["patient", "discharge", "P001", "--yes"]);

@@ -282,7 +282,7 @@ fn rotation_keeps_the_session_and_revokes_old_certificate() {
 fn interrupted_renewal_does_not_lock_out_the_client() {
     let ward = Ward::open();
     let patient = provisioned(&ward);
-    // Block the temporary file, so that the certificate is issued but never stored.
+    // Put a directory at the temporary file's path, so that the client cannot store the newly issued certificate.
     let draft = folder(&ward.spot).join("identity.json.new");
     fs::create_dir(&draft).unwrap();
     assert_ne!(ward.cli(&["cert", "rotate", "P001"]).code, Some(0));

@@ -45,7 +45,8 @@ pub(crate) fn provisioned(ward: &Ward, more: &[&str]) -> Program {
     wearable
 }
 
-/// Re-provisions the wearable, waiting for `meanwhile` acknowledgements in the old session before scanning.
+/// Re-provisions the wearable. Before its QR code is scanned, waits for `meanwhile` sample acknowledgements in the old
+/// session.
 fn reprovision(ward: &Ward, wearable: &Program, meanwhile: usize) -> ProgramOutput {
     ward.cli(&["provision", "reprovision", "W001", "--yes"]).assert_exit(0, &[]);
     let shown = wait_for_state(wearable, "Reprovisioning");

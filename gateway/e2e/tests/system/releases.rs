@@ -16,7 +16,7 @@ use crate::{
     vitals::more_acknowledgements,
 };
 
-/// The first release, for tests about what its programs cannot do.
+/// The commit of the first release, for tests that must allow for features that it lacks.
 pub(crate) const FIRST: &str = "a6d06a1";
 
 /// Returns each release's directory. `VITALWARD_RELEASES` lists where to look, separated like `PATH`.
@@ -67,7 +67,7 @@ fn recorded_json(release: &Path, name: &str) -> Value {
     serde_json::from_slice(&fs::read(release.join(name)).unwrap()).unwrap()
 }
 
-/// Fields that are left out while no device is connected or no one is being called.
+/// JSON fields that are absent while no device is connected or no staff member is being notified of an alarm.
 const TRANSIENT: [&str; 4] = ["data_age_ms", "simulated", "parts", "who"];
 
 /// Asserts that `new` has every field of `old`, with the same type, at every depth.
@@ -139,7 +139,7 @@ fn released_data_and_clients_work_without_pairing_again() {
         let first = if release.ends_with(FIRST) { "audited" } else { "started" };
         assert_eq!((&journal[0]["n"], &journal[0]["event"]), (&json!(1), &json!(first)));
 
-        // The recorded wearable uploads once a minute, which is too slow for a test.
+        // The wearable in the release's saved data uploads once a minute, which is too slow for a test.
         ward.cli(&["settings", "--wearable", "W001", "--sample", "1s", "--upload", "1s"]).assert_exit(0, &[]);
         // Against the current gateway, run the released clients, then the current ones on the same data, then the
         // released ones again.

@@ -1,4 +1,4 @@
-//! Restoring a backup after the gateway's machine is lost.
+//! Disaster recovery: restoring a backup after the gateway's machine is lost.
 
 use std::{
     fs::{self, DirBuilder, File, Permissions},

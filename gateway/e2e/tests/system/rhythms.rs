@@ -40,7 +40,7 @@ fn recorded_fibrillation_calls_a_nurse_and_stores_onset_ecg() {
     let wearable =
         ward.pair_wearable("W1", "P001", &["--recording", record, "--scenario", scenario, "--tell-samples"]);
 
-    // The wearable takes one sample a second.
+    // Wait for the onset by counting samples, which the wearable records once per second.
     (START..ONSET).for_each(|_| drop(wearable.wait(&json!({"event": "taken"}))));
     let onset_ms = now().cast_signed();
     assert!(ward.gateway().all(&json!({"event": "alarm", "priority": "high"})).is_empty());

@@ -234,8 +234,8 @@ fn released_clients_keep_old_keys_until_paired_again() {
         assert!(list.contains("P001's wearable W001") && list.contains("update its program"), "{list}");
         ward.crash_and_restart();
         more_acknowledgements(&wearable, 2);
-        // A released client cannot request a specific TLS certificate, so even a newly paired one gets the old TLS
-        // key.
+        // A client from an earlier release cannot request a specific TLS certificate, so even a newly paired one gets
+        // the old TLS key.
         let late = pair(&ward, "P003");
         assert_eq!(
             [old_key_holders(&ward, "alert"), old_key_holders(&ward, "tls")],

@@ -127,7 +127,8 @@ fn alarms_and_emergencies_survive_a_full_disk_and_a_crash() {
     let number = ward.gateway().wait(&json!({"event": "alarm", "condition": "help"}))["alarm"].to_string();
     wearable.kill();
     let accepted = ward.cli_json(&["alarm", "accept", &number, "--as", "Ann"]);
-    // Wait for two updates of the reserved file, because the first may have begun before the alarm was accepted.
+    // Wait for two updates of the preallocated `pending` file, because the first may have begun before the alarm was
+    // accepted.
     for text in ["Use the stairs", "Meet in the garden"] {
         let head = || std::fs::read(ward.folder().join("pending")).ok().map(|bytes| bytes[..16].to_vec());
         let before = head();
@@ -208,7 +209,8 @@ fn patients_reconnect_after_restart_on_a_stalling_disk() {
     assert_eq!((exit, &report["decrypted"]), (0, &json!(patients.len())), "{report:#}");
 }
 
-/// A released gateway lets an abandoned login displace the new session. The current client must reconnect, not exit.
+/// A gateway from an earlier release lets an abandoned login displace the new session. The current client must
+/// reconnect, not exit.
 #[test]
 fn client_reconnects_to_released_gateway_on_a_stalling_disk() {
     for release in releases::all() {

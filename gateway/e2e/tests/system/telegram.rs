@@ -177,7 +177,7 @@ fn restart_renews_buttons_silently_and_removed_staff_lose_them() {
     let mut patient = call_for_help(&ward);
     let before = phones.wait_for_message(ANN, "CALLS FOR HELP");
     ward.wait_for_journal(&step("told", "Ann"));
-    // Once this later write has committed, the chat's state is stored too.
+    // Wait for an unrelated write to commit, which ensures that the Telegram chat's state is stored before the crash.
     ward.cli_json(&["clinic", "--name", "West"]);
     ward.crash_and_restart();
     assert!(phones.press_button(ANN, ANN, &before.buttons[0]).contains("this button has expired"));

@@ -1,4 +1,4 @@
-//! Current and released wearables whose memory was rolled back or cloned.
+//! Wearables whose flash was rolled back or cloned, in the current build and in earlier releases.
 
 use std::path::{Path, PathBuf};
 

@@ -17,7 +17,8 @@ use crate::{
     score::percent,
 };
 
-/// An alarm from before the onset counts only if it lasts this many seconds into the episode.
+/// An alarm raised before an episode counts as detecting it only if it is still active this many seconds after the
+/// onset.
 const STILL_RINGING: f64 = 10.0;
 /// The weight of a missed true alarm in the score of the 2015 Computing in Cardiology Challenge.
 const MISS_WEIGHT: usize = 5;
@@ -37,7 +38,7 @@ enum Method {
     },
     ArrestsHigh,
     FalseHigh,
-    /// Alarms per hour of ordinary ECG.
+    /// Number of matching alarms per hour of ECG.
     Hourly(Group, fn(&Outcome, &RaisedAlarm) -> bool),
     /// Sensitivity to atrial fibrillation, over episodes lasting at least the given number of seconds.
     AfSensitivity(f64),

@@ -134,7 +134,8 @@ fn rate(beats: &[Beat]) -> f64 {
 mod tests {
     use super::*;
 
-    /// The highest justified priority after a normal minute, a run of beats, and `later` normal seconds.
+    /// Returns the highest alarm priority justified by a normal minute, then `run` (beat count, annotation code, rate),
+    /// then `later` normal seconds.
     fn justified(condition: Condition, run: (usize, char, f64), later: usize) -> Option<Priority> {
         let (mut reference, mut time) = (Reference::default(), 0.0);
         for (count, code, rate) in [(60, 'N', 60.0), run, (later, 'N', 60.0)] {

@@ -154,7 +154,8 @@ fn disturbed_fibrillation_raises_an_alarm_in_time() {
     });
     report("later stretches", LIMIT, delays.collect());
 
-    // This record ends with a shock and amplifier overloads, where the result depends on the preceding ECG.
+    // Record cu23 ends with a defibrillation shock and amplifier overloads. Detection there depends on the preceding
+    // ECG, so try several.
     if let Some((case, vf)) = episodes.iter().find(|(case, _)| case.name == "cudb/cu23") {
         let end = |time| vf(case.end - f64::from(LIMIT) + time);
         let delays =
@@ -162,7 +163,7 @@ fn disturbed_fibrillation_raises_an_alarm_in_time() {
         report("the end of cu23", LIMIT, delays.take(8).collect());
     }
 
-    // The overloads in this record end at 180 s.
+    // The amplifier overloads in record cu11 end at 180 s.
     if let Some((case, vf)) = episodes.iter().find(|(case, _)| case.name == "cudb/cu11") {
         let from = |start: f64| {
             move |time| 0.58 * vf(start + time) + 2.48 * wave(43.0, time) + 0.45 * wave(86.0, time)

@@ -1,5 +1,5 @@
-//! Signed firmware updates on the emulated board. The guest cannot write its own flash in QEMU, so the test acts as
-//! flash programmer: it runs the loader, then boots the image that the loader chose.
+//! Signed over-the-air (OTA) firmware updates on the emulated board. The guest cannot write its own flash in QEMU, so
+//! the test acts as flash programmer: it runs the loader, then boots the image that the loader chose.
 
 use std::{
     fs,

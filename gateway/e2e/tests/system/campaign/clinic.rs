@@ -283,7 +283,8 @@ impl Clinic {
             return;
         }
         self.computers[&Target::Gateway].clear_disk_faults();
-        // Read the gateway's samples before discarding it, isolated from its clients and its backup.
+        // Before restoring, read the samples that the gateway holds. Start it without access to its clients or backup,
+        // so that nothing changes.
         let (stick, away) = (self.home.path().join("stick"), self.home.path().join("stick away"));
         fs::rename(&stick, &away).unwrap();
         let ports = ["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0", "--web", "off"];

@@ -136,7 +136,7 @@ fn samples(
             .filter(|row| row["patient"] == *patient)
             .filter(move |row| row["event"] == event)
     };
-    // A kill can lose the event line of a journal row that was already committed.
+    // The gateway may have been killed after committing a journal row but before printing its event.
     let has_unreported_row = rows("renumbered").count() > record.renumbered[bed].len();
     for (_, sample) in wearable.samples.iter().enumerate().filter(|(at, _)| !stored.contains(at)) {
         let Sample { seq, cycle, undone, .. } = *sample;

@@ -1,6 +1,6 @@
 //! The campaign's expected history: the samples that wearables measured, the alerts that patient clients showed, and
-//! the faults that affected each. From the gateway it takes only the responses to `gateway alert` and the samples held
-//! just before a restore.
+//! the faults that affected each. Its only inputs from the gateway are the responses to `gateway alert` and the samples
+//! held just before a restore.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -50,7 +50,7 @@ pub(crate) struct Wearable {
     pub(crate) given_up: Vec<(u32, RangeInclusive<u64>, u64)>,
 }
 
-/// The most sample events that a kill can lose from a wearable's output: four seconds' worth.
+/// The maximum number of samples that a killed wearable may have stored without printing an event: four seconds' worth.
 const MAX_UNREPORTED: u64 = 8;
 
 /// Joins a sample's values into one string for comparison.
@@ -115,8 +115,8 @@ impl Wearable {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Patient {
-    /// Each time an alert was shown as new, by text: the cycle, and whether a fault had erased the client's record of
-    /// it.
+    /// For each alert text, every time the client displayed it as new: the cycle, and whether a fault had erased the
+    /// client's record of the alert.
     pub(crate) shown: BTreeMap<String, Vec<(u32, bool)>>,
     /// The alerts that the client should remember.
     known: BTreeSet<String>,

@@ -1,6 +1,6 @@
-//! The crash campaign: injects faults into parallel wards of real processes and counts lost or duplicated data.
-//! `tests/campaign.rs` is its command line; [`crashes`](super::crashes) runs a short campaign with the end-to-end
-//! tests.
+//! The crash campaign (chaos testing): injects faults into parallel wards of real processes and counts lost or
+//! duplicated data. `tests/campaign.rs` is its command line; [`crashes`](super::crashes) runs a short campaign with the
+//! end-to-end tests.
 
 mod clinic;
 pub(crate) mod evaluation;
@@ -27,9 +27,9 @@ use self::{
 };
 use crate::support::TestHost;
 
-/// The most cycles in a round. Each round uses a new ward, whose data is checked at the end.
+/// Maximum number of cycles in a round. Each round uses a new ward, whose data is checked at the end.
 const ROUND: u32 = 25;
-/// The most findings printed per round.
+/// Maximum number of findings printed per round.
 const PRINTED: usize = 10;
 
 /// The parameters of a campaign.

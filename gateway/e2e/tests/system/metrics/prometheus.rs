@@ -67,7 +67,7 @@ impl Prometheus {
         serde_json::from_str::<Value>(&body).unwrap()["data"].take()
     }
 
-    /// Waits until a query gives a number.
+    /// Polls Prometheus until the query returns a value other than NaN.
     #[track_caller]
     #[expect(
         clippy::disallowed_methods,

@@ -106,7 +106,7 @@ fn returning_primary_learns_that_it_is_superseded() {
     let wearable = ward.pair_wearable("W1", "P001", &["--speed", "20"]);
     more_acknowledgements(&wearable, 2);
     ward.gateway().signal("STOP");
-    // Copy the primary's data, to test later a primary that was switched off rather than frozen.
+    // Copy the primary's data, for the later test of a primary that was switched off rather than frozen.
     let off = TestHost::new();
     let [from, to] = [ward.folder(), off.path().join("gateway-D001")].map(|path| path.display().to_string());
     off.run("cp", &["-a", &from, &to]).assert_exit(0, &[]);

@@ -1,4 +1,4 @@
-//! Replication to a replica, and manual failover.
+//! High availability: replication to a replica, and manual failover.
 
 mod failures;
 mod network;
@@ -109,7 +109,8 @@ fn accept_alarm_as_ann(ask: &dyn Fn(&[&str]) -> Value, gateway: &Program) -> Val
     let asked = json!({"event": "alarm", "condition": "no_heartbeat", "with": "asked", "who": "Ann"});
     let number = gateway.wait(&asked)["alarm"].clone();
     assert_eq!(ask(&["alarm", "accept", &number.to_string(), "--as", "Ann"])["state"], "ack");
-    // Accepting can return before its write commits. The later `clinic` command waits for both servers' disks.
+    // `alarm accept` can return before its write commits, so poll the journal. The `clinic` command below then waits
+    // until the replica has it too.
     let is_taken = |row: &Value| json_includes(row, &json!({"alarm": number, "with": "taken"}));
     until(
         "the acceptance is recorded",

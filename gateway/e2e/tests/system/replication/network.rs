@@ -144,7 +144,7 @@ fn partitioned_primary_continues_until_it_learns_of_failover() {
     assert_eq!(first.ask(&["status"])["replaced_since"], Value::Null, "the partition must hide the failover");
     run(second, "nft delete table inet split");
     gateway.wait(&json!({"event": "replaced"}));
-    // The clients must move although the old primary is still running and responding.
+    // The clients must switch to the new primary although the old one is still running and responding.
     wait_for_both_clients(&clinic.follower);
     wait_for_group_key(&patient);
     more_acknowledgements(&wearable, 2);

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use super::{Program, TestHost, Ward};
 use crate::vitals::more_acknowledgements;
 
-/// Timeout in sample acknowledgements, about one a second. A NATS leader election alone takes up to 10 s.
+/// Maximum number of polls: one per acknowledged sample, or about one a second. A NATS leader election alone takes up
+/// to 10 s.
 const MAX_POLLS: usize = 90;
 
 /// Writes a line to stderr directly, because the test harness captures `eprintln!`.
