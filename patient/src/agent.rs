@@ -56,7 +56,7 @@ use crate::{
     wording,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{HelpCallStatus as Call, StopReason as Ending};
 
 /// How often a second instance of the client checks whether the first has exited.
@@ -69,8 +69,8 @@ const COMMAND_QUEUE: usize = 16;
 const CLOCK_NOISE: Duration = Duration::from_secs(2);
 /// Timeout for disk operations, so that a stalled disk cannot drop the session or delay an emergency alert.
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long an abandoned login may still complete on an older gateway with a stalled disk, displacing this client's
-/// newer session.
+/// How long after this client abandons a login an older gateway with a stalled disk may still complete it, which closes
+/// the client's newer session.
 const LATE_LOGIN_WINDOW: Duration = Duration::from_secs(60);
 /// Heartbeats without a vital signs report after which the patient is assumed to wear no device. The gateway normally
 /// reports every few seconds.
@@ -508,7 +508,8 @@ impl Agent {
         }
     }
 
-    /// Remembers whether a device is worn, so that a run that starts during an outage warns the patient too.
+    /// Stores whether the patient wears a device, so that the monitoring-lost warning also appears if the app starts
+    /// during an outage.
     async fn set_worn(&self, member: &mut PairedClient, is_worn: bool) {
         if std::mem::replace(&mut member.is_worn, is_worn) != is_worn {
             self.emit(AgentEvent::Worn(is_worn)).await;

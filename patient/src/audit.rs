@@ -1,6 +1,6 @@
-//! Verifies the clinic's audit journal from the patient's computer. At each login, `auditor` requests proof that the
-//! journal was not rewritten and fetches the entries about this patient. `patient audit` ([`command`]) verifies all
-//! entries again and prints them.
+//! Verifies the clinic's audit journal (the access log) from the patient's computer. At each login, `auditor` requests
+//! proof that the journal was not rewritten and fetches the entries about this patient. `patient audit` ([`command`])
+//! verifies all entries again and prints them.
 
 pub(crate) mod auditor;
 pub mod command;
@@ -12,7 +12,7 @@ use audit::witness::WitnessState;
 use protocol::time::UnixMillis;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{AuditStatus as Standing, command as verb};
 
 /// How long the screen shows a notice of an altered or restored journal. `patient audit` reports both permanently.
@@ -67,7 +67,7 @@ pub(crate) struct Report {
     patient: String,
     doctor: String,
     verdict: Verdict,
-    /// Why the entries could not be verified again for this report, if so.
+    /// Why the entries could not be verified again for this report, or `None` if they were.
     unchecked: Option<String>,
     memory: WitnessState,
 }

@@ -82,7 +82,7 @@ impl Clinics {
         };
         match self.all.iter().position(is_meant) {
             Some(at) if self.runs(at) => Ok(at),
-            Some(_) => Err("This computer has no connection with that clinic any more.".to_owned()),
+            Some(_) => Err("This computer is no longer connected to that clinic.".to_owned()),
             None => {
                 let known: Vec<_> = self.all.iter().filter_map(|clinic| clinic.doctor.as_deref()).collect();
                 Err(format!("Set \"doctor\" to choose the recipient: {}.", known.join(" or ")))
@@ -124,8 +124,8 @@ impl Clinics {
         self.all.get(at).is_some_and(|clinic| clinic.handle.commands.try_send(command).is_ok())
     }
 
-    /// Queues a command for in-order delivery to a possibly busy agent, and returns whether it fitted. Never blocks,
-    /// because another clinic may send an emergency alert.
+    /// Queues a command for in-order delivery to a possibly busy agent, and returns whether it was queued. Never
+    /// blocks, because that could delay another clinic's emergency alert.
     pub(crate) fn enqueue(&self, at: usize, command: AgentCommand) -> bool {
         let reserved = if matches!(command, AgentCommand::Talk(_)) { BACKLOG / 2 } else { 0 };
         self.all.get(at).is_some_and(|clinic| {

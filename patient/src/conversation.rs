@@ -1,5 +1,6 @@
-//! The interface to the conversation with one clinic: each [`ConversationAction`] is an action by the patient, and each [`ChatMessage`] a
-//! message to display. A worker thread stores the conversation, so a slow disk or large file never delays an alert.
+//! The interface to secure messaging (chat) with one clinic: each [`ConversationAction`] is an action by the patient,
+//! and each [`ChatMessage`] a message to display. A worker thread stores the conversation, so a slow disk or large file
+//! never delays an alert.
 
 mod files;
 mod log;
@@ -17,7 +18,7 @@ use protocol::{
 
 pub(crate) use self::files::FOLDER;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{
     ChatMessage as Letter, ConversationAction as Wish, LocalAttachment as Enclosure, MESSAGE_BATCH as AT_ONCE,
 };

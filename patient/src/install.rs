@@ -1,4 +1,4 @@
-//! Starts the patient app automatically at login, because an ill patient cannot be expected to start it.
+//! Autostart: opens the patient app at desktop login, because an ill patient cannot be expected to start it.
 
 use std::{
     env, fs,
@@ -30,7 +30,7 @@ const TERMINALS: [&str; 3] = ["x-terminal-emulator", "konsole", "xterm"];
 /// Installs an autostart entry that opens this patient's app at desktop login.
 ///
 /// # Errors
-/// A [`ExitError`] with advice if there is no desktop, or if several patients are stored and none was chosen.
+/// An [`ExitError`] with advice if there is no desktop, or if several patients are stored and none was chosen.
 pub fn install(id: Option<&PatientId>, as_json: bool) -> Result<(), ExitError> {
     let has_desktop = ["WAYLAND_DISPLAY", "DISPLAY", "XDG_CURRENT_DESKTOP"];
     if !has_desktop.iter().any(|name| env::var_os(name).is_some_and(|value| !value.is_empty())) {
@@ -68,7 +68,11 @@ pub fn uninstall(as_json: bool) -> Result<(), ExitError> {
     let file = file()?;
     match fs::remove_file(&file) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&error)),
-        _ => print_result(as_json, &file, "The window with your messages does not open by itself any more."),
+        _ => print_result(
+            as_json,
+            &file,
+            "The patient app will no longer start automatically when you log in.",
+        ),
     }
 }
 
@@ -105,7 +109,7 @@ fn terminal() -> Result<PathBuf, ExitError> {
 /// would count as delivered although never displayed.
 ///
 /// # Errors
-/// A [`ExitError`] if no terminal emulator can be started.
+/// An [`ExitError`] if no terminal emulator can be started.
 pub fn open_window(id: Option<&PatientId>) -> Result<(), ExitError> {
     const AGAIN: &str = r#"until "$0" "$@"; do sleep 5; done"#;
     let program = env::current_exe().map_err(|error| failed(&error))?;

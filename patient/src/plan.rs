@@ -83,7 +83,8 @@ pub(crate) fn plan(
     Ok(starts)
 }
 
-/// The paired clinics that this run does not connect to, listed per possible patient. A patient of `None` matches any.
+/// The paired clinics that this run does not connect to. They are listed for each stored patient if the patient is not
+/// yet known, and otherwise under `None`.
 pub(crate) struct SkippedClinics(Vec<(Option<PatientId>, Vec<DoctorId>)>);
 
 impl SkippedClinics {

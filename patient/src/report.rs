@@ -77,7 +77,7 @@ fn message(letter: &ChatMessage) -> Value {
 #[must_use]
 pub fn line(event: &AgentEvent) -> Option<Value> {
     Some(match event {
-        // Each of these events is followed by another that carries its message.
+        // These events need no line, because the event that follows each of them carries the error message.
         AgentEvent::GatewayRefused(_) | AgentEvent::Ends(_) | AgentEvent::FileRefused => return None,
         AgentEvent::Conversation(_) | AgentEvent::MessageKept => return None,
         AgentEvent::MessageRefused { reason } => json!({"event": "message_refused", "reason": reason}),

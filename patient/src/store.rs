@@ -44,7 +44,7 @@ pub(crate) mod tests;
 use self::formats::{AddressFile, AlertFile, CallFile, IdentityFile, TicketFile};
 pub use self::provisioned::ClientCertificate;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{
     ALERT_RETENTION as MEMORY, ClientCertificate as Certified, StoreLocation as Place,
     StoredAlert as KeptAlert,
@@ -102,7 +102,7 @@ pub enum StoreError {
     #[error("the disk is not responding")]
     Stalled,
     /// Several patients are stored and none was selected.
-    #[error("several patients are stored here: {}; say which one with --id", .0.join(", "))]
+    #[error("several patients are stored here: {}; choose one with --id", .0.join(", "))]
     WhichOne(Vec<String>),
 }
 
@@ -261,7 +261,7 @@ impl Binding {
 /// A stored alert and its acknowledgement status.
 #[derive(Debug, Clone)]
 pub struct StoredAlert {
-    /// The alert, as signed.
+    /// The alert exactly as the gateway signed it.
     pub alert: Alert,
     /// When the alert first arrived.
     pub seen: UnixMillis,

@@ -23,7 +23,7 @@ use thiserror::Error;
 
 use crate::store::ClientCertificate;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{HandshakeInfo as Secured, is_wrong_server as is_stranger};
 
 /// Label of the exported value that ties a login to its TLS session (RFC 9266).
@@ -117,7 +117,7 @@ impl Rejection {
 /// The security properties of a completed TLS handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HandshakeInfo {
-    /// Binds the login to this connection.
+    /// The TLS channel binding, which ties a login to this connection.
     pub channel: Channel,
     /// SHA-256 of the server's SubjectPublicKeyInfo.
     pub spki: [u8; 32],

@@ -1,6 +1,6 @@
-//! Stores newly provisioned credentials beside the old ones and tests them while the old session continues. After a
-//! failed test they are retained until the gateway is known not to use them: its response may have been lost after it
-//! revoked the old keys.
+//! Stores newly provisioned credentials beside the old ones and tests them while the old session continues. They are
+//! retained after an inconclusive test, because the gateway may have accepted them and revoked the old keys even though
+//! its response was lost.
 
 use std::{mem, sync::Arc, time::Duration};
 
@@ -113,8 +113,8 @@ impl CredentialTrial {
         }
     }
 
-    /// Tests stored pending credentials. If `is_awaited`, the user sees this as the interrupted provisioning
-    /// continuing.
+    /// Tests stored pending credentials by logging in. If `is_awaited`, the test's progress and result appear in the
+    /// provisioning status.
     pub(super) fn resume(&mut self, pending: PendingCredentials, is_awaited: bool) {
         if is_awaited {
             self.provisioner.resume();
@@ -151,8 +151,8 @@ impl CredentialTrial {
         self.in_doubt.is_some() || !self.test.is_empty()
     }
 
-    /// Discards inconclusive credentials once the old session has outlasted them, and returns whether it did. A gateway
-    /// that had accepted them would have closed that session.
+    /// Discards credentials whose test was inconclusive more than `LATE_LOGIN_WINDOW` ago, and returns whether it did.
+    /// If the gateway had accepted them, it would have closed the old session by now.
     pub(super) fn is_outlived(&mut self) -> bool {
         let now = self.clock.now().mono;
         self.in_doubt.take_if(|(_, failed)| now.since(*failed) > LATE_LOGIN_WINDOW).is_some()

@@ -12,7 +12,8 @@ use crate::link::{self, Connection, LinkSettings};
 
 /// Total timeout for discovering and trying gateway addresses on the local network.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest wait after meeting a superseded gateway: during a failover its address soon leads to the new one.
+/// Maximum retry delay after reaching a superseded gateway. It is short because, during a failover, the same address
+/// soon reaches the new primary.
 const FAILOVER: Duration = Duration::from_secs(5);
 
 /// The state of gateway discovery on the local network.

@@ -30,7 +30,7 @@ pub enum AgentEvent {
         /// Why the previous pairing code was rejected.
         why: Option<String>,
     },
-    /// This computer has a stored identity.
+    /// The client is paired and has loaded its stored identity.
     Identified {
         patient: PatientId,
         doctor: DoctorId,
@@ -126,7 +126,8 @@ pub enum AgentEvent {
     },
     /// The category of the error that stops the agent, used to explain it to the patient. [`Self::Stopped`] follows.
     Ends(StopReason),
-    /// Whether a device sends the patient's vital signs: at the start if one did in the last run, then at each change.
+    /// Whether a device is sending the patient's vital signs. Emitted at start-up if one was sending in the last run,
+    /// and then on each change.
     Worn(bool),
 }
 

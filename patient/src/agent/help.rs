@@ -33,7 +33,8 @@ const KEY_REPEAT_WINDOW: Duration = Duration::from_secs(2);
 pub(super) struct ActiveCall {
     /// False if the patient cancelled the call and the gateway has not confirmed that yet.
     is_needed: bool,
-    /// When this run made or resumed the call. `before` is the age that a resumed call already had.
+    /// When this process made the call for help or resumed it after a restart. `before` is the call's age when it was
+    /// resumed.
     sent_at: Monotonic,
     before: Duration,
     /// When the wait for the gateway's confirmation began; `None` once confirmed.
@@ -91,7 +92,8 @@ impl Agent {
         self.store_call(member).await;
     }
 
-    /// Keeps the call on disk until staff have accepted it: a gateway that has only received it may still lose it in a power cut.
+    /// Keeps the call for help on disk until staff accept it, because until then the gateway could lose it in a power
+    /// cut.
     async fn store_call(&self, member: &PairedClient) {
         let open = self
             .call

@@ -48,7 +48,8 @@ impl ConversationHandle {
         self.output.recv().await
     }
 
-    /// Queues a command without using the reserved slots, and returns whether it fitted.
+    /// Queues a command for the conversation worker. Returns false if the worker has stopped or only the slots reserved
+    /// for gateway responses are free.
     fn offer(&self, order: WorkerCommand) -> bool {
         self.orders.capacity() > RESERVED && self.orders.try_send(order).is_ok()
     }
@@ -103,8 +104,8 @@ impl Agent {
         self.talk = ConversationHandle { orders, output, audit, ..ConversationHandle::default() };
     }
 
-    /// Starts synchronising messages once the gateway announces support. The announcement raises no event, so it is
-    /// polled; it always precedes the first heartbeat.
+    /// Starts synchronising messages once the gateway announces support for conversations. The announcement raises no
+    /// event, so it is polled; it always precedes the first heartbeat.
     pub(super) async fn begin_conversation_sync(
         &mut self,
         member: &PairedClient,

@@ -21,12 +21,12 @@ use crate::{
 
 /// Capacity of the audit task's queue. A dropped message is recovered by repeating the request.
 const COMMAND_CAPACITY: usize = 64;
-/// Gateway heartbeats without an audit response before the request is resent. The next constant is the timeout: one
-/// minute, counted across sessions.
+/// Gateway heartbeats without an audit response before the request is resent. After `TIMEOUT_HEARTBEATS` (one minute,
+/// counted across sessions), the proof is overdue.
 const RETRY_HEARTBEATS: u32 = 2;
 const TIMEOUT_HEARTBEATS: u32 = 12;
 
-const NO_SESSION: &str = "there is no connection to your clinic (the window of `patient` says why)";
+const NO_SESSION: &str = "there is no connection to your clinic (the patient app shows why)";
 const TOO_OLD: &str = "your clinic's system does not support checking the access log";
 const SILENT: &str = "your clinic's computer does not answer";
 
@@ -100,7 +100,7 @@ impl AuditorHandle {
         self.try_send(AuditorCommand::Lost);
     }
 
-    /// Queues a command for the audit task and returns whether it fitted.
+    /// Queues a command for the audit task without waiting, and returns whether it was queued.
     pub(crate) fn try_send(&self, order: AuditorCommand) -> bool {
         self.orders.try_send(order).is_ok()
     }

@@ -68,7 +68,8 @@ pub(super) struct ChatState {
     pub(super) typed: DraftInput,
     /// The submitted draft awaiting the agent's response. It returns to the input field if rejected.
     pub(super) sent: Option<DraftInput>,
-    /// The number of responses from the agent. `refused` holds the reason if the last one was a rejection.
+    /// How many times the agent has confirmed storing a message or rejected a request. `refused` holds the reason if
+    /// the last response was a rejection.
     pub(super) answers: u64,
     pub(super) refused: Option<String>,
     /// The value of `answers` at the last response that rejected an attachment.
@@ -157,7 +158,8 @@ impl Screen {
         self.open(Page::Talk, now);
     }
 
-    /// Leaves an idle conversation page, because the h key types a letter there instead of calling for help.
+    /// Returns from an idle conversation page to the home page, where the h key calls for help instead of typing a
+    /// letter.
     pub(super) fn leave_idle_chat(&mut self, now: Now) {
         if self.reading.page == Page::Talk && now.mono.since(self.pressed) >= DISPLAY_SLEEP_AFTER {
             self.reading = Reading::opened_automatically(Page::Home, now);

@@ -46,8 +46,8 @@ pub(super) fn orphan_cancellation_text(call_off: &str) -> Option<String> {
     }
 }
 
-/// Returns the list entry for a cancellation whose alert was never received. Text that does not identify the alert is
-/// replaced, because it could seem to cancel another one.
+/// Returns the list entry for a cancellation whose alert was never received. If its text does not identify that alert,
+/// a generic label is used, so that it does not seem to cancel a different one.
 pub(super) fn orphan_cancellation_label(call_off: &str) -> &str {
     let text = call_off.trim();
     if text.starts_with(CANCELLATION_PREFIX) { text } else { "Nothing to do: cancelled before it arrived" }

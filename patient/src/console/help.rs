@@ -32,7 +32,7 @@ impl Screen {
         UiAction::Nothing
     }
 
-    /// Cancels the call for help.
+    /// Cancels the patient's active call for help.
     pub(super) fn end_call(&mut self, now: Now) -> UiAction {
         if !self.has_active_agent() {
             self.update_call_status(&HelpCallStatus::Over, now);

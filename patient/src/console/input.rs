@@ -142,7 +142,7 @@ fn type_code(typed: &mut String, key: KeyCode, with_control: bool) -> Result<UiA
             typed.pop();
         }
         KeyCode::Char(c) if "0O1IL".contains(c.to_ascii_uppercase()) => {
-            return Err("No code has a 0, O, 1, I or L.".to_owned());
+            return Err("Codes never contain 0, O, 1, I or L.".to_owned());
         }
         KeyCode::Char(c) if !with_control => add(typed, c),
         KeyCode::Enter => {

@@ -58,7 +58,7 @@ use crate::{
 /// Redraw interval, which keeps elapsed times up to date.
 const TICK: Duration = Duration::from_millis(500);
 
-/// What the screen shows before the first event.
+/// The values that the screen shows until the agent emits its first event.
 #[derive(Debug, Clone)]
 pub(crate) struct InitialState {
     pub(crate) patient: Option<PatientId>,
@@ -265,7 +265,8 @@ fn dispatch_command(clinics: &Clinics, at: usize, command: AgentCommand, screens
             is_taken
         }
         AgentCommand::Talk(ConversationAction::Say(_) | ConversationAction::Withdraw(_)) => {
-            let reason = if clinics.runs(at) { BUSY } else { "This computer no longer reaches this clinic." };
+            let reason =
+                if clinics.runs(at) { BUSY } else { "This computer can no longer reach this clinic." };
             if !clinics.try_send(at, command) {
                 screens.apply_event(at, &AgentEvent::MessageRefused { reason: reason.to_owned() }, now);
             }

@@ -381,7 +381,7 @@ impl Screen {
             && self.messages.with_cancellation(open).any(|message| self.messages.takes_screen(message))
     }
 
-    /// The message that is open.
+    /// Returns the message that is open on screen, if any.
     pub(super) fn open_message(&self) -> Option<&Message> {
         match self.reading.page {
             Page::Message(id) => self.messages.get(id),
@@ -513,8 +513,8 @@ impl Screen {
         let is_unseen = self.unmonitored_since(now).is_some_and(|since| {
             self.rung < since || (self.pressed < since && quiet >= UNMONITORED_RING_INTERVAL)
         });
-        // Any key silences the failed-call sound so that the patient can telephone. It repeats only during a call,
-        // because the web page otherwise has no button to stop it.
+        // Any key silences the sound for a failed call for help, so that the patient can telephone. The sound repeats
+        // only while that call is active, because only then does the web page have a button to stop it.
         let again = self.call.is_some() && quiet >= RING_INTERVAL;
         let is_unheard =
             self.unheard.is_some_and(|since| self.rung < since || (self.pressed < since && again));

@@ -395,7 +395,7 @@ impl Ward {
         known.unwrap().pinned().unwrap()
     }
 
-    /// Pairs a computer whose keys are known.
+    /// Pairs a patient client directly on the gateway, using the given public keys.
     pub(crate) async fn enrol(&self, computer: PinnedClient) {
         let ClientId::Patient(patient) = &computer.id else {
             panic!("expected a patient client, not a wearable")
@@ -513,7 +513,7 @@ impl Patient {
         Self { handle, task, seen_events: Vec::new() }
     }
 
-    /// Pairs with a ward and waits for the session.
+    /// Starts an agent, pairs it as P001 with the test gateway, and waits until it has the group key.
     pub(crate) async fn paired(ward: &Ward, folder: &Path) -> Self {
         let mut patient = Self::start(config(Some(ward.code_for("P001").await)), folder, ward.address);
         patient.until_in_group().await;

@@ -8,7 +8,7 @@ use std::{
 use protocol::time::{Monotonic, Now, UnixMillis};
 use rustix::time::{ClockId, clock_gettime};
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::SystemTimeSource as Machine;
 
 /// The clock for elapsed time. It keeps running during suspend, so that data ages correctly while the machine sleeps.
@@ -50,7 +50,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Starts counting monotonic time.
+    /// Creates a clock that reads the system clocks, with monotonic time starting now.
     #[must_use]
     pub fn start() -> Self {
         Self::start_by(&SystemTimeSource)

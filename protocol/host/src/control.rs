@@ -32,7 +32,7 @@ use crate::{
     instances,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{CONTROL_REPLY_TIMEOUT as ANSWER_LIMIT, ControlClient as Caller, ControlHandler as Desk};
 
 /// Maximum request size in bytes: enough for a hex-encoded firmware image plus overhead.
@@ -127,7 +127,7 @@ impl SocketPath {
     }
 }
 
-/// A bound socket; removed when dropped.
+/// A listening control socket, whose file is removed on drop.
 #[derive(Debug)]
 pub struct ControlSocket {
     listener: UnixListener,
@@ -148,7 +148,7 @@ impl ControlSocket {
     /// is stale and is replaced.
     ///
     /// # Errors
-    /// A [`ExitError`] naming the path.
+    /// An [`ExitError`] naming the path.
     pub fn bind(data_dir: &Path) -> Result<Self, ExitError> {
         let bound = (|| {
             let socket = SocketPath::in_folder(data_dir)?;
@@ -168,7 +168,7 @@ impl ControlSocket {
         })
     }
 
-    /// Makes the program discoverable by [`ControlClient::instances`], regardless of its data directory.
+    /// Makes the program discoverable by [`ControlClient::running`], regardless of its data directory.
     ///
     /// # Errors
     /// Fails if the discovery socket cannot be bound.
@@ -221,7 +221,7 @@ async fn answer<D: ControlHandler>(stream: UnixStream, own_uid: u32, desk: &D) -
             Line::Whole(line) => serde_json::from_slice::<D::Request>(line)
                 .map_err(|error| ExitError::new(Exit::Usage, format!("no request: {error}"))),
             Line::TooLong => {
-                let message = format!("request too large: a line may have at most {MAX_REQUEST} bytes");
+                let message = format!("request too large: a line must be at most {MAX_REQUEST} bytes");
                 Err(ExitError::new(Exit::Usage, message))
             }
         };
@@ -288,7 +288,7 @@ async fn watch<E: Serialize + Clone>(
 ) -> io::Result<()> {
     loop {
         match events.recv().await {
-            // Skip an event that cannot be serialised; it is obsolete by now.
+            // Skip events that the subscriber's filter drops or that cannot be serialised.
             Ok(event) => {
                 if let Some(Ok(line)) = select_event(event).map(|event| serde_json::to_vec(&event)) {
                     send_line(writer, line).await?;
@@ -350,7 +350,7 @@ impl ControlClient {
     /// Sends a request and waits for the reply.
     ///
     /// # Errors
-    /// A [`ExitError`] with the exit status from the program, or [`Exit::Unavailable`] if the connection was lost.
+    /// An [`ExitError`] with the exit status from the program, or [`Exit::Unavailable`] if the connection was lost.
     pub async fn request<T: DeserializeOwned>(
         &mut self,
         request: &(impl Serialize + Sync),

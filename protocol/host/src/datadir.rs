@@ -203,7 +203,7 @@ impl DataDir {
             .write(true)
             .mode(0o600)
             .open(lock_path)
-            .map_err(failed("open the lock in"))?;
+            .map_err(failed("open the lock file in"))?;
         Self::locked(path, is_new, lock)
     }
 

@@ -1,6 +1,6 @@
-//! Multicast DNS discovery: clients find a gateway whose address has changed, and gateways find a device that is
-//! showing a pairing code. Responses are unauthenticated and only supply addresses to try; pinned keys or the pairing
-//! code authenticate the peer.
+//! Multicast DNS (mDNS, Zeroconf) discovery: clients find a gateway whose address has changed, and gateways find a
+//! device that is showing a pairing code. Responses are unauthenticated and only supply addresses to try; pinned keys
+//! or the pairing code authenticate the peer.
 
 use std::{
     collections::BTreeSet,
@@ -19,7 +19,7 @@ use crate::entropy::system_rng;
 const SERVICE: &str = "_vitalward._tcp.local.";
 /// The TXT record key that holds the gateway ID.
 const ID: &str = "id";
-/// Maximum number of discovered addresses to try in total. The next constant is the limit per gateway.
+/// Maximum number of discovered addresses to try, across all gateways.
 const MAX_ADDRESSES: usize = 8;
 const MAX_ADDRESSES_PER_GATEWAY: usize = 3;
 /// How long a client waits for mDNS responses.

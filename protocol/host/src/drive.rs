@@ -82,12 +82,13 @@ pub struct ClientLink<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite> ClientLink<S> {
-    /// Drives `endpoint` over `stream`.
+    /// Creates a link that runs the protocol state machine `endpoint` over `stream`.
     pub fn new(stream: S, endpoint: ClientEndpoint, clock: Clock) -> Self {
         Self { pipe: Pipe::new(stream), endpoint, clock }
     }
 
-    /// Waits for the next protocol event. None follows an error or an event that ends the session. Cancel-safe.
+    /// Waits for the next protocol event. No further events arrive after an error or the end of the session.
+    /// Cancel-safe.
     ///
     /// # Errors
     /// Returns the stream's I/O error.

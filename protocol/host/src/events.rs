@@ -96,7 +96,7 @@ impl Queue {
 impl Drop for Writer {
     fn drop(&mut self) {
         self.queue.get_mut().unwrap_or_else(PoisonError::into_inner).lines = None;
-        // Either outcome is acceptable: all lines were written, or the reader stalled and the wait timed out.
+        // Wait for the queued lines to be written, but give up if the reader has stalled.
         self.done.get_mut().unwrap_or_else(PoisonError::into_inner).recv_timeout(FLUSH_LIMIT).ok();
     }
 }

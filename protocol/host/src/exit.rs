@@ -9,7 +9,7 @@ use std::{
 
 use thiserror::Error;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{ExitError as Stop, strip_os_error_codes as without_numbers};
 
 /// The exit status of a program or command.
@@ -144,7 +144,7 @@ pub fn strip_os_error_codes(text: &str) -> String {
 /// Checks the result of writing output. A broken pipe counts as success, because the reader chose to stop.
 ///
 /// # Errors
-/// A [`ExitError`] for any other write failure, such as a full disk.
+/// An [`ExitError`] for any other write failure, such as a full disk.
 pub fn written(output: io::Result<()>) -> Result<(), ExitError> {
     match output {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {

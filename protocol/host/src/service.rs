@@ -127,8 +127,8 @@ impl Service {
     /// Prepares a system service, or a user service if `user` is set.
     ///
     /// # Errors
-    /// A [`ExitError`] with advice if run through sudo or if systemd is missing. `line` is the start command quoted in that
-    /// advice.
+    /// An [`ExitError`] with advice if run through sudo or if systemd is missing. `line` is the start command quoted in
+    /// that advice.
     pub fn new(name: String, user: bool, line: &str) -> Result<Self, ExitError> {
         if !Path::new(SYSTEMD).exists() {
             let message = format!(
@@ -171,7 +171,7 @@ impl Service {
     /// Writes the unit file and enables it at boot. Does not restart a running instance.
     ///
     /// # Errors
-    /// A [`ExitError`] describing the step that failed.
+    /// An [`ExitError`] describing the step that failed.
     pub fn install(&self, unit: &Unit<'_>) -> Result<(), ExitError> {
         if let Some(other) = Self::installed(&self.name).filter(|other| other.scope != self.scope) {
             let scope_name = if other.scope == Scope::User { "a user" } else { "a system" };
@@ -208,7 +208,7 @@ impl Service {
     /// Stops the service and removes its unit file.
     ///
     /// # Errors
-    /// A [`ExitError`] describing the step that failed.
+    /// An [`ExitError`] describing the step that failed.
     pub fn uninstall(&self) -> Result<(), ExitError> {
         self.systemctl(&["disable", "--now", &self.name])?;
         let Some(file) = self.file() else { return Ok(()) };
@@ -224,7 +224,7 @@ impl Service {
     /// Starts the service, or restarts it if it is running.
     ///
     /// # Errors
-    /// A [`ExitError`] if `systemctl` fails.
+    /// An [`ExitError`] if `systemctl` fails.
     pub fn start(&self) -> Result<(), ExitError> {
         self.systemctl(&["restart", &self.name])
     }

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{configuration::SignedConfiguration, failure::Failure};
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{ProvisionCommand as Order, ProvisionResponse as Answer};
 
 /// Domain separator for the device's signature over the pairing transcript.
@@ -111,7 +111,7 @@ pub enum ProvisionCommand {
     Authority(Vec<u8>, Vec<u8>),
 }
 
-/// A device's response to an [`ProvisionCommand`].
+/// A device's response to a [`ProvisionCommand`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProvisionResponse {
     /// The device is erasing itself and will send nothing further.

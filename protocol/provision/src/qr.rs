@@ -1,4 +1,4 @@
-//! QR codes for terminals and for paper.
+//! Encodes QR codes and renders them for terminals and for printing.
 
 use std::io::{self, IsTerminal};
 

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{InvalidTransition as NotNow, StateMachine as Machine};
 
 /// The current stage of provisioning.
@@ -56,7 +56,7 @@ pub enum Input {
 
 /// Error for a transition that the current state does not allow. The state is unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("not possible now: provisioning is at \"{0}\"")]
+#[error("not possible now: the provisioning state is \"{0}\"")]
 pub struct InvalidTransition(pub State);
 
 /// The provisioning state machine, which allows only valid transitions.

@@ -1,5 +1,5 @@
-//! The gateway side of provisioning. Each step consumes the previous step's value, so the gateway can authorise and
-//! record between steps.
+//! The gateway side of provisioning. Each step is a separate call that consumes the previous step's result, so the
+//! gateway can check authorisation and record progress between steps.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -32,7 +32,7 @@ use crate::{
     wire::{SealedWire, Wire, network_failure},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{AuthenticatedDevice as Applicant, PairingDetails as Shown};
 
 /// Timeout for connecting to a device on the local network.

@@ -37,7 +37,8 @@ pub(crate) struct Analysis {
 }
 
 impl Analysis {
-    /// `None` for an unsupported rate. A PPG or acceleration rate of 0 means that there is no such sensor.
+    /// Creates the signal analysis, or returns `None` if a sample rate is unsupported. A PPG or acceleration rate of 0
+    /// means that the device lacks that sensor.
     pub(crate) fn new([ecg_hz, ppg_hz, acceleration_hz]: [u16; 3], simulated: bool) -> Option<Self> {
         let mut rates = SampleRates { ecg_hz, ..SampleRates::default() };
         let mut streams = vec![(Stream::Ecg, Monotonic(0))];

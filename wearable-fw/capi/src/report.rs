@@ -69,8 +69,10 @@ impl From<Event> for Report {
             Event::Storage(why) => report(Kind::Storage, 0, why),
             Event::Settings(settings) => {
                 let cadence = settings.cadence();
-                let text =
-                    format!("a sample each {} ms, sent each {} ms", cadence.sample_ms, cadence.upload_ms);
+                let text = format!(
+                    "sampling every {} ms, sending every {} ms",
+                    cadence.sample_ms, cadence.upload_ms
+                );
                 report(Kind::Settings, cadence.sample_ms.into(), text)
             }
             Event::Missed(count) => report(Kind::Missed, count.into(), String::new()),

@@ -342,7 +342,7 @@ fn open_recording(path: &Path, hints: &Hints, scenario: &mut Scenario) -> Result
         (Kind::Ecg, true, _) => "; the scenario overrides the pulse wave",
         (Kind::Ppg, true, _) => "; the scenario overrides the ECG",
         (Kind::Ecg, false, None) => "; there is no pulse wave, so a synthetic one follows its beats",
-        (Kind::Ppg, false, None) => "; the ECG is the shipped one, from another person",
+        (Kind::Ppg, false, None) => "; the ECG is the bundled recording of a different person",
         (_, false, Some(companion)) => {
             scenario.recordings.push(companion);
             ""

@@ -10,7 +10,7 @@ use provision::device::Action;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{
     COMMAND_HELP as WORDS, NetworkFault as Wire, ParseCommandError as Unclear, SimCommand as Act,
     UserInput as Person,
@@ -102,7 +102,7 @@ pub enum Body {
     Finger(bool),
     /// Whether the ECG electrodes are attached.
     Leads(bool),
-    /// A synthetic rhythm replaces the recorded ECG and pulse, until [`Self::Heart`].
+    /// Replaces the recorded ECG and pulse wave with a synthetic rhythm until the next [`Self::Heart`] command.
     Rhythm(Rhythm),
 }
 
@@ -112,11 +112,11 @@ pub enum Body {
 pub enum Rhythm {
     /// Regular sinus rhythm at this rate per minute.
     Sinus(u32),
-    /// Irregular at about 85 /min, without P waves.
+    /// Atrial fibrillation: irregular beats at about 85 /min, without P waves.
     AtrialFibrillation,
-    /// Wide complexes at 170 /min, with a pulse.
+    /// Ventricular tachycardia: wide QRS complexes at 170 /min, with a pulse.
     VentricularTachycardia,
-    /// About 5 Hz and 0.9 mV from peak to peak, without a pulse.
+    /// Ventricular fibrillation: an oscillation of about 5 Hz and 0.9 mV peak to peak, without a pulse.
     VentricularFibrillation,
     /// Ventricular standstill, without a pulse.
     PWavesOnly,

@@ -18,7 +18,7 @@ use crate::{
     control::Request,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::DEFAULT_NAME as FIRST;
 
 /// Selects a running wearable.
@@ -133,7 +133,7 @@ impl From<PressArgs> for CtlArgs {
 /// Runs a simulator command, `status`, `watch` or `words`.
 ///
 /// # Errors
-/// A [`ExitError`] if the command is invalid, the wearable is not running, or it rejects the command.
+/// An [`ExitError`] if the command is invalid, the wearable is not running, or it rejects the command.
 pub async fn run(args: &CtlArgs, out: &mut (impl Write + Send)) -> anyhow::Result<()> {
     let request = match args.words.join(" ").as_str() {
         "words" => return Ok(writeln!(out, "status | watch | words\n{}", act::COMMAND_HELP)?),

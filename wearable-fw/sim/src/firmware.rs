@@ -1,5 +1,5 @@
-//! `wearable firmware`: generates keys, and signs and verifies firmware images before a gateway publishes them.
-//! [`protocol::image`] defines the format.
+//! `wearable firmware`: generates keys, and signs and verifies firmware images before a gateway publishes them as
+//! over-the-air (OTA) updates. [`protocol::image`] defines the format.
 
 use std::{io::Write, path::PathBuf};
 
@@ -16,11 +16,14 @@ use serde_json::{Value, json};
 
 use crate::maker as key;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::FirmwareCommand as FirmwareVerb;
 
 fn parse_version(text: &str) -> Result<u32, &'static str> {
-    text.parse().ok().filter(|version| *version > 0).ok_or("a version is a whole number from 1, such as 7")
+    text.parse()
+        .ok()
+        .filter(|version| *version > 0)
+        .ok_or("the version must be a whole number of 1 or more, such as 7")
 }
 
 /// Arguments of `wearable firmware`.

@@ -48,7 +48,7 @@ fn mean(values: &[f64]) -> f64 {
 
 #[test]
 fn bundled_ecg_heart_rate_matches_record_208() {
-    // 508 reference beats in 300 s are 101.4 bpm over the excerpt.
+    // The annotations mark 508 beats in the 300 s excerpt, a mean heart rate of 101.4 bpm.
     let rates: Vec<f64> = patient(0, "normal", Some(0), 300).iter().filter_map(heart_rate).collect();
     assert!(rates.len() >= 230, "{} of 300 s", rates.len());
     assert!((mean(&rates) - 101.4).abs() < 3.0, "{}", mean(&rates));

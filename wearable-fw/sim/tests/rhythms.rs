@@ -62,7 +62,7 @@ fn no_other_scenario_gives_a_false_finding() {
         if ABNORMAL.iter().any(|(abnormal, ..)| *abnormal == name) {
             continue;
         }
-        // The shipped ECG repeats after 125 s.
+        // 300 s covers two full loops of the bundled ECG, which repeats after 125 s.
         for step in play(None, name, seed, 300) {
             let found = finding(&step).filter(|found| (name, *found) != ("tachycardia", Rhythm::TACHYCARDIA));
             false_findings.extend(found.map(|found| format!("{name} {} s: {found}", step.second)));

@@ -131,10 +131,10 @@ fn appliance_joins_network_without_leaking_passphrases() {
     let phone = Phone::signed_in(&open, &label);
     let (name, secret) = ("ü".repeat(16), "p".repeat(63));
     for wrong in ["", "a\nb", &format!("{name}x")] {
-        phone.request(&[("name", wrong), ("passphrase", &secret)], 422, "has 1 to 32 bytes");
+        phone.request(&[("name", wrong), ("passphrase", &secret)], 422, "must be 1 to 32 bytes");
     }
     for wrong in ["", "1234567", "übermäßig", &"a".repeat(64)] {
-        let page = phone.request(&[("name", "\"><b>"), ("passphrase", wrong)], 422, "has 8 to 63");
+        let page = phone.request(&[("name", "\"><b>"), ("passphrase", wrong)], 422, "must be 8 to 63");
         assert!(page.contains("&quot;&gt;&lt;b&gt;"));
     }
     phone.submit_network("nowhere", "12345678");
@@ -200,7 +200,7 @@ async fn hotspot_closes_after_ten_minutes_despite_more_presses() {
     phone.request(&[], 200, "closes in 1 min");
     TIME.0.store(600, Ordering::SeqCst);
     tokio::time::timeout(WAIT_TIMEOUT, hotspot.closed()).await.unwrap();
-    assert!(phone.page_is_closed() && hotspot.view().to_string().contains("ten minutes are over"));
+    assert!(phone.page_is_closed() && hotspot.view().to_string().contains("timed out after ten minutes"));
 }
 
 #[test]

@@ -502,7 +502,7 @@ fn incomplete_code_reports_missing_characters() {
         assert_eq!(screen.hint(NOW), Some(expected));
     }
     key(&mut screen, KeyCode::Char('o'), NOW);
-    assert!(render_text(&mut screen, SIZE, NOW).contains("No code has a 0, O, 1, I or L."));
+    assert!(render_text(&mut screen, SIZE, NOW).contains("Codes never contain 0, O, 1, I or L."));
 }
 
 #[test]

@@ -125,7 +125,7 @@ fn status(screen: &Screen, area: Rect, palette: Palette, now: Now) -> Vec<Line<'
             is_unseen.then(|| large(&unmonitored_headline(screen), area, style)).into_iter().flatten(),
         );
         if screen.is_revoked() && screen.unheard.is_some() {
-            // Show the number in large letters: the patient was waiting for help, perhaps in bed.
+            // Show the clinic's telephone number in large letters, because the patient may be waiting for help in bed.
             let headline =
                 help::status_headline(&HelpCallStatus::NotReached { phone: screen.names.phone.clone() });
             lines.extend(large(&headline, area, style));
@@ -267,8 +267,8 @@ fn row(screen: &Screen, message: &Message, is_chosen: bool, width: usize, now: N
 
 fn keys(screen: &Screen) -> String {
     let is_out = matches!(screen.standing, ConnectionState::Out { .. });
-    // After revocation, hide the help and retry keys so that the patient telephones. They still work, in case access
-    // is restored.
+    // After revocation, omit the call-for-help and retry keys from the footer, so that the patient telephones instead.
+    // The keys still work, in case access is restored.
     let is_let_in = !screen.is_revoked();
     let reaches_any = (is_let_in && screen.has_active_agent()) || screen.others().any(|other| other.can_call);
     let keys = [

@@ -167,7 +167,7 @@ fn candidate(identity: &Identity, key: &SigningKey) -> Result<Candidate, Failure
             login: LoginKey::Ed25519(copy(key)),
             receipts: None,
         },
-        // Request no ID, because the gateway has the patient ID's correct spelling.
+        // Let the gateway supply the patient ID, because the one that the user typed may differ in case.
         _ => Candidate {
             kind: ClientKind::Patient,
             wanted: None,

@@ -39,7 +39,7 @@ use crate::{
     view::View,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::ActiveConfiguration as Standing;
 
 /// Default validity period of a pairing code.
@@ -175,8 +175,8 @@ impl Progress {
 }
 
 impl Shared {
-    /// Applies `change` to the progress and notifies watchers on success. On error, `change` must leave the progress
-    /// unmodified.
+    /// Applies `change` to the provisioning state and notifies watchers on success. On error, `change` must leave the
+    /// state unmodified.
     fn change<E>(&self, change: impl FnOnce(&mut Progress) -> Result<(), E>) -> Result<(), E> {
         let mut outcome = Ok(());
         self.progress.send_if_modified(|progress| {

@@ -1,6 +1,6 @@
-//! Wi-Fi setup for a device without a keyboard. Its button opens a hotspot for one phone, where the user enters an SSID
-//! and passphrase on a web page. The device joins that network and remembers it across restarts. Setup runs in a
-//! background task and never blocks the device.
+//! Wi-Fi setup (captive portal) for a device without a keyboard. Its button opens a hotspot for one phone, where the
+//! user enters an SSID and passphrase on a web page. The device joins that network and remembers it across restarts.
+//! Setup runs in a background task and never blocks the device.
 //!
 //! `run` is the control loop, `radio` drives the hardware, `page` serves the web page, and `storage` holds the
 //! credentials.
@@ -27,7 +27,7 @@ use self::{
     run::Setup,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::HotspotDir as Folder;
 
 /// How long the hotspot stays open after a button press.

@@ -38,7 +38,7 @@ const DEADLINE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_REQUEST_BYTES: usize = 8_192;
 const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; frame-ancestors 'none'";
-const EXPIRED_MESSAGE: &str = "The hotspot's ten minutes are over. Press the button again.";
+const EXPIRED_MESSAGE: &str = "The hotspot timed out after ten minutes. Press the button again.";
 const TOO_MANY_ATTEMPTS_MESSAGE: &str =
     "The label's passphrase was wrong three times. Press the button again.";
 
@@ -129,8 +129,10 @@ async fn serve(stream: TcpStream, from: IpAddr, visit: Arc<Mutex<SetupSession>>)
         let (head, body) = request.into_parts();
         let answer = match to_bytes(Body::new(body), MAX_REQUEST_BYTES).await {
             Ok(form) => locked(&visit).respond(&head, &form, from, &outcome),
-            Err(_) => locked(&visit)
-                .refusal(StatusCode::PAYLOAD_TOO_LARGE, "That is too long. Go back and type less."),
+            Err(_) => locked(&visit).refusal(
+                StatusCode::PAYLOAD_TOO_LARGE,
+                "The form is too large. Go back and shorten your entries.",
+            ),
         };
         io::Result::Ok(answer)
     });
@@ -282,10 +284,10 @@ fn network(name: &str, passphrase: Zeroizing<String>) -> Result<NetworkCredentia
     match NetworkCredentials::new(name.into(), passphrase) {
         Ok(network) if (8..=63).contains(&network.expose().len()) => Ok(network),
         Err(NetworkError::Ssid) => {
-            Err("A network's name has 1 to 32 bytes on one line; a letter such as ü counts as two.")
+            Err("The network name must be 1 to 32 bytes on one line; a letter such as ü counts as two.")
         }
         _ => Err(
-            "A passphrase has 8 to 63 characters: letters without accents, digits, spaces and punctuation.",
+            "The passphrase must be 8 to 63 characters: letters without accents, digits, spaces and punctuation.",
         ),
     }
 }

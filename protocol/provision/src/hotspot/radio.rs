@@ -107,7 +107,8 @@ impl RadioProgram {
             }
             io::Result::Ok((child.wait().await?, child))
         };
-        let ran = timeout(PROGRAM_TIMEOUT, ran).await.map_err(|_| failed("no answer in a minute".into()))?;
+        let ran =
+            timeout(PROGRAM_TIMEOUT, ran).await.map_err(|_| failed("no answer within a minute".into()))?;
         let (status, child) = ran.map_err(|why| failed(why.to_string()))?;
         match (subcommand, status.code()) {
             (_, Some(0)) => Ok(child),

@@ -19,8 +19,8 @@ use zeroize::Zeroizing;
 
 use crate::seal::{self, MachineKey};
 
-/// File of the hotspot credentials. It is not sealed, because the factory writes it on another machine and prints its
-/// content on the device.
+/// Name of the file that holds the hotspot credentials. It is not encrypted, because the factory writes it on another
+/// machine and prints its content on the device's label.
 const LABEL: &str = "label";
 const NETWORK: &str = "network";
 /// Passphrase alphabet, without look-alikes or characters that need escaping in a QR code or in hostapd's
@@ -57,7 +57,7 @@ impl HotspotDir {
     /// # Errors
     /// Fails if the label file is missing or damaged.
     pub fn label(&self) -> Result<NetworkCredentials, ExitError> {
-        let none = "this device has no label with a hotspot's passphrase; `wearable factory` makes devices that have one";
+        let none = "this device has no hotspot passphrase (its label file is missing); create devices with `wearable factory` to get one";
         self.read(LABEL)?.ok_or_else(|| configuration_error(&none))
     }
 

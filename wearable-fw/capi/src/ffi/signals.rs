@@ -1,4 +1,4 @@
-//! The C functions for a device that has its raw signals analysed.
+//! The C functions through which a device passes raw ECG, PPG and acceleration samples to the library for analysis.
 
 use core::slice;
 

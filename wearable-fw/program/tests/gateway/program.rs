@@ -135,7 +135,7 @@ async fn repeated_kills_neither_lose_nor_duplicate_samples() {
         enough += 50;
         ward.wait_until(|memory| memory.stored.len() > enough).await;
         enough = ward.memory().stored.len();
-        drop(device); // Sends SIGKILL.
+        drop(device); // Dropping the process kills it with SIGKILL.
         arguments.clone_from(&plain);
     }
     let output = output(wearable(home.path(), &format!("{plain} --samples 10"))).await;

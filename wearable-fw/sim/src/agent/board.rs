@@ -37,7 +37,8 @@ pub(super) type Wearable = Device<FileFlash, Label, SystemRng>;
 const CONFIG_PAGES: u32 = 4;
 /// Flash pages per firmware slot: 1 MiB for the image plus a page for its header.
 const SLOT_PAGES: u32 = 257;
-/// The file of the ECG strips. It is separate because earlier releases refuse a flash of another size.
+/// Name of the file that stores ECG strips. It is separate from the main flash file, because earlier releases reject
+/// that file if its size changes.
 const STRIPS: &str = "strips";
 /// Flash pages for ECG strips, one per strip.
 const STRIP_PAGES: u32 = 64;

@@ -49,7 +49,7 @@ use crate::{
     scenario::Scenario,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{CommandRequest as Order, StopReason as Ended};
 
 /// The default gateway address: the wearable port on this machine.
@@ -65,7 +65,7 @@ const COMMAND_QUEUE_CAPACITY: usize = 16;
 pub struct Speed(f64);
 
 impl Speed {
-    /// Real time.
+    /// Real-time speed: one simulated second per second.
     pub const REAL: Self = Self(1.0);
     /// As fast as the gateway acknowledges, for tests. Sampling pauses after a few unacknowledged batches.
     pub const UNLIMITED: Self = Self(0.0);

@@ -209,7 +209,7 @@ impl Runner {
         Ok(ended)
     }
 
-    // Firmware core output.
+    // Handling of the firmware core's output.
 
     /// Processes the firmware core's events, commands and I/O requests until none remain.
     fn drain_core(&mut self) -> Result<(), DeviceError> {
@@ -400,7 +400,7 @@ impl Runner {
         self.device.set_battery(Some(Battery { percent, charging: Some(false) }), self.clock.now());
     }
 
-    // Simulator commands.
+    // Execution of simulator commands.
 
     fn execute(&mut self, act: SimCommand, done: ReplySender) -> Result<(), DeviceError> {
         if let SimCommand::Provision(action) = act {

@@ -120,7 +120,7 @@ impl BedsideFlags {
     /// Builds the configuration from these flags and the ones shared with other protocols.
     ///
     /// # Errors
-    /// A [`ExitError`] that names the invalid flag or file.
+    /// An [`ExitError`] that names the invalid flag or file.
     pub fn into_config(
         self,
         keys: Option<PathBuf>,
@@ -176,7 +176,8 @@ fn login_of(folder: &Path) -> Result<BrokerSettings, ExitError> {
         Some(read.get("broker")?.as_str()?.to_owned())
     });
     Ok(BrokerSettings {
-        broker: broker.ok_or_else(|| stop("it has no [[mqtt]] with broker and subscribe"))?,
+        broker: broker
+            .ok_or_else(|| stop("it has no [[mqtt]] section that sets both broker and subscribe"))?,
         ca: Some(folder.join("certs/ca.crt")),
         user: Some("simulator".into()),
         password_file: Some(folder.join("simulator.password")),

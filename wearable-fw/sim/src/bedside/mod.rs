@@ -85,7 +85,7 @@ struct Devices<'a> {
 /// Runs the monitors until all requested readings are delivered or a termination signal arrives.
 ///
 /// # Errors
-/// A [`ExitError`] if the keys are unusable, or either side rejects the first connection.
+/// An [`ExitError`] if the keys are unusable, or either side rejects the first connection.
 #[must_use]
 pub fn run<'a>(config: &'a Config, lines: &'a EventLines) -> LocalBoxed<'a, anyhow::Result<()>> {
     Box::pin(async move {
@@ -122,7 +122,7 @@ impl<'a> Devices<'a> {
                 "NOT encrypted: only a gateway with --profile development accepts these readings.".into()
             }),
             (config.login.user.is_none() && config.login.certificate.is_none())
-                .then(|| "Without a login, a broker may confirm readings and throw them away.".into()),
+                .then(|| "Without a login, the broker may acknowledge readings but discard them.".into()),
         ];
         let text = notes.into_iter().flatten().collect::<Vec<_>>().join(" ");
         devices.report(&json!({"event": "started", "patients": count, "simulated": true}), &text);

@@ -38,9 +38,9 @@ pub enum BadForm {
     Server,
     #[error("The port must be a number from 1 to 65535.")]
     Port,
-    #[error("The network's name must have 1 to 32 bytes, on one line.")]
+    #[error("The network name must be 1 to 32 bytes, on one line.")]
     Network,
-    #[error("The network's password may have up to 128 bytes, on one line.")]
+    #[error("The network password must be at most 128 bytes, on one line.")]
     Password,
 }
 

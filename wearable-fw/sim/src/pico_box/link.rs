@@ -20,8 +20,8 @@ use super::PicoBox;
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// Timeout for opening or closing a connection.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
-/// Amplitude of the pulse signal's random noise, in thousandths. Without it, a second run would look like a replay of
-/// the first.
+/// Amplitude of the pulse signal's random noise, in thousandths of the record's unit. Without noise, a second run would
+/// send identical records and look like a replay attack.
 const NOISE: i32 = 3;
 const HUNG_UP: &str =
     "the gateway closed the connection; run `gateway legacy list` to see whether it rejects this device";

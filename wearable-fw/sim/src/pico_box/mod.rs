@@ -122,7 +122,7 @@ enum Mode {
 /// Starts a simulated legacy device.
 ///
 /// # Errors
-/// A [`ExitError`] that names the unusable directory or file.
+/// An [`ExitError`] that names the unusable directory or file.
 pub fn start(config: Config) -> anyhow::Result<Running> {
     let name = config.name.clone();
     let listed = config.flags.keys.as_deref().map(|file| files::listed_key(file, &name)).transpose()?;

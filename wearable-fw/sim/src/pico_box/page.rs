@@ -80,7 +80,7 @@ pub(super) async fn until_saved(pico: &Arc<PicoBox>, keys: &Key) -> io::Result<(
     let (url, file) = (format!("http://{address}"), pico.path_of(PAGE_KEYS));
     pico.set_activity(
         json!({"event": "access_point", "network": NETWORK, "url": url, "keys": file, "simulated": true}),
-        &format!("SIMULATED access point {NETWORK}: open {url} and enter the keys of {file}"),
+        &format!("SIMULATED access point {NETWORK}: open {url} and enter the keys from {file}"),
     );
     pico.state.send_modify(|state| state.url = Some(url));
     let mut connections = JoinSet::new();
@@ -103,7 +103,9 @@ impl SetupSession {
             let (head, body) = request.into_parts();
             io::Result::Ok(match to_bytes(Body::new(body), MAX_REQUEST_BYTES).await {
                 Ok(form) => self.respond(&head, &form, &served),
-                Err(_) => self.refuse(StatusCode::PAYLOAD_TOO_LARGE, "That is too long. Type less."),
+                Err(_) => {
+                    self.refuse(StatusCode::PAYLOAD_TOO_LARGE, "The form is too large. Shorten your entries.")
+                }
             })
         });
         let mut http = http1::Builder::new();
@@ -157,7 +159,7 @@ impl SetupSession {
                 served.set(Served::Saved).ok();
                 let file = self.pico.path_of(CONF);
                 self.pico.emit(json!({"event": "saved", "file": file}), &format!("Saved in {file}"));
-                "Saved. The box closes its access point and goes to Working.".into_response()
+                "Saved. The box closes its access point and switches to Working mode.".into_response()
             }
         }
     }

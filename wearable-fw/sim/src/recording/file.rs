@@ -121,7 +121,8 @@ impl Recording {
         let [least, most] = [*kind.rates().start(), *kind.rates().end()].map(f64::from);
         let (taken_hz, seconds) = (rate_hz.round().min(most), values.len() as f64 / rate_hz);
         if taken_hz < least {
-            let message = format!("has {rate_hz:.1} samples a second; this signal needs at least {least}");
+            let message =
+                format!("has a sample rate of {rate_hz:.1} Hz; this signal needs at least {least} Hz");
             return Err(Fault::Header(message));
         }
         if seconds < MIN_SECONDS as f64 {

@@ -137,7 +137,7 @@ fn check_consecutive(rows: &[Row], numbers: &[f64]) -> Result<(), Fault> {
     match gap.and_then(|at| Some((rows.get(at + 1)?, numbers.get(at)?))) {
         Some(((line, _), before)) => Err(Fault::Line {
             line: *line,
-            what: format!("does not follow sample {before}: some are missing"),
+            what: format!("does not follow sample {before}: samples are missing"),
         }),
         None => Ok(()),
     }

@@ -21,7 +21,8 @@ pub struct Temperatures {
 /// Sample rate of the simulated accelerometer, matching an MPU-6050 with its usual divider.
 pub(crate) const ACCELERATION_HZ: u16 = 100;
 
-/// Acceleration in mg, -2000..=2000 each: 1 g on z, noise of +-20 mg, more while the arm shakes.
+/// One accelerometer sample in mg, from -2000 to 2000 per axis. At rest it is 1 g on z plus up to 20 mg of noise; a
+/// shaking arm adds more.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Motion {
     /// Acceleration along the forearm.
@@ -146,7 +147,7 @@ impl Physiology {
     /// Returns the motion artefact in the red and infrared channels, as Q20 absorbance of up to 6 %. The x axis affects
     /// both, y only red, and z only infrared.
     pub(super) fn artefact(&self) -> [i32; 2] {
-        const PER_G: i32 = 31_457; // 3 % in Q20
+        const PER_G: i32 = 31_457; // 3 % absorbance per g, in Q20 fixed point.
         let [x, y, z] = self.shake;
         [x + y, x + z].map(|pressure| pressure * PER_G / 1000)
     }
@@ -199,7 +200,8 @@ impl Level {
     }
 }
 
-/// SplitMix64 (Steele, Lea, Flood 2014): reproducible everywhere, not for secrets.
+/// The SplitMix64 pseudo-random generator (Steele, Lea, Flood 2014). It is reproducible on every platform, but not
+/// cryptographically secure.
 #[derive(Clone, Debug)]
 pub(super) struct Random(u64);
 

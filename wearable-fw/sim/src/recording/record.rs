@@ -48,7 +48,7 @@ impl Record {
                 continue;
             };
             if played.iter().any(|other| other.kind() == kind) {
-                skipped.push(format!("{name} (the device has one {})", label(kind)));
+                skipped.push(format!("{name} (the device plays only one {})", label(kind)));
                 continue;
             }
             let data = path.with_file_name(&signal.file);
@@ -90,7 +90,7 @@ pub(super) fn header_of(path: &Path) -> Option<PathBuf> {
     }
 }
 
-/// Headers that are not Unicode are read as Latin-1.
+/// Reads and parses a WFDB header file, decoding it as Latin-1 if it is not Unicode.
 fn read_header(path: &Path) -> Result<Header, Fault> {
     let bytes = read(path, MAX_FILE)?;
     Header::parse(&text(&bytes).unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect()))
@@ -168,7 +168,9 @@ mod tests {
         let other = open(files.clone(), Some("v")).unwrap().summary;
         assert!(other.starts_with("playing \"V\" as the ECG lead and \"PLETH\""), "{other}");
         let record = open(files, None).unwrap();
-        for part in ["playing \"II\"", "skipping \"RESP\" (the device has no", "\"V\" (the device has one"] {
+        for part in
+            ["playing \"II\"", "skipping \"RESP\" (the device has no", "\"V\" (the device plays only one"]
+        {
             assert!(record.summary.contains(part), "{}", record.summary);
         }
         let played = played(record, 50);

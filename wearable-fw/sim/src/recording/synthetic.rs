@@ -10,7 +10,7 @@ use super::{
 };
 use crate::act::Rhythm;
 
-/// A deflection: its start and width in seconds, counted from the QRS complex, and its height.
+/// One deflection of a waveform: its start in seconds after the QRS complex, its width in seconds, and its height.
 #[derive(Clone, Copy, Debug)]
 struct Wave(f64, f64, f64);
 
@@ -36,7 +36,7 @@ const VT_PER_MINUTE: f64 = 170.0;
 pub(super) struct Heart {
     rhythm: Rhythm,
     random: Random,
-    /// Times of nearby beats, counted from the start of the next second.
+    /// Times of recent and upcoming beats, in seconds from the start of the next simulated second.
     beats: Vec<f64>,
     /// The current half cycle of fibrillation.
     swing: Wave,
@@ -84,7 +84,8 @@ impl Heart {
         }
     }
 
-    /// An oscillation whose half cycles vary around a frequency and a height.
+    /// Returns the fibrillation wave's value at `time`. Each half cycle varies randomly around the frequency `hz` and
+    /// the amplitude `height`.
     fn fibrillation(&mut self, time: f64, hz: f64, height: f64) -> f64 {
         let Wave(start, width, last) = self.swing;
         if time >= start + width {
@@ -125,7 +126,8 @@ fn fill(second: &mut [i32], mut value: impl FnMut(f64) -> f64) {
 }
 
 impl Recording {
-    /// A synthetic pulse wave as long as this recording, with one pulse for each of `beats` (seconds, ascending).
+    /// Returns a synthetic pulse wave as long as this recording, with one pulse at each time in `beats` (seconds,
+    /// ascending).
     ///
     /// # Errors
     /// None in practice: every recording is long enough.
@@ -142,7 +144,8 @@ impl Recording {
         Self::of("synthetic pulse".into(), Kind::Ppg, PULSE_HZ.into(), values)
     }
 
-    /// A synthetic pulse wave that follows the clear beats of this ECG, and so stops in an arrest.
+    /// Returns a synthetic pulse wave with a pulse for each clearly detected beat of this ECG, so that it goes flat
+    /// during cardiac arrest.
     pub(super) fn following_pulse(&self) -> Option<Self> {
         /// Shortest beat interval that produces a pulse, in seconds. Ventricular flutter is faster and pumps no blood.
         const SHORTEST_INTERVAL: f64 = 0.33;

@@ -82,12 +82,12 @@ impl Header {
         let count = fields.next().and_then(|field| field.parse().ok());
         let count: usize = count
             .filter(|count| (1..=MAX_SIGNALS).contains(count))
-            .ok_or_else(|| line_error(line, "the number of signals is not 1 to 64"))?;
+            .ok_or_else(|| line_error(line, "the number of signals must be 1 to 64"))?;
         // The sample rate defaults to 250 Hz. Any counter frequency after it is ignored.
         let rate = fields.next().map_or(Some(250.0), |field| field.split(['/', '(']).next()?.parse().ok());
         let rate_hz = rate
             .filter(|rate: &f64| (1.0..=10_000.0).contains(rate))
-            .ok_or_else(|| line_error(line, "the sample rate is not 1 to 10000 Hz"))?;
+            .ok_or_else(|| line_error(line, "the sample rate must be 1 to 10000 Hz"))?;
         let samples = match fields.next() {
             None | Some("0") => None,
             Some(field) => {
@@ -200,10 +200,10 @@ impl Signal {
             .to_owned();
         let (format, each, skew, begin) = field(1).and_then(layout).ok_or_else(|| {
             let format = field(1).unwrap_or_default();
-            line_error(line, &format!("format {format:?} is not supported; 16, 80 and 212 are read"))
+            line_error(line, &format!("format {format:?} is not supported; use 16, 80 or 212"))
         })?;
         let (gain, baseline, unit) = gain_baseline_and_unit(field(2))
-            .ok_or_else(|| line_error(line, "the gain is not a number from 0.001 to 1e9"))?;
+            .ok_or_else(|| line_error(line, "the gain must be a number from 0.001 to 1e9"))?;
         let integer = |place| field(place).and_then(|field| field.parse::<i32>().ok());
         let baseline = baseline.or_else(|| integer(4)).unwrap_or(0);
         if baseline.unsigned_abs() > 1 << 16 {
@@ -232,7 +232,7 @@ impl Signal {
 }
 
 impl Format {
-    /// The lowest value marks a sample that was not recorded.
+    /// Returns the format's lowest value, which marks a sample that was not recorded.
     const fn invalid(self) -> i32 {
         match self {
             Self::Words => -32_768,
@@ -440,7 +440,7 @@ mod tests {
         assert!(refused("100 1 360 9\n../a.dat 212\n").contains("plain"));
         assert!(refused("100 1 360 9\n/etc/passwd 212\n").contains("plain"));
         for format in ["310", "212:x", "16x0", "16x", "16+x", "-16", "x"] {
-            assert!(refused(&format!("100 1 360 9\na.dat {format}\n")).contains("212 are read"), "{format}");
+            assert!(refused(&format!("100 1 360 9\na.dat {format}\n")).contains("80 or 212"), "{format}");
         }
         for gain in ["x", "200(1024", "NaN", "-1", "1e-9"] {
             assert!(refused(&format!("100 1 360 9\na.dat 212 {gain}\n")).contains("gain"), "{gain}");

@@ -80,7 +80,7 @@ pub(super) fn lines(state: &DeviceState) -> Vec<String> {
         let label = option(*letter, state).map(|(label, _)| label).unwrap_or_default();
         format!("{letter} {label:<13}")
     };
-    // "e call for help" fills its cell, so the entry after it needs its own gap.
+    // The label "e call for help" fills its whole column, so "q quit" needs leading spaces.
     let cells: Vec<String> = LETTERS.iter().map(cell).chain(["  q quit".to_owned()]).collect();
     lines.extend(cells.chunks(SHORTCUTS_PER_ROW).map(|row| row.concat().trim_end().to_owned()));
     lines

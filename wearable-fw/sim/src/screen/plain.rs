@@ -52,7 +52,7 @@ impl Plain {
         }
         if let Some(view) = &screen.state.provisioning {
             let lasting = View { expiration_time: 0, qr_code_data: None, ..view.clone() };
-            // Skip pairing by button, which has its own notice.
+            // Do not print the provisioning status during pairing by button, which has its own notice.
             if self.provisioning.replace(lasting.clone()) != Some(lasting) && screen.state.code.is_none() {
                 provisioning::plain_lines(view).iter().try_for_each(|line| self.teller.say(now, line))?;
             }

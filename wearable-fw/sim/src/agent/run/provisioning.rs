@@ -121,7 +121,7 @@ impl Runner {
             }));
         };
         if let Err(error) = self.board.seal() {
-            tracing::error!(%error, "the keys are not sealed to this machine; the next start tries again");
+            tracing::error!(%error, "cannot seal the keys to this machine; will retry at the next start");
         }
         if before.is_some_and(|before| before.timestamp == configuration.timestamp) {
             return provisioning.provisioner.stand(Some(configuration.into()));
@@ -169,7 +169,7 @@ impl Runner {
             }
             Event::Mode { from: Mode::Validating, .. } => {
                 self.sync_configuration();
-                // A successful connection test would have moved the state past `Validating`.
+                // The core has ended its connection test. If the provisioner is still validating, the test failed.
                 if self.provisioning.state() == State::Validating && self.provisioning.pushes.is_empty() {
                     self.provisioning.provisioner.failed(Failure::ConnectionTest);
                 }
