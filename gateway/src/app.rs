@@ -50,7 +50,7 @@ use tokio::{
 use self::integrations::Integrations;
 use crate::{config::Config, replication, simulated_device::simulate};
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{BackupViewer as Shown, GatewayInfo as Facts};
 
 /// Interval between updates of the file that lists pending writes.
@@ -102,7 +102,7 @@ impl Gateway {
     /// Starts a gateway. When this returns, clients can connect and CLI commands work.
     ///
     /// # Errors
-    /// A [`ExitError`] with a specific exit status if the user can fix the cause.
+    /// An [`ExitError`] with a specific exit status if the user can fix the cause.
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let integrations = Integrations::validate(config)?;
@@ -336,7 +336,8 @@ impl Gateway {
         })
     }
 
-    /// Starts the tasks that serve no port.
+    /// Spawns the background tasks other than network listeners: snapshots, timers, pending writes, backup and database
+    /// supervision.
     fn spawn_maintenance(&mut self, api: Arc<Api>) {
         let (ticking, threads, copying) =
             (Arc::clone(&self.ward), self.store.clone(), Arc::clone(&self.backup));
@@ -435,7 +436,7 @@ async fn run_mdns(ward: Arc<Ward>, patients: SocketAddr, wearables: SocketAddr) 
 
 /// Saves the list of pending writes whenever it changes. Never returns.
 async fn track_pending_writes(ward: &Ward, note: UnsavedWritesFile) {
-    // The previous run's list is already in the journal, so the file can be overwritten.
+    // The previous run's list of pending writes is already in the journal, so its file can be overwritten.
     let mut noted: Option<UnsavedWrites> = None;
     let mut tick = tokio::time::interval(NOTE_INTERVAL);
     loop {

@@ -19,7 +19,8 @@ const FORBIDDEN_NAMES: &[(&[&str], &[&str])] = &[
     ),
 ];
 
-/// Strings with a space that code may compare, because they are exceptions to the rule against parsing display text.
+/// Exceptions to the rule against parsing display text: the string literals containing a space that code may compare
+/// against.
 const ALLOWED_COMPARISONS: &[&str] = &[
     // Prefixes of user input, of a key file and of an HTTP header.
     "b ",

@@ -16,7 +16,7 @@ use host::exit::{Exit, ExitError};
 
 use crate::cli::StartPlan;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{detach_terminal as leave_terminal, report_ready as tell_ready};
 
 /// Name of the background gateway's log file in the data directory.
@@ -31,7 +31,7 @@ pub const LOG_INTERVAL: Duration = Duration::from_secs(600);
 /// Starts a background gateway and waits until it is ready. The database secret is passed through a pipe.
 ///
 /// # Errors
-/// A [`ExitError`] with the gateway's start-up error.
+/// An [`ExitError`] with the gateway's start-up error.
 pub async fn start(start: &StartPlan, secret: Option<Password>) -> Result<(), ExitError> {
     let line = start.command_line();
     let started = tokio::task::spawn_blocking(move || spawn(&line, secret.as_ref()));

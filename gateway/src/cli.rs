@@ -101,7 +101,7 @@ pub use self::{
     wearables::FirmwareCommand,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::{
     AccessCommand as AccessVerb, AlarmCommand as AlarmVerb, AlertsCommand as AlertsVerb,
     CertCommand as CertVerb, CliCommand as Verb, CommonArgs as Common, DatabaseKeyCommand as DatabaseKeyVerb,
@@ -172,7 +172,7 @@ impl CommonArgs {
     /// The selected gateway, for the console, which prompts for a PIN itself.
     ///
     /// # Errors
-    /// A [`ExitError`] if `--as` was given.
+    /// An [`ExitError`] if `--as` was given.
     pub fn target_of_screen(&self) -> Result<Target, ExitError> {
         if self.who.is_none() {
             return Ok(self.target());
@@ -223,7 +223,7 @@ impl CommonArgs {
         if self.json { json(value) } else { line(text) }
     }
 
-    /// The arguments that would start this gateway.
+    /// Builds the start-up arguments for the gateway selected by `--id` or `--data-dir`.
     fn run_args(&self) -> RunArgs {
         RunArgs { id: self.id.clone(), data_dir: self.data_dir.clone(), ..RunArgs::default() }
     }

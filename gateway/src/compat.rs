@@ -1,6 +1,7 @@
-//! The released paths of items that are defined in the `gateway-*` crates. New code imports from those crates.
+//! Backward compatibility: re-exports items of the `gateway-*` crates under their paths from earlier releases. New code
+//! imports from those crates.
 
-#![expect(deprecated, reason = "deprecated items keep their paths too")]
+#![expect(deprecated, reason = "deprecated items are also re-exported for compatibility")]
 
 pub mod api {
     pub use gateway_api::Api;

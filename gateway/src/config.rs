@@ -31,7 +31,7 @@ use protocol::id::DoctorId;
 use provision::device::{CODE_LIFETIME, parse_lifetime};
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::parse_public_address as parse_reached;
 
 /// Default port for patients.
@@ -198,7 +198,7 @@ impl ConfigFile {
     /// Reads and parses a configuration file.
     ///
     /// # Errors
-    /// A [`ExitError`] with [`Exit::Configuration`] that gives the error's location.
+    /// An [`ExitError`] with [`Exit::Configuration`] that gives the error's location.
     pub fn read(path: &Path) -> Result<Self, ExitError> {
         let wrong = |why: String| exit::in_file(Exit::Configuration, path, why);
         let text = file::read_text(path, MAX_FILE).map_err(|error| wrong(error.to_string()))?;
@@ -243,7 +243,7 @@ impl ConfigFile {
     /// Applies the file's settings on top of `config`.
     ///
     /// # Errors
-    /// A [`ExitError`] with [`Exit::Configuration`] if a value is invalid.
+    /// An [`ExitError`] with [`Exit::Configuration`] if a value is invalid.
     pub fn apply(&self, config: &mut Config) -> Result<(), ExitError> {
         let duration = |name: &str, text: &Option<String>, default: Duration| {
             let parsed = text.as_deref().map_or(Ok(default), parse_duration);

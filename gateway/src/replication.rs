@@ -1,4 +1,5 @@
-//! Connects the gateway's configuration to replication.
+//! Runs a replica from the gateway's configuration, and handles the settings that it inherits from the primary for
+//! failover.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

@@ -75,7 +75,7 @@ struct Operation {
 /// Runs every known-answer suite and prints the results.
 ///
 /// # Errors
-/// A [`ExitError`] with [`Exit::Failed`] that names every primitive that failed.
+/// An [`ExitError`] with [`Exit::Failed`] that names every primitive that failed.
 pub(crate) fn run(json: bool, is_wide: bool) -> Result<Exit, ExitError> {
     let mut out = io::stdout().lock();
     if json {

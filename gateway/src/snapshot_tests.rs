@@ -1,4 +1,4 @@
-//! The released command line still parses.
+//! Snapshot tests that the command line stays backward compatible with earlier releases.
 
 use gateway_model::released::assert_kept;
 

@@ -111,7 +111,7 @@ impl Harness {
         wearable(serial, Clock::start_by(self.ahead)).unwrap()
     }
 
-    /// Plays a successful device: receives its configuration and passes the connection test.
+    /// Simulates a device that receives its configuration and passes the connection test.
     async fn pass_connection_test(&self, (device, pushes): &mut Device) -> Configuration {
         let push = pushes.recv().await.unwrap();
         let configuration = push.configuration.clone();

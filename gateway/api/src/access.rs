@@ -70,8 +70,8 @@ impl Api {
     /// types added later.
     pub(crate) fn sees_event(&self, by: &Actor, event: &JournalEvent) -> bool {
         if let JournalEvent::Access { patient, step: AccessStep::Emergency { .. }, .. } = event {
-            // The reason for break-glass access is as confidential as the conversation, but users who grant access may
-            // also read it.
+            // The reason for emergency (break-glass) access is as confidential as the patient's conversation, except
+            // that users who may grant access can also read it.
             let may = self.patient_access(by, patient);
             return may.conversation || may.bed && may.give;
         }

@@ -125,7 +125,7 @@ impl WebListenerState {
 pub(crate) struct Browsers {
     /// Unused sign-in links by hash, each with its user and expiry time.
     links: Mutex<BTreeMap<[u8; 32], (String, Monotonic)>>,
-    /// Sign-out times by session number.
+    /// When each ended session was signed out, by session id.
     ended: Mutex<BTreeMap<[u8; 16], UnixMillis>>,
     pub(crate) served: watch::Sender<WebListenerState>,
 }
@@ -314,8 +314,8 @@ impl Api {
             return Err(ErrorCode::ShowAgain
                 .error("this screen has been idle for a while; sign in again to continue"));
         }
-        // A staff member whom an alarm is calling may answer by name on any screen. That action, like any on an idle
-        // screen, is not attributed to the signed-in user.
+        // A staff member who was notified of an alarm may accept or escalate it by name on any screen. Such a
+        // response, like any action on an idle screen, is not attributed to the signed-in user.
         let names_another = matches!(&request, Request::TakeAlarm { name: Some(name), .. } | Request::PassAlarm { name: Some(name), .. } if *name != by.to_string());
         let is_identified = is_attended || is_alone || matches!(session.who, Principal::Token(_));
         // Reads keep the signed-in user's identity, so the screen continues to show that user's patients.
@@ -468,14 +468,14 @@ mod tests {
         api.ward.monitoring().handle_help(&"P001".parse().unwrap(), call);
         let take = |name| json!({ "verb": "take_alarm", "alarm": 1, "name": name });
         assert_eq!(ask(&api, &mut session, take("Cleo")).await, Err("pin_needed".into()));
-        // The alarm is not calling Cleo, so she needs her PIN: anyone could be using her idle session.
+        // The alarm was not sent to Cleo, so she needs her PIN: anyone could be using her idle session.
         let mut theirs = api
             .open_session(&SignInCredentials::Pin { name: "Cleo".into(), pin: "4071".into() }, LOOPBACK)
             .await
             .unwrap();
         theirs.acted -= 15 * 60_000;
         assert_eq!(ask(&api, &mut theirs, take("Cleo")).await, Err("pin_needed".into()));
-        // The alarm is calling Ann, so she can accept it on Cleo's screen.
+        // The alarm was sent to Ann, so she can accept it on Cleo's screen.
         assert_eq!(ask(&api, &mut theirs, take("Ann")).await.unwrap()["owner"], "Ann");
     }
 

@@ -1,4 +1,4 @@
-//! Chat authentication: a chat belongs to the staff member whose sign-in code it sent.
+//! Telegram authentication: links a chat to a staff member when the chat sends that member's sign-in code.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! An API for tests.
+//! Test fixtures that build an `Api` with its ward and store.
 #![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "test helpers fail by panicking")]
 
 use std::{path::Path, sync::Arc};

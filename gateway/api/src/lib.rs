@@ -134,7 +134,7 @@ impl Api {
     /// Authorises and executes a request.
     ///
     /// # Errors
-    /// A [`ExitError`] with a machine-readable code and a message.
+    /// An [`ExitError`] with a machine-readable code and a message.
     pub fn carry_out<'a>(&'a self, request: Request, by: &'a Actor) -> Boxed<'a, Result<Value, ExitError>> {
         Box::pin(self.authorise_and_dispatch(request, by))
     }

@@ -1,5 +1,5 @@
-//! Authenticates callers: the owner of the data directory, staff by PIN, and programs by token. Browser sessions are in
-//! `browser`.
+//! Authenticates callers: the owner of the data directory, staff by PIN, and programs by token. Rate limiting with
+//! account lockout slows PIN guessing. Browser sessions are in `browser`.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -127,7 +127,7 @@ impl Api {
     /// only user who can connect.
     ///
     /// # Errors
-    /// A [`ExitError`] coded `wrong_pin`, `locked`, `no_such_staff` or `token_expired`.
+    /// An [`ExitError`] coded `wrong_pin`, `locked`, `no_such_staff` or `token_expired`.
     pub async fn who(&self, caller: &UCred, login: Option<&Login>) -> Result<Actor, ExitError> {
         match login {
             None => Ok(Actor::process(caller)),

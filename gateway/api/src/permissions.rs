@@ -1,5 +1,5 @@
-//! Enforces role permissions. Anything that the permission table does not allow is denied, and a new permission or role
-//! does not compile until the table covers it.
+//! Role-based access control (RBAC). Anything that the permission table does not allow is denied, and a new permission
+//! or role does not compile until the table covers it.
 
 use gateway_model::{
     actor::{Actor, Role},
@@ -15,7 +15,7 @@ impl Api {
     /// Checks that the caller may make this request. The owner may do everything.
     ///
     /// # Errors
-    /// A [`ExitError`] coded `not_allowed` that names the permitted roles, or `no_access` if the caller has no access to the
+    /// An [`ExitError`] coded `not_allowed` that names the permitted roles, or `no_access` if the caller has no access to the
     /// patient.
     pub(crate) async fn authorise(&self, request: &Request, by: &Actor) -> Result<(), ExitError> {
         let (role, right) = (by.role(), request.permission());

@@ -1,4 +1,5 @@
-//! Each released request keeps its access properties. A line of the snapshot is an example request, a tab, and the properties.
+//! Snapshot test that the access rules of requests from earlier releases are unchanged. Each line of the snapshot has
+//! an example request, a tab, and that request's rules.
 
 use gateway_model::{
     actor::{Actor, Role},
@@ -35,7 +36,8 @@ fn properties(example: &str) -> String {
     words.join(" ")
 }
 
-/// Values that fit a schema. For an object: the required fields alone, then each value of each field in turn.
+/// Generates example values for a JSON schema. For an object: one with only the required fields, then one for each
+/// example value of each field.
 fn examples(schema: &Value, named: &Value) -> Vec<Value> {
     if let Some(reference) = schema["$ref"].as_str() {
         return examples(&named[reference.rsplit('/').next().unwrap()], named);
@@ -69,7 +71,7 @@ fn examples(schema: &Value, named: &Value) -> Vec<Value> {
     }
 }
 
-/// For each request, one example of each distinct set of properties.
+/// Builds the current snapshot lines: for each request type, one example per distinct set of access rules.
 fn current() -> Vec<String> {
     let mut named = Vec::new();
     Request::schemas(&mut named);

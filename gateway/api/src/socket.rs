@@ -1,4 +1,4 @@
-//! The gateway's end of the control socket.
+//! The control socket server: the Unix socket through which CLI commands and the console call the API.
 
 use std::{path::Path, sync::Arc};
 
@@ -24,7 +24,7 @@ impl Server {
     /// Binds the control socket in a data directory. The caller must hold the directory's lock.
     ///
     /// # Errors
-    /// A [`ExitError`] naming the path.
+    /// An [`ExitError`] naming the path.
     pub fn bind(data_dir: &Path, api: Arc<Api>) -> Result<Self, ExitError> {
         Ok(Self { socket: ControlSocket::bind(data_dir)?, api })
     }
@@ -83,8 +83,8 @@ impl ControlHandler for Api {
             (Request::Watch { signals_of: Some(wanted), .. }, event) => {
                 matches!(event, WardEvent::Waveform { device, .. } if device == wanted)
             }
-            // An older console cannot join snapshot parts. Send it none: it detects missing updates, but would not
-            // detect missing beds.
+            // An older console cannot reassemble a multi-part snapshot, so send it only single-part ones. It warns
+            // when updates stop, but would not notice missing beds.
             (Request::Watch { parts: false, .. }, WardEvent::Picture(picture)) => {
                 picture.get().is_some_and(|picture| picture.before == 0)
             }

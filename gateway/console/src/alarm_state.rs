@@ -39,12 +39,13 @@ impl AlarmPanel {
         self.list.alarms.iter().filter(|alarm| alarm.owner.is_none() && alarm.priority >= Priority::Medium)
     }
 
-    /// Accepted high-priority alarms: the danger lasts, so they stay in the banner and the count.
+    /// Accepted high-priority alarms. The patient is still at risk, so they stay in the banner and the alarm count.
     fn accepted_high(&self) -> impl Iterator<Item = &AlarmView> {
         self.list.alarms.iter().filter(|alarm| alarm.owner.is_some() && alarm.priority == Priority::High)
     }
 
-    /// The alarms that every count on the screen refers to.
+    /// The alarms that the console counts as urgent: unaccepted ones of medium or high priority, and accepted ones of
+    /// high priority.
     pub(crate) fn urgent(&self) -> impl Iterator<Item = &AlarmView> {
         self.unaccepted().chain(self.accepted_high())
     }
@@ -129,7 +130,8 @@ impl State {
 
     /// Applies an alarm update that arrives between snapshots, and updates each bed's alarms to match.
     pub(crate) fn apply_alarm_update(&mut self, mut list: AlarmList, now: Now) {
-        // The display adds the snapshot's age to every duration, so subtract it from these fresh ones.
+        // The display adds the last snapshot's age to every duration. This update is newer than the snapshot, so
+        // subtract that age to compensate.
         let later = millis(self.age(now));
         let mut needs: HashMap<&str, Vec<AlarmView>> = HashMap::new();
         for alarm in &mut list.alarms {

@@ -39,8 +39,8 @@ pub struct Client {
     caller: ControlClient,
     login: Option<Login>,
     signed_in: Option<String>,
-    /// The gateway's doctor id, if it belongs to this user but has a non-default data directory, and so may not be the
-    /// intended one.
+    /// The doctor id to print in a note that this may not be the intended gateway. Set if the gateway belongs to this
+    /// user but has a non-default data directory.
     elsewhere: Option<String>,
 }
 
@@ -135,7 +135,8 @@ async fn find_elsewhere(running: &mut Vec<Running>) -> Vec<String> {
         if !user.is_root() && user.as_raw() != peer.uid() {
             others_users.push(doctor);
         } else if !running.iter().any(is_it) {
-            // The packaged service runs as another user and is always found this way, so it needs no note.
+            // Skip the note about a non-default data directory for another user's gateway: that is normal for the
+            // packaged service.
             let elsewhere = (user.as_raw() == peer.uid()).then(|| doctor.clone());
             let client = Client { elsewhere, ..Client::new(caller) };
             running.push(Running { doctor, folder: None, client });
@@ -310,7 +311,8 @@ impl Client {
                 writeln!(io::stderr(), "WARNING: {message}. What to do: gateway status").ok();
                 Ok(())
             }
-            // Fail after a timeout: a late response would be mistaken for that of the next request.
+            // Treat a timeout as an error, because a late response would be mistaken for the response to the next
+            // request.
             Err(stop) if ExitError::exit_of(&stop) == Exit::Unavailable => Err(stop),
             // Ignore other errors: older gateways do not support this request.
             Ok(None) | Err(_) => Ok(()),

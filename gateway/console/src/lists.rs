@@ -21,7 +21,7 @@ pub(crate) const FIRST: usize = 50;
 pub(crate) const NEW: usize = 10;
 /// Minimum interval between list reloads.
 const MIN_RELOAD_INTERVAL: Duration = Duration::from_millis(250);
-/// Polling interval for pairing codes, because no event reports a wrong attempt at one.
+/// Polling interval for pairing codes, because no event reports a failed pairing attempt.
 const CODES: Duration = Duration::from_secs(3);
 /// Polling interval for unread broadcasts, because no event reports why a delivery is failing.
 const MESSAGES: Duration = Duration::from_secs(30);

@@ -66,7 +66,7 @@ impl State {
     }
 
     fn waiting<'a>(&'a self, report: &'a AlertReport) -> impl Iterator<Item = (&'a str, &'a str)> {
-        // Older gateways list only the patients to whom it was not delivered.
+        // Older gateways report only who has not received a broadcast, not who has not read it.
         let is_known = !report.unread.is_empty() || report.acknowledged >= report.recipients;
         let missing = if is_known { &report.unread } else { &report.missing };
         let missing = missing.iter().map(|missing| (missing.patient.as_str(), missing.reason.as_str()));

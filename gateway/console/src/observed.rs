@@ -54,7 +54,7 @@ struct Pressure(f64, Option<f64>);
 impl FromStr for Pressure {
     type Err = &'static str;
     fn from_str(typed: &str) -> Result<Self, Self::Err> {
-        const FORM: &str = "a blood pressure looks like 120/80";
+        const FORM: &str = "enter the blood pressure as systolic/diastolic, such as 120/80";
         let (upper, lower) =
             typed.split_once('/').map_or((typed, None), |(upper, lower)| (upper, Some(lower)));
         let lower = lower.map(|lower| decimal(lower.trim()).ok_or(FORM)).transpose()?;
@@ -74,7 +74,9 @@ impl FromStr for OnOxygen {
         match typed.as_str() {
             "yes" | "y" | "true" | "on" | "oxygen" => Ok(Self(true)),
             "no" | "n" | "false" | "off" | "air" => Ok(Self(false)),
-            _ => decimal(litres).map(|litres| Self(litres > 0.0)).ok_or("type yes or no, or litres a minute"),
+            _ => {
+                decimal(litres).map(|litres| Self(litres > 0.0)).ok_or("type yes or no, or the flow in L/min")
+            }
         }
     }
 }

@@ -48,7 +48,7 @@ impl PendingRequest {
         let text = match &self.ask {
             // Do not display a confidential message's text, which passers-by could read.
             ConsoleRequest::Talk { patient, deed: ConversationAction::Write { file: Some(_), .. } } => {
-                return (true, format!("NOT SENT YET: the file for {patient} is on its way."));
+                return (true, format!("NOT SENT YET: the file for {patient} is uploading."));
             }
             ConsoleRequest::Talk { patient, deed: ConversationAction::Write { .. } } => {
                 Some(format!("The message to {patient}."))

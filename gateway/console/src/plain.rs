@@ -41,7 +41,7 @@ pub(crate) struct Plain {
     printed_events: usize,
     waits: Option<Monotonic>,
     alarms: alarms::Announcer,
-    /// The announced outage of the gateway, and since when.
+    /// The gateway outage warning that was printed, and when the outage began.
     outage: Option<(&'static str, Monotonic)>,
     /// Whether to print notices, which is the case while the last command's result is outstanding.
     answers: bool,

@@ -44,7 +44,8 @@ pub(crate) enum ConsoleRequest {
     Talk { patient: String, deed: ConversationAction },
 }
 
-/// An API request with equality, so that a response can be matched to the form and PIN that were entered for it.
+/// Wraps an API request to implement `PartialEq`, so that a response can be matched to the form and PIN that were
+/// entered for it.
 #[derive(Debug, Clone)]
 pub(crate) struct Call(Request);
 
@@ -76,7 +77,7 @@ impl ConsoleRequest {
         Self::call(op::Pair { kind: kind.into(), patient, replace, code, network: None, valid_ms: None })
     }
 
-    /// The request, if it is a single operation.
+    /// The underlying API request, if this console request is a single API call.
     pub(crate) const fn request(&self) -> Option<&Request> {
         if let Self::Call(Call(request)) = self { Some(request) } else { None }
     }
@@ -197,7 +198,7 @@ pub(crate) enum ConsoleResponse {
     Talked(ConversationResult),
     /// Authentication failed or a PIN is required, with the message to display.
     Unproven(String),
-    /// The operation succeeded, and has nothing to show.
+    /// The operation succeeded, with no result to display.
     Done,
     /// The user's request failed, with this error message.
     Refused(String),

@@ -51,7 +51,7 @@ pub(crate) enum Screen {
     Offered { code: String },
     /// A yes-or-no question.
     Ask { question: Confirmation, first: usize },
-    /// Asks which staff member makes a request. `chosen` is absent if none is more likely than the others.
+    /// The staff picker, which asks who is making a request. `chosen` is `None` while no name is selected.
     Who { ask: ConsoleRequest, names: Vec<String>, chosen: Option<usize> },
     /// The prompt for the PIN of the staff member who is making a request.
     Pin { ask: ConsoleRequest, name: String, field: Field },

@@ -42,7 +42,7 @@ pub(crate) struct Notice {
     until: Monotonic,
 }
 
-/// When the gateway last sent a response or snapshot, and when it last sent a snapshot.
+/// The times of the last contact with the gateway: `any` counts responses and snapshots, `snapshot` only snapshots.
 #[derive(Debug)]
 struct Contact {
     any: Monotonic,
@@ -346,7 +346,7 @@ impl State {
         self.patients.iter().find(|patient| patient.id == id)
     }
 
-    /// Labels for how many patients an emergency broadcast would reach, longest first.
+    /// Alternative wordings, longest first, of how many patients an emergency broadcast would reach.
     pub(crate) fn reach(&self, now: Now) -> Vec<String> {
         let reach = self.status.as_ref().and_then(|status| status.reach);
         reach.map_or_else(Vec::new, |reach| reach.said(self.age(now)))

@@ -12,8 +12,8 @@ const HIGH_PASS_HZ: f64 = 0.5;
 /// Minimum vertical span of the ECG, in millivolts, so that noise during asystole is not magnified to look like
 /// fibrillation.
 const BEAT_MV: f64 = 1.0;
-/// Minimum vertical span of the pulse waveform, as a fraction of the light level. It equals a weak pulse; oximeters
-/// detect none below a third of it.
+/// Minimum vertical span of the pulse waveform, as a fraction of the sensor's light level. This is the amplitude of a
+/// weak pulse; oximeters cannot detect a pulse below a third of it.
 const PULSE: f64 = 0.01;
 /// Minimum light level used for scaling, in ADC counts. Without a finger the sensor reads less, and its noise would be
 /// magnified.

@@ -31,13 +31,13 @@ use protocol::time::UnixMillis;
 
 use super::source::Source;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
 pub use self::key_mismatch_note as other_key;
 
 /// Opens an audit export.
 ///
 /// # Errors
-/// A [`ExitError`] that names the file, if it is unreadable or invalid.
+/// An [`ExitError`] that names the file, if it is unreadable or invalid.
 pub fn open(path: &Path) -> Result<Export<BufReader<File>>, ExitError> {
     // Require a regular file: the reader seeks to its end, and opening a pipe could block for ever.
     if !fs::metadata(path).map_err(|error| failed(path, error))?.is_file() {
@@ -50,7 +50,7 @@ pub fn open(path: &Path) -> Result<Export<BufReader<File>>, ExitError> {
 /// Verifies an audit export on its own.
 ///
 /// # Errors
-/// A [`ExitError`] that names the file, if it cannot be read.
+/// An [`ExitError`] that names the file, if it cannot be read.
 pub fn verify_file(path: &Path) -> Result<Verdict, ExitError> {
     open(path)?.verify().map_err(|error| failed(path, error))
 }
@@ -58,7 +58,7 @@ pub fn verify_file(path: &Path) -> Result<Verdict, ExitError> {
 /// Verifies an audit export, and that it continues each earlier export in `against`.
 ///
 /// # Errors
-/// A [`ExitError`] that names any file that cannot be read or compared.
+/// An [`ExitError`] that names any file that cannot be read or compared.
 pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, ExitError> {
     let mut export = open(path)?;
     let (after, size) = (export.after(), export.head.size);
@@ -111,7 +111,7 @@ pub fn key_mismatch_note(earlier: &Export<BufReader<File>>, later: &Export<BufRe
 /// Returns the `last` matching rows of an audit export, newest first.
 ///
 /// # Errors
-/// A [`ExitError`] that names the file, if it cannot be read.
+/// An [`ExitError`] that names the file, if it cannot be read.
 pub fn search_file(path: &Path, filter: &Filter, last: u32) -> Result<AuditMatches, ExitError> {
     let (mut export, mut rows, mut is_cut) = (open(path)?, VecDeque::new(), false);
     while let Some((n, row)) = export.find(|row| filter.matches(row)).map_err(|error| failed(path, error))? {
@@ -198,7 +198,7 @@ impl Source {
     /// in `against`. Also returns its current head.
     ///
     /// # Errors
-    /// A [`ExitError`] if the gateway does not respond, or did not sign one of the files.
+    /// An [`ExitError`] if the gateway does not respond, or did not sign one of the files.
     pub async fn verify(&mut self, against: &[PathBuf]) -> Result<(Verdict, Head), ExitError> {
         let own: HeadView = self.ask(Request::AuditHead { size: None }).await?;
         let shown = own.disputes.into_iter().map(|dispute| {
@@ -220,7 +220,8 @@ impl Source {
             heads.push((along.export.head.clone(), along.witness()));
             files.push(along);
         }
-        // Pass only the restores in archived rows. The verifier finds the others as it reads the journal.
+        // Give the verifier only the backup restores that are recorded in archived rows. It finds the others as it
+        // reads the journal.
         let archived = own.restores.into_iter().filter(|(n, _)| *n <= own.archived).collect();
         let (mut judge, mut after) =
             (Verifier::new(Frontier::default(), &own.head, heads).after(archived), 0);
@@ -241,7 +242,7 @@ impl Source {
     /// the signed head.
     ///
     /// # Errors
-    /// A [`ExitError`] if the export fails. No partial file is left.
+    /// An [`ExitError`] if the export fails. No partial file is left.
     pub async fn export(
         &mut self,
         path: &Path,

@@ -26,7 +26,7 @@ impl Source {
     /// Opens the database of a stopped gateway. Returns `None` if the data directory is missing or in use.
     ///
     /// # Errors
-    /// A [`ExitError`] if its database cannot be opened.
+    /// An [`ExitError`] if its database cannot be opened.
     pub async fn stopped(
         target: &Target,
         secret_of: impl FnOnce(&Path) -> Result<Option<keyfile::Password>, ExitError>,

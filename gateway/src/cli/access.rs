@@ -1,4 +1,5 @@
-//! `gateway access`: manages care teams, and notes in lists that restricted patients are hidden.
+//! `gateway access`: manages care teams and emergency (break-glass) access. Also adds a note to other commands' lists
+//! when restricted patients are hidden.
 
 use clap::Subcommand;
 use gateway_console::table::table;

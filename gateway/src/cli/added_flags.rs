@@ -1,5 +1,6 @@
-//! Flags that were added to a command after its release. A released variant cannot gain a field, so it declares such a flag with
-//! `#[command(arg = ..)]`, and the value travels in its `CommonArgs`, which must be its first field.
+//! Flags that were added to a command after its first release. Adding a field to a public enum variant would break the
+//! Rust API, so the variant declares such a flag with `#[command(arg = ..)]`. The parsed value is stored in the
+//! variant's `CommonArgs`, which must be its first field.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ pub(super) const REMIND_MEDIUM: &str = "remind-medium";
 #[derive(Debug, Clone, Copy)]
 pub(super) struct AddedFlags {
     pub(super) yes: bool,
-    /// `--until` was a time of day, without a date.
+    /// Whether `--until` was given as a time of day, without a date.
     pub(super) is_time_of_day: bool,
     pub(super) remind_high: Option<Duration>,
     pub(super) remind_medium: Option<Duration>,

@@ -1,4 +1,4 @@
-//! Commands to list, accept, escalate and silence alarms, and to set alarm limits.
+//! Commands to list, accept (acknowledge), escalate and silence alarms, and to set alarm limits (thresholds).
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -264,7 +264,7 @@ pub(super) async fn alarm(command: AlarmCommand) -> Result<(), ExitError> {
                 Ok(alarm) => {
                     format!("a subcommand is required: gateway alarm accept | reject | show {alarm}")
                 }
-                Err(_) if text == "list" => "alarms are listed by: gateway alarms".into(),
+                Err(_) if text == "list" => "to list alarms, run: gateway alarms".into(),
                 Err(_) => format!(
                     "gateway alarm accept | reject | show N; gateway alarms lists them. Did you mean to send {text:?} to patients? gateway alert {text:?}"
                 ),
@@ -273,8 +273,8 @@ pub(super) async fn alarm(command: AlarmCommand) -> Result<(), ExitError> {
     }
 }
 
-/// Accepts or escalates an alarm. A staff member whom the alarm is calling needs only their name; others are prompted
-/// for their PIN.
+/// Accepts or escalates an alarm. A staff member who was notified of the alarm needs only their name; others are
+/// prompted for their PIN.
 async fn respond_to_alarm(
     common: &CommonArgs,
     request: impl Fn(Option<String>) -> Request,
@@ -355,17 +355,20 @@ fn format_times(AllTimes { times, reminders }: &AllTimes) -> String {
         (duration(next_ms), "an unanswered alarm escalates to the next person"),
         (duration(all_ms), "an unanswered alarm escalates to all staff"),
         (duration(nobody_ms), "all screens mark the alarm as unanswered"),
-        (duration(unwatched_ms), "a patient is without monitoring: an alarm of high priority"),
-        (duration(unwatched_ms / 2), "one vital sign is not measured: an alarm of low priority"),
+        (duration(unwatched_ms), "a patient without monitoring raises a high-priority alarm"),
+        (duration(unwatched_ms / 2), "a missing vital sign raises a low-priority alarm"),
         (
             duration(unwatched_ms.saturating_mul(2)),
-            "the vital sign is still missing: an alarm of medium priority",
+            "a vital sign that is still missing raises a medium-priority alarm",
         ),
-        (duration(question_ms), "a patient's message has no answer: an alarm of low priority"),
-        ("10 s".into(), "at most, to detect a lost connection to a device or the gateway"),
-        (computer_lost, "a patient's app stays offline: an alarm of low priority"),
-        (Readable(RECOVERY_DELAY).to_string(), "a value is well back within its limits: it has recovered"),
-        (Readable(LONGEST_SILENCE).to_string(), "at most, silenced alarms sound again"),
+        (duration(question_ms), "a patient's unanswered message raises a low-priority alarm"),
+        ("10 s".into(), "a lost connection to a device or the gateway is detected, at the latest"),
+        (computer_lost, "an offline patient app raises a low-priority alarm"),
+        (
+            Readable(RECOVERY_DELAY).to_string(),
+            "a value that stays well within its limits counts as recovered",
+        ),
+        (Readable(LONGEST_SILENCE).to_string(), "silenced alarms sound again, at the latest"),
     ];
     let rows = rows.map(|(time, what)| [time, what.to_owned()]);
     let reminders =
@@ -389,7 +392,8 @@ pub(super) async fn limits(common: &CommonArgs, patient: String, typed: &LimitAr
     let (profile, own) = (typed.profile, typed.own());
     if profile.is_some() || !own.is_empty() {
         let preview = Request::PreviewLimits { patient: patient.clone(), profile, own: own.clone() };
-        // An older gateway has no preview. The change itself reports any other error.
+        // Ignore a failed preview: an older gateway does not support it, and any other error recurs when the limits
+        // are set.
         if let Ok(LimitsView { mut limits, .. }) = common.ask(&preview).await {
             limits.retain(|sign, _| profile.is_some() || own.contains_key(sign));
             let risks: Vec<String> = limits.iter().filter_map(risk).collect();
@@ -409,7 +413,8 @@ fn risk((sign, rule): (&Sign, &RuleView)) -> Option<String> {
     Some(format!("{} {}: {why}", sign.label(), rule.range))
 }
 
-/// Offers the SpO2 limits that match scale 2 of NEWS2, unless the patient has their own.
+/// Offers to set the SpO2 alarm limits to 88 to 92 %, matching NEWS2 scale 2, unless the patient already has custom
+/// SpO2 limits.
 pub(super) async fn offer_scale_2_limits(common: &CommonArgs, patient: String) -> Result<(), ExitError> {
     let request = |own| op::Limits { patient: patient.clone(), profile: None, own };
     let current = common.call(request(None)).await;
@@ -417,8 +422,9 @@ pub(super) async fn offer_scale_2_limits(common: &CommonArgs, patient: String) -
         return Ok(());
     }
     let range = Range { low: Some(Level::of(88.0)), high: Some(Level::of(92.0)) };
-    let question =
-        format!("Set the SpO2 alarm limits to {range} too? Higher values then alarm, also on air.");
+    let question = format!(
+        "Set the SpO2 alarm limits to {range} too? Higher values will raise an alarm, even on room air."
+    );
     if can_ask() && !common.json && require_confirmation(false, &question).is_ok() {
         return common.print(request(Some([(Sign::SpO2, Some(range))].into())), format_limits).await;
     }

@@ -72,8 +72,8 @@ pub(super) async fn alert(common: &CommonArgs, asked: AlertOptions) -> Result<Ex
     } else {
         line(receipts(&report, &PatientNames::fetch(common).await).trim_end())?;
     }
-    // A patient without a paired computer counts as a failure only if named in `--to`, since some patients never have
-    // one.
+    // A patient without a paired app counts as a failed delivery only if named in `--to`, since some patients never
+    // have an app.
     let misses = !report.missing.is_empty() || is_for_some && !report.no_computer.is_empty();
     Ok(if report.recipients > 0 && !misses { Exit::Done } else { Exit::InPart })
 }

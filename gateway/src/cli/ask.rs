@@ -23,7 +23,9 @@ pub(super) fn require_confirmation(yes: bool, question: &str) -> Result<(), Exit
         return Ok(());
     }
     if !can_ask() {
-        return Err(exit::usage(format!("nothing was done. {question} If so, add --yes")).coded("needs_yes"));
+        return Err(
+            exit::usage(format!("nothing was done. {question} To confirm, add --yes")).coded("needs_yes")
+        );
     }
     match prompt(&format!("{question} y/N "))?.to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(()),
@@ -42,13 +44,13 @@ pub(super) fn warn(text: &str) {
     notice(format!("warning: {}", host::plain::printable(text)));
 }
 
-/// Prints the warnings. If there are any, a terminal asks the question; a script continues.
+/// Prints the warnings and, if there are any, asks for confirmation. Without a terminal, it proceeds without asking.
 pub(super) fn confirm(yes: bool, warnings: &[String], question: &str) -> Result<(), ExitError> {
     warnings.iter().for_each(|warning| warn(warning));
     confirm_if_interactive(yes || warnings.is_empty(), &host::plain::printable(question))
 }
 
-/// A patient's open alarms. A caller who may not see alarms gets none.
+/// Fetches a patient's open alarms; empty if the caller may not see alarms.
 pub(super) async fn alarms_of(common: &CommonArgs, patient: &str) -> Vec<AlarmView> {
     let mut alarms = common.call(op::Alarms { past: None, patient: None }).await.unwrap_or_default();
     alarms.retain(|alarm| alarm.patient.as_deref() == Some(patient));
@@ -60,7 +62,7 @@ pub(super) async fn open_alarms(common: &CommonArgs, patient: &str) -> Vec<Strin
     alarm_warnings(&alarms_of(common, patient).await, Duration::ZERO)
 }
 
-/// Names the open alarms of the patients who wear these devices.
+/// Prints a warning for each open alarm of the patients who wear these devices.
 pub(super) async fn warn_of_wearers(common: &CommonArgs, devices: &[String]) {
     let worn = common.call(op::Wearables {}).await.unwrap_or_default();
     let wearers: BTreeSet<_> =
@@ -93,8 +95,8 @@ pub(super) async fn people(common: &CommonArgs) -> Option<Vec<PersonView>> {
     quick_lookup(common, op::People { all: false }).await
 }
 
-/// Returns an extra output line with the ids of matching patients, or an empty string. Used for patients without a
-/// device, who raise no alarm.
+/// Returns a labelled output line with the ids of the patients who satisfy `is`, or an empty string. Used to list
+/// patients without a device, because no alarm points them out.
 pub(super) async fn matching_patients_line(
     common: &CommonArgs,
     label: &str,

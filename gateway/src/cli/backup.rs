@@ -129,7 +129,7 @@ async fn start_command_note(client: &mut Client) -> String {
     let status = client.ask::<Status>(&Request::Status {}).await.ok();
     let remembered = status.and_then(|status| {
         let mut settings = Settings::last(Path::new(&status.data_dir)).ok()??;
-        // A restored gateway has a new database key.
+        // Omit `--secret-file`, because a restored gateway has a new database key.
         settings.flags.secret_file = None;
         let flags: String = settings.flags().iter().map(|flag| format!(" {}", flag.display())).collect();
         Some(format!(

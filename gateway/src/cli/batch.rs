@@ -65,7 +65,7 @@ impl Row {
         })
     }
 
-    /// The device of this row, if it is provisioned.
+    /// The device that this CSV row describes, if it is already provisioned.
     fn done<'a>(&self, devices: &'a [DeviceView]) -> Option<&'a DeviceView> {
         self.matching_devices(devices)
             .find(|device| equals_ignoring_case(device.patient.as_deref(), self.patient.as_str()))
@@ -303,7 +303,7 @@ fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, B
     let cell = |wanted: &str| cell(names, cells, wanted);
     let patient = cell("patient").ok_or(NOBODYS)?.parse()?;
     let (code, serial) = (cell("code").ok_or("the code is missing")?, cell("serial").map(str::to_owned));
-    // A scanner types the whole QR code into the cell.
+    // A barcode scanner enters the QR code's whole JSON payload into the cell.
     if code.starts_with('{') {
         if !code.ends_with('}') {
             return Err("the QR code's text is truncated: scan it again. If it ends at one of its commas, put ; between the columns, or save the table from a spreadsheet".into());
@@ -313,8 +313,10 @@ fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, B
         let scanned = Some(code.to_owned());
         return Ok(Row { line, patient, code: scan.code(), scanned, serial, address: None });
     }
-    let address =
-        cell("address").map(str::parse).transpose().map_err(|_| "an address looks like 192.0.2.7:40123")?;
+    let address = cell("address")
+        .map(str::parse)
+        .transpose()
+        .map_err(|_| "the address must be an IP address and port, such as 192.0.2.7:40123")?;
     let code = code.parse().map_err(|error| format!("invalid code: {error}"))?;
     Ok(Row { line, patient, code, scanned: None, serial, address })
 }
@@ -400,7 +402,7 @@ mod tests {
             ("patient,code\n,ABC-DEF-GH2\n", "line 2: the patient is missing"),
             (
                 "patient,code,serial\n,,W1\n,,W2\n,,W3\n",
-                "line 2: the patient is missing, as in 2 later lines. A spare",
+                "line 2: the patient is missing, as in 2 later lines. Provision a spare",
             ),
             ("P001,ABC-DEF-GH2\n", "must name the columns patient and code"),
             ("patient,code\n", "no device"),

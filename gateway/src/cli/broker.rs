@@ -147,7 +147,10 @@ impl BrokerCommand {
         let what = match (self, outcome.network) {
             (Self::Setup { .. }, None) => format!("Set up for {}, on this machine only.", outcome.broker),
             (Self::Setup { .. }, Some(network)) => {
-                format!("Set up for {}, and with a certificate for mqtts://{network}.", outcome.broker)
+                format!(
+                    "Set up for {}, and for devices with a certificate at mqtts://{network}.",
+                    outcome.broker
+                )
             }
             (Self::Allow { .. }, Some(network)) => {
                 format!("Give each device certs/ca.crt, its .crt and its .key; the broker is at {network}.")

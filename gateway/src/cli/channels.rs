@@ -1,4 +1,4 @@
-//! Commands that set where and when staff are notified of alarms: `channel`, `rota` and `quiet`.
+//! Commands that set where and when staff are notified of alarms: `channel`, `rota` (the on-call schedule) and `quiet`.
 
 use clap::{Args, Subcommand};
 use gateway_console::table::table;
@@ -170,14 +170,14 @@ fn format_added(AddedChannel { who, address, code, link, .. }: &AddedChannel) ->
     let address = address.as_deref().unwrap_or_default();
     let text = match (code, link) {
         (Some(code), Some(link)) => format!(
-            "{}\n{who} scans this with the phone, or opens {link}\nor sends the bot: /start {code}",
+            "{}\nask {who} to scan this QR code with their phone, or open {link}\nor send the bot: /start {code}",
             qr::printed(link).unwrap_or_default().trim_end()
         ),
-        (Some(code), None) => format!("{who} sends the bot: /start {code}"),
+        (Some(code), None) => format!("ask {who} to send the bot: /start {code}"),
         (None, Some(link)) if address.len() < MIN_SAFE_TOPIC_LEN => format!(
-            "{who} subscribes in the ntfy app to {link}\nWARNING: such a short topic can be guessed; omit it to generate a random one"
+            "ask {who} to subscribe in the ntfy app to {link}\nWARNING: such a short topic can be guessed; omit it to generate a random one"
         ),
-        (None, Some(link)) => format!("{who} subscribes in the ntfy app to {link}"),
+        (None, Some(link)) => format!("ask {who} to subscribe in the ntfy app to {link}"),
         (None, None) => format!("{who} now gets alarm emails at {address} only"),
     };
     let once = code.as_ref().map(|_| {

@@ -33,7 +33,7 @@ impl CliCommand {
     /// Runs any command except `console`, which the caller handles.
     ///
     /// # Errors
-    /// A [`ExitError`] with the command's exit status.
+    /// An [`ExitError`] with the command's exit status.
     pub fn carry_out(self) -> LocalBoxed<'static, Result<Exit, ExitError>> {
         Box::pin(async move {
             let now = now();
@@ -46,7 +46,7 @@ impl CliCommand {
         })
     }
 
-    /// A command that chooses its own exit status returns it early.
+    /// Runs the command. Match arms with a specific exit status return early; the others exit with success.
     async fn execute(self) -> Result<Exit, ExitError> {
         match self {
             Self::Console { .. } => Ok(()),

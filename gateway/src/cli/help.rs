@@ -1,4 +1,4 @@
-//! The output of `gateway -h` and `gateway --help`, and the alternative spellings of a command line.
+//! The output of `gateway -h` and `gateway --help`, command aliases, and argument normalisation.
 
 use std::{any::TypeId, ffi::OsString, time::Duration};
 
@@ -72,7 +72,8 @@ const GROUPS: [(&str, &[&str], &str); 11] = [
 const PATIENT_ALIASES: [(&str, &str); 2] = [("admit", "add"), ("discharge", "discharge")];
 /// Commands that accept and ignore a `list` subcommand.
 const LISTS: [&str; 6] = ["patients", "wearables", "devices", "alarms", "alerts", "refusals"];
-/// Hints for likely guesses, where clap would suggest an unrelated command such as `erase`.
+/// Hints for commands that users often try but that do not exist. clap would suggest an unrelated command, such as
+/// `erase`.
 const HINTS: [(&str, &str); 2] = [
     (
         "replace",
@@ -90,7 +91,7 @@ const INDENT: usize = 26;
 #[must_use]
 pub fn command() -> Command {
     let command = with_uniform_arguments(Cli::command());
-    // Wider lines are harder to read.
+    // Limit the help to 100 columns, because wider lines are harder to read.
     let groups = grouped(&command, plain::width().unwrap_or(80).min(100));
     let options = command.clone().help_template("{options}").render_help();
     let all = format!(
@@ -182,7 +183,8 @@ pub fn normalise_arguments(words: impl IntoIterator<Item = OsString>) -> Vec<OsS
     words
 }
 
-/// Returns a hint if the [`normalise_arguments`] arguments start with a likely guess that is not a command.
+/// Returns a hint if the arguments, after [`normalise_arguments`], start with one of the non-existent commands in
+/// `HINTS`.
 #[must_use]
 pub fn hint_for_unknown_command(words: &[OsString]) -> Option<String> {
     let typed = words.get(1)?;

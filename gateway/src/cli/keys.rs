@@ -193,7 +193,9 @@ impl Output {
         };
         all.extend(new.clone());
         file::write_private(path, keyfile::write(&all).as_bytes()).map_err(|error| {
-            let why = format!("{error}. The gateway has the keys: gateway keys export");
+            let why = format!(
+                "{error}. The gateway has stored the keys; to retrieve them, run: gateway keys export"
+            );
             exit::in_file(Exit::InPart, path, why)
         })?;
         let keys = pluralise(new.len(), "key");

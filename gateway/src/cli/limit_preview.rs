@@ -1,5 +1,5 @@
-//! `gateway limits rehearse`: previews alarm limits against stored vitals. Patients are processed in small batches to
-//! show progress.
+//! `gateway limits rehearse`: previews (backtests) alarm limits against stored vitals. Patients are processed in small
+//! batches to show progress.
 
 use alarms::Priority;
 use clap::Subcommand;

@@ -59,7 +59,7 @@ pub(super) async fn observe(
     };
     let score = common.print_response(&request, format_score).await?;
     if !common.json {
-        // A single value can be an emergency, whatever the score's risk.
+        // Also print urgent alarms: one extreme vital sign can be an emergency even if the NEWS2 risk is low.
         let mut alarms = alarms_of(common, &score.patient).await;
         alarms.retain(|alarm| alarm.priority > Priority::Low);
         if alarms.iter().any(|alarm| alarm.priority == Priority::High) {

@@ -41,7 +41,7 @@ const NEW: &str = "Write its recovery key down: gateway recovery-key. To restore
 /// Opens the console, first starting the gateway if it is not running.
 ///
 /// # Errors
-/// A [`ExitError`] if the gateway cannot start or the terminal is unusable.
+/// An [`ExitError`] if the gateway cannot start or the terminal is unusable.
 pub async fn open(form: OutputMode, args: &RunArgs) -> Result<Exit, ExitError> {
     let args = match select_gateway(args).await? {
         SelectedGateway::Running(target) => return show(form, &target, None).await,
@@ -92,7 +92,7 @@ async fn check_running(target: &Target, start: &StartPlan) -> Result<(), ExitErr
 /// Runs the console of a running gateway until the user closes it.
 ///
 /// # Errors
-/// A [`ExitError`] if the gateway does not respond or the terminal is unusable.
+/// An [`ExitError`] if the gateway does not respond or the terminal is unusable.
 pub async fn show(form: OutputMode, target: &Target, welcome: Option<String>) -> Result<Exit, ExitError> {
     // A replica has no ward to display, so print its replication status instead.
     if let Ok(mut client) = target.connect().await
@@ -233,7 +233,7 @@ async fn restart(target: &Target, start: &StartPlan) -> Result<(), ExitError> {
     let Err(stop) = start_gateway(start, secret.clone(), false).await else { return Ok(()) };
     // The new settings failed, so restart with the previous ones rather than leave the gateway down.
     start_gateway(&StartPlan { settings: last, ..start.clone() }, secret, false).await?;
-    Err(exit::reworded(&stop, format!("{stop}. The gateway runs as before")))
+    Err(exit::reworded(&stop, format!("{stop}. The gateway was restarted with its previous settings")))
 }
 
 /// Stops a gateway and waits until it releases its data directory.
@@ -252,9 +252,9 @@ pub(super) async fn stop_gateway(mut client: Client) -> Result<(), ExitError> {
             sleep(POLL_INTERVAL).await;
         }
     };
-    timeout(START_STOP_TIMEOUT, ended)
-        .await
-        .map_err(|_| exit::unavailable("the gateway was asked to stop and still runs; see gateway status"))
+    timeout(START_STOP_TIMEOUT, ended).await.map_err(|_| {
+        exit::unavailable("the gateway was asked to stop but is still running; see gateway status")
+    })
 }
 
 /// Waits until a gateway started as a service responds.

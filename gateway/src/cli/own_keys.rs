@@ -148,13 +148,13 @@ pub(super) fn format_keys(keys: &[OwnKeyView]) -> String {
     text += "\n";
     text += &table(["STILL ON OLD KEYS", "WHICH", "NEXT"], behind.iter().take(MAX_LISTED_CLIENTS).map(row));
     if behind.len() > MAX_LISTED_CLIENTS {
-        text += &format!("and {} more: --json names all\n", behind.len() - MAX_LISTED_CLIENTS);
+        text += &format!("and {} more; add --json to list them all\n", behind.len() - MAX_LISTED_CLIENTS);
     }
     if behind.keys().any(|holder| !holder.takes_keys) {
         text += "\nA client that cannot be updated must pair again to get new login and alert keys.\n";
     }
     if behind.iter().any(|(holder, keys)| !holder.takes_keys && keys.contains(&"tls")) {
-        text += "For tls, --replace is not enough: `gateway revoke ID` for all such apps, then `gateway pair ID` for each.\n";
+        text += "For the tls key, pairing with --replace is not enough: run `gateway revoke ID` for all such apps, then `gateway pair ID` for each.\n";
     }
     text
 }

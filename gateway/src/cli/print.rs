@@ -115,7 +115,8 @@ fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
     }
     if status.refused_resumptions > 0 && status.replaced_since.is_none() {
         let count = status.refused_resumptions;
-        text += &format!("; {count} only had to log in again, as after a restore or a revocation");
+        text +=
+            &format!("; {count} only had to log in again, which is normal after a restore or a revocation");
     }
     if refused > status.refused_resumptions {
         text += "; who and why: gateway refusals";

@@ -32,7 +32,7 @@ use super::{
 };
 
 /// Advice about spare devices: a provisioned device always belongs to a patient, and raises an alarm when it is off.
-pub(super) const SPARE: &str = "A spare is provisioned only when a patient gets it";
+pub(super) const SPARE: &str = "Provision a spare device only when a patient needs it";
 
 /// Flags for the Wi-Fi network to configure on a wearable.
 #[derive(Debug, Args)]
@@ -243,7 +243,7 @@ pub(super) async fn provision(command: ProvisionCommand) -> Result<(), ExitError
         ProvisionCommand::Simulate(common) => {
             let render = |view: &JobView| {
                 format!(
-                    "SIMULATED: a mock station made a configuration and pushed it; a device applied it and tested its connection, in {} ms",
+                    "SIMULATED: a mock station created and sent a configuration; a device applied it and tested its connection, in {} ms",
                     view.took_ms.unwrap_or_default()
                 )
             };
@@ -372,7 +372,7 @@ fn format_job(view: &JobView, called: &PatientNames) -> String {
             )
         }
         (State::Reprovisioning, _) => format!(
-            "{state} {device} for {patient_label}, {left}\nif it shows no code by itself, start it with --provision\n{next}"
+            "{state} {device} for {patient_label}, {left}\nif the device shows no code, start it with --provision\n{next}"
         ),
         _ => "provisioning is cancelled; the device keeps its previous configuration".into(),
     }

@@ -1,4 +1,4 @@
-//! `gateway restore`: recreates a gateway from its backup.
+//! `gateway restore`: disaster recovery, which recreates a gateway from its backup.
 
 use std::{
     fs::{self, DirBuilder},

@@ -84,7 +84,7 @@ impl RevokeArgs {
                 None => format!("it no longer monitors {owner}, and no alarm will report that"),
             };
             let unsent = if lost {
-                "if it is found, it can be paired again without a reset: its unsent data goes into no record"
+                "if it is found, it can be paired again without a reset; its unsent data is then discarded"
             } else {
                 "its unsent data goes into the patient's record when it is paired again; if another person may have worn it, erase it first"
             };
@@ -103,7 +103,7 @@ impl RevokeArgs {
             Some(message) if stop.code() == Some("unknown") => exit::failed(message).coded("unknown"),
             None if lost && stop.code() == Some("unknown") => {
                 let message = format!(
-                    "{stop}. If it was revoked before and turns up, erase it before it is paired again"
+                    "{stop}. If the device was already revoked and is found later, erase it before it is paired again"
                 );
                 exit::failed(message).coded("unknown")
             }

@@ -161,7 +161,7 @@ async fn rotate(
     }
     if datadir::is_in_use(&folder) {
         let message =
-            format!("{} is in use by another running program; first: gateway stop", folder.display());
+            format!("{} is in use by another running program; stop it first: gateway stop", folder.display());
         return Err(exit::unavailable(message));
     }
     let data_dir = DataDir::open(&folder)?;

@@ -156,7 +156,7 @@ impl Settings {
     /// Loads the settings saved by the last start in this data directory, if any.
     ///
     /// # Errors
-    /// A [`ExitError`] if they are unreadable, because falling back to defaults could make the gateway unreachable.
+    /// An [`ExitError`] if they are unreadable, because falling back to defaults could make the gateway unreachable.
     pub fn last(data_dir: &Path) -> Result<Option<Self>, ExitError> {
         let file = data_dir.join(LAST_START);
         let wrong = |why: String| {
@@ -255,7 +255,7 @@ impl RunArgs {
     /// pass; otherwise omitted flags keep their last values.
     ///
     /// # Errors
-    /// A [`ExitError`] if the id is unknown, or is required but missing.
+    /// An [`ExitError`] if the id is unknown, or is required but missing.
     pub fn start(&self) -> Result<StartPlan, ExitError> {
         let id = self.id.clone().map_or_else(|| self.infer_id(), Ok)?;
         let data_dir = datadir::resolve("gateway", id.as_str(), self.data_dir.as_deref(), self.create)?;
@@ -319,7 +319,7 @@ impl StartPlan {
     /// Builds the full configuration from the defaults, the configuration file and the flags.
     ///
     /// # Errors
-    /// A [`ExitError`] if the configuration file is missing or invalid.
+    /// An [`ExitError`] if the configuration file is missing or invalid.
     pub fn config(&self) -> Result<Config, ExitError> {
         let mut config = Config::new(self.id.clone(), self.data_dir.clone());
         crate::replication::inherit(&mut config)?;

@@ -130,7 +130,7 @@ pub(super) async fn staff(command: StaffCommand) -> Result<(), ExitError> {
                 "\nfrom now on clinical staff accept the alarms; any alarm accepted by others is open again"
             };
             let render = |member: &MemberView| {
-                let mut text = format!("{} works here as {role}{}", member.name, generated_pin_note(member));
+                let mut text = format!("{} was added as {role}{}", member.name, generated_pin_note(member));
                 if role.is_clinical() {
                     text += &format!(
                         "{reopened}\nto put them on duty for the ward: gateway duty {:?} on",

@@ -19,7 +19,7 @@ use super::{
 
 /// Standby until a time of day further ahead than this needs confirmation.
 const CONFIRM_THRESHOLD: Duration = Duration::from_secs(6 * 3_600);
-/// A time of day further ahead than this probably refers to one that has just passed.
+/// If a time of day next occurs further ahead than this, the user probably entered a time that has just passed.
 const PAST_TIME_THRESHOLD: Duration = Duration::from_secs(12 * 3_600);
 
 /// Builds the standby request. If a script gives a time of day that has just passed, warns and returns a read-only

@@ -14,7 +14,7 @@ use super::now;
 /// A parsed time argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
-    /// The time itself. For a time of day, its most recent occurrence.
+    /// The parsed timestamp. For a time of day, its most recent occurrence.
     pub at: UnixMillis,
     /// The next occurrence of a time of day, or of a time that daylight saving repeats.
     pub next: Option<UnixMillis>,

@@ -18,7 +18,7 @@ const MAX_ATTEMPTS: usize = 3;
 /// Obtains the database secret for a gateway in this process. A background gateway reads it from standard input.
 ///
 /// # Errors
-/// A [`ExitError`] if the secret file is unreadable or the entered secret is wrong.
+/// An [`ExitError`] if the secret file is unreadable or the entered secret is wrong.
 pub fn startup_secret(config: &Config, is_background: bool) -> Result<Option<Password>, ExitError> {
     if is_background {
         return Ok(Password::read(io::stdin()).ok());

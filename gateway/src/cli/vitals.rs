@@ -22,8 +22,7 @@ const PARTS_PER_REPORT: u32 = 20;
 
 /// A sample that arrives this long after its upload was due is late, and may have arrived after newer ones.
 const LATE_MS: u64 = 30_000;
-const LATE_ONES: &str =
-    "These arrived last, some of them late, so others may be newer. To list by time: gateway vitals";
+const LATE_ONES: &str = "These samples arrived last, but some were delayed, so newer ones may exist. To list by time: gateway vitals";
 
 /// The output format of `gateway vitals`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +48,7 @@ pub(super) async fn vitals(common: &CommonArgs, asked: &VitalsQuery) -> Result<(
     let (since_ms, mut until_ms) = time_range(asked.since, asked.until)?;
     let mut gateway = common.connect().await?;
     let mut out = BufWriter::new(io::stdout());
-    // Show progress only if the output is redirected; on a terminal the samples themselves show it.
+    // Show progress only if the output is redirected; on a terminal, the scrolling samples already indicate progress.
     let is_unseen = !io::stdout().is_terminal();
     let (mut printed, mut before, mut number_width, mut shows_skin) = (0, None, None, None);
     let is_judged = !has_time && matches!(asked.form, VitalsFormat::Short | VitalsFormat::All);

@@ -26,7 +26,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(5);
 pub(super) fn parse_signal(text: &str) -> Result<Signal, String> {
     let named = Signal::ALL.iter().find(|signal| signal.to_string() == text);
     let names = || Signal::ALL.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    named.copied().ok_or_else(|| format!("a signal is one of {}", names()))
+    named.copied().ok_or_else(|| format!("the signal must be one of {}", names()))
 }
 
 /// Tracks which samples of a waveform have arrived.
@@ -57,7 +57,7 @@ impl Received {
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
-            reason = "at most 600 s at 10 kHz"
+            reason = "the sample count is small and non-negative: at most 600 s at 10 kHz"
         )]
         let wanted = (rate_hz * f64::from(seconds)).floor() as u64;
         self.wanted = wanted;
@@ -67,7 +67,7 @@ impl Received {
         end > next
     }
 
-    /// Describes all gaps, including a missing end.
+    /// Describes each range of missing samples, including any at the end of the waveform.
     fn missing(&self) -> Vec<String> {
         let mut missing = self.missing.clone();
         match self.next {

@@ -1,4 +1,4 @@
-//! Commands that list and configure wearables, and publish their firmware.
+//! Commands that list and configure wearables, and publish over-the-air (OTA) firmware updates.
 
 use std::{
     collections::BTreeSet,
@@ -120,7 +120,7 @@ impl RequestedIntervals {
             |before: &&Cadence| self.applied_to(**before).age_by_design() > before.age_by_design();
         let slowed = all.iter().filter(is_slowed).count();
         let all = pluralise(all.len(), "wearable");
-        (slowed > 0).then(|| format!("This slows {slowed} of {all}: {SLOWER}. Continue?"))
+        (slowed > 0).then(|| format!("This delays the data from {slowed} of {all}: {SLOWER}. Continue?"))
     }
 }
 
@@ -449,7 +449,12 @@ mod tests {
     #[test]
     fn bulk_change_prompts_only_if_it_slows_a_wearable() {
         let all = [every(1, 1), every(1, 60), every(1, 300)];
-        assert!(wanted(None, Some(60)).question(&all).unwrap().starts_with("This slows 1 of 3 wearables"));
+        assert!(
+            wanted(None, Some(60))
+                .question(&all)
+                .unwrap()
+                .starts_with("This delays the data from 1 of 3 wearables")
+        );
         assert_eq!(wanted(None, Some(60)).question(&all[1..]), None);
         assert_eq!(wanted(Some(1), None).question(&all), None);
     }

@@ -1,4 +1,4 @@
-//! `gateway web` and `gateway handover`.
+//! `gateway web`, which opens the web interface, and `gateway handover`, which writes the shift handover report.
 
 use std::{
     env,
@@ -23,7 +23,7 @@ pub(super) async fn web(common: &CommonArgs, network: Option<bool>) -> Result<()
         return line(&on_network(&pages));
     }
     let link = pages.link.as_deref().unwrap_or(&pages.url);
-    let opened = if open(link) { "Your browser opens. If it does not:\n" } else { "" };
+    let opened = if open(link) { "Opening your browser. If it does not open:\n" } else { "" };
     line(&format!(
         "{opened}Open this link in a browser on this machine. It works once, within 10 minutes:\n\n    {link}\n\n\
          The browser warns once about the gateway's own certificate. Staff sign in with their name and PIN (gateway staff add).\n\

@@ -1,4 +1,4 @@
-// The alarm banner and alarm lists, with the actions to accept, escalate and silence.
+// The alarm banner and alarm lists, with the actions to accept (acknowledge), escalate and silence.
 
 import { ask, Refused } from "./api.js";
 import { isOngoing, said, escalationText } from "./bed.js";
@@ -25,13 +25,20 @@ export function place({ room, name, patient }) {
 /** @param {Alarm} alarm */
 const telephone = ({ phone }) => (phone ? `${t("person.phone")} ${phone}` : "");
 
-/** Whether an alarm belongs in the banner and the count: a high one does even when accepted. @param {Alarm} alarm */
+/**
+ * Whether an alarm belongs in the banner and the alarm count. A high-priority alarm does even after it is accepted.
+ * @param {Alarm} alarm
+ */
 const isUrgent = ({ owner, priority }) => priority === "high" || (priority === "medium" && !owner);
 
-/** The clinical term for "no heartbeat". That alarm stays open when asystole turns into fibrillation, so the bed decides. @param {Alarm} alarm */
+/**
+ * The label "Asystole" for a "no heartbeat" alarm, if that is the bed's current rhythm. The alarm alone is not enough,
+ * because it stays open when asystole turns into fibrillation.
+ * @param {Alarm} alarm
+ */
 const term = ({ condition, patient }) => condition === "no_heartbeat" && live.patients.get(patient ?? "")?.rhythm?.finding === "asystole" && t("finding.asystole");
 
-/** Marks an alarm's missing sign as no longer monitored. @param {Alarm} alarm */
+/** Marks the vital sign that an alarm reports as missing as no longer monitored, after confirmation. @param {Alarm} alarm */
 function unmonitor(alarm) {
   const sign = alarm.missing_sign;
   return request(t("unmonitor.sure", { sign: alarm.sign ?? "HR", who: place(alarm) }), [], t("unmonitor"),

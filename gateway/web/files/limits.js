@@ -1,4 +1,4 @@
-// Forms for a patient's alarm limits. The gateway decides which limits are risky.
+// Forms for a patient's alarm limits (thresholds). The gateway decides which limits are risky.
 
 import { ask } from "./api.js";
 import { table } from "./chart.js";
@@ -17,7 +17,12 @@ const field = (sign, value) => ({ name: sign, label: t(`limit.${sign}`), type: "
 /** @param {Rules} rules */
 const fields = (rules) => Object.entries(rules).map(([sign, { range }]) => field(sign, range));
 
-/** The ranges of a form that differ from the current ones. @param {Rules} rules @param {Record<string, string>} values @returns {Changes} */
+/**
+ * The alarm ranges entered in the form that differ from the current limits.
+ * @param {Rules} rules
+ * @param {Record<string, string>} values
+ * @returns {Changes}
+ */
 function changes(rules, values) {
   return Object.fromEntries(Object.entries(rules).flatMap(([sign, before]) => {
     const [low, high, off] = ["low", "high", "off"].map((part) => values[`${sign}.${part}`]);
@@ -27,7 +32,7 @@ function changes(rules, values) {
   }));
 }
 
-/** Saves limits, risky ones after a confirmation. @param {string} patient @param {Changes} own */
+/** Saves alarm limits, asking for confirmation first if any are risky. @param {string} patient @param {Changes} own */
 async function save(patient, own) {
   /** @type {{limits: Rules}} */
   const { limits } = await ask("preview_limits", { patient, own });
@@ -42,7 +47,10 @@ async function save(patient, own) {
 export const changeLimits = (patient, rules) =>
   request(`${t("limits.change")}: ${live.nameAndRoom(patient)}`, fields(rules), t("ok"), (values) => save(patient, changes(rules, values)), t("limits.hint"));
 
-/** Offers the SpO2 limits that match scale 2 of NEWS2, unless the patient has their own. @param {string} patient */
+/**
+ * Offers to set SpO2 alarm limits that match NEWS2 scale 2, unless the patient already has custom SpO2 limits.
+ * @param {string} patient
+ */
 export async function offerScale2Limits(patient) {
   const { limits: { sp_o2 } } = await ask("limits", { patient });
   if (sp_o2.own) return;

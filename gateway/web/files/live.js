@@ -87,7 +87,7 @@ function changed() {
   });
 }
 
-/** The gateway's last reported uptime, and the page clock's offset from it at the fastest delivery so far. */
+/** The gateway's last reported uptime, and the page clock's offset from it, taken from the event with the least network delay. */
 const clockOffset = { uptime: 0, ahead: Infinity };
 
 /**
@@ -187,7 +187,10 @@ let stream = null;
 let opened = 0;
 let isOut = false;
 
-/** Opens or reopens the event stream. The browser does not reconnect by itself if the gateway loses power without closing it. */
+/**
+ * Opens or reopens the event stream. The browser does not reconnect automatically if the gateway loses power without
+ * closing it.
+ */
 function open() {
   stream?.close();
   clockOffset.ahead = Infinity;

@@ -18,7 +18,7 @@ const fields = (person = {}) => /** @type {import("./dialog.js").Field[]} */ ([
   { name: "phone", label: t("person.phone"), value: person.phone ?? "" }, { name: "born", label: t("person.born"), value: person.born ?? "", type: "date" },
   { name: "notes", label: t("person.notes"), value: person.notes ?? "", type: "textarea" }]);
 
-/** Warns about a child's default limits as soon as the new bed appears. @param {Person} person */
+/** Once a newly admitted patient's bed appears, warns if they are a child with adult alarm limits. @param {Person} person */
 function warnIfChild({ id }) {
   const end = live.watch(() => {
     const bed = live.patients.get(id);

@@ -111,7 +111,7 @@ function tile(id) {
   const notes = h("p", { class: "monitoring" });
   const element = h("li", { class: "bed" },
     h("h2", {}, name, room, points, age), h("dl", {}, numbers.map((number) => number.element)), further, notes, canvas, signal, origin, need, nameless, waves);
-  // A small tile grows rather than hide a note.
+  // Track the height of the notes, so that a small tile grows to fit them instead of clipping them.
   const growth = new ResizeObserver(() => element.style.setProperty("--notes", `${notes.offsetHeight}px`));
   growth.observe(notes);
   /** @type {{device: string, end: () => void} | null} */

@@ -1,4 +1,4 @@
-// The Devices page: wearables and firmware updates.
+// The Devices page: wearables and over-the-air (OTA) firmware updates.
 
 import { may, withAlarm } from "./alarms.js";
 import { ask } from "./api.js";

@@ -1,4 +1,4 @@
-// Messages in the reader's language, from the catalogue that the gateway also uses.
+// Localisation (i18n): translates messages into the user's language, using the same catalogue as the gateway.
 
 /** @type {Record<string, string>} */
 let words = {};

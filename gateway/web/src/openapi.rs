@@ -10,7 +10,8 @@ use utoipa::ToSchema;
 
 use crate::request::{PAIR, cookie_name};
 
-/// The error statuses. The gateway's own have a JSON body; those of the HTTP layer have plain text.
+/// The HTTP error statuses in the OpenAPI document. Errors from the gateway have a JSON body; those from the HTTP layer
+/// have plain text.
 const ERRORS: [(&str, &str, bool); 10] = [
     ("400", "Invalid arguments", true),
     ("401", "Not signed in, or the session must be confirmed with `login`", true),
@@ -34,7 +35,7 @@ fn openapi(cookie: &str) -> Value {
     Request::schemas(&mut derived);
     let mut parts: Map<String, Value> =
         derived.into_iter().map(|(name, schema)| (name, json!(schema))).collect();
-    // Generators reject an unnamed `allOf` inside a union.
+    // Move the sample row into a named schema, because client generators reject an inline `allOf` inside a union.
     if let Some(row) = parts.get_mut("Row").and_then(|row| row.pointer_mut("/oneOf/1")) {
         let sample = std::mem::replace(row, reference("SampleRow"));
         parts.insert("SampleRow".into(), sample);
@@ -69,7 +70,7 @@ fn openapi(cookie: &str) -> Value {
     document
 }
 
-/// Replaces `"items": false`, which client generators reject, with the equivalent length.
+/// Replaces `"items": false` in tuple schemas, which client generators reject, with `minItems` and `maxItems`.
 fn bound_tuples(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
@@ -88,7 +89,7 @@ fn reference(name: &str) -> Value {
     json!({ "$ref": format!("#/components/schemas/{name}") })
 }
 
-/// An object in which all these properties are required.
+/// Builds an object schema in which all the given properties are required.
 fn object(properties: &Value) -> Value {
     let required: Vec<_> = properties.as_object().into_iter().flat_map(Map::keys).collect();
     json!({ "type": "object", "required": required, "properties": properties })
@@ -98,7 +99,7 @@ fn texts(names: &[&str]) -> Value {
     object(&names.iter().map(|name| (*name, json!({ "type": "string" }))).collect())
 }
 
-/// A POST operation. `error` is the schema of all error responses, if they differ from the usual ones.
+/// Describes a POST operation in OpenAPI. `error` replaces the default schema of its error responses.
 fn post(
     id: &str,
     summary: &str,

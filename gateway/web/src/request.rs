@@ -43,7 +43,7 @@ pub(crate) const PAIR: &str = "/api/provisioning/pair";
 pub(crate) struct WebCaller {
     pub(crate) api: Arc<Api>,
     pub(crate) session: Session,
-    /// Holding it keeps an upgraded WebSocket counted against its host's connection limit.
+    /// The caller's connection. Holding it keeps an upgraded WebSocket counted against its host's connection limit.
     pub(crate) ends: ConnectionInfo,
 }
 
@@ -53,7 +53,7 @@ impl WebCaller {
         self.api.session_actor(&self.session, self.ends.source)
     }
 
-    /// Executes a request in this visitor's session.
+    /// Executes a request in this caller's session.
     pub(crate) async fn execute(&mut self, request: Request) -> Result<Value, ExitError> {
         self.api.execute_for_session(request, &mut self.session, self.ends.source).await
     }
@@ -90,13 +90,13 @@ pub(crate) fn signed_out() -> HttpError {
     HttpError(ErrorCode::SignedOut.error("sign in first"))
 }
 
-/// The token of `Authorization: Bearer`.
+/// Extracts the token from the `Authorization: Bearer` header.
 pub(crate) fn bearer(parts: &Parts) -> Option<&str> {
     let (scheme, token) = parts.headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     (scheme.eq_ignore_ascii_case("bearer") && token.len() <= MAX_CREDENTIAL_BYTES).then(|| token.trim())
 }
 
-/// Reads a request's body; `None` if it is longer than `limit` bytes, late or cut off.
+/// Reads a request's body; `None` if it exceeds `limit` bytes, times out or is incomplete.
 pub(crate) async fn read_body(body: Body, limit: usize) -> Option<Bytes> {
     timeout(READ_TIMEOUT, to_bytes(body, limit)).await.ok()?.ok()
 }

@@ -34,7 +34,8 @@ use tokio::{
 
 use crate::request::WebCaller;
 
-/// Duration and renewal interval of waveform requests. They expire, so streaming stops by itself after a page closes.
+/// Duration and renewal interval of waveform requests. They expire, so streaming stops automatically after a page
+/// closes.
 const STREAM_SECONDS: u16 = 60;
 const RENEW_INTERVAL: Duration = Duration::from_secs(45);
 /// Maximum number of devices streamed per connection.

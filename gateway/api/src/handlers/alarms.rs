@@ -1,4 +1,4 @@
-//! Alarms, limits and escalation.
+//! API handlers for alarms, alarm limits (thresholds) and escalation.
 
 use std::time::Duration;
 

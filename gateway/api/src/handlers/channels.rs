@@ -1,4 +1,4 @@
-//! Notification channels, rotas and quiet hours.
+//! API handlers for notification channels, on-call rotas and quiet hours.
 
 use gateway_model::{
     actor::Actor,
@@ -43,7 +43,7 @@ impl Handle<op::AddChannel> for Api {
             (ChannelKind::Ntfy, Some(topic)) if is_topic(&topic) => Some(topic),
             (ChannelKind::Ntfy, _) => {
                 return Err(usage(
-                    "an ntfy topic has up to 64 letters, digits, - and _; omit it to generate a random one",
+                    "an ntfy topic must be at most 64 letters, digits, - and _; omit it to generate a random one",
                 ));
             }
             (ChannelKind::Mail, Some(mailbox)) if is_email_address(&mailbox) => Some(mailbox),
@@ -125,7 +125,8 @@ impl Handle<op::TestChannel> for Api {
             } else {
                 drop(answer);
             }
-            let busy = || view.trouble.unwrap_or_else(|| "too many tests at once; try again".into());
+            let busy =
+                || view.trouble.unwrap_or_else(|| "too many channel tests are running; try again".into());
             let answered = answered.await.unwrap_or_else(|_| Err(busy()));
             let (confirmed, channel) = (answered.is_ok(), view.channel);
             let step = ChannelStep::Tested { confirmed, by: by.clone() };

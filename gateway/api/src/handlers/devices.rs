@@ -1,4 +1,4 @@
-//! Pairing, wearables and their firmware.
+//! API handlers for pairing, wearable settings and over-the-air (OTA) firmware updates.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -24,7 +24,7 @@ use crate::{Api, parse_manufacturer_key};
 
 impl Handle<op::Wearables> for Api {
     async fn handle(&self, _: op::Wearables, _: &Actor) -> Reply<Vec<view::WearableView>> {
-        // Not filtered: the list has ids, but no patient names or values.
+        // No access filtering is needed: the device list has patient ids, but no names or vitals.
         Ok(self.ward.overview().wearables().await?)
     }
 }

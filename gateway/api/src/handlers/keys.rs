@@ -1,4 +1,4 @@
-//! Keys of MQTT monitors and of the gateway.
+//! API handlers for key management, including rotation: the gateway's own keys and those of MQTT monitors.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Broadcasts to patients, and conversations with them.
+//! API handlers for broadcasts to patients and conversations with them.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -60,7 +60,7 @@ impl Handle<op::Alert> for Api {
             }
         };
         let cancels = cancels.map(|id| id.parse()).transpose();
-        let cancels = cancels.map_err(|_| usage("an alert's id looks like 0190a3c2-..."))?;
+        let cancels = cancels.map_err(|_| usage("invalid alert id; expected a UUID such as 0190a3c2-..."))?;
         let expires_in = Duration::from_millis(expires_ms);
         let kind = if message { view::AlertKind::Message } else { view::AlertKind::Emergency };
         let request = AlertRequest { text, kind, to, expires_in, cancels, by: by.clone() };

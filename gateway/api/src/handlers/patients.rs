@@ -1,4 +1,4 @@
-//! Patient records, stays and stored vitals.
+//! API handlers for patient records, admission, discharge and stored vitals.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Provisioning and device certificates.
+//! API handlers for device provisioning and device certificates.
 
 use gateway_ingest::station::Target;
 use gateway_model::{
@@ -158,6 +158,7 @@ fn target_from_code(code: &str, address: Option<&str>, serial: Option<String>) -
     let shown =
         PairingDetails { code: code.parse().map_err(invalid_code_error)?, claims: None, is_fresh: false };
     let address = address.map(str::parse).transpose();
-    let address = address.map_err(|_| usage("a device's address looks like 192.0.2.7:40123"))?;
+    let address = address
+        .map_err(|_| usage("a device's address must be an IP address and port, such as 192.0.2.7:40123"))?;
     Ok(Target { shown, address, serial })
 }

@@ -1,4 +1,4 @@
-//! FHIR search, retention of records, and the journal.
+//! API handlers for FHIR search, data retention and the journal (audit log).
 
 use std::time::Duration;
 
@@ -115,7 +115,8 @@ impl Handle<op::Follow> for Api {
     }
 }
 
-/// Converts a result of the released `reports` interface to its declared response, which has the same JSON.
+/// Converts a result from `reports`, whose public types cannot change, to the operation's response type. Both serialise
+/// to the same JSON.
 pub(super) fn convert<T: DeserializeOwned>(result: &impl Serialize) -> Reply<T> {
     serde_json::from_value(value(result)?).map_err(|error| ErrorCode::Internal.error(error.to_string()))
 }

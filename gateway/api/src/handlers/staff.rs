@@ -1,4 +1,4 @@
-//! Staff, duty, tokens and access to patients.
+//! API handlers for staff accounts, duty status, access tokens and care teams.
 
 use std::time::Duration;
 

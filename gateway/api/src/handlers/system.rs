@@ -1,4 +1,4 @@
-//! The gateway's status, backup and replication.
+//! API handlers for the gateway's status, backup and replication.
 
 use std::time::Duration;
 

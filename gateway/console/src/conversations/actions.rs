@@ -31,7 +31,7 @@ pub(crate) enum ConversationAction {
     Save { message: u64, to: String },
     /// Withdraws the message with this number.
     Withdraw(u64),
-    /// Closes the patient's open questions.
+    /// Marks the patient's unanswered messages as needing no answer.
     NeedsNoAnswer,
 }
 

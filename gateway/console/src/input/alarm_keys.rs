@@ -1,4 +1,5 @@
-//! Key handling for alarm responses and sign-in: the staff picker and, where required, the PIN prompt.
+//! Key handling for accepting (acknowledging), escalating and silencing alarms, and for sign-in: the staff picker and,
+//! where required, the PIN prompt.
 
 use alarms::LONGEST_SILENCE;
 use crossterm::event::{KeyCode, KeyEvent};

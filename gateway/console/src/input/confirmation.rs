@@ -28,7 +28,7 @@ pub(super) fn decide(state: &mut State, question: Confirmation, key: KeyEvent, n
     let leaves = question == Confirmation::Forget && key.code == KeyCode::Esc;
     if !is_letter(key, 'y') && !leaves {
         let description = match question {
-            // The user may have cancelled to correct a typo.
+            // Point out that the draft is still editable: the user may have cancelled to correct a typo.
             Confirmation::Send(_) | Confirmation::Talk { deed: ConversationAction::Write { .. }, .. } => {
                 "Not sent. Change the text, or Esc to leave."
             }

@@ -169,7 +169,7 @@ fn rejected_message_restores_text_and_attachment() {
     let write = ConversationAction::Write { text: "as planned".into(), file, reader };
     assert_eq!(action_of(KeyOutcome::Ask(ask.clone())), write);
     assert_eq!(state.conversation().unwrap().field.text(), "");
-    assert_eq!(state.wishes.status_text(START.mono), ["NOT SENT YET: the file for P002 is on its way."]);
+    assert_eq!(state.wishes.status_text(START.mono), ["NOT SENT YET: the file for P002 is uploading."]);
     state.answered(&ask, ConsoleResponse::Refused("no such file".into()), START);
     assert_eq!(state.writing(), Some(write));
 }

@@ -481,7 +481,7 @@ fn erasure_removes_the_cached_patient_name() {
     assert_eq!(state.names.get("P002"), "P002");
 }
 
-/// The ward from `three`, with an asystole alarm in room 12.
+/// The ward from `three_patients`, with an asystole alarm in room 12.
 fn alarmed() -> State {
     let mut state = three_patients();
     let mut patients = state.patients.clone();

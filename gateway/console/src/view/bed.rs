@@ -57,7 +57,7 @@ pub(super) fn draw(
     let has_no_signals = worn().all(|wearable| wearable.brokered);
     let (ecg, pulse) =
         if area.height < 16 || has_no_signals { (0, 0) } else { (4 + spare / 4, 2 + spare / 6) };
-    // Give the lines that the trends do not need to the ECG.
+    // Use any height that the trend charts do not need for the ECG waveform.
     let lines = u16::try_from(trend_signs(state, patient, span).len()).unwrap_or(4) * height;
     let ecg = if ecg > 0 { ecg + 4 * height - lines } else { 0 };
     let width = if state.is_wide { area.width / 2 - 1 } else { area.width };
@@ -79,7 +79,7 @@ pub(super) fn draw(
     let begin = rfc3339(UnixMillis(now.wall.0.saturating_sub(length)));
     let begin = time::shortly(&begin, now.wall);
     let block = titled(&format!("{}, from {begin}", span.label()), palette)
-        .title(Line::from(" Left longer, Right shorter ").right_aligned());
+        .title(Line::from(" Left/Right: zoom out/in ").right_aligned());
     let inner = block.inner(trend);
     frame.render_widget(block, trend);
     frame.render_widget(Paragraph::new(trend_lines(patient, span, inner, usize::from(height), cx)), inner);
@@ -113,7 +113,7 @@ fn secondary_readings(bed: &Bed<'_>, width: usize) -> Vec<Line<'static>> {
     }
     if bed.has_mqtt_monitor() {
         let score = bed.anomaly().map_or_else(
-            || "no score: it needs all eleven values".into(),
+            || "no score: all 11 inputs are required".into(),
             |score| format!("{score}: {ABOUT_ANOMALY}"),
         );
         lines.extend(labelled_lines("anomaly", &score, width));
@@ -264,7 +264,7 @@ fn labelled_lines(label: &str, text: &str, width: usize) -> Vec<Line<'static>> {
     Row::labelled(format!("  {} ", pad(label, 8)), text).lines(width)
 }
 
-/// " since 14:30", or nothing if the time is unknown.
+/// Formats a start time as a suffix such as " since 14:30"; empty if the time is unknown.
 pub(super) fn since(start: &Option<String>, now: Now) -> String {
     start.as_ref().map_or_else(String::new, |start| format!(" since {}", time::shortly(start, now.wall)))
 }

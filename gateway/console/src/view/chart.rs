@@ -18,8 +18,8 @@ use crate::waves::Wave;
 /// Columns per second of waveform, which makes a heartbeat about ten columns wide.
 const SECOND: u16 = 12;
 
-/// Relative height of a flat trace. It is below the middle because beats point up, and within one row of dots so that
-/// noise does not flicker.
+/// Vertical position of a flat waveform, as a fraction of the chart's height. It is below the middle because beats
+/// point up, and inside one row of Braille dots so that noise does not make it flicker.
 const REST: f64 = 0.44;
 
 /// A sign's default sparkline range, widened for values outside it. A fixed range keeps small changes from looking

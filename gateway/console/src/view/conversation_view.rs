@@ -101,7 +101,7 @@ fn below(talk: &OpenConversation, width: usize, cx: Context<'_>) -> Vec<Line<'st
         _ if talk.up > 0 => ("End: back to the last message".into(), Style::new()),
         Computer::Connected => (String::new(), palette.faint()),
         Computer::CannotAnswer => {
-            ("Outdated app: text as a notice, no files, cannot answer".into(), palette.warning())
+            ("Outdated app: gets text only, as a notice; cannot reply".into(), palette.warning())
         }
         computer => (text::capitalise_first(message_format::computer(computer)), palette.warning()),
     };

@@ -96,12 +96,12 @@ impl Row {
         Self::new(text, Style::new())
     }
 
-    /// A text after a label in bold.
+    /// Builds a row with a bold label followed by text.
     pub(super) fn labelled(label: String, text: impl Into<String>) -> Self {
         Self::after(vec![Span::styled(label, strong())], text, Style::new())
     }
 
-    /// An entry of a list to choose from. It is never wrapped.
+    /// Builds a row for a selectable list item, which is never wrapped.
     pub(super) fn choice(text: String, is_chosen: bool) -> Self {
         let style = if is_chosen { marked() } else { Style::new() };
         Self::after(vec![Span::styled(text, style)], "", style)
@@ -127,7 +127,7 @@ impl Row {
     }
 
     pub(super) fn lines(&self, width: usize) -> Vec<Line<'static>> {
-        // Start below a long prefix, or only one word would fit on each line.
+        // If the prefix is long, start the text on the next line; beside it, only one word would fit per line.
         let is_below = self.indent() > width / 2 && self.width() > width;
         let indent = if is_below { 2 } else { self.indent() };
         let mut rows =

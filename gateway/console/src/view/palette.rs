@@ -45,7 +45,7 @@ impl Palette {
         self.coloured(Color::Red).add_modifier(Modifier::BOLD)
     }
 
-    /// A banner in red.
+    /// The style of a red banner.
     pub(super) fn severe_banner(self) -> Style {
         self.filled(Color::White, Color::Red)
     }

@@ -302,7 +302,7 @@ fn line(
         let battery = battery.map_or_else(String::new, |percent| format!("{percent} %"));
         rest += &format!("{} {battery:>7}  ", chart::bars(&middles(points), Sign::Heart, TREND));
     }
-    // A latched alarm's text must not hide that monitoring is suspended.
+    // Show STANDBY even if a latched alarm fills the text column, so that staff see that monitoring is suspended.
     if bed.patient.standby_until.is_some() && !bed.patient.needs.is_empty() {
         rest += "STANDBY ";
     }

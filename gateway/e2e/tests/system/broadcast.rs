@@ -50,7 +50,8 @@ fn cancellation_reaches_only_the_original_recipients() {
     second.wait(&alert_with("Called off: \"Gas\""));
     let unknown_id = "0190a3c2-0000-7000-8000-000000000000";
     ward.cli(&["alert", "--cancel", unknown_id, "--yes"]).assert_exit(1, &["there is no alert 0190a3c2"]);
-    ward.cli(&["alert", "--cancel", "yesterday", "--yes"]).assert_exit(64, &["an alert's id looks like"]);
+    ward.cli(&["alert", "--cancel", "yesterday", "--yes"])
+        .assert_exit(64, &["invalid alert id; expected a UUID"]);
 }
 
 #[test]

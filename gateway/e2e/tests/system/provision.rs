@@ -297,7 +297,11 @@ fn factory_manifest_is_imported_unless_altered() {
     let wearable = start_unprovisioned(&ward, "SN-7");
     let (text, fields) = wait_for_qr_code(&wearable);
     assert!(imported["verified"] == true && imported["device"] == fields["deviceId"]);
-    assert!(ward.cli(&["provision", "start"]).text().contains("admits a patient without a name. A spare"));
+    assert!(
+        ward.cli(&["provision", "start"])
+            .text()
+            .contains("admits a patient without a name. Provision a spare")
+    );
     let done = ward.cli_json(&["provision", "scan", &text]);
     assert_eq!(done["device"], "SN-7");
     let patient = done["patient"].as_str().unwrap();

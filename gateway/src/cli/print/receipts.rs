@@ -1,4 +1,4 @@
-//! Emergencies and announcements, and who has read them.
+//! Formats emergency broadcasts and announcements with their delivery and read receipts.
 
 use gateway_model::{
     text::{gateway_clock_warning, short},
@@ -40,7 +40,7 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &PatientNames) -> S
     if *recipients == 0 {
         text += "  no recipient has a paired app; NO ONE RECEIVED IT\n";
     } else {
-        // Count patients without a computer as not having read the alert, as the proof of delivery does.
+        // Count patients without a paired app as not having read the alert, as the proof of delivery does.
         let all = report.addressed.unwrap_or(recipients + report.no_computer.len());
         let latency = latency(report.p50_ms, report.last_ms);
         text += &format!("  {acknowledged} of {all} have read it; it has reached {decrypted}{latency}\n");
