@@ -1,5 +1,5 @@
-//! Negotiation of message types added after the first release. Each peer announces those that it supports and is sent
-//! no others, so old and new versions interoperate.
+//! Capability negotiation for message types added after the first release. Each peer announces those that it supports
+//! and is sent no others, so old and new versions interoperate.
 
 use alloc::vec::Vec;
 
@@ -59,7 +59,7 @@ impl Abilities {
     /// [`Fault::PeerLimit`] if the list is too long.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, Fault> {
         if bytes.len() > MAX_ABILITIES {
-            return Err(Fault::PeerLimit("at most 64 messages are announced"));
+            return Err(Fault::PeerLimit("more than 64 abilities announced"));
         }
         Ok(Self(bytes.to_vec()))
     }

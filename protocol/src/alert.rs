@@ -198,7 +198,7 @@ impl Content {
 
     fn check(&self) -> Result<(), Fault> {
         if self.text.is_empty() || self.text.len() > MAX_ALERT_TEXT {
-            return Err(Fault::PeerLimit("an alert's text has 1 to 4096 bytes"));
+            return Err(Fault::PeerLimit("alert text must be 1 to 4096 bytes"));
         }
         Ok(())
     }

@@ -43,7 +43,7 @@ impl Cadence {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum IntervalError {
     /// The interval is outside the allowed range.
-    #[error("an interval is 1s (live) or 30s to 5m")]
+    #[error("use 1s (live) or 30s to 5m intervals")]
     Range,
     /// The upload interval is shorter than the sampling interval.
     #[error("a device cannot send more often than it measures")]

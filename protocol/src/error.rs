@@ -112,7 +112,7 @@ pub enum Fault {
     #[error("too many logins")]
     DeniedBusy,
     /// This login is obsolete, because the client already has a session on a newer connection.
-    #[error("client has logged in on a newer connection meanwhile")]
+    #[error("client has since logged in on a newer connection")]
     DeniedOvertaken,
     /// The peer failed to authenticate as the pinned gateway.
     #[error("this is not the gateway that was paired")]

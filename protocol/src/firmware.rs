@@ -1,6 +1,6 @@
-//! The messages of a firmware update: an offer, chunks on request, and the device's progress. The gateway holds no
-//! transfer state, because the device requests what it lacks. See [`crate::image`] for the image format and its
-//! verification.
+//! The messages of an over-the-air (OTA) firmware update: an offer, chunks on request, and the device's progress. The
+//! gateway holds no transfer state, because the device requests what it lacks. See [`crate::image`] for the image
+//! format and its verification.
 
 use alloc::{string::String, vec::Vec};
 
@@ -35,7 +35,7 @@ impl Firmware {
     pub(crate) fn check(&self) -> Result<(), Fault> {
         let printable = self.name.chars().all(|c| c.is_ascii_graphic() || c == ' ');
         if self.name.len() > MAX_FIRMWARE || !printable {
-            return Err(Fault::PeerLimit("the name of a firmware is at most 32 printable characters"));
+            return Err(Fault::PeerLimit("firmware name must be at most 32 printable characters"));
         }
         Ok(())
     }
@@ -59,7 +59,7 @@ impl FirmwareOffer {
         if fits {
             Ok(self)
         } else {
-            Err(Fault::PeerLimit("an image has a header of 1 to 256 bytes and 1 byte to 1 MiB"))
+            Err(Fault::PeerLimit("image header must be 1 to 256 bytes, body 1 byte to 1 MiB"))
         }
     }
 }
@@ -81,7 +81,7 @@ impl FirmwareRequest {
         if fits {
             Ok(self)
         } else {
-            Err(Fault::PeerLimit("a firmware chunk has 1 to 1024 bytes, below 1 MiB"))
+            Err(Fault::PeerLimit("chunk must be 1 to 1024 bytes, offset below 1 MiB"))
         }
     }
 }
@@ -101,7 +101,7 @@ pub struct FirmwareChunk {
 impl FirmwareChunk {
     pub(crate) fn check(self) -> Result<Self, Fault> {
         let fits = self.bytes.len() <= usize::from(MAX_CHUNK);
-        if fits { Ok(self) } else { Err(Fault::PeerLimit("a firmware chunk has at most 1024 bytes")) }
+        if fits { Ok(self) } else { Err(Fault::PeerLimit("firmware chunk exceeds 1024 bytes")) }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The messages for a patient's call for help and for the clinic's response.
+//! The messages for a patient's call for help (nurse call) and for the clinic's response.
 
 use alloc::string::String;
 
@@ -40,7 +40,7 @@ pub struct HelpState {
 impl HelpState {
     pub(crate) fn check(self) -> Result<Self, Fault> {
         if self.by.len() > MAX_NAME {
-            return Err(Fault::PeerLimit("a name has at most 200 bytes"));
+            return Err(Fault::PeerLimit("name exceeds 200 bytes"));
         }
         Ok(self)
     }

@@ -11,7 +11,7 @@ pub const MAX_TEXT_ID: usize = 32;
 
 /// A text id that is empty, too long, or has a character outside `A-Z a-z 0-9 - _ .`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("an id has 1 to 32 characters of A-Z a-z 0-9 - _ . (for example P001)")]
+#[error("an id must have 1 to 32 characters of A-Z a-z 0-9 - _ . (e.g. P001)")]
 pub struct InvalidId;
 
 /// Implements bytewise ordering, comparing 16 bytes at a time because a large ward looks up IDs millions of times per

@@ -1,5 +1,5 @@
-//! Gateway incarnations. Restoring a gateway from a backup starts a new incarnation. If the original machine comes
-//! back, two gateways have the same keys, and clients accept only the newest incarnation.
+//! Gateway incarnations, which guard against split brain. Restoring a gateway from a backup starts a new incarnation.
+//! If the original machine comes back, two gateways have the same keys, and clients accept only the newest incarnation.
 
 use alloc::vec::Vec;
 

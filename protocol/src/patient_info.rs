@@ -35,7 +35,7 @@ impl fmt::Debug for Names {
 impl Names {
     pub(crate) fn check(self) -> Result<Self, Fault> {
         if [&self.clinic, &self.phone, &self.patient].iter().any(|name| name.len() > MAX_NAME) {
-            return Err(Fault::PeerLimit("a name has at most 200 bytes"));
+            return Err(Fault::PeerLimit("name exceeds 200 bytes"));
         }
         Ok(self)
     }
@@ -57,7 +57,7 @@ pub struct OwnVitals {
 impl OwnVitals {
     pub(crate) fn check(self) -> Result<Self, Fault> {
         if self.quantities.len() > MAX_QUANTITIES {
-            return Err(Fault::PeerLimit("a sample has at most 32 quantities"));
+            return Err(Fault::PeerLimit("sample exceeds 32 quantities"));
         }
         Ok(self)
     }

@@ -14,15 +14,16 @@ open_set! {
     NO_FINDING = 0, "no finding";
     /// Irregular beat intervals for 30 s.
     ATRIAL_FIBRILLATION = 1, "atrial fibrillation";
-    /// 17 beats above 140 /min. [`KnownQuantity::RHYTHM_RATE`] has their rate.
+    /// Extreme tachycardia: 17 beats at a rate above 140 /min, which is reported in [`KnownQuantity::RHYTHM_RATE`].
     TACHYCARDIA = 2, "extreme tachycardia";
-    /// Five beats below 40 /min, or two intervals over 3 s. [`KnownQuantity::RHYTHM_RATE`] has their rate.
+    /// Extreme bradycardia: five beats at a rate below 40 /min, or two beat intervals over 3 s. The rate is reported in
+    /// [`KnownQuantity::RHYTHM_RATE`].
     BRADYCARDIA = 3, "extreme bradycardia";
     /// No QRS complex for 4 s.
     PAUSE = 4, "pause";
-    /// A good pulse has vanished while the ECG continues.
+    /// A previously clear optical pulse is no longer detected, although the ECG still shows beats.
     PULSE_LOST = 5, "pulse lost";
-    /// Five ventricular beats above 100 /min. [`KnownQuantity::RHYTHM_RATE`] has their rate.
+    /// Five ventricular beats at a rate above 100 /min, which is reported in [`KnownQuantity::RHYTHM_RATE`].
     VENTRICULAR_TACHYCARDIA = 6, "ventricular tachycardia";
     /// The pulse has been lost for 60 s, or for 25 s without normal beats.
     PULSELESS = 7, "pulseless";

@@ -184,7 +184,7 @@ impl Session {
     pub(crate) fn open(&mut self, record: &Frame, now: Now) -> Result<Option<Vec<u8>>, Fault> {
         let is_update = record.opcode == Opcode::KeyUpdate;
         if self.receive.sequence >= MAX_RECORDS_PER_KEY && !is_update {
-            return Err(Fault::PeerLimit("a key seals at most 2^24 records"));
+            return Err(Fault::PeerLimit("over 2^24 records under one key"));
         }
         let additional = additional_data(record.opcode, record.body.len(), self.id);
         let plaintext = self

@@ -48,7 +48,7 @@ pub struct LinkQuality {
 impl DeviceStatus {
     pub(crate) fn check(self) -> Result<Self, Fault> {
         if self.battery.is_some_and(|battery| battery.percent > 100) {
-            return Err(Fault::PeerLimit("a battery has 0 to 100 percent"));
+            return Err(Fault::PeerLimit("battery charge exceeds 100 %"));
         }
         self.firmware.check()?;
         Ok(self)

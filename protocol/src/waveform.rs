@@ -90,7 +90,7 @@ pub struct WaveformRequest {
 impl WaveformRequest {
     pub(crate) fn check(self) -> Result<Self, Fault> {
         if self.seconds > MAX_SECONDS {
-            return Err(Fault::PeerLimit("a waveform request lasts at most 600 s"));
+            return Err(Fault::PeerLimit("waveform request exceeds 600 s"));
         }
         Ok(self)
     }
@@ -126,7 +126,7 @@ impl Waveform {
             && self.scale.exponent.unsigned_abs() <= 9
             && self.first < MAX_FIRST
             && is_short_text(&self.unit);
-        if fits { Ok(self) } else { Err(Fault::PeerLimit("number, rate, scale or unit of a waveform")) }
+        if fits { Ok(self) } else { Err(Fault::PeerLimit("bad waveform index, rate, scale or unit")) }
     }
 }
 

@@ -1,4 +1,5 @@
-//! The journal as an RFC 6962 Merkle log. This crate does no I/O, reads no clock, and is not built into wearables.
+//! The tamper-evident audit log: the journal as an RFC 6962 Merkle tree. This crate does no I/O, reads no clock, and is
+//! not built into wearables.
 //!
 //! Each [`Row`] is a leaf of the [`tree`], whose root the gateway signs as a [`Head`]. [`wire`] carries heads, rows and
 //! proofs to the patient client, whose [`witness`] compares them with earlier ones.

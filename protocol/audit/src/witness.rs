@@ -92,7 +92,8 @@ pub struct WitnessState {
     pub findings: Vec<Finding>,
     /// All rows up to this number have been requested.
     asked: u64,
-    /// Set while inconsistent tree heads await a comparison of all rows; `true` if restores explain all of them.
+    /// `Some` if an inconsistent tree head was found and all rows must still be rechecked. The value is `true` if the
+    /// gateway attributes every such inconsistency to a restore from a backup.
     unchecked: Option<bool>,
 }
 
@@ -204,8 +205,8 @@ impl Witness {
         }
     }
 
-    /// The evidence to send the gateway in each session: the last tree head invalidated by a restore, and the last
-    /// invalidated without one.
+    /// The stored tree heads to report to the gateway in each session as evidence that its journal changed: one from
+    /// the latest inconsistency that a restore explains, and one from the latest unexplained inconsistency.
     pub fn evidence(&self) -> impl Iterator<Item = Request> {
         let last = |is_restore| self.memory.breaks.iter().rfind(|one| one.is_restore() == is_restore);
         [false, true].into_iter().filter_map(last).map(|one| Request::Show(one.before.clone()))

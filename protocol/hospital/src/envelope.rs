@@ -29,7 +29,7 @@ pub enum Refusal {
     Malformed,
     #[error("there is no key for the device")]
     UnknownDevice,
-    #[error("device id, topic and patient do not agree")]
+    #[error("the device id, topic and patient do not match")]
     Mismatch,
     #[error("the device's key is revoked")]
     Revoked,

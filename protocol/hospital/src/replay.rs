@@ -19,8 +19,8 @@ pub const MAX_WINDOW_SIZE: usize = 4_096;
 /// Identifies a message by its authenticated timestamp and its nonce.
 pub type Mark = (UnixMillis, Nonce);
 
-/// The sorted timestamps and nonces of the latest messages under one key. No evicted entry is later than the first
-/// entry.
+/// The replay window: the sorted timestamps and nonces of the latest messages under one key. Evicted entries are never
+/// newer than the first entry, so rejecting older messages also rejects their replays.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Window(VecDeque<Mark>);
 

@@ -78,7 +78,10 @@ impl BrokerSettings {
                 self.certificate.is_some() != self.certificate_key.is_some(),
                 "certificate and certificate_key must be used together; set both",
             ),
-            (self.password_file.is_some() && self.user.is_none(), "password_file needs a user; set it"),
+            (
+                self.password_file.is_some() && self.user.is_none(),
+                "password_file is set but user is not; set user as well",
+            ),
             (
                 self.user.as_ref().is_some_and(is_no_name),
                 "user must have at most 65535 bytes and no line breaks or control characters",

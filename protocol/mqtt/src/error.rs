@@ -36,7 +36,7 @@ pub enum BrokerError {
     ItsCertificate(CertificateError),
     #[error("the broker requires a client certificate that it trusts; check certificate and certificate_key")]
     OwnCertificate,
-    #[error("TLS fails ({0}); allow TLS 1.2 or 1.3 at the broker")]
+    #[error("TLS failed ({0}); allow TLS 1.2 or 1.3 at the broker")]
     Tls(Tls),
     #[error(
         "the broker refuses the subscription or its quality of service; allow this client to read these topics with QoS 1"

@@ -123,7 +123,7 @@ pub enum KeyListError {
     #[error("line {0}: key and iv must have 16 ASCII characters each")]
     Length(usize),
     /// A device ID is listed with two different keys.
-    #[error("line {0}: {1} has another key in an earlier line")]
+    #[error("line {0}: {1} is already listed with a different key")]
     Twice(usize, WearableName),
     /// The file contains no keys.
     #[error("the file contains no keys")]

@@ -50,7 +50,8 @@ impl ReplayDetector {
             if !(is_cycle && encoding == Encoding::Simulator) {
                 self.found_until = self.count + 2 * RUN;
                 if encoding == Encoding::Simulator {
-                    // Move the run to this connection, so that a restarted simulator is flagged for only one cycle.
+                    // Record these repeated records as belonging to the current connection, so that a restarted
+                    // simulator is flagged as a replay for only one cycle of its ECG.
                     self.known.insert(self.run, self.count);
                 }
             }

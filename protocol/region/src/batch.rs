@@ -28,8 +28,8 @@ pub struct Batch {
     /// The incarnation from which this one was restored, and the cursors up to which they match, if known. Shared
     /// records that the central server already has need not be resent.
     pub parent: Option<(u64, PerStream)>,
-    /// A random number that changes whenever the gateway starts or rewinds. It lets the gateway rewind only once per
-    /// gap, however many batches follow the gap.
+    /// A random ID for the current upload pass, which changes whenever the gateway starts or rewinds its cursors to
+    /// resend. It lets the gateway rewind only once per gap, however many batches follow the gap.
     pub round: u32,
     /// When the batch was created, by the gateway's clock.
     pub made: UnixMillis,

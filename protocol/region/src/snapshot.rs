@@ -80,8 +80,8 @@ pub struct SnapshotReply {
     pub life: u64,
     /// The cursors up to which all records are stored. `None` if no batch of this incarnation has arrived.
     pub has: Option<PerStream>,
-    /// The `round` of batches that start beyond the stored cursors, meaning that the records in between were lost in
-    /// transit.
+    /// Set if the server detected records lost in transit: the `round` of the batches that start beyond its stored
+    /// cursors.
     pub hole: Option<u32>,
     /// The reason why the central server rejects this gateway's batches, if it does.
     pub refusal: Option<String>,

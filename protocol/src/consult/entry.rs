@@ -109,15 +109,15 @@ impl Content {
 
     fn check(&self) -> Result<(), Fault> {
         let limit = match (&self.author, &self.body) {
-            (Author::Staff(name), _) if name.len() > MAX_NAME => "a name has at most 200 bytes",
-            (Author::Patient, Body::EmergencyAccess(_)) => "only staff use emergency access",
+            (Author::Staff(name), _) if name.len() > MAX_NAME => "name exceeds 200 bytes",
+            (Author::Patient, Body::EmergencyAccess(_)) => "emergency access is staff-only",
             (_, Body::Text { text, .. } | Body::EmergencyAccess(text))
                 if text.len() > MAX_TEXT || text.trim().is_empty() && self.attachment().is_none() =>
             {
-                "a message has 1 to 3500 bytes"
+                "text must be 1 to 3500 bytes"
             }
             _ if self.attachment().is_some_and(|file| !file.is_within_limits()) => {
-                "a file has 1 byte to 20 MB, and its name at most 50 characters"
+                "file must be 1 byte to 20 MB, its name at most 50 characters"
             }
             _ => return Ok(()),
         };
@@ -188,7 +188,7 @@ impl UnverifiedEntry {
     /// # Errors
     /// [`Fault::DeniedProof`] for an invalid signature; [`Fault::PeerLimit`] for invalid content.
     pub fn verify(&self, parties: &Parties) -> Result<Entry, Fault> {
-        const WRONG: Fault = Fault::DeniedProof("signature of an entry of CONSULT");
+        const WRONG: Fault = Fault::DeniedProof("signature of a CONSULT entry");
         let entry = Entry::from_store(&self.0).map_err(|_| WRONG)?;
         entry.content.check()?;
         let key = if entry.content.is_patients() { &parties.computer } else { &parties.gateway };

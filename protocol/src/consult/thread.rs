@@ -417,8 +417,8 @@ impl Thread {
         self.session.is_asking &= reply == Reply::News;
         let mut changes = Vec::new();
         match reply {
-            // Accept an entry's number only if the cursor covers it, because only the cursor can reveal that the
-            // gateway later lost it.
+            // Accept a posted entry's number only if the client has already synced that far. Beyond its cursor, the
+            // client could not detect that a restored gateway had lost the entry.
             Reply::Posted(id, number) if number <= self.cursor.number => {
                 changes.push(Change::Numbered(id, number));
             }

@@ -256,7 +256,8 @@ impl ClientEndpoint {
     fn handle_record(&mut self, record: &Frame, now: Now) -> Result<(), Fault> {
         let State::Established { session, .. } = &mut self.state else { return Ok(()) };
         let Some(plaintext) = session.open(record, now)? else { return Ok(()) };
-        // A gateway that has sent no LIFE by now predates incarnations, so it counts as never restored.
+        // A gateway that has not announced its incarnation (LIFE) by now runs an older release. Treat it as never
+        // restored from a backup.
         if !matches!(record.opcode, Opcode::SessionToken | Opcode::Abilities | Opcode::Life) {
             self.check_incarnation(SignedIncarnation::default(), now)?;
         }

@@ -177,7 +177,7 @@ impl GatewayEndpoint {
         }
         // Bound the buffer, because a client may keep sending while the caller's work is pending.
         if self.link.reader.buffered() > self.link.reader.limit() + frame::HEADER_LEN {
-            self.refuse(Fault::PeerLimit("frames sent ahead of an answer"), now);
+            self.refuse(Fault::PeerLimit("too much data before the reply"), now);
         }
     }
 
@@ -185,7 +185,7 @@ impl GatewayEndpoint {
         match fault {
             FrameError::TooLong { length, .. } if length >> 16 == TLS && self.channel == Channel::Plain => {
                 Fault::Mistake(ClientProtocolError::Channel(
-                    "client speaks TLS; this is the wearables' port, which takes plain TCP",
+                    "client speaks TLS; this is the wearables' port, which uses plain TCP",
                 ))
             }
             fault => fault.into(),

@@ -19,12 +19,10 @@ pub const MIN_PASSPHRASE: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum NetworkError {
     /// The network name is invalid.
-    #[error("a network's name has 1 to 32 bytes and no control characters")]
+    #[error("network name must be 1 to 32 bytes, no control characters")]
     Ssid,
     /// The passphrase is invalid.
-    #[error(
-        "a network's passphrase has 8 to 128 printable ASCII characters, or none where the network is open"
-    )]
+    #[error("the passphrase must be 8 to 128 printable ASCII characters, or empty for an open network")]
     Passphrase,
 }
 

@@ -29,12 +29,12 @@ fn main() {
 
     println!("cargo:rerun-if-env-changed=VITALWARD_MAKER_KEY");
     let key = env::var("VITALWARD_MAKER_KEY").expect(
-        "VITALWARD_MAKER_KEY names the public key of the maker whose images the device takes (wearable firmware keygen); \
-         for a test build in the board's folder, whose .cargo/config.toml names a publicly known key",
+        "set VITALWARD_MAKER_KEY to the public key file for verifying firmware images (from maker firmware keygen); \
+         or build in the board's folder, whose .cargo/config.toml sets a publicly known test key",
     );
     println!("cargo:rerun-if-changed={key}");
     println!(
-        "cargo:warning=TEST ONLY: this image draws all its keys from a publicly known seed; it takes images of {key}"
+        "cargo:warning=TEST ONLY: this image derives its keys from a publicly known seed; its update key is {key}"
     );
     fs::write(out.join("maker"), public_key(&key)).expect("OUT_DIR can be written");
 

@@ -142,7 +142,7 @@ pub enum BootError {
 }
 
 /// The complete state of a wearable, driven by its host's event loop.
-#[repr(C)] // Small fields first: short offsets save flash.
+#[repr(C)] // Small fields come first to reduce code size.
 pub struct Device<F, P, R> {
     mode: Mode,
     /// Whether the wearer has made a call for help that is not yet recorded in a sample.

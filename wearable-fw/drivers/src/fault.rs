@@ -21,9 +21,7 @@ pub enum Fault {
         found: u8,
     },
     /// The sensor responds, but stays in reset or does not retain its settings.
-    #[error(
-        "the sensor does not leave its reset or does not keep its settings; switch its supply off and on"
-    )]
+    #[error("the sensor is stuck in reset or does not keep its settings; switch its supply off and on")]
     Stuck,
     /// The I2C bus failed.
     #[error(

@@ -100,7 +100,7 @@ pub(crate) fn show(event: &Event) {
         Event::Disconnected(why) => say!("no connection: {why}"),
         Event::Refused(why) => say!("refused: {why}"),
         Event::Storage(why) => say!("storage: {why}"),
-        Event::ResetAsked => say!("factory reset? press the button shortly or type confirm within 30 s"),
+        Event::ResetAsked => say!("factory reset? press the button briefly or type confirm within 30 s"),
         Event::ResetDone => say!("factory reset done: keys, binding and samples are erased"),
         Event::Settings(settings) => {
             let cadence = settings.cadence();
@@ -113,7 +113,7 @@ pub(crate) fn show(event: &Event) {
         Event::Update(FirmwareStatus { state, version, refusal: Some(why), .. }) => {
             say!("update: {state}, version {version} {why}");
         }
-        Event::Restart => say!("starting again, for the loader to choose an image"),
+        Event::Restart => say!("starting again so the loader can choose an image"),
         Event::Missed(count) => say!("{count} events were not shown"),
     }
 }

@@ -11,8 +11,8 @@ use sha2::{Digest, Sha256};
 
 const SEED: &str = env!(
     "VITALWARD_TEST_ONLY_SEED",
-    "no source of randomness: give src/entropy.rs the chip's true random number generator. For a test that must keep no \
-     secret, build in the board's folder, whose .cargo/config.toml sets a publicly known seed"
+    "no source of randomness: use the chip's true random number generator in src/entropy.rs. For an insecure test \
+     image, build in the board's folder, whose .cargo/config.toml sets a publicly known seed"
 );
 
 /// A predictable substitute for a random number generator.

@@ -133,11 +133,11 @@ fn start_device(bus: &'static Bus) -> &'static mut Board {
     entropy::of_maker("device").fill_bytes(&mut id);
     let setup = Setup {
         id: DeviceId::from_bytes(id),
-        name: needed("board".parse(), "its name is none"),
+        name: needed("board".parse(), "bad device name"),
         firmware: Firmware {
             name: FIRMWARE.into(),
             version: version.unwrap_or(1),
-            hardware: needed(images::HARDWARE.parse(), "its hardware's name is none"),
+            hardware: needed(images::HARDWARE.parse(), "invalid hardware name"),
         },
         storage_key: Secret::generate(&mut entropy::of_maker("storage key")),
         suites: SUITES.to_vec(),
@@ -155,14 +155,14 @@ fn start_device(bus: &'static Bus) -> &'static mut Board {
             Ok((device, report)) => (place.write(device), report.mode, report.configuration_damaged),
             Err(_) => give_up("the storage cannot be read, or its layout does not fit"),
         };
-    needed(device.keep_strips(&STRIPS), "the strips do not fit");
+    needed(device.keep_strips(&STRIPS), "bad ECG strip layout");
     say!("start {starts}, device {}, state: {mode}", device.id());
     if damaged {
         say!("the configuration cannot be read: pair this device again");
     }
     match version {
         Some(version) => say!("image: version {version}"),
-        None => say!("image: no loader started this one, so it takes no updates"),
+        None => say!("image: no loader started this one, so updates are off"),
     }
     say!("login suites: 3, 2; not 4, whose stack is over budget");
     say!("samples that wait: {}", device.uplink().waiting());

@@ -23,7 +23,7 @@ pub(crate) struct SdCard {
 
 /// The SD card is missing or reported an error.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
-#[error("the card cannot be used; is there one?")]
+#[error("the SD card is missing or faulty")]
 pub(crate) struct CardFailed;
 
 impl SdCard {

@@ -138,9 +138,9 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.calls
     }
 
-    /// Whether to [record](Self::record) these quantities even if no sample is due: one is abnormal, one was in the last
-    /// 90 s, the rhythm has changed or cannot be analysed, or the wearer calls for help.
-    /// Call it with every measurement, so that a long sample interval hides nothing.
+    /// Whether to [record](Self::record) these quantities even if no sample is due. That is the case during an abnormal
+    /// value and for 90 s afterwards, when the rhythm has changed or cannot be analysed, and on a call for help. Call
+    /// this with every measurement, so that a long sample interval cannot hide an emergency.
     #[must_use]
     pub fn is_urgent(&self, quantities: &[Quantity], now: Monotonic) -> bool {
         self.calls

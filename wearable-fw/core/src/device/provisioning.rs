@@ -239,7 +239,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.configuration.notes.iter().find(|(of, _)| *of == binding.fingerprint()).map(|(_, note)| &**note)
     }
 
-    /// Commits with these notes for the binding and the pending one.
+    /// Stores the configuration with new host data (`notes`) for the active and the pending binding, in that order.
+    /// Returns whether the write succeeded.
     fn commit_notes(&mut self, notes: [Option<Vec<u8>>; 2]) -> bool {
         let both = [&self.configuration.bound, &self.configuration.pending].into_iter().zip(notes);
         let notes =

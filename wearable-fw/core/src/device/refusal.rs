@@ -15,8 +15,8 @@ use protocol::{
 use crate::clock::utc;
 
 /// The peer failed to authenticate as the pinned gateway, or identified itself as a different one.
-pub(super) const OTHER_GATEWAY: &str = "This is NOT the gateway that you paired with. Nothing was sent. It tries again. Only if the clinic \
-    replaced its gateway for good, pair again: slide switch to Configuration, then hold the button for 2 s. The samples taken so \
+pub(super) const OTHER_GATEWAY: &str = "This is NOT the gateway that you paired with. Nothing was sent. Retrying. Only if the clinic \
+    permanently replaced its gateway, pair again: slide switch to Configuration, then hold the button for 2 s. The samples taken so \
     far are kept.";
 
 const NOT_PAIRED: &str = "the gateway reports that this wearable is not paired (any more); if so, pair again: slide \
@@ -27,7 +27,7 @@ pub(super) const REVOKED: &str = "the gateway revoked this wearable; hold the bu
     taken so far are kept.";
 
 pub(super) const SAME_KEYS: &str = "another device with the same keys is on: switch one of the two off, or pair this one again \
-    without a reset, which shuts the other out. The samples taken so far are kept.";
+    without a reset, to lock out the other. The samples taken so far are kept.";
 
 pub(super) const CLOSED: &str = "the gateway closed the connection";
 

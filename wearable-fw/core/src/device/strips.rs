@@ -1,7 +1,8 @@
-//! ECG strips: the seconds around the onset of a rhythm finding, kept in flash until the gateway has stored them.
+//! ECG strips: short recordings around the onset of an arrhythmia, held in flash until the gateway has stored them.
 //!
-//! An onset saves the [history], and a second strip continues it 15 s later. Each request of the gateway confirms the
-//! previous strip and asks for the next. A strip also holds its finding, which therefore outlives a full sample queue.
+//! At an onset, the device saves the ECG [history] as a strip, and a follow-up strip 15 s later. Each request from the
+//! gateway acknowledges the previous strip and asks for the next. A strip includes its rhythm finding, so the finding
+//! survives even if the sample queue overflows.
 
 mod history;
 mod slot;
@@ -46,7 +47,7 @@ pub struct StripSetup {
     pub region: Range<u32>,
     /// The sample rate of [`Device::push_ecg`], 100 to 500 Hz.
     pub ecg_hz: u16,
-    /// How far a strip reaches back from the detection, 16 to 32 s. A second takes 100 bytes of heap.
+    /// The length of ECG saved from before a rhythm finding, 16 to 32 s. Each second needs 100 bytes of heap.
     pub seconds: u8,
 }
 
@@ -74,10 +75,10 @@ pub(super) struct Strips {
     /// The number of strip slots; zero if the device stores no ECG strips.
     slots: u32,
     history: History,
-    /// The finding whose second strip is due at `sequel_due`.
+    /// The rhythm finding whose follow-up ECG strip is due at `sequel_due`.
     episode: Rhythm,
     sequel_due: Monotonic,
-    /// Onsets in the present period, for each finding that has a quota.
+    /// The number of episodes of each non-lethal rhythm in the current quota period.
     onsets: [u8; Rhythm::PULSELESS.0 as usize],
     period_ends: Monotonic,
     transfer: Transfer,
@@ -149,7 +150,7 @@ impl Strips {
         found
     }
 
-    /// Counts an onset, and returns whether it is within its [`QUOTA`].
+    /// Counts a new episode of a rhythm, and returns whether its [`QUOTA`] still allows saving an ECG strip.
     fn admit(&mut self, onset: Rhythm, now: Monotonic) -> bool {
         if now >= self.period_ends {
             (self.onsets, self.period_ends) = ([0; _], now + QUOTA_PERIOD);
@@ -161,7 +162,7 @@ impl Strips {
     }
 
     fn save<F: Flash>(&mut self, flash: &mut F, mut sample: Sample, is_onset: bool) -> Result<(), F::Error> {
-        // The lethal rhythms rank equally, so none displaces the onset of another.
+        // All lethal rhythms have the same priority, so that one cannot overwrite the first strip of another.
         let rank = 2 * u32::from(self.episode.min(Rhythm::PULSELESS).0) + u32::from(is_onset);
         let busy = match self.transfer {
             Transfer::Sending { slot, .. } | Transfer::Unconfirmed(slot) => Some(slot),
@@ -251,7 +252,7 @@ impl Strips {
 }
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
-    /// Keeps the ECG around rhythm findings from now on. Call it right after [`Self::boot`].
+    /// Enables saving ECG strips when a rhythm finding begins. Call it right after [`Self::boot`].
     ///
     /// # Errors
     /// [`BootError::Layout`] if `setup` is outside its documented ranges, or the flash has words of more than 32 bytes.
@@ -286,14 +287,14 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         Ok(())
     }
 
-    /// Adds ECG samples in microvolt, the last of them taken now, to the history for [strips](Self::keep_strips).
+    /// Buffers ECG samples, in microvolts, for [strips](Self::keep_strips). The last sample was taken at `now`.
     pub fn push_ecg(&mut self, microvolts: &[i32], now: Monotonic) {
         if self.strips.is_enabled() && self.configuration.bound.is_some() {
             self.strips.history.push(microvolts, self.clock.since_boot_ms(now));
         }
     }
 
-    /// Saves a strip if one is due with this sample. `onset` is the finding that begins with it.
+    /// Saves an ECG strip if one is due. `onset` is the rhythm finding that starts at `sample`.
     pub(super) fn save_strip(&mut self, sample: Sample, onset: Rhythm, now: Monotonic) {
         let strips = &mut self.strips;
         let is_onset = onset > strips.episode && strips.admit(onset, now);

@@ -12,8 +12,8 @@ use protocol::{
 /// Samples stay urgent this long after the last abnormal one, so that the gateway sees the recovery or a relapse.
 pub(super) const FOLLOW_UP: Duration = Duration::from_secs(90);
 
-/// Normal ranges in tenths, inclusive: the narrowest default limits of the gateway's profiles. The gateway relies on
-/// them, and keeps the device live for a patient whose own limits are narrower.
+/// Normal ranges of vital signs, in tenths and inclusive: the narrowest default alarm limits of the gateway's profiles.
+/// If a patient's own limits are narrower, the gateway has the device send every second instead.
 const NORMAL: [(KnownCode, i16, i16); 11] = [
     (KnownQuantity::HEART_RATE.code, 500, 1200),
     (KnownQuantity::PULSE_RATE.code, 500, 1200),
@@ -56,7 +56,7 @@ const URGENT_POINTS: usize = 4;
 /// The device uploads immediately while its count of unusable ECG samples is in this range. A shorter artefact raises
 /// no alarm, and by the upper bound the alarm has reached its highest priority.
 const UNUSABLE: Range<u16> = 15..600;
-/// A spell of unusable ECG ends after this much usable ECG.
+/// The ECG must be usable for this long before a period of unusable ECG counts as over.
 const USABLE_AGAIN: Duration = Duration::from_secs(30);
 
 /// Tracks rhythm changes and periods of unusable ECG across recorded samples.
@@ -72,7 +72,8 @@ pub(super) struct RhythmTracker {
 impl RhythmTracker {
     pub(super) const START: Self = Self { last: Rhythm::NO_FINDING, unusable: 0, spell_ends: Monotonic(0) };
 
-    /// Whether the gateway needs this sample to time a change of rhythm or a spell of unusable ECG.
+    /// Whether to report this sample so that the gateway knows when the rhythm changed, or how long the ECG has been
+    /// unusable.
     pub(super) fn needs_report(&self, quantities: &[Quantity]) -> bool {
         match Rhythm::of(quantities) {
             Some(Ok(rhythm)) => rhythm != self.last || self.unusable > 0,
@@ -122,7 +123,7 @@ pub fn is_abnormal(quantity: &Quantity) -> bool {
 fn ranges_exceeded(quantity: &Quantity, ranges: &[(KnownCode, i16, i16)]) -> usize {
     let Ok(measured) = quantity.reading else { return 0 };
     let Decimal { mantissa, exponent } = measured.value;
-    // In integers: floating point would cost a board kilobytes of flash.
+    // Compare as integers, because floating-point code would cost kilobytes of flash.
     let scaled = |value: i64, digits: i16| (0..digits).fold(value, |value, _| value.saturating_mul(10));
     let digits = i16::from(exponent) + 1;
     let value = scaled(mantissa.into(), digits);

@@ -24,7 +24,8 @@ const LIMIT: i32 = 1_000_000;
 const FLAT: i32 = 50;
 /// Consecutive flat seconds that indicate ECG lead off. A single one may be a pause between slow beats.
 const FLAT_SECONDS: u8 = 2;
-/// Electrodes that were off for this long may return in another place, or on another patient.
+/// After this many seconds of ECG lead off, assume that the electrodes may have been moved to another position or
+/// patient.
 const REAPPLIED_SECONDS: u16 = 60;
 /// A second of ECG is clipped if more than `1 / RAILED` of its samples are at the input limit, which is longer than any
 /// QRS.
@@ -46,13 +47,15 @@ const PAUSE: u32 = PAUSE_SECONDS * UNITS_PER_SECOND;
 const SLOW: u32 = UNITS_PER_SECOND * 9 / 5;
 /// Beat intervals are capped at this length (3 bpm).
 const LONGEST: u32 = 20 * UNITS_PER_SECOND;
-/// Beats are steady when this many differ by at most one part in [`STEADY_PART`], in interval and in height.
+/// The number of recent beats checked for a steady rhythm. Their intervals and heights may vary by at most one part in
+/// [`STEADY_PART`].
 const STEADY_BEATS: usize = 8;
 const STEADY_PART: i32 = 5;
 /// Steady beats required before baseline movement is attributed to the heart itself. This exceeds the number of beats
 /// still undecided when electrode movement starts.
 const OWN_SWING: u8 = 6;
-/// After this many ticks without an ECG beat, a detected pulse cannot be left over from earlier beats.
+/// Ticks without an ECG beat after which a pulse reading means that beats are being missed. Until then, the pulse
+/// average may still reflect earlier beats.
 const PULSE_OUTLASTS: u32 = 20 * HZ;
 /// Minimum detection certainty assigned to a steady rhythm, in percent.
 const STEADY_QUALITY: i32 = 60;
@@ -77,7 +80,7 @@ pub struct Beat {
     pub trusted: bool,
 }
 
-/// One step of the detector at [`HZ`], for rhythm analysis.
+/// The beat detector's output for one tick (at [`HZ`]), which is the input to rhythm analysis.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tick {
     /// The ECG, low-pass filtered.
@@ -115,11 +118,11 @@ pub enum Electrodes {
 
 /// Streaming beat detector and heart rate.
 #[derive(Clone, Debug)]
-#[repr(C)] // Small fields first: short offsets save flash.
+#[repr(C)] // Small fields come first to reduce code size.
 pub struct Ecg {
     rate_hz: u16,
     electrodes: Electrodes,
-    /// Samples for which the electrodes have been off, or seemed so.
+    /// The duration of the reported or suspected ECG lead off, in samples.
     lost: u16,
     /// Whether the electrodes were off for at least [`REAPPLIED_SECONDS`] before this signal started.
     is_reapplied: bool,

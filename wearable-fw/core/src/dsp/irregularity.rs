@@ -50,7 +50,7 @@ impl Irregularity {
         }
     }
 
-    /// Whether an episode is confirmed and has not ended.
+    /// Whether an atrial fibrillation episode is in progress.
     pub(super) const fn is_fibrillation(&self) -> bool {
         self.fibrillation
     }

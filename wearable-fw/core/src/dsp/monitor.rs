@@ -81,7 +81,7 @@ pub enum Stream {
 
 /// Streaming signal processing for all of one patient's sensors.
 #[derive(Clone, Debug)]
-#[repr(C)] // Small fields first: short offsets save flash.
+#[repr(C)] // Small fields come first to reduce code size.
 pub struct Monitor {
     silences: StallDetector,
     ecg: Ecg,

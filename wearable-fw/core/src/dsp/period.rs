@@ -39,9 +39,9 @@ const SECONDARY_WAVE_DELAY: i32 = 256 * 45 / 8;
 /// wave within `ALONE` percent of a period is a beat, because a secondary wave follows within half a period.
 const CLEARLY_PERIODIC: i32 = 550;
 const ALONE: i32 = 60;
-/// More waves than this in 19 s are noise.
+/// The maximum number of waves in the 19 s window. A signal with more is rejected as noise.
 const MAX_WAVES: usize = 80;
-/// Rates (0.1 /min) beyond which the methods for extreme rates apply.
+/// Pulse rates below `SLOW` or above `FAST` (in 0.1 /min) are measured by dedicated estimators.
 const SLOW: u64 = 320;
 const FAST: u64 = 1650;
 /// Maximum deviation of a very fast pulse from a pure sine, per mille. Secondary waves and noise exceed it.
@@ -93,7 +93,7 @@ fn very_fast(values: &[i32]) -> Option<RestingPulse> {
     let tenths = u64::try_from(crossings * 600 * 25 / (4 * (values.len() - 1)))
         .ok()
         .filter(|tenths| *tenths > FAST)?;
-    // A pure sine has cos 2x = 2 cos^2 x - 1.
+    // Check that the signal is close to a sine, whose autocorrelations at lags 1 and 2 satisfy cos 2x = 2 cos^2 x - 1.
     let [first, second] = [1, 2].map(|lag| autocorrelation(values, lag));
     (second - (2 * first * first / 1000 - 1000) < IMPURE).then_some(RestingPulse { tenths, percent: 30 })
 }
@@ -104,7 +104,8 @@ fn very_slow(values: &[i32]) -> Option<RestingPulse> {
     let rises = values.iter().zip(values.iter().skip(2)).map(|(a, b)| b - a);
     let steepest = rises.clone().max()?;
     let (mut first, mut last, mut count, mut shortest, mut longest) = (None, 0, 0, i32::MAX, 0);
-    // The steepest rise between beats, that of the wave now rising, and whether the last beat has peaked.
+    // `between` is the steepest rise between beats, `wave` is the steepest rise of the current wave, and `fell` is
+    // whether the last beat has passed its peak.
     let (mut between, mut wave, mut fell) = (0, 0, false);
     for (rise, time) in rises.zip(0..) {
         let is_apart = time - last > BEAT_SAMPLES;
@@ -156,7 +157,7 @@ fn ordinary(values: &[i32], newest: &[i32], still: bool) -> Option<RestingPulse>
     Some(RestingPulse { tenths: tenths(interval)?, percent })
 }
 
-/// Period in 1/256 sample and its autocorrelation.
+/// Returns the pulse period in 1/256 sample, and the autocorrelation at that period.
 fn period(values: &[i32]) -> Option<(i32, i32)> {
     let mut correlations = [0; LAGS[1] + 2];
     for (lag, correlation) in correlations.iter_mut().enumerate().skip(LAGS[0] - 1) {
@@ -245,7 +246,8 @@ struct Wave {
     rise: i32,
 }
 
-/// Maxima that rise by more than 0.4 rms and fall by as much after; `None` when there are too many.
+/// Finds pulse waves: maxima with a rise and a subsequent fall of more than 0.4 rms. Returns `None` if there are too
+/// many.
 fn find_waves<'a>(values: &[i32], waves: &'a mut [Wave; MAX_WAVES]) -> Option<&'a [Wave]> {
     let least = i32::try_from(sqrt(energy(values) * 4 / (25 * i64::try_from(values.len()).ok()?))).ok()?;
     let mut found = 0;

@@ -29,7 +29,7 @@ struct Window {
     bands: [PulseBand; 2],
     red: DecimatedBuffer<LENGTH>,
     infrared: DecimatedBuffer<REST_WINDOW>,
-    /// Samples since the last step.
+    /// PPG samples since the pulse estimate was last updated.
     samples: u32,
     motion: Motion,
     rhythm: Option<RestingPulse>,

@@ -1,8 +1,9 @@
-//! Rhythm analysis: the most serious finding that the ECG and the pulse wave support.
+//! Arrhythmia detection: reports the most serious rhythm finding that the ECG and the pulse wave support.
 //!
-//! `trace` filters the ECG. `oscillation`, `standstill` and `obscured` read it without relying on beats; `complexes` classifies the beats
-//! of `ecg`, and `ventricular` and `rates` count them. `pulses` can contradict a finding, and `circulation` notices when
-//! they stop. `analysis` combines the results. Method and limits: docs/reference/rhythms.md.
+//! `trace` filters the ECG. `oscillation`, `standstill` and `obscured` analyse it without beat detection. `complexes`
+//! classifies the beats from `ecg`, and `ventricular` and `rates` count them. `pulses` cross-checks findings against
+//! the PPG, and `circulation` detects loss of pulse. `analysis` combines the results. Method and limits:
+//! docs/reference/rhythms.md.
 
 mod analysis;
 mod circulation;
@@ -28,15 +29,15 @@ const TICK_MS: u32 = 1000 / HZ;
 pub enum Rhythm {
     /// The ECG was analysed and no arrhythmia was found.
     NoFinding,
-    /// Irregular intervals for 30 s.
+    /// Irregular beat intervals for 30 s.
     AtrialFibrillation,
-    /// 17 beats above 140 /min.
+    /// Extreme tachycardia: 17 beats at a rate above 140 /min.
     Tachycardia(Rate),
-    /// Five beats below 40 /min, or two intervals over 3 s.
+    /// Extreme bradycardia: five beats at a rate below 40 /min, or two beat intervals over 3 s.
     Bradycardia(Rate),
-    /// 4 to 7 s without a QRS complex, reported once they are over.
+    /// A pause of 4 to 7 s without a QRS complex, reported after it ends.
     Pause,
-    /// A good pulse has vanished while the ECG continues.
+    /// A previously clear optical pulse is no longer detected, although the ECG still shows beats.
     PulseLost,
     /// Five ventricular beats above 100 /min.
     VentricularTachycardia(Rate),

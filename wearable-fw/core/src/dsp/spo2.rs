@@ -305,7 +305,7 @@ impl Contact {
         Err(if moved { Reason::Motion } else { self.until_enough })
     }
 
-    /// Age of the middle of the window.
+    /// Returns the measurement delay: the time since the middle of the analysis window, in milliseconds.
     fn delay_ms(&self) -> u32 {
         let before = self.segments.iter().rev().skip(1).zip(1..).filter(|(segment, _)| segment.count > 0);
         let samples =

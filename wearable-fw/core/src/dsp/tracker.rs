@@ -37,7 +37,8 @@ const MIN_PROBABILITY_PERCENT: i32 = 60;
 const HARMONICS_PERCENT: i32 = 6;
 /// A rate below this (in 0.1 /min) is reported even if it may be a harmonic, because it already indicates a slow pulse.
 const SLOW: u64 = 495;
-/// The last bins at which harmonics may be too close to resolve (67 /min), and may outweigh the pulse (97 /min).
+/// Up to bin `UNRESOLVED` (67 /min), a slower pulse's harmonics may be too close together to resolve. Up to
+/// `LAST_HARMONIC` (97 /min), a harmonic may be stronger than the pulse itself.
 const UNRESOLVED: usize = 13;
 const LAST_HARMONIC: usize = 23;
 

@@ -42,7 +42,7 @@ pub fn quantities(second: &Second) -> Vec<Quantity> {
         direct(Known::RHYTHM, finding.map(|(rhythm, _)| rhythm.0.into()), 0),
     ];
     if let Ok((_, Some(rate))) = finding {
-        // Doubling the capacity would strain a board's heap.
+        // Grow the vector by one element only, because the default doubling would waste a board's small heap.
         all.reserve_exact(1);
         all.insert(all.len() - 1, direct(Known::RHYTHM_RATE, Ok(rate.tenths().into()), -1));
     }

@@ -87,7 +87,7 @@ fn unconfirmed_heartbeat_is_urgent_after_long_unusable_ecg() {
     }
 }
 
-/// A triangle wave of 2 mV on an electrode offset, microvolt.
+/// Returns the test ECG in microvolts: a 2 mV triangle wave plus an electrode offset.
 fn ecg(ms: u64) -> i32 {
     5_000 + 6 * (i32::try_from(ms % 678).unwrap() - 339).abs()
 }

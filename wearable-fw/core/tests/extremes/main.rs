@@ -84,7 +84,8 @@ fn near(value: f64) -> RangeInclusive<f64> {
 fn heart_rate_is_measured_across_full_range() {
     let mut failures = Failures::default();
     for complex in [Complex::Narrow, Complex::TallT, Complex::Wide, Complex::Blocked] {
-        // P waves alone, without a QRS ever, cannot be distinguished from a small QRS.
+        // Skip the lowest rates in heart block: until a QRS complex has been seen, P waves cannot be distinguished
+        // from small beats.
         let range = if complex == Complex::Blocked { 6..=50 } else { 0..=340 };
         let rates = (0..40).step_by(2).chain((40..=340).step_by(15)).filter(|rate| range.contains(rate));
         failures.sweep(

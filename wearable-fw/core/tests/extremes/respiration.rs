@@ -44,8 +44,9 @@ fn dangerous_rate(patient: &mut Patient, seed: u64) -> f64 {
     if seed.is_multiple_of(5) { patient.between(0.0, 8.0) } else { patient.between(35.0, 100.0) }
 }
 
-/// The rates during 3 minutes of dangerous breathing, which follows normal breathing for odd seeds. A rate beyond the
-/// opposite limit is a failure, and so is a normal one once the earlier breathing has left the window.
+/// Simulates 3 minutes of dangerously slow or fast breathing, after normal breathing for odd seeds, and returns the
+/// measured rates. A reading at the opposite extreme is a failure, as is a normal reading once the earlier breathing
+/// has left the analysis window.
 fn run_dangerous_breathing(
     patient: &mut Patient,
     seed: u64,
@@ -185,7 +186,7 @@ fn pulsus_alternans_does_not_read_as_fast_breathing() {
 fn any_measurable_rate_returns_within_30_s_after_a_gap() {
     let gaps = [Gap::Arrest, Gap::SensorsOff, Gap::Shaking, Gap::Rocking];
     let (mut failures, mut count) = (Failures::default(), 0);
-    // The added seeds breathe close to a harmonic of the pulse.
+    // The extra seeds give patients whose respiratory rate is close to a harmonic of their pulse rate.
     for seed in (0..PATIENTS).chain([1547, 50_235, 50_332, 50_364]) {
         let gap = *gaps.get(seed as usize % gaps.len()).unwrap();
         let mut patient = patient(seed);

@@ -1,4 +1,5 @@
-//! Rhythm analysis on seeded synthetic signals: each finding, its delay, and what the pulse may and may not veto.
+//! Tests of rhythm analysis on seeded synthetic signals: each finding, its detection delay, and when a pulse may
+//! suppress it.
 #![expect(
     clippy::unwrap_used,
     clippy::indexing_slicing,

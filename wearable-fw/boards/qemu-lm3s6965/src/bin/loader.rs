@@ -49,7 +49,7 @@ enum Failure {
     Key,
     #[error(transparent)]
     Layout(#[from] update::LayoutError),
-    #[error("no image on the card can be verified; put one in with the maker's tool")]
+    #[error("no image on the card can be verified; add one with the maker tool")]
     NoImage,
     #[error(transparent)]
     Card(#[from] card::CardError),

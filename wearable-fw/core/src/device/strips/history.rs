@@ -1,7 +1,7 @@
-//! The last seconds of the ECG in RAM, at 100 Hz and one byte per sample.
+//! A RAM buffer of the most recent ECG, compressed to one byte per sample at 100 Hz.
 //!
-//! A byte is the signed square root of the step from the previous decoded sample, in microvolt. Errors therefore do not add
-//! up, and are small where the trace is flat: at most 10 uV on a step of 0.1 mV, and 32 uV on one of 1 mV.
+//! Each byte is the signed square root of the change from the previous decoded sample, in microvolts. Errors therefore
+//! do not accumulate, and are small where the trace is flat: at most 10 uV for a change of 0.1 mV, and 32 uV for 1 mV.
 
 use alloc::vec::Vec;
 
@@ -24,7 +24,8 @@ pub(super) struct History {
     level: i32,
     /// The time of the newest sample, in milliseconds since boot.
     pub(super) end_ms: u64,
-    /// The weighted sum of the input for the next sample, which is complete at a weight of `input_hz`.
+    /// The resampling accumulator: a weighted sum of inputs that yields one 100 Hz sample when `weight` reaches
+    /// `input_hz`.
     sum: i32,
     weight: u16,
 }

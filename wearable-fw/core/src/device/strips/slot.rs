@@ -28,7 +28,7 @@ pub(super) struct Header {
     pub(super) count: u32,
     /// The signal level before the first encoded sample, in microvolts.
     pub(super) level: i32,
-    /// How long before `sample` the strip begins.
+    /// The time from the start of the ECG strip to the sample that triggered it, in milliseconds.
     pub(super) age_ms: u32,
     pub(super) checksum: u32,
     pub(super) sample: Sample,
@@ -101,7 +101,7 @@ impl Slot {
         Ok(digest.finalize() == header.checksum)
     }
 
-    /// Frees the slot without the wear of an erase.
+    /// Marks the strip slot as free without erasing it, to reduce flash wear.
     pub(super) fn release<F: Flash>(self, flash: &mut F) -> Result<(), F::Error> {
         flash.write(self.0, &[0; WORD])
     }

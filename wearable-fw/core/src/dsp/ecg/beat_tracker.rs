@@ -26,7 +26,8 @@ const DECISION_DELAY: u32 = 150;
 const LEARNING_TICKS: u32 = 3 * HZ;
 /// Capacity for undecided peaks: one per 100 ms of the learning period, plus two.
 const PENDING: usize = 32;
-/// Beats closer than 220 ms are only plausible in a run; a single such pair is one wide complex.
+/// The refractory period in ticks (220 ms). Closer beats are plausible only in a sustained fast rhythm; an isolated
+/// pair is probably one wide QRS complex.
 const REFRACTORY: u32 = 22;
 /// The shortest beat interval in ticks (375 bpm). `FAST_RUN` is the penalty for starting a very fast run.
 const FASTEST: u32 = 16;
@@ -39,9 +40,9 @@ const FIRST_QRS: u32 = 11 * HZ;
 /// At beat intervals of this many ticks or more (29 bpm), small peaks between beats are P waves rather than missed
 /// beats.
 const BLOCKED: i32 = 205;
-/// A beat's T wave ends within this time.
+/// The maximum time from a beat to the end of its T wave, in ticks.
 const T_WAVE: u32 = 60;
-/// A T wave follows its beat within 360 ms (Pan and Tompkins), as does a QRS its P wave.
+/// The maximum distance in ticks between a QRS complex and its P or T wave (360 ms, after Pan and Tompkins).
 const NEIGHBOUR: u32 = 36;
 /// The beat interval assumed until one is measured (75 bpm).
 const FIRST_INTERVAL: i32 = 80;
@@ -78,7 +79,7 @@ const INTERVALS_SKIPPED: u8 = 4;
 
 /// The undecided peaks and the statistics of recent beats.
 #[derive(Clone, Debug)]
-#[repr(C)] // Small fields first: short offsets save flash.
+#[repr(C)] // Small fields come first to reduce code size.
 pub(super) struct BeatTracker {
     skipped: u8,
     /// Whether a peak that could be a smaller QRS was rejected since the last beat.
@@ -171,7 +172,8 @@ impl BeatTracker {
         self.heights.iter().rev()
     }
 
-    /// Whether small peaks were seen since the start, and a QRS may still follow.
+    /// Whether the detector is still waiting for the first QRS complex after start-up, having seen peaks that may be P
+    /// waves.
     pub(super) fn awaits_qrs(&self, now: u32) -> bool {
         now <= FIRST_QRS + LEARNING_TICKS && self.last.is_none() && (self.missed || self.has_learnt())
     }
@@ -286,7 +288,7 @@ impl BeatTracker {
         let highest = pending.iter().map(|peak| peak.height).max();
         let Some(highest) = highest.filter(|highest| i32::from(*highest) >= floor) else { return };
         if core::mem::take(&mut self.missed) && floor == P_WAVE {
-            // The small peaks before this one were P waves.
+            // Treat the earlier, smaller peaks as P waves, and set the minimum beat height to exclude them.
             self.floor = (i32::from(highest) / 3).min(P_WAVE);
         }
         for second in 0..LEARNING_TICKS / HZ {
@@ -345,7 +347,7 @@ impl BeatTracker {
             flank: usual(&self.flanks, &self.other_flanks),
             interval: if interval == 0 { FIRST_INTERVAL } else { interval },
             disturbance: self.disturbance(signal),
-            // A single beat may be somewhat smaller than the minimum height for learning a new threshold.
+            // Accept beats down to 3/4 of the minimum height that is required for learning thresholds.
             floor: (self.floor * 3 / 4).max(MIN_BEAT_HEIGHT),
         }
     }

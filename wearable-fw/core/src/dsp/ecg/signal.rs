@@ -188,7 +188,7 @@ impl Signal {
         self.now.wrapping_sub(tick) < HISTORY - 16
     }
 
-    /// Ticks since a peak's main deflection left the low-pass.
+    /// Returns the age in ticks of a peak's main deflection, as seen in the low-pass filtered ECG.
     pub(super) const fn age(&self, peak: &Peak) -> u32 {
         ((self.now << TIME_FRACTION_BITS).wrapping_sub(peak.place()) >> TIME_FRACTION_BITS) + MEAN_TICKS / 2
     }

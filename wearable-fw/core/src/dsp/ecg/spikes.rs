@@ -1,9 +1,10 @@
-//! Removes pacing spikes, which would count as beats and hide an arrest.
+//! Removes pacemaker spikes from the ECG, because they would count as beats and hide a cardiac arrest.
 //!
-//! A spike leaves the trace and returns to it within 20 ms. The tip of an R wave does too, but lies between steep flanks.
+//! A spike is a deflection that returns to its starting level within 20 ms. The tip of an R wave does that too, but has
+//! steep slopes on both sides.
 #![expect(clippy::indexing_slicing, reason = "positions are reduced modulo the length")]
 
-/// Holds 20 ms at 500 Hz and a sample on each side. A power of two saves divisions.
+/// The buffer length: 20 ms at 500 Hz plus a sample on each side, rounded up to a power of two to avoid divisions.
 const LENGTH: usize = 16;
 /// The smallest pacing spike removed, in microvolts. The low-pass filter makes smaller ones harmless.
 const SMALLEST: u32 = 200;
@@ -17,11 +18,11 @@ pub(super) struct Spikes {
     /// Noise level: the running mean slope on either side of the window, scaled by [`NOISE_SAMPLES`]. It is averaged
     /// because noise can be flat by chance.
     noise: u32,
-    /// For this many more samples, the window holds a step that is steep enough for a spike.
+    /// Samples until the last step steep enough to be a pacing spike leaves the window.
     steep_for: u32,
     /// Remaining samples of the 20 ms after a spike, in which the pacemaker recharges.
     tail: u32,
-    /// Samples in 20 ms.
+    /// The spike filter's delay of 20 ms, in samples.
     pub(super) delay: u32,
 }
 
@@ -37,7 +38,8 @@ impl Spikes {
         }
     }
 
-    /// Takes a sample within +-1 V, and returns the one from [`Self::delay`] samples ago.
+    /// Processes an ECG sample within +-1 V, and returns the sample from [`Self::delay`] samples ago with any pacing
+    /// spike removed.
     pub(super) fn push(&mut self, microvolt: i32) -> i32 {
         let samples = match &mut self.samples {
             Some(samples) => samples,
@@ -55,7 +57,7 @@ impl Spikes {
         }
         let Some(left) = self.steep_for.checked_sub(1) else { return samples[at(self.delay)] };
         self.steep_for = left;
-        // A recharge tail decays, whereas a QRS complex would grow.
+        // Distinguish the pacemaker's recharge artefact, which decays after a spike, from a QRS complex, which grows.
         if self.tail > 0 && after.abs_diff(before) < samples[at(2)].abs_diff(before) {
             self.tail -= 1;
             samples[at(2)] = before;

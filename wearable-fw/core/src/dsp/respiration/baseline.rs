@@ -1,14 +1,16 @@
-//! The continuous baseline of the optical pulse, which shows breathing whatever the rate and rhythm of the beats.
+//! Measures breathing in the continuous PPG baseline, independently of the heart's rate and rhythm.
 //!
-//! Beats sample the breathing, so a rate `seen` in them may be an alias of any multiple of the pulse rate plus or minus
-//! `seen`. The real rate has the strongest spectral line in the baseline.
+//! Per-beat measurements sample breathing only once per heartbeat, so their rate `seen` may be an alias: the true rate
+//! may be any multiple of the pulse rate plus or minus `seen`. The candidate with the strongest spectral line in the
+//! baseline is taken as the true rate.
 #![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
 
 use super::super::filter::Resampler;
 use super::estimators::{RATE_HZ, SHORTEST, Trace, ratio, vertex};
 
 const LENGTH: usize = 24 * RATE_HZ;
-/// In an irregular rhythm, changes are averaged over 1.5 s to suppress the scatter of the beats.
+/// The number of samples (1.5 s) over which changes are averaged in an irregular heart rhythm, to suppress beat-to-beat
+/// variation.
 pub(super) const SPAN: usize = 6;
 /// The number of candidate respiratory rates: the observed rate and five that alias to it.
 const CANDIDATES: usize = 6;
@@ -16,13 +18,13 @@ const CANDIDATES: usize = 6;
 const FASTEST: i32 = 1200;
 /// Half the width of a spectral line, in tenths per minute.
 const RESOLUTION: i32 = 50;
-/// The search for a peak covers 6 to 108 /min in steps of 3.
+/// The step, in tenths per minute, of the search for a spectral peak from 6 to 108 /min.
 const LINE_SPACING: i32 = 30;
 const LINES: core::ops::Range<i32> = 1..37;
-/// Ordinary amplitude modulation (up to 25 %) has sidebands below this part of the pulse's power.
+/// The pulse's power divided by this bounds the sidebands caused by normal amplitude modulation (up to 25 %).
 const SIDEBAND_PART: i32 = 64;
 
-/// The strongest of the candidate rates.
+/// The candidate respiratory rate with the strongest spectral line.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Line {
     /// The respiratory rate in tenths per minute.
@@ -33,13 +35,13 @@ pub(super) struct Line {
     pub(super) over_seen: i32,
 }
 
-/// The absorbance at 4 Hz.
+/// The recent PPG baseline: the absorbance, smoothed and resampled to 4 Hz.
 #[derive(Clone, Debug)]
 pub(super) struct Baseline {
     resampler: Resampler,
-    /// The low 16 bits of each value in Q16, newest last: only differences count.
+    /// Baseline values in Q16, newest last. The low 16 bits suffice, because only differences are used.
     values: [i16; LENGTH],
-    /// Running means of the power of each candidate, then of the pulse.
+    /// The running mean spectral power at each candidate respiratory rate. The last entry is for the pulse rate.
     powers: [i32; CANDIDATES + 1],
     /// The observed rate for which `powers` was accumulated.
     seen: i32,
@@ -50,7 +52,7 @@ impl Baseline {
         Self { resampler: Resampler::new(25, 4), values: [0; LENGTH], powers: [0; CANDIDATES + 1], seen: 0 }
     }
 
-    /// One sample at 25 Hz, averaged over 0.36 s so that little of the pulse aliases.
+    /// Adds one 25 Hz absorbance sample, which must be averaged over 0.36 s to limit aliasing of the pulse.
     #[expect(clippy::cast_possible_truncation, reason = "only the low bits are kept")]
     pub(super) fn push(&mut self, absorbance: i32) {
         if let Some([value, _]) = self.resampler.push([absorbance.unsigned_abs() >> 6, 0]) {
@@ -63,7 +65,8 @@ impl Baseline {
         self.powers = [0; CANDIDATES + 1];
     }
 
-    /// Changes in Q20 over at most the newest `len` values, smoothed over 0.75 s to suppress the pulse.
+    /// Returns a trace of the baseline's changes (Q20) over up to `len` of the newest values, smoothed over 0.75 s to
+    /// suppress the pulse.
     #[expect(clippy::cast_possible_truncation, reason = "the span is small")]
     pub(super) fn changes(&self, len: usize) -> Option<Trace> {
         let values = &self.values[LENGTH.saturating_sub(len)..];
@@ -79,7 +82,8 @@ impl Baseline {
         Trace::new(values.len(), &|at| values[at].wrapping_sub(values[0]).into())
     }
 
-    /// Rate and [`Line::lead`] of the strongest line below `ceiling`, apart from the pulse, whose `amplitude` is in Q20.
+    /// Returns the rate and [`Line::lead`] of the strongest spectral line below `ceiling`, ignoring lines caused by the
+    /// pulse. `amplitude` is the pulse amplitude in Q20.
     #[expect(clippy::cast_possible_truncation, reason = "the values have 16 bits")]
     pub(super) fn peak(
         &self,
@@ -133,7 +137,8 @@ impl Baseline {
             }
         }
         let over = |other: i32| ratio(powers[best], other.max(powers[CANDIDATES] / SIDEBAND_PART) / 10 + 1);
-        // A sensor that removes the baseline leaves only sidebands, and the second harmonic has the same one.
+        // If the sensor filters out the baseline, breathing appears only as sidebands of the pulse. Recognise that
+        // case by the matching sideband of the second harmonic.
         let is_sideband = best == 1
             && powers[0] < powers[1] / 256
             && powers[3] > powers[1] / 8

@@ -4,7 +4,8 @@
 use super::super::filter::{Ring, octile};
 use super::estimators::ratio;
 
-/// A beat's rise is the steepest within 0.28 s either side, or 0.2 s at a rapid pulse.
+/// The search radius in samples: a beat must have the steepest rise within 0.28 s on either side (0.2 s at a rapid
+/// pulse).
 pub(super) const REACH: usize = 7;
 /// After this many samples (3 s) without a beat, the pulse counts as absent.
 pub(super) const NO_BEAT: i32 = 75;
@@ -107,7 +108,8 @@ impl Beats {
     }
 }
 
-/// The middle of three values or, where it is the largest or the smallest, the vertex of the parabola through them.
+/// Returns the peak or trough value by parabolic interpolation if `middle` is a local extreme, and otherwise `middle`
+/// itself.
 fn extreme(before: i32, middle: i32, after: i32) -> i32 {
     if (middle > before) == (middle > after) && 2 * middle != before + after {
         let [slope, bend] = [i64::from(after - before), i64::from(2 * middle - before - after)];

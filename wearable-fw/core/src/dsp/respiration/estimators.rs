@@ -43,7 +43,7 @@ pub(super) const fn agree(one: i32, other: i32) -> bool {
     -AGREEMENT <= one - other && one - other <= AGREEMENT
 }
 
-/// The quotient, with a divisor of at least 1. It cannot panic, which saves flash.
+/// Divides, treating a divisor below 1 as 1. This avoids panic code, which saves flash.
 pub(super) const fn ratio(dividend: i32, divisor: i32) -> i32 {
     if divisor > 0 { dividend / divisor } else { dividend }
 }
@@ -137,7 +137,7 @@ impl Trace {
     /// Rate in tenths per minute by counting breaths: maxima above a fifth of their third quartile, with the trace
     /// below its mean between them.
     pub(super) fn counted(&self) -> Option<Count> {
-        // The height of a maximum; elsewhere at most 0, and negative below the mean.
+        // Returns the smoothed value at local maxima and wherever it is negative, and 0 elsewhere.
         let height = |at: usize| {
             let around = &self.values[at..at + 5];
             let smooth = around[1] + around[2] + around[3];
@@ -168,7 +168,8 @@ impl Trace {
         Some(Count { rate: rate as i32, silence: (self.len - 2 - last) as i32 })
     }
 
-    /// Rate in tenths per minute by crossings of the mean, which also works above [`BREATHS`].
+    /// Estimates the respiratory rate, in tenths per minute, from how often the trace crosses its mean. This also works
+    /// above [`BREATHS`].
     pub(super) fn crossed(&self) -> i32 {
         let crossings = self.values().windows(2).filter(|pair| (pair[0] < 0) != (pair[1] < 0)).count();
         (crossings * 300 * RATE_HZ / (self.len - 1)) as i32

@@ -15,7 +15,8 @@ const FASTEST: usize = *estimators::BREATHS.end();
 /// The analysis window of 32 s (Charlton 2021, doi 10.1016/j.bspc.2020.102339), about three breaths at the slowest
 /// rate.
 const WINDOW: usize = 32 * estimators::RATE_HZ;
-/// A faint rhythm below this (tenths per minute) is too slow for the heart: it is shallow breathing.
+/// A faint oscillation below this rate (tenths per minute) is too slow to be cardiac, so it counts as shallow
+/// breathing.
 const SLOWEST_HEART: i32 = 400;
 /// A signal that stays faint for this many samples (15 s) indicates apnoea.
 const APNOEA: usize = 15 * estimators::RATE_HZ;

@@ -36,9 +36,10 @@ const STRONG: i32 = 75;
 const FAST: i32 = 350;
 /// A spectral line this close to a pulse harmonic, in tenths per minute, is attributed to the pulse.
 const PULSE_WIDTH: i32 = 35;
-/// Updates for which a spectral line must dominate before it is reported, when compared only with its aliases.
+/// The number of updates for which fast breathing must persist before a rate recovered from its alias is reported on
+/// weaker spectral evidence.
 const LASTING: u8 = 6;
-/// Share of the power at the slowest rate, 1/10 000, that shows breathing too slow to count.
+/// The share of spectral power (in 1/10 000) at 5 /min that indicates breathing too slow to measure.
 const TOO_SLOW: i32 = 3500;
 /// Irregular beat timing also varies the baseline and amplitude. Timing explains a [`Window::excess`] up to this value
 /// (more if intervals vary widely), but not one of `BEYOND_TIMING` or more.
@@ -55,11 +56,12 @@ const MOST_SUPPORT: i32 = 16;
 const CONCENTRATED: i32 = 3000;
 /// Below this quality, a window containing a gap is shortened to the signal after the gap.
 const DOUBTFUL: Quality = Quality(40);
-/// Breathing at rest, tenths per minute. Vasomotion and ectopic patterns imitate the rates on either side.
+/// The range of resting respiratory rates, in tenths per minute. Rates outside it may be artefacts of vasomotion or
+/// ectopic beats.
 const RESTING: core::ops::RangeInclusive<i32> = 100..=250;
 /// A respiratory rate above this percentage of the pulse rate may be an artefact of trigeminy.
 const TRIGEMINY: i32 = 28;
-/// A window that holds three of the slowest breaths.
+/// The window length in samples (32 s) that covers about three breaths at the slowest measurable rate.
 const SETTLED: usize = 32 * estimators::RATE_HZ;
 /// Samples between rate updates (2 s).
 const UPDATE_INTERVAL: usize = 2 * estimators::RATE_HZ;
@@ -94,7 +96,8 @@ const ABOVE_CHANCE_EARLY: i32 = 4000;
 /// Above this rate (tenths per minute), the minimum modulation grows with the rate, because faster breaths change the
 /// signal more per sample.
 const LEAST_RATE: i32 = 120;
-/// Half the pulse rate, per minute, up to which the noise of sampling stays below [`LEAST_PART`].
+/// Sampling noise stays below the minimum modulation ([`LEAST_PART`]) at pulse rates up to twice this value, per
+/// minute.
 const QUIET: i32 = 25;
 /// Spectral lines up to this rate, in tenths per minute, are often vasomotion rather than breathing.
 const VASOMOTION: i32 = 70;
@@ -105,7 +108,8 @@ const LEARNING: i32 = 4;
 const MOVED_PART: i32 = 42;
 /// Beats over which shape and distortion are averaged.
 const SHAPES: i32 = 32;
-/// [`Window::distortion`] beyond the noise that shows breathing in step with the pulse: 1.7 % of the rise per beat.
+/// The [`Window::distortion`], beyond noise, that indicates breathing synchronised with the pulse: 1.7 % of each beat's
+/// rise.
 const DISTORTED: i32 = 550;
 /// Weight for the shape distortion expected from a pulse rate change: (relative interval change times this) squared.
 const PACE_WEIGHT: i32 = 170;
@@ -114,11 +118,11 @@ const HIDING_PULSE: i32 = 1100;
 
 /// Analysis window with the beats' baseline, amplitude and interval, resampled to 4 Hz.
 #[derive(Clone, Debug)]
-#[repr(C)] // Small fields first: short offsets save flash.
+#[repr(C)] // Small fields come first to reduce code size.
 struct Window {
-    /// Whether breathing was seen beyond doubt, so that its absence means apnoea.
+    /// Whether breathing has been clearly detected, so that a later lack of modulation can be reported as apnoea.
     breathed: bool,
-    /// Whether the shorter of the recent intervals are [`RAPID`]. Missed beats lengthen the others.
+    /// Whether the pulse is [`RAPID`], judged by the shorter recent intervals because missed beats lengthen the others.
     is_rapid: bool,
     /// Count of recent updates in which the baseline showed fast breathing.
     fast: u8,
@@ -138,7 +142,7 @@ struct Window {
     next_in: i32,
     len: usize,
     fresh: usize,
-    /// Values since the last gap in the beats.
+    /// The number of trace values since the last gap between beats.
     unbroken: usize,
     /// The number of spectra averaged in `evidence`.
     spectra: i32,
@@ -157,13 +161,13 @@ struct Window {
     intervals: Ring<8>,
     /// Differences between successive trace values, clamped to 16 bits, newest last.
     changes: [[i16; 3]; LONGEST],
-    /// Mean of the last spectra.
+    /// The running mean of recent modulation spectra.
     evidence: Spectrum,
     beats: Beats,
     baseline: Baseline,
 }
 
-/// The rates that the three modulations show, in tenths per minute.
+/// The respiratory rate estimates from the beats' baseline, amplitude and interval, in tenths per minute.
 struct Candidates {
     rates: [i32; 9],
     count: usize,
@@ -243,7 +247,8 @@ impl Window {
         if is_gap && distance + self.since > PAUSE {
             self.learnt = 0;
         } else if interval > PAUSE && interval * 10 > longest {
-            // A slow pulse can drop a beat without a gap. The changes to and from that interval are not scatter.
+            // At a slow pulse, one missed beat gives a long interval instead of a gap. Exclude it and the next
+            // interval from the beat-to-beat variation.
             self.learnt = self.learnt.min(LEARNING - 2);
         }
         self.learn(&beat);
@@ -315,7 +320,8 @@ impl Window {
                 } else if self.shapes > SHAPES / 4 {
                     // A change of the pulse rate beyond that of sinus arrhythmia also changes the shape.
                     let change = ratio(departure * PACE_WEIGHT, *value);
-                    // A doubled interval means that breaths were counted as beats.
+                    // Make no such allowance for a doubled interval, which means that breaths were being counted as
+                    // beats.
                     if (change - PACE_WEIGHT / 2).abs() > 5 {
                         unexplained -= change * change;
                     }
@@ -326,7 +332,7 @@ impl Window {
         self.raw = *beat;
     }
 
-    /// The age of the middle of the window.
+    /// Returns the measurement delay: the time since the middle of the analysis window, in milliseconds.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "small and positive")]
     fn delay_ms(&self) -> u32 {
         let lag = (REACH as i32 + 3) * 256 + octile(&self.intervals, 4) / 2 + SPACING - self.next_in;
@@ -372,16 +378,18 @@ impl Window {
             / len
     }
 
-    /// Relative change of baseline plus amplitude from beat to beat, over that of the interval, in tenths.
+    /// Returns the ratio, in tenths, of the beats' relative variation in baseline and amplitude to their relative
+    /// variation in interval.
     fn excess(&self, amplitude: i32, interval: i32) -> i32 {
         let excess = i64::from(self.steps[0] + self.steps[1]) * i64::from(interval * 10)
             / (i64::from(self.steps[2] + 1) * i64::from(amplitude));
         excess.try_into().unwrap_or(i32::MAX)
     }
 
-    /// Reads the three modulations up to `fastest` breaths per minute, and adds their spectra to the evidence.
+    /// Estimates respiratory rates up to `fastest` per minute from each modulation, and adds the spectra to their
+    /// running mean.
     #[expect(clippy::cast_possible_truncation, reason = "the changes are small")]
-    #[inline(never)] // A large stack frame in the caller costs flash.
+    #[inline(never)] // Inlining would enlarge the caller's stack frame and code.
     fn candidates(&mut self, amplitude: i32, interval: i32, fastest: usize, irregular: bool) -> Candidates {
         let mut found = Candidates { rates: [0; 9], count: 0, modulated: false, countable: false };
         for which in 0..3 {
@@ -426,7 +434,7 @@ impl Window {
             || self.steps[1] > 4 * self.steps[0] + amplitude / 12
     }
 
-    /// The rate in tenths per minute, and its quality.
+    /// Estimates the respiratory rate in tenths per minute, with its quality.
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -438,7 +446,7 @@ impl Window {
         }
         let interval = octile(&self.intervals, 4);
         let pulse = ratio(600 * 25 * 256 * 8, self.intervals.iter().sum());
-        // Half the pulse rate, in breaths per minute.
+        // The fastest breathing that per-beat measurements can resolve is half the pulse rate.
         let fastest = (ratio(60 * 25 * 256 / 2, interval) as usize).min(60);
         let (excess, step) = (self.excess(amplitude, interval), self.steps[2] / 4);
         let scatter = ratio(step * 100, interval);
@@ -448,7 +456,8 @@ impl Window {
         self.was_uneven = scatter >= UNEVEN;
         let beyond_timing = !irregular && excess >= BEYOND_TIMING;
         let mut found = self.candidates(amplitude, interval, fastest, irregular);
-        // An irregular pulse spreads far below its mean rate.
+        // An irregular pulse has spectral power far below its mean rate, so search for breathing only up to 5/8 of
+        // that rate.
         let ceiling = if irregular && scatter >= UNEVEN { pulse * 5 / 8 } else { i32::MAX };
         let (peak, lead) =
             self.baseline.peak(amplitude, ceiling, |rate| self.is_pulse(rate, pulse)).unwrap_or_default();
@@ -488,10 +497,12 @@ impl Window {
             if is_resting && (votes > VOTES || self.support >= ESTABLISHED) { 0 } else { ABOVE_CHANCE };
         let needed = if irregular { ABOVE_CHANCE_IRREGULAR * scatter.clamp(15, 50) } else { needed };
         let needed = if is_early { needed.max(ABOVE_CHANCE_EARLY) } else { needed };
-        // An alias may show in the amplitude alone. Uneven beats may leave only the baseline readable.
+        // Require only half the votes when just one modulation may be usable: the amplitude for an aliased rate, or
+        // the baseline for uneven beats.
         let needs_fewer = is_alias || (uneven && is_resting && own_lead >= DOMINANT);
         if votes < VOTES >> u8::from(needs_fewer) || power < Spectrum::chance(median, fastest) + needed {
-            // Baseline and amplitude have stopped moving, or move more slowly than can be counted.
+            // Suspect apnoea or very slow breathing if the baseline and amplitude vary too little or too slowly to
+            // count breaths.
             let too_slow = !found.countable || is_too_slow(&self.evidence);
             let credible = beyond_timing || (self.breathed && !(irregular && found.modulated));
             return (too_slow && credible && !is_hidden).then_some((0, UNCONFIRMED));
@@ -533,8 +544,9 @@ impl Window {
         Some(((median + peak) >> 1, Quality::clamped(((votes as i32 * 100 / 9 + power / 100) / 2).into())))
     }
 
-    /// Whether a line of the baseline belongs to the pulse, at its present rate or one that it had for a quarter of
-    /// the window. Only the present rate can mask the published line. Rates are in tenths per minute.
+    /// Whether the spectral line at `rate` is a harmonic of the current pulse rate, or of an earlier one that lasted a
+    /// quarter of the window. Earlier pulse rates are ignored if `rate` is already being reported. Rates are in tenths
+    /// per minute.
     fn is_pulse(&self, rate: i32, pulse: i32) -> bool {
         let is_harmonic = |pulse: i32| (rate + PULSE_WIDTH) % pulse.max(1) < 2 * PULSE_WIDTH;
         let mut interval = self.values[2];
@@ -542,7 +554,8 @@ impl Window {
             interval -= i32::from(changes[2]);
             is_harmonic(ratio(600 * 25 * 256, interval))
         });
-        // The averages remove a harmonic above 140 /min, and the stronger fundamental above 150.
+        // Smoothing removes pulse harmonics above 140 /min and the stronger fundamental above 150 /min, so faster
+        // lines cannot be the pulse.
         rate < (pulse + 100).clamp(1400, 1500)
             && (is_harmonic(pulse) || (!agree(rate, self.published) && earlier.count() > SHORTEST / 4))
     }
@@ -566,7 +579,7 @@ fn is_too_slow(spectrum: &Spectrum) -> bool {
 
 /// Streaming respiration from the optical pulse.
 #[derive(Clone, Debug)]
-#[repr(C)] // Small fields first: short offsets save flash.
+#[repr(C)] // Small fields come first to reduce code size.
 pub struct PulseRespiration {
     reading: Reading<Rate>,
     /// 25 Hz samples since `reading` was computed.

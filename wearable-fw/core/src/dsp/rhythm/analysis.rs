@@ -1,4 +1,4 @@
-//! Combines the detectors into one finding.
+//! Combines the results of all arrhythmia detectors into one rhythm finding.
 
 use super::{
     HZ, Rhythm,
@@ -36,7 +36,7 @@ const PAUSED: u8 = 3;
 const CIRCULATING: u32 = 3 * HZ;
 /// Seconds without a pulse that make a ventricular tachycardia pulseless.
 const STOPPED: u8 = 4;
-/// Seconds without a normal beat after which the ECG no longer suggests a circulation.
+/// Seconds without a normal beat after which the ECG no longer counts as evidence that the heart is pumping.
 const ABNORMAL: u8 = 15;
 /// Seconds without a normal beat after which an arrest hidden by artefacts is reported: as asystole, unless VF or VT
 /// was found.
@@ -48,11 +48,12 @@ const VT_QUALITY: i64 = 50;
 const VT_DELAY_MS: u32 = 2500;
 /// A heart rate below this (0.1 /min) is checked against the pulse.
 const SLOW: u16 = 500;
-/// In VT, a counted heart rate this close (in tenths) is kept, because it averages more beats.
+/// During VT, the beat detector's heart rate is preferred if it is this close to the VT rate (in 0.1 /min), because it
+/// averages more beats.
 const SAME_RATE: u16 = 100;
 
 #[derive(Clone, Debug)]
-#[repr(C)] // Small fields first: short offsets save flash.
+#[repr(C)] // Small fields come first to reduce code size.
 pub(in crate::dsp) struct Analysis {
     /// Seconds since the last normal beat.
     since_normal: u8,
@@ -96,11 +97,12 @@ impl Analysis {
         }
     }
 
-    /// Returns whether a second is complete, so that [`Self::step`] is due.
+    /// Processes one ECG tick. Returns `true` at the end of each second, when the caller must call [`Self::step`].
     #[inline(never)] // Not inlining saves flash.
     pub(in crate::dsp) fn push_ecg(&mut self, tick: Tick, ecg: &Ecg) -> bool {
         if tick.is_first {
-            // Without the dominant complex, a VT in progress would be learnt as normal.
+            // Retain the learnt normal beat shape across a short signal gap. Otherwise, a VT in progress would be
+            // learnt as normal.
             let (complexes, unconfirmed) =
                 if ecg.is_reapplied() { Default::default() } else { (self.complexes, self.unconfirmed) };
             *self = Self {
@@ -178,7 +180,8 @@ impl Analysis {
             if class == Class::Normal {
                 (is_recognised, self.since_normal) = (true, 0);
             }
-            // A wave of fibrillation can resemble a wide dominant complex, but is rarely trusted. Flutter can be both, but is faster.
+            // Count a beat as normal only if it is also trusted and slower than flutter, because fibrillation and
+            // flutter waves can resemble a wide normal complex.
             self.normal += if is_recognised { (is_trusted && ms >= FLUTTER_MS).into() } else { -1 };
             self.ventricular.push(tick, class, &self.pulses);
         }
@@ -188,7 +191,7 @@ impl Analysis {
         self.rates.is_overloaded = self.overload.is_recent();
     }
 
-    /// Evaluates the last second.
+    /// Updates all arrhythmia detectors at the end of each second.
     #[inline(never)] // Not inlining saves flash.
     pub(in crate::dsp) fn step(&mut self, ecg: &Ecg) {
         self.standstill.step(ecg, &self.pulses);
@@ -206,7 +209,7 @@ impl Analysis {
             _ => Context::Unknown,
         };
         self.since_normal = self.since_normal.saturating_add(1);
-        // Fibrillation that turns into tachycardia stays urgent.
+        // VT that follows fibrillation counts as sustained immediately, so that the finding stays urgent.
         let span = if self.oscillation.is_fibrillation() { SUSTAINED } else { CONFIRMATION };
         self.oscillation.step(&self.trace, context, &self.pulses);
         let is_arrest = self.since_normal >= OBSCURED && self.obscured.suggests_arrest;
@@ -235,7 +238,7 @@ impl Analysis {
         }
     }
 
-    /// Whether an obscured ECG shows neither sharp complexes nor those of a VT.
+    /// Whether an ECG obscured by artefacts shows neither sharp QRS complexes nor VT.
     fn has_no_complexes(&self) -> bool {
         self.obscured.suggests_arrest && self.ventricular.finding(self.now).is_none()
     }
@@ -270,7 +273,8 @@ impl Analysis {
         }
     }
 
-    /// The heart rate that goes with a finding, given the one that the beat detector `counted`.
+    /// Returns the heart rate to report: the beat detector's rate (`counted`), replaced or withheld if rhythm analysis
+    /// contradicts it.
     #[inline(never)] // Not inlining saves flash.
     pub(in crate::dsp) fn heart_rate(
         &self,
@@ -291,9 +295,10 @@ impl Analysis {
                 })
             }
             Err(Reason::LowQuality) if self.oscillation.is_artefact() => Err(Reason::LowQuality),
-            // A rate counted from noise would pass for a sign of life.
+            // Withhold the rate: without a confirmed heartbeat, it may come from noise and mask a cardiac arrest.
             Err(Reason::LowPerfusion) if counted.is_ok() => Err(Reason::LowQuality),
-            // The gateway would raise asystole from "no beat" alone.
+            // The detector missed a real beat. Report low quality, because "no beat" would make the gateway raise an
+            // Asystole alarm.
             _ if matches!(counted, Err(Reason::NoBeat)) && self.standstill.has_missed_beat() => {
                 Err(Reason::LowQuality)
             }

@@ -1,4 +1,5 @@
-//! Loss of pulse: a good pulse vanishes while the finger sensor stays on.
+//! Detects loss of pulse, as in pulseless electrical activity (PEA): a clear pulse disappears while the finger sensor
+//! stays on.
 
 use super::{HZ, Rhythm, pulses::Pulses};
 use crate::dsp::{Reason, optics::RATE_HZ};
@@ -29,11 +30,12 @@ pub(super) struct Circulation {
 }
 
 impl Circulation {
-    /// Evaluates the last second. Without normal beats, a lost pulse is an arrest at once.
+    /// Updates loss-of-pulse detection once a second. If the ECG has no normal beats, a lost pulse counts as a cardiac
+    /// arrest without further delay.
     pub(super) fn step(&mut self, pulses: &Pulses, has_normal_beats: bool) {
         let (height, is_absent) = (pulses.height(), pulses.is_absent_for(GAP));
         if height == 0 && !is_absent {
-            // The signal has only just returned.
+            // The PPG signal has only just resumed, so it is too early to tell whether there is a pulse.
             return;
         }
         (self.finding, self.unusable) = (self.finding(), 0);

@@ -5,7 +5,8 @@ use super::trace::Trace;
 /// Samples in a beat shape, 20 ms apart: from 120 ms before the main deflection to 180 ms after it.
 const VALUES: usize = 16;
 const BEFORE: u32 = 12;
-/// Ticks by which shapes are shifted against each other. The main deflection of a wide complex is not well defined.
+/// The maximum shift, in ticks, tried when aligning beat shapes, because a wide complex has no well-defined main
+/// deflection.
 const SHIFT: u32 = 8;
 
 /// Minimum similarity, in percent, of a normal beat to the dominant complex, and of a repeated beat to its predecessor.
@@ -28,7 +29,8 @@ const WIDE: u32 = 70;
 /// Until a dominant complex is known, a ventricular beat needs this width and an interval below `FAST_MS`.
 const VERY_WIDE: u32 = 85;
 const FAST_MS: u32 = 460;
-/// The shortest interval (120 /min) before a confirmed or suspect complex. Faster beats may be waves of fibrillation.
+/// The minimum preceding interval (120 /min) for marking a beat as confirmed or suspect. Faster beats may be
+/// fibrillation waves.
 const CONFIRMED_MS: u32 = 500;
 /// The number of differently shaped beats needed to replace a well-established dominant complex.
 const SUPPORT: u8 = 24;
@@ -62,9 +64,9 @@ struct Shape {
 pub(super) struct Complexes {
     dominant: Shape,
     support: u8,
-    /// Counts ventricular beats, and wraps.
+    /// A wrapping count of ventricular beats.
     ventricular: u8,
-    /// The running mean of the intervals.
+    /// The running mean of the beat intervals.
     interval_ms: u32,
     last: Shape,
     before_last: Shape,
@@ -131,13 +133,13 @@ impl Complexes {
         class
     }
 
-    /// Whether the last beat recurs exactly `age` ticks ago.
+    /// Whether the ECG from `age` ticks ago closely matches the last beat's shape.
     pub(super) fn repeats_at(&self, trace: &Trace, age: u32) -> bool {
         let likeness = self.last.likeness(trace, age);
         likeness >= REPEATED && likeness >= self.last.likeness(trace, age - 1)
     }
 
-    /// Whether the last confirmed complex recurs `age` ticks ago.
+    /// Whether the ECG from `age` ticks ago matches the last confirmed beat's shape.
     pub(super) fn recognises(&self, trace: &Trace, age: u32) -> bool {
         self.confirmed.likeness(trace, age) >= ALIGNED
     }

@@ -10,7 +10,8 @@ const CREST_FACTOR: u32 = 6;
 /// The ratio of summed amplitude to summed slope for a 5 Hz sine. A faster trace may be muscle noise, which hides QRS
 /// peaks.
 const SLOW: u32 = 3;
-/// Smooth seconds, of the last 32, that suggest an arrest. Shocks and electrode artefacts may spoil the others.
+/// How many of the last 32 seconds must lack a sharp peak to suggest a cardiac arrest. Defibrillation and electrode
+/// artefacts may add peaks to the others.
 const SUSPECT: u32 = 8;
 
 #[derive(Clone, Debug, Default)]
@@ -21,12 +22,13 @@ pub(super) struct Obscured {
 }
 
 impl Obscured {
-    /// Discounts the two seconds around a trusted beat, which is confirmed 1.5 s late. Wide complexes can be smooth too.
+    /// Records a trusted beat by removing the last two seconds from the evidence for an arrest. Beats are confirmed 1.5
+    /// s late, and a wide one may have no sharp peak.
     pub(super) const fn push_beat(&mut self) {
         self.smooth &= !0b11;
     }
 
-    /// Evaluates a second without a normal beat or a pulse.
+    /// Checks the last second of ECG for sharp peaks. Called when there is neither a normal beat nor a pulse.
     pub(super) fn step(&mut self, trace: &Trace, is_unreadable: bool) {
         self.smooth = self.smooth << 1 | u32::from(is_smooth(trace));
         self.suggests_arrest = is_unreadable && self.smooth.count_ones() >= SUSPECT;

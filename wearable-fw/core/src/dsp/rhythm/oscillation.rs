@@ -15,9 +15,10 @@ const WITHOUT_PULSE: i32 = 130;
 const MISMATCH: u32 = 22;
 /// The maximum change in the oscillation evidence score per second.
 const STEP: i32 = 25;
-/// Evidence that confirms an oscillation: four clear seconds.
+/// The evidence score that confirms an ECG oscillation, reached after four clearly oscillating seconds.
 const CONFIRMED: i32 = 4 * STEP;
-/// Half periods in ticks: 10 to 2.3 Hz. Confirmed fibrillation may slow to 1.7 Hz, where movement is common too.
+/// The range of half periods, in ticks, accepted as fibrillation (10 to 2.3 Hz). Rates down to 1.7 Hz count only once
+/// it is confirmed, because movement artefacts are common there.
 const SHORTEST: u32 = 5;
 const LONGEST: u32 = 22;
 const LONGEST_CONFIRMED: u32 = 30;
@@ -27,13 +28,14 @@ const TYPICAL: u32 = 10;
 const SMALLEST: u32 = 50;
 /// A slope below 1/8 of the steepest slope counts as flat.
 const FLAT_PART: u32 = 8;
-/// Once the pulse has stopped, the steepest slope counts as at most this many times the mean: it may be an artefact.
+/// Once the pulse has stopped, the steepest slope is capped at this multiple of the mean slope, because it may be an
+/// artefact.
 const SPIKE: u32 = 5;
 /// Penalises muscle noise, which resembles fibrillation but is faster: each tick of half period below `NOISY` adds
 /// `NOISE` to the score.
 const NOISY: u32 = 9;
 const NOISE: u32 = 8;
-/// A trace that repeats with at least this period consists of beats.
+/// An ECG that repeats with at least this period is treated as organised beats rather than fibrillation.
 const ORGANISED_MS: u32 = 500;
 /// A monomorphic oscillation with a shorter period (200 /min) and no pulse is flutter.
 pub(super) const FLUTTER_MS: u32 = 300;
@@ -51,7 +53,7 @@ pub(super) enum Context {
 #[derive(Clone, Copy, Debug)]
 enum Band {
     Whole,
-    /// Passes all of a wave at 5 Hz, and a tenth at 1 Hz.
+    /// High-pass filtered to suppress movement artefacts: the gain is 1 at 5 Hz and 0.1 at 1 Hz.
     Fast,
 }
 
@@ -71,7 +73,7 @@ enum State {
 pub(super) struct Oscillation {
     evidence: i32,
     state: State,
-    /// One bit for each of the last seconds: whether its cycles were alike.
+    /// One bit per recent second, set if the oscillation's cycles had the same shape.
     monomorphic: u8,
     /// The oscillation period in the latest monomorphic second.
     period_ms: u32,
@@ -85,7 +87,7 @@ impl Oscillation {
         let mut sum =
             organisation(trace, Band::Whole, if is_new { LONGEST } else { LONGEST_CONFIRMED }, context);
         if sum.is_none() && !matches!(context, Context::Beats) && !pulses.is_present() {
-            // Large slow waves from movement may cover fibrillation.
+            // Retry with high-pass filtering, because large, slow movement artefacts can mask fibrillation.
             sum = organisation(trace, Band::Fast, LONGEST, context);
         }
         let period = sum.filter(|sum| *sum < THRESHOLD).and_then(|_| period_ms(trace));
@@ -115,7 +117,7 @@ impl Oscillation {
         let is_tachycardia = (self.monomorphic & 0b1111).count_ones() >= 2
             && (self.period_ms >= FLUTTER_MS || pulses.accompanies(self.period_ms));
         match self.state {
-            // Fibrillation has monomorphic seconds too.
+            // Fibrillation can briefly look monomorphic, so reclassify it only after eight such seconds in a row.
             State::Fibrillation if self.monomorphic != u8::MAX => State::Fibrillation,
             _ if !is_oscillating => State::Fading,
             _ if is_tachycardia => State::Tachycardia,
@@ -158,7 +160,8 @@ fn period_ms(trace: &Trace) -> Option<u32> {
     period
 }
 
-/// Leakage plus flat time of the last second, in percent; `None` if it is too small, slow or fast for fibrillation.
+/// Scores how organised the last second of ECG is: filter leakage plus flat time, in percent. Returns `None` if the
+/// signal is too small, slow or fast for fibrillation.
 #[expect(clippy::indexing_slicing, reason = "the values cover a second and the longest half period")]
 fn organisation(trace: &Trace, band: Band, longest: u32, context: Context) -> Option<i32> {
     const SECOND: usize = HZ as usize;

@@ -1,7 +1,7 @@
-//! Single pulses at the finger, as evidence for or against a finding in the ECG.
+//! Detects individual PPG pulses, to confirm or contradict ECG findings.
 //!
-//! The pulse rate and SpO2 are averages that outlive an arrest by many seconds; this is at most one beat old. A pulse is an
-//! upstroke of the infrared absorbance that is not much smaller than those before it.
+//! The averaged pulse rate and SpO2 persist for many seconds after a cardiac arrest, whereas this detector lags by at
+//! most one beat. A pulse is an upstroke of the infrared absorbance that is not much smaller than those before it.
 
 use super::{HZ, TICK_MS, rate_of};
 use crate::dsp::{Rate, optics::RATE_HZ};
@@ -20,17 +20,17 @@ const SLOWEST: u32 = 2 * HZ;
 const REGULAR: u8 = 3;
 /// Minimum duration of a regular pulse in ticks, because noise can be regular briefly.
 const SHORTEST: u32 = 150;
-/// Ticks in which an upstroke is completed.
+/// The time allowed for a pulse's upstroke, in ticks.
 const UPSTROKE: u32 = 24;
 /// A pulse that has been regular for this many ticks predates the onset of a suspected ventricular rhythm.
 const UNCHANGED: u32 = 3 * HZ;
-/// Intervals, in ticks, of an irregular pulse that still shows a circulation: 200 to 40 /min.
+/// The range of intervals, in ticks (200 to 40 /min), in which an irregular pulse counts as evidence of circulation.
 const FASTEST_IRREGULAR: u32 = 30;
 const SLOWEST_IRREGULAR: u32 = 150;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pulses {
-    /// The published pulse rate at rest. It never vetoes a finding.
+    /// The averaged resting pulse rate that the monitor reports. It is never used to suppress a rhythm finding.
     pub(super) average: Option<Rate>,
     /// The last samples, newest first.
     light: Option<[i32; 3]>,
@@ -39,7 +39,7 @@ pub(super) struct Pulses {
     envelope: u32,
     /// Ticks since the last pulse.
     silence: u32,
-    /// Running means of recent pulses.
+    /// The running means of the recent pulses' interval and height.
     interval: u32,
     height: u32,
     /// The number of consecutive pulses close to the mean interval and height. `steady` is their duration in ticks.

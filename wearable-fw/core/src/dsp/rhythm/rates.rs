@@ -3,7 +3,7 @@
 use super::{Rhythm, rate_of};
 use crate::dsp::filter::Ring;
 
-/// Mean intervals at 40 and 140 /min.
+/// The mean beat intervals at the bradycardia (40 /min) and tachycardia (140 /min) thresholds.
 const BRADYCARDIA_MS: u32 = 1500;
 const TACHYCARDIA_MS: u32 = 429;
 /// Bradycardia or tachycardia ends once the mean interval is 1/16 back inside its threshold.
@@ -25,7 +25,7 @@ enum Gap {
 }
 
 #[derive(Clone, Debug)]
-#[repr(C)] // Small fields first: short offsets save flash.
+#[repr(C)] // Small fields come first to reduce code size.
 pub(super) struct Rates {
     /// One bit per beat, set if it was trusted. The newest is bit 0.
     trusted: u16,
@@ -63,7 +63,8 @@ impl Rates {
         match self.gap {
             _ if is_asystole => self.gap = Gap::Reported,
             Gap::Unnoticed if has_no_beat => self.gap = Gap::Open,
-            // The signal has become unreadable, as it does when the patient faints.
+            // Report the pause if the ECG becomes unreadable before the next beat, as can happen when the patient
+            // faints.
             Gap::Open if !has_no_beat && self.is_pause_new() => {
                 (self.gap, self.held) = (Gap::Reported, self.held.or(Some((Rhythm::Pause, HELD))));
             }

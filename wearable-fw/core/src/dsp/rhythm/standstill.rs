@@ -1,12 +1,12 @@
-//! Asystole.
+//! Asystole detection.
 //!
-//! The beat detector reports missing beats only on a calm baseline, and may adapt to P waves. So a trace without any slope
-//! as steep as a QRS complex counts as well.
+//! The beat detector reports missing beats only on a calm baseline, and may mistake P waves for beats. An ECG without
+//! any slope as steep as a QRS complex therefore also counts as asystole.
 
 use super::{HZ, pulses::Pulses};
 use crate::dsp::{Reason, ecg::Ecg};
 
-/// Ticks without a QRS complex that make an asystole.
+/// Ticks without a QRS complex before asystole is reported.
 const ASYSTOLE: u32 = 7 * HZ;
 /// Slopes of an ordinary P wave (0.15 mV) and of a tall one (0.3 mV), in microvolts per tick.
 const P_WAVE: u32 = 36;
@@ -23,7 +23,7 @@ const NOISY_PART: u32 = 5;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Standstill {
-    /// Ticks since the trace was steeper than an ordinary and than a tall P wave.
+    /// Ticks since the ECG slope last exceeded that of an ordinary P wave (index 0) and a tall one (index 1).
     quiet: [u32; 2],
     /// Remaining ticks for which the pulse rules out asystole.
     refuted: u32,
@@ -74,14 +74,15 @@ impl Standstill {
         self.refuted > 0
     }
 
-    /// Whether the trace has shown nothing but P waves for `ticks`. Tall ones resemble a small QRS complex, so they count only
-    /// without a pulse.
+    /// Whether the ECG has shown at most P waves for `ticks`. Tall P waves could be small QRS complexes, so they also
+    /// require the pulse to be absent.
     pub(super) const fn is_quiet_for(&self, ticks: u32, pulses: &Pulses) -> bool {
         !self.is_refuted()
             && (self.quiet[0] >= ticks || (self.quiet[1] >= ticks && pulses.is_absent_for(ticks)))
     }
 
-    /// Whether the beat detector finds nothing, and has not merely lost complexes that became smaller or lie under noise.
+    /// Whether beats are really absent, rather than missed by the detector because they became smaller or are masked by
+    /// noise.
     pub(super) fn has_no_beat(&self, ecg: &Ecg, pulses: &Pulses) -> bool {
         !self.is_refuted()
             && (self.quiet[1] >= TRANSIT || !pulses.is_present())

@@ -1,7 +1,8 @@
 //! The last 2.5 s of the ECG, filtered to about 1.5..18 Hz. Unlike the QRS band, this keeps wide complexes.
 #![expect(clippy::indexing_slicing, reason = "positions are reduced modulo the length")]
 
-/// Covers the beat detector's delay and half a complex. A power of two saves divisions.
+/// The buffer length in ticks: the beat detector's delay plus half a complex, rounded up to a power of two to avoid
+/// divisions.
 const LENGTH: usize = 256;
 /// Time constant of each high-pass stage, in ticks.
 const BASELINE_TICKS: i32 = 16;

@@ -13,7 +13,7 @@ const CREDIT: u8 = 2;
 const PULSE_LAG: u8 = 4;
 
 #[derive(Clone, Copy, Debug, Default)]
-#[repr(align(4))] // Copying one word saves flash.
+#[repr(align(4))] // Word alignment makes the code that copies this struct smaller.
 pub(super) struct Unconfirmed {
     seconds: u8,
     /// Whether this second had a beat that was trusted or resembled the patient's own.
@@ -28,7 +28,7 @@ impl Unconfirmed {
         (self.seconds, self.is_reported) = (self.seconds.min(PULSE_LAG), false);
     }
 
-    /// Evaluates the last second.
+    /// Updates the no-beat timer at the end of each second.
     pub(super) fn step(&mut self) {
         if core::mem::take(&mut self.has_beat) {
             self.seconds = self.seconds.saturating_sub(CREDIT);

@@ -13,7 +13,7 @@ const CLOSEST: u32 = 16;
 const FARTHEST: u32 = 80;
 /// Minimum ticks from the previous beat to one detected by its shape alone.
 const RECURRENCE: u32 = 22;
-/// Mean interval at 100 /min.
+/// The longest mean beat interval that counts as VT (100 /min).
 pub(super) const SLOWEST_MS: u32 = 600;
 /// Ticks after which a VT episode counts as sustained.
 pub(super) const SUSTAINED: u32 = 10 * HZ;
@@ -26,7 +26,7 @@ const HIDDEN: u32 = 8 * HZ;
 struct Episode {
     /// The tick at which VT was last seen.
     latest: u32,
-    /// Ticks in VT, without gaps that contain a normal beat.
+    /// The VT episode's duration in ticks, excluding gaps that contain a normal beat.
     duration: u32,
     interval_ms: u32,
 }
@@ -92,7 +92,7 @@ impl Ventricular {
         }
     }
 
-    /// Evaluates the last second. A VT that goes on although the pulse has stopped counts as sustained.
+    /// Updates the VT episode once a second. VT that continues without a pulse counts as sustained.
     pub(super) fn step(&mut self, now: u32, is_pulseless: bool) {
         let limit = if self.is_interrupted { OVER } else { HIDDEN };
         self.episode.take_if(|episode| now.wrapping_sub(episode.latest) > limit);

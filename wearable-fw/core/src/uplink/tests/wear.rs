@@ -9,7 +9,8 @@ type Chip = RamFlash<4096>;
 const MIB: Layout = Layout { config: 0..0x2000, samples: 0x2000..0x10_2000, thinned: 0x10_2000..0x14_2000 };
 const ONLINE: Limits = Limits { in_flight: 4, samples_per_batch: 64, batch_bytes: 0x1_0000 };
 
-/// Builds a sample of typical size, with every quantity that the firmware measures.
+/// Builds a sample of typical encoded size. It omits the rhythm, but gives every quantity a quality score, which adds
+/// about as many bytes.
 fn whole_sample(seq: Seq) -> Sample {
     // The wearable measures skin rather than body temperature, and calls for help are rare.
     let not_measured = [KnownQuantity::BODY_TEMPERATURE, KnownQuantity::CALL_FOR_HELP];
