@@ -3,6 +3,6 @@
 //!
 //! The `wearable` and `gateway` programs offer the same commands.
 
-// Both crates' paths are released API. This crate depends on the simulator, so the code must live there and be
-// re-exported here.
+// These modules are public API of both `maker` and `wearable`. They are defined in `wearable` because this crate
+// depends on it.
 pub use wearable::{factory, firmware, maker as key};

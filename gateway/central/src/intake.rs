@@ -91,7 +91,8 @@ fn stream(settings: &Settings) -> Config {
     }
 }
 
-/// Recreates the consumer. The old one would withhold its unacknowledged messages, which would then appear to be lost.
+/// Recreates the JetStream consumer. The old one would withhold its unacknowledged messages, which would then appear to
+/// be lost.
 async fn recreate_consumer(stream: &Stream) -> anyhow::Result<PullConsumer> {
     // Ignore errors: the consumer may not exist, and the sequence check detects one that was not deleted.
     stream.delete_consumer(CONSUMER).await.ok();

@@ -1,4 +1,5 @@
-//! A region's central server: stores each record from its gateways exactly once in PostgreSQL, and shows all clinics.
+//! A region's central (multi-site) server: stores each record from its gateways exactly once in PostgreSQL, and shows
+//! the status of all clinics.
 //!
 //! Three tasks run concurrently, each with its own connections, and restart after an error. `intake` consumes the
 //! record stream, `listener` stores and answers ward snapshots, and `retention` applies erasure and retention. `status`

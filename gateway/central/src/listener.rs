@@ -26,8 +26,8 @@ const MAX_PER_CLINIC: usize = 3;
 /// shown as current.
 const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Stores snapshots. If two copies of a gateway report, the later incarnation wins while it keeps sending. Snapshots
-/// from another installation are ignored.
+/// Stores ward snapshots. If two copies of a gateway send them, the later incarnation takes precedence for as long as
+/// it keeps sending. Snapshots from another installation with the same clinic name are ignored.
 const STORE_SNAPSHOTS: &str = "
     WITH new AS (
         SELECT new.*, coalesce(clinics.gateway <> new.gateway, false) AS is_another, samples, journal, hole,

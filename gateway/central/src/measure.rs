@@ -180,6 +180,9 @@ impl fmt::Display for Figures {
         writeln!(f, "{:24}{:>12}{:>12}", "", "rows/s", "bytes/row")?;
         writeln!(f, "{:24}{:12}{:12}", "NATS and central", self.stored_per_second, self.stored_bytes)?;
         writeln!(f, "{:24}{:12}{:12}", "bare COPY, no index", self.copied_per_second, self.copied_bytes)?;
-        writeln!(f, "a sample is {wire_bytes} bytes in a batch, and {log_bytes} in PostgreSQL's log")
+        writeln!(
+            f,
+            "each sample uses {wire_bytes} bytes in a batch, and {log_bytes} in PostgreSQL's write-ahead log"
+        )
     }
 }

@@ -79,8 +79,8 @@ pub(crate) struct AcceptedBatch {
     pub(crate) had: PerStream,
     /// Whether another incarnation of the gateway may have sent the same records under different cursors.
     pub(crate) has_other_lives: bool,
-    /// The latest far-future timestamp received. Records dated up to then may be stored in the partition of their
-    /// arrival week.
+    /// The latest implausibly future timestamp that this clinic has sent. A record dated up to then may already be
+    /// stored under its arrival week, so deduplication must search other partitions.
     pub(crate) ahead: UnixMillis,
 }
 
@@ -128,8 +128,8 @@ impl ClinicProgress {
 
     /// Accepts a batch and advances the cursors, or returns `None` if earlier records are missing.
     ///
-    /// Dropping batches after a hole lets one pair of cursors describe all stored records; the gateway resends them
-    /// anyway.
+    /// Batches that follow missing records are dropped, so that the journal and sample cursors describe exactly what is
+    /// stored. The gateway resends them.
     pub(crate) fn take(&mut self, name: &Name, batch: &Batch) -> Result<Option<AcceptedBatch>, &'static str> {
         let Batch { life, parent, round, after, until, gone, .. } = *batch;
         let gateway = batch.gateway.to_string();

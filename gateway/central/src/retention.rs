@@ -17,8 +17,8 @@ const ERASE: &str = "
          done AS (UPDATE erased SET done = true WHERE (clinic, patient) = ($1, $2))
     SELECT count(*) FROM samples";
 
-/// Drops the oldest expired weekly partition. A recently active gateway's clock must agree, so that a server clock set
-/// years ahead deletes nothing.
+/// Drops the oldest expired weekly partition. It must also have expired by a recently active gateway's clock, so that a
+/// server clock set years ahead deletes nothing.
 const DROP: &str = "
     SELECT week::text, drop_week(week)
     FROM (SELECT week FROM weeks, (SELECT max(clock) AS clock FROM pictures WHERE heard > now() - interval '1 day') AS witness

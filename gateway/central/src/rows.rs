@@ -44,7 +44,7 @@ impl Placement {
         let is_old = |time: UnixMillis, clock: UnixMillis| {
             u128::from(clock.0.saturating_sub(time.0)) > keep.as_millis()
         };
-        // A device's clock may be years behind.
+        // A device's clock may be years behind, so use the later of the record's timestamp and its arrival time.
         let last = time.max(received);
         // 1 January 1970 was a Thursday, 10 957 days before PostgreSQL's epoch.
         let week =

@@ -1,4 +1,5 @@
-//! The region's status, for `central status` and the web interface. Ages use only the database's clock.
+//! The region's status, for `central status` and the web interface. All elapsed times are measured by the database's
+//! clock.
 
 use std::{fmt, time::Duration};
 

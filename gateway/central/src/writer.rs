@@ -138,7 +138,7 @@ impl Writer {
                         let (all_expired, all_gone) = (known.expired, known.gone);
                         if expired > 0 {
                             let text = format!(
-                                "{all_expired} records arrived older than keep (the retention period) and were not stored; if they are recent, the gateway's clock was wrong"
+                                "{all_expired} records were older than `keep` (the retention period) on arrival and were not stored; if they are recent, the gateway's clock was wrong"
                             );
                             books.note(clinic, "expired", text, now);
                         }

@@ -291,6 +291,6 @@ async fn with_admission_timeout(
     who: &impl std::fmt::Display,
     is_in: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<()> {
-    let late = || format!("{who} was not logged in within {} s", ADMISSION_LIMIT.as_secs());
+    let late = || format!("{who} did not log in within {} s", ADMISSION_LIMIT.as_secs());
     tokio::time::timeout(ADMISSION_LIMIT, is_in).await.with_context(late)?
 }

@@ -114,7 +114,7 @@ pub struct Narrator {
 pub struct RunStatistics {
     /// Median milliseconds from sending an alert to its receipt, for online patients.
     pub median_ms: Option<u64>,
-    /// Number of receipts behind the median latency.
+    /// Number of receipts from which the median latency was calculated.
     pub receipts: usize,
     /// Unexpected errors during the run.
     pub troubles: Vec<String>,
@@ -212,7 +212,7 @@ impl Narrator {
                     "demo",
                     json!({"event": "cable_plugged_in", "patient": patient.as_str()}),
                 );
-                self.voice.say(at, &format!("The cable of {patient} is plugged in again"));
+                self.voice.say(at, &format!("The network cable of {patient}'s computer is plugged in again"));
             }
             DemoEventKind::Counted(report) => self.count(at, report),
         }
@@ -472,7 +472,7 @@ impl Summary {
     pub fn judge(&mut self) {
         for SampleCounts { wearable, lost, twice, .. } in self.stocks.iter().filter(|s| s.lost + s.twice > 0)
         {
-            self.broken.push(format!("{wearable}: {lost} samples are lost, {twice} are stored twice"));
+            self.broken.push(format!("{wearable}: {lost} samples were lost and {twice} were stored twice"));
         }
         self.broken.append(&mut self.heard.troubles);
     }

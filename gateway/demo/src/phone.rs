@@ -60,7 +60,7 @@ pub async fn sign_in(ward: &Ward, voice: &Printer) -> anyhow::Result<()> {
     let add = Request::AddChannel { name: nurse.into(), kind, address: None, names: false };
     let code =
         desk.request::<AddedChannel>(&add).await?.code.context("the gateway returned no sign-in code")?;
-    voice.print(&format!("You are {nurse}, and {answer}. Send it: /start {code}"));
+    voice.print(&format!("You are {nurse}, and {answer}. Send the bot this message: /start {code}"));
     voice.emit(ward.age(), "demo", json!({"event": "chat_invited", "who": nurse, "code": code}));
     let signed_in = wait_for_event(&mut news, USER_TIMEOUT, |what| {
         matches!(

@@ -113,7 +113,8 @@ impl DemoScript {
         ward.admit(plans.collect()).await
     }
 
-    /// Pauses so that the user can read the output. The unit is a third of a second in a timed run, otherwise 1.5 s.
+    /// Pauses so that the user can read the output. `thirds` counts steps of 333 ms in a timed run, or of 1.5 s
+    /// otherwise.
     async fn pause(self, thirds: u64) {
         let third = if self.length.is_some() { 333 } else { 1_500 };
         tokio::time::sleep(Duration::from_millis(third * thirds)).await;
@@ -234,7 +235,7 @@ async fn wait_for_vitals(ward: &Ward) -> anyhow::Result<()> {
         let stored = state.wait_for(|state| state.acknowledged.0 >= 2);
         tokio::time::timeout(STEP_TIMEOUT, stored)
             .await
-            .with_context(|| format!("no vitals of {} were acknowledged", wearable.name))?
+            .with_context(|| format!("the gateway acknowledged no vitals from {}", wearable.name))?
             .with_context(|| format!("{} stopped", wearable.name))?;
     }
     Ok(())

@@ -43,7 +43,7 @@ pub(crate) struct SessionStart {
     pub(crate) notice: Option<Refusal>,
 }
 
-/// Executes one handshake step. `offer` is the pairing offer whose code the client is proving.
+/// Executes one handshake step. `offer` is the pairing offer whose code the client is authenticating with.
 pub(crate) async fn step(
     work: Work,
     context: Arc<Context>,
@@ -78,8 +78,8 @@ pub(crate) async fn step(
                 let pinned = match enrolled.map(|enrolled| enrolled.pinned()) {
                     Some(pinned) => Some(pinned.map_err(|_| Fault::LocalStorage)?),
                     None => {
-                        // Parse an Ed25519 key, as for an enrolled client of either kind, so that an unknown client
-                        // takes the same time.
+                        // Parse a dummy Ed25519 key, so that response time does not reveal whether the client is
+                        // enrolled.
                         VerifyingKey::from_bytes(&keys.identity().alerts.verifying_key().to_bytes())
                             .map_err(|_| Fault::DeniedKey)?;
                         None

@@ -68,8 +68,8 @@ pub fn channel<S: AsyncRead + AsyncWrite>(stream: &TlsStream<S>) -> Result<(Chan
     Ok((Channel::Tls { exporter }, HandshakeInfo { post_quantum, certificate, name }))
 }
 
-/// Selects and verifies certificates through the ward, so that each handshake uses its current clock, keys and
-/// revocation list.
+/// Selects the server certificate and verifies client certificates (mutual TLS) through the ward, so that each
+/// handshake uses its current clock, keys and revocation list.
 #[derive(Debug)]
 struct WardVerifier {
     ward: Arc<Ward>,

@@ -34,7 +34,10 @@ impl CentralSettings {
 
     /// Returns the setting, if any, that the `production` profile rejects.
     pub fn unfit(&self) -> Option<UnsafeSetting> {
-        self.allow_plain.then_some(("allow_plain", "NATS without TLS; write tls://, and delete this line"))
+        self.allow_plain.then_some((
+            "allow_plain",
+            "the NATS connection may be unencrypted; use a tls:// URL, and delete this line",
+        ))
     }
 
     pub fn refusal(why: &str) -> ExitError {

@@ -104,8 +104,8 @@ pub async fn add(
     Ok(ward.replica_view())
 }
 
-/// Removes the replica and returns whether it was notified. Without a replica, stops listening for the superseded
-/// primary instead.
+/// Removes the replica and returns whether it was notified. If there is none but this gateway has taken over from
+/// another, stops listening for that superseded primary.
 ///
 /// # Errors
 /// If there is no replica, or the change cannot be stored.
@@ -130,8 +130,8 @@ pub async fn remove(ward: &Ward, primary: &Primary, by: &Actor) -> Result<bool, 
     Ok(true)
 }
 
-/// Replaces the stored replica and returns the previous one. Replication stops first, because the old replica reads its
-/// own secret from the row being changed.
+/// Replaces the stored replica pairing and returns the previous one. Replication stops first; otherwise the change
+/// would be replicated and overwrite the old replica's shared secret.
 async fn replace(
     ward: &Ward,
     primary: &Primary,

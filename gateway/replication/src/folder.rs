@@ -24,8 +24,8 @@ const MAX_FILE_BYTES: usize = 4_096;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplicaRecord {
     pub(crate) listen: SocketAddr,
-    /// Time up to which the replica is complete, by the primary's clock. It is saved periodically after commits, so it
-    /// never overstates.
+    /// Time up to which the replica has all data, by the primary's clock. It is saved periodically after commits, so
+    /// the true time may be later but never earlier.
     pub(crate) whole_until: Option<UnixMillis>,
     /// Whether the primary's commits were waiting for this replica at `whole_until`.
     pub(crate) was_waited_for: bool,

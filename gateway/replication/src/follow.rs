@@ -45,7 +45,8 @@ pub(crate) fn serve(follower: &Follower, socket: TcpStream) {
     }
     drop(holding);
     let ended = match ended {
-        // Ask the primary to wait. Otherwise it would continue alone while a slow disk delays the failover.
+        // A failover is in progress, so ask the primary to hold its writes. Otherwise it would time out and continue
+        // without the replica if a slow disk delays the failover.
         Err(LinkEnd::HoldOn) if wire.send(&FromReplica::HoldOn, &[]).is_ok() => {
             follower.settled().ensure_open().and_then(|()| Err(LinkEnd::failure("the failover failed")))
         }
@@ -89,7 +90,7 @@ impl Link<'_> {
             WriteState { turn, replica: Some(replica), .. } if *turn == self.turn => step(replica),
             _ => Err(LinkEnd::failure("a newer connection has replaced this one")),
         };
-        // The primary was waiting for this step, so its duration does not count as silence.
+        // Restart the timeout for the primary, which may have been silent only because it was waiting for this step.
         self.follower.link_state().heard = self.follower.clock.now().mono;
         done
     }
@@ -145,7 +146,8 @@ impl Link<'_> {
                     wire.send(&FromReplica::Done, &[])?;
                     if commit.sweeps {
                         let swept = self.with(|replica| Ok(replica.sweep()));
-                        // Ignore a failover here: it is reported in the response to the next message.
+                        // Log only a failure to delete files. If a failover prevented the attempt, the response to the
+                        // primary's next message reports that.
                         if let Ok(Err(error)) = swept {
                             tracing::warn!(%error, "cannot delete obsolete sample files");
                         }

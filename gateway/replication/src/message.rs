@@ -56,11 +56,11 @@ pub(crate) enum FromReplica {
     /// The payload is the next batch of the replica's page hashes.
     Hashes,
     Done,
-    /// May replace any response: a failover is in progress. `Lives` or `Cannot` follows.
+    /// A failover is in progress; `Lives` or `Cannot` follows. May be sent instead of any other response.
     HoldOn,
-    /// May replace any response: the peer is itself a primary, whose incarnation began at this time.
+    /// The sender is itself a primary, whose incarnation began at this time. May be sent instead of any other response.
     Lives(UnixMillis),
-    /// May replace any response: the reason the replica cannot continue.
+    /// The reason the replica cannot continue. May be sent instead of any other response.
     Cannot(String),
 }
 

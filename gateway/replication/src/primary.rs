@@ -53,7 +53,7 @@ pub struct Primary {
 }
 
 impl Primary {
-    /// Connects to this replica from now on, and resets the status.
+    /// Sets or clears the replica to connect to, and resets the replication status.
     pub(crate) fn set_replica(&self, ward: &Ward, second: Option<Arc<Partner>>) {
         let address = second.as_ref().map(|second| second.address.clone());
         *ward.replica_status() = ReplicaStatus { address, ..ReplicaStatus::default() };
@@ -152,8 +152,8 @@ async fn maintain_connection(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc
                 if wanted.has_changed().unwrap_or(true) {
                     break;
                 }
-                // A healthy connection may have dropped because this machine was suspended. Pending commits keep
-                // waiting through one reconnect.
+                // If an in-sync connection drops, reconnect once before releasing the commits that wait for the
+                // replica: it may have taken over while this machine was suspended.
                 let has_worked =
                     mirror.sync_state() == SyncState::Together && ward.replica_status().whole_until != before;
                 if has_worked && matches!(ended, LinkEnd::Trouble(_)) {

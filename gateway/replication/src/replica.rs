@@ -1,5 +1,5 @@
-//! The replica process. It maintains a copy of the data directory and handles a few control operations, but serves no
-//! clients. It runs until it is stopped or promoted by a manual failover.
+//! The replica (standby server) process. It maintains a copy of the data directory and handles a few control
+//! operations, but serves no clients. It runs until it is stopped or promoted by a manual failover.
 
 use std::{
     path::{Path, PathBuf},
@@ -177,7 +177,9 @@ impl ReplicaServer {
             follows.listen = listener.local_addr().map_err(failed)?;
             let mut control = ControlSocket::bind(folder)?;
             if let Err(error) = control.announce("gateway", config.id.as_str()) {
-                tracing::warn!("commands can find this replica only by its data directory: {error}");
+                tracing::warn!(
+                    "cannot register the control socket, so commands need --data-dir to find this replica: {error}"
+                );
             }
             let seen = LinkState { follows, is_connected: false, heard: Monotonic(0), secret, code: None };
             let follower = Arc::new(Follower {
@@ -270,8 +272,8 @@ impl Follower {
         shown
     }
 
-    /// Returns the code or secret that a peer must prove, and the attempts remaining. Each request for the code uses
-    /// one attempt.
+    /// Returns the pairing code or shared secret that authenticates a peer, and the attempts remaining. Each request
+    /// for the code uses one attempt.
     pub(crate) fn credential(&self, by_code: bool) -> Option<(SharedCredential, u8)> {
         let mut seen = self.link_state();
         if !by_code {
@@ -285,7 +287,8 @@ impl Follower {
     pub(crate) fn view(&self) -> ReplicaView {
         let is_at_work = self.holding.try_lock().is_err();
         let seen = self.link_state();
-        // Silence also counts from process start, because a running primary reconnects within the timeout.
+        // Before the first message, the timeout runs from process start: a running primary would reconnect within that
+        // time.
         let is_silent = !is_at_work && self.clock.now().mono.since(seen.heard) >= PRIMARY_SILENCE;
         let state = match &seen.follows {
             _ if seen.secret.is_none() => ReplicaState::Waiting,

@@ -1,4 +1,5 @@
-//! After a failover, the new primary notifies the old one, which then stops serving wearables.
+//! Split-brain protection (fencing): after a failover, the new primary notifies the old one, which then stops serving
+//! wearables.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,8 +14,8 @@ use crate::{
     wire::{Authenticated, Wire},
 };
 
-/// Responds to the superseded primary with this gateway's incarnation, and yields if the peer has a later one. Never
-/// returns.
+/// Listens for the superseded primary and sends it this gateway's incarnation. If the peer's incarnation is later, this
+/// gateway steps down instead. Never returns.
 pub(crate) async fn refuse_former(ward: &Arc<Ward>, primary: &Primary, former: Option<Partner>) {
     if let Some(Partner { address, secret }) = former {
         let (answering, runtime) = (Arc::clone(ward), Handle::current());

@@ -1,4 +1,4 @@
-//! The printable shift handover report.
+//! The printable shift handover (handoff) report.
 
 mod text;
 
@@ -270,7 +270,7 @@ fn accepted_by(episode: &EpisodeView, translator: Translator) -> Option<String> 
     let (first, later) = names.split_first()?;
     let first = format!("{first}, {}", translator.fill("taken_after", "{time}", Readable(after)));
     let later = later.iter().map(|name| translator.fill("taken_then", "{name}", name));
-    // An accepted alarm without an owner has sounded again since it was accepted.
+    // If the alarm was accepted but now has no owner, it has sounded again, so list it as accepted by nobody since.
     let open = episode
         .alarm
         .owner

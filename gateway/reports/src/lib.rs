@@ -1,4 +1,5 @@
-//! Patient records, FHIR resources, proofs and printed pages.
+//! Exports and reports: patient records, HL7 FHIR resources, proofs of alert delivery, journal verification and
+//! printable pages.
 
 pub mod audit;
 pub mod chart;

@@ -33,7 +33,8 @@ struct Merged<'a> {
     query: &'a Query,
     since: UnixMillis,
     below: ResourceKey,
-    /// Results are complete down to this position. Below it, some source has unread rows.
+    /// The oldest position down to which the merged results are complete. At least one source has older rows that were
+    /// not read.
     known: Option<ResourceKey>,
     all: Vec<(ResourceKey, Value)>,
 }
@@ -51,7 +52,7 @@ impl<'a> Merged<'a> {
         Self { query, since: UnixMillis(since.min(MAX_TIME_MS)), below, known: None, all: Vec::new() }
     }
 
-    /// Returns the time and number of the newest row of `source` that can be below the paging cursor.
+    /// Converts the paging cursor into an inclusive upper bound (time and row number) for querying `source`.
     fn up_to(&self, source: char) -> (UnixMillis, u64) {
         let ResourceKey { time, number, .. } = self.below;
         match source.cmp(&self.below.source) {
@@ -92,7 +93,8 @@ impl<'a> Merged<'a> {
     }
 }
 
-/// Rows needed for a page if each yields a resource, plus the previous page's last row and one to detect a next page.
+/// Returns how many rows to read for a page: one per resource, plus the previous page's last row, plus one to detect
+/// whether another page follows.
 fn rows_needed(query: &Query) -> u32 {
     u32::try_from(query.count + 2).unwrap_or(ROWS)
 }

@@ -63,7 +63,7 @@ impl ReadTx<'_> {
         Ok(self.first("SELECT * FROM alarms WHERE alarm = ?1", [integer(number)], episode)?.flatten())
     }
 
-    /// A number that grows with every write of an alarm.
+    /// Returns the alarm table's version counter, which increases whenever an alarm is written.
     ///
     /// # Errors
     /// If the store fails.

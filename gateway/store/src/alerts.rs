@@ -79,7 +79,7 @@ impl ReadTx<'_> {
         self.verified_alerts(sql, params![Text(self.doctor), limit])
     }
 
-    /// All alerts that have not expired, and those that they cancel, the newest first.
+    /// Returns all unexpired alerts, plus any earlier alerts that they cancel, newest first.
     ///
     /// # Errors
     /// If the store fails.
@@ -113,8 +113,8 @@ impl ReadTx<'_> {
             let first = self
                 .first(sql, params![Text(self.doctor), Text(patient)], |row| optional_time(row, "first"))?;
             let first = first.flatten();
-            // Skip cancellations from before the patient's first pairing, since they never saw the original. A pairing
-            // time in the future only means that the clock was set back.
+            // Skip cancellations sent before the patient's first pairing, because the patient never saw the cancelled
+            // alert. If the pairing time is in the future, the clock was set back, so skip nothing.
             let had_computer = |alert: &Alert| first <= Some(alert.created()) || first > Some(now);
             due.retain(|alert| alert.cancels().is_none() || had_computer(alert));
         }

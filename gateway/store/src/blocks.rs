@@ -35,8 +35,8 @@ const NONCE: usize = 12;
 /// The zstd level. Samples are highly repetitive, so higher levels gain little.
 const LEVEL: i32 = 3;
 pub(crate) const HOUR: u64 = 3_600_000;
-/// Cost limit per sample file: the bytes buffered in memory, plus `ROW` for the time needed to write each row of
-/// `hours`. Only a malicious device reaches it with fewer than 100 000 samples.
+/// Limits the memory and time needed to write one sample file. The cost is the buffered bytes plus `ROW` for each row
+/// of the `hours` table. Only a malicious device reaches it with fewer than 100 000 samples.
 const MAX_FILE_COST: usize = 64 << 20;
 const ROW: usize = 16 << 10;
 

@@ -1,4 +1,4 @@
-//! Stores staff members' notification channels, rotas and quiet hours. These tables stay small.
+//! Stores staff members' notification channels, rotas (on-call schedules) and quiet hours. These tables stay small.
 
 use gateway_model::{
     hours::Hours,

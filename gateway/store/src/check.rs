@@ -95,7 +95,7 @@ impl Check {
             // An inconsistent copy can pass SQLite's structural check and still lack sample rows.
             let lost = ReadTx::new(db, doctor).in_snapshot(|view| view.has_lost_piece());
             if lost? {
-                tracing::error!("samples are missing in the database");
+                tracing::error!("samples are missing from the database");
                 set_integrity(integrity, Integrity::Damaged("recent".into()));
             }
             Ok(())

@@ -22,8 +22,8 @@ use crate::{
     keys::Pins,
 };
 
-/// How long a newly paired patient client blocks competing pairings. It should log in at once, so after this time its
-/// grant is presumed lost.
+/// How long a newly paired patient client blocks competing pairings. It should log in at once, so after this time it is
+/// assumed to have missed the pairing response.
 const FIRST_LOGIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The state of a client's pairing.
@@ -228,8 +228,8 @@ impl WriteTx<'_> {
             params![Text(self.doctor), Text(client.id.kind()), offer_row, Text(&client.id)],
             |row| Ok((client_id(row)?, time(row, "paired_at")?)),
         )?;
-        // A retrying wearable is recognised by its id. A patient's computers share one id, so a timeout is used for
-        // them.
+        // Distinguish a retry from a competing client. Wearables have unique ids, but a patient's computers share one,
+        // so any recent pending pairing of a computer counts as competing.
         let is_rival = |(id, since): &(ClientId, UnixMillis)| match id {
             ClientId::Patient(_) => since.abs_diff(now) < FIRST_LOGIN_TIMEOUT,
             ClientId::Wearable(_) => *id != client.id,

@@ -46,15 +46,15 @@ struct RowBatch {
     value: Value,
 }
 
-/// The backup's position in one table.
+/// How far one table has been backed up.
 struct TablePosition {
     since: i64,
     /// The backup's row groups that may have changed.
     groups: BTreeSet<Group>,
 }
 
-/// A row group's key as JSON, preceded by its length so that numbers sort numerically. Order matters, because a
-/// replacement has a higher number than the group it replaces.
+/// The JSON key of a group of rows, preceded by its length so that numbers sort numerically. A group is then processed
+/// before its replacement, which has a higher number.
 type Group = (usize, String);
 
 /// The stored backup settings and status.
@@ -338,7 +338,7 @@ impl BackupDatabase {
         Ok(self.gateway.query_row(here, [last], |row| row.get::<_, i64>(0))? != count)
     }
 
-    /// Returns the backup's position in a table, capped at `at_most`.
+    /// Returns how far a table has been backed up, as a key or version no higher than `at_most`.
     fn place(&self, table: &Table, at_most: i64) -> Result<TablePosition> {
         let since = since(&self.db, table)?.min(at_most);
         let groups = match &table.changes {
@@ -432,7 +432,7 @@ impl BackupDatabase {
 /// The changes read from one snapshot of the gateway's database.
 struct ChangeSet {
     parts: Vec<(RowBatch, Vec<Vec<Value>>)>,
-    /// For each table that is pruned from the front: its name, key column and lowest remaining key.
+    /// For each table whose oldest rows get deleted: its name, key column and lowest remaining key.
     firsts: Vec<(&'static str, &'static str, i64)>,
     lacks_until: Option<UnixMillis>,
 }

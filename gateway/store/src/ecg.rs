@@ -11,7 +11,7 @@ use crate::{
     wearers::{was_lost, was_unworn, worn_by},
 };
 
-/// No more ECG is added to an alarm with this many samples: about six strips and their continuations.
+/// Limit on the ECG samples stored per alarm: about six strips and their continuations.
 const MAX_SAMPLES: usize = 30_000;
 /// Time tolerance for matching an ECG strip to an alarm.
 const MATCH_TOLERANCE: Duration = Duration::from_secs(10);
@@ -39,8 +39,8 @@ impl WriteTx<'_> {
         }
     }
 
-    /// Attaches an ECG strip to the alarms of the patient who wore the device when it ended, omitting any part from
-    /// before they did.
+    /// Attaches an ECG strip to the matching alarms of the patient who wore the device at the end of the strip. Any
+    /// part recorded before that patient received the device is omitted.
     fn add_strip(&self, device: DeviceId, strip: &[Waveform], now: UnixMillis) -> Result<()> {
         let wearers = self.wearers(device)?;
         let wearer = |taken: Option<UnixMillis>| {
@@ -69,8 +69,8 @@ impl WriteTx<'_> {
                 && alarm.device == Some(device)
                 && now.since(until) < BACKLOG;
             if [began, alarm.raised()].into_iter().any(|time| overlaps(time, time)) {
-                // Double the limit for an alarm's onset or escalation, because other episodes may have used up the
-                // normal one.
+                // Double the sample limit for a strip that covers the alarm's onset or escalation, because other
+                // strips may have used up the normal limit.
                 self.extend_ecg(alarm.number, &own, 2 * MAX_SAMPLES)?;
             } else if alarm.condition.is_cardiac()
                 && alarm.is_called()

@@ -1,5 +1,5 @@
-//! Erases a patient by deleting their sample key and rows in one transaction. The backup applies the same erasure, and
-//! `wipe` removes residual data from the database files.
+//! Erases a patient (right to erasure) by deleting their sample key (crypto-shredding) and rows in one transaction. The
+//! backup applies the same erasure, and `wipe` removes residual data from the database files.
 
 use gateway_model::view::Amounts;
 use protocol::{

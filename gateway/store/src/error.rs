@@ -78,7 +78,7 @@ pub enum StoreError {
     #[error("{0} was erased: the record no longer exists, and the id cannot be reused")]
     Erased(PatientId),
     /// The patient already has a paired computer, and the pairing offer does not allow replacing it.
-    #[error("the patient is paired already; to replace the computer, use --replace")]
+    #[error("the patient is already paired; to replace the computer, use --replace")]
     AlreadyPaired {
         /// When the existing computer was paired.
         since: UnixMillis,
@@ -97,7 +97,7 @@ pub enum StoreError {
 
     /// A different firmware image with this version is already published for this hardware.
     #[error(
-        "an image of this version is published for this hardware; withdraw it first, or give the new one a higher version"
+        "a different image of this version is already published for this hardware; withdraw it first, or give the new one a higher version"
     )]
     SameVersion,
 

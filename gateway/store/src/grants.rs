@@ -1,4 +1,4 @@
-//! Stores which staff members and API tokens have access to which patients.
+//! Stores care teams and emergency (break-glass) access: which staff members and API tokens may access which patients.
 
 use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::params;

@@ -406,8 +406,8 @@ impl ReadTx<'_> {
     }
 }
 
-/// Collects the newest samples in a time range. Once it is full, older batches are not decoded, because an hour from a
-/// legacy device would fill 140 pages.
+/// Collects one page of the newest samples in a time range. Once the page is full, older batches are skipped without
+/// decoding: an hour of a legacy device's samples is 140 pages' worth.
 struct Page<'a> {
     patient: &'a PatientId,
     since: UnixMillis,

@@ -1,5 +1,5 @@
-//! Tracks the gateway's incarnation and whether a later one has superseded it. Each restore or failover starts an
-//! incarnation, which invalidates state that two copies must not share.
+//! Tracks the gateway's incarnation (epoch) and whether a later one has superseded it. Each restore or failover starts
+//! a new incarnation, which invalidates session tokens and pairing codes.
 
 use protocol::time::UnixMillis;
 use rusqlite::params;

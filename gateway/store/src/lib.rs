@@ -233,7 +233,8 @@ impl Store {
         })
     }
 
-    /// Returns a handle whose jobs take no simulated time, regardless of machine load.
+    /// Returns a handle that pauses the simulation's clock during each job, so that machine load cannot affect
+    /// simulated timing.
     #[must_use]
     pub fn in_no_time(self, still: fn() -> TimePause) -> Self {
         Self { still: Some(still), ..self }
@@ -306,7 +307,8 @@ impl Store {
         T: Send + 'static,
     {
         let _still = self.still.map(|still| still());
-        // A gateway that knows it is superseded may still write its own journal.
+        // A gateway that already knows it is superseded rejects only sample writes, so that it can still write its
+        // journal.
         let may_be_refused = sort == WriteMode::Samples || self.mirror.sync_state() != SyncState::Refused;
         let (sender, answer) = oneshot::channel();
         let job = Box::new(move |ledger: Result<&WriteTx<'_>>| {

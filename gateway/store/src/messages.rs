@@ -247,7 +247,8 @@ impl WriteTx<'_> {
         self.execute(sql, params![Text(patient), integer(number), integer(seen)])
     }
 
-    /// Stores a patient client's delivery and read positions. Returns whether each of the two changed anything.
+    /// Marks messages as delivered to and read on a patient client. Returns whether any were newly marked as delivered,
+    /// and whether any were newly marked as read.
     ///
     /// # Errors
     /// If the store fails.

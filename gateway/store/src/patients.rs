@@ -224,7 +224,7 @@ fn person(row: &Row<'_>) -> rusqlite::Result<Person> {
         admitted: time(row, "admitted")?,
         standby: optional_time(row, "standby")?,
         discharged: optional_time(row, "discharged")?,
-        // Treat an unreadable order for a lower oxygen target as absent.
+        // If the clinical order for a lower oxygen saturation target cannot be parsed, ignore it.
         low_oxygen: lenient_json(row, "low_oxygen")?,
     })
 }

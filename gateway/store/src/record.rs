@@ -49,8 +49,8 @@ pub type SentAlert = (Alert, Option<UnixMillis>, Option<UnixMillis>);
 pub struct SampleScan {
     patient: PatientId,
     span: Span,
-    /// The scan's current cursor. `last` is its end, and `needless` covers files that have no samples in the time
-    /// range.
+    /// The scan's current sample cursor. It ends at `last` and skips the cursors in `needless`, whose files have no
+    /// samples in the time range.
     after: u64,
     last: u64,
     needless: Range<u64>,

@@ -1,5 +1,6 @@
-//! Sample retention. By default, all samples are retained for a year, then one per minute and device, and none after
-//! eight years. The journal, alerts and receipts never expire. Patients under a retention hold are exempt.
+//! Sample retention. By default, samples are kept at full resolution for a year, then downsampled to one per minute and
+//! device, and deleted after eight years. The journal, alerts and receipts never expire. Patients under a retention
+//! hold (legal hold) are exempt.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -38,8 +39,8 @@ impl Default for RetentionPolicy {
     }
 }
 
-/// A sample file's age is taken from the latest timestamp among this many files from it onwards (about three weeks).
-/// This protects files dated 1970 before the clock was set.
+/// Number of consecutive sample files (about three weeks' worth) whose latest timestamp determines the age of the
+/// first. This stops a file dated 1970 by an unset clock from being pruned at once.
 const AGE_WINDOW_FILES: u32 = 500;
 
 /// The prepared replacement for a sample file that is due for pruning.

@@ -115,7 +115,8 @@ impl ReadTx<'_> {
         if rows.len() == ROWS_PER_FILE as usize
             && let Some((cut, ..)) = rows.last().cloned()
         {
-            // Leave a batch split by the row limit for the next file, unless it fills a whole file.
+            // If the row limit split a batch, defer that batch to the next file, unless it is the only one in this
+            // file.
             let rest = rows.iter().rposition(|(batch, ..)| batch.row != cut.row);
             rows.truncate(rest.map_or(rows.len(), |rest| rest + 1));
         }

@@ -56,7 +56,7 @@ pub struct ApiToken {
     pub made: UnixMillis,
     /// The user who created the token.
     pub made_by: String,
-    /// The first moment at which the token is no longer valid.
+    /// When the API token expires. It is invalid from this moment on.
     pub expires: UnixMillis,
 }
 

@@ -46,7 +46,7 @@ impl<'a> ReadTx<'a> {
         result
     }
 
-    /// The first row of a query.
+    /// Runs a query and decodes its first row, if any.
     pub(crate) fn first<T>(
         &self,
         sql: &str,
@@ -66,7 +66,7 @@ impl<'a> ReadTx<'a> {
         Ok(self.value(sql, params)?.map(i64::unsigned_abs))
     }
 
-    /// All rows of a query.
+    /// Runs a query and decodes all its rows.
     pub(crate) fn all<T>(
         &self,
         sql: &str,
@@ -98,7 +98,7 @@ impl<'a> ReadTx<'a> {
         self.db.path().unwrap_or_default().as_ref()
     }
 
-    /// Whether a query has a row.
+    /// Whether a query returns at least one row.
     ///
     /// # Errors
     /// If the store fails.

@@ -340,7 +340,8 @@ impl WriteTx<'_> {
             let wearer = match worn_by(&wearers, taken, received).filter(|_| !is_unworn) {
                 _ if is_stored => before.map(|before| before.patient),
                 _ if is_lost => None,
-                // Sequence numbers only increase, so a sample that follows one of the current wearer's is also theirs.
+                // Attribute an undated sample to the current wearer if the preceding sample was theirs, because
+                // sequence numbers only increase.
                 None => before.map(|before| before.patient).filter(|owner| *owner == appended.patient),
                 known => known.cloned(),
             };

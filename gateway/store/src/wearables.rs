@@ -1,4 +1,5 @@
-//! Stores wearables' settings and published firmware. Images are verified elsewhere.
+//! Stores wearables' settings and the firmware images published for over-the-air (OTA) updates. Images are verified
+//! elsewhere.
 
 use gateway_model::view::wearables::PublishedImage;
 use protocol::{

@@ -79,7 +79,7 @@ impl Wearers {
         present.and_then(<[_]>::first).map(|worn| worn.since)
     }
 
-    /// Records that a sample is the present wearer's.
+    /// Records that the sample with this sequence number belongs to the current wearer.
     pub fn confirm(&mut self, seq: Seq) {
         self.present_from = Some(self.present_from.map_or(seq, |known| known.min(seq)));
     }

@@ -1,5 +1,5 @@
-//! The threads that own the database connections. The writer groups queued jobs into one transaction and returns no
-//! result before the commit, which guarantees durability.
+//! The threads that own the database connections. The writer groups queued jobs into one transaction (group commit) and
+//! returns no result before the commit, which guarantees durability.
 
 use std::{
     any::TypeId,
@@ -26,8 +26,8 @@ use crate::{
 
 /// Maximum jobs per transaction. It matches what a fast disk syncs at once, and bounds the first job's latency.
 pub(crate) const MAX_GROUP: usize = 256;
-/// Time limit for adding sample jobs to a transaction. One device uploading an hour's backlog sends as much as hundreds
-/// do in a second.
+/// Time limit for adding sample jobs to a transaction. A job count alone is not enough, because one device's backlog
+/// can be as large as the live data of hundreds.
 const MAX_GROUP_TIME: Duration = Duration::from_millis(50);
 
 /// A job for the writer thread.
@@ -150,8 +150,8 @@ pub(crate) fn write(
     Ok(StoreThreads(Some(thread)))
 }
 
-/// Collects jobs in deadline order until one is due or a group is full. `rest` sleeps, and is woken early when that
-/// occurs. Returns false once the queue is closed and empty.
+/// Collects write jobs in deadline order until the earliest deadline arrives or there are enough for a transaction.
+/// `rest` is an interruptible sleep. Returns false once the queue is closed and empty.
 fn gather(
     queue: &mut Receiver<Option<Write>>,
     waiting: &mut VecDeque<Write>,

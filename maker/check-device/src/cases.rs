@@ -1,5 +1,5 @@
-//! The device test cases: one correct gateway and sixteen faulty ones. Each states the gateway's behaviour and the
-//! required response, and checks the device's network traffic.
+//! The device conformance tests: one correct gateway and sixteen faulty ones. Each states the gateway's behaviour and
+//! the required response, and checks the device's network traffic.
 
 use std::time::Duration;
 

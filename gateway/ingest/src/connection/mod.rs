@@ -1,5 +1,6 @@
-//! Drives one connection: feeds bytes and timeouts to the protocol endpoint, passes its work to the ward, and writes
-//! the ward's queue to the socket. `requests` handles incoming messages and `responses` outgoing ones.
+//! Drives one client connection: feeds bytes and timeouts to the protocol endpoint, passes client requests to the ward,
+//! and writes the ward's queued messages to the socket, with backpressure. `requests` handles incoming messages and
+//! `responses` outgoing ones.
 
 mod requests;
 mod responses;
@@ -130,7 +131,7 @@ struct Connection {
     task: Option<Task>,
     /// Whether the running task is a login step.
     logs_in: bool,
-    /// The pairing offer whose code the client is proving.
+    /// The pairing offer whose code the client is authenticating with.
     offer: Option<Offer>,
     /// The client's claimed, unverified identity, used when recording a refusal.
     claimed: Option<ClientId>,

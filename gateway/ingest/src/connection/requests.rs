@@ -47,7 +47,8 @@ impl Connection {
         }
     }
 
-    /// Handles the part of an event that needs no disk. Returns whether nothing is left to queue.
+    /// Handles the part of a client message that needs no disk access. Returns true if the message is then fully
+    /// handled and need not be queued.
     fn handle_immediately(&self, event: &Event) -> bool {
         use ClientId::{Patient, Wearable};
         let is_transient = matches!(

@@ -35,8 +35,7 @@ impl Connection {
                 self.instruct(&instruction)
             }
             Outbound::Names(names) => self.endpoint.say(&FromGateway::Names(&names), now),
-            // Other traffic suppresses regular heartbeats, so send one: the client needs the gateway's time with its
-            // vitals.
+            // Send a heartbeat first, because the client needs the gateway's current time along with its vitals.
             Outbound::OwnVitals(vitals) => self
                 .endpoint
                 .say(&FromGateway::Heartbeat(now.wall), now)

@@ -34,7 +34,8 @@ use super::{
 const READ_INTERVAL: Duration = Duration::from_millis(200);
 /// How long records are collected before they are stored; each batch costs one database row.
 const BATCH_MS: u64 = 1_000;
-/// Maximum bytes read per interval: 100 times a device's normal rate. The limit drops to 4 times while storage lags.
+/// Maximum bytes read per interval: 100 times a device's normal data rate. While storage lags, `THROTTLED_READ_BYTES`
+/// applies instead.
 const MAX_READ_BYTES: usize = 100 << 10;
 const THROTTLED_READ_BYTES: usize = 4 << 10;
 /// After this long without a valid record, a new connection replaces the current one: the device has probably
@@ -44,8 +45,8 @@ const REPLACE_AFTER: Duration = Duration::from_secs(2);
 const MAX_OVERLAP: Duration = Duration::from_secs(5);
 /// A connection is closed after this long without a valid record.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
-/// Connection rate limit per device. Every connection is journalled permanently, and one captured block is enough to
-/// open one.
+/// Connection rate limit per device. An attacker can connect by replaying one captured block, and every connection adds
+/// a permanent journal row.
 const CONNECTIONS: Quota = Quota::per_minute(NonZeroU32::new(6).expect("6 is not zero"))
     .allow_burst(NonZeroU32::new(300).expect("300 is not zero"));
 

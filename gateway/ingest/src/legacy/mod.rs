@@ -139,7 +139,7 @@ async fn identify(
     ward: Arc<Ward>,
 ) -> Option<(DeviceId, WearableName, Identified)> {
     let mut first = [0; DIGITS];
-    // A port check that sends no block is not recorded as a refusal.
+    // Do not record a refusal for a peer that sends no complete block, such as a port scanner.
     timeout(FIRST_BLOCK_TIMEOUT, stream.read_exact(&mut first)).await.ok()?.ok()?;
     let plain = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
     let ends = (plain(source), plain(stream.local_addr().ok()?));

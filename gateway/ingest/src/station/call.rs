@@ -44,8 +44,8 @@ impl Station {
             Err(error) => error,
         };
         let has_failed = job.read(|job| job.machine.state().is_under_way());
-        // Withdraw the grant unless the device was already instructed to apply it: it may still log in after a power
-        // cut.
+        // Withdraw the pending pairing, unless the device was already told to apply its new configuration: it may then
+        // still log in after a power cut.
         if job.read(|job| job.machine.state() != State::Validating)
             && let Err(error) = self.withdraw(job).await
         {
@@ -65,8 +65,8 @@ impl Station {
                 (ProvisionError::Failed(Failure::CodeExpired | Failure::CodeInvalid), target) => {
                     *target = None;
                 }
-                // The device will show a new QR code by the time of a retry, so the scan is stale. Its key stays
-                // pinned.
+                // By the time of a retry the device will show a new QR code, so mark the scan as stale. The device
+                // must still have the scanned key.
                 (_, Some(target)) => target.shown.is_fresh = false,
                 (_, None) => {}
             }
@@ -117,8 +117,8 @@ impl Station {
             let is_over =
                 target.shown.claims.as_ref().is_some_and(|claims| claims.expires <= self.ward.now().wall);
             match failure {
-                // A device stops listening when its code expires. The connection was still attempted because its clock
-                // may be wrong.
+                // Report an unreachable device as an expired code, because a device stops listening at expiry.
+                // Connecting was still worth trying: its clock may be wrong.
                 Failure::Network if is_last && is_over => return Err(Failure::CodeExpired.into()),
                 Failure::Network | Failure::Configuration | Failure::Certificate if !is_last => {}
                 // Two devices' codes can share a prefix, so look for another device.

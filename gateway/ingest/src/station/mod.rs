@@ -1,5 +1,5 @@
-//! The gateway's provisioning station. Each technician has one `job` at a time, which `call` executes. Jobs are held in
-//! memory; only the ward's pending pairing survives a power cut.
+//! The gateway's provisioning station, for device onboarding. Each technician has one `job` at a time, which `call`
+//! executes. Jobs are held in memory; only the ward's pending pairing survives a power cut.
 
 mod call;
 mod job;
@@ -68,8 +68,8 @@ pub struct Station {
 struct StationState {
     /// The current job of each technician.
     jobs: BTreeMap<String, SharedJob>,
-    /// Technicians whose job for a named patient expired. Their next device must not be assigned to a new bed by
-    /// default.
+    /// Technicians whose job for a specific patient has expired. The next device they scan may be meant for that
+    /// patient, so it must not default to a new bed.
     lapsed: BTreeSet<String>,
     /// Pairing codes in use or already used, with the time of first use.
     used: Vec<(PairingCode, Monotonic)>,
@@ -146,7 +146,8 @@ impl Station {
             || desk.jobs.get(&person).is_some_and(|job| job.read(Job::has_waiting_patient));
         let (plan, is_single) = match before {
             Some((state, _)) if state.is_under_way() => return Err(InvalidTransition(state).into()),
-            // Repeating the patient or adding a network preserves the rest of the open job's plan.
+            // A code submitted for the same patient, or for none, continues the open job's plan. Only the network can
+            // be overridden.
             Some((_, Some(open))) if has_code && (plan.patient.is_none() || plan.patient == open.patient) => {
                 let is_single = plan.patient.is_some() && open.replaces.is_none();
                 (ProvisioningPlan { network: plan.network.or(open.network), ..open }, is_single)
@@ -170,8 +171,8 @@ impl Station {
         Ok(job)
     }
 
-    /// Withdraws the grant of the technician's failed job before their next action. Returns true if the device has
-    /// logged in meanwhile, in which case it stays paired.
+    /// Withdraws the pending pairing of the technician's failed job before their next action. Returns true if the
+    /// device has logged in meanwhile, in which case it stays paired.
     async fn settle_failed_job(&self, by: &Actor) -> Result<bool> {
         let Ok(job) = self.job(by) else { return Ok(false) };
         let failed = |job: &Job| job.last.granted.clone().filter(|_| job.machine.state() == State::Error);

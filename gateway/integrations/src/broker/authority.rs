@@ -28,8 +28,8 @@ const LIFETIME: Duration = Duration::from_secs(730 * DAY);
 const RENEWAL_MARGIN: Duration = Duration::from_secs(60 * DAY);
 /// Certificates are backdated by this much to allow for slow clocks.
 const BACKDATE: Duration = Duration::from_secs(2 * DAY);
-/// Validity years of the CA and its revocation list. The span is long because the expiry of either would lock out all
-/// devices.
+/// The first and last year of validity of the CA and its revocation list (CRL). The span is long because the expiry of
+/// either would lock out all devices.
 const YEARS: [i32; 2] = [2020, 2120];
 
 /// A certificate's serial number.

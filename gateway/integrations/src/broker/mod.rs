@@ -137,7 +137,10 @@ impl Setup {
     /// # Errors
     /// If its files cannot be read, created or written.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
-        ensure!(path.join(PLAN).exists(), "no broker is set up there; first: gateway broker setup DIR");
+        ensure!(
+            path.join(PLAN).exists(),
+            "no broker is set up in that directory; run this first: gateway broker setup DIR"
+        );
         Self::begin(path)
     }
 

@@ -69,8 +69,8 @@ listener {port} 127.0.0.1
 }
 
 pub(super) fn access_list(plan: &Plan) -> String {
-    // On reload, mosquitto forgets the permissions of persisted sessions that have not reconnected, and queues nothing
-    // for them. A `pattern` rule still covers those sessions, but would also cover network devices.
+    // On reload, mosquitto drops the `topic` permissions of offline persistent sessions and stops queuing messages for
+    // them. A `pattern` rule avoids this but applies to every client, so use it only without a network listener.
     let acl_keyword = if plan.network.is_some() { "topic" } else { "pattern" };
     let logins = format!(
         "# Anybody on this machine.

@@ -1,5 +1,5 @@
-//! Uploads records to the central server. The store is the only queue: a cursor advances as NATS JetStream acknowledges
-//! batches, and rewinds when the central server reports missing records.
+//! Uploads records to the central server (store and forward). The store is the only queue: a cursor advances as NATS
+//! JetStream acknowledges batches, and rewinds when the central server reports missing records.
 
 mod page;
 mod position;

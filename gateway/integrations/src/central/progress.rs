@@ -44,9 +44,11 @@ impl UploadProgress {
         self.place = Some(place);
     }
 
-    /// Returns the position to persist. It never exceeds what the central database has, because retention may delete
-    /// journal rows before it. The parent incarnation's cursors remain until the central server knows this one;
-    /// otherwise a restart would forget the parent.
+    /// Returns the upload position to save, or `None` to leave the saved one unchanged.
+    ///
+    /// It never exceeds what the central database has stored, because journal rows up to it may be deleted locally.
+    /// After a failover or restore, nothing is saved until the central server knows the new incarnation, so that a
+    /// restart still finds the previous one's cursors.
     pub(super) fn position_to_save(&self) -> Option<UploadPosition> {
         let place = self.place?;
         match self

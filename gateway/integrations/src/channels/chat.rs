@@ -32,8 +32,8 @@ use super::{
     telegram::{BLOCKED, Bot, CONFLICT, UPDATES, quota},
 };
 
-/// Buttons are invalidated after this long without a successful poll. Presses have no timestamp, so the staff member
-/// may no longer be responding.
+/// Alarm buttons are invalidated after this long without a successful poll. Presses have no timestamp, and a delayed
+/// one could assign an alarm to a staff member who is no longer available.
 const STALE: Duration = Duration::from_secs(60);
 /// Minimum interval between two empty polls.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -50,7 +50,8 @@ struct Chats {
     commands: DefaultKeyedRateLimiter<i64>,
     /// Rate limit for each unknown chat's messages, including its sign-in attempts.
     tries: DefaultKeyedRateLimiter<i64>,
-    /// Rate limit for replies to all unknown chats combined. The next field limits their journal entries.
+    /// Rate limit for replies to all unknown chats combined. The next field rate-limits the journal entries for these
+    /// refusals.
     refusal_replies: DefaultDirectRateLimiter,
     refusals_noted: DefaultDirectRateLimiter,
     unnoted: u64,
@@ -77,7 +78,8 @@ pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
         let updates = match chats.poll(offset, waits).await {
             Ok(updates) => updates,
             Err(DeliveryError { why, wait, code }) => {
-                // After a conflict, retry with a long poll: an immediate poll would not detect the competing program.
+                // If another program was polling the same bot, retry with a long poll: one that returns immediately
+                // would not detect that the conflict persists.
                 (failures, waits) = (failures.saturating_add(1), code == Some(CONFLICT));
                 ward.notifications().report_channel(&channel, Some(why));
                 sleep(wait.max(backoff(failures, 4))).await;

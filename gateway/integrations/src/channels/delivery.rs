@@ -84,7 +84,7 @@ pub(super) fn secret(setting: &str, path: &Path) -> Result<Zeroizing<String>, St
     let text = Zeroizing::new(text?);
     let line = text.trim_end_matches(['\r', '\n']);
     if line.is_empty() || line.contains(char::is_control) {
-        return Err(format!("{setting}: {} must have one line, the secret", path.display()));
+        return Err(format!("{setting}: {} must contain only the secret, on one line", path.display()));
     }
     Ok(Zeroizing::new(line.to_owned()))
 }
@@ -143,13 +143,13 @@ impl ServerUrl {
         };
         let safe = schemes.first().map_or("", |(scheme, _)| scheme);
         let place = parsed().ok_or_else(|| {
-            format!("{setting}: write {safe}://HOST or {safe}://HOST:PORT, without a password")
+            format!("{setting}: use the form {safe}://HOST or {safe}://HOST:PORT, without a password")
         })?;
         let is_here =
             place.host == "localhost" || place.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         if schemes.last().is_some_and(|(plain, _)| place.scheme == *plain) && !is_here && !allow_plain {
             return Err(format!(
-                "{setting}: alarms and secrets would be sent unencrypted; write {safe}://, or allow_plain = true"
+                "{setting}: alarms and secrets would be sent unencrypted; use {safe}://, or set allow_plain = true"
             ));
         }
         Ok(place)
@@ -173,7 +173,7 @@ mod tests {
             ["", "localhost", "ftp://localhost", "http://u:hunter2@localhost", "http://localhost:70000"]
         {
             let error = place(bad, true).err().unwrap();
-            assert!(error.contains("write https://HOST") && !error.contains("hunter2"), "{bad}");
+            assert!(error.contains("use the form https://HOST") && !error.contains("hunter2"), "{bad}");
         }
     }
 

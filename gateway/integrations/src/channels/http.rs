@@ -55,7 +55,8 @@ fn retry_after(headers: &HeaderMap) -> Option<u64> {
     text(RETRY_AFTER)?.parse().ok().or_else(|| (second(RETRY_AFTER)? - second(DATE)?).try_into().ok())
 }
 
-/// A server's addresses share `connect_timeout`, so one that drops packets leaves time for the others.
+/// Configures the HTTP client. `connect_timeout` is divided among a server's IP addresses, so an unreachable one leaves
+/// time to try the others.
 fn client_builder(roots: RootCertStore, connect_timeout: Duration) -> Result<ClientBuilder, String> {
     let tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let tls = tls.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
@@ -64,7 +65,7 @@ fn client_builder(roots: RootCertStore, connect_timeout: Duration) -> Result<Cli
         .user_agent("vitalward")
         .redirect(Policy::none())
         .connect_timeout(connect_timeout)
-        // A firewall can drop an idle connection silently, which would delay the next alarm.
+        // Do not reuse connections: a firewall can silently drop an idle one, which would delay the next alarm.
         .pool_max_idle_per_host(0)
         .no_proxy())
 }
@@ -88,14 +89,16 @@ impl Server {
         if let Some(Url(proxy)) = proxy {
             let proxy =
                 Proxy::https(proxy).ok().filter(|_| proxy.starts_with("http://") && scheme == "https");
-            client = client
-                .proxy(proxy.ok_or("proxy: write http://HOST:PORT, and use it with an https:// server")?);
+            client = client.proxy(
+                proxy.ok_or("proxy: must have the form http://HOST:PORT, and requires an https:// server")?,
+            );
         }
         let client = client.build().map_err(|error| error.to_string())?;
         Ok(Self { shown: format!("{scheme}://{authority}"), path, client })
     }
 
-    /// Posts JSON, or sends a GET if there is no body, and waits for the response's head. `below` extends the configured path.
+    /// Posts JSON, or sends a GET if there is no body, and waits for the response headers. `below` is appended to the
+    /// configured URL path.
     pub(super) async fn send(
         &self,
         below: &str,
@@ -111,7 +114,7 @@ impl Server {
         request.timeout(timeout).send().await.map_err(|error| self.failure(error))
     }
 
-    /// As [`Self::send`], and reads the body.
+    /// Like [`Self::send`], but also reads the response body.
     pub(super) async fn fetch(
         &self,
         below: &str,
@@ -138,7 +141,7 @@ impl Server {
         if error.is_timeout() {
             return DeliveryError::timed_out(&self.shown);
         }
-        // The URL can hold a token.
+        // Remove the URL from the error, because it may contain a token.
         let mut cause: &dyn Error = &error.without_url();
         while let Some(source) = cause.source() {
             cause = source;

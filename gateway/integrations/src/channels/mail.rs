@@ -78,7 +78,7 @@ impl Mail {
         Ok(Self {
             shown: format!("{}://{}", place.scheme, place.authority),
             transport: transport.build(),
-            from: from.parse().map_err(|_| "from: write one email address, such as ward@clinic.example")?,
+            from: from.parse().map_err(|_| "from: must be one email address, such as ward@clinic.example")?,
             password: password.unwrap_or_default(),
             threads: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
         })

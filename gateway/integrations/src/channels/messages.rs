@@ -181,7 +181,7 @@ pub(super) fn status(
     let worry =
         status.worries.first().map(|worry| format!("WARNING: {}", time::localised(worry, reader.now)));
     let more = status.worries.len().checked_sub(1).filter(|more| *more > 0);
-    let more = more.map(|more| format!("The console shows {more} more."));
+    let more = more.map(|more| format!("Further warnings: {more}. See the console."));
     [head].into_iter().chain(alarms).chain(worry).chain(more).collect::<Vec<_>>().join("\n")
 }
 

@@ -1,5 +1,5 @@
-//! Decides which notifications are due by comparing the current alarms with those sent to one staff member on one
-//! channel. It does no I/O, and holds entries for current alarms but only a count of missed ones.
+//! Decides which notifications are due by comparing the current alarms with those already sent to one staff member on
+//! one channel. Current alarms are tracked individually; missed ones are only counted. No I/O.
 
 use alarms::{EscalationStage, Priority, State};
 use gateway_model::view::ChannelKind;
@@ -40,8 +40,8 @@ struct Entry {
     alarm: (u64, u64),
     /// The escalation's start time and current stage. A change in either triggers a new notification.
     round: (u64, Option<EscalationStage>),
-    /// The alarm's lowest priority since the notification. A rise counts as a recurrence and notifies again, at the
-    /// time recorded in `came_back`.
+    /// The alarm's lowest priority since this notification. A rise above it counts as a recurrence and triggers a new
+    /// notification; `came_back` is when that last happened.
     priority: Priority,
     came_back: Option<u64>,
     /// Whether the alarm has been latched since this notification.
@@ -89,7 +89,8 @@ pub(super) struct DueNotification {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum NotificationKind {
-    /// An audible notification showing the alarm state `shows`. `is_new` means that no attempt has failed yet.
+    /// An audible alarm notification. `shows` is a fingerprint of the alarm state in the message, and `is_new` means
+    /// that no delivery attempt has failed yet.
     Ring {
         alarm: u64,
         shows: String,
@@ -122,7 +123,8 @@ impl Entry {
         calls.iter().find(|call| key(call) == self.alarm)
     }
 
-    /// Returns whether `call` continues this entry's alarm, in which case the message must not say "Resolved".
+    /// Returns whether `call` has replaced this entry's alarm: it includes that alarm, or is an ongoing cardiac arrest
+    /// of the same patient. The message must then not say "Resolved".
     fn is_continued_by(&self, call: &StaffCall) -> bool {
         call.included.contains(&self.alarm.0)
             || call.alarm.patient == self.patient
@@ -130,8 +132,8 @@ impl Entry {
                 && call.alarm.is_ongoing()
     }
 
-    /// Returns the up-to-date message and a fingerprint of the parts whose change justifies an edit. The measured value
-    /// is not one of them.
+    /// Returns the current alarm message and a fingerprint that changes when the sent message needs editing. A new
+    /// measured value alone does not change the fingerprint.
     fn note(&self, call: &StaffCall, reader: &Recipient) -> (Notification, String) {
         let (owner, name) = (call.alarm.owner.as_deref(), reader.name.as_str());
         let mut note =
@@ -237,7 +239,7 @@ impl Notified {
         let mut overdue = Vec::new();
         for call in calls.iter().filter(|call| is_due(call, reader, is_quiet)) {
             let last = self.entries.iter().rfind(|entry| entry.alarm == key(call));
-            // The phone is about to ring anyway, and repeats must not pile up during an outage.
+            // Skip alarms with an unsent notification, so that repeats do not pile up during an outage.
             let Some(last) = last.filter(|last| last.sent.is_some()) else { return };
             let interval = if call.was_high { REPEAT_HIGH_MS } else { REPEAT_MEDIUM_MS };
             overdue.extend(has_passed(last.rung, interval).then_some((interval, last)));

@@ -1,5 +1,5 @@
-//! Sends notifications through ntfy: <https://docs.ntfy.sh/publish/>. Messages use a JSON body, so that no text ends up
-//! in an HTTP header.
+//! Sends push notifications through ntfy: <https://docs.ntfy.sh/publish/>. Messages use a JSON body, so that no text
+//! ends up in an HTTP header.
 
 use alarms::Priority;
 use serde_json::{Value, json};

@@ -1,5 +1,5 @@
-//! Sends one staff member's due notifications on one channel and reports the results to the ward. Alarms are read from
-//! memory and state is saved concurrently, so the disk never delays a notification.
+//! Pages one staff member on one channel: sends their due notifications, retries failures and reports the results to
+//! the ward. Alarms are read from memory and state is saved concurrently, so the disk never delays a notification.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard},

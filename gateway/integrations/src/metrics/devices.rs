@@ -88,7 +88,7 @@ pub(super) fn collect(ward: &Ward, places: &mut DeviceLocations, page: &mut Vec<
         encrypted,
     );
     add("plain_messages_total", "Unencrypted messages from known devices, whether accepted or not.", plain);
-    // A per-device failure series appears only with its first failure, which `increase` misses. This total starts
-    // at 0.
+    // Also export a total that starts at 0. A per-device series appears only with its first failure, so Prometheus's
+    // `increase` would miss that failure.
     add("vitalward_messages_dropped_total", "All messages that were dropped.", all_dropped);
 }

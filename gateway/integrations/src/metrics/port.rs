@@ -59,7 +59,8 @@ impl MetricsPort {
         let Some(listen) = settings.listen else { return Ok(None) };
         let token = settings.token().map_err(|why| exit::configuration(format!("[metrics] {why}")))?;
         let refused = |error: std::io::Error| {
-            let message = format!("cannot listen on {listen}: {error}; choose another [metrics] listen");
+            let message =
+                format!("cannot listen on {listen}: {error}; set [metrics] listen to another address");
             exit::unavailable(message)
         };
         let listener = TcpListener::bind(listen).await.map_err(refused)?;

@@ -18,7 +18,7 @@ use super::{
     text::{Family, Labels},
 };
 
-/// Scrapes use at most 1/`SHARE` of the elapsed time, however many clients request them.
+/// Collecting metrics may take at most 1/`SHARE` of the elapsed time, however many clients request them.
 const SHARE: u32 = 4;
 
 #[derive(Debug, Clone)]
@@ -87,7 +87,8 @@ fn collect_scrape(ward: &Ward, places: &mut DeviceLocations) -> Scrape {
     Scrape { metrics: metrics.into(), health: format!("{health}\n").into(), is_healthy: causes.is_empty() }
 }
 
-/// Returns the conditions that make `/health` fail. Patients' states and unknown devices' messages never do.
+/// Returns the conditions that make `/health` fail. Neither a patient's clinical condition nor messages from unknown
+/// devices affect it.
 fn faults(census: &Statistics) -> [(&'static str, bool); 4] {
     [
         ("broker_disconnected", census.brokers.iter().any(|broker| !broker.connected)),
@@ -120,7 +121,7 @@ fn collect(census: &Statistics, page: &mut Vec<Family>) {
     if let Some(in_sync) = census.second_is_in_step.map(u8::from) {
         add("vitalward_second_in_step", "1 if the replica has all acknowledged data.", &in_sync);
     }
-    // A lost central server is not a health fault, because the clinic works without it.
+    // An unreachable central server does not fail `/health`, because the clinic works without it.
     if let Some(central) = &census.central {
         add(
             "vitalward_central_connected",

@@ -38,7 +38,7 @@ impl MetricsSettings {
     /// Reads and validates the bearer token, or returns `None` if none is required.
     pub(super) fn token(&self) -> Result<Option<Zeroizing<String>>, String> {
         let Some(path) = &self.token_file else {
-            let open = "listen: anyone on the network could read vitals; write 127.0.0.1, or set token_file";
+            let open = "listen: anyone on the network could read vitals; use 127.0.0.1, or set token_file";
             return if self.is_on_network() { Err(open.into()) } else { Ok(None) };
         };
         let wrong = |why: String| {
@@ -63,7 +63,7 @@ impl MetricsSettings {
         let all = [
             self.is_on_network().then_some((
                 "listen",
-                "vitals would cross the network without TLS; write 127.0.0.1, and run Prometheus or a TLS proxy on this machine",
+                "vitals would cross the network without TLS; listen on 127.0.0.1, and run Prometheus or a TLS proxy on this machine",
             )),
             self.token().ok().flatten().is_some_and(|token| is_default_secret(&token)).then_some((
                 "token_file",

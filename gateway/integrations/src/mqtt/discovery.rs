@@ -17,7 +17,8 @@ const ALARM: &str = "alarm";
 #[derive(Debug)]
 pub(super) struct Discovery {
     doctor: DoctorId,
-    /// The name and unit announced for each topic on this connection. No other property can change.
+    /// The entity name and unit announced for each discovery topic on this connection. These are the only properties
+    /// whose change requires a new announcement.
     announced: BTreeMap<String, (String, Option<String>)>,
 }
 
@@ -66,7 +67,8 @@ impl Discovery {
         }
     }
 
-    /// Removes every entity that a bed can have: an earlier run may have announced any.
+    /// Removes all of a bed's possible entities from Home Assistant, because it is unknown which ones an earlier run
+    /// announced.
     pub(super) fn withdraw(&mut self, link: &mut Link, patient: &str) {
         let node = self.node(patient);
         for topic in KEYS.values().map(String::as_str).chain([ALARM]).map(|key| topic(&node, key)) {

@@ -125,7 +125,8 @@ impl Bridge {
 
     async fn call(&self, mut tree: Option<&mut TopicTree>, outbox: &mut Outbox) -> Result<(), BrokerError> {
         refuse_if_replaced(&self.ward)?;
-        // With a stable id, the broker closes a stale connection first, so its last will cannot overwrite `online`.
+        // Use a stable client id, so that the broker closes any stale connection before accepting this one. The stale
+        // connection's last will then cannot overwrite the `online` status.
         let id = client_id(self.ward.identity().gateway.as_bytes(), &self.reader);
         let link = Link::open(&self.broker.login, &id, tree.as_deref_mut().map(TopicTree::begin)).await?;
         let _in_session = self.in_session.lock().await;

@@ -82,7 +82,7 @@ impl Outbox {
         }));
     }
 
-    /// Returns whether another page may be read, which is not the case while a backlog is being sent.
+    /// Returns whether the outbox can accept another page of samples. It cannot while a backlog is being sent.
     pub(super) fn has_room(&self, now: Monotonic) -> bool {
         self.waiting.len() < PAGE as usize && self.waiting.back().is_none_or(|(due, _)| *due > now)
     }

@@ -199,7 +199,7 @@ impl MqttSettings {
         let keys = keys.and_then(|text| keyfile::parse(&Zeroizing::new(text)).ok()).unwrap_or_default();
         let is_plain = self.broker.trim().to_ascii_lowercase().starts_with("mqtt:");
         let all = [
-            is_plain.then_some(("broker", "MQTT without TLS; write mqtts://")),
+            is_plain.then_some(("broker", "MQTT without TLS; use mqtts://")),
             (self.topics.is_some() && !self.broker_may_read).then_some((
                 "topics",
                 "published data is not encrypted with Ascon, so the broker can read it; delete this line, or add broker_may_read = true",
@@ -239,11 +239,11 @@ impl MqttSettings {
         }
         let access = self.login().read()?;
         let mistake = if access.is_plain() && !self.allow_plain {
-            "mqtt:// connections are unencrypted; write mqtts://, or set allow_plain = true"
+            "mqtt:// connections are unencrypted; use mqtts://, or set allow_plain = true"
         } else if self.topics.is_none() && self.subscribe.is_none() {
             "set topics to publish, subscribe to read, or both"
         } else if self.topics != Some(Topics::Pico) && self.double_slash.or(self.addresses).is_some() {
-            "double_slash and addresses are for topics = \"pico\"; leave them out"
+            "double_slash and addresses apply only to topics = \"pico\"; leave them out"
         } else if self.subscribe.is_none() && (self.keys.is_some() || self.interval.is_some()) {
             "keys and interval require subscribe; set subscribe, or leave them out"
         } else if !self.subscribe.as_deref().is_none_or(matches_device_topics) {

@@ -25,12 +25,12 @@ use super::{
 /// Maximum messages per commit.
 const MAX_BATCH_MESSAGES: usize = 500;
 const BATCH_WINDOW: Duration = Duration::from_millis(100);
-/// The smallest limit on unacknowledged messages that brokers use. From this batch size on, a short silence may mean
-/// that the broker is waiting for acknowledgements.
+/// The smallest in-flight window (limit on unacknowledged messages) that brokers use. Once a batch has this many
+/// messages, a short pause may mean that the broker is waiting for acknowledgements.
 const SMALLEST_WINDOW: usize = 10;
 const SILENCE: Duration = Duration::from_millis(5);
-/// The queue counts as stalled if a commit takes this long. It counts as backlogged if most readings are older than the
-/// next constant.
+/// The broker's queue counts as stalled if a commit takes this long, and as backlogged if most readings are older than
+/// `BACKLOG_AGE`.
 const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 const BACKLOG_AGE: Duration = Duration::from_secs(3);
 /// How long the live preview connection stays open after the queue has caught up.

@@ -119,7 +119,8 @@ impl From<StoreError> for BackupFailure {
         match error {
             StoreError::Full => Self::Full,
             StoreError::Unavailable(why) => Self::Disk(why),
-            // `Unusable` would rebuild the backup and discard data written by the newer version.
+            // Do not map this to `Unusable`, which would rebuild the backup and discard data written by the newer
+            // version.
             StoreError::Newer => Self::Disk(error.to_string()),
             other => Self::Unusable(other.to_string()),
         }
@@ -241,7 +242,7 @@ impl BackupDir {
         if label.life < self.label.life { self.write_label() } else { Ok(()) }
     }
 
-    /// Updates the backup. With `whole`, compares all rows instead of only recent changes.
+    /// Updates the backup incrementally. With `whole`, compares all rows instead of only recent changes.
     pub(super) fn copy(&self, whole: bool, now: UnixMillis) -> Result<BackupOutcome, BackupFailure> {
         self.check_label()?;
         let database = self.path.join(DATABASE);

@@ -47,8 +47,8 @@ pub struct Restored {
     pub data_dir: String,
     /// The time up to which data was restored, RFC 3339.
     pub reaches: Option<String>,
-    /// Samples received up to this time are missing: an earlier release stored them, and they had not been backed up
-    /// yet.
+    /// If set, samples received up to this time are missing: they were still in an earlier release's storage format,
+    /// which is not backed up.
     pub lacks_samples_until: Option<String>,
     /// Number of samples restored.
     pub samples: u64,

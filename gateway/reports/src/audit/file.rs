@@ -71,10 +71,12 @@ pub enum AuditFileError {
     #[error("the file does not end with a signed head: it was cut off")]
     CutOff,
     /// The tree head's signature is invalid.
-    #[error("the signature on the file's head does not match its key: it was changed")]
+    #[error("the signature on the file's tree head does not match its key: the file was changed")]
     Signature,
     /// A line cannot be read, or is out of order.
-    #[error("the line after row {0} is unreadable, out of order or beyond the signed head: it was changed")]
+    #[error(
+        "the line after row {0} is unreadable, out of order or beyond the signed head: the file was changed"
+    )]
     Line(u64),
 }
 

@@ -92,7 +92,7 @@ pub struct Verifier {
     at: u64,
     end: u64,
     was_sound: bool,
-    /// Row numbers whose original row is missing: its short hash, and whether another row is in its place.
+    /// Rows not found at their original number: each one's short hash, and whether another row now has that number.
     wanted: BTreeMap<u64, ([u8; 8], bool)>,
     /// Current numbers of possibly misplaced rows, keyed by short hash.
     strays: HashMap<[u8; 8], u64>,
@@ -192,7 +192,8 @@ impl Verifier {
             let has_own = has_row && !taken.contains_key(&n);
             match moved.get(&n) {
                 Some(to) => self.add_finding(FindingKind::Moved, n, n, Some(*to)),
-                // Skip truncation, which a signed head reports, and numbers that only ever held a moved row.
+                // Report nothing for rows cut off the end, which the tree head check reports, or for a number that is
+                // only the destination of a moved row.
                 None if n > self.end || !has_own && has_row && self.strays.get(&mark) == Some(&n) => {}
                 None => self.add_finding(
                     if has_own { FindingKind::Changed } else { FindingKind::Removed },
@@ -223,8 +224,8 @@ impl Verifier {
         }
     }
 
-    /// Returns the first restore row after the given incarnation began. From that row on, the incarnation's tree heads
-    /// legitimately differ.
+    /// Returns the number of the first journal row that records a restore after incarnation `life` began. From that row
+    /// on, a mismatch with that incarnation's tree heads is not tampering.
     fn restored_after(&self, life: UnixMillis) -> Option<u64> {
         let mut passed = self.restores.iter().filter(|(n, _)| *n <= self.at);
         passed.find(|(_, time)| life < self.life && *time > life).map(|(n, _)| *n)

@@ -61,7 +61,7 @@ pub struct ResourceKey {
 }
 
 impl ResourceKey {
-    /// The position after all earlier resources and before all resources at `time`.
+    /// Returns the key that sorts immediately before all resources with timestamp `time`.
     pub const fn at(time: u64) -> Self {
         Self { time, source: '0', number: 0, part: 0 }
     }

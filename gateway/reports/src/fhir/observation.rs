@@ -182,7 +182,7 @@ impl Sign {
         joined(joined(origin.frame(profile), self.head(is_typed)), value)
     }
 
-    /// The Observation of one sample.
+    /// Builds the FHIR Observation for this vital sign from a single sample.
     pub(super) fn measured(&self, cells: Cells, origin: &Origin<'_>) -> Value {
         let body = self.body(cells.map(|cell| Some(cell?.value(&self.unit))), origin);
         let Some(Cell::Measured(Measurement { method, quality, .. })) = cells.into_iter().flatten().next()
@@ -316,7 +316,7 @@ pub fn manual_observations(
     (0..).zip(all).filter_map(|(part, one)| Some((origin(part).place, signed(one?)))).collect()
 }
 
-/// The ECG of each episode of an alarm, given its start and number.
+/// Builds one FHIR Observation per ECG recording of the alarm with this start time and number.
 pub fn ecg(patient: &str, (time, number): (u64, u64), first: &EcgView) -> Vec<(ResourceKey, Value)> {
     let episodes = (0..).zip(std::iter::once(first).chain(&first.later));
     episodes

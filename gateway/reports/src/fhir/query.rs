@@ -243,8 +243,8 @@ pub fn capabilities(base: &str) -> Value {
 }
 
 impl Query {
-    /// Returns the first page of matching resources. Each comes with the `_page` cursor that resumes after it; `end`
-    /// resumes after all of them.
+    /// Returns the first page of matching resources. Each item of `all` carries the `_page` cursor that continues after
+    /// it; `end` is the cursor to use once `all` is exhausted.
     pub fn paginate(&self, all: impl Iterator<Item = (String, Value)>, end: Option<String>) -> FhirPage {
         let mut page: Vec<_> = all.filter(|(_, one)| self.matches(one)).take(self.count + 1).collect();
         let has_more = page.len() > self.count;

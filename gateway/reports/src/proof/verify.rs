@@ -97,7 +97,7 @@ pub enum NotProved {
         expected: Fingerprint,
     },
     /// The file's header was modified. Lists the patients who were removed from its recipient list.
-    #[error("NOT PROVED: the first line was changed, which holds the alert and its recipients{}", struck_out(.0))]
+    #[error("NOT PROVED: the first line, which holds the alert and its recipients, was changed{}", struck_out(.0))]
     Head(Vec<String>),
 }
 
@@ -105,7 +105,7 @@ fn struck_out(patients: &[String]) -> String {
     if patients.is_empty() {
         return String::new();
     }
-    format!("; its list lacks {}", patients.join(", "))
+    format!("; its recipient list lacks {}", patients.join(", "))
 }
 
 /// A recipient's line that the gateway signed.

@@ -1,6 +1,6 @@
 //! Formats record entries as readable text for the CSV and HTML exports.
 //!
-//! Scripts filter CSV exports on the outcome texts, so those keep their released wording.
+//! Do not reword the outcome texts: users' scripts filter CSV exports on them.
 
 use std::collections::BTreeMap;
 

@@ -43,7 +43,8 @@ pub struct HtmlWriter<W> {
     lists: BufWriter<File>,
     /// Heading of the list currently being written.
     list: Option<&'static str>,
-    /// The last message's attachment, and the markup that closes its row once it has been started.
+    /// The attachment of the most recent message. While it is being written, `closing` holds the HTML that ends its
+    /// row.
     file: Option<AttachmentView>,
     closing: &'static str,
     words: EntryFormatter,

@@ -9,7 +9,8 @@ use protocol::vitals::KnownQuantity;
 /// Formats samples as CSV with one column per known quantity, leaving missing values empty. `is_first` adds the header
 /// row.
 pub fn csv(samples: &[SampleView], is_first: bool) -> String {
-    // Newer quantities follow `origin`, so that existing columns keep the positions that scripts rely on.
+    // Columns for quantities added in later releases come after `origin`, so that existing columns keep the positions
+    // that scripts rely on.
     let row = |first: &str, origin: &str, cell: &dyn Fn(&KnownQuantity) -> String| {
         let mut row = first.to_owned();
         for known in KnownQuantity::ALL {

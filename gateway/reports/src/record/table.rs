@@ -144,7 +144,8 @@ impl<W: Write> Table<W> {
                 (_, Ok(measured)) if *code == KnownQuantity::RHYTHM_RATE.code && column.is_some() => {
                     rate = Some(measured.value);
                 }
-                // Describe missing, implausible and unknown values in the text column, in the released wording.
+                // Describe missing, implausible and unknown values in the text column. The wording is part of the
+                // export format and must not change.
                 _ => notes.push(
                     QuantityView::new(quantity)
                         .said()

@@ -14,12 +14,13 @@ pub(super) struct Table {
 pub(super) enum Changes {
     /// Compare all rows, because the table is small.
     Anywhere,
-    /// Copy the rows after the backup's last one, ordered by this column. Rows are immutable and are deleted only from
-    /// the front.
+    /// Copy the rows after the backup's last one, ordered by this column. Rows are immutable, and only the oldest are
+    /// ever deleted.
     AtTheEnd(&'static str),
     /// Compare the groups of rows that SQL queries select.
     In {
-        /// Query that returns the backup's position, which is passed to `groups`.
+        /// Query for the key, version or time up to which the table has been backed up. The result is passed to
+        /// `groups`.
         since: String,
         /// Query, run on both databases, for the row groups that may have changed since `?1`. Zero selects all.
         groups: String,
@@ -166,7 +167,8 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         of_alerts("recipients", "doctor, alert, patient"),
         of_alerts("alerts", "doctor, alert"),
         small_table("disputes", "patient, restored"),
-        // Copy `segments` before the journal, because it permits deleting archived rows.
+        // Copy `segments` before the journal, because journal rows can be deleted only once a segment marks them as
+        // archived.
         small_table("segments", "last"),
         growing("audit", "n"),
         growing("journal", "n"),
@@ -183,8 +185,8 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         small_table("in_files", "one"),
         // Copy the autoincrement counters, so that a restored gateway never reuses a number.
         small_table("sqlite_sequence", "name"),
-        // Copy `backup` last: earlier steps need this backup's own last-run time, and the gateway may have used
-        // another disk since.
+        // Copy `backup` last: earlier tables need the time of the last run to this disk, whereas the gateway's row may
+        // describe a later run to another disk.
         small_table("backup", "one"),
     ]
 });

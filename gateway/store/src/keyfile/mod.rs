@@ -209,7 +209,8 @@ pub fn rotate(
     }
     let (protection, is_other) = match (choose()?, found) {
         (Some(chosen), _) => (chosen, true),
-        // The credential now encrypts the new key, so the service can keep its existing credential.
+        // The systemd credential was the database key itself. Use it to encrypt the new key, so that the service needs
+        // no new credential.
         (None, KeySource::Credential(credential)) => {
             (Protection::Sealed(SealMethod::Credential, credential), true)
         }
@@ -235,7 +236,8 @@ pub fn rotate(
         outcome.err().map_or_else(|| "there was not enough disk space".into(), |error| error.to_string());
     let mut message = format!("the database keeps its old key: {why}");
     if is_other {
-        message += ". The new protection is in force; for a new key: gateway rotate-database-key";
+        message +=
+            ". The new protection is active; to retry the key rotation, run: gateway rotate-database-key";
     } else if !was_unjournalled {
         mark_journalled(data_dir);
     }

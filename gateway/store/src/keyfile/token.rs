@@ -56,7 +56,7 @@ pub(super) fn seal(token: &Token, pin: &Password, nonce: &[u8], key: &[u8]) -> R
             != [Attribute::Sensitive(true), Attribute::Extractable(false)]
         {
             return Err(config_error(format!(
-                "the key {:?} can be read out of its token; choose another label with --key",
+                "the key {:?} can be extracted from its token; choose another label with --key",
                 token.key
             )));
         }
@@ -81,7 +81,7 @@ pub(super) fn open(
 ) -> Result<Zeroizing<Vec<u8>>, ExitError> {
     let unfit = |why: String| {
         config_error(format!(
-            "the token {:?} {why}. Plug the right one in; if it is lost, {RESTORE_ADVICE}",
+            "the token {:?} {why}. Plug in the correct token; if it is lost, {RESTORE_ADVICE}",
             token.token
         ))
     };
@@ -151,7 +151,8 @@ fn log_in(library: &Pkcs11, token: &Token, pin: &Password, writes: bool) -> Resu
             "there is no token {label:?}; plug it in. If the database's token is lost, {RESTORE_ADVICE}"
         )));
     };
-    // A service with a wrong PIN restarts repeatedly, so reserve the last attempt for interactive use.
+    // A service with a wrong PIN restarts repeatedly and would lock the token, so allow the last attempt only with a
+    // typed PIN.
     if info.user_pin_final_try() && !pin.is_typed {
         return Err(config_error(format!(
             "one more wrong PIN locks the token {label:?}; start the gateway in a terminal and type it"

@@ -38,8 +38,8 @@ pub const CONTENT: usize = PAGE - 80;
 const LOCK_PAGE: u32 = (1 << 18) + 1;
 /// How long a write waits for the replica's confirmation.
 pub const REPLICA_TIMEOUT: Duration = Duration::from_secs(1);
-/// Number of slices in the replica timeout. A system suspend consumes only one, so a resumed primary has time to find
-/// out whether it was superseded.
+/// The replica timeout is split into this many waits. A system suspend uses up only one, so a resumed primary still has
+/// time to find out whether it was superseded.
 const TIMEOUT_SLICES: u32 = 10;
 /// WAL size in frames that triggers a checkpoint, matching SQLite's default.
 const CHECKPOINT: i32 = 1_000;
@@ -181,8 +181,8 @@ impl Mirror {
         (self.sync_state() != SyncState::Alone).then(|| Box::pin(self.confirmed()) as Boxed<'_, bool>)
     }
 
-    /// Waits until the replica confirms all commits so far, or the wait times out. Even a job that changed nothing may
-    /// acknowledge an earlier job's write.
+    /// Waits until the replica confirms all commits so far, or the wait times out. Even a job that changed nothing must
+    /// wait, because its result may acknowledge data that an earlier job wrote.
     async fn confirmed(&self) -> bool {
         let (commit, mut standing) = (self.commits.load(Ordering::Acquire), self.watch());
         let mut parts = 0;

@@ -86,7 +86,7 @@ fn unsafe_or_unusable_metrics_settings_are_refused() {
         .assert_exit(78, &["16 ASCII characters"]);
     run("development", "127.0.0.1:0", "token_file = 'none'", "").assert_exit(78, &["none: ", "openssl rand"]);
     run("development", &taken.local_addr().unwrap().to_string(), "", "")
-        .assert_exit(69, &["another [metrics] listen"]);
+        .assert_exit(69, &["set [metrics] listen to another address"]);
     run("production", "0.0.0.0:0", "token_file = 'token'", "change-me-before-use")
         .assert_exit(78, &["line 2: listen", "line 3: token_file"]);
 }
