@@ -1,12 +1,13 @@
-//! Administrative changes stop the evaluation of a condition, but never close an alarm that is waiting for a person.
+//! Interrupts alarms after administrative changes, such as a standby, a discharge or new limits. The condition is no
+//! longer evaluated, but an alarm that still needs a response is latched instead of closed.
 
 use protocol::{id::PatientId, time::Now};
 
 use super::{Alarms, Condition, Key, Latch, Moment, Step};
 
 impl Alarms {
-    /// Sets the administrative change in progress and who makes it; `None` ends it. Meanwhile a condition that is found absent
-    /// counts as interrupted, not as recovered.
+    /// Sets the administrative change in progress and its author; `None` ends it. While it is set, an alarm whose
+    /// condition disappears counts as interrupted, not as recovered.
     pub fn administer(&mut self, change: Option<(Latch, Option<String>)>) {
         self.administration = change;
     }
@@ -40,7 +41,7 @@ impl Alarms {
 
     /// Interrupts one alarm. It is latched with `reason`, unless [`Self::administer`] has set another reason.
     pub(crate) fn interrupt(&mut self, key: &Key, reason: Latch, now: Now) {
-        // An alarm whose cause is gone is latched already.
+        // An alarm whose condition has ended is already latched.
         if self.active.get(key).is_none_or(|alarm| alarm.gone.is_some()) {
             return;
         }
@@ -48,7 +49,7 @@ impl Alarms {
         self.pending.remove(key);
         let (reason, by) = self.administration.clone().unwrap_or((reason, None));
         (alarm.gone, alarm.better, alarm.latch) = (Some(Moment::of(now)), None, Some(reason));
-        // Missing data is expected of a patient who has left, and of a sign that is no longer monitored.
+        // Technical alarms need no response once the patient is discharged or the sign is no longer monitored.
         let matters = alarm.is_called()
             && (!matches!(reason, Latch::Discharge | Latch::Unmonitored)
                 || alarm.condition.is_physiological());

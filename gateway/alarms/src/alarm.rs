@@ -12,7 +12,7 @@ use super::{Condition, Escalation, EscalationStage, Level, Moment, Priority, det
 
 /// Maximum number of steps in an alarm's history. The journal records every step.
 pub(crate) const MAX_HISTORY: usize = 200;
-/// Time within which an entered observation is stored and has raised its alarm.
+/// An alarm raised within this time after staff enter an observation is attributed to that observation.
 pub const ENTERED_WITHIN: Duration = Duration::from_secs(5);
 
 /// Evidence that an alarm condition is present.

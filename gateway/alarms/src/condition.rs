@@ -89,12 +89,12 @@ pub enum Condition {
     HeartbeatUnconfirmed,
 }
 
-/// How the returns of a condition are joined into one alarm.
+/// The time windows that merge recurrences of a condition into one alarm.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Recurrence {
-    /// A return within this time continues the alarm.
+    /// A recurrence within this time reopens the previous alarm instead of raising a new one.
     pub(crate) within: Duration,
-    /// After a return, the alarm stays open until the condition has been absent for this long.
+    /// After a recurrence, the alarm stays open until the condition has been absent for this long.
     pub(crate) settles: Duration,
 }
 

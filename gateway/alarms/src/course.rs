@@ -1,5 +1,5 @@
-//! One measurement of one device. After an outage a device sends its newest sample first and its backlog afterwards, so readings
-//! are sorted into two tracks: live and late.
+//! Tracks the readings of one measurement from one device. After an outage a device sends its newest sample first and
+//! its backlog afterwards, so readings are sorted into two tracks: live and late.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::{
     track::{At, Delays, ISOLATED, JITTER, Reading, Track},
 };
 
-/// Reports that are farther apart may have a backlog between them.
+/// A longer interval between two reports counts as a gap, which a backlog may fill later.
 const GAP: Duration = Duration::from_millis(1_750);
 /// The late track reads this far into live data, to find an episode that spans the end of an outage.
 const OVERLAP: Duration = Duration::from_secs(60);
@@ -35,7 +35,7 @@ impl Timing {
     }
 }
 
-/// An alarm condition found in late data, as far as it has been read.
+/// An alarm episode found in the part of a backlog that has been evaluated so far.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LateEpisode {
     pub(crate) side: Side,
@@ -104,7 +104,8 @@ impl MeasurementTracks {
             && self.is_idle(now)
             && self.late.as_ref().and_then(|late| late.reported) < newest
         {
-            // The backlog will continue where the live data stopped.
+            // Start the late track from the live track's state, because the backlog continues where the live data
+            // stopped.
             self.late.insert(Box::new(self.live)).is_isolated = false;
         }
         let adjoins = |late: &&Track| late.reported.is_some_and(|last| at.distance(last) <= GAP);
@@ -161,7 +162,7 @@ impl MeasurementTracks {
     }
 }
 
-/// The track's episode, if its last reading belongs to one.
+/// The alarm episode that the track's last reading belongs to, if any.
 pub(crate) fn episode(track: &Track) -> Option<LateEpisode> {
     let ((side, priority), (until, value), (_, place)) = (track.alarm?, track.abnormal?, track.last?);
     let onset = track.onset?;

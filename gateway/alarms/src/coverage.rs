@@ -1,4 +1,5 @@
-//! Loss of monitoring: of a patient's link, of the rhythm analysis, and of each vital sign that was measured continuously.
+//! Detects loss of monitoring: a patient's data link is down, rhythm analysis has stopped, or a continuously measured
+//! vital sign is missing.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,10 +15,12 @@ const RECONNECT: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Coverage {
     signs: BTreeMap<Sign, Expected>,
-    /// Data that a link delays is still evaluated, so a link escalates only if it is down for more than half of the time.
+    /// The link's accumulated downtime. Delayed data is still evaluated, so an intermittent link reaches high priority
+    /// only if it is down for more than half of the time.
     #[serde(skip)]
     link: Timer<1>,
-    /// The rhythm analysis. Movement interrupts it often, so it too must be missing for more than half of the time.
+    /// How long rhythm analysis has been missing, if it is expected. Movement interrupts it often, so it raises an
+    /// alarm only if it is missing for more than half of the time.
     #[serde(default)]
     analysis: Option<Expected<1>>,
 }
@@ -64,7 +67,7 @@ const fn yes() -> bool {
 }
 
 impl Coverage {
-    /// The finding for a patient who has had no data for `lost`, or has data.
+    /// The no-data finding for a patient whose data has been missing for `lost`. Pass `None` while data is arriving.
     pub fn link(
         &mut self,
         lost: Option<Duration>,
@@ -74,7 +77,7 @@ impl Coverage {
         let delay = Duration::from_millis(times.unwatched_ms);
         match (self.link.is_bad(), lost) {
             (true, None) => self.link.add(false, now, delay),
-            // An outage is noticed some seconds after it began.
+            // Backdate the outage, because it is noticed some seconds after it began.
             (false, Some(lost)) => {
                 let ago = lost.saturating_sub(RECONNECT).as_millis().try_into().unwrap_or(u64::MAX);
                 self.link.add(true, Monotonic(now.0.saturating_sub(ago)), delay)
@@ -110,8 +113,8 @@ impl Coverage {
         has_changed
     }
 
-    /// The finding for one sign: low priority after half of the no-data time, medium after twice that time. `open_for` is the age
-    /// of the sign's alarm, which carries the time across a restart.
+    /// The finding for a missing vital sign: low priority after half of `times.unwatched_ms`, medium after twice that
+    /// time. `open_for` is the age of the sign's open alarm, which restores the timer after a restart.
     pub fn sign(
         &mut self,
         sign: Sign,
@@ -126,7 +129,8 @@ impl Coverage {
         expected.finding(is_missing, open_for, [delay / 2, delay * 2], now)
     }
 
-    /// The finding for missing rhythm analysis: low priority after half of the no-data time, medium after 2.5 times it.
+    /// The finding for missing rhythm analysis: low priority after half of `times.unwatched_ms`, medium after 2.5 times
+    /// that time.
     pub fn analysis(
         &mut self,
         watch: &SignEvaluator,
@@ -151,7 +155,8 @@ impl Coverage {
         self.signs.values_mut().for_each(|expected| expected.missing = Timer::default());
     }
 
-    /// Marks a sign as no longer monitored, until a device measures it again. The heart rate includes the rhythm.
+    /// Marks a sign as no longer monitored, until a device measures it again. Stopping the heart rate also stops
+    /// expecting rhythm analysis.
     pub fn stop(&mut self, sign: Sign) {
         self.signs.insert(sign, Expected::stopped());
         if sign == Sign::HeartRate {

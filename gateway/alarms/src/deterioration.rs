@@ -18,7 +18,7 @@ pub(crate) struct Baseline {
     is_low: bool,
     #[serde(skip)]
     worse: Timer,
-    /// The start and the worst value of a period in which all values were better.
+    /// When the value became better than the baseline, and the worst value since then.
     #[serde(skip)]
     better: Option<(Monotonic, Level)>,
 }
@@ -67,7 +67,8 @@ impl Alarm {
         self.worse_by(value, reference) >= Level::whole(if self.side() == Side::Low { fall } else { rise })
     }
 
-    /// Compares the current value with the baseline. A value that `is_confirmed` needs no delay.
+    /// Whether the current value is markedly worse than the baseline. With `is_confirmed`, the change counts without a
+    /// delay.
     pub(crate) fn has_deteriorated(&mut self, is_confirmed: bool, now: Monotonic) -> bool {
         let Some((mut baseline, value)) = self.baseline.zip(self.value) else { return false };
         let is_worse =

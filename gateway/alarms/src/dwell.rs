@@ -1,4 +1,5 @@
-//! Time spent in a bad state. Every alarm delay is measured with it, so one good reading never resets a delay.
+//! Alarm delays (debouncing). They accumulate the time spent in an abnormal state, so one normal reading never resets a
+//! delay.
 
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ impl<const SLOWER: u32> Dwell<SLOWER> {
         is_bad && self.level_ms >= delay
     }
 
-    /// Called when an alarm clears, so that one bad reading does not raise it again.
+    /// Halves the accumulated time when an alarm clears, so that one bad reading does not raise it again.
     pub(crate) const fn halve(&mut self) {
         self.level_ms /= 2;
     }
@@ -62,12 +63,12 @@ impl<const SLOWER: u32> Timer<SLOWER> {
         self.dwell.was_bad
     }
 
-    /// The time until the next reading counts as neither good nor bad.
+    /// Pauses the timer: the time until the next reading counts as neither good nor bad.
     pub(crate) const fn pause(&mut self) {
         self.last = None;
     }
 
-    /// The accumulated time, after raising it to `least`.
+    /// Raises the accumulated time to at least `least`, and returns it.
     pub(crate) fn at_least(&mut self, least: Duration) -> Duration {
         self.dwell.level_ms = self.dwell.level_ms.max(least.as_millis().try_into().unwrap_or(u32::MAX));
         Duration::from_millis(self.dwell.level_ms.into())

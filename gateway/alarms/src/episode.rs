@@ -12,9 +12,10 @@ use super::{
     deterioration::Baseline,
 };
 
-/// An accepted condition that returns after this long is a relapse, and calls again.
+/// If the condition of an accepted alarm returns after at least this long, it is a relapse and staff are called again.
 const RELAPSE: Duration = Duration::from_secs(60);
-/// Closed alarms are remembered for this long, to continue them and to recognise their readings in a backlog.
+/// Closed alarms are remembered for this long, so that a recurrence can reopen them and a backlog does not raise them
+/// twice.
 const REMEMBERED: Duration = Duration::from_secs(3_600);
 
 impl Alarms {
@@ -50,13 +51,13 @@ impl Alarms {
         }
     }
 
-    /// The next finding of this condition comes from a person, and takes effect without delay.
+    /// Lets the next finding of this condition skip the alarm delay, because it comes from a staff member's entry.
     pub fn expect(&mut self, patient: &PatientId, condition: Condition, _now: Now) {
         self.confirmed.insert(Key::live(Some(patient), condition));
     }
 
-    /// Withdraws the observation entered at `then`. Interrupts the alarm if that entry raised it above priority
-    /// `rightly`.
+    /// Handles the withdrawal of the observation entered at `then`. Interrupts the alarm if that entry raised it above
+    /// `rightly`, the priority that is warranted without it.
     pub fn correct(
         &mut self,
         patient: &PatientId,
@@ -72,7 +73,7 @@ impl Alarms {
         self.expect(patient, condition, now);
     }
 
-    /// The condition can no longer be measured. Closes its alarm only if a person has accepted it.
+    /// Handles a condition that can no longer be measured: closes its alarm only if a staff member has accepted it.
     pub fn lose_sight(&mut self, patient: Option<&PatientId>, condition: Condition, now: Now) {
         if self.get(patient, condition).is_some_and(|alarm| alarm.call.owner().is_some()) {
             self.end(&Key::live(patient, condition), now);
@@ -125,13 +126,13 @@ impl Alarms {
         let taken =
             Monotonic(now.mono.0.saturating_sub(self.sample_age.as_millis().try_into().unwrap_or(u64::MAX)));
         let has_deteriorated = alarm.was_accepted() && alarm.has_deteriorated(is_confirmed, taken);
-        // A finding of low priority calls no one, whatever its alarm was before.
+        // Deterioration at low priority must not call staff again, even if the alarm had a higher priority earlier.
         if priority > alarm.priority || has_deteriorated && (priority > Priority::Low || !alarm.is_called()) {
             alarm.priority = alarm.priority.max(priority);
             alarm.call.renew(now);
             step = Some(Step::Worse {});
         }
-        // Programs that follow the journal wait for `began` after `ended`.
+        // Publish `began` for a reopened alarm, because external journal readers expect it after `ended`.
         if was_closed && alarm.is_called() {
             self.changes.push(alarm.change(Some(Step::Began {}), now));
             step.take_if(|step| *step == Step::Again {});
@@ -182,7 +183,7 @@ impl Alarms {
         self.active.insert(Key::of(&alarm), alarm);
     }
 
-    /// The closed alarm that a returning condition continues, with its escalation where it stopped.
+    /// Reopens the recently closed alarm of a recurring condition, if any. Its escalation resumes where it stopped.
     fn reopen(&mut self, key: &Key, priority: Priority, now: Now) -> Option<Alarm> {
         let (earlier, recurrence) = (self.ended.get(key)?, key.condition.recurrence()?);
         let pause = earlier.gone?.elapsed(now.mono);
@@ -198,7 +199,8 @@ impl Alarms {
         Some(alarm)
     }
 
-    /// Closes an alarm that was kept open for a return, also if no further finding arrives.
+    /// Closes an alarm that was kept open in case of a recurrence once that wait is over, even if no further finding
+    /// arrives.
     pub(crate) fn close_if_settled(&mut self, patient: &PatientId, condition: Condition, now: Now) {
         let key = Key::live(Some(patient), condition);
         if !self.keeps_open(&key, now) {

@@ -103,7 +103,7 @@ impl Default for EscalationTimes {
     }
 }
 
-/// How long after accepting an alarm its owner is reminded, if the cause lasts.
+/// How long after accepting an alarm its owner is reminded, if the condition persists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "described", derive(utoipa::ToSchema))]
 pub struct Reminders {
@@ -259,12 +259,12 @@ impl Escalation {
         (self.owner, self.accepted, self.reminded) = (Some(name.to_owned()), Some(Moment::of(now)), None);
     }
 
-    /// Asks the owner to accept again, and then the others.
+    /// Starts a reminder: asks the owner to accept the alarm again, then escalates to other staff.
     pub(crate) fn remind(&mut self, now: Now) {
         *self = Self { reminded: self.owner.take(), ..Self::new(now) };
     }
 
-    /// Takes the time for which the alarm was closed out of the escalation.
+    /// Deducts `pause`, the time for which the alarm was closed, from the escalation timers.
     pub(crate) fn postpone(&mut self, pause: Duration, now: Now) {
         for moment in [&mut self.since, &mut self.turn] {
             *moment = Moment::ago(now, moment.elapsed(now.mono).saturating_sub(pause));
@@ -281,7 +281,7 @@ impl Escalation {
         self.passed.insert(name.to_owned());
     }
 
-    /// Calls again. An unanswered call that has reached all staff stays with all staff.
+    /// Restarts the escalation. An unanswered alarm that has reached all staff continues to call all staff.
     pub(crate) fn renew(&mut self, now: Now) {
         *self = Self { is_for_all: self.is_for_all && self.owner.is_none(), ..Self::new(now) };
     }

@@ -1,5 +1,5 @@
-//! Asystole and "no pulse" in live data, from all of a patient's devices together. An ECG without beats counts as asystole
-//! if rhythm analysis confirms it, or if no pulse contradicts it.
+//! Detects cardiac arrest (asystole and "no pulse") in live data, combining all of a patient's devices. An ECG without
+//! beats counts as asystole if rhythm analysis confirms it, or if no device finds a pulse.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ pub(crate) enum Ecg {
     Unusable,
 }
 
-/// What one sample says about the heart.
+/// The ECG and pulse findings of one sample.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Report {
     pub(crate) ecg: Option<Ecg>,
@@ -47,14 +47,15 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn of(sample: &Sample) -> Self {
-        // A monitor reports "none found" as 0.
+        // A monitor sends the value 0 when it detects no beat or pulse.
         let is_positive = |known: &KnownQuantity| {
             let quantity = sample.quantities.iter().find(|quantity| quantity.code == known.code)?;
             Some(quantity.reading.map(|measured| measured.value.mantissa > 0))
         };
         let (rhythm, oximeter) = (Rhythm::of(&sample.quantities), is_positive(&KnownQuantity::SPO2));
         let (ecg, has_pulse) = match (rhythm, is_positive(&KnownQuantity::HEART_RATE)) {
-            // The device has checked the pulse wave itself, and averaged values lag behind it.
+            // Ignore the sample's averaged values, which lag: the device checked the pulse wave before reporting
+            // asystole.
             (Some(Ok(Rhythm::ASYSTOLE)), _) => (Some(Ecg::NoBeat), false),
             (Some(Ok(Rhythm::VENTRICULAR_FIBRILLATION)), _) => (Some(Ecg::Fibrillation), false),
             (_, Some(Ok(true))) => (Some(Ecg::Beats), true),
@@ -105,7 +106,7 @@ impl Report {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Asystole {
     noticed: Moment,
-    /// The last beat, as far as samples show it. A backlog can move it.
+    /// The estimated time of the last beat. Late samples can correct it.
     since: Option<Moment>,
     /// When beats were first seen again.
     recovering: Option<Monotonic>,
@@ -122,7 +123,7 @@ impl Asystole {
         self.since.map_or(Duration::ZERO, |since| since.elapsed(now)).max(self.noticed.elapsed(now))
     }
 
-    /// Moves the onset by a report of this age. A backlog arrives oldest first.
+    /// Updates the estimated onset of asystole from a report taken `age` ago. A backlog arrives oldest first.
     fn date(&mut self, report: Report, age: Duration, now: Now) {
         let lead = if report.confirms_asystole() { ASYSTOLE_AFTER } else { NO_BEAT_AFTER };
         let earlier = self.since.filter(|since| since.elapsed(now.mono) >= age + lead);
@@ -184,7 +185,7 @@ impl SignEvaluator {
         self.asystole.map(|asystole| asystole.duration(now))
     }
 
-    /// Whether the heart beats again after asystole, but not yet for long enough.
+    /// Whether the heart is beating again after asystole, but not yet for long enough to end the alarm.
     #[must_use]
     pub fn is_recovering(&self, now: Monotonic) -> bool {
         self.asystole.is_some_and(|asystole| asystole.recovering.is_some()) && self.has_pulse(now)
@@ -206,7 +207,8 @@ impl SignEvaluator {
 }
 
 impl Alarms {
-    /// Starts, dates or ends a period without beats. Chest compressions make a pulse, so a pulse ends it only without an ECG.
+    /// Starts or ends a period of asystole, or corrects its onset. Chest compressions produce a pulse, so a pulse alone
+    /// cannot end it while an ECG shows no beat.
     pub(crate) fn follow_asystole(
         &mut self,
         patient: &PatientId,
@@ -279,7 +281,8 @@ impl Alarms {
         self.find(Some(patient), Condition::NoPulse, found, now);
     }
 
-    /// Drops the readings of a device that the patient no longer wears. Asystole lasts only if another device shows it.
+    /// Drops the readings of a device that the patient no longer wears. Asystole continues only if another device shows
+    /// it.
     pub fn remove_device(
         &mut self,
         patient: &PatientId,

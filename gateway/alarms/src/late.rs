@@ -7,9 +7,11 @@ use protocol::{id::PatientId, time::Now};
 
 use super::{Alarm, Alarms, Condition, Finding, Key, Latch, Moment, Step, deterioration::Baseline};
 
-/// A late episode that ends this soon before a live alarm begins is the same episode. It covers the longest urgent delay.
+/// A late episode that ends at most this long before a live alarm begins is merged into it. This allows for the longest
+/// high-priority alarm delay.
 const ADJOINING: Duration = Duration::from_secs(20);
-/// An episode that goes on for this long after its alarm was accepted calls again: all readings of its device are late.
+/// A late episode that continues for this long after its alarm was accepted calls staff again. This happens when all of
+/// a device's readings arrive late.
 const STILL_GOING: Duration = Duration::from_secs(240);
 
 impl Alarms {
@@ -58,7 +60,7 @@ impl Alarms {
                 now,
             );
         };
-        // A long backlog is stored in steps of 10 s, not after each sample.
+        // While a long backlog extends the alarm, store the alarm once per 10 s of data, not after each sample.
         let stored =
             |alarm: &Alarm| (alarm.worst, alarm.recurrences, alarm.gone.map(|gone| gone.wall.0 / 10_000));
         let before = stored(alarm);
@@ -81,13 +83,13 @@ impl Alarms {
         }
     }
 
-    /// The open late alarm of a condition.
+    /// The open alarm that summarises a condition's late episodes, if any.
     fn summary(&self, live: &Key) -> Option<&Alarm> {
         let mut all = self.active.range(live.with_latched()).map(|(_, alarm)| alarm);
         all.find(|alarm| matches!(alarm.latch, Some(Latch::Late | Latch::Undated)))
     }
 
-    /// Turns a late alarm into the live alarm if its episode is still going on.
+    /// Turns a late alarm into the live alarm if its episode is ongoing.
     pub(crate) fn continue_late(&mut self, live: &Key, now: Now) -> Option<Alarm> {
         let is_recent = |alarm: &&Alarm| alarm.gone.is_some_and(|gone| gone.elapsed(now.mono) <= ADJOINING);
         let key = self.summary(live).filter(is_recent).filter(|alarm| alarm.recurrences == 0).map(Key::of)?;

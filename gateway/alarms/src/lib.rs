@@ -54,7 +54,7 @@ pub use self::{
     watch::{IMPLAUSIBLE, SignEvaluator, has_body_contact, is_replayed},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Aliases for the names used in earlier releases.
 pub use self::{
     AcceptError as NotTaken, Escalation as Call, EscalationStage as Standing, EscalationTimes as Times,
     LimitOutOfRange as Senseless, ParseRangeError as NoRange, RECOVERY_DELAY as BACK,
@@ -87,12 +87,13 @@ struct Silence {
     covers: Priority,
 }
 
-/// A patient has one live alarm per condition, and any number that are [latched](Latch) beside it.
+/// Identifies an open alarm. A patient has at most one live alarm per condition, plus any number of [latched](Latch)
+/// ones.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
     patient: Option<PatientId>,
     condition: Condition,
-    /// The alarm's number, unless it is the live one.
+    /// The number of a latched alarm; `None` for the live alarm.
     latched: Option<u64>,
 }
 
@@ -123,7 +124,8 @@ pub struct Alarms {
     pending: BTreeMap<Key, [Timer; 3]>,
     /// Conditions whose next finding needs no delay.
     confirmed: BTreeSet<Key>,
-    /// The age of the sample that is being evaluated. The samples of one upload arrive together.
+    /// The age of the sample being evaluated. Arrival times cannot measure durations, because the samples of one upload
+    /// arrive together.
     sample_age: Duration,
     administration: Option<(Latch, Option<String>)>,
     /// The highest alarm number assigned so far.
@@ -202,11 +204,12 @@ impl Alarms {
         }
     }
 
-    /// Reminds the owners of alarms whose cause has outlasted the reminder time. Without an answer the alarm escalates.
+    /// Reminds the owners of accepted alarms whose condition persists beyond the reminder time. Without a response, the
+    /// alarm escalates.
     pub fn remind(&mut self, reminders: &Reminders, now: Now) {
         let is_due = |alarm: &&mut Alarm| {
             let after = reminders.after(alarm.current.unwrap_or(alarm.priority));
-            // No measurement ends a call for help, so its reminders would never stop.
+            // Remind only once about a call for help: no measurement ends it, so its reminders would never stop.
             let is_done = || {
                 alarm.condition == Condition::Help
                     && alarm.history.iter().any(|(_, step)| *step == Step::Reminder {})

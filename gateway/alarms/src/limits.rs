@@ -126,7 +126,8 @@ impl Sign {
         matches!(self, Self::Systolic | Self::Diastolic | Self::MeanPressure)
     }
 
-    /// The sign and value of a quantity, if a body can have that value. Extreme values count, also where the sensor is in doubt.
+    /// The sign and value of a quantity, if the value is physiologically possible. Extreme values are included, even if
+    /// they may be sensor errors.
     #[must_use]
     pub fn measured(quantity: &Quantity) -> Option<(Self, Level)> {
         let (sign, _) = Self::of(&quantity.code)?;
@@ -450,8 +451,8 @@ impl Limits {
             (Profile::Standard, Sign::MeanPressure) => {
                 (Range::new(Some(60), Some(110)), (Some(10), Some(20)), 5)
             }
-            // Systolic limits catch a pressure such as 68/58, whose mean is normal. Widening a limit for the mean
-            // removes this default on that side.
+            // Systolic limits catch a pressure such as 68/58, whose mean is normal. If a clinician widens the lower or
+            // upper limit of the mean pressure, the corresponding default systolic limit is removed.
             (Profile::Standard, Sign::Systolic) => {
                 let mean = self.own.get(&Sign::MeanPressure);
                 let has_low = mean.is_none_or(|mean| mean.low >= Some(Level::whole(60)));

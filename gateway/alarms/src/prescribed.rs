@@ -1,11 +1,12 @@
-//! Which limits can be prescribed, and which of them need a confirmation.
+//! Validates prescribed alarm limits: the allowed range for each sign, and the risky limits that a clinician must
+//! confirm.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::{Level, Limits, Profile, Range, Sign};
 
-/// Limits outside the range that can be set.
+/// The error for alarm limits outside the allowed range.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{}, for example {example}; \"off\" disables the alarm", self.bounds())]
 pub struct LimitOutOfRange {
@@ -16,7 +17,7 @@ pub struct LimitOutOfRange {
 }
 
 impl LimitOutOfRange {
-    /// The message without its example, which is in the command line's syntax.
+    /// The error message without its example, which uses command-line syntax.
     pub fn bounds(&self) -> String {
         format!("{} limits must be between {} and {}", self.sign, self.least, self.most)
     }
@@ -27,7 +28,7 @@ impl LimitOutOfRange {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum LimitRisk {
-    /// The sign raises no alarm.
+    /// The sign's alarm is switched off.
     Off,
     /// A value that is dangerous for most adults raises no alarm, or never an urgent one.
     HidesDanger,
@@ -35,7 +36,7 @@ pub enum LimitRisk {
     AlarmsWhenHealthy,
 }
 
-/// The lowest and highest limit, a healthy adult's value, and an example.
+/// A sign's lowest and highest allowed limit, a healthy adult's value, and an example range for error messages.
 const fn bounds(sign: Sign) -> (i32, i32, i32, &'static str) {
     match sign {
         Sign::HeartRate => (20, 300, 75, "50..120"),

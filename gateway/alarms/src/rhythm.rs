@@ -113,7 +113,7 @@ impl Arrhythmia {
         let Some((_, is_urgent)) =
             Self::of(rhythm).filter(|(found, _)| *found == self && self.counts(rate, limits))
         else {
-            // The device has waited before ending VF. A second wait would hide a quick relapse.
+            // End VF immediately: the device has already applied a delay, and a second one would hide a quick relapse.
             let is_spot = self == Self::VentricularFibrillation;
             return (!self.is_masked_by(rhythm)).then_some(Reading { is_spot, ..Reading::NORMAL });
         };
@@ -132,10 +132,11 @@ impl Arrhythmia {
 /// The rhythm analysis of one device.
 #[derive(Debug, Default)]
 pub(crate) struct Analysis {
-    /// When the ECG was analysed. Each arrhythmia's course starts as a copy of it, so a healthy heart costs only this one.
+    /// Tracks when the ECG was analysed. An arrhythmia's tracks are copied from it on first detection, so a normal
+    /// rhythm needs no others.
     analysed: MeasurementTracks,
     courses: Vec<(Arrhythmia, MeasurementTracks)>,
-    /// The electrodes have been on the patient.
+    /// Whether the electrodes have been attached to the patient at some point.
     was_attached: bool,
 }
 
@@ -223,7 +224,7 @@ impl SignEvaluator {
         self.devices.values().any(|worn| worn.analysis.was_attached)
     }
 
-    /// The finding for an arrhythmia. An older finding keeps an open alarm going until a device analyses the ECG again, but
+    /// The finding for an arrhythmia. A stale finding keeps an alarm open until a device analyses the ECG again, but
     /// raises no new one.
     fn arrhythmia(&self, kind: Arrhythmia, is_open: bool, now: Monotonic) -> Option<Finding> {
         let found = self.devices.iter().filter_map(|(device, worn)| {

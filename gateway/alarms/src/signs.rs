@@ -21,7 +21,7 @@ use super::{
 /// A sign counts as no longer measured after this long. Every device measures at least every 5 minutes.
 pub const UNMEASURED_AFTER: Duration = Duration::from_secs(660);
 
-/// An alarm from a sample that waited this long for its upload is dated back, and latches.
+/// If a sample's upload was delayed by this long, its alarm is backdated to the measurement and latches.
 const DELAYED: Duration = Duration::from_secs(15);
 /// Samples without a date are ordered by the device's uptime, counted from this time in the far past.
 const UNDATED: At = At(i64::MIN / 2);
@@ -121,7 +121,7 @@ impl Alarms {
         }
     }
 
-    /// The age of the sample that is being evaluated, if it waited long for its upload.
+    /// The age of the sample being evaluated, if its upload was significantly delayed.
     pub(crate) fn upload_delay(&self) -> Option<Duration> {
         Some(self.sample_age).filter(|age| *age > DELAYED)
     }

@@ -12,11 +12,11 @@ use super::{
 pub const RECOVERY_DELAY: Duration = Duration::from_secs(5);
 /// An alarm also clears when the value has been inside its limit, however narrowly, for this long.
 const INSIDE: Duration = Duration::from_secs(30);
-/// Readings that are farther apart are unrelated: a continuous device measures at least every 5 minutes.
+/// Readings farther apart than this are unrelated: a continuous device measures at least every 5 minutes.
 const UNRELATED: Duration = Duration::from_secs(660);
-/// Time without a usable value counts as abnormal for at most this long, so two distant artefacts make no alarm.
+/// Time without a usable value counts as abnormal for at most this long, so two widely spaced artefacts raise no alarm.
 const BRIDGED: Duration = Duration::from_secs(3);
-/// A reading with no other within this time before it is isolated.
+/// A reading counts as isolated if no other reading preceded it within this time.
 pub(crate) const ISOLATED: Duration = Duration::from_secs(15);
 /// Two computations of the same sample's time differ by at most this.
 pub(crate) const JITTER: Duration = Duration::from_millis(20);
@@ -78,7 +78,8 @@ pub(crate) struct Track {
     dwells: [[Dwell; 3]; 2],
     /// Whether `dwells` may still hold time from an abnormal reading.
     is_disturbed: bool,
-    /// Since when the value has been back by its margin, and since when inside the limit.
+    /// The start of the recovery: when the value returned inside its limit by more than the margin, and when it
+    /// returned inside at all.
     recovering: [Option<At>; 2],
     pub(crate) alarm: Option<(Side, Priority)>,
     /// The first abnormal reading of the episode.
@@ -89,7 +90,8 @@ pub(crate) struct Track {
     pub(crate) last: Option<(At, LimitZone)>,
     /// The last report, with or without a value.
     pub(crate) reported: Option<At>,
-    /// The last reading counts as a spot reading unless another follows within its delay.
+    /// Whether the last reading is isolated. It then counts as a spot reading unless another follows within the alarm
+    /// delay.
     pub(crate) is_isolated: bool,
 }
 
@@ -132,7 +134,7 @@ impl Track {
         self.recover(place, at);
     }
 
-    /// Whether a normal reading would change nothing but the times.
+    /// Whether the track has no abnormal state, so that a normal reading would only update its timestamps.
     pub(crate) const fn is_calm(&self) -> bool {
         !self.is_disturbed && self.alarm.is_none()
     }
@@ -173,7 +175,7 @@ impl Track {
         }
     }
 
-    /// Forgets everything abnormal, because a person decided that it no longer counts.
+    /// Clears the track's alarm and accumulated abnormal time, after a decision by staff.
     pub(crate) fn dismiss(&mut self) {
         *self = Self { last: self.last, reported: self.reported, ..Self::default() };
     }

@@ -1,4 +1,5 @@
-//! One patient's samples against their limits. Each device is evaluated separately, and the worst result counts.
+//! Evaluates one patient's samples against their alarm limits. Each device is evaluated separately, and the worst
+//! result counts.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -26,10 +27,11 @@ use super::{
 pub const IMPLAUSIBLE: Duration = Duration::from_secs(60);
 /// The median window for legacy devices, which send 19 raw readings a second. Unfiltered noise would hide a fever.
 const MEDIAN_WINDOW: usize = 19;
-/// This many readings in a series make a measurement continuous. A cuff is often repeated a few times.
+/// The number of consecutive readings after which a measurement counts as continuous. Blood pressure needs more,
+/// because a cuff measurement is often repeated a few times.
 const SERIES: u8 = 3;
 const CUFF_SERIES: u8 = 10;
-/// A sample that is older than this on arrival has waited for its upload.
+/// A sample that is older than this on arrival was buffered on the device rather than sent live.
 const WAITED: Duration = Duration::from_secs(3);
 /// Cardiac arrest in late data: the condition, how long the device takes to report it, and the further delay. For live data
 /// `heart` compares all devices.
@@ -136,7 +138,8 @@ impl DeviceSigns {
             };
             let reading = is_present.map(|is_present| if is_present { arrest } else { Reading::NORMAL });
             evaluated.add_arrest(device, condition, lead, course.add(reading, timing, delays));
-            // The live rule sees only the newest sample of an upload, and would miss an episode inside it.
+            // Report an episode within a buffered upload as late, because live detection sees only the upload's newest
+            // sample.
             if condition != Condition::NoHeartbeat
                 && course.live.reported == Some(at)
                 && timing.now.since(at) > WAITED
@@ -147,7 +150,7 @@ impl DeviceSigns {
     }
 }
 
-/// One sign of one device.
+/// The evaluation state of one vital sign on one device.
 #[derive(Debug, Default)]
 struct Channel {
     course: MeasurementTracks,
@@ -275,7 +278,7 @@ impl SignEvaluator {
         for (((sign, rule), channel), source) in signs {
             let Some((quantity, witness, mut value)) = *source else { continue };
             let place_of = |value| match rule.as_ref().map_or(LimitZone::Within, |rule| rule.place(value)) {
-                // Cool skin says nothing about the body.
+                // A low skin temperature does not imply a low body temperature.
                 place if witness == SourceKind::OnlyHigh && place.beyond() == Some(Side::Low) => {
                     LimitZone::Within
                 }
@@ -398,7 +401,7 @@ impl SignEvaluator {
         self.channels(sign).any(|(_, limit, channel)| channel.course.is_measured(now.into(), limit))
     }
 
-    /// A device announced longer intervals, so its current values stay current for `limit`.
+    /// Extends the age up to which a device's values count as current to `limit`, after it announces longer intervals.
     pub fn extend_age_limit(&mut self, device: DeviceId, limit: Duration, now: Monotonic) {
         if let Some(worn) = self.devices.get_mut(&device)
             && worn.report.is_some_and(|(at, _)| At::from(now).since(at) <= worn.limit)
@@ -417,7 +420,8 @@ impl SignEvaluator {
         self.channels(sign).any(|(_, _, channel)| channel.is_continuous(sign))
     }
 
-    /// Whether a sensor is trying to measure a sign. Dangerous breathing can be unreadable from the first minute.
+    /// Whether a sensor is trying to measure a sign, even if it has never produced a value. Dangerously abnormal
+    /// breathing may be unmeasurable from the start.
     pub(crate) fn has_sensor(&self, sign: Sign) -> bool {
         matches!(sign, Sign::HeartRate | Sign::SpO2 | Sign::Respiration)
             && self.channels(sign).any(|(_, _, channel)| channel.has_sensor)

@@ -1,4 +1,4 @@
-//! The actor of a request. Every change in the ward names one.
+//! The user or program that makes a request, with their role. Every change in the ward is attributed to such an actor.
 
 use std::{fmt, net::IpAddr, str::FromStr};
 
@@ -16,9 +16,9 @@ pub enum Role {
     Doctor,
     /// A nurse, who monitors and cares for patients.
     Nurse,
-    /// Looks after devices and the gateway.
+    /// A technician, who maintains devices and the gateway.
     Technician,
-    /// Manages staff accounts, backups and records.
+    /// An administrator, who manages staff accounts, backups and records.
     Administrator,
     /// A program that may only have its own values scored, with no access to ward data. For access tokens only.
     Scorer,
@@ -65,7 +65,7 @@ impl fmt::Display for Role {
 pub enum ParseRoleError {
     /// An auditor role was requested. Without specific advice, the user might make the auditor an administrator.
     #[error(
-        "an auditor needs no account: give them a file (gateway audit export --out FILE) and, apart from it, the fingerprint of the key (gateway keys list alert)"
+        "an auditor needs no account: give them an export of the journal (gateway audit export --out FILE) and, separately, the signing key's fingerprint (gateway keys list alert)"
     )]
     Auditor,
     /// Any other unknown role name.
@@ -135,7 +135,8 @@ impl Actor {
         Self::new(person.to_owned(), Role::Owner, Via::Browser(source))
     }
 
-    /// A shared screen where staff answer alarms by name. It has at most the permissions of the signed-in user.
+    /// A shared screen where staff respond to alarms by selecting their name. It has at most the permissions of the
+    /// signed-in user.
     pub fn screen(role: Role, source: IpAddr) -> Self {
         Self { role, ..Self::anonymous(source) }
     }

@@ -340,7 +340,8 @@ impl<'a> Bed<'a> {
         let lasts = |ms: Option<u64>| ms.map(|ms| Duration::from_millis(ms) + self.later);
         let mut words: Vec<BedLabel> = needs.iter().map(|need| BedLabel::of(need, self.later)).collect();
         if let Some(until) = standby_until {
-            // The cause comes first: a leading time would read as the start of the standby.
+            // Start the label with the alarm's condition, because a leading time would be misread as the start of the
+            // standby.
             for (word, need) in
                 words.iter_mut().zip(needs).filter(|(_, need)| need.course.latch == Some(Latch::Standby))
             {
@@ -425,7 +426,7 @@ impl<'a> Bed<'a> {
     }
 }
 
-/// Marks the readings that [`Bed::number`] shows, so that the browser shows the same.
+/// Sets `tile` on the readings that [`Bed::number`] selects, so that the browser shows the same values as the console.
 pub fn resolve_tiles(patient: &mut PatientView) {
     for sign in Sign::ALL {
         let number = Bed::new(patient, Duration::ZERO).number(sign);
@@ -443,7 +444,8 @@ pub fn resolve_tiles(patient: &mut PatientView) {
     }
 }
 
-/// Names the high and medium alarms before a change that stops monitoring. `later`: the age of this list.
+/// Warnings about a patient's high and medium alarms, shown before a change that stops monitoring. `later` is the time
+/// since the gateway sent `alarms`.
 pub fn alarm_warnings(alarms: &[AlarmView], later: Duration) -> Vec<String> {
     let urgent = || alarms.iter().filter(|alarm| alarm.priority > Priority::Low);
     let latch = urgent()

@@ -43,7 +43,8 @@ pub fn consequences<'a>(
     let worn: Vec<_> =
         wearables.into_iter().filter(|worn| worn.patient == id && !worn.only_sends()).collect();
     for wearable in &worn {
-        // A device reports its number of unsent samples only now and then.
+        // Infer unsent samples from the connection and the upload interval, because devices report their count only
+        // occasionally.
         let upload_ms =
             wearable.set.map(|set| set.1).max(wearable.status.as_ref().map(|status| status.upload_ms));
         if !wearable.connected || wearable.overdue || upload_ms > Some(1_000) {

@@ -84,7 +84,7 @@ pub fn without_command(message: &str) -> String {
     }
 }
 
-/// An error's message for a reader who has no terminal.
+/// An error's message without its command-line advice, for users who have no terminal.
 pub fn summary(error: &ExitError) -> String {
     error.summary().map_or_else(
         || {

@@ -203,7 +203,7 @@ pub fn ecg(device: &str) -> WardEvent {
     }
 }
 
-/// A patient's heart rate over the last hour: steady, then gone.
+/// A patient's heart-rate trend for the last hour: steady at first, then missing.
 pub fn trend() -> TrendView {
     let points = (0..60_u8)
         .map(|minute| (minute < 50).then(|| (95.0 + f32::from(minute % 10), 95.0 + f32::from(minute % 10))));

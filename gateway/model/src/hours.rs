@@ -100,7 +100,7 @@ impl FromStr for Hours {
     fn from_str(typed: &str) -> Result<Self, ParseHoursError> {
         let typed = typed.replace('–', "-").replace(" -", "-").replace("- ", "-");
         let parts: Vec<&str> = typed.split(',').take(MAX_SPANS + 1).collect();
-        // In `Mon, Wed 6-14` Monday has Wednesday's times.
+        // A day without times uses those of the next entry, as Monday does in `Mon, Wed 6-14`.
         let with_times = |at: usize| {
             let (days, times) = (parts.get(at)?, parts.get(at..)?.iter().find(|part| span(part).is_some())?);
             // Reject `Mon-Fri, 6-14`, because its second part would mean every day.

@@ -383,7 +383,8 @@ pub enum JournalEvent {
         /// The number of discarded samples.
         count: usize,
     },
-    /// Samples from after a device was revoked, and before the next patient got it, were not stored.
+    /// Samples were discarded because they were taken after the device was revoked and before it was assigned to the
+    /// next patient.
     UnwornSamples {
         /// The device that sent the samples.
         #[serde(with = "text")]

@@ -1,6 +1,6 @@
-//! Limits on unauthenticated clients: concurrent connections, login attempts per source and concurrent full handshakes.
-//! A source that exceeds its rate is delayed, never banned. Successful attempts are refunded, so that a whole clinic
-//! behind one address can connect.
+//! Rate limiting for unauthenticated clients: concurrent connections, login attempts per source and concurrent full
+//! handshakes. A source that exceeds its rate is delayed, never banned. Successful attempts do not count, so that a
+//! whole clinic behind one address can connect.
 
 use std::{
     collections::HashMap,
@@ -32,11 +32,11 @@ pub const MAX_UNAUTHENTICATED_PER_SOURCE: usize = 1_500;
 /// Login attempts available per source. Each connection uses one, which is refunded after a second or on success.
 const ATTEMPTS: usize = 200;
 const ATTEMPT_REFUND_DELAY: Duration = Duration::from_secs(1);
-/// Early refunds of login attempts per client and minute. Each login is journalled, so a client that reconnects
-/// constantly is throttled like an unauthenticated one.
+/// Successful logins per client and minute that are exempt from the source's rate limit. Each login is journalled, so a
+/// client that reconnects constantly is throttled like an unauthenticated one.
 const LOGINS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(6).expect("6 is not zero");
-/// Pairing codes that a source may try per minute; the burst allows pairing a thousand devices together. A code's first
-/// three characters are easy to find by trial, and an invitation that lasts for days allows only a few guesses.
+/// Pairing codes that a source may try per minute; the burst allows pairing a thousand devices together. Without this
+/// limit, an attacker could find an open code's first three characters by trial and use up its few allowed attempts.
 const CODES_PER_MINUTE: NonZeroU32 = NonZeroU32::new(30).expect("30 is not zero");
 const CODES_AT_ONCE: NonZeroU32 = NonZeroU32::new(1_200).expect("1200 is not zero");
 

@@ -16,7 +16,7 @@ pub enum Language {
 impl Language {
     pub const ALL: [Self; 2] = [Self::English, Self::German];
 
-    /// Converts the `german` flag of released interfaces to a language.
+    /// Converts the `german` flag, which existing APIs still use, to a language.
     pub const fn german_if(german: bool) -> Self {
         if german { Self::German } else { Self::English }
     }

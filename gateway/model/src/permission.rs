@@ -1,4 +1,4 @@
-//! Permissions, and which role has them.
+//! Role-based access control (RBAC): the permissions, and which roles have them.
 
 use serde::Serialize;
 

@@ -1,5 +1,6 @@
-//! Snapshots of released interfaces, one fact a line, in `tests/released`. Tests check that each line still holds, so additions pass.
-//! `VITALWARD_FREEZE=1` adds the current facts for a release; it never removes one.
+//! Backward-compatibility tests. `tests/released` holds snapshots of the released interfaces, one fact per line. Each
+//! line must still hold, so additions pass. `VITALWARD_FREEZE=1` adds the current facts for a release; it never removes
+//! one.
 #![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "test helpers fail by panicking")]
 
 use std::{collections::BTreeSet, fs, path::Path};

@@ -43,7 +43,7 @@ macro_rules! operations {
             /// Example arguments of each operation as JSON, in the order of the variants.
             pub(super) const EXAMPLES: &[&str] = &[$(stringify!($example)),*];
 
-            /// The rules for this request.
+            /// This request's required permission, patient scope, audit logging and exposure.
             #[allow(unused_variables, reason = "an operation's declaration need not use every argument")]
             pub fn policy(&self) -> Policy<'_> {
                 match self {

@@ -63,7 +63,7 @@ impl GatewayInfo {
 }
 /// Default port for browsers.
 pub const WEB_PORT: u16 = 8443;
-/// Default for how far a client's clock may be off.
+/// The default for the maximum difference between a client's clock and the gateway's.
 pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
 
 /// The gateway's deployment profile.
@@ -169,7 +169,7 @@ const DEFAULTS: [&str; 12] = [
 
 /// The fault for simulated samples in production, where a paired wearable is assumed to belong to a real patient.
 pub const SIMULATED: Fault = Fault::PeerLimit(
-    "no SIMULATED samples under the profile production; revoke the device, or start with --profile development",
+    "no SIMULATED samples are accepted in the production profile; revoke the device, or start with --profile development",
 );
 
 pub fn is_simulated(event: &Event) -> bool {

@@ -1,4 +1,5 @@
-//! Care teams: which staff members have access to which patients. `api::access` decides what they may see or do.
+//! Care teams and emergency (break-glass) access: which staff members have access to which patients. `api::access`
+//! decides what they may see or do.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -90,7 +91,7 @@ impl AccessService<'_> {
             ledger.person(&id)?.ok_or_else(|| PeopleError::NoPatient(id.clone()))?;
             let grant =
                 |holder| Grant { patient: id.clone(), holder, since, by: by.to_string(), until: None };
-            // Look up both holders before writing: only a store error rolls back.
+            // Resolve both grantees before writing, because only a store error rolls the transaction back.
             let sharer = is_sharing.then(|| holder(ledger, &by.to_string())).transpose()?;
             let mut events = Vec::new();
             for who in [who].into_iter().chain(sharer) {

@@ -1,4 +1,5 @@
-//! Alarm lists and staff responses: accepting, escalating and silencing alarms, and changing their limits.
+//! Alarm lists and staff responses: accepting (acknowledging), escalating and silencing alarms, and changing their
+//! limits (thresholds).
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -143,7 +144,7 @@ impl MonitoringService<'_> {
     /// Returns an alarm with its history and ECG strip.
     ///
     /// # Errors
-    /// [`AlarmError::AcceptError`] if no alarm has this number; [`AlarmError::People`].
+    /// [`AlarmError::NotTaken`] if no alarm has this number; [`AlarmError::People`].
     pub async fn alarm(self, number: u64) -> Result<EpisodeView, AlarmError> {
         self.ward.await_journal().await;
         let read =
@@ -242,7 +243,7 @@ impl MonitoringService<'_> {
     /// Changes a patient's alarm limits, for individual vital signs or by applying a profile.
     ///
     /// # Errors
-    /// [`AlarmError::LimitOutOfRange`], [`AlarmError::People`].
+    /// [`AlarmError::Senseless`], [`AlarmError::People`].
     pub async fn limit(
         self,
         patient: &PatientId,
@@ -259,7 +260,7 @@ impl MonitoringService<'_> {
         Ok(self.ward.admissions().change_limits(patient, profile, own, by).await?)
     }
 
-    /// When the owner of an accepted alarm is reminded.
+    /// Returns how long after accepting an alarm its owner is reminded.
     #[must_use]
     pub fn alarm_reminders(self) -> Reminders {
         self.ward.state().monitor.reminders()
@@ -294,7 +295,7 @@ impl MonitoringService<'_> {
     /// Changes the alarm escalation times.
     ///
     /// # Errors
-    /// [`AlarmError::EscalationTimes`], [`AlarmError::People`].
+    /// [`AlarmError::Times`], [`AlarmError::People`].
     pub async fn set_alarm_times(
         self,
         times: EscalationTimes,

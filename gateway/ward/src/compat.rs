@@ -53,7 +53,7 @@ impl Ward {
     }
 }
 
-/// Keeps released methods of `Ward` that have moved to a service.
+/// Defines deprecated `Ward` methods that forward to the services they have moved to.
 macro_rules! forward {
     ($mode:tt $($service:ident: $name:ident $arguments:tt -> $result:ty;)*) => {
         impl Ward { $(forward!(@method $mode $service $name $arguments $result);)* }

@@ -118,7 +118,10 @@ impl ProvisioningService<'_> {
                 (ClientId::Patient(_), _) => "its keys and the messages on it".into(),
                 (_, 0) => "its keys and settings; it has no unsent samples".into(),
                 (_, count) => {
-                    format!("its keys, its settings and {}, lost for good", pluralise(count, "unsent sample"))
+                    format!(
+                        "its keys, its settings and {}, which cannot be recovered",
+                        pluralise(count, "unsent sample")
+                    )
                 }
             };
             return Err(ProvisionError::Unconfirmed(format!("This erases {}: {lost}.", described(&device))));

@@ -1,4 +1,4 @@
-//! Firmware images: publishing, offering and serving them, and the progress of updates.
+//! Over-the-air (OTA) firmware updates: publishing, offering and serving images, and tracking progress.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
-//! Handles two copies of a gateway running at once, for example when the old machine restarts after a restore
-//! elsewhere. Clients follow the copy with the newest incarnation and present that incarnation to the other copy, which
-//! then stops serving.
+//! Failover and split-brain protection (fencing): handles two copies of a gateway running at once, for example when the
+//! old machine restarts after a restore elsewhere. Clients follow the copy with the newest incarnation and present that
+//! incarnation to the other copy, which then stops serving.
 
 use crypto::identity::SigningKey;
 use gateway_model::{actor::Actor, event::rfc3339, journal::JournalEvent};

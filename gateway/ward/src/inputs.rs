@@ -1,5 +1,5 @@
-//! The interface for sources of readings that have no login. An adapter authenticates and decodes; its [`Feed`] numbers, shows,
-//! evaluates and stores.
+//! The adapter interface for sources of readings that do not log in, such as legacy devices and MQTT monitors. An
+//! adapter authenticates and decodes the readings; its [`Feed`] numbers, displays, evaluates and stores them.
 
 use std::{
     slice,
@@ -48,7 +48,7 @@ pub struct Report {
     pub quantities: Vec<Quantity>,
 }
 
-/// A source's session for one patient. A gateway that stops waits until all clones are dropped.
+/// A source's session for one patient. Gateway shutdown waits until all clones of it are dropped.
 #[derive(Debug, Clone)]
 pub struct Feed {
     seat: Arc<SessionGuard>,
@@ -65,7 +65,7 @@ impl Feed {
         &self.seat.of.patient
     }
 
-    /// Identifies this session in its samples.
+    /// The boot id that marks the samples of this session.
     pub const fn boot(&self) -> BootId {
         self.boot
     }
@@ -74,7 +74,8 @@ impl Feed {
         Seq(self.next.load(Ordering::Relaxed))
     }
 
-    /// Shows and evaluates a report at once. Pass the sample to [`Self::store`]; one that is not stored is journalled as a gap.
+    /// Displays and evaluates a report immediately. Pass the returned sample to [`Self::store`], or it is journalled as
+    /// a gap.
     #[must_use]
     pub fn submit(&self, report: Report) -> Sample {
         self.show(Seq(self.next.fetch_add(1, Ordering::Relaxed)), report)
@@ -89,7 +90,7 @@ impl Feed {
         let ward = &self.seat.ward;
         let taken = SampleTime { since_boot_ms: ward.now().mono.0, wall: Some(taken) };
         let sample = Sample { seq, boot: self.boot, taken, simulated, quantities };
-        // After a revocation the source may be on another patient.
+        // Do not display a revoked source's samples, because another patient may be wearing it now.
         if self.end.get() != Some(&CloseReason::Farewell(DisconnectReason::Revoked)) {
             ward.show_vitals(self.device, self.patient(), self.assigned, slice::from_ref(&sample), false);
         }
@@ -138,12 +139,14 @@ impl Feed {
 }
 
 impl InputService<'_> {
-    /// Declares what these sources can do. Do it for stored sources before the ward loads its alarms.
+    /// Registers the capabilities of these sources. At start-up, call this for stored sources before the ward loads its
+    /// alarms.
     pub fn register(self, devices: impl IntoIterator<Item = DeviceId>, capabilities: Capabilities) {
         self.ward.state().devices.register(devices, capabilities);
     }
 
-    /// Assigns a source to a patient, in one transaction with `event` and the adapter's own rows. Does nothing if it is theirs already.
+    /// Assigns a source to a patient, in one transaction with `event` and the adapter's own rows. Does nothing if it is
+    /// already assigned to that patient.
     ///
     /// # Errors
     /// If the patient is not admitted, or the source is another patient's.
@@ -180,8 +183,8 @@ impl InputService<'_> {
         Ok(())
     }
 
-    /// Opens a session for a source that sends at this cadence, or returns `None` if it is unassigned. `source` is its address.
-    /// Nothing is written, so a full disk keeps no values off the screens.
+    /// Opens a session for a source that sends at this cadence, or returns `None` if it is unassigned. `source` is its
+    /// address. Nothing is written, so values reach the screens even if the disk is full.
     ///
     /// # Errors
     /// If the gateway is stopping or superseded, or the store cannot be read.

@@ -80,7 +80,7 @@ pub struct Keyring {
 }
 
 fn damaged(error: impl std::fmt::Display) -> StoreError {
-    StoreError::Damaged(format!("a key of the gateway: {error}"))
+    StoreError::Damaged(format!("one of the gateway's stored keys is invalid: {error}"))
 }
 
 fn copy(key: &SigningKey) -> SigningKey {

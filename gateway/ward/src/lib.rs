@@ -1,8 +1,8 @@
-//! Patients, sessions, monitoring and broadcasts, without sockets, SQL or screens.
+//! The ward's core logic: patients, sessions, monitoring and broadcasts, without sockets, SQL or screens.
 //!
-//! [`Ward`] holds the store, the clock and one lock. Behind the lock are the owners in `state`, which contain the rules. The
-//! [`services`] combine them with the store: a change is committed first, and then applied and published. Only samples, alarms and
-//! emergency broadcasts do not wait for the disk.
+//! [`Ward`] holds the store, the clock and one lock. The lock guards the in-memory components in `state`, which contain
+//! the rules. The [`services`] combine them with the store: a change is committed first, and then applied and
+//! published. Only samples, alarms and emergency broadcasts do not wait for the disk.
 
 pub mod access;
 pub mod alarm_responses;
@@ -256,7 +256,7 @@ impl Ward {
         }
     }
 
-    /// [`Self::with_alarms`] for a change of the monitor alone.
+    /// Like [`Self::with_alarms`], for a change that affects only the monitor's state.
     fn with_monitor<T>(&self, change: impl FnOnce(&mut Monitor, Context<'_>, Now) -> T) -> T {
         self.with_alarms(|state, now| {
             let (monitor, cx) = state.split();
@@ -264,7 +264,7 @@ impl Ward {
         })
     }
 
-    /// Changes the monitor without publishing yet.
+    /// Changes the monitor's state without publishing the resulting alarm changes yet.
     fn change_monitor(&self, change: impl FnOnce(&mut Monitor, Context<'_>)) {
         let mut state = self.state();
         let (monitor, cx) = state.split();

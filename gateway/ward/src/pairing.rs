@@ -128,7 +128,7 @@ pub enum PeopleError {
     TooMany,
     /// The requested trend is too long or has too many points.
     #[error(
-        "a trend covers at most 400 days and {} points; with steps under 10 minutes, at most 31 days",
+        "a trend must have at most {} points and cover at most 400 days, or 31 days with steps under 10 minutes",
         crate::trend::MAX_POINTS
     )]
     Trend,

@@ -127,7 +127,8 @@ impl Ward {
         is_slow || state.journal.is_stuck() || state.broadcasts.pending().alerts().next().is_some()
     }
 
-    /// Stores what the last run left pending. Call it before alarms are loaded.
+    /// Stores the alarms and alerts that the previous run left in the recovery file. Call this before loading the
+    /// alarms.
     ///
     /// # Errors
     /// If the reserved file or the database fails.

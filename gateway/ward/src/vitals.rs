@@ -33,9 +33,9 @@ const GROUP_COMMIT_DELAY: Duration = Duration::from_millis(250);
 /// acknowledged.
 const SLOW_COMMIT: Duration = Duration::from_secs(1);
 
-/// Evaluates the samples whose patient only the store could determine, such as renumbered ones. Evaluating the others
-/// again would break a backlog's order. Returns the patients with alarms among the owners of undated and
-/// previous-wearer samples.
+/// Evaluates the samples whose patient only the store could determine, such as renumbered ones. The others are skipped,
+/// because evaluating them twice would break a backlog's order. Returns the patients who have an alarm and to whom this
+/// batch's undated or previous-wearer samples belong.
 fn evaluate_assigned(
     state: &Mutex<State>,
     device: DeviceId,

@@ -9,7 +9,7 @@ use super::Bed;
 use crate::view::{OwnLimit, RhythmStatus, RhythmView, SpotView};
 
 impl Bed<'_> {
-    /// The rhythm. It becomes stale with its reading, also while the gateway is silent.
+    /// The bed's heart rhythm. It becomes stale when its reading does, even if the gateway sends no updates.
     pub fn rhythm(&self) -> Option<RhythmView> {
         let rhythm = self.patient.rhythm.as_ref()?;
         let holds =
@@ -37,7 +37,8 @@ impl Bed<'_> {
         self.cautions().chain(self.spots()).chain(ordinary).collect()
     }
 
-    /// One character, so that it fits at any width: `#` for a caution, `=` for other prescribed limits.
+    /// A one-character marker that fits any layout: `#` for a warning of reduced monitoring, `=` for other prescribed
+    /// limits.
     pub fn limits_mark(&self) -> &'static str {
         match self.cautions().next() {
             Some(_) => "#",

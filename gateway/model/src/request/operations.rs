@@ -139,7 +139,8 @@ operations! {
     Channels {} -> Vec<view::ChannelView> {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
-    /// Adds a channel. `address` is a mailbox or topic; `names` sends patients' names instead of initials.
+    /// Adds a notification channel for a staff member. `address` is an email address or ntfy topic; `names` sends
+    /// patients' names instead of initials.
     AddChannel {
         name: String,
         kind: ChannelKind,
@@ -155,7 +156,7 @@ operations! {
         permission: Permission::Phone, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "nobody", "kind": "ntfy" },
     }
-    /// Tests a staff member's channels, or a server.
+    /// Sends a test message to a staff member's notification channels, or tests a notification server.
     TestChannel { name: String } -> Vec<view::ChannelTest> {
         permission: Permission::Phone, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "nobody" },
@@ -235,7 +236,7 @@ operations! {
     Alarm { alarm: u64 } -> view::EpisodeView {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: { "alarm": 9 },
     }
-    /// Accepts an alarm.
+    /// Accepts (acknowledges) an alarm.
     TakeAlarm {
         alarm: u64,
         /// The staff member who accepts, who must be one that the alarm is calling. Defaults to the caller.
@@ -253,7 +254,7 @@ operations! {
         permission: Permission::Alarms, scope: Scope::Alarm(*alarm), audit: Handler,
         exposure: if name.is_some() { Unattended } else { Browser }, example: { "alarm": 9 },
     }
-    /// Silences alarm sounds, and returns for how many milliseconds.
+    /// Silences alarm sounds, and returns the duration applied in milliseconds.
     Silence {
         /// How long to silence alarms, in milliseconds; at most two minutes. 0 ends the silence.
         time_ms: u64,
@@ -276,7 +277,7 @@ operations! {
         audit: if profile.is_none() && own.is_none() { Read(ViewedData::Limits) } else { Handler },
         exposure: Browser, example: { "patient": "P001" },
     }
-    /// Returns the limits and risks that a change would give, without making it.
+    /// Previews a change of alarm limits without applying it. Returns the resulting limits and their risks.
     PreviewLimits {
         patient: String,
         /// The profile to preview, which removes the patient's overrides.
@@ -314,7 +315,7 @@ operations! {
         permission: Permission::Order, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001", "scale": 1 },
     }
-    /// Backtests other limits on stored samples.
+    /// Backtests proposed alarm limits on stored samples.
     Rehearse {
         /// The patients to backtest. Defaults to all.
         #[serde(default)]
@@ -331,7 +332,7 @@ operations! {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, wait_ms: 10 * MINUTE,
         example: { "since_ms": 0 },
     }
-    /// Counts the calls and response times of the last 7 days.
+    /// Returns alarm counts and response times for the last 7 days, by shift, bed and condition.
     Shifts {} -> view::ShiftsView {
         permission: Permission::See, scope: Ward, audit: Read(ViewedData::Ward), exposure: Browser, example: {},
     }
@@ -408,7 +409,7 @@ operations! {
     DisconnectAll {} -> usize {
         permission: Permission::Pair, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
-    /// Opens a pairing code.
+    /// Issues a pairing code.
     Pair {
         /// The kind of client: `patient` or `wearable`.
         kind: String,
@@ -481,7 +482,7 @@ operations! {
         permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: { "code": "" },
     }
-    /// Retries the code that failed last.
+    /// Retries provisioning with the pairing code of the last failed attempt.
     ProvisionRetry {} -> view::JobView {
         permission: Permission::Equip, scope: Ward, audit: Audit::Provisioning, exposure: Browser,
         wait_ms: 3 * MINUTE, example: {},
@@ -785,7 +786,7 @@ operations! {
         permission: Permission::Give, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "name": "nobody", "patient": "P001" },
     }
-    /// Revokes a grant.
+    /// Revokes a staff member's or token's access to a patient.
     RevokeAccess {
         /// A staff member's name, or a token such as `token 3`.
         name: String,
@@ -799,7 +800,7 @@ operations! {
         permission: Permission::Give, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001" },
     }
-    /// Gives the caller access for an hour, and notifies the patient.
+    /// Gives the caller emergency (break-glass) access to a patient for an hour, and notifies the patient.
     EmergencyAccess {
         patient: String,
         /// The reason for emergency access, shown to the patient and recorded in the journal.
@@ -838,7 +839,7 @@ operations! {
         permission: Permission::Record, scope: Patient(patient), audit: Handler, exposure: Local,
         wait_ms: 10 * MINUTE, example: { "patient": "P001", "export": 1 },
     }
-    /// Returns a page of a FHIR search: `resources`, and in `next` the following `_page`.
+    /// Returns a page of FHIR search results in `resources`. Pass `next` as `_page` to get the following page.
     Fhir {
         /// The FHIR resource type to search.
         kind: Kind,
@@ -911,7 +912,7 @@ operations! {
         permission: Permission::Export, scope: Ward, audit: Handler, exposure: Browser, wait_ms: 60 * MINUTE,
         example: {},
     }
-    /// Searches the journal. Returns `rows`, and in `before` where to continue.
+    /// Searches the journal and returns the matching `rows`. Pass the returned `before` to get the next page.
     AuditList {
         #[serde(default)]
         filter: Filter,
@@ -1008,7 +1009,7 @@ operations! {
     RemoveSecond {} -> bool {
         permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Local, wait_ms: MINUTE, example: {},
     }
-    /// Returns the recovery key, until the gateway has deleted its copy.
+    /// Returns the backup's recovery key, unless the gateway has already deleted its copy.
     RecoveryKey {
         /// Generate a new recovery key.
         new: bool,

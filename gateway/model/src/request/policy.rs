@@ -1,4 +1,4 @@
-//! The rules that each operation declares, and what follows from them.
+//! Each operation's access policy: required permission, patient scope, audit logging and network exposure.
 
 use protocol::time::UnixMillis;
 
@@ -30,7 +30,7 @@ pub struct Policy<'a> {
 pub enum Scope<'a> {
     /// No single patient. A handler that returns patients' data must filter it with `Api::seen`.
     Ward,
-    /// This patient, by the id as typed.
+    /// The patient with this id, as the caller entered it.
     Patient(&'a str),
     /// The patient of this alarm.
     Alarm(u64),
@@ -51,7 +51,8 @@ pub enum Audit {
     Handler,
     /// The API records that the caller read this kind of data about the patient in scope.
     Read(ViewedData),
-    /// A read of the ward's overview if the owner requests at most [`OVERVIEW_MS`]; otherwise a read of vitals.
+    /// The API records a read of the ward overview if the owner requests at most [`OVERVIEW_MS`] of history; otherwise
+    /// a read of vitals.
     Overview { since_ms: u64 },
     /// The API records a failed provisioning step if the caller is not authorised.
     Provisioning,
@@ -69,16 +70,16 @@ impl Audit {
     }
 }
 
-/// Where a request may come from. The control socket accepts all.
+/// The interfaces on which an operation is available. All operations are available on the control socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exposure {
     /// Available only on the control socket, not over HTTPS.
     Local,
-    /// Also over HTTPS. An idle browser must sign in again, unless the permission is [`Permission::See`].
+    /// Also available over HTTPS. An idle browser must sign in again, unless the permission is [`Permission::See`].
     Browser,
     /// As `Browser`, but pages repeat it automatically, so it does not count as user activity.
     Polled,
-    /// Also from an idle browser, because an alarm cannot wait for a PIN.
+    /// Available even to an idle browser, because responding to an alarm must not wait for a PIN.
     Unattended,
 }
 
@@ -87,7 +88,8 @@ impl Request {
         self.policy().permission
     }
 
-    /// Whether a superseded primary responds without saying that it is superseded.
+    /// Whether a superseded primary answers this request with possibly outdated data that does not reveal it is
+    /// superseded.
     pub fn may_be_stale(&self) -> bool {
         self.permission().only_reads() && !matches!(self, Self::Status {} | Self::Second {})
     }

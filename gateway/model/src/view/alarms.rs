@@ -125,7 +125,7 @@ pub struct AlarmCourse {
     pub missing_sign: Option<Sign>,
 }
 
-/// The advice or doubt that goes with an open alarm. Its message is `alarm.NAME` in the catalogue.
+/// The advice or caveat shown with an open alarm. Its message is `alarm.NAME` in the catalogue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -514,7 +514,7 @@ fn advice(alarm: &Alarm, what: &str) -> Option<String> {
             return (alarm.state() == State::Latched).then(|| format!("{what}: check the patient"));
         }
         Condition::Score if alarm.state() != State::Latched => return Some(score(alarm, &value)),
-        // The end of an arrhythmia is no recovery: fibrillation can end in asystole.
+        // The end of an arrhythmia does not imply recovery: fibrillation can end in asystole.
         Condition::Rhythm(_) if !alarm.is_ongoing() => {
             return Some(format!("{what} ended: check the patient"));
         }

@@ -61,7 +61,7 @@ impl BackupView {
     #[must_use]
     pub fn worries(&self) -> Vec<String> {
         let Some(folder) = &self.folder else {
-            return vec!["NO BACKUP is set up: plug another disk in, then: gateway backup DIR".into()];
+            return vec!["NO BACKUP is set up; connect another disk, then: gateway backup DIR".into()];
         };
         let old = match self.age() {
             None => Some("there is NO BACKUP yet".to_owned()),

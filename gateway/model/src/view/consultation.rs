@@ -160,7 +160,7 @@ pub struct GrantView {
     pub emergency_until: Option<String>,
 }
 
-/// The warning to all staff about waiting patients to whom no one on duty has access.
+/// The warning, shown to all staff, about patients who have an open question or alarm but no care team member on duty.
 pub(super) fn unattended(patients: &[String]) -> Option<String> {
     const NAMED: usize = 5;
     let more = if patients.len() > NAMED { " and more" } else { "" };

@@ -97,7 +97,7 @@ impl DroppedView {
             }
             Refusal::NotStored => "See the gateway's log for the cause".into(),
             Refusal::Malformed | Refusal::Mismatch | Refusal::NoVitals => {
-                "docs/reference/mqtt-monitors.md has the format".into()
+                "See docs/reference/mqtt-monitors.md for the message format".into()
             }
         };
         format!("dropped a message from {name}: {}. {advice}", self.reason)

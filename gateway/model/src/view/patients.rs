@@ -82,7 +82,7 @@ pub struct PatientView {
     /// When the clinic wrote its last message, in RFC 3339; absent if the patient has read it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_unread: Option<String>,
-    /// The heart rhythm, or why it is not known; absent: no device has sent anything.
+    /// The heart rhythm, or why it is not known; absent if no device has sent data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rhythm: Option<RhythmView>,
     /// Spot readings, and where monitoring differs from the defaults.
@@ -263,7 +263,8 @@ pub struct TrendView {
     /// Whether data is missing because a sample file is damaged.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub damaged: bool,
-    /// Heart rate (or the pulse in its place), SpO2, respiration, body temperature, systolic pressure; one that was not measured is left out.
+    /// The trends of heart rate (or else pulse), SpO2, respiration, body temperature and systolic pressure. Signs that
+    /// were not measured are omitted.
     pub signs: Vec<SignTrend>,
 }
 

@@ -28,7 +28,7 @@ pub struct HeadView {
     pub archived: u64,
     /// Signed heads from patients' clients that contradict the journal.
     pub disputes: Vec<Dispute>,
-    /// Number and time of the rows that record a restore, archived or not.
+    /// The row number and time of each restore recorded in the journal, including archived rows.
     #[schema(value_type = Vec<Vec<u64>>)]
     pub restores: Vec<(u64, UnixMillis)>,
 }

@@ -46,7 +46,8 @@ pub struct WearableView {
     /// Whether a second device with the same keys was refused within the last ten minutes.
     #[serde(default)]
     pub copied: bool,
-    /// Whether the last samples had no timestamp, because the wearable once received a later time and will not go back.
+    /// Whether the last samples had no timestamp, because the wearable once received a later time and refuses to set
+    /// its clock back.
     #[serde(default)]
     pub has_no_time: bool,
     /// Whether the wearable supports `gateway set-clock`.

@@ -81,7 +81,7 @@ fn consultation_event(patient: &PatientId, step: ConsultationStep, by: Option<&A
 }
 
 impl MessagingService<'_> {
-    /// Loads one patient's conversation state, or all. Of two concurrent loads the later one wins.
+    /// Loads the conversation state of one patient, or of all. If two loads overlap, the later one takes effect.
     pub(crate) async fn load_conversations(self, patient: Option<&PatientId>) -> Result<(), StoreError> {
         let (_alone, of) = (self.ward.refreshing.lock().await, patient.cloned());
         let beds: Vec<PatientId> = patient.map_or_else(

@@ -28,7 +28,7 @@ pub(crate) struct Messaging {
 }
 
 impl Messaging {
-    /// Replaces the open question of one patient, or loads all.
+    /// Loads unanswered questions: replaces that of `patient`, or loads those of all patients if it is `None`.
     pub(crate) fn load_questions(
         &mut self,
         patient: Option<&PatientId>,

@@ -1,6 +1,6 @@
-//! The ward's state in memory. Each field of [`State`] is an owner: a synchronous struct with private fields that uses neither the
-//! store nor the ward. This file has the changes that span owners. They share one lock, which orders revocation, rekeying and
-//! broadcast.
+//! The ward's in-memory state. Each field of [`State`] owns one part of it, as a synchronous struct with private fields
+//! that uses neither the store nor the ward. This file has the changes that span several parts. All parts share one
+//! lock, which orders revocation, rekeying and broadcast.
 
 pub(crate) mod audit;
 pub(crate) mod broadcasts;
@@ -130,8 +130,8 @@ impl State {
         }
     }
 
-    /// Escalates, and applies the effects of changed alarms. `only` limits escalation to one patient, so that a sample's alarm does not
-    /// wait for all the others.
+    /// Advances alarm escalation, then publishes the alarm changes and queues them for storage. `only` limits
+    /// escalation to one patient, so that a new alarm does not wait for a pass over the whole ward.
     pub(crate) fn settle(&mut self, only: Option<&PatientId>, now: Now) {
         let (monitor, cx) = self.split();
         for Change { alarm, step } in monitor.take_changes(cx, only, now) {
@@ -236,7 +236,7 @@ impl State {
         removed.iter().for_each(|(patient, device)| self.unassign_source(patient, *device, None, now));
     }
 
-    /// Follows the rotas, and releases the alarms of members who go off duty.
+    /// Applies the rotas' shift changes, and releases the alarms accepted by staff who go off duty.
     pub(crate) fn change_shifts(&mut self, now: Now) {
         if !self.sessions.is_inactive() {
             for name in self.directory.change_shifts(now) {

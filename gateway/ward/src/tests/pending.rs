@@ -19,7 +19,7 @@ async fn crash(ward: &Ward, data_dir: &DataDir) -> Arc<Ward> {
     ward
 }
 
-/// Raises alarms for new patients. Their random ids and devices do not compress.
+/// Raises alarms for new patients. Patient and device ids are random, so that the saved data compresses poorly.
 fn raise(ward: &Ward, count: usize, priority: Priority) {
     ward.with_alarms(|state, now| {
         for _ in 0..count {

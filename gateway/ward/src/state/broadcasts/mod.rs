@@ -1,4 +1,4 @@
-//! Alerts to patients: their delivery and receipts, and probes of who can be reached.
+//! Alerts to patients: their delivery and receipts, and the probes that check which patients are reachable.
 
 pub(crate) mod delivery;
 pub(crate) mod pending;
@@ -72,7 +72,7 @@ impl Broadcasts {
         now: Now,
     ) {
         let missed = missed.filter(|alert| !self.pending.is_settled(alert.id(), patient));
-        // Each once, in the order in which they were raised.
+        // Send each missed alert once, in the order in which they were raised.
         let missed: BTreeMap<AlertId, Arc<Alert>> = missed.map(|alert| (alert.id(), alert)).collect();
         for alert in missed.into_values() {
             let sent = roster.direct_if_room(patient, &alert);

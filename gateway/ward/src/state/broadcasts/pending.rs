@@ -1,4 +1,5 @@
-//! Alerts that were sent before they could be stored, and their receipts. Reports add them to what the store knows.
+//! Alerts that were sent before they could be stored, and their receipts. Delivery reports merge them with the stored
+//! data.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

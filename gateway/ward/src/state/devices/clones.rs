@@ -14,7 +14,7 @@ const ACTIVITY_TIMEOUT: Duration = HEARTBEAT_INTERVAL.saturating_add(Duration::f
 /// How long competing logins and detected clones are remembered. Longer than any device's reconnection delay.
 const CLONE_MEMORY: Duration = Duration::from_secs(600);
 
-/// Signs that a wearable's keys are on two devices.
+/// Evidence that two devices are using one wearable's keys.
 #[derive(Debug, Default)]
 pub(crate) struct CloneDetector {
     /// When the connected device last sent data.

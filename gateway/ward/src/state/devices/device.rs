@@ -48,9 +48,9 @@ pub(crate) struct Device {
     rhythm_boot: Option<BootId>,
     pub(crate) uptime: Uptime,
     pub(crate) wearers: Wearers,
-    /// Samples on their way to the store whose patient was uncertain, so they are not evaluated yet.
+    /// Samples whose evaluation is deferred until the store determines which patient they belong to.
     pub(crate) unassigned: BTreeSet<Seq>,
-    /// For a source that does not number its samples: its assignment, and the next number.
+    /// For a source that does not number its samples: the id of its patient assignment, and the next sequence number.
     numbering: Option<(KeyId, Arc<AtomicU64>)>,
     /// The time at which the device's latest samples count as delayed by the disk, unless they are stored by then.
     pub(crate) late_from: Option<Monotonic>,

@@ -149,7 +149,7 @@ impl Devices {
         self.worn.get_mut(patient).into_iter().for_each(|worn| worn.retain(|worn| worn.device != device));
     }
 
-    /// Replaces the assignments. Returns the added and the removed ones; the first load adds none.
+    /// Replaces the device assignments and returns those added and removed. The first load reports none as added.
     pub(super) fn load<'a>(
         &mut self,
         clients: impl Iterator<Item = &'a EnrolledClient>,

@@ -45,7 +45,7 @@ impl Transfer {
         } else if batches.len() < MOST_BATCHES {
             batches.push(batch.clone());
         } else {
-            return Err(Fault::PeerLimit("an ECG strip has at most 64 batches"));
+            return Err(Fault::PeerLimit("an ECG strip must have at most 64 batches"));
         }
         Ok(())
     }

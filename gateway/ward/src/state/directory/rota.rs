@@ -61,7 +61,7 @@ impl Directory {
             |name: &String| self.staff.contacts.iter().any(|contact| contact.member == key(name));
         Coverage {
             uncovered: uncovered.map(|hours| hours.to_string()),
-            // A ward without rotas and quiet hours may not use duty at all.
+            // Warn only if rotas or quiet hours are set, because a ward without them might not track duty at all.
             none_on_duty: is_vacant && !self.staff.timetables.is_empty(),
             no_phone: has_phones && !clinicians.iter().any(has_channel),
         }

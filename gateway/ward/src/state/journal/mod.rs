@@ -1,4 +1,4 @@
-//! Journal events, alarms and ECG strips that wait to be written.
+//! The write queue for journal events, alarms and ECG strips.
 
 mod events;
 
@@ -139,7 +139,8 @@ impl JournalQueue {
         })
     }
 
-    /// Removes a committed batch, except alarms that have changed since. `None`: the write failed.
+    /// Removes a committed batch from the queue, except alarms that have changed since. Pass `None` if the write
+    /// failed.
     pub(crate) fn finish(&mut self, committed: Option<&Batch>) {
         self.is_stuck = committed.is_none();
         let Some(batch) = committed else { return };

@@ -1,5 +1,5 @@
-//! The effect of administrative changes on a patient's alarms. Each goes through `Monitor::administer`, which keeps unseen alarms
-//! latched.
+//! The effect of administrative changes on a patient's alarms. Each goes through `Monitor::administer`, which keeps
+//! unaccepted alarms latched.
 
 use std::collections::BTreeSet;
 

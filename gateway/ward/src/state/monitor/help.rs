@@ -1,5 +1,5 @@
-//! Calls for help, made with a key on the patient's computer or a double press on a wearable. A call raises its own
-//! alarm, even during standby, and the patient sees who has accepted it.
+//! Calls for help (nurse call), made with a key on the patient's computer or a double press on a wearable. A call
+//! raises its own alarm, even during standby, and the patient sees who has accepted it.
 
 use std::{borrow::Cow, time::Duration};
 
@@ -139,7 +139,7 @@ impl Monitor {
         }
     }
 
-    /// What a patient's screen shows of their call.
+    /// The status of a patient's call for help, as shown on their screen.
     pub(crate) fn help_state(&self, cx: Context<'_>, patient: &PatientId) -> HelpState {
         let call = self.alarms.get(Some(patient), Condition::Help);
         // During a staff reminder, the patient still sees the call as accepted, unless the reminder goes unanswered.

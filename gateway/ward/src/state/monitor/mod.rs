@@ -65,7 +65,7 @@ pub(crate) struct Monitor {
     times: EscalationTimes,
     reminders: Reminders,
     beds: Beds,
-    /// Beds with new values, in this round of screen updates and in the next. `None`: no screen is open.
+    /// The beds with new values, for the current and the next round of screen updates; `None` if no screen is open.
     fresh: Option<[BTreeSet<PatientId>; 2]>,
     charts: BTreeMap<PatientId, Chart>,
     /// The evaluation of each patient's vital signs against their alarm limits.
@@ -75,7 +75,7 @@ pub(crate) struct Monitor {
     monitoring: BTreeMap<PatientId, Monitoring>,
     /// Patients whose monitoring state has changed since it was stored.
     unsaved: BTreeSet<PatientId>,
-    /// Devices whose abnormal spot reading must be stored before they are acknowledged.
+    /// Devices with an abnormal spot reading that must be stored before their upload is acknowledged.
     unsaved_spots: BTreeSet<DeviceId>,
     /// Discharged patients who still have an alarm, which needs their name and room.
     departed: BTreeMap<PatientId, Person>,

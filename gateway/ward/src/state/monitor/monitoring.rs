@@ -81,7 +81,7 @@ impl Monitor {
         let stored: Vec<Episode> = open.chain(of_spots).collect();
         let mut resumed = Alarms::resumed(alarms, last, now);
         for episode in recent.into_iter().rev().filter(|episode| episode.ended.is_some()) {
-            // A patient's program repeats its call until it learns that staff accepted it.
+            // The patient client repeats a call for help until it learns that staff have accepted it.
             if episode.alarm.condition == Condition::Help {
                 self.last
                     .answered
@@ -144,7 +144,7 @@ impl Monitor {
         self.unsaved_spots.insert(device);
     }
 
-    /// A patient's monitoring state, marked for writing.
+    /// Returns a patient's monitoring state for modification, and marks it as unsaved.
     pub(super) fn change_monitoring(&mut self, patient: &PatientId) -> &mut Monitoring {
         self.unsaved.insert(patient.clone());
         self.monitoring.entry(patient.clone()).or_default()
@@ -190,7 +190,8 @@ impl Monitor {
         self.monitoring.get(patient).is_some_and(|known| known.spots.is_spot_device(device))
     }
 
-    /// Adds the findings about lost signs. `is_paused`: no data or a cardiac arrest explains why values are missing.
+    /// Adds findings for vital signs that are no longer measured. `is_paused` means that a data outage or a cardiac
+    /// arrest already explains the missing values.
     pub(super) fn check_signs(
         &mut self,
         patient: &PatientId,

@@ -1,5 +1,5 @@
-//! Related alarms share one notification to staff. Each retains its own priority and number; the most urgent lists the
-//! others, and a response to it applies to all.
+//! Alarm grouping: related alarms share one notification to staff. Each retains its own priority and number; the most
+//! urgent lists the others, and a response to it applies to all.
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
@@ -52,7 +52,7 @@ impl Monitor {
         }
     }
 
-    /// Whether the call of `leader` includes `other`. A cardiac arrest is never included in another call.
+    /// Whether the notification for `leader` also covers `other`. A cardiac arrest always has its own notification.
     fn includes(&self, leader: &Alarm, other: &Alarm) -> bool {
         rank(leader) > rank(other)
             && leader.priority >= other.priority

@@ -1,5 +1,6 @@
-//! The evaluation of samples, and how promptly a wearable must send them. Firmware reports values beyond the default limits
-//! at once, but does not know a patient's own limits or observations. Where those matter, the wearable is kept live.
+//! Evaluates samples, and decides how promptly a wearable must send them. Firmware reports values beyond the default
+//! limits immediately, but does not know a patient's own limits or observations. Where those matter, the wearable is
+//! set to upload continuously.
 
 use std::time::Duration;
 
@@ -15,8 +16,9 @@ use protocol::{
 use super::{LastSeen, Monitor, help::without_call};
 use crate::state::{context::Context, devices::device::Device};
 
-/// Observation points from which a wearable must upload continuously. Firmware sends immediately only from 4 NEWS2
-/// points of its own; with this many added, a lower device score reaches the alarm threshold of 5.
+/// If manual observations score at least this many NEWS2 points, the wearable must upload continuously. Firmware
+/// uploads early only when its own values score 4, but with these points added, a score of 3 already reaches the alarm
+/// threshold of 5.
 const HIDDEN_POINTS: u8 = 2;
 
 /// Upload delays up to this are not reported, because the alarm rules themselves wait as long.
@@ -46,7 +48,8 @@ pub(crate) struct Incoming<'a> {
 }
 
 impl Monitor {
-    /// Shows a sample on its bed. Returns its estimated time, if it has none.
+    /// Updates a bed's displayed readings with a sample. Returns the estimated measurement time if the sample has no
+    /// timestamp.
     pub(crate) fn show(&mut self, cx: Context<'_>, input: Incoming<'_>, now: Now) -> Option<UnixMillis> {
         let Incoming { device, patient, sample } = input;
         let dated = cx.devices.date(device, sample, now);
@@ -67,7 +70,7 @@ impl Monitor {
         if self.was_on_standby(cx, patient, taken.unwrap_or(now.wall), now.wall) {
             return;
         }
-        // During a standby, samples from before it are late data.
+        // If the patient is on standby now, treat samples taken before the standby as late data.
         let limit = if self.was_on_standby(cx, patient, now.wall, now.wall) {
             Duration::ZERO
         } else {
@@ -161,7 +164,7 @@ impl Monitor {
         }
     }
 
-    /// Takes beds that have received samples. They are collected only while they are `wanted`.
+    /// Removes and returns up to `most` beds that have received new samples. `wanted` turns this tracking on or off.
     pub(crate) fn fresh_beds(&mut self, wanted: bool, most: usize) -> Vec<PatientId> {
         if !wanted {
             self.fresh = None;

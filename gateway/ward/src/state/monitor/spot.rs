@@ -1,5 +1,5 @@
-//! Spot readings: cuff pressures, values that a device sends only now and then, and typed observations. They stay on the bed with
-//! their age.
+//! Spot readings: cuff pressures, values that a device sends only occasionally, and manual observations. They stay on
+//! display together with their age.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -84,7 +84,7 @@ impl Spots {
                 continue;
             };
             let is_occasional = may_send_spots && !matches!(sign, Sign::Respiration | Sign::EndTidalCo2);
-            // A cuff also reports the pulse.
+            // A cuff also reports the pulse, which counts as a spot reading whenever its pressure does.
             let is_cuff = || {
                 sample.quantities.iter().filter_map(Sign::measured).any(|(sign, _)| sign.is_pressure())
                     && self.is_spot_device(device)

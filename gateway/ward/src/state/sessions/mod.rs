@@ -58,7 +58,7 @@ pub(crate) struct Renewal {
     pub(crate) awaits_request: bool,
 }
 
-/// Why a patient's computer is not connected. The greater reason takes precedence.
+/// Why a patient's computer is not connected. Later variants take precedence over earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Absence {
     LinkLost,

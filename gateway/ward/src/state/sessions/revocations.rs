@@ -1,4 +1,4 @@
-//! Credentials that must be refused, whatever the store says.
+//! Revoked credentials, which are refused even if the revocation has not been stored yet.
 
 use gateway_model::{
     actor::Actor,

@@ -157,7 +157,7 @@ impl Scene {
         self.crash().await;
     }
 
-    /// Restarts without the pending writes.
+    /// Simulates a crash: restarts the ward and loses its pending writes.
     async fn crash(&mut self) {
         self.ward =
             Ward::new(Arc::clone(&self.ward.identity), self.ward.store.clone(), Clock::start_by(self.time));
