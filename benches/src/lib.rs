@@ -27,5 +27,5 @@ mod sample_source;
 pub use bench_kit::{aws_lc, cpu_time, groups, lab, markdown, parties, reference, table};
 pub use instructions::{budget, wearer};
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{history_cost as past, limit_preview as rehearsal, long_term_storage as years};

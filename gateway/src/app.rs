@@ -50,7 +50,7 @@ use tokio::{
 use self::integrations::Integrations;
 use crate::{config::Config, replication, simulated_device::simulate};
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{BackupViewer as Shown, GatewayInfo as Facts};
 
 /// Interval between updates of the file that lists pending writes.

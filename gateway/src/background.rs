@@ -16,7 +16,7 @@ use host::exit::{Exit, ExitError};
 
 use crate::cli::StartPlan;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{detach_terminal as leave_terminal, report_ready as tell_ready};
 
 /// Name of the background gateway's log file in the data directory.

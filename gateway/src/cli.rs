@@ -101,7 +101,7 @@ pub use self::{
     wearables::FirmwareCommand,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{
     AccessCommand as AccessVerb, AlarmCommand as AlarmVerb, AlertsCommand as AlertsVerb,
     CertCommand as CertVerb, CliCommand as Verb, CommonArgs as Common, DatabaseKeyCommand as DatabaseKeyVerb,

@@ -31,7 +31,7 @@ use protocol::id::DoctorId;
 use provision::device::{CODE_LIFETIME, parse_lifetime};
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::parse_public_address as parse_reached;
 
 /// Default port for patients.

@@ -56,7 +56,7 @@ use crate::{
     wording,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{HelpCallStatus as Call, StopReason as Ending};
 
 /// How often a second instance of the client checks whether the first has exited.

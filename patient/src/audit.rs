@@ -12,7 +12,7 @@ use audit::witness::WitnessState;
 use protocol::time::UnixMillis;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{AuditStatus as Standing, command as verb};
 
 /// How long the screen shows a notice of an altered or restored journal. `patient audit` reports both permanently.

@@ -22,7 +22,7 @@ use crate::{
     store::{StoreError, StoreLocation},
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::PatientCommand as Verb;
 
 /// The default gateway address: the patient port on this machine.

@@ -33,7 +33,7 @@ use crate::{
     store::{self, Store},
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::run_ctl as ask;
 
 const NEW: &str = "patient.new";

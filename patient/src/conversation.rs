@@ -18,7 +18,7 @@ use protocol::{
 
 pub(crate) use self::files::FOLDER;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{
     ChatMessage as Letter, ConversationAction as Wish, LocalAttachment as Enclosure, MESSAGE_BATCH as AT_ONCE,
 };

@@ -44,7 +44,7 @@ pub(crate) mod tests;
 use self::formats::{AddressFile, AlertFile, CallFile, IdentityFile, TicketFile};
 pub use self::provisioned::ClientCertificate;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{
     ALERT_RETENTION as MEMORY, ClientCertificate as Certified, StoreLocation as Place,
     StoredAlert as KeptAlert,

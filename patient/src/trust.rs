@@ -23,7 +23,7 @@ use thiserror::Error;
 
 use crate::store::ClientCertificate;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{HandshakeInfo as Secured, is_wrong_server as is_stranger};
 
 /// Label of the exported value that ties a login to its TLS session (RFC 9266).

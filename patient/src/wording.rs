@@ -12,7 +12,7 @@ use protocol::{
 
 use crate::trust::Rejection;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{short_time as shortly, superseded_gateway as old_copy, wrong_gateway as not_the_gateway};
 
 /// The message shown after a factory reset.

@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use crate::{message::SUPPORTS_PATIENTS, opcode::Opcode};
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::ClientProtocolError as Mistake;
 
 /// A client's protocol error, with diagnostic details.

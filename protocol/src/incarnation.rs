@@ -12,7 +12,7 @@ use crate::{
     time::UnixMillis,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::SignedIncarnation as Life;
 
 /// The maximum encoded length: a varint timestamp and a signature.

@@ -10,7 +10,7 @@ use crate::{
     error::Fault,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::SERVER_NAME_SUFFIX as NAME_ENDS;
 
 const PURPOSE: &str = "next keys";

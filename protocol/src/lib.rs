@@ -55,7 +55,7 @@ pub mod time;
 pub mod vitals;
 pub mod waveform;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{client_error as mistake, incarnation as life, patient_info as own};
 
 /// The protocol version, sent at the start of every connection.

@@ -27,7 +27,7 @@ use crate::{
     waveform::{Waveform, WaveformRequest},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::DisconnectReason as Farewell;
 
 /// Whether this build supports patient messages such as alerts. Wearable builds lack the patient login and reject these

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use crate::time::Monotonic;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::MAX_FINGERPRINTS as MAX_REMEMBERED;
 
 /// The maximum number of cached fingerprints.

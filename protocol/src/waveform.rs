@@ -22,7 +22,7 @@ use crate::{
     vitals::{Decimal, SampleTime, is_short_text},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::signal_label as signal_in_words;
 
 /// The maximum duration of a waveform request, in seconds.

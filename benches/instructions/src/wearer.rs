@@ -4,7 +4,7 @@ use std::f64::consts::TAU;
 
 use wearable_core::dsp::{Monitor, Readings, SampleRates, spo2::Calibration};
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::ActiveSensors as Worn;
 
 /// The set of active sensors.

@@ -54,7 +54,7 @@ pub use self::{
     watch::{IMPLAUSIBLE, SignEvaluator, has_body_contact, is_replayed},
 };
 
-#[doc(hidden)] // Aliases for the names used in earlier releases.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{
     AcceptError as NotTaken, Escalation as Call, EscalationStage as Standing, EscalationTimes as Times,
     LimitOutOfRange as Senseless, ParseRangeError as NoRange, RECOVERY_DELAY as BACK,

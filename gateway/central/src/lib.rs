@@ -33,7 +33,7 @@ use tokio::task::JoinSet;
 
 use crate::settings::Settings;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::local_cluster as stage;
 
 /// Delay before a failed task restarts.

@@ -21,7 +21,7 @@ use crate::{
     settings::Settings,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::simulated_batch as made_up;
 
 /// Beds per clinic. Each bed sends one sample a second, and each batch covers one second.

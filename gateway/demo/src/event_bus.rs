@@ -14,7 +14,7 @@ use protocol::{
 use tokio::sync::broadcast;
 use wearable::agent::DeviceEvent;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{DemoEvent as News, DemoEventKind as What, EventBus as Board};
 
 /// Number of events that a subscriber may lag behind before it loses some.

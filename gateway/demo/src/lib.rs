@@ -21,5 +21,5 @@ pub use self::{
     ward::Ward,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{event_bus as news, narration as telling, script as story};

@@ -37,7 +37,7 @@ use crate::{
     ward::SampleCounts,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{Narrator as Teller, Printer as Voice, RunStatistics as Heard};
 
 /// Number of patients whose vitals fit on one line.

@@ -21,7 +21,7 @@ use crate::{
     ward::Ward,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::USER_TIMEOUT as PERSON;
 
 /// Timeout for the user to respond on their phone; equal to the lifetime of a sign-in code.

@@ -24,7 +24,7 @@ use crate::{
     ward::Ward,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::DemoScript as Story;
 
 /// Minimum run time that includes the offline patient step.

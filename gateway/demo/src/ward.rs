@@ -33,7 +33,7 @@ use crate::{
     event_bus::{DemoEvent, DemoEventKind, EventBus},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::SampleCounts as Stock;
 
 /// The doctor id of the demo's gateway.

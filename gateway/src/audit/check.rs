@@ -31,7 +31,7 @@ use protocol::time::UnixMillis;
 
 use super::source::Source;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::key_mismatch_note as other_key;
 
 /// Opens an audit export.

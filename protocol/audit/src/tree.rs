@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 
 use crate::Head;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::MAX_LEAVES as MOST;
 
 /// A SHA-256 digest.

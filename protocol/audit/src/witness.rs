@@ -14,7 +14,7 @@ use crate::{
     wire::{Entry, Reply, Request, TEXT},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{
     Inconsistency as Break, MAX_ROWS as MOST_ROWS, ReplyOutcome as Heard, RowChange as Fate,
     WitnessState as Memory,

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use crate::{Key, json};
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::KeyFileError as BadKeys;
 
 /// The maximum size of a key file in bytes, enough for about 18,000 devices.

@@ -7,7 +7,7 @@ use protocol::time::UnixMillis;
 
 use crate::key::Nonce;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{MAX_WINDOW_SIZE as MOST, WINDOW_SIZE as REMEMBERED};
 
 /// The normal size of the replay window: a delayed message is still accepted after this many newer ones.

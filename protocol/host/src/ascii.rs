@@ -5,7 +5,7 @@ use std::{borrow::Cow, env, sync::LazyLock};
 
 use deunicode::deunicode_char;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::is_ascii_only as is_all_there_is;
 
 /// Whether the terminal supports only ASCII.

@@ -8,7 +8,7 @@ use std::{
 use protocol::time::{Monotonic, Now, UnixMillis};
 use rustix::time::{ClockId, clock_gettime};
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::SystemTimeSource as Machine;
 
 /// The clock for elapsed time. It keeps running during suspend, so that data ages correctly while the machine sleeps.

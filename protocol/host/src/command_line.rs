@@ -25,7 +25,7 @@ use crate::{
     plain::OutputMode,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{parse_args as typed, parse_args_from as typed_as};
 
 /// Parses the process's arguments.

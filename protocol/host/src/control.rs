@@ -32,7 +32,7 @@ use crate::{
     instances,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{CONTROL_REPLY_TIMEOUT as ANSWER_LIMIT, ControlClient as Caller, ControlHandler as Desk};
 
 /// Maximum request size in bytes: enough for a hex-encoded firmware image plus overhead.

@@ -9,7 +9,7 @@ use std::{
 
 use thiserror::Error;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{ExitError as Stop, strip_os_error_codes as without_numbers};
 
 /// The exit status of a program or command.

@@ -32,7 +32,7 @@ pub use clock::Clock;
 pub use entropy::SystemRng;
 pub use protocol::backoff::Backoff;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{LocalBoxed as BoxedHere, discovery as nearby};
 
 /// A boxed future, returned by a library's public async functions to cut build time. An `async fn` and its callees are

@@ -17,7 +17,7 @@ use crate::{
     text::{columns, sanitise_line, wrap},
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{OutputMode as Form, TimestampedPrinter as Teller, printable as shown};
 
 /// Maximum length of an input line, in bytes.

@@ -6,7 +6,7 @@ pub use csv::StringRecord;
 use csv::{ReaderBuilder, Trim, WriterBuilder};
 use thiserror::Error;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::TableError as BadTable;
 
 /// Maximum row length in bytes. It catches an unclosed quote, which would turn the rest of the file into one row.

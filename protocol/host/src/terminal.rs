@@ -22,7 +22,7 @@ use tokio::sync::mpsc;
 
 use crate::ascii;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::FullScreen as Page;
 
 /// Whether to use colours (<https://no-color.org>). Colour is never the only carrier of information.

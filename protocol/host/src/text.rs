@@ -3,7 +3,7 @@
 
 use ratatui::{style::Style, text::Span};
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{NO_BREAK_SPACE as KEPT_TOGETHER, sanitise_line as harmless, truncate_to_width as begin};
 
 /// A non-breaking space.

@@ -13,5 +13,5 @@ pub use self::{
     link::{Delivery, Link},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{BrokerAccess as Access, BrokerError as Trouble, BrokerSettings as Login};

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use crate::{Block, record};
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::KeyListError as BadKeys;
 
 /// The maximum size of a key file in bytes, enough for about 10,000 devices.

@@ -18,7 +18,7 @@ pub use self::{
     stream::{Decoder, Encoding},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::ReplayDetector as Replays;
 
 /// The default TCP port to which legacy devices send.

@@ -9,7 +9,7 @@ use thiserror::Error;
 
 use crate::Block;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::LegacyRecordError as BadRecord;
 
 /// The JSON field names in transmission order, with the quantity that each measures.

@@ -11,7 +11,7 @@ use protocol::{
 };
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::MAX_MANIFEST_BYTES as LONGEST;
 
 /// Maximum size of a manifest file in bytes.

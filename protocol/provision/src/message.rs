@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{configuration::SignedConfiguration, failure::Failure};
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{ProvisionCommand as Order, ProvisionResponse as Answer};
 
 /// Domain separator for the device's signature over the pairing transcript.

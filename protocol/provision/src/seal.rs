@@ -9,7 +9,7 @@ use rand_core::Rng;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::MACHINE_ID_VARIABLE as SETTING;
 
 /// Environment variable naming a file that replaces the system's machine ID, such as a container secret or a TPM-backed

@@ -32,7 +32,7 @@ use crate::{
     wire::{SealedWire, Wire, network_failure},
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{AuthenticatedDevice as Applicant, PairingDetails as Shown};
 
 /// Timeout for connecting to a device on the local network.

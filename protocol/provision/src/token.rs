@@ -14,7 +14,7 @@ use crate::{
     rfc3339,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::MAX_QR_BYTES as LONGEST;
 
 const PURPOSE: &str = "provision token";

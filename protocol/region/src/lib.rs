@@ -21,7 +21,7 @@ pub use self::{
     snapshot::{Alarm, Bed, ClinicSnapshot, MAX_SNAPSHOT_ALARMS, MAX_SNAPSHOT_BEDS, Priority, SnapshotReply},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{
     ALL_SNAPSHOTS as ALL_PICTURES, ClinicSnapshot as Picture, MAX_BATCH_ROWS as MOST_ROWS,
     MAX_BATCH_SAMPLES as MOST_SAMPLES, MAX_MESSAGE_BYTES as MOST_BYTES, MAX_ROW_BYTES as MOST_TEXT,

@@ -17,5 +17,5 @@ pub use self::{
     wire::{CHUNK, Chunk, Cursor, PAGE, Page, Private, Rejection, Reply, Request},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{AttachmentError as BadFile, ReplyAction as Heard};

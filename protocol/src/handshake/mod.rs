@@ -40,7 +40,7 @@ use crate::{
     time::{ClockFlag, UnixMillis},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::ClientOptions as Terms;
 
 /// The transport that carries the protocol.

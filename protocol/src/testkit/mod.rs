@@ -7,7 +7,7 @@ pub mod wire;
 
 pub use self::gateway::ProtocolTestGateway;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::ProtocolTestGateway as GatewayEnd;
 
 /// Wall-clock time at the start of every simulation.

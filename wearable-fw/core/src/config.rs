@@ -22,7 +22,7 @@ use zeroize::Zeroizing;
 
 use crate::flash::Flash;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::LoadedConfig as Found;
 
 const MAGIC: [u8; 4] = *b"VWC1";

@@ -77,7 +77,7 @@ use crate::{
     uplink::{Limits, Recovery, StoreError, Uplink},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{
     DOUBLE_PRESS_WINDOW as TWICE, MIN_UPDATE_CHARGE as LEAST_CHARGE, RESET_CONFIRM_TIMEOUT as RESET_QUESTION,
 };

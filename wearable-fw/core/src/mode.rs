@@ -13,7 +13,7 @@ use core::fmt;
 
 use thiserror::Error;
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::InvalidTransition as NoSuchEdge;
 
 /// Position of the slide switch.

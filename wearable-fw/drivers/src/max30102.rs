@@ -8,7 +8,7 @@ use embedded_hal::i2c::I2c;
 
 use crate::{Drained, Fault};
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::LedCurrent as LampCurrent;
 
 /// The chip's fixed I2C address.

@@ -8,7 +8,7 @@ use embedded_hal::i2c::I2c;
 
 use crate::{Drained, Fault};
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::SAMPLES_PER_READ as AT_ONCE;
 
 /// The I2C address with AD0 low.

@@ -45,7 +45,7 @@ use self::{
     table::Colours,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::generated as made;
 
 /// Selects the recordings to evaluate and the output to produce.

@@ -15,7 +15,7 @@ use super::{
     signals::{Channel, Signals},
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{Playback as Played, TimedReadings as Moment};
 
 /// How long the last ECG value is held after the record ends. It exceeds the beat detector's delay.

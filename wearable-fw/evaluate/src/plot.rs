@@ -13,7 +13,7 @@ use super::{
     table,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::BeatCounts as Marks;
 
 const WIDTH: f64 = 1600.0;

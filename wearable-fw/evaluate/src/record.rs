@@ -24,7 +24,7 @@ use super::{
     truth::{self, Truth},
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::RecordEntry as Found;
 
 /// Maximum number of files per directory, more than any supported data set has.

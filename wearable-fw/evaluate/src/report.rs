@@ -13,7 +13,7 @@ use super::{
     score::{Beats, DESATURATION, Episodes, Trend, mean, percent},
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::ClipResult as Answer;
 
 /// Initial period excluded from trend scores while the firmware settles.

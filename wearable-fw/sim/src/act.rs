@@ -10,7 +10,7 @@ use provision::device::Action;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{
     COMMAND_HELP as WORDS, NetworkFault as Wire, ParseCommandError as Unclear, SimCommand as Act,
     UserInput as Person,

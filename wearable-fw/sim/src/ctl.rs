@@ -18,7 +18,7 @@ use crate::{
     control::Request,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::DEFAULT_NAME as FIRST;
 
 /// Selects a running wearable.

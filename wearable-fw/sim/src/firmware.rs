@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::maker as key;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::FirmwareCommand as FirmwareVerb;
 
 fn parse_version(text: &str) -> Result<u32, &'static str> {

@@ -17,7 +17,7 @@ use embedded_storage::nor_flash::{
 };
 use thiserror::Error;
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::FaultInjector as Trouble;
 
 /// Erase page size in bytes.

@@ -41,7 +41,7 @@ use crate::{
     scenario::Scenario,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::FleetStats as Tally;
 
 /// Maximum concurrent pairings. A pairing costs the gateway more than a login.

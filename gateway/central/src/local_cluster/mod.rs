@@ -28,7 +28,7 @@ use self::{
     process::{Process, command, output},
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::LocalCluster as Stage;
 
 const ADMIT: &str = include_str!("../../../../deploy/central/admit");

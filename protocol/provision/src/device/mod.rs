@@ -39,7 +39,7 @@ use crate::{
     view::View,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::ActiveConfiguration as Standing;
 
 /// Default validity period of a pairing code.

@@ -27,7 +27,7 @@ use self::{
     run::Setup,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::HotspotDir as Folder;
 
 /// How long the hotspot stays open after a button press.

@@ -23,7 +23,7 @@ use crate::dsp::{
     Monitor, Readings, Reason, SampleRates, Stream, UnsupportedRate, ecg::Electrodes, spo2::Calibration,
 };
 
-#[doc(hidden)] // Released names.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::SensorError as Trouble;
 
 /// Maximum time between polls, in milliseconds. The ECG's FIFO fills in 125 ms.

@@ -49,7 +49,7 @@ use crate::{
     scenario::Scenario,
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{CommandRequest as Order, StopReason as Ended};
 
 /// The default gateway address: the wearable port on this machine.

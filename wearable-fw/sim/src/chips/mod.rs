@@ -23,7 +23,7 @@ use self::{
 };
 use crate::{act::Sensor, recording::Signals};
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::SensorRig as Bench;
 
 /// Sensor polls per second.

@@ -32,7 +32,7 @@ use crate::{
     agent::{CommandRequest, Device, DeviceError, DeviceEvent, DeviceState, StopReason},
 };
 
-#[doc(hidden)] // Names from earlier releases, kept for backward compatibility.
+#[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{InputAction as Wish, InputBuffer as Typed};
 
 /// The user interface: full-screen or plain text.
