@@ -64,7 +64,7 @@ pub enum Fault {
     #[error("client expects another gateway")]
     DeniedOtherGateway,
     /// The client's clock differs too much from the gateway's.
-    #[error("client clock differs by {}, {} are allowed", Readable(.client.abs_diff(*.gateway)), Readable(*.tolerance))]
+    #[error("client clock differs by {} (the limit is {})", Readable(.client.abs_diff(*.gateway)), Readable(*.tolerance))]
     DeniedClock {
         /// The client's timestamp.
         client: UnixMillis,
@@ -163,7 +163,7 @@ pub enum Refusal {
     NotPaired,
     /// The client's and the gateway's clocks differ too much.
     #[error(
-        "the clocks differ by {} and {} are allowed; set this computer's clock (sudo timedatectl set-ntp true)",
+        "the clocks differ by {} (the limit is {}); set this computer's clock (sudo timedatectl set-ntp true)",
         Readable(.client.abs_diff(*.gateway)), Readable(Duration::from_millis(u64::from(*.tolerance_ms)))
     )]
     Clock {

@@ -37,7 +37,7 @@ pub enum FrameError {
     #[error("a frame of length zero")]
     Empty,
     /// The announced body length exceeds the current limit.
-    #[error("a frame body of {length} bytes, {limit} are allowed here")]
+    #[error("a frame body of {length} bytes exceeds the limit of {limit}")]
     TooLong {
         /// Announced length of the body.
         length: usize,

@@ -55,7 +55,7 @@ pub enum Condition {
     SignedOut,
     /// The patient client disconnected without signing out.
     ComputerLost,
-    /// A device must be charged.
+    /// A device has a low battery.
     Battery,
     /// One of the patient's several devices is offline.
     DeviceOff,

@@ -53,7 +53,7 @@ pub struct Settings {
     pub(crate) keep: Duration,
     /// The web interface's listen address and access token file.
     pub(crate) web: Option<(SocketAddr, PathBuf)>,
-    /// Whether browsers connect through a TLS proxy.
+    /// Whether browsers connect through a TLS reverse proxy.
     pub(crate) web_behind_proxy: bool,
 }
 

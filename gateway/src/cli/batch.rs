@@ -1,4 +1,4 @@
-//! `gateway provision batch`: provisions the devices in a CSV file one by one, and writes a label sheet. Devices that
+//! `gateway provision batch`: provisions devices by bulk import from a CSV file, and writes a label sheet. Devices that
 //! are already provisioned are skipped, so running the command again resumes it.
 
 use std::{collections::BTreeMap, fs, net::SocketAddr, path::Path, time::Duration};

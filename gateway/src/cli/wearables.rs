@@ -54,7 +54,7 @@ pub enum FirmwareCommand {
         /// A file with the manufacturer's public key (64 hexadecimal digits); rejects images that it did not sign.
         #[arg(long, value_name = "FILE")]
         key: Option<PathBuf>,
-        /// Offer the image only to these wearables, until the gateway restarts. Publish it again without this flag to
+        /// Staged rollout: offer the image only to these wearables, until the gateway restarts. Publish it again without this flag to
         /// offer it to all.
         #[arg(long, value_name = "DEVICE,...", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
         only: Vec<String>,
@@ -288,7 +288,7 @@ pub(super) async fn firmware_command(command: FirmwareCommand) -> Result<(), Exi
             }
             if !is_for_all {
                 line(
-                    "only these wearables are offered the image, and only until the gateway is restarted. To offer it to all: the same command without --only",
+                    "only these wearables are offered the image, and only until the gateway is restarted. To offer it to all, run the command again without --only",
                 )?;
             }
             Ok(())

@@ -1,4 +1,4 @@
-//! The HTTPS server for the web interface. `api` defines and authorises all operations.
+//! The HTTPS server for the web interface (central station). `api` defines and authorises all operations.
 //!
 //! | purpose | module |
 //! |---|---|

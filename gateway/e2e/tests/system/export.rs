@@ -141,7 +141,7 @@ fn discharged_patient_is_exported_in_every_format() {
         "SIMULATED",
         "<small>NEWS2 ",
         "CALLS FOR HELP",
-        "accepted after",
+        "taken after",
     ] {
         assert!(page.contains(part), "{part}");
     }

@@ -144,7 +144,7 @@ fn invalid_openings() -> Vec<(&'static str, Vec<u8>, &'static str)> {
         (
             "an oversized frame",
             [length(4 * 1024 + 2), vec![1]].concat(),
-            "frame body of 4097 bytes, 4096 are allowed",
+            "frame body of 4097 bytes exceeds the limit of 4096",
         ),
         ("the largest length", [length(u32::MAX), vec![1]].concat(), "frame body of 4294967294 bytes"),
         ("an empty frame", length(0), "a frame of length zero"),
@@ -222,7 +222,7 @@ fn client_on_the_wrong_port_reports_it() {
     let line = ["--name", "W1", "--gateway", &ward.patients, "--headless", "--pair", &code];
     TestHost::new()
         .run("wearable", &line)
-        .assert_exit(1, &["is no gateway's port for wearables (usually 7301); check the address"]);
+        .assert_exit(1, &["is not a gateway's wearable port (usually 7301); check the address"]);
     let code = ward.code(&["--patient", "P002"]);
     let line = ["--doctor_id", "D001", "--gateway", &ward.wearables, "--headless", "--pair", &code];
     let patient = TestHost::new().start("patient", &line);

@@ -1,4 +1,4 @@
-//! Serves `/metrics` and `/health` over plain HTTP, with access control and one request per connection.
+//! Serves `/metrics` and the `/health` health check over plain HTTP, with access control and one request per connection.
 
 use std::{
     convert::Infallible,

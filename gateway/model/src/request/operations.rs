@@ -93,7 +93,7 @@ operations! {
     Staff {} -> Vec<view::MemberView> {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
-    /// Adds a staff member. The response includes a generated PIN.
+    /// Adds a staff member. If `pin` is omitted, the gateway generates one and returns it.
     AddStaff {
         /// The staff member's name.
         name: String,
@@ -113,7 +113,7 @@ operations! {
         permission: Permission::Staff, scope: Ward, audit: Handler, exposure: Browser,
         example: { "name": "nobody" },
     }
-    /// Changes a PIN. The response includes a generated PIN.
+    /// Changes a PIN. If `pin` is omitted, the gateway generates one and returns it.
     ChangePin {
         name: String,
         /// The new PIN. If omitted, one is generated.

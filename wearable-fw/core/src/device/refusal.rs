@@ -90,7 +90,7 @@ pub(super) fn refusal_message(refusal: &Refusal, wall: Option<UnixMillis>) -> St
                 |wall| (utc(wall).to_string(), format!(" by {}", Readable(wall.abs_diff(*gateway)))),
             );
             format!(
-                "the clocks differ{by} and {allowed} are allowed: this wearable has {own}, the gateway has \
+                "the clocks differ{by} (the limit is {allowed}): this wearable has {own}, the gateway has \
                  {}; check the gateway's clock. The samples taken so far are kept.",
                 utc(*gateway)
             )
@@ -108,7 +108,7 @@ mod tests {
         let gateway = UnixMillis(1_800_000_090_000);
         let refusal = |gateway| Refusal::Clock { client: UnixMillis(7), gateway, tolerance_ms: 30_000 };
         let message = refusal_message(&refusal(gateway), Some(UnixMillis(1_800_000_000_000)));
-        for part in ["by 90 s", "30 s are allowed", "2027-01-15 08:00:00 UTC", "2027-01-15 08:01:30 UTC"] {
+        for part in ["by 90 s", "the limit is 30 s", "2027-01-15 08:00:00 UTC", "2027-01-15 08:01:30 UTC"] {
             assert!(message.contains(part), "{part} in {message}");
         }
         let forged = refusal_message(&refusal(UnixMillis(u64::MAX)), None);

@@ -248,7 +248,7 @@ async fn forged_clock_error_does_not_affect_timestamps() {
     }
     let journal_event = event(&mut device, refused).await;
     assert!(
-        journal_event.contains("1970-01-01 00:00:00 UTC") && journal_event.contains("30 s are allowed"),
+        journal_event.contains("1970-01-01 00:00:00 UTC") && journal_event.contains("the limit is 30 s"),
         "{journal_event}"
     );
     let taken = device.state.wait_for(|state| state.waiting >= 256).await.unwrap().taken;
