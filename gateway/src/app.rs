@@ -1,4 +1,5 @@
-//! Starts a gateway in this order: lock, key, store, identity, ports, control socket. Shutdown reverses the order.
+//! Starts a gateway in this order: lock, key, store, identity, ports, control socket. A graceful shutdown reverses the
+//! order.
 
 pub(crate) mod integrations;
 

@@ -1,5 +1,5 @@
-//! Runs the gateway as a background process that survives the closing of its terminal. The process reports readiness,
-//! or a start-up error, on standard error.
+//! Runs the gateway as a background process (daemon) that survives the closing of its terminal. The process reports
+//! readiness, or a start-up error, on standard error.
 
 use std::{
     fs::{File, OpenOptions},

@@ -1,4 +1,4 @@
-//! The gateway's configuration: defaults, overridden by the configuration file, then by flags. It is parsed once into
+//! The gateway's configuration: defaults, overridden by the TOML config file, then by flags. It is parsed once into
 //! validated types.
 
 use std::{

@@ -1,4 +1,4 @@
-//! Rejects insecure settings under the `production` profile, and reports the lines to change.
+//! Security hardening: rejects insecure settings under the `production` profile, and reports the lines to change.
 
 use std::path::Path;
 

@@ -1,6 +1,7 @@
-//! Authenticates the gateway in TLS. After pairing, only the pinned key is accepted; certificate authorities are not
-//! used. During pairing any key is accepted, because the code authenticates the gateway and only pairing messages are
-//! sent. In both cases the server must prove that it holds the certificate's private key.
+//! Authenticates the gateway in TLS, against man-in-the-middle (MITM) attacks. After pairing, only the pinned key is
+//! accepted; certificate authorities are not used. During pairing any key is accepted, because the code authenticates
+//! the gateway and only pairing messages are sent. In both cases the server must prove that it holds the certificate's
+//! private key.
 
 use std::{fmt, io, sync::Arc};
 

@@ -1,5 +1,5 @@
 //! Capability negotiation for message types added after the first release. Each peer announces those that it supports
-//! and is sent no others, so old and new versions interoperate.
+//! and is sent no others, so old and new versions interoperate (backward compatibility).
 
 use alloc::vec::Vec;
 

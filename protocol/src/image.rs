@@ -1,5 +1,5 @@
-//! The format and verification of signed firmware images: a header of [`HEADER`] bytes, then the body. Parsing and
-//! verification do no I/O and allocate nothing, so a bootloader can use them.
+//! The format and verification of signed firmware images (code signing): a header of [`HEADER`] bytes, then the body.
+//! Parsing and verification do no I/O and allocate nothing, so a bootloader can use them.
 //!
 //! | offset | bytes | field |
 //! |---|---|---|

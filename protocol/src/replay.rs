@@ -1,5 +1,5 @@
-//! A bounded cache of used HELLO fingerprints, retained for twice the clock tolerance. It only detects replays early;
-//! the signed nonces of both peers are what guarantees freshness.
+//! Replay protection: a bounded cache of used HELLO fingerprints, retained for twice the clock tolerance. It only
+//! detects replay attacks early; the signed nonces of both peers are what guarantees freshness.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use core::time::Duration;

@@ -1,5 +1,5 @@
-//! The record layer of an established session. Each direction has its own key, sequence number and key updates. This
-//! module manages nonces, but neither interprets messages nor does I/O.
+//! The record layer of an established session. Each direction has its own key, sequence number and key updates
+//! (rekeying). This module manages nonces, but neither interprets messages nor does I/O.
 //!
 //! A record is a frame whose body is encrypted with the suite's cipher. The associated data is the version (1 byte),
 //! opcode (1), length field (4, big-endian) and session ID (16).

@@ -1,4 +1,4 @@
-//! A wearable's status report. Interpreting it is left to the ward.
+//! A wearable's status report, including its battery level and firmware version. Interpreting it is left to the ward.
 
 use serde::{Deserialize, Serialize};
 

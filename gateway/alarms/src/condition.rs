@@ -1,4 +1,4 @@
-//! Alarm conditions and priorities.
+//! Alarm conditions and the alarm priority (severity) of each.
 
 use std::{fmt, str::FromStr, time::Duration};
 

@@ -1,5 +1,5 @@
-//! Detects loss of monitoring: a patient's data link is down, rhythm analysis has stopped, or a continuously measured
-//! vital sign is missing.
+//! Detects loss of monitoring (signal loss, "no data"): a patient's data link is down, rhythm analysis has stopped, or
+//! a continuously measured vital sign is missing.
 
 use std::{collections::BTreeMap, time::Duration};
 

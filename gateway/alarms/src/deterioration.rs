@@ -1,4 +1,4 @@
-//! Detects that the value of an accepted alarm has become markedly worse.
+//! Detects a worsening condition: the value of an accepted alarm has become markedly worse.
 
 use std::time::Duration;
 

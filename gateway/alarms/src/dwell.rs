@@ -1,5 +1,5 @@
-//! Alarm delays (debouncing). They accumulate the time spent in an abnormal state, so one normal reading never resets a
-//! delay.
+//! Alarm delays (debouncing), which reduce false alarms, nuisance alarms and thus alarm fatigue. They accumulate the
+//! time spent in an abnormal state, so one normal reading never resets a delay.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Alarm escalation: who is called, who has accepted, and what follows if there is no response. Every alarm that calls
-//! staff is always at a defined stage, so it cannot be dropped silently.
+//! Alarm escalation: who is notified, who has accepted, and how an unacknowledged alarm moves up the escalation chain.
+//! Every alarm that notifies staff is always at a defined stage, so it cannot be dropped silently.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,5 +1,5 @@
 //! Detects cardiac arrest (asystole and "no pulse") in live data, combining all of a patient's devices. An ECG without
-//! beats counts as asystole if rhythm analysis confirms it, or if no device finds a pulse.
+//! beats (flatline) counts as asystole if rhythm analysis confirms it, or if no device finds a pulse.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Alarm limits (thresholds) for each vital sign: profile defaults and per-patient overrides.
+//! Alarm limits (thresholds) for each vital sign: profile defaults and per-patient overrides. They determine when
+//! bradycardia, tachycardia, desaturation (hypoxia), fever, hypotension or hypertension raises an alarm.
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 

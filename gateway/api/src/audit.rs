@@ -1,4 +1,4 @@
-//! Journals who read patient data, and answers the requests of `gateway audit`.
+//! Journals who read patient data (the access log), and answers the requests of `gateway audit`.
 
 use gateway_model::{actor::Actor, journal::ViewedData, request::Request};
 use gateway_reports::audit;

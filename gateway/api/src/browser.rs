@@ -1,5 +1,5 @@
-//! Browser sign-in and sessions. A session is a value that the gateway signs and the browser stores. It survives a
-//! restart, and becomes invalid when the user's PIN changes or their account is removed.
+//! Browser sign-in and sessions. A session is a cookie value that the gateway signs and the browser stores. It survives
+//! a restart, and becomes invalid when the user's PIN changes or their account is removed.
 
 use std::{
     collections::BTreeMap,

@@ -1,5 +1,5 @@
-//! Authenticates callers: the owner of the data directory, staff by PIN, and programs by token. Rate limiting with
-//! account lockout slows PIN guessing. Browser sessions are in `browser`.
+//! Authentication of callers: the owner of the data directory, staff by PIN, and programs by bearer token (API key).
+//! Rate limiting with account lockout slows PIN guessing. Browser sessions are in `browser`.
 
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -1,5 +1,5 @@
-//! Role-based access control (RBAC). Anything that the permission table does not allow is denied, and a new permission
-//! or role does not compile until the table covers it.
+//! Authorisation by role-based access control (RBAC). Anything that the permission table does not allow is denied
+//! (least privilege), and a new permission or role does not compile until the table covers it.
 
 use gateway_model::{
     actor::{Actor, Role},

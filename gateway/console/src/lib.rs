@@ -1,4 +1,5 @@
-//! The staff console. It always uses the control socket, even when the gateway runs in the same process.
+//! The staff console, a terminal user interface (TUI). It always uses the control socket, even when the gateway runs in
+//! the same process.
 //!
 //! `state` holds the data, `view` draws it and `input` handles keys; this file is the event loop that connects them.
 //! `plain` prints the same information as lines of text.

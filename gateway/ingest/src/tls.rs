@@ -1,5 +1,5 @@
-//! TLS for the patient port: TLS 1.3 only, preferring the hybrid post-quantum group, with a self-signed certificate
-//! that clients pin. Tickets and early data are off so that no session outlives a revocation.
+//! Encryption in transit for the patient port: TLS 1.3 only, preferring the hybrid post-quantum group, with a
+//! self-signed certificate that clients pin. Tickets and early data are off so that no session outlives a revocation.
 //!
 //! A client certificate is requested and must be valid if presented. Whether one is required is known only after login.
 

@@ -1,6 +1,6 @@
-//! Rate limiting for unauthenticated clients: concurrent connections, login attempts per source and concurrent full
-//! handshakes. A source that exceeds its rate is delayed, never banned. Successful attempts do not count, so that a
-//! whole clinic behind one address can connect.
+//! Rate limiting and connection limits against denial of service by unauthenticated clients: concurrent
+//! connections, login attempts per source and concurrent full handshakes. A source that exceeds its rate is delayed,
+//! never banned. Successful attempts do not count, so that a whole clinic behind one address can connect.
 
 use std::{
     collections::HashMap,

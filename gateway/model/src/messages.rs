@@ -1,4 +1,5 @@
-//! Localisation: the message catalogues in `messages/`, one per language. The browser loads the same files.
+//! Localisation (i18n): the message catalogues with the translations in `messages/`, one per language. The browser
+//! loads the same files.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 

@@ -1,4 +1,4 @@
-//! Patient details entered by staff, with their normalisation and length limits.
+//! Patient details (demographics) entered by staff, with their normalisation and length limits.
 
 use std::{fmt, time::Duration};
 

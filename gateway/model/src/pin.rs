@@ -1,4 +1,4 @@
-//! Staff PINs. They are short enough to type, so only a deliberately slow hash is stored.
+//! Staff PINs. They are short enough to type, so only a deliberately slow password hash is stored.
 
 use std::{fmt, str::FromStr};
 

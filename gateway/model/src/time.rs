@@ -1,4 +1,5 @@
-//! Formats times for display in local time, with the date only if it is not today. The gateway sends RFC 3339 in UTC.
+//! Formats times for display in the local time zone, with the date only if it is not today. The gateway sends RFC 3339
+//! in UTC.
 
 use std::time::Duration;
 

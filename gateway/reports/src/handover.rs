@@ -1,4 +1,4 @@
-//! The printable shift handover (handoff) report.
+//! The printable shift report for a shift handover (handoff).
 
 mod text;
 

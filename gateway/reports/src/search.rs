@@ -1,5 +1,5 @@
 //! Runs FHIR searches. Each page reads a bounded number of rows, so it may be short or empty even if more follow.
-//! Paging uses a cursor that new data does not shift.
+//! Pagination uses a cursor that new data does not shift.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 

@@ -1,4 +1,5 @@
-//! `gateway revoke`: revokes a patient client or device, so that it can no longer connect.
+//! `gateway revoke`: revokes (unpairs) a patient client or device, so that it can no longer connect. Use it to block a
+//! lost device or decommission an old one.
 
 use clap::Args;
 use gateway_console::client::is_unknown_field;

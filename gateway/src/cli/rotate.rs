@@ -1,4 +1,4 @@
-//! Commands that rotate a stopped gateway's database key, and optionally change how it is protected.
+//! Database key rotation: commands that rekey a stopped gateway's database, and optionally change how it is protected.
 
 use std::{
     io::{self, IsTerminal},

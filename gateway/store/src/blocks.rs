@@ -1,6 +1,6 @@
-//! Sample files, stored next to the database. A block holds about an hour of one device's samples for one patient. It
-//! is compressed and encrypted with the patient's key, so deleting the key erases the samples. A file is fully written
-//! before the database references it, and is immutable.
+//! Time series storage: sample files next to the database. A block holds about an hour of one device's samples for one
+//! patient. It is compressed and encrypted with the patient's key, so deleting the key erases the samples. A file is
+//! fully written before the database references it, and is immutable.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,5 +1,5 @@
-//! Checks database integrity after an unclean shutdown: a crash, a power cut, or an inconsistent copy of a live data
-//! directory. The check runs in the background on its own connection.
+//! Checks for database corruption after an unclean shutdown: a crash, a power failure, or an inconsistent copy of a
+//! live data directory. The check runs in the background on its own connection.
 
 use std::{
     ffi::OsString,

@@ -1,5 +1,5 @@
-//! Encryption at rest: opens the database, applying the key, durability settings and migrations. The connections are
-//! then handed to the threads in `worker`.
+//! Encryption at rest: opens the database, applying the key, durability settings and database migrations. The
+//! connections are then handed to the threads in `worker`.
 
 use std::{fs, io::ErrorKind, path::Path, sync::Once, time::Duration};
 

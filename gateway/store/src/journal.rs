@@ -1,6 +1,6 @@
-//! The journal: an append-only audit log that integrations also follow. Each row is written in the transaction of the
-//! change it records. Rows are hash-chained to reveal changes and deletions, and each is a leaf of the Merkle `tree`,
-//! which third parties can verify.
+//! The journal: an append-only, tamper-evident audit log (audit trail) that integrations also follow. Each row is
+//! written in the transaction of the change it records. Rows are hash-chained to reveal changes and deletions, and each
+//! is a leaf of the Merkle `tree`, which third parties can verify.
 //!
 //! The oldest rows may be in the legacy `audit` table, with its original hash formula. Newer rows include their text in
 //! the chain through a salted hash, so the text could be erased without breaking the chain.

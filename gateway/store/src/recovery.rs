@@ -1,5 +1,5 @@
-//! The recovery key: twelve words, held on paper, that decrypt the backup if the gateway is lost. The gateway retains
-//! only a key derived from them.
+//! The recovery key (recovery phrase): twelve words, held on paper, that decrypt the backup if the gateway is lost. The
+//! gateway retains only a key derived from them.
 
 use std::str::FromStr;
 

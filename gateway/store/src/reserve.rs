@@ -1,5 +1,5 @@
 //! Reserves disk space that samples may not use, so that alerts, receipts, logins, revocations and the next start still
-//! succeed.
+//! succeed despite low disk space ("disk full").
 
 use std::path::Path;
 

@@ -1,6 +1,6 @@
-//! Sample retention. By default, samples are kept at full resolution for a year, then downsampled to one per minute and
-//! device, and deleted after eight years. The journal, alerts and receipts never expire. Patients under a retention
-//! hold (legal hold) are exempt.
+//! The data retention policy, which purges old samples. By default, samples are kept at full resolution for a year,
+//! then downsampled to one per minute and device, and deleted after eight years. The journal, alerts and receipts never
+//! expire. Patients under a retention hold (legal hold) are exempt.
 
 use std::{collections::BTreeMap, time::Duration};
 

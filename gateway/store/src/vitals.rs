@@ -1,5 +1,6 @@
-//! Sample ingestion. Stores each sample once with an outbox cursor, and tracks each device's progress, gaps and batch
-//! hash chain. The ward interprets the values, and [`history`](super::history) reads them back.
+//! Idempotent sample ingestion with deduplication. Stores each sample once with an outbox cursor, and tracks each
+//! device's progress, gaps and batch hash chain. The ward interprets the values, and [`history`](super::history) reads
+//! them back.
 //!
 //! A device that was wiped or rolled back reuses sequence numbers. Each number therefore belongs to a *series*, and a
 //! conflict starts a new series. Two clones of a device that connect alternately each continue their own.

@@ -1,6 +1,6 @@
-//! Removes residual deleted data from the database files, so that it cannot be recovered even with the key. SQLCipher
-//! zeroes deleted rows, but a row that moved earlier may have left a copy in a page's unused space, and the WAL holds
-//! old page versions.
+//! Secure deletion: removes residual deleted data from the database files, so that it cannot be recovered even with the
+//! key. SQLCipher zeroes deleted rows, but a row that moved earlier may have left a copy in a page's unused space, and
+//! the WAL holds old page versions.
 
 use std::{ops::Range, sync::Arc, time::Duration};
 

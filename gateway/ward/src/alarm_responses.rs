@@ -1,5 +1,5 @@
-//! Alarm lists and staff responses: accepting (acknowledging), escalating and silencing alarms, and changing their
-//! limits (thresholds).
+//! Alarm lists and staff responses. Staff accept (acknowledge), escalate and silence (mute, snooze) alarms, and change
+//! their limits (thresholds).
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Sends alerts to patients and collects their receipts.
+//! Sends alerts (emergency broadcasts and announcements) to patients and collects their delivery and read receipts.
 //!
 //! An alert is stored, encrypted once and sent. Offline patients receive it at their next login, and it is resent if no
 //! receipt arrives. If the disk is slow or failing, the alert is sent anyway and stored later.

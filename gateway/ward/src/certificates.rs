@@ -1,4 +1,4 @@
-//! Device certificates: verification at login, revocation, and renewal before expiry.
+//! Device certificates: verification at login, certificate revocation, and renewal before certificate expiry.
 
 use std::time::Duration;
 

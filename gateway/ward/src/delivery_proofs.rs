@@ -1,5 +1,5 @@
-//! Signed proofs of which patients received an alert, and test broadcasts (drills), whose results are stored as such
-//! proofs. `proof` defines the file format.
+//! Signed proof of delivery, showing which patients received an alert, and test broadcasts (drills), whose results are
+//! stored as such proofs. `proof` defines the file format.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

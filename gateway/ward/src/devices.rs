@@ -1,4 +1,5 @@
-//! Device management for technicians: lists, commands and resets for wearables and patients' computers.
+//! Device management (fleet management) for technicians: inventory, commands and resets for wearables and patients'
+//! computers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

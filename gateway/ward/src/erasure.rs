@@ -1,4 +1,5 @@
-//! Erases a discharged patient's record from the store and from memory, after checking that erasure is allowed.
+//! Erases a discharged patient's record from the store and from memory, after checking that erasure is allowed. This
+//! data deletion serves the GDPR right to erasure (right to be forgotten).
 
 use gateway_model::{
     actor::Actor,

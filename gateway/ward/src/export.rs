@@ -1,5 +1,5 @@
-//! Exports a patient's record in parts, holding only one part in memory. The export is logged in the journal before any
-//! data is returned.
+//! Data export, for example for GDPR subject access or data portability. Returns a patient's record in parts, holding
+//! only one part in memory. The export is logged in the journal before any data is returned.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{

@@ -1,4 +1,4 @@
-//! Over-the-air (OTA) firmware updates: publishing, offering and serving images, and tracking progress.
+//! Over-the-air (OTA) firmware updates: publishing, offering and serving images, and tracking the rollout.
 
 use std::collections::BTreeSet;
 

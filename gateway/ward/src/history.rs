@@ -1,4 +1,5 @@
-//! Searches past alarms and events. The filter comes before any limit, so that unimportant entries cannot displace important ones.
+//! Searches the alarm history and the event log. The filter comes before any limit, so that unimportant entries cannot
+//! displace important ones.
 
 use std::collections::BTreeMap;
 

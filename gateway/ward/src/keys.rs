@@ -1,5 +1,5 @@
-//! Key rotation for the gateway. A new key is stored alongside the old one and sent to the clients that support
-//! rotation; the key list names clients that still use an old key. `keyring` selects the key for each client.
+//! Key rotation (key rollover) for the gateway. A new key is stored alongside the old one and sent to the clients that
+//! support rotation; the key list names clients that still use an old key. `keyring` selects the key for each client.
 
 use std::sync::{Arc, PoisonError};
 

@@ -1,4 +1,4 @@
-//! Start-up, periodic work and shutdown.
+//! Startup, periodic work and graceful shutdown.
 
 use std::time::Duration;
 

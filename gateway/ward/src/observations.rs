@@ -1,6 +1,6 @@
-//! Manual observations, and the NEWS2 score computed from them and from device readings. An observation is valid until
-//! the score makes the next one due. A missing vital sign counts at its last known value, so that it never lowers the
-//! displayed score.
+//! Manual entry of observations (charting), and the NEWS2 score computed from them and from device readings. An
+//! observation is valid until the score makes the next one due. A missing vital sign counts at its last known value, so
+//! that it never lowers the displayed score.
 
 use gateway_model::{
     actor::Actor,

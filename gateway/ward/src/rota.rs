@@ -1,4 +1,5 @@
-//! Rotas (on-call schedules), which put staff on and off duty automatically, and quiet hours.
+//! Rotas (on-call schedules or duty rosters), which put staff on and off duty automatically, and quiet hours
+//! (do not disturb).
 
 use gateway_model::{
     actor::Actor,

@@ -1,4 +1,5 @@
-//! Alarm statistics per shift for the last seven days: how often staff were called and how quickly they responded.
+//! Alarm statistics per shift for the last seven days: how often staff were notified and how quickly they responded.
+//! They help to assess alarm fatigue.
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 

@@ -1,4 +1,5 @@
-//! Staff members, duties and API tokens. All are stored; frequent and urgent lookups use an in-memory copy.
+//! User management: staff members' user accounts, duties and API tokens. All are stored; frequent and urgent lookups
+//! use an in-memory copy.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
-//! The web interface's TLS certificate and its certificate authority (CA). Devices that trust the CA keep working when
-//! the gateway's address changes. Both are stored, because a browser's exception lasts only while the certificate is
-//! unchanged.
+//! The web interface's TLS certificate and its self-signed certificate authority (CA). Devices that trust the CA keep
+//! working when the gateway's address changes. Both are stored, because a browser's exception lasts only while the
+//! certificate is unchanged.
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},

@@ -1,5 +1,6 @@
-//! The read-only FHIR R4 endpoint at `/fhir`: routing, Bundles, `ETag` headers and `OperationOutcome` errors. A read is
-//! a search by id, and each search is an `api` request.
+//! The read-only HL7 FHIR R4 endpoint at `/fhir`, for interoperability with an electronic health record (EHR, EMR):
+//! routing, Bundles, `ETag` headers and `OperationOutcome` errors. A read is a search by id, and each search is an
+//! `api` request.
 
 use std::{fmt::Write, sync::Arc};
 

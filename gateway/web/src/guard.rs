@@ -1,5 +1,5 @@
-//! Middleware that validates `Host` and `Origin` before routing, to block DNS rebinding and CSRF, and
-//! adds security headers.
+//! Middleware that validates `Host` and `Origin` before routing, to block DNS rebinding and CSRF, and adds
+//! security headers. The content security policy (CSP) mitigates cross-site scripting (XSS) and clickjacking.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,5 @@
-//! The HTTPS server for the web interface (central station). `api` defines and authorises all operations.
+//! The HTTPS server for the web interface (web UI), the ward's dashboard or central station. `api` defines and
+//! authorises all operations.
 //!
 //! | purpose | module |
 //! |---|---|

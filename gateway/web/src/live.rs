@@ -1,5 +1,5 @@
-//! Streams ward updates to the browser as server-sent events, at least once a second so that the page can detect an
-//! outage.
+//! Streams real-time ward updates to the browser as server-sent events, at least once a second so that the page can
+//! detect an outage.
 
 use std::{convert::Infallible, time::Duration};
 

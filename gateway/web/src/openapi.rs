@@ -1,4 +1,4 @@
-//! The OpenAPI document, derived from the table of operations.
+//! The OpenAPI (Swagger) document, derived from the table of operations.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Browser sessions and API request handling.
+//! Browser sessions and request handling for the HTTP API (REST API).
 
 use std::sync::{Arc, atomic::Ordering};
 

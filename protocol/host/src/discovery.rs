@@ -1,6 +1,6 @@
-//! Multicast DNS (mDNS, Zeroconf) discovery: clients find a gateway whose address has changed, and gateways find a
-//! device that is showing a pairing code. Responses are unauthenticated and only supply addresses to try; pinned keys
-//! or the pairing code authenticate the peer.
+//! Multicast DNS (mDNS, Zeroconf) service discovery: clients find a gateway whose address has changed, and gateways
+//! find a device that is showing a pairing code. Responses are unauthenticated and only supply addresses to try; pinned
+//! keys or the pairing code authenticate the peer.
 
 use std::{
     collections::BTreeSet,

@@ -1,4 +1,4 @@
-//! The only module that obtains randomness from the operating system.
+//! The only module that obtains entropy from the operating system's CSPRNG.
 
 use rand_core::{Rng, UnwrapErr};
 

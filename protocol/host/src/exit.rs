@@ -1,4 +1,4 @@
-//! Exit statuses shared by all programs. The numbers follow sysexits.h where it defines one.
+//! Exit statuses (exit codes) shared by all programs. The numbers follow sysexits.h where it defines one.
 
 use std::{
     borrow::Cow,

@@ -1,5 +1,5 @@
-//! Line-based text input and output, for screen readers, basic terminals and transcripts. Each message is one line,
-//! timestamped where useful, and the user types commands followed by Enter.
+//! Line-based text input and output, for accessibility with screen readers, basic terminals and transcripts. Each
+//! message is one line, timestamped where useful, and the user types commands followed by Enter.
 
 use std::{
     env,

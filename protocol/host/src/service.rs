@@ -1,4 +1,4 @@
-//! Installs a program as a systemd service that starts at boot and runs as the installing user.
+//! Installs a program as a systemd service that starts at boot (autostart) and runs as the installing user.
 
 use std::{
     ffi::{OsStr, OsString},

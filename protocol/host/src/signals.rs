@@ -1,4 +1,4 @@
-//! Handles termination signals.
+//! Handles termination signals, which request a graceful shutdown.
 
 use std::io;
 

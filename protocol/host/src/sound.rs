@@ -1,5 +1,5 @@
-//! Alarm sounds: the terminal bell, plus a pulse pattern for each priority if a local sound server is running. Playback
-//! never blocks or returns an error, because the alarm is also shown as text.
+//! Audible alarm sounds: the terminal bell, plus a pulse pattern for each priority if a local sound server is running.
+//! Playback never blocks or returns an error, because the alarm is also shown as text.
 
 use std::{
     env,

@@ -1,5 +1,5 @@
 //! Connection state machines without I/O: they take bytes and the time, and produce bytes and events. The client and
-//! the gateway have separate types because their permitted actions differ.
+//! the gateway have separate types because their permitted actions differ. Heartbeats serve as the keepalive.
 //!
 //! The call order follows quinn-proto: call `handle_bytes` or `handle_timeout`, drain and handle `poll_event`, drain
 //! `poll_transmit`, then wait for `poll_timeout` or more input.

@@ -1,5 +1,5 @@
-//! The four-message login handshake, with one type per state on each side. This module implements the transcript and
-//! key schedule; the caller does all lookups and I/O.
+//! The four-message login handshake provides mutual authentication and forward secrecy. It has one type per state on
+//! each side. This module implements the transcript and key schedule; the caller does all lookups and I/O.
 //!
 //! ```text
 //! client                                             gateway

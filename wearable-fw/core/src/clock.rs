@@ -1,5 +1,5 @@
-//! Timekeeping without a real-time clock. The device counts milliseconds since boot and gets wall-clock time from an
-//! authenticated gateway. Until then, its samples have no wall-clock time.
+//! Time synchronisation without a real-time clock (RTC). The device counts milliseconds since boot and gets wall-clock
+//! time from an authenticated gateway. Until then, its samples have no wall-clock time.
 
 use core::{fmt, time::Duration};
 

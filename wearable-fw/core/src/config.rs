@@ -1,5 +1,5 @@
-//! Encrypted configuration storage. Commits alternate between two flash slots, which makes them atomic. A device
-//! without an intact record is unprovisioned; there is no default configuration.
+//! Encrypted, non-volatile configuration storage. Commits alternate between two flash slots, which makes them atomic
+//! even on power loss. A device without an intact record is unprovisioned; there is no default configuration.
 //!
 //! ```text
 //! slot   0: "VWC1"   4: version u32   8: sealed length u32   12: nonce 12   24: sealed   then: CRC-32 of all before

@@ -1,5 +1,5 @@
-//! Signed A/B OTA firmware updates: one slot runs while the other receives the next image. [`protocol::image`] defines the
-//! image format and its verification.
+//! Signed A/B over-the-air (OTA) device firmware updates (DFU): one slot runs while the other receives the next image.
+//! [`protocol::image`] defines the image format and its verification.
 //!
 //! - [`Updater`] is used by the running firmware. [`Updater::offer`] checks a header, [`Updater::write`] streams the
 //!   body into the inactive slot, [`Updater::install`] verifies it and marks it for trial, and [`Updater::confirm`]

@@ -1,4 +1,5 @@
-//! Store-and-forward queue: samples stay in flash until the gateway acknowledges that it has committed them.
+//! Store-and-forward queue: samples stay in flash until the gateway acknowledges that it has committed them. This
+//! offline buffer lets the device backfill after an outage.
 //!
 //! Samples are sent in order, in hash-chained batches. When the main queue fills, its oldest page is downsampled
 //! ("thinned") into a second queue. RAM holds only one item, the batch being built, and the last sequence number and

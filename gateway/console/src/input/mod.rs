@@ -1,4 +1,4 @@
-//! Key handling: updates the stack of open screens and produces requests to the gateway.
+//! Handles keyboard shortcuts (key bindings): updates the stack of open screens and produces requests to the gateway.
 //!
 //! Outside text fields, a letter has the same meaning everywhere. Esc goes back one step. Actions that affect other
 //! people are confirmed with `y`.

@@ -1,5 +1,5 @@
-//! The gateway's provisioning station, for device onboarding. Each technician has one `job` at a time, which `call`
-//! executes. Jobs are held in memory; only the ward's pending pairing survives a power cut.
+//! The gateway's provisioning station, for device onboarding (commissioning). Each technician has one `job` at a time,
+//! which `call` executes. Jobs are held in memory; only the ward's pending pairing survives a power cut.
 
 mod call;
 mod job;

@@ -1,4 +1,4 @@
-//! Posts subscribed journal events to a webhook, in order and at least once, signed according to
+//! Posts subscribed journal events to a webhook (HTTP callback), in order and at least once, signed according to
 //! <https://www.standardwebhooks.com>. The journal is the only queue.
 
 use std::{sync::OnceLock, time::Duration};

@@ -1,5 +1,5 @@
-//! Prometheus metrics. `port` serves a `scrape` of the `beds`, the MQTT `devices` and the gateway itself, formatted by
-//! `text` and configured by `settings`.
+//! Prometheus metrics, for observability tools such as Grafana. `port` serves a `scrape` of the `beds`, the MQTT
+//! `devices` and the gateway itself, formatted by `text` and configured by `settings`.
 
 mod beds;
 mod devices;

@@ -1,4 +1,5 @@
-//! Publishes to an MQTT broker. The store is the only queue: a cursor advances as the broker confirms messages.
+//! Publishes to an MQTT broker. The store is the only queue: a cursor advances as the broker confirms messages, so
+//! stored records arrive at least once (with `QoS` 1).
 //!
 //! This module handles the cursor, reconnection and status. `session` and `outbox` schedule messages; `pico`, `tree`
 //! and `discovery` define their topics; `subscriber` handles incoming messages.

@@ -1,5 +1,5 @@
-//! Automatic backup: runs the jobs and reports their status. `schedule` schedules them, `folder` copies the files and the
-//! store's `copy` module copies the database.
+//! Automatic backup: runs the jobs and reports their status. `schedule` schedules them, `folder` copies the files and
+//! the store's `copy` module copies the database. After the first run, each is an incremental backup.
 //!
 //! Each job has its own thread, so a hung disk blocks only the backup.
 

@@ -1,5 +1,5 @@
-//! Exports a patient record as a table that spreadsheets read correctly in any locale, with one row per entry and one
-//! column per known quantity.
+//! Exports a patient record as a table that spreadsheets such as Excel read correctly in any locale, with one row per
+//! entry and one column per known quantity.
 //!
 //! The CSV separator is a comma or semicolon depending on locale, but UTF-16 files always use tabs. Locales with a
 //! decimal comma read 12.5 as 12 May, but `125E-1` is the same number everywhere.

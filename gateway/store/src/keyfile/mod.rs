@@ -1,5 +1,5 @@
-//! The database key and its protection: a plain key file, a systemd credential, a passphrase or a PKCS#11 token
-//! (docs/guides/administration/database-key.md). `status` shows which is in use.
+//! Key management for the database key (master key) and its protection: a plain key file, a systemd credential, a
+//! passphrase or a PKCS#11 token (docs/guides/administration/database-key.md). `status` shows which is in use.
 //!
 //! Rotation stores the next key alongside the current one, under the same protection, before re-encrypting the
 //! database. After any interruption one of the two keys works, and [`unlock`] finds out which. Changing the protection

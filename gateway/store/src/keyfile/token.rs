@@ -1,5 +1,5 @@
-//! Encrypts and decrypts the database key with an AES key that never leaves a PKCS#11 token. The token is needed only
-//! during these operations.
+//! Encrypts and decrypts the database key with an AES key that never leaves a PKCS#11 token, such as a
+//! hardware security module (HSM). The token is needed only during these operations.
 
 use std::{ffi::c_ulong, fs, os::unix::fs::MetadataExt, path::PathBuf};
 

@@ -1,4 +1,5 @@
-//! Conversations with patients. Each entry is stored before it is delivered, and each read is logged in the journal.
+//! Secure messaging (chat): conversations with patients. Each entry is stored before it is delivered, and each read is
+//! logged in the journal.
 //!
 //! - `writing`, `reading`: staff operations
 //! - `sync`: requests from patient clients

@@ -1,4 +1,4 @@
-//! MQTT monitor keys: provisioning, import, rotation with a grace period, and revocation. A retired key is never
+//! MQTT monitor keys: provisioning, import, key rotation with a grace period, and revocation. A retired key is never
 //! reused, and no key is shared between devices.
 
 use std::{collections::BTreeMap, time::Duration};

@@ -1,5 +1,5 @@
-//! Compares clients' clocks with the gateway's. If several clients agree on a different time, the gateway's clock is
-//! considered wrong.
+//! Detects clock skew and clock drift by comparing clients' clocks with the gateway's. If several clients agree on a
+//! different time, the gateway's clock is considered wrong.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,5 +1,5 @@
-//! Scores how unusual a reading is, using an isolation forest trained on SIMULATED readings at first use. Model card:
-//! docs/guides/integrations/anomaly-score.md.
+//! Anomaly detection by machine learning: scores how unusual a reading is, using an isolation forest trained on
+//! SIMULATED readings at first use. Model card: docs/guides/integrations/anomaly-score.md.
 
 mod forest;
 mod prng;

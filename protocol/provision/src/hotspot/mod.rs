@@ -1,6 +1,6 @@
-//! Wi-Fi setup (captive portal) for a device without a keyboard. Its button opens a hotspot for one phone, where the
-//! user enters an SSID and passphrase on a web page. The device joins that network and remembers it across restarts.
-//! Setup runs in a background task and never blocks the device.
+//! Wi-Fi setup (captive portal) for a device without a keyboard. Its button opens a hotspot (access point) for one
+//! phone, where the user enters an SSID and passphrase on a web page. The device joins that network and remembers it
+//! across restarts. Setup runs in a background task and never blocks the device.
 //!
 //! `run` is the control loop, `radio` drives the hardware, `page` serves the web page, and `storage` holds the
 //! credentials.

@@ -1,4 +1,5 @@
-//! Recognises gestures from the button and slide switch: short press, double press, hold and factory reset.
+//! Recognises gestures from the button and slide switch: short press, double press, long press (hold) and
+//! factory reset.
 
 use core::time::Duration;
 

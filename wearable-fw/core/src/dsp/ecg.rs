@@ -1,4 +1,4 @@
-//! QRS detection, heart rate and signal quality for one ECG lead.
+//! QRS detection (R-peak detection), heart rate and signal quality for one electrocardiogram (ECG, EKG) lead.
 //!
 //! `signal` finds peaks in the samples, `beat_tracker` decides 1.5 s later which peaks are beats, and `templates` holds the beat
 //! templates. This module derives the rate, or the reason why none is available. The algorithms are implemented from

@@ -1,4 +1,4 @@
-//! Atrial fibrillation (AF) from the intervals between beats.
+//! Detects the irregular heartbeat of atrial fibrillation (AF, `AFib`) from the intervals between beats.
 //!
 //! Sinus arrhythmia and ectopic beats also make intervals uneven, but their patterns recur, and a pause compensates for
 //! each premature beat. A beat counts as irregular only if neither holds over the last 32 intervals.

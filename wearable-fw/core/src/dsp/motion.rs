@@ -1,5 +1,5 @@
 //! Derives the wearer's motion state from the accelerometer, and the movement spectrum that `tracker` uses to reject
-//! PPG artefacts.
+//! motion artefacts in the PPG.
 //!
 //! Pipeline: area resampling to 25 Hz, the 0.5 to 5 Hz pulse band (which removes gravity and posture), then the energy
 //! per second.

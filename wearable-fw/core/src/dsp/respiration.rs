@@ -1,5 +1,5 @@
-//! Respiratory rate from the modulation of the PPG or from chest impedance. Both methods cross-check independent
-//! estimates before reporting a rate.
+//! Respiratory rate (breathing rate) from the modulation of the PPG or from chest impedance. Both methods cross-check
+//! independent estimates before reporting a rate.
 
 mod baseline;
 mod beats;

@@ -1,4 +1,4 @@
-//! Oxygen saturation and perfusion index from the red and infrared PPG.
+//! Blood oxygen saturation and perfusion index from the red and infrared PPG.
 //!
 //! The input comes from [`super::optics`], and [`calibration`] maps the ratio of ratios R to a saturation. A reading
 //! covers at most the last 8 s; old values are never held.

@@ -1,4 +1,4 @@
-//! Heart rate variability: SDNN and RMSSD over the last 5 minutes of normal beat intervals.
+//! Heart rate variability (HRV): SDNN and RMSSD over the last 5 minutes of normal beat intervals.
 //!
 //! Follows the definitions for short recordings of the Task Force of ESC and NASPE 1996 (Circulation 93:1043). An
 //! interval is normal if both its beats are trusted and it is within 20 % of the previous one, the filter that the Task

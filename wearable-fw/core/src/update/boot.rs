@@ -1,4 +1,4 @@
-//! The bootloader's slot selection. The selected image is verified at every boot.
+//! The bootloader's slot selection and rollback. The selected image is verified at every boot (secure boot).
 
 use embedded_storage::nor_flash::NorFlash;
 use protocol::image::{Header, Refusal};

@@ -1,4 +1,5 @@
-//! A queue of [`Item`]s in a flash region, built on `sequential-storage`.
+//! A queue of [`Item`]s in a flash region, built on `sequential-storage`. It uses the pages as a ring buffer, which
+//! provides wear levelling.
 //!
 //! That library protects items with CRCs, repairs interrupted writes, rotates through the pages and erases emptied
 //! ones. It does not reveal which page an item is on, so a flash adapter records the last address accessed.

@@ -1,5 +1,6 @@
-//! Calls for help (nurse call), made with a key on the patient's computer or a double press on a wearable. A call
-//! raises its own alarm, even during standby, and the patient sees who has accepted it.
+//! Calls for help (nurse call, SOS), made with a key on the patient's computer or a double press on a wearable's
+//! call button (panic button). A call raises its own alarm, even during standby, and the patient sees who has accepted
+//! it.
 
 use std::{borrow::Cow, time::Duration};
 

@@ -1,5 +1,5 @@
-//! Alarm grouping: related alarms share one notification to staff. Each retains its own priority and number; the most
-//! urgent lists the others, and a response to it applies to all.
+//! Alarm grouping prevents alarm floods: related alarms share one notification to staff. Each retains its own priority
+//! and number; the most urgent lists the others, and a response to it applies to all.
 
 use std::{cmp::Reverse, collections::BTreeSet};
 

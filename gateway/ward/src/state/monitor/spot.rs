@@ -1,5 +1,5 @@
-//! Spot readings: cuff pressures, values that a device sends only occasionally, and manual observations. They stay on
-//! display together with their age.
+//! Spot readings (spot checks): cuff pressures (NIBP), values that a device sends only occasionally, and manual
+//! observations. They stay on display together with their age.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Technical alarms, checked once a second: missing data, loose sensors, low batteries and wrong clocks.
+//! Technical alarms, checked once a second: missing data, lead-off, sensor off, low battery and wrong clocks.
 
 use std::time::Duration;
 

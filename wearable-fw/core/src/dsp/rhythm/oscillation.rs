@@ -1,4 +1,5 @@
-//! Ventricular fibrillation, flutter and fast tachycardia: an ECG that oscillates without resting between complexes.
+//! Ventricular fibrillation (VF, `VFib`), flutter and fast tachycardia: an ECG that oscillates without resting between
+//! complexes.
 //!
 //! Needs no beats. Two measures, both independent of amplitude and polarity, are added for each second: the leakage of a
 //! filter that cancels a sine of the mean frequency (Kuo and Dillman 1978, Computers in Cardiology 5:347), and the share of

@@ -1,4 +1,4 @@
-//! Ventricular tachycardia (VT): runs of ventricular beats, and the duration of an episode.
+//! Ventricular tachycardia (VT, `VTach`): runs of ventricular beats, and the duration of an episode.
 
 use super::{HZ, Rhythm, TICK_MS, complexes::Class, pulses::Pulses, rate_of};
 
