@@ -204,7 +204,8 @@ impl Analysis {
 
 impl SignEvaluator {
     /// Whether a device is analysing the ECG.
-    pub(crate) fn is_analysed(&self, now: Monotonic) -> bool {
+    #[must_use]
+    pub fn is_analysed(&self, now: Monotonic) -> bool {
         self.devices.values().any(|worn| worn.analysis.is_running(now.into(), worn.limit))
     }
 

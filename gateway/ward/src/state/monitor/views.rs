@@ -241,7 +241,9 @@ impl Monitor {
             && alarm.is_ongoing()
             && !watch.is_some_and(|watch| watch.is_present(kind, now.mono))
         {
-            view.qualify(Advice::Earlier);
+            // Without a current ECG, "earlier finding" would suggest that the rhythm has ended.
+            let is_analysed = watch.is_some_and(|watch| watch.is_analysed(now.mono));
+            view.qualify(if is_analysed { Advice::Earlier } else { Advice::Unmeasured });
         }
         AlarmView { origin: self.origin_of(cx, alarm), ..view }
     }

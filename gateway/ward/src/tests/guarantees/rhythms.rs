@@ -110,6 +110,8 @@ async fn accepted_rhythm_calls_again_when_it_worsens_lasts_or_returns() {
     scene.run(1, &fibrillation);
     assert_eq!(scene.call()["text"], "VENTRICULAR FIBRILLATION");
     scene.run(15, &unreadable(Reason::LEAD_OFF));
+    assert_eq!(scene.call()["text"], "VENTRICULAR FIBRILLATION (last value, no current reading)");
+    scene.run(1, &sinus());
     assert_eq!(scene.call()["text"], "VENTRICULAR FIBRILLATION (earlier finding)");
 }
 
@@ -224,8 +226,10 @@ async fn unconfirmed_heartbeat_calls_again_after_a_pulse_and_outlasts_brief_vt()
         scene.run(3, &[HR.measured(110, 0), Rhythm::VENTRICULAR_TACHYCARDIA.quantity()]);
         scene.run(15, &noise(Reason::LOW_QUALITY));
     }
-    let call = &scene.calls()[0];
-    assert_eq!([&call["condition"], &call["priority"]], ["heartbeat_unconfirmed", "high"]);
+    let alarm =
+        scene.alarms().into_iter().find(|alarm| alarm["condition"] == "heartbeat_unconfirmed").unwrap();
+    assert_eq!([&alarm["priority"], &alarm["owner"]], [&json!("high"), &Value::Null]);
+    assert_eq!(scene.calls()[0]["priority"], "high");
 }
 
 #[tokio::test]
