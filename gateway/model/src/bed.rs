@@ -207,6 +207,7 @@ impl BedLabel {
             Condition::Rhythm(Arrhythmia::VentricularTachycardia) if alarm.is_ongoing() => "VT".into(),
             Condition::Observed(sign) => format!("{} {}", sign.label(), alarm.value.unwrap_or_default()),
             Condition::Score => format!("NEWS2 {}", alarm.value.unwrap_or_default()),
+            Condition::Help => "HELP".into(),
             condition => condition.said(),
         };
         let is_answered = alarm.condition == Condition::Help && alarm.state == State::Ack;

@@ -24,10 +24,11 @@ pub fn clock(time: UnixMillis) -> String {
     local(time).map_or_else(|| "--:--:--".into(), |local| local.strftime("%H:%M:%S").to_string())
 }
 
-/// Formats a timestamp as `14:03` if it is today, otherwise as `20 Nov`.
+/// Formats a timestamp as `14:03` if it is today, `14:03 on 20 Nov` if it is later, and `20 Nov` if it is earlier.
 pub fn shortly(text: &str, now: UnixMillis) -> String {
     match (parsed(text).and_then(local), local(now)) {
         (Some(then), Some(today)) if then.date() == today.date() => then.strftime("%H:%M").to_string(),
+        (Some(then), Some(today)) if then > today => then.strftime("%H:%M on %-d %b").to_string(),
         (Some(then), _) => then.strftime("%-d %b").to_string(),
         _ => text.to_owned(),
     }
@@ -169,6 +170,7 @@ mod tests {
         let earlier = moment_of("2026-11-01T12:00:00Z", now);
         assert!(earlier.starts_with("1 Nov "), "{earlier}");
         assert_eq!(moment_of("unknown", now), "unknown");
+        assert!(shortly("2026-11-22T12:00:00Z", now).contains(':'), "a deadline keeps its time of day");
     }
 
     #[test]

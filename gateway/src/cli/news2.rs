@@ -58,9 +58,13 @@ pub(super) async fn observe(
         None => Request::Observe { patient, observation: typed.observation() },
     };
     let score = common.print_response(&request, format_score).await?;
+    print_urgent_alarms(common, &score.patient).await
+}
+
+/// Prints a patient's urgent alarms: one extreme vital sign can be an emergency even if the NEWS2 risk is low.
+async fn print_urgent_alarms(common: &CommonArgs, patient: &str) -> Result<(), ExitError> {
     if !common.json {
-        // Also print urgent alarms: one extreme vital sign can be an emergency even if the NEWS2 risk is low.
-        let mut alarms = alarms_of(common, &score.patient).await;
+        let mut alarms = alarms_of(common, patient).await;
         alarms.retain(|alarm| alarm.priority > Priority::Low);
         if alarms.iter().any(|alarm| alarm.priority == Priority::High) {
             line("RESPOND NOW: a high-priority alarm overrides the advice for this score.")?;
@@ -89,7 +93,8 @@ pub(super) async fn news2(
         (patient @ Some(_), None) => {
             let scores = common.call(op::News2 { patient }).await?;
             let Some(score) = scores.first() else { return Ok(()) };
-            common.output(score, format_score(score).trim_end())
+            common.output(score, format_score(score).trim_end())?;
+            print_urgent_alarms(common, &score.patient).await
         }
         (None, None) => common.print_visible(op::News2 { patient: None }, format_scores).await,
     }
@@ -139,7 +144,7 @@ fn format_score(score: &News2View) -> String {
         (None, shown) => format!("INCOMPLETE, at least {shown}"),
     };
     let risk = match score.shown_risk {
-        Risk::Incomplete => "todo: ".into(),
+        Risk::Incomplete => "next step: ".into(),
         risk => format!("{} risk: ", risk.to_string().replace('_', " to ")),
     };
     let mut text = format!("NEWS2 of {who}: {stands}\n{}\n\n", with_label(&risk, &score.response));
@@ -390,7 +395,7 @@ mod tests {
         let refused = |text: &str| scored(text).err().unwrap().to_string();
         assert_eq!(refused("rr,spo2\n1,2\n"), "has no column \"on_o2\"");
         let row = "16,97,1,0,120,75,A,98.6\n";
-        assert_eq!(refused(&format!("{HEAD}\n{row}")), "line 2: temperature is 20 to 45, not 98.6");
+        assert_eq!(refused(&format!("{HEAD}\n{row}")), "line 2: temperature must be 20 to 45, not 98.6");
         let several = refused(&format!("{HEAD}\n{}", row.repeat(7)));
         assert!(several.contains("line 6:") && several.ends_with("; and 2 more"), "{several}");
         for (cells, why) in [

@@ -177,7 +177,7 @@ pub(super) fn trend_lines(
             trend.signs.iter().any(|drawn| drawn.name == sign.quantity() && drawn.origin.is_some());
         let mark = if is_insecure { "~" } else { "" };
         let usual = match usual {
-            None => "not measured".into(),
+            None => "no trend data".into(),
             Some((low, high)) if low == high => format!("{word} {low}{mark}"),
             Some((low, high)) => format!("{word} {low} to {high}{mark}"),
         };

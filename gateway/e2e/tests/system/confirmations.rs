@@ -82,6 +82,7 @@ fn alarm_lists_name_the_patient_and_report_truncation() {
         observed.contains("HIGH priority: observed HR 0") && observed.contains("RESPOND NOW"),
         "{observed}"
     );
+    assert!(ward.cli(&["news2", "P001"]).text().contains("RESPOND NOW"));
     assert!(ward.cli(&["patients"]).text().contains("ALARM P001 Patient A: "));
     let count = ward.cli_json(&["alarms", "--past", "99"]).as_array().unwrap().len();
     for last in [count - 1, count] {
