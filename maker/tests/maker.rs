@@ -79,8 +79,8 @@ fn signed_image_verifies_only_if_unaltered() {
     altered[3_000] ^= 1;
     for (bytes, part) in [
         (&altered[..], "was altered"),
-        (&image[..image.len() - 1], "has not the length"),
-        (&[&image[..], b"x"].concat(), "has not the length"),
+        (&image[..image.len() - 1], "does not have the length"),
+        (&[&image[..], b"x"].concat(), "does not have the length"),
         (b"\x7fELF....", "is no firmware image"),
         (b"", "is no firmware image"),
     ] {

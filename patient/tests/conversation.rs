@@ -214,7 +214,7 @@ async fn invalid_message_is_rejected_and_not_stored() {
     for (text, file, why) in [
         (" ", None, "empty"),
         (&*"a".repeat(3_501), None, "too long"),
-        ("a", Some(program), "unsupported file type"),
+        ("a", Some(program), "Unsupported file type"),
         ("a", Some(Source::Path(parent.path().to_owned())), "not a file"),
         ("a", Some(Source::Path(parent.path().join("none"))), "cannot be read"),
     ] {

@@ -109,7 +109,7 @@ mod tests {
         );
         assert_eq!(
             refused(Observation { temperature: Some(98.6), ..Observation::default() }),
-            "temperature is 20 to 45, not 98.6"
+            "temperature must be 20 to 45, not 98.6"
         );
     }
 

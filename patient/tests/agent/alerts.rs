@@ -187,7 +187,7 @@ async fn test_broadcast_is_answered_but_not_shown_or_stored() {
     let away = parent.path().join("away");
     fs::rename(&folder, &away).unwrap();
     let drill = ward.drill().await;
-    assert!(drill.missing[0].reason.contains("cannot store anything"), "{drill:?}");
+    assert!(drill.missing[0].reason.contains("can store nothing"), "{drill:?}");
     fs::rename(&away, &folder).unwrap();
     assert_eq!(ward.drill().await.reached, 1, "each test broadcast checks the disk again");
     assert!(

@@ -90,7 +90,7 @@ mod tests {
         assert_eq!(news(&[&live]), ["CLOSED"]);
         assert!(news(&[&AlarmView { owner: Some("Ann".into()), ..live.clone() }]).is_empty());
         assert_eq!(news(&[&live]), ["HIGH"], "a reminder");
-        assert_eq!(news(&[]), ["OVER"]);
+        assert_eq!(news(&[]), ["RESOLVED"]);
         assert_eq!(news(&[&live]), ["HIGH"], "reopened");
     }
 }

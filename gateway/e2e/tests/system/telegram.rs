@@ -131,7 +131,9 @@ fn alarm_reaches_phone_in_5_s_and_is_accepted_on_a_full_disk() {
     let alarm = &ward.cli_json(&["alarms"])[0];
     assert_eq!(alarm["owner"], "Bob");
     screen.type_line("");
-    screen.wait_for("the alarm's owner", |line| line.as_str().is_some_and(|line| line.contains("Bob has")));
+    screen.wait_for("the alarm's owner", |line| {
+        line.as_str().is_some_and(|line| line.contains("accepted by Bob"))
+    });
     ward.wait_for_journal(&step("told", "Bob"));
     let shown = ward.cli_json(&["alarm", "show", &alarm["alarm"].to_string()]);
     let began: jiff::Timestamp = shown["history"][0]["time"].as_str().unwrap().parse().unwrap();

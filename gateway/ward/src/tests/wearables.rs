@@ -267,7 +267,7 @@ async fn trial_image_reaches_only_the_named_wearables() {
             .contains("already offered to all wearables")
     );
     let messages = journal_messages(&ward, |h| matches!(h, JournalEvent::FirmwarePublished { .. })).await;
-    assert!(messages[0].contains("is published to W1 only"), "{messages:?}");
+    assert!(messages[0].contains("was published to W1 only"), "{messages:?}");
 }
 
 #[tokio::test]

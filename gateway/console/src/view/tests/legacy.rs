@@ -42,7 +42,7 @@ fn legacy_bed_shows_its_readings_and_insecure_link() {
     assert_shows(&screen, &["Only temperature is monitored", "not measured", values]);
     let peaks = screen.lines().nth(row(&screen, "pulse signal, insecure link") + 1).unwrap();
     assert_eq!(peaks.split_whitespace().count(), 3, "{screen}");
-    assert!(!screen.contains("ECG") && !has_red(&mut state, START), "{screen}");
+    assert!(!screen.replace("not ECG", "").contains("ECG") && !has_red(&mut state, START), "{screen}");
     assert_shows(&drawn(&mut state, (40, 12), START), &["insecure link"]);
     assert!(!drawn(&mut state, (80, 24), after(13)).contains("MCU"), "stale readings are hidden");
 }

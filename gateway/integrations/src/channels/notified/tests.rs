@@ -167,7 +167,8 @@ fn outdated_notifications_are_superseded_or_closed() {
             .flat_map(|calls| sent(&mut notified, calls, &ann, false))
             .collect::<Vec<_>>();
         let heads = Vec::from_iter(notes.iter().map(|note| note.title.split([' ', ':']).next().unwrap()));
-        assert_eq!(heads, [&["!!!", "!!!"], earlier, &["Bob", "Resolved"]].concat());
+        assert_eq!(heads, [&["!!!", "!!!"], earlier, &["Accepted", "Resolved"]].concat());
+        assert!(notes.iter().any(|note| note.title.starts_with("Accepted by Bob")));
         assert!(notified.entries.is_empty());
     }
 }
