@@ -34,7 +34,7 @@ pub(crate) struct Clinics {
     /// Index of the agent polled last, for round-robin fairness.
     turn: usize,
     left_out: SkippedClinics,
-    /// An extra event to emit next on behalf of the first clinic.
+    /// The pending notice of skipped clinics, emitted after the first clinic's agent identifies the patient.
     due: Option<AgentEvent>,
 }
 

@@ -383,7 +383,7 @@ impl UnverifiedReceipt {
     /// Decodes the output of [`Receipt::encode`].
     ///
     /// # Errors
-    /// [`Fault::ClientProtocolError`] if the bytes are not an encoded receipt.
+    /// [`Fault::Mistake`] if the bytes are not an encoded receipt.
     pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
         let (claim, signature) = codec::read_signed::<Claim, 64>(Opcode::DecMsg, "signature", bytes)?;
         Ok(Self { claim, signature: *signature })

@@ -170,7 +170,7 @@ byte_id! {
     DeviceId
 }
 byte_id! {
-    /// A session's ID, derived from the session keys.
+    /// A session's ID, derived from the same handshake secret and transcript as the session keys.
     SessionId
 }
 byte_id! {

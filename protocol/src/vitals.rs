@@ -324,7 +324,7 @@ impl UnverifiedBatch {
     /// Decodes the body of a VITALS frame.
     ///
     /// # Errors
-    /// [`Fault::ClientProtocolError`] if the body is malformed.
+    /// [`Fault::Mistake`] if the body is malformed.
     pub fn decode(body: &[u8]) -> Result<Self, Fault> {
         codec::read(Opcode::Vitals, body).map(Self)
     }

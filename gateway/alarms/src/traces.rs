@@ -166,7 +166,7 @@ impl World {
                     assert_eq!(self.owners.get(&alarm.number), Some(&&*by), "the alarm has the wrong owner");
                 }
                 EscalationStage::Asked { who } => {
-                    assert!(self.on_duty.contains(&who), "{who} was called while off duty")
+                    assert!(self.on_duty.contains(&who), "{who} was called while off duty");
                 }
                 EscalationStage::Everybody {} | EscalationStage::Unanswered {} => {}
             }

@@ -241,7 +241,7 @@ pub enum CliCommand {
         #[arg(long, default_value_t = 50)]
         last: usize,
     },
-    /// Disconnect all patient apps. They receive no emergencies until they reconnect; wearables stay connected.
+    /// Disconnect all patient apps. They receive no emergency alerts until they reconnect; wearables stay connected.
     DisconnectAll {
         /// Gateway selection, login and output options.
         #[command(flatten)]

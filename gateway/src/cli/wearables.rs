@@ -213,7 +213,7 @@ pub(super) async fn set_clock(common: &CommonArgs, wearable: Option<String>) -> 
         let describe = |set: &ClockSet| {
             format!("wearable {} was sent the time {}", called(&set.wearable), time::exactly(&set.time))
         };
-        let none = "no connected wearable that supports this needs its clock set; see: gateway wearables";
+        let none = "no connected wearable with an adjustable clock needs it set; see: gateway wearables";
         if set.is_empty() { none.into() } else { set.iter().map(describe).collect::<Vec<_>>().join("\n") }
     };
     common.print(op::SetClock { name: wearable }, render).await

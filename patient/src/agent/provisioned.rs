@@ -133,7 +133,7 @@ impl Agent {
             }
             // Ignore the error if no provisioning is in progress.
             (Some(ProvisionCommand::Cancel), ..) => {
-                drop(provisioning::act(&self.provisioner, Action::Cancel).await)
+                drop(provisioning::act(&self.provisioner, Action::Cancel).await);
             }
             (Some(ProvisionCommand::Erase), ..) => return Err(self.erase(member, link).await.into()),
             (Some(ProvisionCommand::Renew), Some(_), _) => {
@@ -158,7 +158,7 @@ impl Agent {
                         *renewal = Renewal::Issued(ClientCertificate { configuration, key }, issued.serial);
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "certificate renewal failed; keeping the old certificate")
+                        tracing::warn!(%error, "certificate renewal failed; keeping the old certificate");
                     }
                 }
                 self.install(member, link, renewal).await;

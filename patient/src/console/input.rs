@@ -168,7 +168,7 @@ fn handle_shortcut(screen: &mut Screen, key: KeyCode, now: Now) -> UiAction {
         KeyCode::Char('r' | 'R') if is_away => return UiAction::Tell(AgentCommand::Return),
         KeyCode::Char('1') if screen.loses_by_closing() => screen.question = Some(ConfirmPrompt::Leave),
         KeyCode::Char('1') if is_out => {
-            screen.show_hint("Messages are already paused. Press r to resume them.", now)
+            screen.show_hint("Messages are already paused. Press r to resume them.", now);
         }
         _ if screen.reading.page == Page::Home => handle_home_key(screen, key, now),
         _ => handle_reader_key(screen, key, now),
@@ -205,7 +205,7 @@ fn handle_reader_key(screen: &mut Screen, key: KeyCode, now: Now) {
             }
         }
         _ if screen.awaits_confirmation() => {
-            screen.show_hint("This alert stays open until you confirm reading it.", now)
+            screen.show_hint("This alert stays open until you confirm reading it.", now);
         }
         KeyCode::Esc | KeyCode::Backspace => screen.open(Page::Home, now),
         _ => screen.show_hint("Esc goes back.", now),

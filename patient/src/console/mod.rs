@@ -218,7 +218,7 @@ pub(crate) async fn run(
         match act {
             UiAction::Nothing => {}
             UiAction::Tell(command) => {
-                dispatch_command(&clinics, screens.at, command, &mut screens, clock.now())
+                dispatch_command(&clinics, screens.at, command, &mut screens, clock.now());
             }
             UiAction::Write(at, draft) => {
                 dispatch_command(

@@ -91,7 +91,7 @@ impl WorkerContext {
                     begun.push((number, key));
                 }
                 Some(WorkerCommand::Wish(ConversationAction::Say(_) | ConversationAction::Withdraw(_))) => {
-                    self.refuse(&error)
+                    self.refuse(&error);
                 }
                 Some(_) => {}
                 None => return,

@@ -193,7 +193,7 @@ impl Thread {
     pub fn apply(&mut self, Record(change): Record) {
         match change {
             Change::Kept(bytes) => {
-                Entry::from_store(&bytes.0).into_iter().for_each(|entry| self.insert_entry(entry))
+                Entry::from_store(&bytes.0).into_iter().for_each(|entry| self.insert_entry(entry));
             }
             Change::Numbered(id, number) => {
                 if let Some(entry) = self.places.get(&id).and_then(|place| self.entries.remove(place)) {

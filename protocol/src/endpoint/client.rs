@@ -81,7 +81,7 @@ pub enum Event {
     Consult(Private),
     /// An audit reply to pass to the witness in `vitalward-audit`.
     Audit(Private),
-    /// The gateway has a newer incarnation. Store it and pass it as [`ClientOptions::incarnation`] until the next pairing.
+    /// The gateway has a newer incarnation. Store it and pass it as [`ClientOptions::life`] until the next pairing.
     Life(SignedIncarnation),
     /// The gateway's new, verified keys. Discard the ticket, pin these keys and log in again, because this session
     /// still uses the old ones.

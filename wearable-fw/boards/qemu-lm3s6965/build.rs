@@ -34,7 +34,7 @@ fn main() {
     );
     println!("cargo:rerun-if-changed={key}");
     println!(
-        "cargo:warning=TEST ONLY: this image derives its keys from a publicly known seed; its update key is {key}"
+        "cargo:warning=TEST ONLY: this image derives its keys from a publicly known seed; its update key is read from {key}"
     );
     fs::write(out.join("maker"), public_key(&key)).expect("OUT_DIR can be written");
 

@@ -406,7 +406,7 @@ async fn until_paired(
                 return Ok(orders);
             }
             DeviceEvent::Provisioning(_) => {
-                news.send(FleetEvent { device, at: Instant::now(), event }).await?
+                news.send(FleetEvent { device, at: Instant::now(), event }).await?;
             }
             _ => {}
         }
@@ -455,7 +455,7 @@ fn record_event(
             tally.record_error(why);
         }
         DeviceEvent::Missed(events) => {
-            tally.record_error(format!("{events} device events were dropped because the queue was full"))
+            tally.record_error(format!("{events} device events were dropped because the queue was full"));
         }
         _ => {}
     }

@@ -465,7 +465,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             }
             Fault::DeniedGateway => self.retry_after_refusal(refusal::OTHER_GATEWAY.into(), now),
             Fault::DeniedOldCopy { since } => {
-                self.retry_after_refusal(refusal::superseded_message(*since), now)
+                self.retry_after_refusal(refusal::superseded_message(*since), now);
             }
             Fault::Refused(refusal) => {
                 if matches!(refusal, Refusal::Clock { .. }) {

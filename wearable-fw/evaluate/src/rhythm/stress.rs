@@ -175,7 +175,7 @@ fn disturbed_fibrillation_raises_an_alarm_in_time() {
         let delays = (125..150)
             .zip(&mut others)
             .map(|(start, before)| (format!("from {start} s"), call_delay(before, from(start.into()))));
-        report("any call: earlier starts in cu11", LIMIT, delays.collect());
+        report("any medium or high alarm: earlier starts in cu11", LIMIT, delays.collect());
     }
 
     let mut seeds = 1..;
@@ -186,7 +186,7 @@ fn disturbed_fibrillation_raises_an_alarm_in_time() {
             };
             (case.name.clone(), call_delay(before, ecg))
         });
-        report(&format!("any call: muscle noise of {millivolt} mV"), LIMIT, delays.collect());
+        report(&format!("any medium or high alarm: muscle noise of {millivolt} mV"), LIMIT, delays.collect());
     }
     assert!(missed.is_empty(), "no alarm in time: {missed:#?}");
 }

@@ -61,7 +61,7 @@ impl Calibration {
         &[Point { ratio: 0, saturation: 1113 }, Point { ratio: 2000, saturation: 443 }],
     ) {
         Some(line) => line,
-        None => panic!("the ratio rises and the saturation falls"),
+        None => panic!("invalid calibration table: the ratio must rise and the saturation must fall"),
     };
 
     /// Creates a calibration table, or returns `None` if it is invalid.
