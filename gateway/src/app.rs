@@ -346,7 +346,7 @@ impl Gateway {
         self.spawn_essential("the snapshot publisher", async move { api.publish_snapshots().await });
         self.spawn_essential("the ward's timer task", async move { ticking.run().await });
         self.spawn_essential("the task that tracks pending writes", async move {
-            track_pending_writes(&unrecorded, noting).await
+            track_pending_writes(&unrecorded, noting).await;
         });
         self.spawn_essential(
             "the task that saves pending alarms",

@@ -67,7 +67,7 @@ impl Conversation {
             Event::GatewayTime(_) => self.thread.resume(),
             Event::Consult(body) => match self.thread.hear(body).unwrap() {
                 ReplyAction::Records(records) => {
-                    records.into_iter().for_each(|record| self.store_record(record))
+                    records.into_iter().for_each(|record| self.store_record(record));
                 }
                 ReplyAction::Chunk(chunk) => {
                     self.chunks += 1;
@@ -106,7 +106,7 @@ impl Sim {
     /// Withdraws the message `of` on behalf of a patient.
     pub fn withdraw(&mut self, client: Index, id: MessageId, of: MessageId) {
         self.with_conversation(client, |conversation, time| {
-            conversation.write(id, time, Body::Withdrawal(of))
+            conversation.write(id, time, Body::Withdrawal(of));
         });
     }
 

@@ -73,7 +73,7 @@ impl Integrations {
         if !self.subscribers.is_empty() {
             let ward = Arc::clone(&api.ward);
             gateway.spawn_essential("the maintenance task for MQTT monitors", async move {
-                ward.mqtt().run_upkeep().await
+                ward.mqtt().run_upkeep().await;
             });
         }
         for subscriber in self.subscribers {

@@ -42,7 +42,7 @@ pub(super) fn obtain_secret(folder: &Path, file: Option<&Path>) -> Result<Option
         left -= 1;
         match keyfile::check(folder, &password) {
             Err(stop) if stop.code() == Some(WRONG_SECRET) && left > 0 => {
-                notice("Wrong passphrase or PIN; try again.")
+                notice("Wrong passphrase or PIN; try again.");
             }
             checked => return checked.map(|()| Some(password)),
         }

@@ -157,7 +157,7 @@ impl RecordService<'_> {
                     match self.summarise_hour(undrawn).await {
                         Ok(points) => drawn.push((undrawn.clone(), points)),
                         Err(error) => {
-                            tracing::warn!(%error, "cannot compute an hourly trend summary; will retry")
+                            tracing::warn!(%error, "cannot compute an hourly trend summary; will retry");
                         }
                     }
                 }

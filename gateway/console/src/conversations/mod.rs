@@ -249,7 +249,7 @@ impl State {
         let is_awaited = talk.awaits.take_if(|awaited| awaited == deed).is_some();
         match (deed, answer) {
             (_, ConsoleResponse::Talked(ConversationResult::Shown(given))) if is_awaited => {
-                talk.take(deed, given.clone())
+                talk.take(deed, given.clone());
             }
             (ConversationAction::Open { .. }, ConsoleResponse::Talked(ConversationResult::NoAccess))
                 if is_awaited =>
@@ -259,7 +259,7 @@ impl State {
             }
             (ConversationAction::Open { .. }, _) if is_awaited => self.close_conversation(),
             (_, ConsoleResponse::Talked(ConversationResult::NoAccess)) if is_awaited => {
-                self.close_revoked_conversation(now)
+                self.close_revoked_conversation(now);
             }
             (ConversationAction::Write { text, file, reader }, ConsoleResponse::Refused(_))
                 if *reader == talk.reader =>

@@ -309,7 +309,7 @@ fn handle_bed_key(state: &mut State, patient: String, span: Span, key: KeyEvent,
             state.show_notice(Tone::Plain, "This patient has left the ward; Esc goes back.", now);
         }
         KeyCode::Char('t' | 'T') if standby => {
-            state.screens.push(Screen::ask(Confirmation::Watch { patient }))
+            state.screens.push(Screen::ask(Confirmation::Watch { patient }));
         }
         KeyCode::Char('t' | 'T') => state.screens.push(Screen::Until { patient, field: Field::new(16) }),
         KeyCode::Char('d' | 'D') => state.screens.push(Screen::ask(Confirmation::Discharge { patient })),

@@ -103,7 +103,7 @@ impl State {
                 self.messages.insert(0, *report);
             }
             ConsoleResponse::Disconnected(0) => {
-                self.show_notice(Tone::Plain, "No patient app was connected.", now)
+                self.show_notice(Tone::Plain, "No patient app was connected.", now);
             }
             ConsoleResponse::Disconnected(count) => {
                 let text = format!(
@@ -205,7 +205,7 @@ impl State {
                 self.show_notice(Tone::Plain, format!("Escalated: {with}."), now);
             }
             ConsoleResponse::Silent(time) if time.is_zero() => {
-                self.show_notice(Tone::Plain, "Alarms sound again.", now)
+                self.show_notice(Tone::Plain, "Alarms sound again.", now);
             }
             ConsoleResponse::Silent(time) => {
                 let text =
@@ -219,7 +219,7 @@ impl State {
                 self.show_notice(Tone::Good, text, now);
             }
             ConsoleResponse::Talked(ConversationResult::Done(text)) => {
-                self.show_notice(Tone::Good, text, now)
+                self.show_notice(Tone::Good, text, now);
             }
             ConsoleResponse::Done | ConsoleResponse::Talked(_) => {}
             ConsoleResponse::Refused(why) | ConsoleResponse::Unproven(why) => {

@@ -79,7 +79,7 @@ fn has_all_fields(new: &Value, old: &Value) {
                 match new.get(name) {
                     Some(new) => has_all_fields(new, old),
                     None => {
-                        assert!(TRANSIENT.contains(&name.as_str()), "the field {name} is missing: {new:?}")
+                        assert!(TRANSIENT.contains(&name.as_str()), "the field {name} is missing: {new:?}");
                     }
                 }
             }

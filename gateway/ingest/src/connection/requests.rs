@@ -149,7 +149,7 @@ impl Connection {
                 Ok(TaskOutcome::Noted)
             }),
             (Event::Closed(fault), ..) if !matches!(fault, Fault::PeerSilent(_)) => {
-                self.record_refusal(&fault)
+                self.record_refusal(&fault);
             }
             // The endpoint has already rejected any message that this kind of client may not send.
             _ => {}

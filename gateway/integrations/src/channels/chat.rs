@@ -266,7 +266,7 @@ impl Chats {
     fn send_text(&mut self, chat: i64, text: String) {
         let bot = Arc::clone(&self.bot);
         self.spawn_reply(async move {
-            drop(bot.send(chat, &Notification { text, ..Notification::default() }).await)
+            drop(bot.send(chat, &Notification { text, ..Notification::default() }).await);
         });
     }
 

@@ -139,8 +139,7 @@ operations! {
     Channels {} -> Vec<view::ChannelView> {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
-    /// Adds a notification channel for a staff member. `address` is an email address or ntfy topic; `names` sends
-    /// patients' names instead of initials.
+    /// Adds a notification channel. `address` is an email address or ntfy topic; `names` sends full patient names.
     AddChannel {
         name: String,
         kind: ChannelKind,

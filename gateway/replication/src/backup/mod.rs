@@ -255,7 +255,7 @@ impl Backup {
                     self.record_event(BackupStep::Works {});
                 }
                 self.save_status(move |record| {
-                    (record.copied, record.lacks_until) = (Some(now.wall), lacks_until)
+                    (record.copied, record.lacks_until) = (Some(now.wall), lacks_until);
                 })
                 .await;
                 self.confirm_erasures(erased).await;

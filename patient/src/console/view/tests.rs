@@ -175,6 +175,7 @@ fn outage_time_and_phone_are_shown_even_during_emergency() {
         assert_shows(&rendered, &parts[..2]);
         assert_shows(&rendered, &["E M E R G E N C Y", "From Clinic West", "030 1234"]);
     }
+    assert_shows(&words(&mut screen, (120, 40), NOW), &["h call for help"]);
     screen.apply_event(&AgentEvent::Alert(notice(2, "Flood")), NOW);
     assert_shows(&words(&mut screen, (40, 12), NOW), &["E M E R G E N C Y", "Fire", "NO CONNECTION"]);
 }

@@ -200,7 +200,7 @@ impl Clinic {
         match harm {
             FaultKind::Stop => self.program(who).into_iter().for_each(|program| program.signal("CONT")),
             FaultKind::FullDisk | FaultKind::SlowDisk | FaultKind::StalledDisk => {
-                computer.clear_disk_faults()
+                computer.clear_disk_faults();
             }
             FaultKind::Clock(_) => computer.clock.as_ref().unwrap().set(0, 0),
             FaultKind::Kill | FaultKind::Restore if self.program(who).is_some() => {}

@@ -26,7 +26,7 @@ pub(crate) use self::{
 #[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
 pub(crate) fn validators() -> Option<String> {
     let skip = |_: &_| {
-        eprintln!("SKIP: the validators are not set up; run with VITALWARD_VALIDATORS=$(.ci/validators)")
+        eprintln!("SKIP: the validators are not set up; run with VITALWARD_VALIDATORS=$(.ci/validators)");
     };
     std::env::var("VITALWARD_VALIDATORS").inspect_err(skip).ok()
 }
