@@ -116,7 +116,7 @@ impl LeakTester {
         assert_eq!(
             sign(&key_one, &shortest).to_bytes()[..384],
             generator_to(&k),
-            "signing must use the predicted nonce"
+            "the signature must use the nonce that the benchmark predicted"
         );
         self.operation(
             "ElGamal sign: x = 1 / random x",
@@ -298,7 +298,7 @@ impl LeakTester {
         }
         if self.blind {
             println!(
-                "\ninconclusive: a deliberately leaky control was missed; raise --seconds or use an idle machine"
+                "\ninconclusive: the timing test did not detect a deliberately leaky control; raise --seconds or use an idle machine"
             );
             return ExitCode::from(2);
         }

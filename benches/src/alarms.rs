@@ -149,7 +149,11 @@ fn measure_asystole_latency(clinic: &Clinic, hearts: usize, is_disk_full: bool) 
             sleep(Duration::from_secs(3)).await;
             let mut client = Client::connect(&clinic.gateway().facts().data_dir).await.unwrap();
             let status: Status = client.request(&Request::Status {}).await.unwrap();
-            assert_ne!(status.storage, StoreHealth::Ok, "writes must be failing");
+            assert_ne!(
+                status.storage,
+                StoreHealth::Ok,
+                "the gateway must report a storage failure while the disk is full"
+            );
         }
         let mut echo = TcpStream::connect(echo).await.unwrap();
         echo.set_nodelay(true).unwrap();

@@ -49,10 +49,10 @@ pub(crate) fn feed_parts(parts: &[&[u8]], mut absorb: impl FnMut(&[u8])) {
 
 #[expect(
     clippy::expect_used,
-    reason = "network input cannot reach 4 GiB, and truncating the length would be insecure"
+    reason = "`expect` fails only at 4 GiB, which network input cannot reach; truncating the length would be insecure"
 )]
 fn length(bytes: usize) -> [u8; 4] {
-    u32::try_from(bytes).expect("parts are shorter than 4 GiB").to_be_bytes()
+    u32::try_from(bytes).expect("each framed part must be shorter than 4 GiB").to_be_bytes()
 }
 
 #[cfg(test)]

@@ -51,17 +51,25 @@ impl Prk {
 
     /// Derives a key by HKDF-Expand, with `framed(label, context)` as the `info` parameter.
     #[must_use]
-    #[expect(clippy::expect_used, clippy::missing_panics_doc, reason = "the length is fixed at compile time")]
+    #[expect(
+        clippy::expect_used,
+        clippy::missing_panics_doc,
+        reason = "`expect` cannot fail: the output length is checked at compile time"
+    )]
     pub fn expand<P: Purpose, const N: usize>(&self, label: &str, context: &[&[u8]]) -> Secret<P, N> {
         const { assert!(N <= 255 * 32, "HKDF limit is 255 blocks") };
         let info = framed(label, context);
-        Secret::filled(|bytes| self.expand_bare(&info, bytes).expect("N is at most 255 blocks"))
+        Secret::filled(|bytes| {
+            self.expand_bare(&info, bytes).expect("HKDF output must be at most 255 blocks")
+        })
     }
 
     /// Runs HKDF-Expand with unframed `info`. Fails if the output exceeds 255 blocks.
-    #[expect(clippy::expect_used, reason = "the length is fixed at compile time")]
+    #[expect(clippy::expect_used, reason = "`expect` cannot fail: the key length is fixed at compile time")]
     pub(crate) fn expand_bare(&self, info: &[u8], okm: &mut [u8]) -> Result<(), InvalidLength> {
-        Hkdf::<Sha256>::from_prk(self.0.expose()).expect("the PRK is one hash long").expand(info, okm)
+        Hkdf::<Sha256>::from_prk(self.0.expose())
+            .expect("the HKDF pseudorandom key must be as long as a SHA-256 hash")
+            .expand(info, okm)
     }
 }
 

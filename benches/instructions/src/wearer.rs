@@ -144,7 +144,10 @@ fn signal(hz: usize, at: impl Fn(f64) -> f64) -> Vec<i32> {
     (0..samples).map(|sample| rounded(at(f64::from(sample) / hz))).collect()
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "signals are far below 2^31")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "synthetic signal values are far below 2^31, so they fit in an i32"
+)]
 fn rounded(value: f64) -> i32 {
     value.round() as i32
 }

@@ -134,7 +134,7 @@ async fn broadcast(site: &TestGateway, crowd: &Arc<ClientPool>, clock: Clock) ->
     let (out, last) = tokio::select! {
         biased;
         measured = until_signed => measured,
-        _ = &mut alert => unreachable!("the report cannot arrive before any receipt is sent"),
+        _ = &mut alert => unreachable!("the gateway reported the broadcast's receipts before any patient had sent one"),
     };
     let begin = clock.elapsed();
     crowd.step.send_replace(Step::Send);

@@ -10,7 +10,10 @@ use crate::error::{OpenFailed, SealFailed};
 pub(super) struct Cipher(LessSafeKey);
 
 impl Cipher {
-    #[expect(clippy::expect_used, reason = "the key always has the required length")]
+    #[expect(
+        clippy::expect_used,
+        reason = "`expect` cannot fail: the key's type guarantees the 32 bytes that AES-256 requires"
+    )]
     pub(super) fn new(key: &[u8; 32]) -> Self {
         Self(LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).expect("AES-256 keys are 32 bytes")))
     }

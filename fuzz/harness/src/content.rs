@@ -140,7 +140,7 @@ fn broadcast(bytes: &[u8]) {
     assert_eq!(
         member.open(genuine),
         Ok((sealed.epoch, alert().encode())),
-        "a forgery blocked a genuine broadcast"
+        "a genuine broadcast was rejected after a forged one"
     );
 }
 

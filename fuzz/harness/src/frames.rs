@@ -42,7 +42,11 @@ pub fn frames(data: &[u8]) {
     let mut pieces: Vec<&[u8]> = pieces.collect();
     pieces.push(rest);
     let (cut_whole, cut_end, _) = parse_frames(limit, pieces);
-    assert_eq!((cut_whole, cut_end), (whole, end), "the result must not depend on read boundaries");
+    assert_eq!(
+        (cut_whole, cut_end),
+        (whole, end),
+        "frame parsing must not depend on how the input is split into reads"
+    );
 }
 
 /// Feeds the bytes to the MQTT monitor parsers, as a whole message and as individual fields. Any accepted message must

@@ -61,7 +61,10 @@ fn hello(suite: Suite, bytes: &[u8]) {
                 }
             }
             Err(fault) => {
-                assert!(fault.refusal().is_some(), "a parse error must have a refusal to send to the peer");
+                assert!(
+                    fault.refusal().is_some(),
+                    "every HELLO parse error must map to a refusal message for the client"
+                );
                 assert!(port != suite.kind() || bytes != genuine, "the genuine HELLO was refused: {fault}");
             }
         }
@@ -108,7 +111,10 @@ fn resume(suite: Suite, bytes: &[u8]) {
                 assert_eq!(verified.is_ok(), port == suite.kind() && bytes == genuine);
             }
             Err(fault) => {
-                assert!(fault.refusal().is_some(), "a parse error must have a refusal to send to the peer");
+                assert!(
+                    fault.refusal().is_some(),
+                    "every RESUME parse error must map to a refusal message for the client"
+                );
                 assert!(port != suite.kind() || bytes != genuine, "the genuine RESUME was refused: {fault}");
             }
         }

@@ -64,7 +64,10 @@ fn pair_start(kind: ClientKind, bytes: &[u8]) {
                 }
             }
             Err(fault) => {
-                assert!(fault.refusal().is_some(), "a parse error must have a refusal to send to the peer");
+                assert!(
+                    fault.refusal().is_some(),
+                    "every PAIR_START parse error must map to a refusal message for the client"
+                );
                 assert!(port != kind || bytes != genuine, "the genuine PAIR_START was refused: {fault}");
             }
         }

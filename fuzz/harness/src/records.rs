@@ -286,7 +286,7 @@ impl Session {
                     assert_eq!(
                         direction.accepted.len() as u64,
                         direction.delivered,
-                        "an untouched record was lost"
+                        "a record was not delivered although the fuzzer had not tampered with it"
                     );
                 }
             }

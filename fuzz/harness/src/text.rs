@@ -139,7 +139,10 @@ fn recovery_key(bytes: &[u8]) {
 fn json<T: DeserializeOwned + Serialize>(text: &str) {
     let Ok(value) = serde_json::from_str::<T>(text) else { return };
     let written = serde_json::to_value(&value).unwrap();
-    assert!(!written.to_string().contains('\n'), "a message must fit on one line");
+    assert!(
+        !written.to_string().contains('\n'),
+        "a control socket message must serialise to one line of JSON"
+    );
     let again: T = serde_json::from_value(written.clone()).unwrap();
     assert_eq!(serde_json::to_value(&again).unwrap(), written);
 }

@@ -234,7 +234,7 @@ impl Device {
             let after = self.uplink.acknowledged();
             assert!(
                 self.damaged || after == before || after == seq,
-                "recovered an acknowledgement that was never received"
+                "after the power cut, the sample store holds an acknowledgement that it never received"
             );
             self.owed.retain(|owed, _| *owed > after.0);
             return;

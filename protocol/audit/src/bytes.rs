@@ -24,5 +24,5 @@ pub fn deserialize<'de, D: Deserializer<'de>, T: TryFrom<Vec<u8>>>(from: D) -> R
     } else {
         Vec::deserialize(from)?
     };
-    T::try_from(bytes).map_err(|_| D::Error::custom("wrong number of bytes"))
+    T::try_from(bytes).map_err(|_| D::Error::custom("a fixed-size field has the wrong number of bytes"))
 }

@@ -98,7 +98,10 @@ impl Vitals {
     }
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "values are below LARGEST")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "readings are below `LARGEST`, so the scaled value fits in an i32"
+)]
 fn rounded(value: f64, places: i8) -> Decimal {
     Decimal { mantissa: (value * 10_f64.powi(places.into())).round() as i32, exponent: -places }
 }

@@ -72,7 +72,7 @@ impl BrokerSettings {
         let mistakes = [
             (
                 is_plain && (self.ca.is_some() || self.certificate.is_some()),
-                "ca and certificate have no effect over mqtt://; use mqtts:// or remove them",
+                "the ca and certificate settings have no effect over mqtt://; use mqtts:// or remove them",
             ),
             (
                 self.certificate.is_some() != self.certificate_key.is_some(),

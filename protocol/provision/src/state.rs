@@ -56,7 +56,7 @@ pub enum Input {
 
 /// Error for a transition that the current state does not allow. The state is unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("not possible now: the provisioning state is \"{0}\"")]
+#[error("this provisioning action is not possible now: the provisioning state is \"{0}\"")]
 pub struct InvalidTransition(pub State);
 
 /// The provisioning state machine, which allows only valid transitions.

@@ -89,7 +89,7 @@ impl View {
             State::Configuring => "Checking the configuration.",
             State::Validating => "Testing the connection.",
             State::Provisioned if self.certificate_status == Status::None => {
-                "Paired without a certificate. That keeps working; re-provisioning adds one and keeps all settings."
+                "This device works, but was paired without a certificate. Re-provisioning adds one and keeps all settings."
             }
             State::Provisioned => "This device is paired with a gateway.",
             State::Error => self.error_message.as_deref().unwrap_or_default(),

@@ -15,7 +15,7 @@ const MAX_NAME_CHARS: usize = 50;
 /// The allowed attachment types. Executables, archives and web pages are excluded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "the format names are self-explanatory")]
+#[expect(missing_docs, reason = "the variants are well-known file formats and need no documentation")]
 pub enum FileKind {
     Jpeg,
     Png,

@@ -398,7 +398,7 @@ impl GatewayEndpoint {
     }
 
     /// Records that the caller sent a broadcast on this link, which postpones the next heartbeat.
-    #[deprecated(note = "not needed: heartbeats are independent of broadcasts")]
+    #[deprecated(note = "remove this call: heartbeats are independent of broadcasts")]
     pub const fn note_sent(&mut self, now: Now) {
         self.link.last_sent = now.mono;
     }

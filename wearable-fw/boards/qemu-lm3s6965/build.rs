@@ -4,7 +4,7 @@
     clippy::expect_used,
     clippy::indexing_slicing,
     clippy::cast_possible_truncation,
-    reason = "a panic fails the build"
+    reason = "a build script reports errors by panicking"
 )]
 
 use std::{env, fs, ops::Range, path::Path};
@@ -21,7 +21,7 @@ fn main() {
     let out = env::var("OUT_DIR").expect("cargo sets it");
     let out = Path::new(&out);
     let memory = if env::var_os("CARGO_FEATURE_SUITE4").is_some() { "suite4.x" } else { "board.x" };
-    fs::copy(memory, out.join("memory.x")).expect("it lies beside build.rs");
+    fs::copy(memory, out.join("memory.x")).expect("cannot copy the linker script from the board's directory");
     println!("cargo:rustc-link-search={}", out.display());
     println!("cargo:rustc-link-arg-bins=-Tlink.x");
     println!("cargo:rerun-if-changed={memory}");
@@ -47,10 +47,11 @@ fn main() {
 /// Writes the samples delta-encoded, one byte each, to save flash. The last delta leads back to the first sample.
 fn write(path: &Path, samples: impl Iterator<Item = i16>) {
     let samples: Vec<i16> = samples.collect();
-    let changes = samples
-        .iter()
-        .zip(samples.iter().cycle().skip(1))
-        .map(|(from, to)| i8::try_from(to - from).expect("a change fits in a byte").cast_unsigned());
+    let changes = samples.iter().zip(samples.iter().cycle().skip(1)).map(|(from, to)| {
+        i8::try_from(to - from)
+            .expect("the difference between consecutive samples must fit in an i8")
+            .cast_unsigned()
+    });
     fs::write(path, changes.collect::<Vec<u8>>()).expect("OUT_DIR can be written");
 }
 
@@ -58,7 +59,10 @@ fn write(path: &Path, samples: impl Iterator<Item = i16>) {
 fn public_key(path: &str) -> Vec<u8> {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{path}: {error}"));
     let digits = text.trim_start_matches('\u{feff}').trim();
-    assert!(digits.is_ascii() && digits.len() == 64, "{path} is not a maker's public key: 64 hex digits");
+    assert!(
+        digits.is_ascii() && digits.len() == 64,
+        "{path} must contain a manufacturer's public key as 64 hex digits"
+    );
     let byte =
         |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap_or_else(|_| panic!("{path} is no key"));
     (0..64).step_by(2).map(byte).collect()
@@ -68,9 +72,12 @@ fn public_key(path: &str) -> Vec<u8> {
 fn cut(name: &str, part: Range<usize>) -> impl Iterator<Item = i32> {
     let path = Path::new("../../sim/recordings").join(name);
     println!("cargo:rerun-if-changed={}", path.display());
-    let bytes = fs::read(&path).expect("the recordings are part of the project");
-    let samples =
-        bytes.windows(2).position(|pair| pair == b"\n\n").expect("a header ends with an empty line") + 2;
+    let bytes = fs::read(&path).expect("cannot read a recording in wearable-fw/sim/recordings");
+    let samples = bytes
+        .windows(2)
+        .position(|pair| pair == b"\n\n")
+        .expect("a recording's header must end with an empty line")
+        + 2;
     let chunks = bytes[samples + 2 * part.start..samples + 2 * part.end].chunks_exact(2);
     let values: Vec<i32> = chunks.map(|pair| i16::from_le_bytes([pair[0], pair[1]]).into()).collect();
     values.into_iter()

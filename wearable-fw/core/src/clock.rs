@@ -149,7 +149,10 @@ impl fmt::Display for Utc {
         if seconds >= END {
             return f.write_str("an impossible time");
         }
-        #[expect(clippy::cast_possible_truncation, reason = "both fit, and 64-bit division costs flash")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "days and seconds fit in a u32, which avoids the code size of 64-bit division"
+        )]
         let (days, seconds) = ((seconds / 86_400) as u32, (seconds % 86_400) as u32);
         // Count years from March, so that a leap day is the last day of its year. 1970-01-01 is day 719468.
         let days = days + 719_468;

@@ -63,7 +63,7 @@ fn parse_second(text: &str) -> Result<f64, String> {
 
 fn parse_seconds(text: &str) -> Result<f64, String> {
     let seconds = text.parse().ok().filter(|seconds| (1.0..=3600.0).contains(seconds));
-    seconds.ok_or_else(|| format!("{text:?} is not between 1 and 3600"))
+    seconds.ok_or_else(|| format!("{text:?} must be a number of seconds between 1 and 3600"))
 }
 
 impl EvaluateArgs {

@@ -60,7 +60,7 @@ fn two_wavelengths(light: &Channel<[i32; 2]>, spo2: &Series) -> Option<Channel<[
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
-        reason = "the window is a few hundred samples"
+        reason = "the averaging window is a few hundred samples, so its length fits in a usize"
     )]
     let reach = (LEVEL_SECONDS / 2.0 * light.rate_hz) as usize;
     let sums: Vec<f64> = std::iter::once(0.0)
@@ -76,7 +76,7 @@ fn two_wavelengths(light: &Channel<[i32; 2]>, spo2: &Series) -> Option<Channel<[
         known = spo2.at(at as f64 / light.rate_hz).unwrap_or(known);
         #[expect(
             clippy::cast_possible_truncation,
-            reason = "logarithms of 18-bit counts and percentages are small"
+            reason = "logarithms of 18-bit sensor counts and SpO2 percentages are too small to overflow the casts"
         )]
         let (pulse, tenths) = (((value - level) * f64::from(1 << 20)) as i64, (known * 10.0).round() as i32);
         finger_counts(pulse, tenths, [0; 2])

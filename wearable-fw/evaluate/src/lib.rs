@@ -115,7 +115,7 @@ pub fn run(options: &Options, out: &mut impl Write, complaints: &mut impl Write)
     {
         return Err(ExitError::new(
             Exit::Usage,
-            format!("there is no record {wanted:?}; --records lists them"),
+            format!("there is no record {wanted:?}; to list the available records, use --records"),
         ));
     }
     let Evaluation { scored, refused, export, drawn } = evaluation;
@@ -288,7 +288,7 @@ impl Evaluation {
             let end = played.seconds;
             return Err(ExitError::new(
                 Exit::Usage,
-                format!("{} ends at {end:.1} s, before --from", record.name),
+                format!("{} ends at {end:.1} s, before --from; choose an earlier start time", record.name),
             ));
         }
         let seconds = span.seconds.min(played.seconds - span.from);

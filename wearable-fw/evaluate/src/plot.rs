@@ -226,7 +226,7 @@ impl RecordPlot<'_> {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
-        reason = "times within a record are small and non-negative"
+        reason = "times within a record are small and non-negative, so the cast is safe"
     )]
     fn seconds(&self) -> impl Iterator<Item = u32> + use<> {
         let (from, to) = (self.span.from.ceil() as u32, self.span.to().floor() as u32);
@@ -270,7 +270,7 @@ impl RecordPlot<'_> {
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
-            reason = "the cast saturates, and `get` checks the bounds"
+            reason = "an out-of-range index saturates in the cast, and `get` then checks its bounds"
         )]
         let place = |time: f64| (time * channel.rate_hz).max(0.0) as usize;
         let (first, end) = (place(self.span.from), place(self.span.to()).min(channel.samples.len()));
@@ -280,7 +280,7 @@ impl RecordPlot<'_> {
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
-            reason = "the number of samples per pixel is small and positive"
+            reason = "the number of samples per pixel is small and positive, so the cast is safe"
         )]
         let group = (values.len() as f64 / (WIDTH - LEFT - RIGHT)).ceil().max(1.0) as usize;
         let span = self.span;

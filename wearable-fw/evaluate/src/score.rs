@@ -349,7 +349,7 @@ pub fn quantile(values: impl Iterator<Item = f64>, share: f64) -> Option<f64> {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
-        reason = "the index is between 0 and len - 1"
+        reason = "the percentile's index is between 0 and len - 1, so it fits in a usize"
     )]
     let below = place as usize;
     let low = values.get(below)?;

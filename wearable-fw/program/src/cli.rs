@@ -202,8 +202,9 @@ impl Args {
             shared.iter().find(|(_, not_of, is_given)| *is_given && *not_of == self.protocol)
         {
             let of = if is_ascon { "vitalward or pico" } else { "pico or ascon" };
-            let message =
-                format!("--{flag} is for --protocol {of} only; leave it out, or choose one of these");
+            let message = format!(
+                "--{flag} is for --protocol {of} only; leave it out, or choose one of those protocols"
+            );
             return Err(ExitError::new(Exit::Usage, message));
         }
         let bedside = self.bedside.given();
@@ -341,7 +342,7 @@ fn open_recording(path: &Path, hints: &Hints, scenario: &mut Scenario) -> Result
     let other = match (main.kind(), is_in_scenario, companion) {
         (Kind::Ecg, true, _) => "; the scenario overrides the pulse wave",
         (Kind::Ppg, true, _) => "; the scenario overrides the ECG",
-        (Kind::Ecg, false, None) => "; there is no pulse wave, so a synthetic one follows its beats",
+        (Kind::Ecg, false, None) => "; there is no pulse wave, so a synthetic one follows the ECG's beats",
         (Kind::Ppg, false, None) => "; the ECG is the bundled recording of a different person",
         (_, false, Some(companion)) => {
             scenario.recordings.push(companion);

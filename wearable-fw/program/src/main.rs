@@ -61,7 +61,7 @@ fn run_evaluate(args: EvaluateArgs) -> anyhow::Result<Exit> {
     let coloured = io::stdout().is_terminal() && has_colours();
     let mut out = io::BufWriter::new(io::stdout().lock());
     let exit = evaluate::run(&args.into_options(coloured), &mut out, &mut io::stderr())?;
-    out.flush().context("cannot write the result")?;
+    out.flush().context("cannot write the result to standard output")?;
     Ok(exit)
 }
 
@@ -147,7 +147,7 @@ fn run_wearable(args: Args, form: OutputMode) -> anyhow::Result<()> {
 
 /// Prints events as JSON lines until the device stops. A termination signal stops the device.
 async fn print_events(mut device: Device, lines: &EventLines, emits_samples: bool) -> anyhow::Result<()> {
-    let mut signals = Signals::listen(false).context("cannot wait for signals")?;
+    let mut signals = Signals::listen(false).context("cannot install the termination signal handlers")?;
     loop {
         tokio::select! {
             event = device.events.recv() => match event {

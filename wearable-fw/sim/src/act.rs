@@ -223,7 +223,7 @@ impl FromStr for Name {
 
 /// Error for text that is not a valid simulator command.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{0:?} is not a valid command; `wearable ctl words` lists them")]
+#[error("{0:?} is not a valid command; `wearable ctl words` lists the commands")]
 pub struct ParseCommandError(String);
 
 impl FromStr for SimCommand {

@@ -90,7 +90,10 @@ fn require_known(name: &str, kept: &[String]) -> Result<String, ExitError> {
     }
     Err(ExitError::new(
         Exit::Usage,
-        format!("there is no {name} here; choose a wearable with --name: {}", kept.join(", ")),
+        format!(
+            "no wearable named {name} is stored here; choose a wearable with --name: {}",
+            kept.join(", ")
+        ),
     ))
 }
 

@@ -95,7 +95,13 @@ pub fn run(args: &FactoryArgs, out: &mut impl Write) -> anyhow::Result<()> {
             let CreatedDevice { manifest, folder } = make(args, serial, label)?;
             (manifest, output_summary(args, serial, label, &folder))
         }
-        _ => return Err(ExitError::new(Exit::Usage, "give --serial and --label, or --check").into()),
+        _ => {
+            return Err(ExitError::new(
+                Exit::Usage,
+                "give --serial and --label to create a device, or --check to verify a manifest",
+            )
+            .into());
+        }
     };
     if args.json {
         let fields = json!({
@@ -185,7 +191,7 @@ fn make(args: &FactoryArgs, serial: &Serial, label_path: &Path) -> anyhow::Resul
         simulated: manifest.simulated,
         hotspot: &HotspotDir::within(dir.path()).make_label(&mut system_rng())?,
     };
-    let svg = label.svg().context("the label's text is too long")?;
+    let svg = label.svg().context("the device label's text is too long for a QR code")?;
     let signed = manifest.sign(&key)?;
     if manifest.simulated {
         install_program(&dir, &key, &args.hardware)?;
@@ -234,7 +240,7 @@ fn place(workbench: &Path, folder: &Path) -> Result<(), ExitError> {
     fs::rename(workbench, folder).and_then(|()| File::open(parent)?.sync_all()).map_err(|error| {
         ExitError::new(
             Exit::Configuration,
-            format!("cannot place the device in {}: {error}", folder.display()),
+            format!("cannot move the new device's files to {}: {error}", folder.display()),
         )
     })
 }

@@ -268,7 +268,7 @@ pub async fn run(
     progress: &mut (impl Write + Send),
 ) -> anyhow::Result<(FleetStats, Duration)> {
     let FleetConfig { count, gateway, codes, provision, folder, speed, scenario, seed, seconds } = config;
-    let mut signals = Signals::listen(false).context("cannot wait for signals")?;
+    let mut signals = Signals::listen(false).context("cannot install the termination signal handlers")?;
     // Lock the directory so that only one fleet uses it.
     let _lock = DataDir::open(&folder)?;
     let (news, mut heard) = mpsc::channel(65_536);

@@ -217,7 +217,9 @@ impl Scenario {
         let document: Document = toml::from_str(text).map_err(|error| wrong(error.to_string()))?;
         let Document { format, title, seed, speed, worn, start, length, channels, timeline } = document;
         if format != FORMAT {
-            return Err(wrong(format!("format is {format:?}; this program reads {FORMAT:?}")));
+            return Err(wrong(format!(
+                "the scenario's format is {format:?}, but this program reads only {FORMAT:?}"
+            )));
         }
         if timeline.len() > MAX_EVENTS {
             return Err(wrong(format!("the timeline has more than {MAX_EVENTS} entries")));
@@ -225,14 +227,16 @@ impl Scenario {
         let seconds = timeline.iter().flat_map(|event| [Some(event.at), event.every]);
         let seconds = seconds.chain([worn, start, length]).flatten();
         if let Some(far) = seconds.into_iter().find(|second| *second > MAX_SECOND) {
-            return Err(wrong(format!("{far} seconds exceeds the limit of one week")));
+            return Err(wrong(format!(
+                "a time of {far} seconds exceeds the limit of one week for a scenario"
+            )));
         }
         if timeline.iter().any(|event| event.every == Some(0)) || length == Some(0) {
             return Err(wrong("`every` and `length` must be 1 or more".into()));
         }
         if timeline.iter().any(|event| event.act == SimCommand::Stop) {
             return Err(wrong(
-                "a timeline cannot stop the program; \"finish\" ends it when everything is acknowledged"
+                "a timeline cannot stop the program with \"stop\"; use \"finish\", which exits once all samples are acknowledged"
                     .into(),
             ));
         }
@@ -311,7 +315,7 @@ mod tests {
     fn invalid_scenarios_report_the_cause() {
         let event = |line: &str| parse(&format!("{HEAD}[[timeline]]\nat = 1\n{line}\n")).unwrap_err();
         assert!(event("do = \"fly\"").contains("\"fly\" is not a valid command"));
-        assert!(event("do = \"stop\"").contains("\"finish\" ends it"));
+        assert!(event("do = \"stop\"").contains("use \"finish\", which exits"));
         assert!(event("do = \"reboot\"\nevery = 0").contains("1 or more"));
         assert!(event("do = \"reboot\"\nthen = 3").contains("then"));
         assert!(event("do = \"reboot\"\nevery = 700000").contains("exceeds the limit of one week"));

@@ -101,7 +101,11 @@ impl<'words> Number<'words> {
         Self::over::<LIMBS>(number.as_mut_words().as_mut_ptr())
     }
 
-    #[expect(clippy::cast_possible_truncation, clippy::cast_possible_wrap, reason = "N is at most 48 words")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_possible_wrap,
+        reason = "the word count N is at most 48, so it fits in a C int"
+    )]
     fn over<const N: usize>(words: *mut u64) -> Self {
         let bignum = bignum_st {
             d: words,

@@ -68,7 +68,7 @@ pub struct Flags {
 pub fn parse_lifetime(text: &str) -> Result<Duration, String> {
     let lifetime = parse_duration(text)?;
     let is_sensible = (1..=86_400).contains(&lifetime.as_secs());
-    if is_sensible { Ok(lifetime) } else { Err("the code lifetime must be 1s to 24h".into()) }
+    if is_sensible { Ok(lifetime) } else { Err("the pairing code lifetime must be 1s to 24h".into()) }
 }
 
 /// A provisioning action that the device's user can request.

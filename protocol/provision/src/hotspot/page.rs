@@ -163,7 +163,7 @@ impl SetupSession {
         if form.is_some() && header_value(header::ORIGIN) != self.origin() {
             return self.refusal(
                 StatusCode::FORBIDDEN,
-                "This form was sent from another origin. Use the device's own setup page.",
+                "This form was rejected because it came from another origin (website). Use the device's own setup page.",
             );
         }
         if self.left().is_zero() {
@@ -260,7 +260,7 @@ impl SetupSession {
                 }
                 body { main {
                     h1 { "Set up " (self.label.ssid()) }
-                    @if self.simulated { p.simulated { b { "SIMULATED" } ": there is no radio." } }
+                    @if self.simulated { p.simulated { b { "SIMULATED" } ": this device uses no real Wi-Fi radio." } }
                     @if let Some(error) = error { p role="alert" { (error) } }
                     (content)
                 } }

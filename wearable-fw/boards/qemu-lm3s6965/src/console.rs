@@ -106,7 +106,7 @@ pub(crate) fn show(event: &Event) {
             let cadence = settings.cadence();
             say!("a sample every {} ms, sent every {} ms", cadence.sample_ms, cadence.upload_ms);
         }
-        Event::Waveform(request) => say!("waveform {} wanted for {} s", request.signal.0, request.seconds),
+        Event::Waveform(request) => say!("waveform {} request: {} s", request.signal.0, request.seconds),
         Event::Update(FirmwareStatus { state, version, received, length, refusal: None }) => {
             say!("update: {state}, version {version}, {received} of {length} bytes");
         }

@@ -118,7 +118,7 @@ fn main() -> ! {
 
 #[inline(never)]
 fn start_sensors(bus: &'static Bus) -> &'static mut Sensors<Master> {
-    let sensors = needed(Sensors::new(bus), "the sensors' rates do not suit the signal processing");
+    let sensors = needed(Sensors::new(bus), "signal processing rejects the sensors' sample rates");
     SENSORS.uninit().write(sensors)
 }
 
@@ -162,9 +162,9 @@ fn start_device(bus: &'static Bus) -> &'static mut Board {
     }
     match version {
         Some(version) => say!("image: version {version}"),
-        None => say!("image: no loader started this one, so updates are off"),
+        None => say!("image: started without the loader; updates are off"),
     }
-    say!("login suites: 3, 2; not 4, whose stack is over budget");
+    say!("login suites: 3, 2; suite 4 needs too much stack");
     say!("samples that wait: {}", device.uplink().waiting());
     device
 }

@@ -1,5 +1,5 @@
 //! Heap allocator and measurement of peak heap and stack usage.
-#![expect(unsafe_code, reason = "implements an allocator and measures stack use")]
+#![expect(unsafe_code, reason = "the heap allocator and the stack measurement need raw memory access")]
 
 use core::{
     alloc::{GlobalAlloc, Layout},

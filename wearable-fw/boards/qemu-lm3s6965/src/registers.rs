@@ -1,5 +1,5 @@
 //! Memory-mapped peripheral registers. All access to device memory goes through this module.
-#![expect(unsafe_code, reason = "a device register is memory that the compiler does not know of")]
+#![expect(unsafe_code, reason = "memory-mapped hardware registers are accessed through raw pointers")]
 
 /// A 32-bit register.
 #[derive(Debug, Clone, Copy)]

@@ -4,7 +4,7 @@
 //! To prevent overflow, callers must respect the input bounds stated on each item.
 #![expect(
     clippy::indexing_slicing,
-    reason = "ring positions are reduced modulo the length when they change; no position comes from outside"
+    reason = "ring buffer indices are internal and wrap at the buffer length, so they are in bounds"
 )]
 
 /// The last `N` (at most 255) values, oldest first in [`Ring::iter`].
@@ -179,7 +179,10 @@ pub(super) const fn sqrt(value: i64) -> i64 {
 }
 
 /// Natural logarithm in Q20, error below 2^-18; `ln(0)` counts as `ln(1)`.
-#[expect(clippy::cast_possible_truncation, reason = "22.2 (ln of 2^32) in Q20 fits in 25 bits")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "the largest result, ln(2^32) = 22.2, needs 25 bits in Q20 fixed point and fits in an i32"
+)]
 pub(super) fn ln(value: u32) -> i32 {
     const LN_2: u64 = 744_261_118; // Q30 fixed point
     let value = value.max(1);

@@ -87,7 +87,7 @@ impl PulseBand {
     /// Filters one sample. Four extra fractional bits prevent rounding from stalling the filter's slow poles.
     #[expect(
         clippy::cast_possible_truncation,
-        reason = "below 2^27: ln(2^22) in Q20, amplified by less than 4"
+        reason = "the output fits in an i32: the input is at most ln(2^22) in Q20 fixed point, and the filter gain is below 4"
     )]
     pub(super) const fn push(&mut self, logarithm: i32) -> i32 {
         let absorbance = (self.baseline - logarithm) as i64;

@@ -6,7 +6,7 @@
 #![expect(
     clippy::indexing_slicing,
     clippy::cast_possible_truncation,
-    reason = "positions are reduced modulo constant lengths, none comes from outside; values are bounded where they arise"
+    reason = "indices are internal and wrap at fixed array lengths; values are bounded before they are cast"
 )]
 
 /// The number of spectrum bins, covering 29.3 to 240.2 /min.

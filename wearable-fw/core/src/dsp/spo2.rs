@@ -22,7 +22,7 @@
 //! height of a sine. The median over the last 8 s is reported.
 #![expect(
     clippy::indexing_slicing,
-    reason = "positions are constants or counts of what was put into the array"
+    reason = "indices are constants or counts of stored elements, so they are in bounds"
 )]
 
 pub mod calibration;

@@ -11,7 +11,7 @@
     clippy::indexing_slicing,
     clippy::cast_possible_truncation,
     clippy::needless_range_loop,
-    reason = "bins are counted by constants; beliefs add up to at most ONE and products are shifted back"
+    reason = "loops over spectrum bins have constant bounds; probabilities sum to at most `ONE`, and products are rescaled before casting"
 )]
 
 use super::filter::sqrt;

@@ -3,7 +3,7 @@
 //! Follows the definitions for short recordings of the Task Force of ESC and NASPE 1996 (Circulation 93:1043). An
 //! interval is normal if both its beats are trusted and it is within 20 % of the previous one, the filter that the Task
 //! Force names.
-#![expect(clippy::indexing_slicing, reason = "block indices are below 10")]
+#![expect(clippy::indexing_slicing, reason = "indices stay within the array of ten blocks")]
 
 use super::filter::sqrt;
 use super::{Measurement, Method, Quality, Reading, Reason};

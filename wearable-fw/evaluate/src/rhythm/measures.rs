@@ -96,7 +96,7 @@ impl Measure {
     pub(crate) const fn description(self) -> Description {
         #[expect(
             clippy::indexing_slicing,
-            reason = "only `rows` creates a measure, from an index of this table"
+            reason = "a `Measure` always holds a valid index into `MEASURES`, because only `rows` creates one"
         )]
         let (id, title, goal, method) = MEASURES[self.0];
         let (unit, decimals) = match method {

@@ -16,7 +16,7 @@ impl Rhythms {
     /// Lists the records that failed each metric.
     pub(crate) fn write_failing(&self, out: &mut impl Write) -> io::Result<()> {
         for row in self.rows.iter().filter(|row| !row.failing.is_empty()) {
-            writeln!(out, "\nRecords that count against \"{}\"", row.figure.metric.description().title)?;
+            writeln!(out, "\nRecords that worsen the metric \"{}\"", row.figure.metric.description().title)?;
             write_list(out, row.failing.iter().map(|(record, why)| format!("{record} ({why})")))?;
         }
         Ok(())

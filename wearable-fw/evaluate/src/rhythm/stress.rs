@@ -4,7 +4,7 @@
 #![expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "small sample values and positions"
+    reason = "sample values and indices are small enough for their integer types"
 )]
 
 use std::{
@@ -188,5 +188,5 @@ fn disturbed_fibrillation_raises_an_alarm_in_time() {
         });
         report(&format!("any medium or high alarm: muscle noise of {millivolt} mV"), LIMIT, delays.collect());
     }
-    assert!(missed.is_empty(), "no alarm in time: {missed:#?}");
+    assert!(missed.is_empty(), "these cases raised no alarm within the time limit: {missed:#?}");
 }

@@ -90,7 +90,7 @@ impl FromStr for Speed {
         text.parse()
             .ok()
             .and_then(Self::new)
-            .ok_or_else(|| format!("{text:?} must be 0, or between 0.1 and 1000"))
+            .ok_or_else(|| format!("the speed {text:?} must be 0, or between 0.1 and 1000"))
     }
 }
 

@@ -150,7 +150,7 @@ impl BedsideFlags {
             Some(broker) => BrokerSettings { broker, ca, user, password_file, certificate, certificate_key },
             None if ca.is_some() || user.is_some() || certificate.is_some() => {
                 return Err(usage(
-                    "--broker-dir has its own login; to use other credentials, specify --broker",
+                    "--broker-dir supplies its own MQTT credentials; to use other credentials, specify --broker",
                 ));
             }
             None => login_of(&folder)?,
@@ -165,7 +165,7 @@ fn login_of(folder: &Path) -> Result<BrokerSettings, ExitError> {
     let path = folder.join("gateway.toml");
     let stop = |why: &str| {
         let mend = format!(
-            "run first: gateway broker setup {}; or specify --broker-dir or --broker",
+            "to create the broker's files, run: gateway broker setup {}; or specify --broker-dir or --broker",
             folder.display()
         );
         ExitError::new(Exit::Configuration, format!("{}: {why}; {mend}", path.display()))
@@ -177,7 +177,7 @@ fn login_of(folder: &Path) -> Result<BrokerSettings, ExitError> {
     });
     Ok(BrokerSettings {
         broker: broker
-            .ok_or_else(|| stop("it has no [[mqtt]] section that sets both broker and subscribe"))?,
+            .ok_or_else(|| stop("the file has no [[mqtt]] section that sets both broker and subscribe"))?,
         ca: Some(folder.join("certs/ca.crt")),
         user: Some("simulator".into()),
         password_file: Some(folder.join("simulator.password")),

@@ -101,7 +101,7 @@ pub fn run<'a>(config: &'a Config, lines: &'a EventLines) -> LocalBoxed<'a, anyh
             }
         }
         let (sent, lost) = (devices.sent.get(), devices.taken.get() - devices.sent.get());
-        let message = format!("SIMULATED readings: {sent} confirmed by the broker, {lost} not");
+        let message = format!("SIMULATED readings: {sent} confirmed by the broker, {lost} not confirmed");
         devices.report(&json!({"event": "ended", "sent": sent, "lost": lost}), &message);
         Ok(())
     })
@@ -116,8 +116,9 @@ impl<'a> Devices<'a> {
         let devices =
             Self { config, lines, clock, keys: RefCell::new(keys), backlog, news, is_over, taken, sent };
         let notes = [
-            Some(format!("SIMULATED patients: {count}. Not a medical device. Ctrl-C ends it.")),
-            (count > LOGGED as usize).then(|| format!("The first {LOGGED} are logged.")),
+            Some(format!("SIMULATED patients: {count}. Not a medical device. Press Ctrl-C to stop.")),
+            (count > LOGGED as usize)
+                .then(|| format!("Only the first {LOGGED} patients' readings are logged.")),
             (!config.is_encrypted).then(|| {
                 "NOT encrypted: only a gateway with --profile development accepts these readings.".into()
             }),

@@ -34,8 +34,9 @@ pub(super) fn listed_key(path: &Path, name: &WearableName) -> Result<Key, ExitEr
     let wrong = |why: &dyn Display| ExitError::new(Exit::Usage, format!("--keys {}: {why}", path.display()));
     let text = Zeroizing::new(file::read_text(path, pico::key::MAX_FILE).map_err(|why| wrong(&why))?);
     let mut keys = pico::key::parse_file(&text).map_err(|why| wrong(&why))?;
-    keys.remove(name)
-        .ok_or_else(|| wrong(&format!("no line has the id {name}; give one of its ids as --name")))
+    keys.remove(name).ok_or_else(|| {
+        wrong(&format!("no line has the id {name}; set --name to a device id from the key file"))
+    })
 }
 
 impl PicoBox {

@@ -168,7 +168,7 @@ impl PicoBox {
                 Mode::Configuration(keys) => tokio::select! {
                     next = obeying => next,
                     saved = page::until_saved(self, keys) => {
-                        saved.context("cannot serve the page")?;
+                        saved.context("cannot serve the setup page")?;
                         gateway = None;
                         Some(self.mode(Slide::Working, None)?)
                     }

@@ -147,7 +147,7 @@ impl SetupSession {
                 Conf::of_old_form(head.uri.query().unwrap_or_default(), &self.keys)
             }
             ("GET", "/action_page.php") => return self.refuse(StatusCode::FORBIDDEN, NO_OLD_FORM),
-            _ => return (StatusCode::NOT_FOUND, "The page is at /.").into_response(),
+            _ => return (StatusCode::NOT_FOUND, "Not found. The setup page is at /.").into_response(),
         };
         match conf.map(|conf| self.pico.folder.write(CONF, conf.json().as_bytes())) {
             Err(why @ BadForm::Keys) => self.refuse(StatusCode::FORBIDDEN, &why.to_string()),

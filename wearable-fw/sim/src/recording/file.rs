@@ -139,14 +139,21 @@ impl Recording {
         if is_invalid(&values) {
             return Err(Fault::Header("has only invalid samples".into()));
         }
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the rate is 25 to 500")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "the sample rate is 25 to 500 Hz, so it fits in a u16"
+        )]
         let rate_hz = taken_hz as u16;
         let seconds = (0..).zip(values.chunks(rate_hz.into()));
         let gaps = seconds.filter_map(|(second, values)| is_invalid(values).then_some(second)).collect();
         hold_invalid(&mut values);
         let highest = values.iter().fold(0.0, |highest, value| f64::max(highest, value.abs()));
         let step = (highest / f64::from(i16::MAX)).ceil().clamp(1.0, 1_000.0);
-        #[expect(clippy::cast_possible_truncation, reason = "the step is clamped and samples saturate")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "the scale factor is at most 1000, and out-of-range samples saturate in the cast"
+        )]
         let (samples, step) =
             (values.iter().map(|value| (value / step).round() as i16).collect(), step as i32);
         let (origin, licence) = ("user-supplied file".into(), "as for the source file".into());
@@ -230,7 +237,7 @@ fn resample(values: &[f64], step: f64) -> Vec<f64> {
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
-            reason = "the position is never negative"
+            reason = "the sample position is never negative, and rounding it down is intended"
         )]
         let here = place as usize;
         let (from, to) = (values.get(here)?, values.get(here + 1)?);

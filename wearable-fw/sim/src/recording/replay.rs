@@ -53,7 +53,7 @@ pub enum ReplayError {
     #[error("invalid recording")]
     Recording(#[from] Fault),
     /// An ECG was supplied instead of a PPG, or vice versa.
-    #[error("{title:?} is not of kind {expected:?}")]
+    #[error("the recording {title:?} has the wrong signal type; expected {expected:?}")]
     WrongKind {
         /// The recording's title.
         title: String,

@@ -119,7 +119,10 @@ fn sum(waves: &[Wave], beats: &[f64], time: f64) -> f64 {
     sum
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "values are a few thousand at most")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "synthetic signal values are a few thousand at most, so they fit in an i32"
+)]
 fn fill(second: &mut [i32], mut value: impl FnMut(f64) -> f64) {
     let rate = second.len() as f64;
     (0_u32..).zip(second).for_each(|(at, sample)| *sample = value(f64::from(at) / rate) as i32);

@@ -90,14 +90,19 @@ impl Header {
             .ok_or_else(|| line_error(line, "the sample rate must be 1 to 10000 Hz"))?;
         let samples = match fields.next() {
             None | Some("0") => None,
-            Some(field) => {
-                Some(field.parse().map_err(|_| line_error(line, "the number of samples is not a number"))?)
-            }
+            Some(field) => Some(
+                field
+                    .parse()
+                    .map_err(|_| line_error(line, "the header's sample count must be a whole number"))?,
+            ),
         };
         let described = lines.take(count).map(|(line, described)| Signal::parse(line, described, rate_hz));
         let mut signals: Vec<Signal> = described.collect::<Result<_, _>>()?;
         if signals.len() < count {
-            return Err(Fault::Header(format!("describes {} of its {count} signals", signals.len())));
+            return Err(Fault::Header(format!(
+                "describes only {} of the {count} signals that it declares",
+                signals.len()
+            )));
         }
         for at in 0..signals.len() {
             let (before, rest) = signals.split_at_mut(at);
@@ -129,7 +134,10 @@ impl Header {
     pub fn samples(&self, signal: &Signal, bytes: &[u8]) -> Result<Vec<i32>, Fault> {
         let mut values = self.values(signal, bytes)?;
         hold_invalid(&mut values);
-        #[expect(clippy::cast_possible_truncation, reason = "saturates only beyond any amplifier's range")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "the cast to i32 saturates only for values that no real amplifier produces"
+        )]
         Ok(values.into_iter().map(|value| value.round() as i32).collect())
     }
 
@@ -436,7 +444,7 @@ mod tests {
         assert!(refused("100 1 NaN 9\n").contains("rate"));
         assert!(refused("100 1 -5 9\n").contains("rate"));
         assert!(refused("100 1 360 x\n").contains("samples"));
-        assert!(refused("100 1 360 9\n").contains("0 of its 1 signals"));
+        assert!(refused("100 1 360 9\n").contains("0 of the 1 signals"));
         assert!(refused("100 1 360 9\n../a.dat 212\n").contains("plain"));
         assert!(refused("100 1 360 9\n/etc/passwd 212\n").contains("plain"));
         for format in ["310", "212:x", "16x0", "16x", "16+x", "-16", "x"] {

@@ -77,7 +77,8 @@ impl Frontend {
 /// Fails on a terminal error. The inner result is the device's own outcome.
 pub async fn show(mut device: Device, form: OutputMode) -> anyhow::Result<Result<StopReason, DeviceError>> {
     let mut face = Frontend::open(form).context("cannot use this terminal; try --plain or --headless")?;
-    let mut signals = Signals::listen(is_terminal()).context("cannot wait for signals")?;
+    let mut signals =
+        Signals::listen(is_terminal()).context("cannot install the termination signal handlers")?;
     let colours = has_colours();
     let mut message = if device.is_new { "created a new wearable".to_owned() } else { String::new() };
     let mut typed = InputBuffer::default();

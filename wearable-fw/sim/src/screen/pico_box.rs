@@ -66,8 +66,8 @@ pub async fn show(
     Running { orders, state, mut lines, mut task }: Running,
     form: OutputMode,
 ) -> anyhow::Result<()> {
-    let mut signals =
-        Signals::listen(form != OutputMode::Json && is_terminal()).context("cannot wait for signals")?;
+    let mut signals = Signals::listen(form != OutputMode::Json && is_terminal())
+        .context("cannot install the termination signal handlers")?;
     let mut face = Frontend::open(form).context("cannot use this terminal; try --plain or --headless")?;
     loop {
         // The select is biased so that all events are shown before the device's exit is handled.

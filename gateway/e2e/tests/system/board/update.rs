@@ -214,7 +214,7 @@ fn update_survives_power_loss_and_rolls_back_a_bad_image() {
 
     // The loader's boot record is valid for one boot only.
     let board = bench.run(NO_GATEWAY);
-    board.wait_for_line("image: no loader started this one");
+    board.wait_for_line("image: started without the loader");
     board.wait_for_line("memory: ");
     board.power_off();
     assert_eq!(bench.load(), BootDecision::of('B', 2));

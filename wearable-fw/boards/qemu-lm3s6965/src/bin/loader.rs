@@ -4,7 +4,10 @@
 //! file and boots it. On real hardware the bootloader would copy the image and jump to it.
 #![no_std]
 #![no_main]
-#![allow(dead_code, reason = "shared with the board's image, which uses the rest")]
+#![allow(
+    dead_code,
+    reason = "the bootloader uses only part of the modules that it shares with the main firmware"
+)]
 
 #[path = "../card.rs"]
 mod card;

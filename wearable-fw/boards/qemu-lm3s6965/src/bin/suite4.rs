@@ -2,7 +2,10 @@
 //! `.ci/board` runs. The exchange needs more stack than the board can spare, so the board offers only suites 3 and 2.
 #![no_std]
 #![no_main]
-#![allow(dead_code, reason = "shared with the board's image, which uses the rest")]
+#![allow(
+    dead_code,
+    reason = "this binary uses only part of the modules that it shares with the main firmware"
+)]
 
 #[path = "../clock.rs"]
 mod clock;

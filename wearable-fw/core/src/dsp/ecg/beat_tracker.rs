@@ -12,7 +12,10 @@
 //!
 //! A baseline swing comparable to the QRS height indicates electrode movement. Learning is then suspended, because
 //! periodic movement would be learnt as the rhythm and beat shape.
-#![expect(clippy::indexing_slicing, reason = "positions are below the number of pending peaks")]
+#![expect(
+    clippy::indexing_slicing,
+    reason = "indices are below the number of pending peaks, so they are in bounds"
+)]
 
 use super::signal::{HZ, MIN_BEAT_HEIGHT, Peak, Signal};
 use super::templates::{MATCH_THRESHOLD, Templates};

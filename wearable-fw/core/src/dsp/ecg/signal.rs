@@ -5,7 +5,7 @@
 //! absolute 10 ms difference and an 80 ms mean.
 #![expect(
     clippy::indexing_slicing,
-    reason = "positions are reduced modulo the length; none comes from outside"
+    reason = "indices are internal and wrap at the buffer length, so they are in bounds"
 )]
 
 use super::spikes::Spikes;

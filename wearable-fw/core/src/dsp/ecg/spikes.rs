@@ -2,7 +2,7 @@
 //!
 //! A spike is a deflection that returns to its starting level within 20 ms. The tip of an R wave does that too, but has
 //! steep slopes on both sides.
-#![expect(clippy::indexing_slicing, reason = "positions are reduced modulo the length")]
+#![expect(clippy::indexing_slicing, reason = "indices wrap at the buffer length, so they are in bounds")]
 
 /// The buffer length: 20 ms at 500 Hz plus a sample on each side, rounded up to a power of two to avoid divisions.
 const LENGTH: usize = 16;

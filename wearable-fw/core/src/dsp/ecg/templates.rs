@@ -2,7 +2,7 @@
 //!
 //! A template is 210 ms of the band-passed ECG. Likeness is the highest normalised correlation within +-30 ms of a
 //! peak: a matched filter (Krasteva and Jekova 2007, Ann Biomed Eng 35:2065, on QRS templates in noise).
-#![expect(clippy::indexing_slicing, reason = "template indices are below 3")]
+#![expect(clippy::indexing_slicing, reason = "indices stay within the array of three beat templates")]
 
 use super::signal::Signal;
 use crate::dsp::filter::sqrt;

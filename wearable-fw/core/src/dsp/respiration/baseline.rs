@@ -3,7 +3,7 @@
 //! Per-beat measurements sample breathing only once per heartbeat, so their rate `seen` may be an alias: the true rate
 //! may be any multiple of the pulse rate plus or minus `seen`. The candidate with the strongest spectral line in the
 //! baseline is taken as the true rate.
-#![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
+#![expect(clippy::indexing_slicing, reason = "indices stay within the fixed array lengths")]
 
 use super::super::filter::Resampler;
 use super::estimators::{RATE_HZ, SHORTEST, Trace, ratio, vertex};
@@ -53,7 +53,10 @@ impl Baseline {
     }
 
     /// Adds one 25 Hz absorbance sample, which must be averaged over 0.36 s to limit aliasing of the pulse.
-    #[expect(clippy::cast_possible_truncation, reason = "only the low bits are kept")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "truncating to 16 bits is intended: only differences between samples are used"
+    )]
     pub(super) fn push(&mut self, absorbance: i32) {
         if let Some([value, _]) = self.resampler.push([absorbance.unsigned_abs() >> 6, 0]) {
             self.values.copy_within(1.., 0);
@@ -67,7 +70,7 @@ impl Baseline {
 
     /// Returns a trace of the baseline's changes (Q20) over up to `len` of the newest values, smoothed over 0.75 s to
     /// suppress the pulse.
-    #[expect(clippy::cast_possible_truncation, reason = "the span is small")]
+    #[expect(clippy::cast_possible_truncation, reason = "`SPAN` is a small constant that fits in an i32")]
     pub(super) fn changes(&self, len: usize) -> Option<Trace> {
         let values = &self.values[LENGTH.saturating_sub(len)..];
         Trace::new(values.len() - 2 - SPAN, &|first| {
@@ -84,7 +87,10 @@ impl Baseline {
 
     /// Returns the rate and [`Line::lead`] of the strongest spectral line below `ceiling`, ignoring lines caused by the
     /// pulse. `amplitude` is the pulse amplitude in Q20.
-    #[expect(clippy::cast_possible_truncation, reason = "the values have 16 bits")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "baseline samples have only 16 bits, so the cast cannot truncate"
+    )]
     pub(super) fn peak(
         &self,
         amplitude: i32,
@@ -152,7 +158,10 @@ impl Baseline {
 }
 
 /// The power at a rate in tenths per minute, corrected for the attenuation of the two averages.
-#[expect(clippy::cast_possible_truncation, reason = "a power is below 2^38")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "spectral power is below 2^38, so it fits in an i32 after the shift"
+)]
 fn equalised(power: &impl Fn(usize) -> i64, tenths: i32) -> i32 {
     let rate = (tenths + 5) / 10;
     let capped = rate.clamp(0, 140);

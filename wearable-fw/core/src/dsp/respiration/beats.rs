@@ -1,5 +1,5 @@
 //! Detects beats in the absorbance at 25 Hz and measures their baseline, amplitude, interval and shape.
-#![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
+#![expect(clippy::indexing_slicing, reason = "indices stay within the fixed array lengths")]
 
 use super::super::filter::{Ring, octile};
 use super::estimators::ratio;
@@ -58,7 +58,7 @@ impl Beats {
     }
 
     /// Processes one sample. If a beat began [`REACH`] samples ago, returns the measurements of the preceding beat.
-    #[expect(clippy::cast_possible_truncation, reason = "a mean of i32 is an i32")]
+    #[expect(clippy::cast_possible_truncation, reason = "the mean of i32 values always fits in an i32")]
     pub(super) fn push(&mut self, absorbance: i32, is_rapid: bool) -> Option<Modulations> {
         self.absorbances = [self.absorbances[1], self.absorbances[2], absorbance];
         self.smooth.copy_within(1.., 0);

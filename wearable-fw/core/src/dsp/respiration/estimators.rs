@@ -5,11 +5,11 @@
 //! - breath counting: "count-orig" (Schaefer & Kratky 2008, doi 10.1007/s10439-007-9428-1)
 #![expect(
     clippy::indexing_slicing,
-    reason = "lags and positions are bounded by the length of the trace, turns by the modulus of the table"
+    reason = "lags and indices stay within the trace, and phase indices wrap at the lookup table's length"
 )]
 #![expect(
     clippy::cast_possible_truncation,
-    reason = "samples are cut to 12 bits, so a sum of 192 products stays below 2^30"
+    reason = "samples are limited to 12 bits, so a sum of 192 products fits in an i32"
 )]
 
 use core::ops::RangeInclusive;

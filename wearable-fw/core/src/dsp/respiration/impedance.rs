@@ -4,7 +4,7 @@
 //! spectrum then give three rates. Their median is reported if the count agrees with a clear period or spectral line,
 //! no breath is overdue, and the signal is not so faint that it may be cardiac. Apnoea and very slow breathing read as
 //! the lowest rate.
-#![expect(clippy::indexing_slicing, reason = "positions are bounded by the window's length")]
+#![expect(clippy::indexing_slicing, reason = "indices stay within the analysis window")]
 
 use super::super::filter::sort;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason, UnsupportedRate};
@@ -81,7 +81,7 @@ impl ImpedanceRespiration {
     }
 
     /// Processes one impedance sample, in any unit.
-    #[expect(clippy::cast_possible_truncation, reason = "a mean of i32 is an i32")]
+    #[expect(clippy::cast_possible_truncation, reason = "the mean of i32 values always fits in an i32")]
     pub(in super::super) fn push(&mut self, impedance: i32) {
         if self.len == 0 {
             self.reading = Err(Reason::Settling);

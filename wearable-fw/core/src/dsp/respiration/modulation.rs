@@ -11,7 +11,7 @@
 //!
 //! Breathing close to a harmonic of the pulse looks like slow breathing or apnoea in the beats, but it changes their
 //! height or shape without moving their baseline. No slow rate is reported then.
-#![expect(clippy::indexing_slicing, reason = "positions are bounded by constant lengths")]
+#![expect(clippy::indexing_slicing, reason = "indices stay within the fixed array lengths")]
 
 use super::super::filter::{Ring, octile, sort};
 use super::super::optics::Light;
@@ -339,7 +339,10 @@ impl Window {
         self.len as u32 * 500 / estimators::RATE_HZ as u32 + lag as u32 * 40 / 256
     }
 
-    #[expect(clippy::cast_possible_truncation, reason = "between two i32; cut to 16 bits")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "an interpolated value lies between two i32 values, and each change is clamped to fit in an i16"
+    )]
     fn interpolate(&mut self, from: Modulations, to: Modulations, distance: i32) {
         while self.next_in <= distance {
             self.changes.copy_within(1.., 0);
@@ -357,7 +360,10 @@ impl Window {
         self.next_in -= distance;
     }
 
-    #[expect(clippy::cast_possible_truncation, reason = "the span is small")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "`span` is a few samples, so the cast cannot truncate"
+    )]
     fn trace(&self, which: usize, irregular: bool) -> Option<Trace> {
         let changes = &self.changes[LONGEST - self.len..];
         if irregular && which == 2 {
@@ -388,7 +394,10 @@ impl Window {
 
     /// Estimates respiratory rates up to `fastest` per minute from each modulation, and adds the spectra to their
     /// running mean.
-    #[expect(clippy::cast_possible_truncation, reason = "the changes are small")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "changes in the modulation are clamped to 16 bits, so the cast cannot truncate"
+    )]
     #[inline(never)] // Inlining would enlarge the caller's stack frame and code.
     fn candidates(&mut self, amplitude: i32, interval: i32, fastest: usize, irregular: bool) -> Candidates {
         let mut found = Candidates { rates: [0; 9], count: 0, modulated: false, countable: false };
@@ -438,7 +447,7 @@ impl Window {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
-        reason = "lengths and times of a window: small and positive"
+        reason = "window lengths and durations are small and positive, so the casts are lossless"
     )]
     fn rate(&mut self, amplitude: i32) -> Option<(i32, Quality)> {
         if self.outliers > NOISE || amplitude < FAINT {

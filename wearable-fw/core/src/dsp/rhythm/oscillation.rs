@@ -163,7 +163,10 @@ fn period_ms(trace: &Trace) -> Option<u32> {
 
 /// Scores how organised the last second of ECG is: filter leakage plus flat time, in percent. Returns `None` if the
 /// signal is too small, slow or fast for fibrillation.
-#[expect(clippy::indexing_slicing, reason = "the values cover a second and the longest half period")]
+#[expect(
+    clippy::indexing_slicing,
+    reason = "indices are in bounds: the array holds one second of ECG plus the longest half period"
+)]
 fn organisation(trace: &Trace, band: Band, longest: u32, context: Context) -> Option<i32> {
     const SECOND: usize = HZ as usize;
     let mut values = [0; SECOND + LONGEST_CONFIRMED as usize];

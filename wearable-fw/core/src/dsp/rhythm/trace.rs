@@ -1,5 +1,5 @@
 //! The last 2.5 s of the ECG, filtered to about 1.5..18 Hz. Unlike the QRS band, this keeps wide complexes.
-#![expect(clippy::indexing_slicing, reason = "positions are reduced modulo the length")]
+#![expect(clippy::indexing_slicing, reason = "indices wrap at the buffer length, so they are in bounds")]
 
 /// The buffer length in ticks: the beat detector's delay plus half a complex, rounded up to a power of two to avoid
 /// divisions.

@@ -20,7 +20,7 @@
 //! 5. Pass the table to [`Monitor::new`](crate::dsp::Monitor::new).
 #![expect(
     clippy::indexing_slicing,
-    reason = "const code has no iterators; every index is below `len`, at most 8"
+    reason = "const functions cannot use iterators; every index is below the table length, which is at most 8"
 )]
 
 use core::ops::RangeInclusive;
