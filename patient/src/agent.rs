@@ -514,7 +514,7 @@ impl Agent {
         if std::mem::replace(&mut member.is_worn, is_worn) != is_worn {
             self.emit(AgentEvent::Worn(is_worn)).await;
             if let Err(error) = member.with_store(move |store| store.save_worn(is_worn)).await {
-                tracing::warn!(%error, "could not store whether a device is worn");
+                tracing::warn!(%error, "cannot store whether the patient is wearing a device");
             }
         }
     }

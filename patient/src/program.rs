@@ -80,7 +80,7 @@ fn choose_patient(is_new: bool) -> Result<Option<PatientId>, ExitError> {
         plain::print(&format!("  {}  {name}{id}", number + 1)).map_err(to_failure)?;
     }
     loop {
-        plain::print("Type the number, then Enter:").map_err(to_failure)?;
+        plain::print("Type the number next to your name, then press Enter:").map_err(to_failure)?;
         let mut typed = String::new();
         if io::stdin().read_line(&mut typed).map_err(to_failure)? == 0 {
             return Err(ExitError::new(Exit::Usage, "no patient was chosen; choose one with --id"));

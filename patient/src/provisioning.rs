@@ -22,7 +22,7 @@ pub(crate) fn open(config: &AgentConfig, flags: Flags, clock: Clock) -> (Provisi
     // code.
     let machine = MachineKey::own().map_or_else(|_| "0".to_owned(), |machine| machine.fingerprint());
     #[expect(clippy::expect_used, reason = "a short alphanumeric serial number is always a valid name")]
-    let serial = format!("PC-{machine}").parse().expect("the serial number is a valid name");
+    let serial = format!("PC-{machine}").parse().expect("the generated serial number must be a valid name");
     let id = config.id.clone().map(ClientId::Patient);
     let identity = Identity { id, serial, firmware: env!("CARGO_PKG_VERSION").to_owned() };
     Provisioner::new(identity, config.doctor.clone(), None, flags, clock)

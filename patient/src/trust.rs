@@ -41,7 +41,7 @@ pub enum Trust {
 
 /// The server's key is not the pinned one.
 #[derive(Debug, Error)]
-#[error("the server's key is not the pinned one")]
+#[error("the server's TLS key does not match the gateway's pinned key")]
 struct NotPinned;
 
 /// Builds the TLS 1.3 client configuration. It prefers X25519MLKEM768 and disables TLS tickets, which would outlive a

@@ -45,7 +45,7 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
         shared.report_task_health(PART, None);
         let messages = next(&consumer, &mut delivered)
             .await
-            .context("restarting from the oldest message in the stream")?;
+            .context("cannot fetch the next NATS messages; restarting from the oldest message in the stream")?;
         if messages.is_empty() {
             writer.db.batch_execute("").await.context("lost the connection to PostgreSQL")?;
             continue;
@@ -116,12 +116,12 @@ async fn next(consumer: &PullConsumer, delivered: &mut u64) -> anyhow::Result<Ve
     {
         *delivered += 1;
         let number = message.info().map_err(|error| anyhow!(error))?.consumer_sequence;
-        ensure!(number == *delivered, "a message was lost in delivery");
+        ensure!(number == *delivered, "a message from the NATS stream was lost in delivery");
         messages.push(message);
     }
     if messages.is_empty() {
         let info = consumer.get_info().await?;
-        ensure!(info.delivered.consumer_sequence == *delivered, "a message was lost in delivery");
+        ensure!(info.delivered.consumer_sequence == *delivered, "a message from the NATS stream was lost in delivery");
     }
     Ok(messages)
 }

@@ -82,7 +82,7 @@ pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<
     let rows = db
         .query(CLINICS, &[&only.map(Name::as_str)])
         .await
-        .context("the tables cannot be read (has central run yet?)")?;
+        .context("cannot read the PostgreSQL tables, which are created at the first start (has central run yet?)")?;
     let mut all = Vec::new();
     for row in rows {
         let number =

@@ -157,7 +157,7 @@ impl Patient {
                     _ => {}
                 }
             }
-            bail!("{id} stopped before it logged in")
+            bail!("the patient client for {id} stopped before it logged in")
         };
         with_admission_timeout(&id, is_in).await?;
         let AgentHandle { events, commands } = agent;

@@ -132,7 +132,7 @@ async fn run_with_console(ward: &mut Ward, script: DemoScript, link: &str) -> an
     let target = Target { id: None, data_dir: Some(ward.data_dir().to_owned()) };
     let about = vec![
         format!("A SIMULATED ward: try any key; q quits. The nurses' PIN is {PIN}."),
-        format!("In a browser, once within 10 minutes (later as Nurse A): {link}"),
+        format!("Browser link (one use, 10 min; then sign in as Nurse A): {link}"),
     ];
     let mut console = pin!(console::run_with(OutputMode::Screen, &target, None, about));
     let mut failed = pin!(ward.failed());

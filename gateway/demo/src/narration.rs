@@ -506,7 +506,7 @@ impl Summary {
 
         let kept = match waiting {
             0 => String::new(),
-            _ => format!(", {waiting} kept by the wearables until the next connection"),
+            _ => format!(", {waiting} buffered on the wearables until they reconnect"),
         };
         let none = |count: u64| if count == 0 { "none".to_owned() } else { count.to_string() };
         let (lost, twice) = (none(lost), none(twice));

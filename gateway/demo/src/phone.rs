@@ -54,7 +54,7 @@ pub async fn sign_in(ward: &Ward, voice: &Printer) -> anyhow::Result<()> {
     let kind = ChannelKind::Telegram;
     let tests: Vec<ChannelTest> = desk.request(&Request::TestChannel { name: kind.to_string() }).await?;
     let ChannelTest { confirmed, answer, .. } =
-        tests.first().context("the gateway did not test the Telegram bot")?;
+        tests.first().context("the gateway returned no result for the Telegram bot test")?;
     anyhow::ensure!(confirmed, "Telegram: {answer}");
     add_nurse(&mut desk, nurse).await?;
     let add = Request::AddChannel { name: nurse.into(), kind, address: None, names: false };

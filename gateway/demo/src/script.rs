@@ -134,7 +134,7 @@ impl DemoScript {
 
     /// Simulates a cardiac arrest. The first nurse escalates the alarm and the second accepts it.
     async fn show_alarm_escalation(self, ward: &Ward) -> anyhow::Result<()> {
-        let bed = ward.beds().first().context("there is no patient")?;
+        let bed = ward.beds().first().context("cannot demonstrate an alarm: the ward has no patients")?;
         let mut desk = Client::connect(ward.data_dir()).await?;
         let [first, second] = NURSES;
         let mut news = ward.subscribe();
@@ -179,7 +179,7 @@ impl DemoScript {
     }
 
     async fn show_offline_delivery(self, ward: &Ward) -> anyhow::Result<()> {
-        let absent = ward.beds().get(1).or_else(|| ward.beds().first()).context("there is no patient")?;
+        let absent = ward.beds().get(1).or_else(|| ward.beds().first()).context("cannot demonstrate going offline: the ward has no patients")?;
         let (patient, id) = (&absent.patient, absent.patient.id.to_string());
         let computer = ClientId::Patient(patient.id.clone());
         let mut news = ward.subscribe();
@@ -250,13 +250,13 @@ fn is_complete(report: &AlertReport) -> anyhow::Result<()> {
     let AlertReport { text, recipients, decrypted, acknowledged, missing, .. } = report;
     if let Some(first) = missing.first() {
         bail!(
-            "{text:?} has reached {decrypted} of {recipients}; missing: {} ({}){}",
+            "the alert {text:?} has reached {decrypted} of {recipients}; missing: {} ({}){}",
             first.patient,
             first.reason,
             if missing.len() > 1 { ", and others" } else { "" }
         );
     }
-    ensure!(acknowledged == recipients, "{text:?} was read by {acknowledged} of {recipients}");
+    ensure!(acknowledged == recipients, "the alert {text:?} was read by {acknowledged} of {recipients} patients");
     Ok(())
 }
 

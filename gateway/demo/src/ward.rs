@@ -288,7 +288,7 @@ impl Ward {
         drop(cables);
         let path = folder.path().to_owned();
         folder.close().with_context(|| format!("cannot remove {}; remove it by hand", path.display()))?;
-        ensure!(!path.exists(), "{} is still there; remove it by hand", path.display());
+        ensure!(!path.exists(), "the temporary directory {} still exists; remove it by hand", path.display());
         Ok(stocks)
     }
 }
@@ -326,7 +326,7 @@ async fn forward_events(mut events: broadcast::Receiver<WardEvent>, board: Event
     loop {
         match events.recv().await {
             Ok(event) => board.post(DemoEventKind::Gateway(event)),
-            Err(RecvError::Lagged(missed)) => tracing::warn!(missed, "gateway events were skipped"),
+            Err(RecvError::Lagged(missed)) => tracing::warn!(missed, "the demo could not keep up and skipped some gateway events"),
             Err(RecvError::Closed) => return,
         }
     }

@@ -36,7 +36,7 @@ impl CentralSettings {
     pub fn unfit(&self) -> Option<UnsafeSetting> {
         self.allow_plain.then_some((
             "allow_plain",
-            "the NATS connection may be unencrypted; use a tls:// URL, and delete this line",
+            "the NATS connection may be unencrypted; use a tls:// URL, and remove allow_plain",
         ))
     }
 

@@ -120,7 +120,7 @@ impl ChannelSettings {
     /// Returns the settings that the `production` profile rejects, each with its section name and index.
     pub fn unfit(&self) -> Vec<(&'static str, usize, UnsafeSetting)> {
         let plain =
-            ("allow_plain", "alarms and secrets would be sent unencrypted; use TLS, and delete this line");
+            ("allow_plain", "alarms and secrets would be sent unencrypted; use TLS, and remove allow_plain");
         let open = (
             "server",
             "without token_file, anyone who knows a topic can read its alarms; use a server that requires a token",

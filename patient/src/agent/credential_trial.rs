@@ -186,7 +186,7 @@ fn store_pending(
     {
         let folder = store.path().display();
         return Err(format!(
-            "{folder} belongs to {} of {}; give another --data-dir",
+            "{folder} belongs to patient {} of clinic {}; give another --data-dir",
             old.patient, old.gateway.doctor
         ));
     }

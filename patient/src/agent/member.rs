@@ -62,7 +62,7 @@ impl PairedClient {
     /// this data directory.
     pub(super) async fn drop_ticket(&self) {
         if let Err(error) = self.with_store(Store::drop_ticket).await {
-            tracing::warn!(%error, "the ticket could not be deleted");
+            tracing::warn!(%error, "cannot delete the stored session ticket");
         }
     }
 

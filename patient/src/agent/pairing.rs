@@ -59,7 +59,7 @@ impl Agent {
                 if self.config.asks_for_code || self.shows_code =>
             {
                 let message = format!(
-                    "{wanted} is new on this computer, which is already set up for {}.",
+                    "Patient {wanted} is new on this computer, which is already set up for {}.",
                     existing.join(" and ")
                 );
                 return Box::pin(self.pair(None, None, Some(message))).await;
@@ -87,7 +87,7 @@ impl Agent {
         let folder = store.path().display();
         if let Some(id) = self.mismatched_patient(&binding.patient) {
             let message = format!(
-                "{folder} belongs to {}, not to {id}. Leave --id out, or give another --data-dir.",
+                "The data directory {folder} belongs to {}, not to {id}. Leave --id out, or give another --data-dir.",
                 binding.patient
             );
             return Err(AgentError::Another(message));

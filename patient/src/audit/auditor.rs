@@ -228,7 +228,7 @@ impl Auditor {
             (Arc::clone(&self.store), self.binding.clone(), self.witness.memory().clone());
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.keep_audit(&binding, memory)).await
         {
-            tracing::warn!(%error, "cannot store the audit state; it will be lost on restart");
+            tracing::warn!(%error, "cannot store the progress of the access log check; it will be lost on restart");
         }
     }
 

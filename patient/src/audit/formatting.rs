@@ -92,7 +92,7 @@ fn format_finding(Finding { n, fate, was, .. }: &Finding) -> String {
 /// Formats the audit report for the patient: the entries, oldest first, followed by the verification result.
 pub(super) fn printed(Report { patient, doctor, verdict, unchecked, memory }: &Report) -> Vec<String> {
     let mut lines = vec![
-        format!("Who read your data at your clinic (your number: {patient}, the clinic's: {doctor})"),
+        format!("Who read your data at your clinic (patient ID: {patient}, clinic ID: {doctor})"),
         String::new(),
     ];
     if memory.forgotten > 0 {

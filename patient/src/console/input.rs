@@ -63,7 +63,7 @@ pub(super) fn press(screen: &mut Screen, key: KeyEvent, now: Now) -> UiAction {
         let hint = if screen.reading.page == Page::Home || !screen.reading.came_by_itself {
             "That key press only woke the screen. Press it again."
         } else {
-            "Please read this, then press SPACE."
+            "Please read this message, then press SPACE."
         };
         screen.show_hint(hint, now);
         return UiAction::Nothing;

@@ -252,7 +252,7 @@ pub(crate) async fn run(
 
 /// Sends a command to one clinic's agent, or a call for help to all of them, and shows a hint if that fails.
 fn dispatch_command(clinics: &Clinics, at: usize, command: AgentCommand, screens: &mut Screens, now: Now) {
-    const BUSY: &str = "Busy; press the key again in a moment.";
+    const BUSY: &str = "This app is busy; press the key again in a moment.";
     let is_taken = match command {
         AgentCommand::Help(wanted) => {
             let lines = screens.iter().enumerate().filter(|(_, screen)| screen.has_active_agent());

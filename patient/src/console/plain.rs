@@ -131,7 +131,7 @@ impl Plain {
             self.open = None;
             let is_read = screen.messages.get(open).is_some_and(|message| message.notice.acknowledged);
             if is_read {
-                print("Thank you. Your clinic sees that you have read it.")?;
+                print("Thank you. Your clinic sees that you have read the message.")?;
             }
         }
         screen.open_oldest_unread(now);
@@ -203,7 +203,7 @@ impl Plain {
         text.lines()
             .filter(|line| !line.trim().is_empty())
             .try_for_each(|line| print(&sanitise_line(line)))?;
-        print("Press Enter when you have read this.")?;
+        print("Press Enter when you have read this message.")?;
         if let Some(news) = unread_summary(screen) {
             print(&news)?;
         }
@@ -291,7 +291,7 @@ impl Plain {
 /// Prints the provisioning status. Omits the QR code, which a screen reader would read out block by block.
 fn print_setup(screen: &Screen) -> io::Result<()> {
     let Some(view) = &screen.setup else {
-        return print("Close this app, and start it with --provision.");
+        return print("To set up this computer, close this app and start it with --provision.");
     };
     view.sentences().iter().try_for_each(|sentence| print(sentence))?;
     if view.qr_code_data.is_some() {

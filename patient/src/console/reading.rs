@@ -148,7 +148,7 @@ impl Reading {
     pub(super) fn confirm(&mut self, now: Now) -> Result<(), String> {
         let is_meant = self.is_deliberate(now);
         if !self.is_end_shown {
-            return Err("There is more: Down shows the rest.".to_owned());
+            return Err("The message continues. Press Down for more.".to_owned());
         }
         if !is_meant {
             let left = self.min_reading_time().saturating_sub(now.mono.since(self.since)).as_secs() + 1;

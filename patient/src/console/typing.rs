@@ -133,7 +133,7 @@ pub(super) fn paste(screen: &mut Screen, text: &str, now: Now) {
     if line.len() + text.len() <= MAX_TEXT {
         line.push_str(&text);
     } else {
-        screen.show_hint("That is too long for one message. Send it in parts.", now);
+        screen.show_hint("Your text is too long for one message. Send it in parts.", now);
     }
 }
 

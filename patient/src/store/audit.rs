@@ -40,7 +40,7 @@ impl Store {
             Ok(Some(kept)) if kept.memory.altered().is_some() => {}
             Ok(_) => return new.memory,
             Err(error) => {
-                tracing::warn!(%error, "cannot read the audit state; moving the file aside and starting again");
+                tracing::warn!(%error, "cannot read the saved progress of the access log check; moving the file aside and starting again");
             }
         }
         std::fs::rename(self.path().join(AUDIT), self.path().join(EARLIER)).ok();

@@ -211,7 +211,7 @@ async fn answer<D: ControlHandler>(stream: UnixStream, own_uid: u32, desk: &D) -
     let caller = stream.peer_cred()?;
     let (reader, mut writer) = stream.into_split();
     if caller.uid() != own_uid && caller.uid() != 0 {
-        let message = format!("only the {}'s own user may control it", D::PROGRAM);
+        let message = format!("permission denied: only the user who runs the {} may control it", D::PROGRAM);
         return send(&mut writer, &Reply::Refused { exit: Exit::Failed.code(), message, code: None }).await;
     }
     let mut reader = BufReader::new(reader);

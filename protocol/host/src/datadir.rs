@@ -29,7 +29,7 @@ pub enum DataDirError {
         mode: u32,
     },
     /// The requested ID has no data directory but other IDs do, which suggests a typo.
-    #[error("there is no {wanted} here; available: {}. Add --create to make a new one", .existing.join(", "))]
+    #[error("no data directory exists for {wanted}; available: {}. Add --create to make a new one", .existing.join(", "))]
     Unknown {
         /// The requested ID.
         wanted: String,

@@ -62,7 +62,7 @@ impl Process {
     /// Polls `ask` until it returns a value. Fails if the process exits or the start-up timeout passes.
     #[expect(
         clippy::disallowed_methods,
-        reason = "these programs do not signal readiness, so they must be polled"
+        reason = "the servers do not signal readiness, so they must be polled"
     )]
     pub(crate) fn until<T>(&mut self, mut ask: impl FnMut() -> Option<T>) -> anyhow::Result<T> {
         let clock = Clock::start();

@@ -83,10 +83,10 @@ impl WebServer {
         let Some((address, token_file)) = &shared.settings.web else { return Ok(None) };
         let token = secret("token_file", token_file).and_then(|token| match token.len() {
             MIN_TOKEN_LEN.. => Ok(token),
-            _ => Err(format!("token_file needs {MIN_TOKEN_LEN} random characters or more")),
+            _ => Err(format!("token_file must contain {MIN_TOKEN_LEN} random characters or more")),
         });
         let token = token.map_err(|why| {
-            ExitError::new(Exit::Configuration, format!("{why}; make one: openssl rand -hex 16"))
+            ExitError::new(Exit::Configuration, format!("{why}; to generate a token, run: openssl rand -hex 16"))
         })?;
         let taken = |error| {
             ExitError::new(

@@ -37,7 +37,7 @@ pub(super) fn sign_in_page(was_wrong: bool) -> String {
                 p.field {
                     label for="token" { "Token" }
                     input #token name="token" type="password" autocomplete="current-password" required autofocus;
-                    small { "Ask the central server's administrator. The token is in the file named by token_file." }
+                    small { "Ask the central server's administrator for the token. It is in the file named by token_file." }
                 }
                 @if was_wrong { p.trouble role="alert" { "Incorrect token." } }
                 button.main { "Sign in" }
@@ -104,7 +104,7 @@ pub(super) fn clinic(clinic: &ClinicStatus) -> Markup {
         @for worry in &clinic.worries { p.warning { (worry) } }
         ul.wall { @for one in &clinic.beds { (bed(clinic, one)) } }
         @if clinic.patients > clinic.beds.len() {
-            p.warning { "These are the first " (clinic.beds.len()) " of " (clinic.patients) " patients." }
+            p.warning { "This page shows only the first " (clinic.beds.len()) " of " (clinic.patients) " patients." }
         }
         (alarms(std::slice::from_ref(clinic)))
     }
@@ -128,7 +128,7 @@ fn alarms(clinics: &[ClinicStatus]) -> Markup {
     let silent = clinics.iter().filter(|clinic| clinic.silent).count();
     html! {
         h2 { "Open alarms" }
-        @if silent > 0 { p.warning { "Silent clinics may have other alarms: " (silent) " of " (clinics.len()) " are silent." } }
+        @if silent > 0 { p.warning { "Alarms from clinics that have stopped reporting may be missing: " (silent) " of " (clinics.len()) " are silent." } }
         @if all.is_empty() {
             p.quiet { "No alarms reported." }
         } @else {
@@ -146,7 +146,7 @@ fn alarms(clinics: &[ClinicStatus]) -> Markup {
                 } } }
             } }
         }
-        @if open > all.len() { p.warning { "These are the most urgent " (all.len()) " of " (open) "." } }
+        @if open > all.len() { p.warning { "This list shows only the most urgent alarms: " (all.len()) " of " (open) "." } }
     }
 }
 

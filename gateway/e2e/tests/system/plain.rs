@@ -47,7 +47,7 @@ fn plain_mode_covers_pairing_alerts_and_alarms() {
     assert_eq!(ward.cli_json(&["alerts"])[0]["acknowledged"], 0);
     clock.set(-60, 63);
     patient.type_line("");
-    patient.wait_for_text("Your clinic sees that you have read it");
+    patient.wait_for_text("Your clinic sees that you have read the message");
     ward.gateway().wait(&json!({"event": "receipt", "patient": "P001", "stage": "acknowledged"}));
     nurse.wait_for_text("Jörg Müßig has read");
 

@@ -44,7 +44,7 @@ fn ward() -> (Ward, Arc<Telegram>, std::path::PathBuf) {
         );
         phones.wait_for_message(chat, &format!("signed in as {nurse}"));
         phones.send_text("message", chat + 1, &start);
-        phones.wait_for_message(chat + 1, "wrong, used or too old");
+        phones.wait_for_message(chat + 1, "wrong, already used or expired");
     }
     (ward, phones, switch.with_extension("full"))
 }

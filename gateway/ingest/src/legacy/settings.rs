@@ -58,7 +58,7 @@ impl LegacySettings {
         for (name, patient) in &self.patients {
             if !keys.contains_key(name) {
                 return Err(config_error(format_args!(
-                    "patients lists {name}, but the `keys` file has no such id"
+                    "patients lists {name}, but the `keys` file has no such id; correct the id, or add the device's key"
                 )));
             }
             // Patient ids are case-insensitive.
@@ -98,7 +98,7 @@ impl LegacySettings {
         if let Some((name, path)) = keys.keys().next().zip(self.keys.as_ref()) {
             let path = path.display();
             tracing::warn!(
-                "[legacy] keys is imported at the first start only, and has changed ({name}); to import it: gateway legacy import {path}"
+                "[legacy] keys is imported at the first start only, and the file has changed since ({name}); to import it, run: gateway legacy import {path}"
             );
         }
         for LegacyDeviceView { name, patient, .. } in
@@ -109,7 +109,7 @@ impl LegacySettings {
                 .filter(|wanted| patient.is_none_or(|patient| !patient.eq_ignore_ascii_case(wanted.as_str())))
             {
                 tracing::warn!(
-                    "[legacy] patients is applied at the first start only, and {name} is not assigned to {wanted}; see: gateway legacy list"
+                    "[legacy] patients is applied at the first start only, and {name} is not assigned to {wanted}; to see the assignments, run: gateway legacy list"
                 );
             }
         }

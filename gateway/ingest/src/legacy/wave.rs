@@ -71,7 +71,7 @@ impl Wave {
     fn waveform(&self, signal: Signal, records: &[Received]) -> Waveform {
         #[expect(
             clippy::cast_possible_truncation,
-            reason = "the cast saturates, far beyond any sensor's range"
+            reason = "the cast saturates only at values far beyond any sensor's range"
         )]
         let millivolts = |received: &Received| (received.record.pulse().to_f64() * 1_000.0).round() as i32;
         let first = records.first();

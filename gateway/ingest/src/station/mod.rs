@@ -207,7 +207,7 @@ impl Station {
             let pause = if is_computer {
                 ""
             } else {
-                " While the device tests them, its vitals and alarms are delayed by up to half a minute."
+                " While the device tests the new keys, its vitals and alarms are delayed by up to half a minute."
             };
 
             let moves = if *patient == device.patient {

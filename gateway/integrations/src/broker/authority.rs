@@ -72,7 +72,7 @@ impl CertificateAuthority {
     /// Loads the directory's CA, or creates one. An existing CA is never replaced, because devices may trust it.
     pub(super) fn of(folder: &BrokerDir, now: UnixMillis) -> anyhow::Result<Self> {
         let kept = folder.read(CERTIFICATE)?;
-        let mend = "restore it, or delete certs/ and give every device its new files";
+        let mend = "restore the file from a backup, or delete certs/ and give every device its new files";
         ensure!(kept.is_none() || folder.path.join(KEY).exists(), "{KEY} is missing; {mend}");
         let key = key(folder, KEY, FileAccess::Owner)?;
         let id = hex::encode(crypto::sha256("broker authority", &[key.public_key_raw()]));

@@ -108,7 +108,7 @@ impl Plan {
             let is_its = Bed::of(topic.as_bytes()).is_some_and(|bed| bed.device == *device);
             ensure!(
                 is_its,
-                "{PLAN} has a wrong topic for {device}; set the correct one: gateway broker allow"
+                "{PLAN} has a wrong topic for {device}; to set the correct one, run: gateway broker allow"
             );
         }
         let Some(network) = self.network else { return Ok(()) };

@@ -198,10 +198,10 @@ impl Chats {
                 "Not signed in: the gateway cannot write to its disk. Ask for a new code later.".into()
             }
             (Ok(None), Some(by)) => {
-                format!("This code is wrong, used or too old. This chat stays signed in as {by}.")
+                format!("This code is wrong, already used or expired. This chat stays signed in as {by}.")
             }
             (Ok(None), None) if self.refuse(chat, "wrong sign-in code") => {
-                "This code is wrong, used or too old. Ask for a new one.".into()
+                "This code is wrong, already used or expired. Ask for a new sign-in code.".into()
             }
             (Ok(None), None) => return,
         };
@@ -324,7 +324,7 @@ async fn run_command(
         },
         "/help" | "/start" => format!("This chat is signed in as {by}.\n{}", messages::HELP),
         _ => format!(
-            "Nothing was done: this chat is automated. To accept an alarm, press its button.\n{}",
+            "Nothing was done: this chat is automated, and staff do not read it. To accept an alarm, press its button.\n{}",
             messages::HELP
         ),
     })
@@ -335,7 +335,7 @@ fn journal_line(EntryView { time, happening, .. }: &EntryView, reader: &Recipien
     let text = match happening {
         JournalEvent::Alert { .. } if !reader.names => "an alert was sent".into(),
         JournalEvent::Access { patient, by, .. } if !reader.names => {
-            format!("access to {patient}, by {by}: see gateway journal")
+            format!("access to {patient}, by {by}; for details, run: gateway journal")
         }
         _ => happening.sentence(|device| format!("{:.8}", device.to_string())).1,
     };

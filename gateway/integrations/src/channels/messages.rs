@@ -113,7 +113,7 @@ pub(super) fn alarm(call: &StaffCall, is_simulated: bool, reader: &Recipient) ->
     let how = if reader.has_buttons() || alarm.owner.is_some() {
         ""
     } else {
-        " Accept it in the web interface or console."
+        " Accept the alarm in the web interface or console."
     };
     // A phone number identifies a patient, so include it only if names are enabled.
     let phone = if reader.names { sanitise_line(&alarm.telephone()) } else { String::new() };
@@ -141,7 +141,7 @@ pub(super) fn missed(count: u64, standing: usize) -> Notification {
     Notification {
         title: format!("You missed {} on this channel", pluralise(count, "alarm")),
         text: format!(
-            "Each has since been resolved or accepted. On the ward now: {}.",
+            "Each missed alarm has since been resolved or accepted. On the ward now: {}.",
             pluralise(standing, "alarm")
         ),
         ..Notification::default()

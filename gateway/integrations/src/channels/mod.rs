@@ -123,7 +123,7 @@ impl Pagers {
 }
 
 /// All notification channels in the configuration file.
-#[expect(missing_debug_implementations, reason = "it holds secrets that must not be logged")]
+#[expect(missing_debug_implementations, reason = "`Debug` output could leak the channels' secrets into logs")]
 pub struct Channels {
     servers: Vec<Channel>,
     /// Notification senders restored from the state saved by the previous run.
@@ -151,7 +151,7 @@ impl Channels {
             let wrong = |why: String| exit::configuration(format!("{table}: {why}"));
             let server = server.map_err(wrong)?;
             if servers.iter().any(|other| other.display_name() == server.display_name()) {
-                return Err(wrong("an earlier webhook has this name; choose another".into()));
+                return Err(wrong("two webhooks have the same name; give each a unique name".into()));
             }
             servers.push(server);
         }

@@ -51,7 +51,7 @@ impl Webhook {
         if !(1..=32).contains(&name.len())
             || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
         {
-            return Err("name must have 1 to 32 letters, digits, - and _".into());
+            return Err("name must have 1 to 32 characters, using only letters, digits, - and _".into());
         }
         let is_unknown = |event: &&String| {
             let read = serde_json::from_value::<JournalEvent>(json!({ "event": event }));

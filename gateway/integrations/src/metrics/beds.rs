@@ -25,7 +25,7 @@ const GAUGES: [(&str, &str, &[Q]); 12] = [
     ("blood_glucose", "Glucose in mg/dL.", &[Q::GLUCOSE]),
     (
         "anomaly_score",
-        "How unusual a reading is, 0 to 1. It replaces neither NEWS2 nor an alarm.",
+        "Anomaly score of a reading, from 0 to 1 (most unusual). Not a substitute for NEWS2 or alarms.",
         &[Q::ANOMALY_SCORE],
     ),
 ];
@@ -35,20 +35,20 @@ pub(super) fn collect(ward: &Ward, places: &DeviceLocations, page: &mut Vec<Fami
     let mut gauges = GAUGES.map(|(name, help, _)| Family::new(name, help));
     let mut beds = Family::new(
         "vitalward_bed",
-        "1 for each bed; the state label is current, or the reason for missing vitals.",
+        "1 for each bed; the state label is 'current', or the reason why the bed has no vitals.",
     );
     let mut alarms = Family::new("vitalward_alarm", "1 for each active alarm of a bed.");
     let mut missing = Family::new(
         "vitalward_value_missing",
-        "1 if a bed still has vitals but this metric is no longer measured.",
+        "1 if a bed still reports vitals but the vital sign in the metric label is no longer measured.",
     );
     let mut doubted = Family::new(
         "vitalward_value_implausible",
-        "1 if the gateway considers this metric's value implausible.",
+        "1 if the gateway considers the vital sign in the metric label implausible.",
     );
     let mut rhythms = Family::new(
         "vitalward_rhythm",
-        "1 for each bed with vitals; rhythm is the finding, or why there is none.",
+        "1 for each bed with vitals; the rhythm label is the detected heart rhythm, or why it is unavailable.",
     );
     let mut active = 0;
     for bed in ward.overview().bed_metrics() {

@@ -36,7 +36,7 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum request size in bytes.
 const MAX_REQUEST_BYTES: usize = 16 << 10;
 
-#[expect(missing_debug_implementations, reason = "it holds data that must not be logged")]
+#[expect(missing_debug_implementations, reason = "`Debug` output could leak sensitive data into logs")]
 pub struct MetricsPort {
     pub address: SocketAddr,
     listener: TcpListener,
@@ -130,11 +130,11 @@ impl MetricsHandler {
         let shown = text(header::AUTHORIZATION).and_then(|value| value.split_once(' '));
         let shown = shown.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
         Some(if self.token.is_some() && self.token != shown.map(|(_, token)| hash(token.trim())) {
-            let message = "send the token from [metrics] token_file: Authorization: Bearer TOKEN\n";
+            let message = "missing or wrong token; send the token from [metrics] token_file in the header Authorization: Bearer TOKEN\n";
             (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], message).into_response()
         } else if self.token.is_none() && !text(header::HOST).is_some_and(is_loopback) {
             // Reject other host names to prevent DNS rebinding attacks.
-            let message = "use the host localhost or 127.0.0.1; other names need [metrics] token_file\n";
+            let message = "host name not allowed; use localhost or 127.0.0.1, or set [metrics] token_file to allow other names\n";
             (StatusCode::MISDIRECTED_REQUEST, message).into_response()
         } else if request.method != Method::GET {
             (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "GET")], "only GET is supported\n")

@@ -99,7 +99,7 @@ fn faults(census: &Statistics) -> [(&'static str, bool); 4] {
 }
 
 fn collect(census: &Statistics, page: &mut Vec<Family>) {
-    let mut fault = Family::new("vitalward_fault", "1 if /health is failing for this cause.");
+    let mut fault = Family::new("vitalward_fault", "1 if /health is failing for the reason in the cause label.");
     for (cause, is_so) in faults(census) {
         fault.add(&Labels::new("cause", cause), u8::from(is_so));
     }

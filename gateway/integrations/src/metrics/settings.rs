@@ -43,7 +43,7 @@ impl MetricsSettings {
         };
         let wrong = |why: String| {
             format!(
-                "token_file: {}: {why}; to make one: (umask 077; openssl rand -hex 32 > FILE)",
+                "token_file: {}: {why}; to generate a token, run: (umask 077; openssl rand -hex 32 > FILE)",
                 path.display()
             )
         };

@@ -127,7 +127,7 @@ impl Brokers {
 
     fn add(&mut self, settings: &MqttSettings) -> Result<(), String> {
         let url = settings.check()?;
-        let twice = || Err("an earlier section has the same broker and topics; remove one".into());
+        let twice = || Err("an earlier section has the same broker and topics; remove one of the two [[mqtt]] sections".into());
         if let Some(topics) = settings.topics {
             if self.publishing.iter().any(|other| other.url == url && other.topics == topics) {
                 return twice();
@@ -173,7 +173,7 @@ impl Brokers {
                 all.extend(keys.map_err(|why| wrong(format!("{path}: {why}")))?);
             } else if let Some(name) = keys.unwrap_or_default().keys().find(is_new) {
                 tracing::warn!(
-                    "[[mqtt]] keys is imported at the first start only, and now has new devices ({name}); to import them: gateway keys import {path}"
+                    "[[mqtt]] keys is imported at the first start only, and the file now has new devices ({name}); to import them, run: gateway keys import {path}"
                 );
             }
         }
@@ -202,15 +202,15 @@ impl MqttSettings {
             is_plain.then_some(("broker", "MQTT without TLS; use mqtts://")),
             (self.topics.is_some() && !self.broker_may_read).then_some((
                 "topics",
-                "published data is not encrypted with Ascon, so the broker can read it; delete this line, or add broker_may_read = true",
+                "published data is not encrypted with Ascon, so the broker can read it; remove the topics setting, or add broker_may_read = true",
             )),
             password.is_some_and(|password| is_default_secret(&password)).then_some((
                 "password_file",
-                "the password is short, or from an example; give the broker and this file 16 random characters or more",
+                "the password is short, or from an example; set one of at least 16 random characters on the broker and in password_file",
             )),
             keys.values().any(|entry| entry.is_active && entry.key.is_sample()).then_some((
                 "keys",
-                "the file has sample keys, which anyone can guess; delete this line, then: gateway keys provision DEVICE",
+                "the file has sample keys, which anyone can guess; remove the keys setting, then run: gateway keys provision DEVICE",
             )),
         ];
         all.into_iter().flatten()
@@ -241,13 +241,13 @@ impl MqttSettings {
         let mistake = if access.is_plain() && !self.allow_plain {
             "mqtt:// connections are unencrypted; use mqtts://, or set allow_plain = true"
         } else if self.topics.is_none() && self.subscribe.is_none() {
-            "set topics to publish, subscribe to read, or both"
+            "this section neither publishes nor subscribes; set topics (to publish), subscribe (to receive readings), or both"
         } else if self.topics != Some(Topics::Pico) && self.double_slash.or(self.addresses).is_some() {
             "double_slash and addresses apply only to topics = \"pico\"; leave them out"
         } else if self.subscribe.is_none() && (self.keys.is_some() || self.interval.is_some()) {
-            "keys and interval require subscribe; set subscribe, or leave them out"
+            "keys and interval require subscribe; set subscribe, or remove those two settings"
         } else if !self.subscribe.as_deref().is_none_or(matches_device_topics) {
-            &format!("subscribe must be \"{ALL_TOPICS}\", optionally with an id in place of a +")
+            &format!("subscribe must be \"{ALL_TOPICS}\", optionally with an id in place of a + wildcard")
         } else {
             return Ok(access.url);
         };

@@ -133,7 +133,7 @@ impl Subscriber {
                 let mut pause = ReconnectBackoff::new();
                 loop {
                     if let Err(error) = self.preview().await {
-                        tracing::debug!(trouble = %error, "the live preview failed, so new readings wait behind the backlog");
+                        tracing::debug!(trouble = %error, "cannot preview the newest MQTT readings, so they appear only after the broker's backlog is processed");
                     }
                     pause.wait().await;
                 }

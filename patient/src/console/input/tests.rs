@@ -143,7 +143,7 @@ fn emergency_cannot_be_confirmed_before_its_end_is_shown() {
             assert_eq!(confirmed(&mut screen, now), [id(1)]);
             return assert!(step > 1);
         }
-        assert!(rendered.contains("Down shows the rest"), "{rendered}");
+        assert!(rendered.contains("Press Down for more"), "{rendered}");
         assert_eq!(confirmed(&mut screen, now), []);
         key(&mut screen, KeyCode::Down, now);
     }
@@ -259,7 +259,7 @@ fn resize_counts_text_as_seen_only_after_reading_time() {
         screen.reading.resized(later(seconds * 1_000));
         let rendered = render_text(&mut screen, SIZE, later(seconds * 1_000));
         assert!(
-            rendered.contains("Down shows the rest.") && rendered.contains("Press SPACE") == is_read,
+            rendered.contains("Press Down for more.") && rendered.contains("Press SPACE") == is_read,
             "{rendered}"
         );
         key(&mut screen, KeyCode::Char(' '), later(100_000));

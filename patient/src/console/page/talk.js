@@ -38,7 +38,7 @@ export function arrange(place, shown) {
 /** @param {Record<string, unknown>} what */
 export async function sendAction(what) {
   const sent = await fetch("say", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(what) }).catch(() => null);
-  if (!sent?.ok) for (const place of ["hint", "heard"]) setText(place, "That did not go through. Press the button again, or telephone your clinic.");
+  if (!sent?.ok) for (const place of ["hint", "heard"]) setText(place, "Your request did not go through. Press the button again, or telephone your clinic.");
 }
 
 const words = /** @type {HTMLTextAreaElement} */ (byId("words"));
@@ -102,7 +102,7 @@ function item(id) {
     question: part("question"),
   };
   parts.withdraw.className = "withdraw";
-  parts.question.append("Withdraw this? It may have been read. ", button("Yes, withdraw it", () => sendAction({ say: "withdraw", message: id })), " ", button("No", () => parts.item.classList.remove("asks")));
+  parts.question.append("Withdraw this message? It may have been read. ", button("Yes, withdraw it", () => sendAction({ say: "withdraw", message: id })), " ", button("No", () => parts.item.classList.remove("asks")));
   parts.item.append(parts.heading, parts.text, parts.link, parts.file, parts.progress, parts.read, parts.withdraw, parts.question);
   return parts;
 }

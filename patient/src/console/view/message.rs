@@ -80,7 +80,7 @@ pub(super) fn sheet(screen: &Screen, area: Rect, palette: Palette, now: Now) -> 
 /// before the window shrank.
 fn keys(screen: &Screen, is_end: bool) -> String {
     let is_seen = is_end || screen.reading.is_end_shown();
-    let rest = (!is_end).then_some("Down shows the rest.");
+    let rest = (!is_end).then_some("Press Down for more.");
     let done = match screen.reading.came_by_itself {
         true => is_seen.then_some("Press SPACE when you have read it."),
         false => Some("Esc\u{a0}back"),
