@@ -331,7 +331,7 @@ impl TryFrom<String> for Condition {
 impl FromStr for Condition {
     type Err = &'static str;
     fn from_str(name: &str) -> Result<Self, Self::Err> {
-        Self::all().find(|condition| condition.to_string() == name).ok_or("there is no such condition")
+        Self::all().find(|condition| condition.to_string() == name).ok_or("unknown alarm condition")
     }
 }
 

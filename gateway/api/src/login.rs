@@ -417,7 +417,7 @@ mod tests {
         let unknown = refused(r#"{"verb":"staff","log_in":{}}"#).await.unwrap();
         assert!(unknown.starts_with("no request: unknown field `log_in`"), "{unknown}");
         let half = refused(r#"{"verb":"staff","login":{"name":"Nurse A"}}"#).await.unwrap();
-        assert!(half.contains("a login must have a name and a pin, or a token"), "{half}");
+        assert!(half.contains("a login must have either a name and a PIN, or a token"), "{half}");
         let watching = refused(r#"{"verb":"watch","login":{"name":"Nurse A","pin":"1"}}"#).await.unwrap();
         assert!(watching.starts_with("wrong PIN for Nurse A"), "{watching}");
         serving.abort();

@@ -22,7 +22,7 @@ pub struct ControlRequest<L = Login, R = Request> {
 
 /// The credentials sent with a request.
 #[derive(Clone, Serialize, Deserialize)]
-#[serde(untagged, deny_unknown_fields, expecting = "a login must have a name and a pin, or a token")]
+#[serde(untagged, deny_unknown_fields, expecting = "a login must have either a name and a PIN, or a token")]
 pub enum Login {
     /// A staff member's name and PIN.
     Pin {

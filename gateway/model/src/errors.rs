@@ -109,7 +109,7 @@ pub fn usage(error: impl ToString) -> ExitError {
 pub fn invalid_code_error(error: InvalidCode) -> ExitError {
     match error {
         InvalidCode::Missing { .. } => {
-            usage(format!("the code is too short: {error}; it looks like ABC-DEF-GH2"))
+            usage(format!("the pairing code is too short: {error}; a complete code looks like ABC-DEF-GH2"))
         }
         InvalidCode::Other => usage(error),
     }

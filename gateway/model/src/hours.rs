@@ -27,7 +27,7 @@ struct Span {
 /// The text is not a valid weekly schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
-    "write hours like 22:00-06:00, or with days: \"Mon-Fri 06:00-14:00, Sat 08:00-12:00\"; off removes them"
+    "write hours like 22:00-06:00, or with days: \"Mon-Fri 06:00-14:00, Sat 08:00-12:00\"; enter \"off\" to clear the schedule"
 )]
 pub struct ParseHoursError;
 

@@ -24,7 +24,7 @@ pub fn released(file: &str, current: impl FnOnce() -> Vec<String>) -> BTreeSet<S
 pub fn assert_kept(file: &str, current: &[String]) {
     let mut gone = released(file, || current.to_vec());
     gone.retain(|line| !current.contains(line));
-    assert!(gone.is_empty(), "released in {file}, but gone or changed: {gone:#?}");
+    assert!(gone.is_empty(), "these released items, listed in {file}, were removed or changed: {gone:#?}");
 }
 
 /// Whether `new` has every field of `old` with the same value, at every depth.

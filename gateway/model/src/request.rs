@@ -18,14 +18,14 @@ macro_rules! operations {
 
         /// The schema of each operation's response, in the order of [`Request`].
         #[derive(utoipa::ToSchema)]
-        #[expect(missing_debug_implementations, reason = "responses can be secret")]
+        #[expect(missing_debug_implementations, reason = "responses can contain secrets, which must not be logged")]
         pub enum Responses {
             $($name($response),)*
         }
 
         $(
             #[doc = $doc]
-            #[allow(missing_debug_implementations, reason = "arguments can be secret")]
+            #[allow(missing_debug_implementations, reason = "arguments can contain secrets, which must not be logged")]
             pub struct $name { $(pub $field: $type),* }
 
             impl From<$name> for Request {
@@ -94,7 +94,7 @@ pub trait Operation: Into<Request> {
 /// Executes one operation for an authorised caller.
 #[diagnostic::on_unimplemented(
     message = "`{O}` has no handler",
-    note = "add one in gateway/api/src/handlers"
+    note = "add a handler for this operation in gateway/api/src/handlers"
 )]
 pub trait Handle<O: Operation> {
     fn handle(&self, operation: O, by: &Actor)

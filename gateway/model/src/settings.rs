@@ -96,7 +96,7 @@ impl FromStr for WebListen {
         }
         parse_listen(typed, WEB_PORT)
             .map(Self::At)
-            .map_err(|why| format!("{why}; off disables the web interface"))
+            .map_err(|why| format!("{why}; or use \"off\" to disable the web interface"))
     }
 }
 

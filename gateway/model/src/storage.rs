@@ -58,7 +58,7 @@ impl fmt::Display for Unrecorded {
         write!(f, "{all} NOT RECORDED before the gateway last stopped")?;
         if self.alerts > 0 {
             f.write_str(
-                ". Check who still lacks an alert, and resend any that is not listed: gateway alerts",
+                ". Check which patients have not received an alert, and resend any alert missing from: gateway alerts",
             )?;
         }
         Ok(())

@@ -57,8 +57,7 @@ pub fn init_replica(data_dir: &DataDir, listen: SocketAddr) -> Result<(), ExitEr
         Some(follows) => ReplicaRecord { listen, ..follows },
         None if folder.join(DATABASE).exists() => {
             let message = format!(
-                "{0} holds a gateway. If it is the superseded primary, keep its data, which may include records that the new primary lacks: \
-                 mv {0} ~/vitalward-old, then run this command again",
+                "{0} holds a gateway's data, so a replica cannot use it. A superseded primary's data may include records that the new primary lacks, so move it aside: mv {0} ~/vitalward-old, then run this command again",
                 folder.display()
             );
             return Err(exit::configuration(message));

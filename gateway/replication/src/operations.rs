@@ -65,7 +65,7 @@ impl ControlHandler for Operations {
                     ),
                 };
                 let message =
-                    format!("this is the replica of {}, which serves no clients; {stands}", follower.doctor);
+                    format!("this is the replica of {}, and a replica serves no clients; {stands}", follower.doctor);
                 Err(unavailable(message).coded("is_second"))
             }
         }

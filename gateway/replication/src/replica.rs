@@ -53,7 +53,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The part of the configuration that a replica needs.
 #[derive(Clone, Copy)]
-#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+#[expect(missing_debug_implementations, reason = "this type's content must not be logged")]
 pub struct ReplicaConfig<'a> {
     pub id: &'a DoctorId,
     pub data_dir: &'a Path,

@@ -33,7 +33,7 @@ pub(crate) async fn refuse_former(ward: &Arc<Ward>, primary: &Primary, former: O
                 match TcpListener::bind(&address).await {
                     Ok(listener) => break listener,
                     Err(error) => {
-                        tracing::warn!(%error, address, "cannot listen for the superseded primary");
+                        tracing::warn!(%error, address, "cannot open the port that informs the old primary of the failover; will retry");
                     }
                 }
                 sleep(Duration::from_secs(60)).await;

@@ -33,7 +33,7 @@ pub fn translated(mut trend: TrendView, language: Language) -> TrendView {
 }
 
 /// One patient's data for the handover report.
-#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+#[expect(missing_debug_implementations, reason = "this type's content must not be logged")]
 pub struct Bed {
     pub patient: PatientView,
     pub notes: Option<String>,
@@ -52,7 +52,7 @@ pub struct Bed {
 }
 
 /// A patient who was discharged during the shift.
-#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+#[expect(missing_debug_implementations, reason = "this type's content must not be logged")]
 pub struct DischargedPatient {
     pub person: PersonView,
     pub alarms: Vec<EpisodeView>,

@@ -60,7 +60,7 @@ pub fn sheet(name: &str, status: &Status, offer: &OfferView, line: &str, style: 
                     }
                     p { "While you are at the clinic, you can simply start " b { "patient" } " and type this code:" }
                     p class="code" { (offer.code) }
-                    p { "Both work until " (time::exactly(&offer.expires)) ", for one computer and " (offer.tries_left) " tries." }
+                    p { "The command and the code are valid until " (time::exactly(&offer.expires)) ", for one computer and " (offer.tries_left) " tries." }
                     p { "If anything does not work, call us: " b class="large" { (clinic.phone.as_deref().unwrap_or(TO_FILL_IN)) } }
                 }
             }

@@ -229,7 +229,7 @@ pub fn devices(
 }
 
 /// Resources of several patients, not yet filtered by the caller's access.
-#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+#[expect(missing_debug_implementations, reason = "this type's content must not be logged")]
 pub struct UnfilteredPage {
     /// Each resource with the `_page` cursor that follows it and its patient.
     all: Vec<(String, Option<PatientId>, Value)>,

@@ -50,7 +50,7 @@ pub enum StoreError {
     AuditBroken(u64),
 
     /// The caller referred to a row that does not exist yet.
-    #[error("there is no row {cursor} yet; the last is {last}")]
+    #[error("row {cursor} does not exist yet; the last stored row is {last}")]
     NoSuchRow {
         /// The requested row number.
         cursor: u64,
@@ -78,7 +78,7 @@ pub enum StoreError {
     #[error("{0} was erased: the record no longer exists, and the id cannot be reused")]
     Erased(PatientId),
     /// The patient already has a paired computer, and the pairing offer does not allow replacing it.
-    #[error("the patient is already paired; to replace the computer, use --replace")]
+    #[error("the patient is already paired; to replace their computer, use --replace")]
     AlreadyPaired {
         /// When the existing computer was paired.
         since: UnixMillis,
@@ -109,7 +109,7 @@ pub enum StoreError {
     #[error("another client is being paired with this code")]
     CodeInUse,
     /// The enrolment to be confirmed is not pending, or its offer has closed.
-    #[error("no pending enrolment of this client and key")]
+    #[error("no enrolment is pending for this client and key")]
     NotPending,
     /// The session token was already used, has expired, or belongs to a pairing that is no longer active.
     #[error("the session token is no longer valid")]

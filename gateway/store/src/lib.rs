@@ -335,7 +335,7 @@ impl Store {
         {
             // The write is committed only on this superseded primary, so report it as failed.
             return Err(StoreError::Unavailable(
-                "the replica has taken over and does not have this change; repeat it there".into(),
+                "the replica has taken over and does not have this change; make the change again on the new primary".into(),
             ));
         }
         Ok(done)

@@ -24,7 +24,7 @@ pub struct RecoveryKey(Secret<purpose::RecoveryKey, 16>);
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidRecoveryKey {
     /// There are too many words, or too few.
-    #[error("a recovery key has {WORDS} words, but the input has {0}")]
+    #[error("a recovery key must have {WORDS} words, but the input has {0}")]
     Count(usize),
     /// A word is not in the recovery key word list.
     #[error("word {number}, \"{word}\", is not a recovery key word{}", .meant.map_or_else(String::new, |meant| format!("; is it \"{meant}\"?")))]
@@ -62,9 +62,9 @@ impl RecoveryKey {
 
     /// Returns the key's words, separated by spaces.
     #[must_use]
-    #[expect(clippy::expect_used, clippy::missing_panics_doc, reason = "the length is fixed at compile time")]
+    #[expect(clippy::expect_used, clippy::missing_panics_doc, reason = "the key's length is fixed, so encoding it cannot fail")]
     pub fn words(&self) -> Zeroizing<String> {
-        let words = Mnemonic::from_entropy(self.0.expose()).expect("16 bytes are twelve words");
+        let words = Mnemonic::from_entropy(self.0.expose()).expect("a 16-byte key must encode as twelve words");
         let mut text = Zeroizing::new(String::with_capacity(WORDS * 9));
         for word in words.words() {
             let gap = if text.is_empty() { "" } else { " " };
@@ -189,8 +189,8 @@ mod tests {
         let wrong = refused(&TYPED.replace("sausage", "sausgae"));
         assert!(wrong.starts_with("word 6, \"sausgae\", is not a recovery key word"), "{wrong}");
         assert!(refused(&TYPED.replace("useful", "usefull")).ends_with("; is it \"useful\"?"));
-        assert_eq!(refused("legal winner"), "a recovery key has 12 words, but the input has 2");
-        assert_eq!(refused(""), "a recovery key has 12 words, but the input has 0");
+        assert_eq!(refused("legal winner"), "a recovery key must have 12 words, but the input has 2");
+        assert_eq!(refused(""), "a recovery key must have 12 words, but the input has 0");
         assert!(refused(&TYPED.replace("yellow", "zoo")).contains("do not form a valid recovery key"));
         // Three letters are accepted only as a complete word, not as an abbreviation.
         assert!(refused(&TYPED.replace("thank", "tha")).contains("\"tha\""));

@@ -31,7 +31,7 @@ pub enum AlarmError {
     #[error("name the staff member who is responding with --as NAME; gateway staff lists the staff")]
     Nameless,
     /// The alarm is not currently calling this staff member, so they must enter their PIN.
-    #[error("this alarm is not currently calling {0}, so a PIN is required to respond: --as {0:?}")]
+    #[error("this alarm is not currently calling {0}, so a PIN is required to respond; to enter it, use --as {0:?}")]
     NotAsked(String),
     /// The escalation times are out of order or out of range.
     #[error(
@@ -46,7 +46,7 @@ pub enum AlarmError {
     People(#[from] PeopleError),
     /// Reminder times out of range.
     #[error(
-        "set the reminder for high priority between 1s and 1h, and for medium priority between that and 4h"
+        "the alarm reminder time must be between 1s and 1h for high priority, and between the high-priority time and 4h for medium priority"
     )]
     Reminders,
 }

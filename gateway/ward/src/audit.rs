@@ -37,9 +37,9 @@ const PAGE: u32 = 1_000;
 /// The reason why journal rows could not be archived.
 #[derive(Debug, Error)]
 pub enum ArchiveError {
-    #[error("the file does not match this journal; export it again")]
+    #[error("the exported file does not match this journal, so nothing was archived; export the journal again")]
     Another,
-    #[error("these readers have not received all of the rows yet: {} (gateway follow, MQTT, a webhook or the central server); wait for them, or add --even-unread, and they will never receive these rows", .0.join(", ").replace('\t', " "))]
+    #[error("cannot archive journal rows that these consumers have not received yet: {} (gateway follow, MQTT, a webhook or the central server); wait for them, or add --even-unread, in which case they never receive these rows", .0.join(", ").replace('\t', " "))]
     Unread(Vec<String>),
     #[error(transparent)]
     Store(#[from] StoreError),

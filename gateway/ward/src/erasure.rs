@@ -24,7 +24,7 @@ pub enum EraseError {
     Here(PatientId),
     /// The patient's record is under a retention hold.
     #[error(
-        "the record of {0} is on hold. If it is no longer needed, release the hold: gateway hold {0} --release"
+        "the record of {0} is on hold and cannot be erased. If the record is no longer needed, release the hold: gateway hold {0} --release"
     )]
     OnHold(PatientId),
     /// An alarm, such as a call for help, is still open after the patient's discharge.

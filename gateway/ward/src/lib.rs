@@ -233,7 +233,7 @@ impl Ward {
 
     #[expect(clippy::expect_used, reason = "`new` is the only constructor, and returns an `Arc`")]
     fn shared(&self) -> Arc<Self> {
-        self.this.upgrade().expect("the ward is in an Arc")
+        self.this.upgrade().expect("the ward's Arc must be alive while the ward is in use")
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

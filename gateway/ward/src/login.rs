@@ -124,7 +124,7 @@ impl Drop for SessionGuard {
 }
 
 /// The session and resumption token issued to a client at login.
-#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+#[expect(missing_debug_implementations, reason = "this type's content must not be logged")]
 pub struct LoginGrant {
     pub session: Session,
     pub token: [u8; 16],

@@ -86,7 +86,7 @@ pub enum PeopleError {
     #[error("{0:?} is not a valid patient id, such as P001; `gateway patient list` shows each patient's id")]
     Id(String),
     /// The id matches several patients whose ids differ only in case, which an earlier version allowed.
-    #[error("{typed} may be {}; type the id with its exact capitalisation", .found.join(" or "))]
+    #[error("the patient id {typed} is ambiguous: it may be {}; type the id with its exact capitalisation", .found.join(" or "))]
     Capitals {
         /// The id that the user entered.
         typed: String,

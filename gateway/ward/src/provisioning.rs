@@ -56,7 +56,7 @@ pub enum ProvisionError {
         "a patient app holds its patient's messages and cannot be reassigned; erase it with a factory reset, then provision it again"
     )]
     ComputerStays,
-    #[error("there is no failed code to retry; scan or type a code")]
+    #[error("there is no failed provisioning attempt to retry; scan or type the device's code")]
     NothingToRetry,
     #[error("provisioning was cancelled")]
     Cancelled,
@@ -69,10 +69,10 @@ pub enum ProvisionError {
         "{described} is paired already. To replace it, reset the old device first. If this is the same device, re-provision it, which can also assign a wearable to another patient: gateway provision reprovision {name} [--patient ID]"
     )]
     Paired { described: String, name: String },
-    #[error("this is {found}, not {wanted}; nothing was changed")]
+    #[error("wrong device: this is {found}, not {wanted}; nothing was changed")]
     OtherDevice { found: String, wanted: String },
     #[error(
-        "this computer claims to be {0}'s and would receive their messages. If that is correct, cancel and start again with {0} as the patient"
+        "the computer being provisioned claims to be {0}'s and would receive their messages. If that is correct, cancel and start again with {0} as the patient"
     )]
     Claims(PatientId),
     #[error(
@@ -84,7 +84,7 @@ pub enum ProvisionError {
     )]
     OnlyHere,
     #[error(
-        "no device called {0} is paired now (see `gateway provision list`; identify a patient app by its patient's id). Set up a device listed as Not Provisioned like a new one"
+        "no device called {0} is paired now (see `gateway provision list`; identify a patient app by its patient's id). If the device is listed as Not Provisioned, set it up as a new device"
     )]
     NoDevice(String),
     /// The device is not paired, for example after a discharge, so it cannot be erased remotely.

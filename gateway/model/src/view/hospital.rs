@@ -63,7 +63,7 @@ impl HospitalStatus {
         };
         let own = [
             (!self.subscribed).then(|| "MQTT monitors have keys, but there is no subscription: start with --config and a file that has [[mqtt]] subscribe".into()),
-            (self.keys == 0).then(|| "no MQTT monitor has a key yet: gateway keys import FILE, or gateway keys provision DEVICE".into()),
+            (self.keys == 0).then(|| "no MQTT monitor has a key yet; to add one, run: gateway keys import FILE, or gateway keys provision DEVICE".into()),
 some(&self.without_bed).map(|who| format!("NOT MONITORING {who}: a new device cannot get a bed until storage works again")),
             some(&self.late).map(|who| {
                 format!("readings of {who} arrive too old to be shown as current: the broker delayed them, or a clock is behind (a time without a zone is UTC)")
@@ -81,10 +81,10 @@ impl DroppedView {
     fn warning(&self) -> String {
         let name = self.device.as_ref().map_or("an unknown sender", WearableName::as_str);
         let advice = match self.reason {
-            Refusal::UnknownDevice => "If it is yours: gateway keys import FILE".into(),
-            Refusal::Revoked => format!("For a new key: gateway keys provision {name}"),
+            Refusal::UnknownDevice => "If the device is yours, import its key: gateway keys import FILE".into(),
+            Refusal::Revoked => format!("To issue a new key, run: gateway keys provision {name}"),
             Refusal::AuthFailed | Refusal::ExpiredKey => "Contact a technician".into(),
-            Refusal::Replay => format!("If its clock was set back: gateway keys rotate {name}"),
+            Refusal::Replay => format!("If the device's clock was set back, run: gateway keys rotate {name}"),
             Refusal::SampleKey => {
                 format!("The production profile requires a new key: gateway keys rotate {name}")
             }

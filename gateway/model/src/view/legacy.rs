@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::RefusalView;
 
 /// The remedy for a device that uses a publicly known example key.
-pub const SAMPLE_KEY_ADVICE: &str = "give it a unique key and import that; or set allow_sample_keys = true, then `gateway stop` and start again";
+pub const SAMPLE_KEY_ADVICE: &str = "give the device a unique key and import it; or set allow_sample_keys = true, run `gateway stop` and start the gateway again";
 
 /// The status of the port for legacy devices.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
@@ -56,7 +56,7 @@ impl LegacyStatus {
         let sample = first_and_more(&self.sample_keys)
             .map(|(name, more)| format!("{name}{more} has a sample key and is refused: {SAMPLE_KEY_ADVICE}"));
         let unreadable = first_and_more(&self.unreadable).map(|(name, more)| {
-            format!("no record of {name}{more} can be read: is a sensor broken, or its iv mistyped? See: gateway legacy list")
+            format!("no record of {name}{more} can be read: a sensor may be broken, or the iv in the key file mistyped. See: gateway legacy list")
         });
         [self.unassigned(), sample, unreadable, refused, unheard].into_iter().flatten().collect()
     }

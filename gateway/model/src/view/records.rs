@@ -118,7 +118,7 @@ pub struct ErasureView {
 
 /// A part of a patient's exported record.
 #[derive(Serialize, Deserialize, ToSchema)]
-#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+#[expect(missing_debug_implementations, reason = "this type's content must not be logged")]
 pub struct ExportPart {
     /// The number with which to request the next part; null after the last.
     pub export: Option<u64>,
@@ -130,7 +130,7 @@ pub struct ExportPart {
 
 /// A page of FHIR resources.
 #[derive(Default, Serialize, Deserialize, ToSchema)]
-#[expect(missing_debug_implementations, reason = "its content must not reach a log")]
+#[expect(missing_debug_implementations, reason = "this type's content must not be logged")]
 pub struct FhirPage {
     pub resources: Vec<Value>,
     /// The `_page` parameter for the next page.

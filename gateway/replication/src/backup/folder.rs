@@ -75,12 +75,12 @@ pub enum BackupFailure {
     Other(String),
     /// The backup belongs to another gateway. Gateways cannot share a backup.
     #[error(
-        "{0} is the backup of another gateway; choose another directory. To replace that gateway with this one: gateway stop, move this data directory away, then gateway restore DIR"
+        "{0} is the backup of another gateway; choose another directory. To take that gateway's place instead, stop this gateway (gateway stop), move its data directory away and restore the backup: gateway restore DIR"
     )]
     Foreign(String),
     /// This gateway was restored somewhere else.
     #[error(
-        "{0} is used by a copy of this gateway that was restored elsewhere; run only one of the two, or choose another directory"
+        "{0} is used by a copy of this gateway that was restored elsewhere; run only one of the two gateways, or choose another backup directory"
     )]
     Later(String),
     /// The backup has data that the gateway lacks, which an update would destroy.

@@ -68,7 +68,7 @@ pub enum AuditFileError {
     #[error("the file has format version {0}, but this program reads version {VERSION}; use a newer release")]
     Version(u32),
     /// The file is truncated.
-    #[error("the file does not end with a signed head: it was cut off")]
+    #[error("the journal export was cut off: its closing signature (the signed tree head) is missing")]
     CutOff,
     /// The tree head's signature is invalid.
     #[error("the signature on the file's tree head does not match its key: the file was changed")]

@@ -237,7 +237,7 @@ pub fn rotate(
     let mut message = format!("the database keeps its old key: {why}");
     if is_other {
         message +=
-            ". The new protection is active; to retry the key rotation, run: gateway rotate-database-key";
+            ". The new key protection is active; to retry the key rotation, run: gateway rotate-database-key";
     } else if !was_unjournalled {
         mark_journalled(data_dir);
     }

@@ -49,7 +49,7 @@ impl Password {
         let text = Zeroizing::new(file::text(&bytes)?);
         if text.trim().is_empty() || text.trim().contains('\n') || bytes.len() > MAX_SECRET_BYTES {
             return Err(io::Error::other(format!(
-                "the secret must be one line of at most {MAX_SECRET_BYTES} bytes"
+                "the passphrase, PIN or credential must be one line of at most {MAX_SECRET_BYTES} bytes"
             )));
         }
         Ok(Self { is_typed: false, ..Self::typed(&text) })
@@ -64,7 +64,7 @@ impl Password {
         let file = File::open(path).map_err(failed)?;
         if file.metadata().is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o007 != 0) {
             return Err(config_error(format!(
-                "{0} can be read by others; run: chmod o-rwx {0}",
+                "{0} holds a secret but can be read by other users; run: chmod o-rwx {0}",
                 path.display()
             )));
         }

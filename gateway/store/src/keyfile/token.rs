@@ -37,7 +37,7 @@ pub(super) fn module(Token { module, .. }: &Token) -> Result<PathBuf, ExitError>
     };
     match path.ancestors().find(|part| !fs::metadata(part).is_ok_and(is_safe)) {
         Some(part) => Err(config_error(format!(
-            "the PKCS#11 module was not loaded because others can change {}; make root its owner, and run: chmod go-w",
+            "the PKCS#11 module was not loaded because other users can change {}; make root its owner, and run: chmod go-w",
             part.display()
         ))),
         None => Ok(path),
@@ -56,7 +56,7 @@ pub(super) fn seal(token: &Token, pin: &Password, nonce: &[u8], key: &[u8]) -> R
             != [Attribute::Sensitive(true), Attribute::Extractable(false)]
         {
             return Err(config_error(format!(
-                "the key {:?} can be extracted from its token; choose another label with --key",
+                "the key {:?} is unsafe because it can be extracted from its token; choose another label with --key",
                 token.key
             )));
         }
@@ -155,7 +155,7 @@ fn log_in(library: &Pkcs11, token: &Token, pin: &Password, writes: bool) -> Resu
     // typed PIN.
     if info.user_pin_final_try() && !pin.is_typed {
         return Err(config_error(format!(
-            "one more wrong PIN locks the token {label:?}; start the gateway in a terminal and type it"
+            "one more wrong PIN locks the token {label:?}, so the stored PIN was not tried; start the gateway in a terminal and type the PIN"
         )));
     }
     let session = if writes { library.open_rw_session(slot) } else { library.open_ro_session(slot) };

@@ -47,7 +47,7 @@ pub enum ConsultError {
     )]
     NoRoom,
     /// Another message already uses this id.
-    #[error("another message has this id; generate a new one")]
+    #[error("another message has this id; send the message with a new id")]
     Id,
     /// The conversation has no message with this number.
     #[error("there is no message {1}; gateway messages {0} lists them")]

@@ -66,13 +66,13 @@ pub enum KeyError {
     #[error("{0} is a legacy Pico device; see: gateway legacy --help")]
     Pico(WearableName),
     #[error(
-        "{0} has a key already. To see it: gateway keys export {0}. For a new one: gateway keys rotate {0}"
+        "{0} has a key already. Export that key: gateway keys export {0}. Or replace it: gateway keys rotate {0}"
     )]
     Exists(WearableName),
-    #[error("the key of {0} is revoked. For a new one: gateway keys provision {0}")]
+    #[error("the key of {0} is revoked. Issue a new key: gateway keys provision {0}")]
     Revoked(WearableName),
     #[error(
-        "{0} still uses its previous key, which another rotation would invalidate. For its new key: gateway keys export {0}. To rotate anyway: --grace 0s"
+        "{0} still uses its previous key, which another rotation would invalidate. Export the new key and install it on the device: gateway keys export {0}. To rotate anyway, add --grace 0s"
     )]
     InGrace(WearableName),
 }

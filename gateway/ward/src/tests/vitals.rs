@@ -164,9 +164,9 @@ async fn late_and_discarded_samples_are_logged_once_per_batch() {
         messages,
         [
             "1 sample of W1 NOT stored: undated, and possibly from a wearer other than P002; reset the device between patients",
-            "1 late sample of W1 stored for P001, who wore it then",
+            "1 late sample of W1 stored for P001, who wore the device at the time",
             "P002: W1 restarted its sample numbering (its memory was rolled back or wiped); nothing is lost",
-            "1 late sample of W1 stored for P001, who wore it then",
+            "1 late sample of W1 stored for P001, who wore the device at the time",
         ]
     );
     let late = |event: &WardEvent| matches!(event, WardEvent::Happened(JournalEvent::LateSamples { patient, count: 1, .. }) if patient.as_str() == "P001");
