@@ -406,7 +406,7 @@ impl Status {
             format!("certificate expiring or expired on {devices}; switch each on to renew it. See: gateway cert list")
         });
         let phone = (self.patients_paired > 0 && self.clinic.phone.is_none()).then(|| {
-            "patients have no number to telephone for help; to set one, run: gateway clinic --phone NUMBER".to_owned()
+            "patients have no number to telephone; set one: gateway clinic --phone NUMBER".to_owned()
         });
         worries
             .chain(self.audit_disputed.iter().map(|at| {
