@@ -53,7 +53,7 @@ const MAX_ENDED_SESSIONS: usize = 10_000;
 
 /// Credentials for signing in from a browser.
 #[derive(Deserialize)]
-#[serde(untagged, deny_unknown_fields, expecting = "a sign-in link's code, a name with a pin, or a token")]
+#[serde(untagged, deny_unknown_fields, expecting = "sign-in requires a sign-in link's code, a name with a pin, or a token")]
 pub enum SignInCredentials {
     /// The code from the sign-in link that `gateway web` prints.
     Link { link: String },
@@ -307,7 +307,7 @@ impl Api {
         // Tokens may manage keys, to allow unattended rotation. Other changes are refused, so that a wall display's
         // token cannot modify the ward.
         if is_change && session.is_program && request.permission() != Permission::Keys {
-            let message = "over HTTPS a token can only read data and manage keys; for this operation add a login with name and pin";
+            let message = "over HTTPS a token can only read data and manage keys; for this operation add `login` with a staff member's name and PIN to the request";
             return Err(ErrorCode::ShowAgain.error(message));
         }
         if is_change && !is_attended && !is_alone && !session.is_program {

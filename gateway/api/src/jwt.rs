@@ -27,12 +27,12 @@ pub enum TokenError {
     Foreign,
     #[error("HS256 tokens require [score] hs256_secret_file in the configuration file")]
     NoOldPeer,
-    #[error("this token is for another audience")]
+    #[error("this token was issued for another audience: its aud claim does not match this service")]
     Audience,
     #[error("this token has expired")]
     Expired,
     #[error(
-        "an HS256 token must name its service, be valid already by this gateway's clock, and last at most 366 days"
+        "an HS256 token must name its service, already be valid by this gateway's clock, and last at most 366 days"
     )]
     Claims,
     #[error("this token was revoked")]

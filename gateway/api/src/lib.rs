@@ -204,7 +204,7 @@ fn parse_manufacturer_key(text: &str) -> Result<VerifyingKey, ExitError> {
     let mut bytes = [0; 32];
     hex::decode_to_slice(text, &mut bytes)
         .map_err(|_| usage("a manufacturer's public key must have 64 hexadecimal digits"))?;
-    VerifyingKey::from_bytes(&bytes).map_err(|_| usage("this is not a valid public key"))
+    VerifyingKey::from_bytes(&bytes).map_err(|_| usage("the manufacturer's key is not a valid public key"))
 }
 
 #[cfg(test)]

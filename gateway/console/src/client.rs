@@ -176,7 +176,7 @@ fn not_running(where_: &str, id: Option<&str>) -> ExitError {
 }
 
 fn replica_not_running() -> ExitError {
-    let message = "this replica is not running; to resume replication: gateway. If the primary has failed: gateway take-over";
+    let message = "this replica is not running; to resume replication, run: gateway. If the primary has failed, run: gateway take-over";
     exit::unavailable(message).coded("is_second")
 }
 
@@ -308,7 +308,7 @@ impl Client {
                 let since = time::exactly(&since);
                 let message =
                     format!("this gateway is a SUPERSEDED PRIMARY and has no ward data after {since}");
-                writeln!(io::stderr(), "WARNING: {message}. What to do: gateway status").ok();
+                writeln!(io::stderr(), "WARNING: {message}. For advice, run: gateway status").ok();
                 Ok(())
             }
             // Treat a timeout as an error, because a late response would be mistaken for the response to the next

@@ -70,7 +70,7 @@ use self::{
 
 /// Advice to restore before restarting: without its data directory, a gateway gets a new identity that no paired client
 /// recognises.
-const RESTORE_ADVICE: &str = "If its data was lost, FIRST run: gateway restore DIR";
+const RESTORE_ADVICE: &str = "If the gateway's data was lost, FIRST run: gateway restore DIR";
 
 /// Interval at which the event loop checks its timers.
 const TICK: Duration = Duration::from_millis(50);

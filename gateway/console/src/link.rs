@@ -181,7 +181,7 @@ async fn run_user_request(
             "{stop}. The message may still have been sent: press l to check."
         )),
         (_, Some("pin_needed")) => {
-            ConsoleResponse::Unproven("The alarm is now with a colleague, so your PIN is required.".into())
+            ConsoleResponse::Unproven("The alarm has passed to a colleague, so your PIN is required.".into())
         }
         (_, Some("wrong_pin" | "locked" | "no_such_staff")) => ConsoleResponse::Unproven(stop.to_string()),
         (_, Some("not_allowed")) => {

@@ -19,7 +19,7 @@ pub const fn computer(computer: Computer) -> &'static str {
             "the patient app is outdated: it shows text as a notice, gets no files and cannot answer"
         }
         Computer::Away => "the patient app is offline: messages arrive when it reconnects",
-        Computer::None => "no patient app is paired: messages wait until one is",
+        Computer::None => "no patient app is paired: messages are delivered after pairing",
     }
 }
 

@@ -131,7 +131,7 @@ impl Plain {
             Some(Screen::Prompt { patient, what, field }) => {
                 let (title, hint) = what.wording(state.names.get(patient));
                 let usual = Some(field.text()).filter(|usual| !usual.is_empty());
-                let usual = usual.map_or_else(String::new, |usual| format!("Enter alone means {usual}; "));
+                let usual = usual.map_or_else(String::new, |usual| format!("Enter alone selects {usual}; "));
                 vec![title, hint.into(), format!("{usual}q cancels.")]
             }
             _ => Vec::new(),

@@ -73,7 +73,7 @@ pub fn verify_file_against(path: &Path, against: &[PathBuf]) -> Result<Verdict, 
         // tampering.
         if end > size {
             let message = format!(
-                "NOT PROVED: this file ends at row {size}, but {name} ends at row {end}. Name the later file first. If you did, and \
+                "NOT PROVED: this file ends at row {size}, but {name} ends at row {end}. Put the later file first on the command line. If you did, and \
                  it was exported without --until, rows were truncated or lost in a restore"
             );
             return Err(failed(path, message));
@@ -209,7 +209,7 @@ impl Source {
         for path in against {
             let export = open(path)?;
             if export.head.gateway != own.head.gateway {
-                return Err(failed(path, "this gateway did not sign the file; use one of its own exports"));
+                return Err(failed(path, "this gateway did not sign the file; use an audit export made by this gateway"));
             }
             if !own.keys.contains(&hex::encode(export.key.to_bytes())) {
                 let message = "the file names this gateway but is signed with an unknown key. Either the file is forged, or the gateway \

@@ -195,7 +195,7 @@ fn alarms(alarms: &[AlarmView], is_past: bool) -> String {
     });
     let open =
         alarms.iter().find(|alarm| matches!(alarm.state, State::On | State::Latched) && alarm.call.is_some());
-    let todo = open.map(|alarm| format!("\nto accept it: gateway alarm accept {}\n", alarm.alarm));
+    let todo = open.map(|alarm| format!("\nto accept this alarm: gateway alarm accept {}\n", alarm.alarm));
     table(["ALARM", "PRIORITY", "PATIENT", "ROOM", "WHAT", "SINCE", "FOR", "WITH"], rows)
         + &todo.unwrap_or_default()
 }
@@ -266,7 +266,7 @@ pub(super) async fn alarm(command: AlarmCommand) -> Result<(), ExitError> {
                 }
                 Err(_) if text == "list" => "to list alarms, run: gateway alarms".into(),
                 Err(_) => format!(
-                    "gateway alarm accept | reject | show N; gateway alarms lists them. Did you mean to send {text:?} to patients? gateway alert {text:?}"
+                    "usage: gateway alarm accept | reject | show N; gateway alarms lists the alarms. Did you mean to send {text:?} to patients? Run: gateway alert {text:?}"
                 ),
             }))
         }
@@ -406,8 +406,8 @@ pub(super) async fn limits(common: &CommonArgs, patient: String, typed: &LimitAr
 
 fn risk((sign, rule): (&Sign, &RuleView)) -> Option<String> {
     let why = match rule.risk? {
-        LimitRisk::Off => "no value raises an alarm",
-        LimitRisk::AlarmsWhenHealthy => "a healthy adult's value raises an alarm",
+        LimitRisk::Off => "this vital sign would never raise an alarm",
+        LimitRisk::AlarmsWhenHealthy => "even a healthy adult's value raises an alarm",
         _ => "a value that is dangerous for most adults raises no alarm, or no urgent one",
     };
     Some(format!("{} {}: {why}", sign.label(), rule.range))

@@ -99,7 +99,7 @@ fn resolve_alert_id(typed: &str, alerts: Vec<AlertReport>) -> Result<(String, Op
         _ => {
             let line = |alert: &AlertReport| format!("\n{}  {}", alert.alert, quoted(&alert.text));
             let listed: String = found.iter().map(line).collect();
-            Err(exit::failed(format!("type more of the id; {typed} may be:{listed}")))
+            Err(exit::failed(format!("type more of the id; {typed} matches several alerts:{listed}")))
         }
     }
 }

@@ -146,7 +146,7 @@ pub(super) async fn hotspot(
     // offline.
     let has_clients = status.patients_connected + status.wearables_connected > 0;
     let cuts_off = command == HotspotCommand::Open && has_network && has_clients;
-    let question = "Patients are connected, and the hotspot takes the appliance off their network for up to ten minutes. Open it?";
+    let question = "Patients are connected, and the hotspot takes the appliance off their network for up to ten minutes. Open the hotspot?";
     require_confirmation(yes || !cuts_off, question)?;
     let view = ask(&folder, command).await?;
     common.output(&view, &view.to_string())
@@ -163,7 +163,7 @@ pub(super) async fn label(common: &CommonArgs, file: &Path) -> Result<(), ExitEr
     let name = file.display().to_string();
     let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
     made.and_then(|mut file| file.write_all(svg.as_bytes()))
-        .map_err(|why| exit::usage(format!("cannot write {name}: {why}; name a new file")))?;
+        .map_err(|why| exit::usage(format!("cannot write {name}: {why}; choose a file name that does not exist yet")))?;
     let ssid = hotspot.ssid();
     let text =
         format!("The label is in {name}, with the passphrase of {ssid}: print it, then delete the file.");

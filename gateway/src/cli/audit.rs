@@ -251,11 +251,11 @@ fn print_rows(
     // An alert has one row for all its recipients, so filtering by patient shows only the receipts.
     let has_receipt = |row: &EntryView| matches!(row.happening, JournalEvent::Receipt { .. });
     let alerts = (filter.patient.is_some() && rows.iter().any(has_receipt)).then(|| {
-        "to see an alert's text, kind and sender, list without --patient: its row precedes its receipts"
+        "to see an alert's text, kind and sender, list without --patient: the alert's own row comes before the rows of its receipts"
             .to_owned()
     });
     let overviews = filter.patient.as_ref().map(|patient| {
-        format!("NOT LISTED: who saw {patient} in the overview of the ward. To list those reads, use --readings without --patient")
+        format!("NOT LISTED: who saw {patient} in the ward overview. To list those reads, use --readings without --patient")
     });
     let notes = [alerts, more, none, overviews].into_iter().flatten().chain(searched);
     line(&rows.iter().map(describe).chain(notes).collect::<Vec<_>>().join("\n"))
@@ -299,7 +299,7 @@ async fn finish_export(
     }
     let what = if first > head.size { "no rows".to_owned() } else { rows(first, head.size) };
     let mut message =
-        format!("{} has {what} and the signed head of {}\n", path.display(), pluralise(head.size, "row"));
+        format!("{} has {what} and the signed Merkle tree head of {}\n", path.display(), pluralise(head.size, "row"));
     message += match remove {
         _ if removed => {
             "the rows were deleted from the gateway and will be deleted from its backup: keep the file, and a copy of it"
@@ -327,7 +327,7 @@ fn verify_file(
     }
     let verdict = check::verify_file_against(path, against)?;
     let what = if first > head.size {
-        format!("the head of {}", pluralise(head.size, "row"))
+        format!("the signed tree head of {}", pluralise(head.size, "row"))
     } else {
         rows(first, head.size)
     };
@@ -359,7 +359,7 @@ fn journal_summary(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> Strin
     let is_changed = findings.iter().any(|finding| finding.what != FindingKind::Lost);
     let read_rows = pluralise(*read, "row");
     let mut lines = vec![if is_changed {
-        format!("{read_rows} on the disk were read")
+        format!("{read_rows} on the disk were checked")
     } else {
         format!("all {read_rows} on the disk are as they were written")
     }];
@@ -376,7 +376,7 @@ fn journal_summary(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> Strin
     lines.push(format!("head: {}, root {}", pluralise(head.size, "row"), hex::encode(head.root)));
     if is_changed {
         lines.push(
-            "rolling the data directory back to an older copy gives the same result. Next: disconnect the backup drive, save a \
+            "rolling the data directory back to an older copy can also cause these findings. Next: disconnect the backup drive, save a \
              `gateway audit export`, and verify --against every earlier export"
                 .into(),
         );
@@ -427,7 +427,7 @@ fn format_finding(Finding { what, first, last, to, witness }: &Finding) -> Strin
         FindingKind::CutOff => "CUT OFF the end".to_owned(),
         FindingKind::Rebuilt => "REBUILT: at least one of these rows does not match a signed head".to_owned(),
         FindingKind::Tree => "the Merkle TREE is inconsistent from this row on".to_owned(),
-        FindingKind::Lost => "LOST: the gateway was restored from a backup without them".to_owned(),
+        FindingKind::Lost => "LOST: the gateway was restored from a backup that lacks these rows".to_owned(),
     };
     let witness = or_empty(witness.as_ref(), |witness| format!(" ({witness})"));
     format!("{}: {what}{witness}", rows(*first, *last))

@@ -87,7 +87,7 @@ fn format_status(view: &BackupView) -> String {
     };
     let old = or_empty(view.lacks_samples_until.as_deref().map(time::exactly), |until| {
         format!(
-            "\n            without the samples from before the upgrade (until {until}), which follow automatically"
+            "\n            without the samples from before the upgrade (until {until}), which will be copied automatically"
         )
     });
     let checked = view.checked.as_deref().map(time::exactly);

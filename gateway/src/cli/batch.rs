@@ -33,7 +33,7 @@ const MAX_CSV_BYTES: usize = 4 << 20;
 /// How long to wait for a device's first sample, which shows whether its label must say SIMULATED.
 const FIRST_SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The error for a row with an empty patient cell.
-const NOBODYS: &str = "the patient is missing";
+const NOBODYS: &str = "the patient column is empty";
 /// The label sheet's title. Only a file that contains it may be overwritten.
 const TITLE: &str = "Vitalward device labels";
 /// CSS for A4 sheets of 21 labels, three per row, each 63.5 x 38.1 mm.
@@ -302,7 +302,7 @@ fn cell<'a>(names: &StringRecord, cells: &'a StringRecord, wanted: &str) -> Opti
 fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, Box<dyn std::error::Error>> {
     let cell = |wanted: &str| cell(names, cells, wanted);
     let patient = cell("patient").ok_or(NOBODYS)?.parse()?;
-    let (code, serial) = (cell("code").ok_or("the code is missing")?, cell("serial").map(str::to_owned));
+    let (code, serial) = (cell("code").ok_or("the code column is empty")?, cell("serial").map(str::to_owned));
     // A barcode scanner enters the QR code's whole JSON payload into the cell.
     if code.starts_with('{') {
         if !code.ends_with('}') {
@@ -397,12 +397,12 @@ mod tests {
                 "patient,code\nP001,ABC-DEF-GH2\nP002,ABC-DEF-GH\n",
                 "line 3: invalid code: 1 character is missing",
             ),
-            ("patient,code\nP001,\nP002,\n", "line 2: the code is missing\nline 3: the code is missing"),
+            ("patient,code\nP001,\nP002,\n", "line 2: the code column is empty\nline 3: the code column is empty"),
             ("patient,code\nP001,ABC-DEF-GH2\nP002,abcdefgh2\n", "line 3 repeats the code of line 2"),
-            ("patient,code\n,ABC-DEF-GH2\n", "line 2: the patient is missing"),
+            ("patient,code\n,ABC-DEF-GH2\n", "line 2: the patient column is empty"),
             (
                 "patient,code,serial\n,,W1\n,,W2\n,,W3\n",
-                "line 2: the patient is missing, as in 2 later lines. Provision a spare",
+                "line 2: the patient column is empty, as in 2 later lines. Provision a spare",
             ),
             ("P001,ABC-DEF-GH2\n", "must name the columns patient and code"),
             ("patient,code\n", "no device"),

@@ -145,10 +145,10 @@ impl BrokerCommand {
         let rows: Vec<_> =
             outcome.certificates.iter().filter(|held| is_setup || held.is_new).map(row).collect();
         let what = match (self, outcome.network) {
-            (Self::Setup { .. }, None) => format!("Set up for {}, on this machine only.", outcome.broker),
+            (Self::Setup { .. }, None) => format!("The broker is set up at {}, for this machine only.", outcome.broker),
             (Self::Setup { .. }, Some(network)) => {
                 format!(
-                    "Set up for {}, and for devices with a certificate at mqtts://{network}.",
+                    "The broker is set up at {}, and for devices with a certificate at mqtts://{network}.",
                     outcome.broker
                 )
             }
@@ -159,7 +159,7 @@ impl BrokerCommand {
                 let dir = shell_word(dir);
                 format!("Devices cannot connect until you run: gateway broker setup {dir} --network ADDRESS")
             }
-            (Self::Renew { .. }, _) => "Renewed. The keys and certs/ca.crt are unchanged.".into(),
+            (Self::Renew { .. }, _) => "The certificates were renewed. The keys and certs/ca.crt are unchanged.".into(),
             (Self::Revoke { holders, .. }, _) => format!("Revoked: {}.", holders.join(", ")),
         };
         let running = if outcome.needs_restart {

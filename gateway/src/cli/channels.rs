@@ -131,7 +131,7 @@ async fn list_or_set(
     };
     let render = |set: &Option<HoursView>| match (set, kind) {
         (None, HoursKind::Rota) => {
-            format!("{name} has no rota; any current duty continues until: gateway duty {name:?} off")
+            format!("{name} has no rota; any current duty continues until you run: gateway duty {name:?} off")
         }
         (None, HoursKind::Quiet) => format!("{name} has no quiet hours"),
         (Some(HoursView { who, hours, now, .. }), HoursKind::Rota) => {
@@ -183,7 +183,7 @@ fn format_added(AddedChannel { who, address, code, link, .. }: &AddedChannel) ->
     let once = code.as_ref().map(|_| {
         format!("\nthe code works once, within 10 minutes; anyone who sends it can answer alarms as {who}")
     });
-    format!("{text}{}\nthen try it: gateway channel test {who:?}", once.unwrap_or_default())
+    format!("{text}{}\nthen test the channel: gateway channel test {who:?}", once.unwrap_or_default())
 }
 
 fn format_test(ChannelTest { channel, confirmed, answer, after_ms }: &ChannelTest) -> String {

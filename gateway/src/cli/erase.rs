@@ -56,7 +56,7 @@ impl EraseArgs {
             line(&format_erasure(&after, &backup))?;
             if lagging.is_some() {
                 line(
-                    "second      STILL HAS the record, unless it has synced since; it erases it when it catches up",
+                    "second      STILL HAS the record, unless it has synced since; the replica erases it at its next sync",
                 )?;
             }
         }
@@ -77,7 +77,7 @@ fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(
     let stays = with_label(
         "keeps   ",
         &format!(
-            "the journal's rows about {patient}: no name, but observed values and the texts of emergencies and announcements"
+            "the journal's rows about {patient}: they omit the name, but include observed values and the texts of emergencies and announcements"
         ),
     );
     let who =
@@ -107,12 +107,12 @@ fn format_erasure(
 ) -> String {
     let time = erased.as_deref().map(time::exactly).unwrap_or_default();
     let here = if *wiped {
-        "only journal rows remain, and the id on past pairings and receipts"
+        "only journal rows remain, and the patient's id on past pairings and receipts"
     } else {
-        "LEFTOVERS are not wiped yet; the gateway retries every minute. Run this command again to check"
+        "LEFTOVERS of the record are not wiped yet; the gateway retries every minute. Run this command again to check"
     };
     let there = match (&backup.folder, in_backup) {
-        (None, _) => "none is set up".into(),
+        (None, _) => "no backup is set up".into(),
         (Some(folder), false) => format!("erased in {folder}, too"),
         (Some(_), true) => {
             let why = backup.trouble.as_deref().unwrap_or("a copy is in progress");

@@ -83,8 +83,8 @@ pub(super) async fn invite(
     let no_phone = "\n\nGIVE THE PATIENT THE CLINIC'S TELEPHONE NUMBER, and write it on the sheet: the patient app has none. To set it: gateway clinic --phone NUMBER";
     let no_phone = if status.clinic.phone.is_none() { no_phone } else { "" };
     line(&format!(
-        "Invitation for {name}, until {until} and for 3 tries:\n\n    {}\n\n\
-         At the clinic they start the program patient and type this code. At home they type:\n  \
+        "Invitation for {name}, valid until {until} and for 3 tries:\n\n    {}\n\n\
+         At the clinic the patient starts the app (`patient`) and types this code. At home they type:\n  \
          patient --invite \"{invitation}\"{where_}{no_phone}",
         offer.code
     ))

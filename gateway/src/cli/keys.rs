@@ -249,7 +249,7 @@ fn device_table(all: &[KeyView], called: &PatientNames) -> String {
         let notes = [
             key.sample_key.then(|| "SAMPLE key".to_owned()),
             (key.uses_old_key && key.revoked_at.is_none()).then(|| "has not used its new key".into()),
-            key.grace_until.as_ref().map(|until| format!("old key until {}", time::exactly(until))),
+            key.grace_until.as_ref().map(|until| format!("old key valid until {}", time::exactly(until))),
         ];
         let dropped = key.dropped.iter().map(|(why, count)| format!("{count} dropped: {}", why.name()));
         [
@@ -262,7 +262,7 @@ fn device_table(all: &[KeyView], called: &PatientNames) -> String {
         ]
     };
     match all {
-        [] => "no keys yet: gateway keys import FILE, or gateway keys provision DEVICE".into(),
+        [] => "no device keys yet; to add some, run: gateway keys import FILE, or gateway keys provision DEVICE".into(),
         all => table(["DEVICE", "KIND", "KEY", "PATIENT", "MESSAGES", "NOTES"], all.iter().map(row)),
     }
 }

@@ -73,9 +73,9 @@ impl LegacyCommand {
                 let called = PatientNames::fetch(&common).await;
                 let render = |LegacyDeviceView { name, patient, source, .. }: &LegacyDeviceView| {
                     let sends = if source.is_some() {
-                        "it sends over an insecure link"
+                        "the device sends over an insecure link"
                     } else {
-                        "it is not connected now"
+                        "the device is not connected now"
                     };
                     let patient = called.of(patient.as_deref().unwrap_or_default());
                     format!("{name} is assigned to {patient}; {sends}")

@@ -44,7 +44,7 @@ pub(super) fn secret(what: &str) -> Result<Zeroizing<String>, ExitError> {
     let why = match file::read_line(&mut input.lock()) {
         Ok(line) if !line.trim().is_empty() => return Ok(line.into()),
         Ok(_) => "the line is missing or empty".into(),
-        Err(error) => format!("it cannot be read: {error}"),
+        Err(error) => format!("the input cannot be read: {error}"),
     };
     Err(exit::usage(format!("{what} is expected on standard input, and {why}")))
 }

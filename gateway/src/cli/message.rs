@@ -74,7 +74,7 @@ impl MessageArgs {
     /// Treats `P001 "text"` as `"text" --to P001`. Only a single patient id is accepted, so that an unquoted `all good`
     /// is not sent to every patient.
     fn resolve_positionals(&mut self) -> Result<(), ExitError> {
-        let message = "NOT SENT: to one patient: gateway message P001 \"TEXT\"; to several: gateway message \"TEXT\" --to P001,P002";
+        let message = "NOT SENT. To write to one patient: gateway message P001 \"TEXT\"; to several: gateway message \"TEXT\" --to P001,P002";
         let Some(text) = self.second.take() else {
             // A lone patient id means that the text was forgotten, so do not broadcast the id.
             let number = self.text.as_deref().and_then(|text| text.strip_prefix('P'));

@@ -162,10 +162,10 @@ fn format_score(score: &News2View) -> String {
     }
     if score.missing.is_empty() {
         let next = score.next.as_deref().map(time::exactly);
-        text += &or_empty(next, |next| format!("\nobserve again by {next}"));
+        text += &or_empty(next, |next| format!("\nnext observations due by {next}"));
     } else {
         let flags: Vec<&str> = score.missing.iter().map(|part| flag(*part)).collect();
-        text += &format!("\nto complete it: gateway observe {id} {}", flags.join(" "));
+        text += &format!("\nto complete the score: gateway observe {id} {}", flags.join(" "));
     }
     text + &observations(score)
 }

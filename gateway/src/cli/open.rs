@@ -36,7 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The hint for a new gateway. It mentions restoring, because a user who lost a disk might assume from the empty ward
 /// that all data is gone.
-const NEW: &str = "Write its recovery key down: gateway recovery-key. To restore a lost one: gateway stop, then gateway restore DIR";
+const NEW: &str = "Write down its recovery key: gateway recovery-key. To restore a lost gateway: gateway stop, then gateway restore DIR";
 
 /// Opens the console, first starting the gateway if it is not running.
 ///
@@ -63,7 +63,7 @@ pub async fn open(form: OutputMode, args: &RunArgs) -> Result<Exit, ExitError> {
     let waits = status.backup.as_ref().is_some_and(|backup| backup.recovery_key_waits);
     let welcome = match (waits, is_new) {
         (true, true) => Some(format!("A new, empty gateway of {}. {NEW}", start.id)),
-        (true, false) => Some("No recovery key was written down yet: gateway recovery-key".into()),
+        (true, false) => Some("The recovery key is not written down yet; to show it, run: gateway recovery-key".into()),
         (false, _) => None,
     };
     show(form, &target, welcome).await
@@ -83,7 +83,7 @@ async fn check_running(target: &Target, start: &StartPlan) -> Result<(), ExitErr
     };
     let late = |_| {
         let folder = start.data_dir.display();
-        let message = format!("{folder} is in use, but no gateway answers there; see gateway.log in it");
+        let message = format!("{folder} is in use, but no gateway answers there; see gateway.log in that directory");
         exit::unavailable(message).coded(NOT_YOURS)
     };
     timeout(START_STOP_TIMEOUT, settled).await.map_err(late)?
@@ -143,7 +143,7 @@ async fn select_gateway(args: &RunArgs) -> Result<SelectedGateway, ExitError> {
         Err(_) if !system_services(args).is_empty() => {
             let services = system_services(args).join(" ");
             Err(exit::unavailable(format!(
-                "this machine's gateway is a service that is not running: sudo systemctl start {services}. To create another gateway: --create"
+                "this machine's gateway is a service that is not running; to start it: sudo systemctl start {services}. To create another gateway: --create"
             )))
         }
         Err(_) if args.id.is_some() => Ok(SelectedGateway::Kept(args.clone())),
@@ -223,7 +223,7 @@ async fn restart(target: &Target, start: &StartPlan) -> Result<(), ExitError> {
     }
     let config = start.config()?;
     let question = format!(
-        "The gateway of {} runs with other settings. Restart it with these? Monitoring pauses for a few seconds; no data is lost.",
+        "The gateway of {} runs with other settings. Restart it with the new settings? Monitoring pauses for a few seconds; no data is lost.",
         start.id
     );
     confirm_if_interactive(false, &question)?;

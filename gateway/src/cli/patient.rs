@@ -72,7 +72,7 @@ pub enum PatientCommand {
         to: Option<String>,
     },
     /// Pause a patient's monitoring alarms until a given time, for example during an examination.
-    #[command(arg = super::added_flags::yes("Do not ask about open alarms or a distant time of day"))]
+    #[command(arg = super::added_flags::yes("Skip confirmation, even if alarms are open or the end time is many hours away"))]
     Standby {
         /// Gateway selection, login and output options.
         #[command(flatten)]
@@ -210,7 +210,7 @@ pub(super) async fn patient(command: PatientCommand) -> Result<(), ExitError> {
         // Warn about a duplicate name, because a patient admitted twice would appear as two beds.
         for other in people(&common).await.unwrap_or_default() {
             if other.id != person.id && other.name == person.name {
-                line(&format!("NOTE: there is another {}{}", patient_label(&other), in_room(&other)))?;
+                line(&format!("NOTE: another patient has the same name: {}{}", patient_label(&other), in_room(&other)))?;
             }
         }
     }
@@ -231,7 +231,7 @@ async fn consequences(common: &CommonArgs, person: &PersonView) -> Result<String
 
 async fn show(common: &CommonArgs, patient: &str) -> Result<(), ExitError> {
     let person = common.call(op::Person { patient: patient.into() }).await?;
-    let computer = if person.has_computer { "yes" } else { "none: messages do not reach them" };
+    let computer = if person.has_computer { "yes" } else { "none: messages do not reach this patient" };
     let devices =
         if person.wearables.is_empty() { "none: nothing is measured" } else { &person.wearables.join(", ") };
     let lines = [
@@ -317,7 +317,7 @@ pub(super) async fn clinic(
     let render = |clinic: &ClinicView| {
         match clinic {
         ClinicView { name: None, phone: None } => {
-            "the clinic's details are not entered yet; patients see them on their screens: gateway clinic --name \"NAME\" --phone NUMBER"
+            "the clinic's details are not entered yet; patients see them on their screens. To enter them: gateway clinic --name \"NAME\" --phone NUMBER"
                 .into()
         }
         ClinicView { name, phone } => {

@@ -116,10 +116,10 @@ fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
     if status.refused_resumptions > 0 && status.replaced_since.is_none() {
         let count = status.refused_resumptions;
         text +=
-            &format!("; {count} only had to log in again, which is normal after a restore or a revocation");
+            &format!("; in {count} of these cases the client only had to log in again, which is normal after a restore or a revocation");
     }
     if refused > status.refused_resumptions {
-        text += "; who and why: gateway refusals";
+        text += "; for details, run: gateway refusals";
     }
     for NotPaired { kind, id, source } in &status.not_paired {
         text += &if kind == "patient" {
@@ -130,14 +130,14 @@ fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
         };
     }
     if !status.not_paired.is_empty() {
-        text += "\n            These were revoked, or paired after the restored backup was made. Admit their patients and pair them again, or switch them off";
+        text += "\n            These clients were revoked, or paired after the restored backup was made. Admit their patients and pair them again, or switch them off";
     }
     text
 }
 
 pub(super) fn firmware(images: &[ImageView], called: impl Fn(&str) -> String) -> String {
     if images.is_empty() {
-        return "no image is published; publish one with: gateway firmware publish FILE".into();
+        return "no firmware image is published; publish one with: gateway firmware publish FILE".into();
     }
     let rows = images.iter().map(|image| {
         let judged = if image.verified { "checked" } else { "not checked here" };
@@ -157,7 +157,7 @@ pub(super) fn firmware(images: &[ImageView], called: impl Fn(&str) -> String) ->
     });
     let tried = images.iter().filter(|image| !image.only.is_empty()).map(|image| {
         let names: Vec<String> = image.only.iter().map(|id| called(id)).collect();
-        format!("\nimage {} is only for {}, until the gateway is restarted", image.image, names.join(", "))
+        format!("\nimage {} is offered only to {}, until the gateway is restarted", image.image, names.join(", "))
     });
     table(["IMAGE", "HARDWARE", "VERSION", "BYTES", "SIGNATURE", "PUBLISHED", "FOR"], rows)
         + &tried.collect::<String>()
@@ -165,7 +165,7 @@ pub(super) fn firmware(images: &[ImageView], called: impl Fn(&str) -> String) ->
 
 pub(super) fn refusals(refusals: &[RefusalView], called: &dyn Fn(&str) -> String) -> String {
     if refusals.is_empty() {
-        return "nothing was refused since the gateway started".into();
+        return "no connection was refused since the gateway started".into();
     }
     let rows = refusals
         .iter()

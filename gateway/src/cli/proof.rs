@@ -114,7 +114,7 @@ fn format_verdict(verdict: &Verdict, key_is_known: bool) -> String {
     message += &if verdict.drill {
         format!("  {decrypted} of {recipients} were reached\n")
     } else {
-        format!("  {acknowledged} of {recipients} have read it; it has reached {decrypted}\n")
+        format!("  {acknowledged} of {recipients} have read it; delivered to {decrypted}\n")
     };
     for Received { patient, stage, time } in verdict.received.iter().take(MAX_RECEIPTS) {
         let how = if verdict.drill || stage != "acknowledged" { "reached" } else { "read" };
@@ -124,7 +124,7 @@ fn format_verdict(verdict: &Verdict, key_is_known: bool) -> String {
         message += &format!("  and {} more: --json\n", more + 1);
     }
     if !verdict.received.is_empty() {
-        message += "  (these are the receipts' arrival times: later than the reading if the patient app was offline, or resent its receipt after a restore)\n";
+        message += "  (these are the receipts' arrival times: a receipt arrives later than the alert was read if the patient app was offline, or resent its receipt after a restore)\n";
     }
     let label = if verdict.drill { "not reached" } else { "not read" };
     for Missing { patient, reason, .. } in &verdict.missing {

@@ -265,7 +265,7 @@ pub(super) async fn provision(command: ProvisionCommand) -> Result<(), ExitError
         let set = all.iter().find(|one| one.name.as_ref() == Some(&name)).and_then(|one| one.set);
         if let Some([sample, upload]) = set.map(|both| <[u32; 2]>::from(both).map(interval)) {
             line(&format!(
-                "it measures every {sample} and sends every {upload}; to change that, for instance: gateway settings {name} --sample 1s --upload 60s"
+                "the device measures every {sample} and sends every {upload}; to change that, for instance: gateway settings {name} --sample 1s --upload 60s"
             ))?;
             line(&format!("to print its label: gateway provision label {name} --out label.html"))?;
         }
@@ -278,7 +278,7 @@ pub(super) async fn cert(command: CertCommand) -> Result<(), ExitError> {
         CertCommand::List(common) => common.print(op::Certificates {}, |all| certificates(all)).await,
         CertCommand::Rotate { name, common } => {
             let render = |CertificateView { name, expires, .. }: &CertificateView| {
-                format!("{name} has a new certificate, until {}; the old one is revoked", day(expires))
+                format!("{name} has a new certificate, valid until {}; the old one is revoked", day(expires))
             };
             common.print(op::RotateCertificate { device: name }, render).await
         }
@@ -356,11 +356,11 @@ fn format_job(view: &JobView, called: &PatientNames) -> String {
     let patient_label = patient.as_ref().map_or_else(|| "a new bed".into(), |patient| called.of(patient));
     let (device, left) = (device.as_deref().unwrap_or_default(), countdown(*remaining_s));
     let device = if patient.as_deref() == Some(device) { "the patient app" } else { device };
-    let next = "then here: gateway provision enter CODE (or scan TEXT)";
+    let next = "then on this machine, run: gateway provision enter CODE (or scan TEXT)";
     match (state, took_ms) {
         (_, Some(ms)) => format!("{state}: {device} is connected for {patient_label}, after {ms} ms"),
         (State::Provisioned, _) => format!(
-            "{state}: {device} has connected for {patient_label} after all; `gateway provision reset` undoes that"
+            "{state}: {device} had already connected for {patient_label}; `gateway provision reset` undoes that"
         ),
         (State::ReadyToPair, _) => {
             let nameless = patient.is_none().then(|| {

@@ -105,7 +105,7 @@ pub(super) fn show(as_json: bool, view: &ReplicaView) -> Result<Exit, ExitError>
         let which = if view.is_this_machine { "This is the replica" } else { "The replica" };
         let mut text = format!("{which}, at {}: {}.", view.address, format_state(view));
         if !view.lacks.is_empty() {
-            text += &(lacking(&view.lacks) + " Set that up on the replica too.");
+            text += &(lacking(&view.lacks) + " Set up the missing features on the replica too.");
         }
         if view.is_this_machine && view.trouble.is_some() {
             text += "\nIf the primary has failed, run here: gateway take-over";
@@ -120,7 +120,7 @@ fn format_state(view: &ReplicaView) -> String {
 }
 
 fn lacking(lacks: &[String]) -> String {
-    format!("\nUnlike the primary it LACKS {}.", lacks.join(", "))
+    format!("\nUnlike the primary, the replica LACKS {}.", lacks.join(", "))
 }
 
 /// Returns the replication status if the connected process is a replica.
@@ -241,7 +241,7 @@ pub(super) async fn take_over(common: &CommonArgs, yes: bool) -> Result<(), Exit
             require_confirmation(yes, &question)?;
         }
         let render = |_: &String| {
-            "this is the primary again: patients and wearables switch to it as they reconnect, and the other copy is superseded".into()
+            "this machine is the primary again: patients and wearables switch to it as they reconnect, and the other copy is superseded".into()
         };
         return common.print(op::TakeOver {}, render).await;
     };
@@ -298,9 +298,9 @@ async fn await_promotion(folder: &Path) -> Result<Status, ExitError> {
 fn format_failover(took: &Failover, status: &Status) -> String {
     let until = took.whole_until.as_deref().map_or_else(|| "an unknown time".into(), time::exactly);
     let later = if took.was_in_step {
-        "The replica was in sync then. If the former primary continued alone, its later data is MISSING here."
+        "The replica was in sync at that time. If the former primary continued alone, its later data is MISSING here."
     } else {
-        "The replica was LAGGING then: the former primary's later data is MISSING here."
+        "The replica was LAGGING at that time: the former primary's later data is MISSING here."
     };
     let mut lacks = if took.lacks.is_empty() { String::new() } else { lacking(&took.lacks) };
     if took.lost_files > 0 {

@@ -131,7 +131,7 @@ async fn inspect_backup(found: &BackupSource, key: &RecoveryKey, json: bool) -> 
         let restored = found.summarise(&store, &folder, 0).await?;
         let _shown = BackupViewer::start(data_dir, store).await.map_err(exit::failed)?;
         let message = format!(
-            "The backup opens. {}\n\nLook at it from another terminal, for instance:\n\n    gateway vitals P001 --data-dir {}\n\nCtrl-C ends this; nothing is changed.",
+            "The backup is open, read-only. {}\n\nLook at it from another terminal, for instance:\n\n    gateway vitals P001 --data-dir {}\n\nCtrl-C closes the backup; nothing is changed.",
             summary(&restored),
             folder.display()
         );
@@ -159,7 +159,7 @@ fn summary(restored: &Restored) -> String {
     let reaches = restored.reaches.as_deref().map(time::exactly);
     let of = |kind: &str| restored.let_in.iter().filter(|client| client.kind == kind).count();
     format!(
-        "It is the gateway of {} as it was at {}: {}, {}, {}.",
+        "The backup contains the gateway of {} as it was at {}: {}, {}, {}.",
         restored.doctor,
         reaches.as_deref().unwrap_or("an unknown time"),
         pluralise(of("patient"), "patient app"),
@@ -183,7 +183,7 @@ fn format_instructions(restored: &Restored, start: &str) -> String {
         );
     }
     text += &format!(
-        "\nStart it with the command noted with the recovery key: the backup does not include its flags.\n\
+        "\nStart the gateway with the command noted with the recovery key: the backup does not include its flags.\n\
          If none was noted, and patient apps and wearables connected over the network:\n\n    {start} --lan\n\nThen:\n\n"
     );
     let steps = [

@@ -61,7 +61,7 @@ impl RevokeArgs {
                 )
             }
             ClientKind::Wearable => {
-                let lost = if lost { "" } else { " If it is lost, say no and add --lost." };
+                let lost = if lost { "" } else { " If the device is lost, answer no and repeat the command with --lost." };
                 let of = find_wearable(&worn, &name).map(|one| format!(" of {}", people.of(&one.patient)));
                 let of = of.unwrap_or_default();
                 format!(
@@ -82,12 +82,12 @@ impl RevokeArgs {
             let owner = worn.iter().find(|one| one.id == *id).map_or("its patient", |one| &one.patient);
             let left = match worn.iter().find(|one| one.patient == owner && one.id != *id) {
                 Some(other) => format!("{owner} still wears {}", other.name_or_id()),
-                None => format!("it no longer monitors {owner}, and no alarm will report that"),
+                None => format!("the device no longer monitors {owner}, and no alarm will report that"),
             };
             let unsent = if lost {
-                "if it is found, it can be paired again without a reset; its unsent data is then discarded"
+                "if the device is found, it can be paired again without a reset; its unsent data is then discarded"
             } else {
-                "its unsent data goes into the patient's record when it is paired again; if another person may have worn it, erase it first"
+                "the device's unsent data goes into the patient's record when it is paired again; if another person may have worn it, erase it first"
             };
             format!("device {} is revoked: {left}\n{unsent}", called(id))
         };

@@ -59,7 +59,7 @@ pub(super) async fn install(common: &CommonArgs, user: bool, settings: SettingAr
     wait_for(&start, &service).await?;
     let (doctor, role, log) = (start.id.to_string(), start.role(), service.log());
     let text = format!(
-        "The {role} of {doctor} runs, and starts with this machine. To see it: gateway. To stop it: gateway stop. Its log: {log}"
+        "The {role} of {doctor} is running, and starts with this machine. To see it: gateway. To stop it: gateway stop. Its log: {log}"
     );
     let data_dir = start.data_dir.display().to_string();
     common.output(&Installed { service: service.name, doctor, data_dir }, &text)

@@ -127,7 +127,7 @@ pub(super) async fn staff(command: StaffCommand) -> Result<(), ExitError> {
             let reopened = if before.iter().any(|member| member.role.is_clinical()) {
                 ""
             } else {
-                "\nfrom now on clinical staff accept the alarms; any alarm accepted by others is open again"
+                "\nfrom now on only clinical staff can accept alarms; any alarm accepted by a non-clinical user is open again"
             };
             let render = |member: &MemberView| {
                 let mut text = format!("{} was added as {role}{}", member.name, generated_pin_note(member));

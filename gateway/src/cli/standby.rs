@@ -35,7 +35,7 @@ pub(super) async fn request(
     let (end, exceeds) = (time::ahead(until, now), |limit| is_time_of_day && until.since(now) > limit);
     if exceeds(PAST_TIME_THRESHOLD) && !yes && !can_ask() {
         warn(&format!(
-            "standby NOT set: that time of day has passed, and the next is {end}. If you mean that, add --yes or give a date or duration."
+            "standby NOT set: that time of day has passed, so standby would last until {end}. If you mean that, add --yes or give a date or duration."
         ));
         return Ok(Request::Person { patient });
     }

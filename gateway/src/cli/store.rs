@@ -19,7 +19,7 @@ pub(super) async fn compact(common: &CommonArgs) -> Result<(), ExitError> {
         if so_far.done {
             progress("");
             let (samples, size) = (pluralise(so_far.samples, "sample"), bytes(so_far.store_bytes));
-            return common.output(&so_far, &format!("{samples} on the disk, in {size}"));
+            return common.output(&so_far, &format!("{samples} on the disk, using {size}"));
         }
         progress(&format!(
             "compacting; {} left to migrate from the previous version",
@@ -45,7 +45,7 @@ pub(super) async fn hold(
             format!("all vitals of {} are kept; on hold since {}\n", hold.patient, time::exactly(&hold.since))
         };
         let text = released + &holds.iter().map(line).collect::<String>();
-        if text.is_empty() { "no patient is on hold".into() } else { text }
+        if text.is_empty() { "no patient has a retention hold".into() } else { text }
     };
     common.print_response(&request, render).await.map(drop)
 }

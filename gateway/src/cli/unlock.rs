@@ -66,6 +66,6 @@ pub(super) fn check_for_service(config: &Config) -> Result<(), ExitError> {
     if config.secret_file.is_some() {
         return verified_secret(config).map(drop);
     }
-    let message = "a service cannot ask for the secret of its database; name a file with it: gateway install --secret-file FILE";
+    let message = "a service cannot ask for the secret of its database; specify a file that contains the secret: gateway install --secret-file FILE";
     keyfile::required_secret(&config.data_dir)?.map_or(Ok(()), |_| Err(exit::configuration(message)))
 }

@@ -22,7 +22,7 @@ const PARTS_PER_REPORT: u32 = 20;
 
 /// A sample that arrives this long after its upload was due is late, and may have arrived after newer ones.
 const LATE_MS: u64 = 30_000;
-const LATE_ONES: &str = "These samples arrived last, but some were delayed, so newer ones may exist. To list by time: gateway vitals";
+const LATE_ONES: &str = "These are the most recently received samples, but some were delayed, so newer ones may exist. To list by time: gateway vitals";
 
 /// The output format of `gateway vitals`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -73,7 +73,7 @@ impl Received {
         match self.next {
             None => missing.push("everything: no samples arrived".into()),
             Some(next) if self.samples < self.wanted => {
-                missing.push(format!("the end, from sample {next} on"));
+                missing.push(format!("the end of the waveform, from sample {next} on"));
             }
             Some(_) => {}
         }
@@ -236,7 +236,7 @@ mod tests {
     fn gaps_and_device_restarts_are_reported() {
         assert_eq!(after(&[("a", 7, 100), ("a", 107, 200)]), [""; 0]);
         assert_eq!(after(&[("a", 0, 100), ("a", 150, 150)]), ["samples 100 to 149"]);
-        assert_eq!(after(&[("a", 0, 100)]), ["the end, from sample 100 on"]);
+        assert_eq!(after(&[("a", 0, 100)]), ["the end of the waveform, from sample 100 on"]);
         assert_eq!(after(&[]), ["everything: no samples arrived"]);
         assert_eq!(after(&[("a", 0, 100), ("b", 0, 200)]), ["the device restarted"]);
     }
@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn duplicate_samples_count_once() {
         let again = [("a", 0, 100), ("a", 0, 100), ("a", 50, 100)];
-        assert_eq!(after(&again), ["the end, from sample 150 on"]);
+        assert_eq!(after(&again), ["the end of the waveform, from sample 150 on"]);
         assert_eq!(after(&[&again[..], &[("a", 150, 150)]].concat()), [""; 0]);
     }
 

@@ -182,7 +182,7 @@ pub(super) async fn settings(
         let slower = or_empty(wanted.question(&[before]), |_| format!("\n{SLOWER}"));
         let waits =
             upload.is_none() && wanted.applied_to(before).upload_ms > wanted.applied_to(before).sample_ms;
-        let waits = if waits { "\nto receive its values sooner, also set --upload" } else { "" };
+        let waits = if waits { "\nto receive the device's values sooner, also set --upload" } else { "" };
         let render =
             |set: &SettingsView| if set.kept_live { render(set) } else { render(set) + &slower + waits };
         return common.print(request(wearable, before), render).await;
@@ -213,7 +213,7 @@ pub(super) async fn set_clock(common: &CommonArgs, wearable: Option<String>) -> 
         let describe = |set: &ClockSet| {
             format!("wearable {} was sent the time {}", called(&set.wearable), time::exactly(&set.time))
         };
-        let none = "no connected wearable with an adjustable clock needs it set; see: gateway wearables";
+        let none = "no connected wearable has a clock that needs setting and can be set; see: gateway wearables";
         if set.is_empty() { none.into() } else { set.iter().map(describe).collect::<Vec<_>>().join("\n") }
     };
     common.print(op::SetClock { name: wearable }, render).await
@@ -222,11 +222,11 @@ pub(super) async fn set_clock(common: &CommonArgs, wearable: Option<String>) -> 
 fn format_settings(set: &SettingsView, name: &str) -> String {
     let [sample, upload] = [set.sample_ms, set.upload_ms].map(interval);
     let when = if set.kept_live {
-        "it stays live while its patient's alarms, limits or NEWS2 require it"
+        "the device keeps sending live data while its patient's alarms, limits or NEWS2 require it"
     } else if set.told {
-        "the change is being sent to it"
+        "the change is being sent to the device"
     } else {
-        "the change applies after its next login"
+        "the change applies after the device's next login"
     };
     format!("wearable {name} will measure every {sample} and send every {upload}; {when}")
 }
@@ -262,7 +262,7 @@ pub(super) async fn firmware_command(command: FirmwareCommand) -> Result<(), Exi
             let judged = if published.verified {
                 "its signature was checked"
             } else {
-                "its signature was not checked here; publish it again with --key FILE"
+                "its signature was not checked here; to check it, publish the image again with --key FILE"
             };
             let ImageView { image, version, hardware, length, .. } = &published;
             line(&format!("image {image}: version {version} for {hardware}, {length} bytes, {judged}"))?;
@@ -278,7 +278,7 @@ pub(super) async fn firmware_command(command: FirmwareCommand) -> Result<(), Exi
             }
             let mut same = tried.iter().filter(|one| (&one.hardware, one.version) == (hardware, *version));
             if let Some(tried) = same.find(|one| one.image != *image) {
-                line(&format!("it replaces image {}, which was limited to selected wearables", tried.image))?;
+                line(&format!("the new image replaces image {}, which was limited to selected wearables", tried.image))?;
             }
             if offered.fits + offered.unknown > 0 {
                 line(RESTART_WARNING)?;
@@ -410,14 +410,14 @@ impl Eligibility {
             (fits, _) => format!("offered to {fits} wearable{}", if *fits == 1 { "" } else { "s" }),
         };
         if *absent > 0 {
-            text += &format!(", {absent} of them not connected now: offered when they reconnect");
+            text += &format!(", {absent} of them not connected now: they are offered the image when they reconnect");
         }
         if *fits > 0 && *up_to_date > 0 {
             text += &format!("; {up_to_date} run this version or a higher one, and keep it");
         }
         if *unknown > 0 {
             text += &format!(
-                "; {unknown} not seen since the gateway started: offered on connection if compatible"
+                "; {unknown} not seen since the gateway started: they are offered the image when they connect, if it is compatible"
             );
         }
         text

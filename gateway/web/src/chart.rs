@@ -41,7 +41,7 @@ pub(crate) async fn chart(
 
     if since >= until || !(200..=4_000).contains(&width) || !(80..=4_000).contains(&height) {
         return Err(
-            usage("a chart needs `since` before `until`, and a size of 200 x 80 to 4000 x 4000").into()
+            usage("a chart's `since` must be before its `until`, and its size must be from 200 x 80 to 4000 x 4000").into()
         );
     }
     let language = Language::german_if(german);

@@ -102,7 +102,7 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
     if !accepted.is_empty() && !accepted.iter().any(|one| one.contains("json") || one.contains('*')) {
         return Err(failure(
             StatusCode::NOT_ACCEPTABLE,
-            "only JSON is supported: accept application/fhir+json",
+            "only JSON is supported: set the Accept header to application/fhir+json",
         ));
     }
     if path == ["metadata"] {

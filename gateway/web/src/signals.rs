@@ -102,7 +102,7 @@ async fn show(mut socket: WebSocket, visitor: &WebCaller) {
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_precision_loss,
-    reason = "the values are only used for drawing"
+    reason = "precision loss is harmless: the values are only used for drawing"
 )]
 fn encode_chunk(event: &WardEvent, shown: &[String], list: u16) -> Option<Vec<u8>> {
     let WardEvent::Waveform { device, signal, first, time, rate_hz, scale, unit, samples, .. } = event else {

@@ -37,7 +37,7 @@ impl Handle<op::AddChannel> for Api {
         added.address = match (kind, address) {
             (ChannelKind::Telegram, None) => None,
             (ChannelKind::Telegram, _) => {
-                return Err(usage("Telegram is linked with a sign-in code; omit the address"));
+                return Err(usage("a Telegram channel is linked with a sign-in code; omit the address"));
             }
             (ChannelKind::Ntfy, None) => Some(format!("vitalward-{}", random_letters::<24>().to_lowercase())),
             (ChannelKind::Ntfy, Some(topic)) if is_topic(&topic) => Some(topic),

@@ -97,7 +97,7 @@ impl Handle<op::RotateOwnKeys> for Api {
         let (names, without_backup) = (&op.keys, op.without_backup);
         if names.is_empty() || names.contains(&KeyName::Database) {
             return Err(usage(
-                "name keys that can be rotated while the gateway runs; `gateway keys list` lists them",
+                "specify only keys that can be rotated while the gateway runs; `gateway keys list` lists them",
             ));
         }
         let is_pinned =

@@ -107,7 +107,7 @@ impl Handle<op::Follow> for Api {
         let is_name = !reader.trim().is_empty() && !reader.contains(char::is_control);
         if !is_name || reader.len() > MAX_READER {
             return Err(usage(format!(
-                "the stream reader's name must be 1 to {MAX_READER} bytes, without control characters"
+                "the name of the event stream's reader (--reader) must be 1 to {MAX_READER} bytes, without control characters"
             )));
         }
         let wait = Duration::from_millis(wait_ms).min(LONGEST_WAIT);

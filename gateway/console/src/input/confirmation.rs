@@ -174,7 +174,7 @@ pub(crate) fn wording(question: &Confirmation, state: &State, now: Now) -> (Stri
         ),
         Confirmation::Watch { patient } => (
             format!("Resume monitoring {}? y/N", state.names.get(patient)),
-            one("Standby ends now, and missing data is reported again."),
+            one("Standby ends now, and alarms resume, including those for missing data."),
         ),
         Confirmation::TakeBack { code } => (
             format!("Cancel pairing code {code}? y/N"),
@@ -261,11 +261,11 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
     }
     let (now_there, absent): (Vec<_>, Vec<_>) = meant.iter().copied().partition(|patient| patient.connected);
     lines.push(match (now_there.len(), meant.len()) {
-        (0, _) => "NO PATIENT can receive it now.".into(),
-        (1, 1) => "It will be delivered immediately.".into(),
-        (there, all) if there == all => "All recipients get it now.".into(),
-        (1, all) => format!("1 of {all} gets it now."),
-        (there, all) => format!("{there} of {all} get it now."),
+        (0, _) => "NO PATIENT can receive this message now.".into(),
+        (1, 1) => "The message will be delivered immediately.".into(),
+        (there, all) if there == all => "All recipients get the message now.".into(),
+        (1, all) => format!("1 of {all} recipients gets it now."),
+        (there, all) => format!("{there} of {all} recipients get it now."),
     });
     let (off, without): (Vec<_>, Vec<_>) = absent.into_iter().partition(|patient| patient.has_computer);
     if !off.is_empty() {
@@ -288,7 +288,7 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
     }
     if text::is_longer_than_a_screen(&draft.text) {
         lines.push(
-            "It is longer than a patient's screen: they must scroll to read the end. Shorter is safer."
+            "The text is longer than a patient's screen: they must scroll to read the end. Shorter is safer."
                 .into(),
         );
     }

@@ -199,7 +199,7 @@ pub(super) fn wording(patient: &str, deed: &ConversationAction, state: &State) -
         }
         _ => (
             format!("Mark the messages from {name} as needing no answer? y/N"),
-            vec!["They will no longer count as unanswered or raise an alarm.".into()],
+            vec!["The messages will no longer count as unanswered or raise an alarm.".into()],
         ),
     }
 }

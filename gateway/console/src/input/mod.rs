@@ -95,7 +95,7 @@ pub(crate) fn press(state: &mut State, key: KeyEvent, now: Now) -> KeyOutcome {
     let follows_name = state.needless_pin.take().is_some_and(|last| now.mono.since(last) < PIN_PAUSE);
     if follows_name && !state.is_typing() && matches!(key.code, KeyCode::Char('0'..='9')) {
         state.needless_pin = Some(now.mono);
-        return hint(state, "This alarm was sent to you, so it needs no PIN.", now);
+        return hint(state, "This alarm was sent to you, so answering it needs no PIN.", now);
     }
     if let Some(first) = state.screens.last_mut().and_then(Screen::scroll_mut)
         && let Some(to) = moved(Some(*first), usize::MAX, key.code, PAGE)

@@ -65,7 +65,7 @@ pub(super) fn at_bed(state: &mut State, key: char, words: &str, now: Now) -> Key
     }
     let [patient] = found.as_slice() else {
         let message = format!(
-            "That matches {}. Type {key} and one patient's name or id: {key} P001",
+            "Your input matches {}. Type {key} and one patient's name or id: {key} P001",
             text::patients(found.len())
         );
         state.show_notice(Tone::Plain, message, now);

@@ -158,7 +158,7 @@ impl State {
             ConsoleResponse::Observed(score) => {
                 let name = self.names.get(&score.patient);
                 let (tone, text) = match score.total {
-                    _ if score.child => (Tone::Plain, "recorded. Children get no score".into()),
+                    _ if score.child => (Tone::Plain, "recorded. No NEWS2 for children".into()),
                     Some(total) if score.risk > Risk::Low => {
                         (Tone::Warning, format!("NEWS2 {total}. {}", text::capitalise_first(&score.response)))
                     }

@@ -44,7 +44,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, room: WindowArea, screen: &Screen, cx:
         }
         Screen::Write { draft, field } => {
             let (what, hint) = if draft.is_emergency {
-                ("EMERGENCY", "It sounds and fills each patient's screen until it is read.")
+                ("EMERGENCY", "The alert sounds and fills each patient's screen until read.")
             } else if draft.private_recipient().is_some() {
                 ("Message", "It goes into the patient's confidential conversation.")
             } else {

@@ -274,7 +274,7 @@ fn archived_rows_remain_verifiable() {
     assert!(
         listed(&["--patient", "P001"])
             .text()
-            .contains("NOT LISTED: who saw P001 in the overview of the ward")
+            .contains("NOT LISTED: who saw P001 in the ward overview")
     );
     assert!(listed(&["--last", "1"]).text().contains("older rows"));
     assert_eq!(listed(&["--patient", "P001", "--readings", "--json"]).json(), &readings);

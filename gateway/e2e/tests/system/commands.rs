@@ -142,7 +142,7 @@ fn exit_status_reflects_delivery_and_usage_errors() {
 
     let output = ward.cli(&["alert", "Only you", "--to", "P001", "--yes"]);
     assert_eq!(output.code, Some(0));
-    assert!(output.text().contains("it has reached 1"), "{output:?}");
+    assert!(output.text().contains("delivered to 1"), "{output:?}");
     ward.cli(&["alert", "x", "--to", "P001,P009", "--yes"]).assert_exit(1, &["unknown patients: P009"]);
     ward.cli(&["alert", "", "--yes"]).assert_exit(64, &["the alert text must be 1 to"]);
     ward.cli(&["alert", &"x".repeat(5_000), "--yes"]).assert_exit(64, &["the alert text must be 1 to"]);

@@ -108,7 +108,7 @@ fn firmware_with_wrong_signer_or_hardware_is_not_installed() {
     publish(&ward, &home_file(&ward, "maker-lm3s6965-9.img"));
     ward.cli(&["firmware", "publish", &image(&ward, "maker", "vitalward-sim", 4), "--only", "SN-1"])
         .assert_exit(0, &[]);
-    assert!(ward.cli(&["firmware", "list"]).text().contains("is only for SN-1"));
+    assert!(ward.cli(&["firmware", "list"]).text().contains("is offered only to SN-1"));
     wearable.wait(&json!({"event": "update", "state": "confirmed", "version": 4}));
     wait_for_status(&ward, &json!({"firmware_version": 4}));
     let tried = ward.cli_json(&["firmware", "list"]).as_array().unwrap().last().unwrap()["image"].to_string();

@@ -107,7 +107,7 @@ fn wearable_code_can_be_entered_at_the_gateway() {
     assert_eq!(ward.cli_json(&["wearables"])[0]["patient"], "P001");
     let output = ward.cli(&["status"]).text();
     assert!(
-        output.contains("refused     0 since start, plus") && !output.contains("who and why"),
+        output.contains("refused     0 since start, plus") && !output.contains("for details, run"),
         "{output}"
     );
 }

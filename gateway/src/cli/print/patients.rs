@@ -101,7 +101,7 @@ fn footnotes(patients: &[PatientView]) -> String {
         lines.push(format!("To read a question: gateway messages {}", patient.id));
     }
     if patients.iter().any(|patient| bed(patient).number(Sign::Heart).is_pulse) {
-        lines.push("* is the pulse, where there is no heart rate".into());
+        lines.push("* marks a pulse rate, shown when no heart rate is measured".into());
     }
     let skin = patients.iter().filter(|patient| bed(patient).number(Sign::Temperature).is_skin);
     let skin: Vec<&str> = skin.map(|patient| patient.id.as_str()).collect();

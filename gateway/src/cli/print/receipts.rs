@@ -43,7 +43,7 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &PatientNames) -> S
         // Count patients without a paired app as not having read the alert, as the proof of delivery does.
         let all = report.addressed.unwrap_or(recipients + report.no_computer.len());
         let latency = latency(report.p50_ms, report.last_ms);
-        text += &format!("  {acknowledged} of {all} have read it; it has reached {decrypted}{latency}\n");
+        text += &format!("  {acknowledged} of {all} have read it; delivered to {decrypted}{latency}\n");
     }
     if !report.read.is_empty() {
         let named: Vec<String> =

@@ -35,7 +35,7 @@ pub(in crate::cli) fn wearables(
     for wearable in &sorted {
         let beside = wearable
             .worn_with_another
-            .then(|| "worn with another device; both must be on the same body".to_owned());
+            .then(|| "this patient has another device; check that the same person wears both".to_owned());
         let dead = wearable.has_dead_sensor.then(|| Condition::NoSignal.said());
         for note in dead.into_iter().chain(beside).chain(notes(wearable, is_wide)) {
             match shared.iter_mut().find(|(known, _)| *known == note) {
@@ -176,9 +176,9 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
 fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
     let copied = wearable.copied.then(|| {
         if wearable.origin.is_some() {
-            return "TWO DEVICES use its key: give each its own, then: gateway legacy import FILE".into();
+            return "TWO DEVICES share this key: give each its own key, then run: gateway legacy import FILE".into();
         }
-        "TWO DEVICES use its keys, so its memory was cloned: pair the worn one again, without a reset"
+        "TWO DEVICES share these keys, so one is a clone: pair the patient's device again, without a reset"
             .to_owned()
     });
     let cure = if wearable.takes_clock {
@@ -188,7 +188,7 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
     };
     let timeless = wearable.has_no_time.then(|| {
         format!(
-            "HAS NO TIME: its stored time is ahead of the gateway's. If the gateway's clock is right: {cure}"
+            "CLOCK NOT SET: the device's stored time is ahead of the gateway's. If the gateway's clock is right: {cure}"
         )
     });
     let first = copied.into_iter().chain(timeless);
@@ -205,16 +205,16 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
             status.charging != Some(true) && status.battery.is_none_or(|percent| percent <= BATTERY_LOW.0);
         let todo = if is_low { "; charge the device" } else { "" };
         let delay = Readable(OFFER_RETRY_INTERVAL);
-        format!("firmware {version}: the battery was too low; it is tried again within {delay}{todo}")
+        format!("firmware {version}: the battery was too low; the update is retried within {delay}{todo}")
     });
     let set = wearable.set.filter(|set| *set != (status.sample_ms, status.upload_ms));
     // Only the wide table has the `*` that this note explains.
     let mark = if is_wide { "* " } else { "" };
     let set = set.map(|(sample, upload)| {
         let why = if wearable.kept_live {
-            "kept live, because of the patient's alarms, limits or NEWS2"
+            "still sending live data, because of the patient's alarms, limits or NEWS2"
         } else {
-            "the device has not confirmed this yet"
+            "the device has not confirmed these intervals yet"
         };
         format!("{mark}set to {}; {why}", intervals(sample, upload))
     });
@@ -340,10 +340,10 @@ mod tests {
             "DEVICE  UUID      PATIENT  STATE    SINCE     INTERVALS  BATTERY   dBm/DROPS  WAIT/LOST  FW  UPDATE      TOLD  SUITE PQ",
             &row,
             "",
-            "W001: TWO DEVICES use its keys, so its memory was cloned: pair the worn one again, without a reset",
-            "W001: HAS NO TIME: its stored time is ahead of the gateway's. If the gateway's clock is right: gateway set-clock",
-            "W001: firmware 2: the battery was too low; it is tried again within 10 min",
-            "W001: * set to 1 s/1 s; the device has not confirmed this yet",
+            "W001: TWO DEVICES share these keys, so one is a clone: pair the patient's device again, without a reset",
+            "W001: CLOCK NOT SET: the device's stored time is ahead of the gateway's. If the gateway's clock is right: gateway set-clock",
+            "W001: firmware 2: the battery was too low; the update is retried within 10 min",
+            "W001: * set to 1 s/1 s; the device has not confirmed these intervals yet",
             "OVERDUE: connected, but no samples arrive; check that the device is measuring, and restart it",
             "NO: a recording of this link could be decrypted by a future quantum computer; suite 4 prevents it",
             "INTERVALS: sample/upload. WAIT/LOST: samples buffered/lost. TOLD: age of this status report. up: charging",
@@ -375,7 +375,7 @@ mod tests {
         let output = wearables(&many, &[], now, false);
         assert!(output.ends_with("\n1 of 11 silent: W002\n1 of 11 low on battery: W001"), "{output}");
         assert!(output.contains("W002: worn with another device"), "{output}");
-        assert_eq!(output.matches("HAS NO TIME").count(), 1, "{output}");
+        assert_eq!(output.matches("CLOCK NOT SET").count(), 1, "{output}");
     }
 
     #[test]
