@@ -142,7 +142,7 @@ fn exit_status_reflects_delivery_and_usage_errors() {
 
     let output = ward.cli(&["alert", "Only you", "--to", "P001", "--yes"]);
     assert_eq!(output.code, Some(0));
-    assert!(output.text().contains("it has reached 1"), "{output:?}");
+    assert!(output.text().contains("delivered to 1"), "{output:?}");
     ward.cli(&["alert", "x", "--to", "P001,P009", "--yes"]).assert_exit(1, &["unknown patients: P009"]);
     ward.cli(&["alert", "", "--yes"]).assert_exit(64, &["the alert text must be 1 to"]);
     ward.cli(&["alert", &"x".repeat(5_000), "--yes"]).assert_exit(64, &["the alert text must be 1 to"]);
@@ -296,7 +296,7 @@ fn commands_need_an_id_only_with_several_gateways() {
     assert_eq!(first.cli_json(&["status"])["doctor"], "D001");
     let port = ["--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
     let typo = [&["--id", "D0O1"][..], &port].concat();
-    first.spot.run("gateway", &typo).assert_exit(64, &["there is no D0O1 here; available: D001", "--create"]);
+    first.spot.run("gateway", &typo).assert_exit(64, &["no data directory exists for D0O1; available: D001", "--create"]);
     assert!(!first.spot.path().join("gateway-D0O1").exists(), "a mistyped id must not create a gateway");
     let second: Program = first.spot.start("gateway", &[&["--id", "D002", "--create"][..], &port].concat());
     second.wait(&json!({"event": "listening", "doctor": "D002"}));
