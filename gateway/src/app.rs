@@ -371,7 +371,10 @@ impl BackupViewer {
     /// # Errors
     /// If the store cannot be read or the control socket cannot be bound.
     pub async fn start(data_dir: DataDir, store: Store) -> anyhow::Result<Self> {
-        let identity = store.read(|view| view.identity()).await?.context("the backup does not contain the gateway's identity keys")?;
+        let identity = store
+            .read(|view| view.identity())
+            .await?
+            .context("the backup does not contain the gateway's identity keys")?;
         let ward = Ward::new(Arc::new(identity.keys), store.clone(), Clock::start());
         ward.monitoring().become_viewer();
         ward.take_over(&UnsavedWrites::default()).await?;
@@ -485,7 +488,10 @@ async fn identity(
     store.write(move |ledger| ledger.note(&started, now)).await?;
     match stored {
         Some(identity) => Ok(identity),
-        None => store.read(|view| view.identity()).await?.context("the gateway's newly created identity is missing from the database"),
+        None => store
+            .read(|view| view.identity())
+            .await?
+            .context("the gateway's newly created identity is missing from the database"),
     }
 }
 

@@ -13,8 +13,10 @@ pub(crate) fn check(config: &Config, path: &Path) -> Result<(), ExitError> {
     if config.profile != Some(Profile::Production) {
         return Ok(());
     }
-    let samples =
-        ("allow_sample_keys", "sample keys are public; give each device its own key, and remove this setting");
+    let samples = (
+        "allow_sample_keys",
+        "sample keys are public; give each device its own key, and remove this setting",
+    );
     let mut unfit = Vec::from_iter(config.legacy.allow_sample_keys.then_some(("legacy", 0, samples)));
     unfit.extend(config.metrics.unfit().map(|unfit| ("metrics", 0, unfit)));
     for (number, broker) in config.mqtt.iter().enumerate() {
@@ -32,7 +34,10 @@ pub(crate) fn check(config: &Config, path: &Path) -> Result<(), ExitError> {
             line_of(&text, table, number, key).map(|line| format!(", line {line}")).unwrap_or_default();
         format!("\n  {}{line}: {key}: {mend}", path.display())
     });
-    Err(exit::configuration(format!("the production profile does not allow these settings:{}", lines.collect::<String>())))
+    Err(exit::configuration(format!(
+        "the production profile does not allow these settings:{}",
+        lines.collect::<String>()
+    )))
 }
 
 /// Finds the line number of a key in a TOML table. `number` selects among repeated tables of that name.

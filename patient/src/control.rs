@@ -183,7 +183,10 @@ async fn find(ctl: &Ctl) -> Result<ControlClient, ExitError> {
         }
     }
     if ids.len() > 1 {
-        let message = format!("the patient app is running for several patients ({}); choose one with --id", ids.join(", "));
+        let message = format!(
+            "the patient app is running for several patients ({}); choose one with --id",
+            ids.join(", ")
+        );
         return Err(ExitError::new(Exit::Usage, message));
     }
     found.ok_or_else(none)

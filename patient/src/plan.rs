@@ -56,7 +56,10 @@ pub(crate) fn plan(
     let mut named = vec![(doctor, link.clone())];
     for DoctorAddress { id, address } in more {
         if named.iter().any(|(other, _)| same(other, &id)) {
-            return Err(ExitError::new(Exit::Usage, format!("--doctor_id {id} is given twice; list each clinic only once")));
+            return Err(ExitError::new(
+                Exit::Usage,
+                format!("--doctor_id {id} is given twice; list each clinic only once"),
+            ));
         }
         named.push((id, LinkSettings::at(address)));
     }

@@ -110,7 +110,11 @@ impl World {
                 let owner = self.alarms.iter().find(|alarm| alarm.number == number);
                 let owner = owner.and_then(|alarm| alarm.call.owner()).map(str::to_owned);
                 let taken = self.alarms.take(number, by, now);
-                assert_eq!(taken.is_ok(), owner.is_none_or(|owner| owner == *by), "accepting an alarm must fail if and only if another person owns it");
+                assert_eq!(
+                    taken.is_ok(),
+                    owner.is_none_or(|owner| owner == *by),
+                    "accepting an alarm must fail if and only if another person owns it"
+                );
                 if taken.is_ok() {
                     self.unseen.remove(&number);
                     self.owners.insert(number, by);
@@ -170,7 +174,11 @@ impl World {
                 }
                 EscalationStage::Everybody {} | EscalationStage::Unanswered {} => {}
             }
-            assert_eq!(alarm.told.as_ref(), Some(&self.standing(alarm)), "the alarm's current escalation stage was not published");
+            assert_eq!(
+                alarm.told.as_ref(),
+                Some(&self.standing(alarm)),
+                "the alarm's current escalation stage was not published"
+            );
         }
         let active: BTreeSet<u64> = self.alarms.iter().map(|alarm| alarm.number).collect();
         assert!(self.unseen.is_subset(&active), "an unaccepted alarm was lost: {:?}", self.unseen);

@@ -53,7 +53,11 @@ const MAX_ENDED_SESSIONS: usize = 10_000;
 
 /// Credentials for signing in from a browser.
 #[derive(Deserialize)]
-#[serde(untagged, deny_unknown_fields, expecting = "sign-in requires a sign-in link's code, a name with a pin, or a token")]
+#[serde(
+    untagged,
+    deny_unknown_fields,
+    expecting = "sign-in requires a sign-in link's code, a name with a pin, or a token"
+)]
 pub enum SignInCredentials {
     /// The code from the sign-in link that `gateway web` prints.
     Link { link: String },

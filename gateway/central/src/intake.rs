@@ -43,9 +43,9 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
     let mut delivered = 0;
     loop {
         shared.report_task_health(PART, None);
-        let messages = next(&consumer, &mut delivered)
-            .await
-            .context("cannot fetch the next NATS messages; restarting from the oldest message in the stream")?;
+        let messages = next(&consumer, &mut delivered).await.context(
+            "cannot fetch the next NATS messages; restarting from the oldest message in the stream",
+        )?;
         if messages.is_empty() {
             writer.db.batch_execute("").await.context("lost the connection to PostgreSQL")?;
             continue;
@@ -121,7 +121,10 @@ async fn next(consumer: &PullConsumer, delivered: &mut u64) -> anyhow::Result<Ve
     }
     if messages.is_empty() {
         let info = consumer.get_info().await?;
-        ensure!(info.delivered.consumer_sequence == *delivered, "a message from the NATS stream was lost in delivery");
+        ensure!(
+            info.delivered.consumer_sequence == *delivered,
+            "a message from the NATS stream was lost in delivery"
+        );
     }
     Ok(messages)
 }

@@ -134,7 +134,10 @@ pub async fn run(gateways: usize, seconds: u64, clock: Clock) -> anyhow::Result<
     while let row = db.query_one(sql, &[]).await?
         && row.try_get::<_, i64>(0)?.cast_unsigned() < samples
     {
-        ensure!(row.try_get::<_, i64>(1)? == 0, "the NATS stream has lost a batch of samples; run the benchmark again");
+        ensure!(
+            row.try_get::<_, i64>(1)? == 0,
+            "the NATS stream has lost a batch of samples; run the benchmark again"
+        );
         sleep(RESTART_DELAY / 20).await;
     }
     let (stored_per_second, log_bytes) = (per_second(began)?, (log()? - log_before) / samples);

@@ -79,10 +79,9 @@ pub(crate) struct ClinicStatus {
 
 /// Returns the status of all clinics, or of the clinic `only` including its beds.
 pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<Vec<ClinicStatus>> {
-    let rows = db
-        .query(CLINICS, &[&only.map(Name::as_str)])
-        .await
-        .context("cannot read the PostgreSQL tables, which are created at the first start (has central run yet?)")?;
+    let rows = db.query(CLINICS, &[&only.map(Name::as_str)]).await.context(
+        "cannot read the PostgreSQL tables, which are created at the first start (has central run yet?)",
+    )?;
     let mut all = Vec::new();
     for row in rows {
         let number =

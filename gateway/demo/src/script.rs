@@ -179,7 +179,11 @@ impl DemoScript {
     }
 
     async fn show_offline_delivery(self, ward: &Ward) -> anyhow::Result<()> {
-        let absent = ward.beds().get(1).or_else(|| ward.beds().first()).context("cannot demonstrate going offline: the ward has no patients")?;
+        let absent = ward
+            .beds()
+            .get(1)
+            .or_else(|| ward.beds().first())
+            .context("cannot demonstrate going offline: the ward has no patients")?;
         let (patient, id) = (&absent.patient, absent.patient.id.to_string());
         let computer = ClientId::Patient(patient.id.clone());
         let mut news = ward.subscribe();
@@ -256,7 +260,10 @@ fn is_complete(report: &AlertReport) -> anyhow::Result<()> {
             if missing.len() > 1 { ", and others" } else { "" }
         );
     }
-    ensure!(acknowledged == recipients, "the alert {text:?} was read by {acknowledged} of {recipients} patients");
+    ensure!(
+        acknowledged == recipients,
+        "the alert {text:?} was read by {acknowledged} of {recipients} patients"
+    );
     Ok(())
 }
 

@@ -328,7 +328,9 @@ impl TryFrom<QuantityFields> for QuantityView {
         let reading = match reason {
             Some(reason) => ReadingView::NoReading { reason },
             None => ReadingView::Measured(MeasurementView {
-                value: fields.value.ok_or("a quantity must have a value, or a reason why the value is missing")?,
+                value: fields
+                    .value
+                    .ok_or("a quantity must have a value, or a reason why the value is missing")?,
                 text: fields.text.unwrap_or_default(),
                 label: fields.label,
                 plausible: fields.plausible.unwrap_or(true),

@@ -331,7 +331,11 @@ pub struct Total {
 impl Total {
     /// Rebuilds a total from an alarm's value. A low total can only have alarmed because one parameter scored 3.
     pub fn of_alarm(value: Option<alarms::Level>) -> Self {
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the score is clamped to 0..=20, which fits a u8")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "the score is clamped to 0..=20, which fits a u8"
+        )]
         let points = value.map_or(0, |value| value.to_f64().clamp(0.0, 20.0) as u8);
         Self { points, has_three: true }
     }

@@ -97,7 +97,10 @@ pub enum BadObservation {
 
 impl Observation {
     /// The values to check against alarm limits, in tenths.
-    #[expect(clippy::cast_possible_truncation, reason = "the cast is safe because `signs` rejects values above a few hundred")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "the cast is safe because `signs` rejects values above a few hundred"
+    )]
     pub fn limited(&self) -> impl Iterator<Item = (Sign, i16)> {
         let mean =
             self.systolic.zip(self.diastolic).map(|(upper, lower)| ((upper + lower + lower) / 3.0).round());

@@ -186,7 +186,7 @@ pub fn gateway_clock_warning(ahead_ms: i64) -> String {
 #[must_use]
 pub fn superseded_warning(since: &str) -> String {
     format!(
-        "this gateway is SUPERSEDED: another machine has been the primary since {since}, and clients connect there. Switch this machine off or, to make it the primary again, run: gateway take-over"
+        "this gateway is SUPERSEDED: another machine has been the primary since {since}, and clients connect there. Switch this machine off, or make it the primary again: gateway take-over"
     )
 }
 

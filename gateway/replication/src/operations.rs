@@ -64,8 +64,10 @@ impl ControlHandler for Operations {
                         view.said()
                     ),
                 };
-                let message =
-                    format!("this is the replica of {}, and a replica serves no clients; {stands}", follower.doctor);
+                let message = format!(
+                    "this is the replica of {}, and a replica serves no clients; {stands}",
+                    follower.doctor
+                );
                 Err(unavailable(message).coded("is_second"))
             }
         }

@@ -209,7 +209,10 @@ impl Source {
         for path in against {
             let export = open(path)?;
             if export.head.gateway != own.head.gateway {
-                return Err(failed(path, "this gateway did not sign the file; use an audit export made by this gateway"));
+                return Err(failed(
+                    path,
+                    "this gateway did not sign the file; use an audit export made by this gateway",
+                ));
             }
             if !own.keys.contains(&hex::encode(export.key.to_bytes())) {
                 let message = "the file names this gateway but is signed with an unknown key. Either the file is forged, or the gateway \

@@ -162,8 +162,9 @@ pub(super) async fn label(common: &CommonArgs, file: &Path) -> Result<(), ExitEr
     let svg = label.svg().ok_or_else(|| exit::failed("this gateway's id does not fit on a label"))?;
     let name = file.display().to_string();
     let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
-    made.and_then(|mut file| file.write_all(svg.as_bytes()))
-        .map_err(|why| exit::usage(format!("cannot write {name}: {why}; choose a file name that does not exist yet")))?;
+    made.and_then(|mut file| file.write_all(svg.as_bytes())).map_err(|why| {
+        exit::usage(format!("cannot write {name}: {why}; choose a file name that does not exist yet"))
+    })?;
     let ssid = hotspot.ssid();
     let text =
         format!("The label is in {name}, with the passphrase of {ssid}: print it, then delete the file.");

@@ -298,8 +298,11 @@ async fn finish_export(
         }
     }
     let what = if first > head.size { "no rows".to_owned() } else { rows(first, head.size) };
-    let mut message =
-        format!("{} has {what} and the signed Merkle tree head of {}\n", path.display(), pluralise(head.size, "row"));
+    let mut message = format!(
+        "{} has {what} and the signed Merkle tree head of {}\n",
+        path.display(),
+        pluralise(head.size, "row")
+    );
     message += match remove {
         _ if removed => {
             "the rows were deleted from the gateway and will be deleted from its backup: keep the file, and a copy of it"

@@ -397,7 +397,10 @@ mod tests {
                 "patient,code\nP001,ABC-DEF-GH2\nP002,ABC-DEF-GH\n",
                 "line 3: invalid code: 1 character is missing",
             ),
-            ("patient,code\nP001,\nP002,\n", "line 2: the code column is empty\nline 3: the code column is empty"),
+            (
+                "patient,code\nP001,\nP002,\n",
+                "line 2: the code column is empty\nline 3: the code column is empty",
+            ),
             ("patient,code\nP001,ABC-DEF-GH2\nP002,abcdefgh2\n", "line 3 repeats the code of line 2"),
             ("patient,code\n,ABC-DEF-GH2\n", "line 2: the patient column is empty"),
             (

@@ -145,7 +145,9 @@ impl BrokerCommand {
         let rows: Vec<_> =
             outcome.certificates.iter().filter(|held| is_setup || held.is_new).map(row).collect();
         let what = match (self, outcome.network) {
-            (Self::Setup { .. }, None) => format!("The broker is set up at {}, for this machine only.", outcome.broker),
+            (Self::Setup { .. }, None) => {
+                format!("The broker is set up at {}, for this machine only.", outcome.broker)
+            }
             (Self::Setup { .. }, Some(network)) => {
                 format!(
                     "The broker is set up at {}, and for devices with a certificate at mqtts://{network}.",
@@ -159,7 +161,9 @@ impl BrokerCommand {
                 let dir = shell_word(dir);
                 format!("Devices cannot connect until you run: gateway broker setup {dir} --network ADDRESS")
             }
-            (Self::Renew { .. }, _) => "The certificates were renewed. The keys and certs/ca.crt are unchanged.".into(),
+            (Self::Renew { .. }, _) => {
+                "The certificates were renewed. The keys and certs/ca.crt are unchanged.".into()
+            }
             (Self::Revoke { holders, .. }, _) => format!("Revoked: {}.", holders.join(", ")),
         };
         let running = if outcome.needs_restart {

@@ -101,8 +101,7 @@ impl CliCommand {
             Self::Channel(typed) => return channels::channel(typed).await,
             Self::Token(command) => staff::token(command).await,
             Self::DisconnectAll { common, yes } => {
-                let question =
-                    "Disconnect all patients? They receive no emergency alerts until they press r to reconnect.";
+                let question = "Disconnect all patients? They receive no emergency alerts until they press r to reconnect.";
                 confirm_if_interactive(yes, question)?;
                 let render =
                     |ended: &usize| text::patients(*ended) + " disconnected; each must press r to reconnect";

@@ -262,7 +262,10 @@ fn device_table(all: &[KeyView], called: &PatientNames) -> String {
         ]
     };
     match all {
-        [] => "no device keys yet; to add some, run: gateway keys import FILE, or gateway keys provision DEVICE".into(),
+        [] => {
+            "no device keys yet; to add some, run: gateway keys import FILE, or gateway keys provision DEVICE"
+                .into()
+        }
         all => table(["DEVICE", "KIND", "KEY", "PATIENT", "MESSAGES", "NOTES"], all.iter().map(row)),
     }
 }

@@ -63,7 +63,9 @@ pub async fn open(form: OutputMode, args: &RunArgs) -> Result<Exit, ExitError> {
     let waits = status.backup.as_ref().is_some_and(|backup| backup.recovery_key_waits);
     let welcome = match (waits, is_new) {
         (true, true) => Some(format!("A new, empty gateway of {}. {NEW}", start.id)),
-        (true, false) => Some("The recovery key is not written down yet; to show it, run: gateway recovery-key".into()),
+        (true, false) => {
+            Some("The recovery key is not written down yet; to show it, run: gateway recovery-key".into())
+        }
         (false, _) => None,
     };
     show(form, &target, welcome).await
@@ -83,7 +85,8 @@ async fn check_running(target: &Target, start: &StartPlan) -> Result<(), ExitErr
     };
     let late = |_| {
         let folder = start.data_dir.display();
-        let message = format!("{folder} is in use, but no gateway answers there; see gateway.log in that directory");
+        let message =
+            format!("{folder} is in use, but no gateway answers there; see gateway.log in that directory");
         exit::unavailable(message).coded(NOT_YOURS)
     };
     timeout(START_STOP_TIMEOUT, settled).await.map_err(late)?

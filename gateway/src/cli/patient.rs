@@ -210,7 +210,11 @@ pub(super) async fn patient(command: PatientCommand) -> Result<(), ExitError> {
         // Warn about a duplicate name, because a patient admitted twice would appear as two beds.
         for other in people(&common).await.unwrap_or_default() {
             if other.id != person.id && other.name == person.name {
-                line(&format!("NOTE: another patient has the same name: {}{}", patient_label(&other), in_room(&other)))?;
+                line(&format!(
+                    "NOTE: another patient has the same name: {}{}",
+                    patient_label(&other),
+                    in_room(&other)
+                ))?;
             }
         }
     }

@@ -115,8 +115,9 @@ fn refused(status: &Status, called: &dyn Fn(&str) -> String) -> String {
     }
     if status.refused_resumptions > 0 && status.replaced_since.is_none() {
         let count = status.refused_resumptions;
-        text +=
-            &format!("; in {count} of these cases the client only had to log in again, which is normal after a restore or a revocation");
+        text += &format!(
+            "; in {count} of these cases the client only had to log in again, which is normal after a restore or a revocation"
+        );
     }
     if refused > status.refused_resumptions {
         text += "; for details, run: gateway refusals";
@@ -157,7 +158,11 @@ pub(super) fn firmware(images: &[ImageView], called: impl Fn(&str) -> String) ->
     });
     let tried = images.iter().filter(|image| !image.only.is_empty()).map(|image| {
         let names: Vec<String> = image.only.iter().map(|id| called(id)).collect();
-        format!("\nimage {} is offered only to {}, until the gateway is restarted", image.image, names.join(", "))
+        format!(
+            "\nimage {} is offered only to {}, until the gateway is restarted",
+            image.image,
+            names.join(", ")
+        )
     });
     table(["IMAGE", "HARDWARE", "VERSION", "BYTES", "SIGNATURE", "PUBLISHED", "FOR"], rows)
         + &tried.collect::<String>()

@@ -61,7 +61,11 @@ impl RevokeArgs {
                 )
             }
             ClientKind::Wearable => {
-                let lost = if lost { "" } else { " If the device is lost, answer no and repeat the command with --lost." };
+                let lost = if lost {
+                    ""
+                } else {
+                    " If the device is lost, answer no and repeat the command with --lost."
+                };
                 let of = find_wearable(&worn, &name).map(|one| format!(" of {}", people.of(&one.patient)));
                 let of = of.unwrap_or_default();
                 format!(

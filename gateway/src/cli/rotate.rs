@@ -137,7 +137,9 @@ fn new_secret(guard: &SealMethod, file: Option<&Path>) -> Result<Password, ExitE
             Password::typed(&prompt_hidden("New passphrase: ")?)
         }
         (None, Some(question)) => Password::typed(&prompt_hidden(&question)?),
-        (None, None) => return Err(exit::usage("specify a file that contains the new secret: --new-secret-file FILE")),
+        (None, None) => {
+            return Err(exit::usage("specify a file that contains the new secret: --new-secret-file FILE"));
+        }
     };
     guard.accepts(&password)?;
     if is_typed

@@ -80,7 +80,8 @@ pub(super) async fn client(common: &CommonArgs, typed: String) -> Result<(Client
         (true, false) => Ok((ClientKind::Patient, typed)),
         (false, true) => Ok((ClientKind::Wearable, typed)),
         (true, true) => {
-            let message = format!("{typed} is both a patient and a device; add --patient or --wearable before it");
+            let message =
+                format!("{typed} is both a patient and a device; add --patient or --wearable before it");
             Err(exit::usage(message))
         }
         (false, false) => Err(exit::failed(format!(

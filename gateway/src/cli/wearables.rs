@@ -213,7 +213,8 @@ pub(super) async fn set_clock(common: &CommonArgs, wearable: Option<String>) -> 
         let describe = |set: &ClockSet| {
             format!("wearable {} was sent the time {}", called(&set.wearable), time::exactly(&set.time))
         };
-        let none = "no connected wearable has a clock that needs setting and can be set; see: gateway wearables";
+        let none =
+            "no connected wearable has a clock that needs setting and can be set; see: gateway wearables";
         if set.is_empty() { none.into() } else { set.iter().map(describe).collect::<Vec<_>>().join("\n") }
     };
     common.print(op::SetClock { name: wearable }, render).await
@@ -278,7 +279,10 @@ pub(super) async fn firmware_command(command: FirmwareCommand) -> Result<(), Exi
             }
             let mut same = tried.iter().filter(|one| (&one.hardware, one.version) == (hardware, *version));
             if let Some(tried) = same.find(|one| one.image != *image) {
-                line(&format!("the new image replaces image {}, which was limited to selected wearables", tried.image))?;
+                line(&format!(
+                    "the new image replaces image {}, which was limited to selected wearables",
+                    tried.image
+                ))?;
             }
             if offered.fits + offered.unknown > 0 {
                 line(RESTART_WARNING)?;
@@ -410,7 +414,9 @@ impl Eligibility {
             (fits, _) => format!("offered to {fits} wearable{}", if *fits == 1 { "" } else { "s" }),
         };
         if *absent > 0 {
-            text += &format!(", {absent} of them not connected now: they are offered the image when they reconnect");
+            text += &format!(
+                ", {absent} of them not connected now: they are offered the image when they reconnect"
+            );
         }
         if *fits > 0 && *up_to_date > 0 {
             text += &format!("; {up_to_date} run this version or a higher one, and keep it");

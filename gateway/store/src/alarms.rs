@@ -174,7 +174,9 @@ impl WriteTx<'_> {
 /// Decodes an alarm row. An unreadable alarm is logged and skipped, so that it cannot stop the ward.
 pub(crate) fn episode(row: &Row<'_>) -> rusqlite::Result<Option<Episode>> {
     let alarm = serde_json::from_str(row.get_ref("episode")?.as_str()?);
-    let alarm = alarm.inspect_err(|error| tracing::error!(%error, "a stored alarm cannot be read and was skipped")).ok();
+    let alarm = alarm
+        .inspect_err(|error| tracing::error!(%error, "a stored alarm cannot be read and was skipped"))
+        .ok();
     let ended = optional_time(row, "ended")?;
     Ok(alarm.map(|alarm| Episode { alarm, ended }))
 }

@@ -62,9 +62,14 @@ impl RecoveryKey {
 
     /// Returns the key's words, separated by spaces.
     #[must_use]
-    #[expect(clippy::expect_used, clippy::missing_panics_doc, reason = "the key's length is fixed, so encoding it cannot fail")]
+    #[expect(
+        clippy::expect_used,
+        clippy::missing_panics_doc,
+        reason = "the key's length is fixed, so encoding it cannot fail"
+    )]
     pub fn words(&self) -> Zeroizing<String> {
-        let words = Mnemonic::from_entropy(self.0.expose()).expect("a 16-byte key must encode as twelve words");
+        let words =
+            Mnemonic::from_entropy(self.0.expose()).expect("a 16-byte key must encode as twelve words");
         let mut text = Zeroizing::new(String::with_capacity(WORDS * 9));
         for word in words.words() {
             let gap = if text.is_empty() { "" } else { " " };

@@ -31,7 +31,9 @@ pub enum AlarmError {
     #[error("name the staff member who is responding with --as NAME; gateway staff lists the staff")]
     Nameless,
     /// The alarm is not currently calling this staff member, so they must enter their PIN.
-    #[error("this alarm is not currently calling {0}, so a PIN is required to respond; to enter it, use --as {0:?}")]
+    #[error(
+        "this alarm is not currently calling {0}, so a PIN is required to respond; to enter it, use --as {0:?}"
+    )]
     NotAsked(String),
     /// The escalation times are out of order or out of range.
     #[error(

@@ -37,7 +37,9 @@ const PAGE: u32 = 1_000;
 /// The reason why journal rows could not be archived.
 #[derive(Debug, Error)]
 pub enum ArchiveError {
-    #[error("the exported file does not match this journal, so nothing was archived; export the journal again")]
+    #[error(
+        "the exported file does not match this journal, so nothing was archived; export the journal again"
+    )]
     Another,
     #[error("cannot archive journal rows that these consumers have not received yet: {} (gateway follow, MQTT, a webhook or the central server); wait for them, or add --even-unread, in which case they never receive these rows", .0.join(", ").replace('\t', " "))]
     Unread(Vec<String>),

@@ -140,7 +140,8 @@ impl Keyring {
 
     /// Builds a gateway identity from two login key seeds and the newest alert key.
     fn identity_of(&self, seeds: &[u8], tls_spki: [u8; 32]) -> Result<GatewayIdentity, StoreError> {
-        let (patients, wearables) = seeds.split_first_chunk().ok_or_else(|| damaged("the login key data is too short"))?;
+        let (patients, wearables) =
+            seeds.split_first_chunk().ok_or_else(|| damaged("the login key data is too short"))?;
         let wearables = Secret::<crypto::purpose::Ed25519Key>::new(wearables.try_into().map_err(damaged)?);
         let before = &self.newest.key;
         Ok(GatewayIdentity {
@@ -254,9 +255,10 @@ impl TlsKey {
         let secret = PrivatePkcs8KeyDer::from(material.secret.to_vec()).into();
         let certified = CertifiedKey::from_der(vec![certificate], secret, &aws_lc_rs::default_provider())
             .map_err(damaged)?;
-        let spki =
-            Sha256::digest(certified.key.public_key().ok_or_else(|| damaged("the TLS public key is missing"))?)
-                .into();
+        let spki = Sha256::digest(
+            certified.key.public_key().ok_or_else(|| damaged("the TLS public key is missing"))?,
+        )
+        .into();
         Ok(Self { spki, name: server_name(Some(&spki)), certified: Arc::new(certified) })
     }
 }

@@ -140,7 +140,9 @@ impl Ward {
         let (found, file) = Reserved::open(data_dir, key)?;
         match found.map(|found| serde_json::from_slice(&found)) {
             Some(Ok(saved)) => self.replay(saved).await?,
-            Some(Err(error)) => tracing::error!(%error, "cannot read the alarms that were waiting to be stored when the gateway last stopped"),
+            Some(Err(error)) => {
+                tracing::error!(%error, "cannot read the alarms that were waiting to be stored when the gateway last stopped")
+            }
             None => {}
         }
         let version = self.store.read(|view| view.alarms_version()).await?;

@@ -40,9 +40,10 @@ pub(crate) async fn chart(
     let ChartQuery { patient, since, until, width, height, light, german } = wanted;
 
     if since >= until || !(200..=4_000).contains(&width) || !(80..=4_000).contains(&height) {
-        return Err(
-            usage("a chart's `since` must be before its `until`, and its size must be from 200 x 80 to 4000 x 4000").into()
-        );
+        return Err(usage(
+            "a chart's `since` must be before its `until`, and its size must be from 200 x 80 to 4000 x 4000",
+        )
+        .into());
     }
     let language = Language::german_if(german);
     let step_ms = ((until - since) / POINTS).max(1_000);

@@ -43,7 +43,10 @@ impl FromStr for Invitation {
         let code = code.filter_map(|word| word.parse().ok()).next();
         match code {
             Some(code) => Ok(Self { place: words().find_map(place), code }),
-            None => Err("the invitation contains no code such as ABC-DEF-GH2; ask the clinic for a new invitation".into()),
+            None => Err(
+                "the invitation contains no code such as ABC-DEF-GH2; ask the clinic for a new invitation"
+                    .into(),
+            ),
         }
     }
 }

@@ -1,6 +1,9 @@
 //! Runs the production deployment on one machine for the demo, the benchmark and end-to-end tests. It uses the
 //! unmodified files of `deploy/central`, Debian's programs, a temporary directory and a dedicated loopback address.
-#![expect(clippy::missing_errors_doc, reason = "these functions fail when a child process fails, and the error includes its output")]
+#![expect(
+    clippy::missing_errors_doc,
+    reason = "these functions fail when a child process fails, and the error includes its output"
+)]
 
 mod postgres;
 pub(crate) mod process;

@@ -86,7 +86,10 @@ impl WebServer {
             _ => Err(format!("token_file must contain {MIN_TOKEN_LEN} random characters or more")),
         });
         let token = token.map_err(|why| {
-            ExitError::new(Exit::Configuration, format!("{why}; to generate a token, run: openssl rand -hex 16"))
+            ExitError::new(
+                Exit::Configuration,
+                format!("{why}; to generate a token, run: openssl rand -hex 16"),
+            )
         })?;
         let taken = |error| {
             ExitError::new(

@@ -178,7 +178,8 @@ fn draw_numbers(frame: &mut Frame<'_>, area: Rect, bed: &Bed<'_>, palette: Palet
         };
         let shown = number.value.as_deref().unwrap_or("--");
         let (mark, above, large) = if number.is_beyond {
-            let style = bed.alarm_of(sign).map_or_else(|| palette.warning(), |priority| palette.priority(priority));
+            let style =
+                bed.alarm_of(sign).map_or_else(|| palette.warning(), |priority| palette.priority(priority));
             ("! ", style, style.patch(strong()))
         } else {
             ("", palette.faint(), strong())

@@ -271,11 +271,7 @@ fn archived_rows_remain_verifiable() {
     assert_eq!(listed(&["--patient", "P001", "--person", "ann", "--json"]).json(), &read);
     assert!(listed(&["--patient", "P001"]).text().contains("Ann"));
     assert!(listed(&["--patient", "P077"]).text().contains("no matching rows"));
-    assert!(
-        listed(&["--patient", "P001"])
-            .text()
-            .contains("NOT LISTED: who saw P001 in the ward overview")
-    );
+    assert!(listed(&["--patient", "P001"]).text().contains("NOT LISTED: who saw P001 in the ward overview"));
     assert!(listed(&["--last", "1"]).text().contains("older rows"));
     assert_eq!(listed(&["--patient", "P001", "--readings", "--json"]).json(), &readings);
     // An auditor can verify that each export continues the previous one, whether or not their rows overlap.

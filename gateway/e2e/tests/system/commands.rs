@@ -296,7 +296,10 @@ fn commands_need_an_id_only_with_several_gateways() {
     assert_eq!(first.cli_json(&["status"])["doctor"], "D001");
     let port = ["--headless", "--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0"];
     let typo = [&["--id", "D0O1"][..], &port].concat();
-    first.spot.run("gateway", &typo).assert_exit(64, &["no data directory exists for D0O1; available: D001", "--create"]);
+    first
+        .spot
+        .run("gateway", &typo)
+        .assert_exit(64, &["no data directory exists for D0O1; available: D001", "--create"]);
     assert!(!first.spot.path().join("gateway-D0O1").exists(), "a mistyped id must not create a gateway");
     let second: Program = first.spot.start("gateway", &[&["--id", "D002", "--create"][..], &port].concat());
     second.wait(&json!({"event": "listening", "doctor": "D002"}));

@@ -258,7 +258,8 @@ fn token_and_pin_are_required_to_start_but_not_to_restore() {
     protect("--module none.so --token ward --new-secret-file pin").assert_exit(78, &["no PKCS#11 module"]);
     clinic.write_secret("open.so", "");
     fs::set_permissions(clinic.ward.spot.path().join("open.so"), Permissions::from_mode(0o666)).unwrap();
-    protect("--module open.so --token ward --new-secret-file pin").assert_exit(78, &["other users can change"]);
+    protect("--module open.so --token ward --new-secret-file pin")
+        .assert_exit(78, &["other users can change"]);
     protect(&format!("--module {SOFTHSM} --token other --new-secret-file pin"))
         .assert_exit(78, &["no token \"other\""]);
     protect(&format!("--module {SOFTHSM} --token ward --new-secret-file words"))

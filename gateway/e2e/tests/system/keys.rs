@@ -60,7 +60,9 @@ fn rotated_key_is_accepted_only_during_its_grace_period() {
     hospital.ward.crash_and_restart();
     hospital.publish_and_expect_stored("patient_1", first.sealed(&vitals(71)));
     hospital.publish_and_expect_dropped("replay", before);
-    assert!(hospital.ward.cli(&["keys", "list"]).text().contains("has not used its new key; old key valid until"));
+    assert!(
+        hospital.ward.cli(&["keys", "list"]).text().contains("has not used its new key; old key valid until")
+    );
     hospital.ward.cli(&["keys", "rotate", first.name()]).assert_exit(1, &["still uses its previous key"]);
     hospital.publish_and_expect_stored("patient_1", second.sealed(&vitals(72)));
     let [waited, overtaken] = [72, 40].map(|rate| second.sealed(&vitals(rate)));

@@ -99,7 +99,8 @@ fn faults(census: &Statistics) -> [(&'static str, bool); 4] {
 }
 
 fn collect(census: &Statistics, page: &mut Vec<Family>) {
-    let mut fault = Family::new("vitalward_fault", "1 if /health is failing for the reason in the cause label.");
+    let mut fault =
+        Family::new("vitalward_fault", "1 if /health is failing for the reason in the cause label.");
     for (cause, is_so) in faults(census) {
         fault.add(&Labels::new("cause", cause), u8::from(is_so));
     }
@@ -113,7 +114,7 @@ fn collect(census: &Statistics, page: &mut Vec<Family>) {
     let mut add = |name, help, value: &dyn Display| page.push(Family::single(name, help, value));
     add(
         "vitalward_alarms_unanswered",
-        "Alarms escalated to all staff and still not accepted.",
+        "Alarms that have escalated as far as UNANSWERED.",
         &census.unanswered,
     );
     add("vitalward_samples_stored_total", "Samples stored from all devices.", &census.samples_stored);

@@ -108,7 +108,10 @@ impl Bridge {
         let ended = timeout(SHUTDOWN_TIMEOUT, self.in_session.lock()).await;
         let kept = timeout(SHUTDOWN_TIMEOUT, self.save_cursors()).await;
         if ended.is_err() || !matches!(kept, Ok(Ok(_))) {
-            tracing::warn!("MQTT publishing did not stop cleanly; {} may get its last messages again after the next start", self.broker.url);
+            tracing::warn!(
+                "MQTT publishing did not stop cleanly; {} may get its last messages again after the next start",
+                self.broker.url
+            );
         }
     }
 

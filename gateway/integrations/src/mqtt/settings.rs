@@ -127,7 +127,10 @@ impl Brokers {
 
     fn add(&mut self, settings: &MqttSettings) -> Result<(), String> {
         let url = settings.check()?;
-        let twice = || Err("an earlier section has the same broker and topics; remove one of the two [[mqtt]] sections".into());
+        let twice = || {
+            Err("an earlier section has the same broker and topics; remove one of the two [[mqtt]] sections"
+                .into())
+        };
         if let Some(topics) = settings.topics {
             if self.publishing.iter().any(|other| other.url == url && other.topics == topics) {
                 return twice();

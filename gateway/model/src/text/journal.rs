@@ -257,11 +257,22 @@ impl JournalEvent {
             }
             Self::UnwornSamples { device, count } => {
                 let (samples, device) = (pluralise(*count, "sample"), name(device));
-                (Plain, format!("{samples} of {device} not stored: taken while the device was lost or unassigned"))
+                (
+                    Plain,
+                    format!(
+                        "{samples} of {device} not stored: taken while the device was lost or unassigned"
+                    ),
+                )
             }
             Self::LateSamples { patient, device, count } => {
                 let samples = pluralise(*count, "late sample");
-                (Warning, format!("{samples} of {} stored for {patient}, who wore the device at the time", name(device)))
+                (
+                    Warning,
+                    format!(
+                        "{samples} of {} stored for {patient}, who wore the device at the time",
+                        name(device)
+                    ),
+                )
             }
             Self::Renumbered { patient, device, .. } => {
                 let message = format!(
@@ -281,7 +292,9 @@ impl JournalEvent {
                 let tone = if reached == recipients { Good } else { Warning };
                 (tone, format!("test broadcast by {by}: {reached} of {recipients} patients were reached"))
             }
-            Self::Overdue { device } => (Warning, format!("the data upload from {} is overdue", name(device))),
+            Self::Overdue { device } => {
+                (Warning, format!("the data upload from {} is overdue", name(device)))
+            }
             Self::Settings { device, sample_ms, upload_ms, by: who } => {
                 let why = if who.is_some() { by(who) } else { ", after a new pairing".into() };
                 let seconds = |ms: &u32| f64::from(*ms) / 1_000.0;
@@ -452,7 +465,9 @@ impl ChannelStep {
             Self::Tested { confirmed: true, by } => {
                 (Plain, format!("{channel} confirmed a test notification sent by {by}"))
             }
-            Self::Tested { by, .. } => (Warning, format!("{channel} did NOT confirm a test notification sent by {by}")),
+            Self::Tested { by, .. } => {
+                (Warning, format!("{channel} did NOT confirm a test notification sent by {by}"))
+            }
             Self::Down { trouble } => (Warning, format!("{channel} is DOWN: {trouble}")),
             Self::Works {} => (Good, format!("{channel} works again")),
         }

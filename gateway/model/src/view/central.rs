@@ -47,7 +47,10 @@ impl CentralStatus {
             .as_ref()
             .map(|why| format!("{why}. Monitoring continues, and records will be sent later"));
         let gone = (self.gone > 0).then(|| {
-            format!("about {} had been deleted on this gateway before they could be sent", pluralise(self.gone, "record"))
+            format!(
+                "about {} had been deleted on this gateway before they could be sent",
+                pluralise(self.gone, "record")
+            )
         });
         stuck.or(late).into_iter().chain(gone).map(|worry| format!("central server: {worry}"))
     }

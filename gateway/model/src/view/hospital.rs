@@ -81,10 +81,14 @@ impl DroppedView {
     fn warning(&self) -> String {
         let name = self.device.as_ref().map_or("an unknown sender", WearableName::as_str);
         let advice = match self.reason {
-            Refusal::UnknownDevice => "If the device is yours, import its key: gateway keys import FILE".into(),
-            Refusal::Revoked => format!("To issue a new key, run: gateway keys provision {name}"),
+            Refusal::UnknownDevice => {
+                "If the device is yours, import its key: gateway keys import FILE".into()
+            }
+            Refusal::Revoked => format!("Issue a new key: gateway keys provision {name}"),
             Refusal::AuthFailed | Refusal::ExpiredKey => "Contact a technician".into(),
-            Refusal::Replay => format!("If the device's clock was set back, run: gateway keys rotate {name}"),
+            Refusal::Replay => {
+                format!("If the device's clock was set back, rotate its key: gateway keys rotate {name}")
+            }
             Refusal::SampleKey => {
                 format!("The production profile requires a new key: gateway keys rotate {name}")
             }

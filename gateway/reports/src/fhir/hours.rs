@@ -161,7 +161,11 @@ impl Series {
 
 /// Fits as many leading points as possible (at least one) to a regular grid. Returns the period in milliseconds and
 /// each point's grid index.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "each step is between 1 and GAP, so it fits a usize")]
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "each step is between 1 and GAP, so it fits a usize"
+)]
 fn grid(points: &[Point]) -> (f64, Vec<usize>) {
     let since = |first: usize, at: usize| Some((points.get(at)?.time - points.get(first)?.time) as f64);
     let gap = |at: usize| since(at - 1, at);

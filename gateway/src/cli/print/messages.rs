@@ -53,7 +53,10 @@ pub(in crate::cli) fn conversation(one: &ConversationView, before: Option<u64>, 
     }
     if one.messages.is_empty() {
         lines.push(
-            before.map_or_else(|| "no messages yet".into(), |first| format!("no messages before message {first}")),
+            before.map_or_else(
+                || "no messages yet".into(),
+                |first| format!("no messages before message {first}"),
+            ),
         );
     }
     lines.push(String::new());

@@ -176,7 +176,8 @@ fn wide(wearables: &[&WearableView], now: UnixMillis) -> String {
 fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
     let copied = wearable.copied.then(|| {
         if wearable.origin.is_some() {
-            return "TWO DEVICES share this key: give each its own key, then run: gateway legacy import FILE".into();
+            return "TWO DEVICES share this key: give each its own key, then run: gateway legacy import FILE"
+                .into();
         }
         "TWO DEVICES share these keys, so one is a clone: pair the patient's device again, without a reset"
             .to_owned()
