@@ -108,8 +108,19 @@ pub use self::{
     FirmwareCommand as FirmwareVerb, HotspotCommand as HotspotVerb, LimitArgs as TypedLimits,
     LimitsCommand as LimitsVerb, PatientCommand as PatientVerb, ProvisionCommand as ProvisionVerb,
     ReplicaCommand as SecondVerb, StaffCommand as StaffVerb, StartPlan as Start,
-    StoppedGatewayArgs as Stopped, TokenCommand as TokenVerb, hint_for_unknown_command as instead,
-    normalise_arguments as arranged, startup_secret as secret_of_start,
+    StoppedGatewayArgs as Stopped, TokenCommand as TokenVerb,
+    audit::AuditCommand as AuditVerb,
+    broker::BrokerCommand as BrokerVerb,
+    hint_for_unknown_command as instead,
+    keys::KeysCommand as KeysVerb,
+    legacy::LegacyCommand as LegacyVerb,
+    normalise_arguments as arranged,
+    patient::DetailArgs as Known,
+    provision::{AssignmentArgs as For, DeviceArgs as Named},
+    revoke::RevokeArgs as Typed,
+    rotate::NewSecretArgs as Resealed,
+    selectors::{PatientSelector as Whose, WearableSelector as Which},
+    startup_secret as secret_of_start,
 };
 
 /// The clinic's gateway: receives vitals from devices, raises alarms, and broadcasts emergencies with proof of

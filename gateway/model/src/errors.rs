@@ -80,11 +80,7 @@ pub fn split_command(message: &str) -> (&str, &str) {
 pub fn without_command(message: &str) -> String {
     match split_command(message) {
         (prose, "") => prose.into(),
-        (prose, _) => {
-            // A clause such as "to list them, run" means nothing without its command.
-            let before = prose.strip_suffix(", run").and_then(|prose| prose.rsplit_once("; "));
-            format!("{}.", before.map_or(prose, |(before, _)| before))
-        }
+        (prose, _) => format!("{prose}."),
     }
 }
 
@@ -132,9 +128,5 @@ mod tests {
         ] {
             assert_eq!(summary(&usage(message)), expected);
         }
-        assert_eq!(
-            summary(&usage("there is no key; to add one, run: gateway keys provision")),
-            "there is no key."
-        );
     }
 }

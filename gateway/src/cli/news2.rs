@@ -85,6 +85,7 @@ pub(super) async fn news2(
         (Some(path), None) if is_table(&path) => score_file(&path, common.json),
         (Some(patient), Some(scale)) => {
             let score = common.print_response(&Request::OxygenScale { patient, scale }, format_score).await?;
+            print_urgent_alarms(common, &score.patient).await?;
             if scale == 2 { super::alarms::offer_scale_2_limits(common, score.patient).await } else { Ok(()) }
         }
         (None, Some(_)) => {
@@ -403,7 +404,7 @@ mod tests {
             ("16,97,3,0,120,75,A,37", "scale"),
             ("16,97,1,0,120,75,Z,37", "type A"),
             ("16,97,1,0,120,75,A,39,1", "decimal comma"),
-            ("16,0.97,1,0,120,75,A,39", "SpO2 is 20 to 100"),
+            ("16,0.97,1,0,120,75,A,39", "SpO2 must be 20 to 100"),
         ] {
             assert!(refused(&format!("{HEAD}\n{cells}\n")).contains(why), "{cells}");
         }

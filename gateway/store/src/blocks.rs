@@ -124,7 +124,7 @@ impl Packer {
         self.run = self.run.max(piece.head.cursor);
         self.received = self.received.max(Some(piece.received));
         if piece.samples.is_empty() {
-            // An empty piece belongs to an erased patient, who must not get a new sample key.
+            // An empty piece belongs to an erased patient, who must not get a new encryption key.
             return Ok(());
         }
         let group = self.groups.entry((piece.patient.clone(), piece.device)).or_default();

@@ -1,4 +1,4 @@
-//! Erases a patient (right to erasure) by deleting their sample key (crypto-shredding) and rows in one transaction. The
+//! Erases a patient (right to erasure) by deleting their encryption key (crypto-shredding) and rows in one transaction. The
 //! backup applies the same erasure, and `wipe` removes residual data from the database files.
 
 use gateway_model::view::Amounts;

@@ -219,7 +219,7 @@ test("staff outside a care team need emergency access", async () => {
   const doctor = await signedIn("Day", "/access", { colorScheme: "dark" });
   const [row, dialog] = [doctor.locator("tr", { hasText: "P002" }), doctor.getByRole("dialog")];
   await press(row, "Grant access");
-  await dialog.getByText(/All other staff and wall displays lose access.*To keep your own access/).waitFor();
+  await dialog.getByText(/All other staff and wall displays lose access.*You join the care team automatically/).waitFor();
   await dialog.getByLabel("To").selectOption("Day");
   await press(dialog, "Grant access");
   await nurse.getByText("You have no access to P002.").waitFor();

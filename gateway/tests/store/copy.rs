@@ -169,7 +169,7 @@ async fn backup_matches_the_gateway_after_every_kind_of_change() {
     both.assert_equal_after("thinning a file and moving samples into files");
     assert_eq!(both.copy().needless_files().unwrap(), [3]);
     both.folder.raw_connection().execute_batch("DELETE FROM sample_keys; DELETE FROM recent;").unwrap();
-    both.assert_equal_after("deleting a patient's sample key");
+    both.assert_equal_after("deleting a patient's encryption key");
     // The backup must skip this huge gap in the sample cursors; stepping through it 1,000 at a time would take too
     // long.
     both.folder

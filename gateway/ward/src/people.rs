@@ -29,7 +29,7 @@ const PAGE: u32 = 1_000;
 #[derive(Debug, Error)]
 pub enum StayError {
     /// An admitted patient already has this id.
-    #[error("{id} already belongs to {}; to change their details: gateway patient edit {id}", .name.as_deref().unwrap_or("an admitted patient"))]
+    #[error("{id} already belongs to {}; edit their details instead: gateway patient edit {id}", .name.as_deref().unwrap_or("an admitted patient"))]
     Here {
         /// The requested patient id.
         id: PatientId,
@@ -45,7 +45,7 @@ pub enum StayError {
         name: String,
     },
     /// The patient has been discharged.
-    #[error("{id} was discharged; to admit them again: gateway patient add \"NAME\" --patient {id}")]
+    #[error("{id} was discharged; admit them again first: gateway patient add \"NAME\" --patient {id}")]
     Gone {
         /// The discharged patient's id.
         id: PatientId,

@@ -51,7 +51,7 @@ pub enum WearableError {
     Image(Refusal),
     /// This version is already published to all wearables, so it cannot be limited to a trial.
     #[error(
-        "this version is already offered to all wearables; to withdraw it: gateway firmware withdraw {0}"
+        "this version is already offered to all wearables; you can withdraw it: gateway firmware withdraw {0}"
     )]
     ForAll(u32),
     /// No firmware image has this number.

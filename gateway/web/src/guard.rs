@@ -84,7 +84,7 @@ fn refusal(api: &Api, request: &Request) -> Option<(StatusCode, String)> {
     let host = host_of(request.uri(), headers);
     if !is_ours(host, ends, &api.host_names()) {
         let message =
-            format!("{host:?} is not a host name of this gateway; to see its address: gateway status\n");
+            format!("{host:?} is not a host name of this gateway; look up its address: gateway status\n");
         return Some((StatusCode::MISDIRECTED_REQUEST, message));
     }
     let changes = !matches!(*request.method(), Method::GET | Method::HEAD) || headers.contains_key(UPGRADE);

@@ -224,7 +224,7 @@ mod tests {
         let paths = document["paths"].as_object().unwrap();
         assert!(paths.len() > 50, "{}", paths.len());
         let take = &paths["/api/take_alarm"]["post"];
-        assert_eq!(take["summary"], "Accepts an alarm.");
+        assert_eq!(take["summary"], "Accepts (acknowledges) an alarm.");
         assert_eq!(take["responses"]["200"]["content"]["application/json"]["schema"], reference("AlarmView"));
         assert!(take["x-owner-only"].is_null() && paths["/api/stop"]["post"]["x-owner-only"] == true);
         let body = &take["requestBody"]["content"]["application/json"]["schema"];

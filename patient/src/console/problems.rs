@@ -163,7 +163,7 @@ pub(super) fn refusal_message(refusal: &Refusal) -> String {
                 .to_owned()
         }
         Refusal::PairedElsewhere { .. } => {
-            "You already set up this app on another computer. If it was replaced or lost, ask your clinic for a new code and explain why."
+            "Setup refused: your messages go to another computer. If it was replaced or lost, ask your clinic for a new code and explain why."
                 .to_owned()
         }
         _ => "This app is not compatible with your clinic's system.".to_owned(),

@@ -65,7 +65,7 @@ fn send_confirmation_names_unreachable_patients() {
     keys(&mut state, "eFire\n");
     let (title, text) = question(&state);
     assert_eq!(title, "Send this EMERGENCY to all 3 patients? y/N");
-    for part in ["1 of 3 get", "App offline", "Ben Carr (since", "inform them yourself: Cem Ak"] {
+    for part in ["1 of 3 recipients gets", "App offline", "Ben Carr (since", "inform them yourself: Cem Ak"] {
         assert!(text.contains(part), "{part} in {text}");
     }
     assert!(!text.contains("longer than"));

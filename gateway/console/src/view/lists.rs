@@ -163,7 +163,7 @@ pub(super) fn messages(
 ) -> usize {
     let Context { state, palette, now } = cx;
     if state.messages.is_empty() {
-        let placeholder = Row::plain("No message was sent yet; press m to write one.");
+        let placeholder = Row::plain("No broadcasts yet. To see private messages, select a bed and press c.");
         return list(frame, room, "Messages", &[placeholder], 0);
     }
     let order = state.in_order(now);

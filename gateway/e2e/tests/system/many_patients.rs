@@ -123,7 +123,7 @@ fn a_hundred_patients_receive_every_broadcast() {
     let mut members = 0;
     while members < COUNT {
         let (_, news) = next().unwrap_or_else(|| panic!("only {members} of {COUNT} logged in"));
-        assert_eq!(news, None, "nothing was sent yet");
+        assert_eq!(news, None, "nothing has been sent yet");
         members += 1;
     }
     for text in ["First", "Second", "Third"] {

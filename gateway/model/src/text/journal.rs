@@ -72,7 +72,7 @@ impl JournalEvent {
                 let what = if *kind == ClientKind::Patient { "patient app" } else { "device" };
                 match step {
                     Step::Offered { by: who, network } => {
-                        let network = prefixed(" with the network ", network.as_ref());
+                        let network = prefixed(" with the Wi-Fi network ", network.as_ref());
                         (
                             Plain,
                             format!("a pairing code for {patient}'s {what} was issued{network}{}", by(who)),

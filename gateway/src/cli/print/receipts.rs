@@ -14,7 +14,7 @@ const MAX_NAMED_READERS: usize = 30;
 
 pub(in crate::cli) fn alerts(alerts: &[AlertReport], called: &PatientNames) -> String {
     if alerts.is_empty() {
-        return "nothing was sent to patients yet".into();
+        return "nothing has been sent to patients yet".into();
     }
     alerts.iter().map(|report| receipts(report, called)).collect::<Vec<_>>().join("\n")
 }

@@ -189,7 +189,7 @@ fn notes(wearable: &WearableView, is_wide: bool) -> Vec<String> {
     };
     let timeless = wearable.has_no_time.then(|| {
         format!(
-            "CLOCK NOT SET: the device's stored time is ahead of the gateway's. If the gateway's clock is right: {cure}"
+            "CLOCK NOT SET: its stored time is ahead of the gateway's. If the gateway's clock is right: {cure}"
         )
     });
     let first = copied.into_iter().chain(timeless);
@@ -342,7 +342,7 @@ mod tests {
             &row,
             "",
             "W001: TWO DEVICES share these keys, so one is a clone: pair the patient's device again, without a reset",
-            "W001: CLOCK NOT SET: the device's stored time is ahead of the gateway's. If the gateway's clock is right: gateway set-clock",
+            "W001: CLOCK NOT SET: its stored time is ahead of the gateway's. If the gateway's clock is right: gateway set-clock",
             "W001: firmware 2: the battery was too low; the update is retried within 10 min",
             "W001: * set to 1 s/1 s; the device has not confirmed these intervals yet",
             "OVERDUE: connected, but no samples arrive; check that the device is measuring, and restart it",

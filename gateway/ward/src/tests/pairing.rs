@@ -154,7 +154,7 @@ async fn offer_is_logged_without_passphrase_and_cancelled_once() {
         by: Actor::program("a test"),
     };
     ward.pairing().invite(invitation).await.unwrap();
-    let expected = "a pairing code for P001's device was issued with the network Ward 7 by a test";
+    let expected = "a pairing code for P001's device was issued with the Wi-Fi network Ward 7 by a test";
     assert_eq!(
         journal_messages(&ward, |h| matches!(h, JournalEvent::Pairing { step: Step::Offered { .. }, .. }))
             .await,

@@ -86,11 +86,10 @@ fn keys(screen: &Screen, is_end: bool) -> String {
         false => Some("Esc\u{a0}back"),
     };
     let mut text = done.into_iter().chain(rest).collect::<Vec<_>>().join("    ");
-    if is_seen && screen.call.is_none() && !screen.is_revoked() {
-        text.push_str("    h\u{a0}call\u{a0}for\u{a0}help");
-    }
     if let ConnectionState::Waiting { .. } = screen.standing {
         text.push_str("    r try now");
+    } else if is_seen && screen.call.is_none() && !screen.is_revoked() {
+        text.push_str("    h\u{a0}call\u{a0}for\u{a0}help");
     }
     text
 }

@@ -154,6 +154,13 @@ fn stale_readings_are_not_shown_as_current() {
 }
 
 #[test]
+fn emergency_shows_how_to_call_for_help() {
+    let mut screen = connected();
+    screen.apply_event(&AgentEvent::Alert(notice(1, "Fire")), NOW);
+    assert_shows(&words(&mut screen, SIZE, NOW), &["E M E R G E N C Y", "h call for help"]);
+}
+
+#[test]
 fn outage_time_and_phone_are_shown_even_during_emergency() {
     let mut screen = connected();
     screen.apply_event(&names(), NOW);
@@ -175,7 +182,6 @@ fn outage_time_and_phone_are_shown_even_during_emergency() {
         assert_shows(&rendered, &parts[..2]);
         assert_shows(&rendered, &["E M E R G E N C Y", "From Clinic West", "030 1234"]);
     }
-    assert_shows(&words(&mut screen, (120, 40), NOW), &["h call for help"]);
     screen.apply_event(&AgentEvent::Alert(notice(2, "Flood")), NOW);
     assert_shows(&words(&mut screen, (40, 12), NOW), &["E M E R G E N C Y", "Fire", "NO CONNECTION"]);
 }

@@ -83,7 +83,7 @@ const MEASURES: &[(&str, &str, Option<Goal>, Method)] = {
         ("rhythm.cardiac_alarms", "MIT-BIH: all cardiac alarms", None, Hourly(Group::Ordinary, |_, raised| raised.condition.is_cardiac())),
         ("rhythm.false_alarms", "MIT-BIH: false, medium or high", Some(AtMost(0.3)), Hourly(Group::Ordinary, is_false_call)),
         ("rhythm.false_high", "MIT-BIH: false, high", Some(AtMost(0.15)), Hourly(Group::Ordinary, is_false_high)),
-        ("rhythm.false_ecg", "MIT-BIH, ECG only: false medium or high alarms", None, Hourly(Group::OrdinaryWithoutFinger, is_false_call)),
+        ("rhythm.false_ecg", "MIT-BIH, ECG only: false calls", None, Hourly(Group::OrdinaryWithoutFinger, is_false_call)),
         ("rhythm.false_low", "MIT-BIH: false, low (AF)", None, Hourly(Group::Ordinary, is_false_low)),
         ("rhythm.respiration_alarms", "MIT-BIH: respiration alarms", Some(AtMost(0.3)), Hourly(Group::Ordinary, is_respiration)),
         ("rhythm.af_sensitivity", "AF: sensitivity by duration", Some(AtLeast(90.0)), Method::AfSensitivity(0.0)),

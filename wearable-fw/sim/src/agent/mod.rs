@@ -51,6 +51,8 @@ use crate::{
 
 #[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{CommandRequest as Order, StopReason as Ended};
+#[doc(hidden)]
+pub use crate::transport::NetworkCondition as Condition;
 
 /// The default gateway address: the wearable port on this machine.
 pub const DEFAULT_GATEWAY: &str = "127.0.0.1:7301";

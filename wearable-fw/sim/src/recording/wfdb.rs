@@ -443,7 +443,7 @@ mod tests {
         assert!(refused("100 99999999999999999999 360 9\n").contains("1 to 64"));
         assert!(refused("100 1 NaN 9\n").contains("rate"));
         assert!(refused("100 1 -5 9\n").contains("rate"));
-        assert!(refused("100 1 360 x\n").contains("samples"));
+        assert!(refused("100 1 360 x\n").contains("sample count"));
         assert!(refused("100 1 360 9\n").contains("0 of the 1 signals"));
         assert!(refused("100 1 360 9\n../a.dat 212\n").contains("plain"));
         assert!(refused("100 1 360 9\n/etc/passwd 212\n").contains("plain"));

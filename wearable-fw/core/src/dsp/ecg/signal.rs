@@ -139,7 +139,7 @@ impl Signal {
         }
     }
 
-    /// Updates the patient's normal baseline swing once a second, but only while the heart is `beating`. Learning from
+    /// Updates the patient's normal baseline swing once a second if it is unset or the heart is `beating`. Learning from
     /// a flat pause would make the next beats look like movement.
     pub(super) fn follow_swing(&mut self, beating: bool) {
         let usual = self.usual_swing;
