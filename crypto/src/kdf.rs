@@ -60,7 +60,7 @@ impl Prk {
         const { assert!(N <= 255 * 32, "HKDF limit is 255 blocks") };
         let info = framed(label, context);
         Secret::filled(|bytes| {
-            self.expand_bare(&info, bytes).expect("HKDF output must be at most 255 blocks")
+            self.expand_bare(&info, bytes).expect("HKDF output must be at most 255 blocks");
         })
     }
 

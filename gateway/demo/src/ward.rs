@@ -327,7 +327,7 @@ async fn forward_events(mut events: broadcast::Receiver<WardEvent>, board: Event
         match events.recv().await {
             Ok(event) => board.post(DemoEventKind::Gateway(event)),
             Err(RecvError::Lagged(missed)) => {
-                tracing::warn!(missed, "the demo could not keep up and skipped some gateway events")
+                tracing::warn!(missed, "the demo could not keep up and skipped some gateway events");
             }
             Err(RecvError::Closed) => return,
         }

@@ -141,7 +141,7 @@ impl Ward {
         match found.map(|found| serde_json::from_slice(&found)) {
             Some(Ok(saved)) => self.replay(saved).await?,
             Some(Err(error)) => {
-                tracing::error!(%error, "cannot read the alarms that were waiting to be stored when the gateway last stopped")
+                tracing::error!(%error, "cannot read the alarms that were waiting to be stored when the gateway last stopped");
             }
             None => {}
         }
