@@ -81,8 +81,8 @@ fn signed_image_verifies_only_if_unaltered() {
         (&altered[..], "was altered"),
         (&image[..image.len() - 1], "does not have the length"),
         (&[&image[..], b"x"].concat(), "does not have the length"),
-        (b"\x7fELF....", "is no firmware image"),
-        (b"", "is no firmware image"),
+        (b"\x7fELF....", "is not a firmware image"),
+        (b"", "is not a firmware image"),
     ] {
         fs::write(at.join("other.img"), bytes).unwrap();
         refused(at, verify, Exit::Failed, part);

@@ -216,7 +216,7 @@ fn harmful_broker_commands_are_refused_with_a_remedy() {
     site.run_ok("mv DIR/certs/ca.key mosquitto.conf");
     for (line, code, mend) in [
         ("setup .", 78, "will not be overwritten"),
-        ("setup DIR", 78, "ca.key is missing; restore it"),
+        ("setup DIR", 78, "ca.key is missing; restore the file"),
         ("setup DIR --network 0.0.0.0", 78, "another port"),
         ("setup DIR --network 0.0.0.0:7", 78, "add --name"),
         ("renew nowhere", 78, "first: gateway broker setup"),

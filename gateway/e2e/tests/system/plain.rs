@@ -97,7 +97,8 @@ fn ids_are_positional_and_case_insensitive() {
     let _wearable = ward.pair_wearable("W1", "p001", &[]);
     assert_eq!(ward.cli_json(&["vitals", "p001", "--last", "0"]), json!([]));
     assert_eq!(ward.cli_json(&["settings", "w1", "--sample", "1s", "--upload", "1s"])["sample_ms"], 1_000);
-    ward.cli(&["settings", "--all", "--upload", "30s"]).assert_exit(64, &["slows 1 of 1 wearable", "--yes"]);
+    ward.cli(&["settings", "--all", "--upload", "30s"])
+        .assert_exit(64, &["delays the data from 1 of 1 wearable", "--yes"]);
     assert_eq!(ward.cli_json(&["wearables"])[0]["set"], json!([1_000, 1_000]));
     assert_eq!(ward.cli_json(&["settings", "--all", "--upload", "60s", "--yes"])[0]["upload_ms"], 60_000);
     assert_eq!(ward.cli_json(&["settings", "w1", "--sample", "30s"])["upload_ms"], 60_000);

@@ -375,7 +375,7 @@ mod tests {
         many[1].status.as_mut().unwrap().battery = Some(8);
         let output = wearables(&many, &[], now, false);
         assert!(output.ends_with("\n1 of 11 silent: W002\n1 of 11 low on battery: W001"), "{output}");
-        assert!(output.contains("W002: worn with another device"), "{output}");
+        assert!(output.contains("W002: this patient has another device"), "{output}");
         assert_eq!(output.matches("CLOCK NOT SET").count(), 1, "{output}");
     }
 

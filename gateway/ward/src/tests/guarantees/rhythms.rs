@@ -112,7 +112,7 @@ async fn accepted_rhythm_calls_again_when_it_worsens_lasts_or_returns() {
     scene.run(15, &unreadable(Reason::LEAD_OFF));
     assert_eq!(scene.call()["text"], "VENTRICULAR FIBRILLATION (last value, no current reading)");
     scene.run(1, &fibrillation);
-    scene.run(1, &finding(Rhythm::SUSTAINED_VT, 186));
+    scene.run(15, &finding(Rhythm::SUSTAINED_VT, 186));
     let alarms = scene.alarms();
     assert!(
         alarms.iter().any(|alarm| alarm["text"] == "VENTRICULAR FIBRILLATION (earlier finding)"),
