@@ -445,7 +445,7 @@ impl QuantityView {
         const CLINICAL_WORDING: [(Reason, &str); 5] = [
             (Reason::NO_BEAT, NO_BEAT),
             (Reason::LEAD_OFF, "lead off"),
-            (Reason::LOW_PERFUSION, "weak pulse"),
+            (Reason::LOW_PERFUSION, "weak or no pulse"),
             (Reason::MOTION, "moving"),
             (Reason::SATURATED, "sensor saturated"),
         ];

@@ -24,10 +24,15 @@ pub fn clock(time: UnixMillis) -> String {
     local(time).map_or_else(|| "--:--:--".into(), |local| local.strftime("%H:%M:%S").to_string())
 }
 
-/// Formats a timestamp as `14:03` if it is today, `14:03 on 20 Nov` if it is later, and `20 Nov` if it is earlier.
+/// Formats a timestamp as `14:03` if it is today or within the last 12 hours, `14:03 on 20 Nov` if it is later, and
+/// `20 Nov` if it is earlier.
 pub fn shortly(text: &str, now: UnixMillis) -> String {
+    let is_recent =
+        parsed(text).is_some_and(|then| then <= now && now.since(then) <= Duration::from_hours(12));
     match (parsed(text).and_then(local), local(now)) {
-        (Some(then), Some(today)) if then.date() == today.date() => then.strftime("%H:%M").to_string(),
+        (Some(then), Some(today)) if is_recent || then.date() == today.date() => {
+            then.strftime("%H:%M").to_string()
+        }
         (Some(then), Some(today)) if then > today => then.strftime("%H:%M on %-d %b").to_string(),
         (Some(then), _) => then.strftime("%-d %b").to_string(),
         _ => text.to_owned(),
@@ -171,6 +176,10 @@ mod tests {
         assert!(earlier.starts_with("1 Nov "), "{earlier}");
         assert_eq!(moment_of("unknown", now), "unknown");
         assert!(shortly("2026-11-22T12:00:00Z", now).contains(':'), "a deadline keeps its time of day");
+        for then in (0..24).map(|hour| now + Duration::from_hours(hour)) {
+            let text = shortly(&crate::event::rfc3339(then), then + Duration::from_hours(1));
+            assert!(text.contains(':'), "a recent event keeps its time of day past midnight: {text}");
+        }
     }
 
     #[test]

@@ -171,6 +171,21 @@ test("a rhythm is shown by name, and only while it is current", async () => {
   }
 });
 
+test("VF on standby and a blood pressure with a MAP alarm are highlighted", async () => {
+  await open("/");
+  assert.deepEqual(await page.evaluate(async () => {
+    const [{ alarmOf, SIGNS }, { pressureAlarm }, { now }] = await Promise.all(["bed", "hospital", "live"].map((name) => import(`/files/${name}.js`)));
+    const bed = {
+      told: now(),
+      rhythm: { status: "analysed", finding: "ventricular fibrillation" },
+      readings: [{ quantity: { name: "rhythm" }, age_ms: 0, current: true, limit_ms: 60_000 }],
+      needs: [{ condition: "mean_pressure_low", priority: "medium" }],
+      beyond: ["systolic"],
+    };
+    return [alarmOf(bed, SIGNS[0]), pressureAlarm(bed)];
+  }), ["high", "medium"]);
+});
+
 test("the banner counts further unanswered alarms", async () => {
   ward.ask("alarm", "times", "--next", "1s", "--all", "2s", "--nobody", "3s");
   for (const name of ["Patient D", "Patient E"]) ward.ask("observe", json("patient", "add", name).id, "--bp", "60/30");

@@ -37,7 +37,8 @@ async function checkAccessibility(page, name) {
 test("MQTT monitor beds show only current values and supported actions", { skip }, async (t) => {
   const [ward, port, opened, pageErrors] = [new Ward(), await freePort(), await browser(), []];
   const broker = spawn("mosquitto", ["-p", port], { env, stdio: "ignore" });
-  const sending = setInterval(() => [send(port, "patient_10", { ...WELL, lactate: null }), send(port, "patient_2", WELL)], 500);
+  const other = { ...WELL, lactate: null };
+  const sending = setInterval(() => [send(port, "patient_10", other), send(port, "patient_2", WELL)], 500);
   t.after(() => Promise.all([clearInterval(sending), broker.kill(), opened.close(), ward.close()]));
   const settings = join(ward.home, "gateway.toml");
   writeFileSync(settings, `[[mqtt]]\nbroker = "mqtt://127.0.0.1:${port}"\nallow_plain = true\nsubscribe = "hospital/+/ward/+/patient/+"\n`);
@@ -57,6 +58,15 @@ test("MQTT monitor beds show only current values and supported actions", { skip 
   await page.getByRole("button", { name: "OK", exact: true }).click();
   await shows(/Patient A/);
   assert.equal(await page.getByRole("button", { name: "No name yet" }).count(), 1);
+
+  // The smallest tile still shows its alarm text when every value is marked.
+  Object.assign(other, { heart_rate: 136, spo2: 86, respiratory_rate: 30, temperature: 39.6, bp_systolic: 82, bp_diastolic: 35 });
+  await page.setViewportSize({ width: 320, height: 420 });
+  await shows(/39\.6.*SpO2 86/s);
+  const [tile, text] = await Promise.all([".bed", ".need"].map((selector) => page.locator(selector).last().boundingBox()));
+  assert.ok(text.y + text.height <= tile.y + tile.height, "the alarm text is clipped");
+  await checkAccessibility(page, "alarms");
+  await page.setViewportSize({ width: 390, height: 800 });
 
   await visit("/devices");
   await shows(/h1_patient_2.*h1_patient_10/s);

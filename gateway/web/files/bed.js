@@ -62,9 +62,11 @@ export const isOngoing = ({ state, settling }) => state !== "latched" && !settli
 /**
  * The priority of a vital sign's ongoing alarm, or `beyond` if the sign is outside its limits without an alarm yet.
  * @param {Patient | undefined} bed
- * @param {(typeof SIGNS)[number]} sign
+ * @param {{limit: Schemas["Sign"]}} sign
  */
 export function alarmOf(bed, { limit }) {
+  // "VF" replaces the heart rate, and must not look normal while standby suspends its alarm.
+  if (bed && limit === "heart_rate" && rhythmOf(bed)?.finding === "ventricular fibrillation") return "high";
   const name = limit === "sp_o2" ? "spo2" : limit;
   const arrests = limit === "heart_rate" ? ["no_heartbeat", "ventricular_fibrillation"] : [];
   return bed?.needs.find((alarm) => isOngoing(alarm) && [`${name}_low`, `${name}_high`, ...arrests].includes(alarm.condition))?.priority

@@ -7,7 +7,7 @@ import { may, needsList, withAlarm } from "./alarms.js";
 import { conversation } from "./conversation.js";
 import { attempt, notice, request } from "./dialog.js";
 import { fill, h, refill, setText } from "./dom.js";
-import { anomaly, naming, pressure, wantsName } from "./hospital.js";
+import { anomaly, naming, pressure, pressureAlarm, wantsName } from "./hospital.js";
 import { pulseSignal } from "./legacy.js";
 import { changeLimits, offerScale2Limits, previewLimits } from "./limits.js";
 import * as live from "./live.js";
@@ -129,6 +129,7 @@ export function bedPage(main, id) {
     showOld(bed);
     showMonitoring(notes, bed);
     setText(both, pressure(bed));
+    both.dataset["alarm"] = pressureAlarm(bed);
     setText(unusual, `${anomaly(bed)} · ${t("anomaly.about")}`);
     [blood.hidden, unusual.hidden, nameless.hidden] = [!pressure(bed), !anomaly(bed), !wantsName(bed)];
     const device = heartDevice(bed);

@@ -1,7 +1,7 @@
 // Bed details for MQTT monitors: blood pressure, the anomaly score and unnamed patients.
 
 import { may } from "./alarms.js";
-import { current, hasMqttMonitor } from "./bed.js";
+import { alarmOf, current, hasMqttMonitor } from "./bed.js";
 import { h } from "./dom.js";
 import { editPerson } from "./people.js";
 import { t } from "./words.js";
@@ -21,6 +21,12 @@ export function pressure(bed) {
   if (!bed?.readings.some((reading) => PRESSURES.includes(reading.quantity.name))) return "";
   if (bed.spot?.some(({ sign, by }) => sign === "systolic" && !by)) return "";
   return PRESSURES.map((name) => quantity(bed, name)?.value?.toFixed(0) ?? "--").join("/").replace("--/--", "--");
+}
+
+/** The most urgent alarm state of a bed's systolic, diastolic and mean pressure. @param {Patient | undefined} bed */
+export function pressureAlarm(bed) {
+  const states = /** @type {const} */ (["systolic", "diastolic", "mean_pressure"]).map((limit) => alarmOf(bed, { limit }));
+  return ["high", "medium", "beyond"].find((state) => states.some((one) => one === state)) ?? "";
 }
 
 /** A bed's anomaly score, such as `Anomaly 0.42`. The decimals distinguish it from NEWS2. @param {Patient | undefined} bed */

@@ -3,7 +3,7 @@
 import { may, me, needsList, place as placeOf } from "./alarms.js";
 import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, hasMqttMonitor, needs, number, oldest, originOf, rank, said, score, scoreInWords, SIGNS } from "./bed.js";
 import { fill, h, refill, setText } from "./dom.js";
-import { anomaly, naming, pressure, wantsName } from "./hospital.js";
+import { anomaly, naming, pressure, pressureAlarm, wantsName } from "./hospital.js";
 import { pulseSignal, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
 import { showMonitoring } from "./monitoring.js";
@@ -128,6 +128,7 @@ function tile(id) {
   /** @param {Patient} bed */
   function drawHospital(bed) {
     setText(both, pressure(bed));
+    both.dataset["alarm"] = pressureAlarm(bed);
     setText(unusual, anomaly(bed));
     blood.hidden = !both.textContent;
     further.hidden = blood.hidden && !unusual.textContent;

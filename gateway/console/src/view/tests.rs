@@ -484,7 +484,7 @@ fn ward_row_explains_a_missing_reading() {
     let mut newer = sample(2, START);
     newer.quantities[1] = no_reading("SpO2", Reason::LOW_PERFUSION);
     receive_sample(&mut missing, "P001", newer, START);
-    assert_shows(&drawn(&mut missing, (80, 24), START), &["SpO2: weak pulse"]);
+    assert_shows(&drawn(&mut missing, (80, 24), START), &["SpO2: weak or no pulse"]);
     assert!(!has_red(&mut missing, START));
 }
 

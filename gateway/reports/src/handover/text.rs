@@ -129,7 +129,11 @@ impl Translator {
         };
         let next = score.next.as_ref().map(|next| self.with_time("observe.again", next, now) + ".");
         let pieces = [
-            Some(format!("{points}, {}.", self.t(&risk))),
+            Some(if risk == "risk.incomplete" {
+                format!("{points}.")
+            } else {
+                format!("{points}, {}.", self.t(&risk))
+            }),
             lacks("score.due", true),
             lacks("score.missing", false),
             next,
