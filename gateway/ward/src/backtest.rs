@@ -1,5 +1,5 @@
 //! Previews alarm limits by replaying stored samples against the current and the proposed limits, with the same rules
-//! as live monitoring ([`Alarms::replay_sample`]). It changes nothing, and reads one hour at a time so that other queries are
+//! as live monitoring ([`Alarms::hear`]). It changes nothing, and reads one hour at a time so that other queries are
 //! not blocked.
 
 use std::{collections::BTreeMap, time::Duration};
