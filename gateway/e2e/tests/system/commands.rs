@@ -185,7 +185,10 @@ fn unwritable_output_is_an_error() {
 #[test]
 fn selftest_checks_every_primitive_without_a_gateway() {
     let spot = TestHost::new();
-    let output = spot.run("gateway", &["selftest", "--json"]);
+    // The self-test needs about 7 s of CPU, which it shares with the programs of seven other tests.
+    let selftest =
+        |arguments: &[&str]| spot.start("gateway", arguments).end_within(std::time::Duration::from_mins(4));
+    let output = selftest(&["selftest", "--json"]);
     output.assert_exit(0, &[]);
     let report = output.json();
     has_exactly(report, "passed run skipped ms suites operations");
@@ -212,7 +215,7 @@ fn selftest_checks_every_primitive_without_a_gateway() {
     assert_eq!(std::fs::read_dir(spot.path()).unwrap().count(), 0, "the self-test must create no files");
 
     // The text output has one line per suite, followed by the totals.
-    let text = spot.run("gateway", &["selftest"]);
+    let text = selftest(&["selftest"]);
     let lines: Vec<&str> = text.lines.iter().filter_map(Value::as_str).collect();
     let total = lines.iter().position(|line| line.starts_with("total")).unwrap();
     assert_eq!((text.code, total), (Some(0), suites.len() + 1), "{text:?}");

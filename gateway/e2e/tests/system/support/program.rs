@@ -270,11 +270,17 @@ impl Program {
 
     /// Waits for the program to exit and returns its output.
     #[track_caller]
-    pub(crate) fn end(mut self) -> ProgramOutput {
+    pub(crate) fn end(self) -> ProgramOutput {
+        self.end_within(WAIT_TIMEOUT)
+    }
+
+    /// Like `end`, with a specific time limit.
+    #[track_caller]
+    pub(crate) fn end_within(mut self, limit: Duration) -> ProgramOutput {
         // Wait for stdout to close, which allows a timeout; the exit follows immediately.
         let log = Arc::clone(&self.log);
         let (guard, waited) =
-            log.1.wait_timeout_while(log.0.lock().unwrap(), WAIT_TIMEOUT, |log| !log.closed).unwrap();
+            log.1.wait_timeout_while(log.0.lock().unwrap(), limit, |log| !log.closed).unwrap();
         let output = Self::everything(&guard);
         drop(guard);
         assert!(!waited.timed_out(), "{}\ndid not exit. Output:\n{output}", self.name);
