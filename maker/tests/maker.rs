@@ -91,12 +91,7 @@ fn signed_image_verifies_only_if_unaltered() {
     refused(at, verify, Exit::Usage, "is longer than");
 
     run_command(at, "wearable firmware keygen --out @second").unwrap();
-    refused(
-        at,
-        "wearable firmware verify @v7.img --key @second.pub",
-        Exit::Failed,
-        "another manufacturer's key",
-    );
+    refused(at, "wearable firmware verify @v7.img --key @second.pub", Exit::Failed, "another maker's key");
 }
 
 #[test]
