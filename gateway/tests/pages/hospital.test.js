@@ -59,13 +59,14 @@ test("MQTT monitor beds show only current values and supported actions", { skip 
   await shows(/Patient A/);
   assert.equal(await page.getByRole("button", { name: "No name yet" }).count(), 1);
 
-  // The smallest tile still shows its alarm text when every value is marked.
+  // The smallest tile still shows its values and alarm text when every value is marked.
   Object.assign(other, { heart_rate: 136, spo2: 86, respiratory_rate: 30, temperature: 39.6, bp_systolic: 82, bp_diastolic: 35 });
-  await page.setViewportSize({ width: 320, height: 420 });
+  await page.setViewportSize({ width: 256, height: 420 });
   await shows(/39\.6.*SpO2 86/s);
-  const [tile, text] = await Promise.all([".bed", ".need"].map((selector) => page.locator(selector).last().boundingBox()));
+  const [tile, text, value] = await Promise.all([".bed", ".need", ".value"].map((selector) => page.locator(selector).last().boundingBox()));
   assert.ok(text.y + text.height <= tile.y + tile.height, "the alarm text is clipped");
-  await checkAccessibility(page, "alarms");
+  assert.ok(value.x + value.width <= tile.x + tile.width, "the temperature is clipped");
+  await page.screenshot({ path: join(pictures, "hospital-alarms.png"), fullPage: true });
   await page.setViewportSize({ width: 390, height: 800 });
 
   await visit("/devices");

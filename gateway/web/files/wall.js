@@ -71,7 +71,7 @@ export function wall(main) {
   };
   /** Chooses the number of columns that makes the tiles largest. */
   const fit = () => {
-    const [width, height] = [list.clientWidth, innerHeight - list.getBoundingClientRect().top - scrollY - 8];
+    const [width, height] = [list.clientWidth, Math.max(MIN_TILE.height, innerHeight - list.getBoundingClientRect().top - scrollY - 8)];
     const sizes = [...Array(tiles.size + 1).keys()].slice(1).map((columns) => {
       const rows = Math.ceil(tiles.size / columns);
       return { columns, size: width / columns < MIN_TILE.width && columns > 1 ? 0 : Math.min(width / columns / 1.9, height / rows) };
