@@ -63,7 +63,7 @@ def configuration() -> Iterator[str]:
         "(../guides/administration/configuration.md) explains where. A flag overrides the top-level key of the same "
         "name. File names in sections are relative to the configuration file. An unknown key is an error."
     )
-    keys = list(members("struct ConfigFile"))
+    keys = [*members("struct ConfigFile"), *members("struct ExtraConfig")]
     yield "## Top-level keys"
     yield table(["Key", "Description"], ([f"`{name}`", doc] for name, kind, doc in keys if "Settings" not in kind))
     for name, kind, doc in keys:

@@ -49,7 +49,11 @@ use tokio::{
 };
 
 use self::integrations::Integrations;
-use crate::{config::Config, replication, simulated_device::simulate};
+use crate::{
+    config::{Config, ExtraConfig},
+    replication,
+    simulated_device::simulate,
+};
 
 #[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{BackupViewer as Shown, GatewayInfo as Facts};
@@ -105,8 +109,16 @@ impl Gateway {
     /// # Errors
     /// An [`ExitError`] with a specific exit status if the user can fix the cause.
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
+        Self::start_with(config, ExtraConfig::default(), clock)
+    }
+
+    /// Like [`Self::start`], with the remaining sections of the configuration file.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub fn start_with(config: &Config, extra: ExtraConfig, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
-            let integrations = Integrations::validate(config)?;
+            let integrations = Integrations::validate(config, &extra)?;
             let descriptors = raise_descriptor_limit().saturating_sub(config.metrics.sockets());
             let legacy_places = config.legacy.connection_limit(descriptors);
             let limits = Limits::new(descriptors - legacy_places * SOCKETS_EACH);

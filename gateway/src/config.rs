@@ -29,7 +29,8 @@ use host::{
 };
 use protocol::id::DoctorId;
 use provision::device::{CODE_LIFETIME, parse_lifetime};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IntoDeserializer};
+use toml::de::DeTable;
 
 #[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::parse_public_address as parse_reached;
@@ -194,15 +195,55 @@ pub struct ConfigFile {
     pub webhook: Option<Vec<WebhookSettings>>,
 }
 
+/// Further sections of the configuration file. New sections belong here, because callers construct [`Config`] and
+/// [`ConfigFile`], which therefore cannot gain fields.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ExtraConfig {}
+
+impl ExtraConfig {
+    /// The names of the fields.
+    const SECTIONS: &[&str] = &[];
+
+    /// The file paths in these sections.
+    fn files(&mut self) -> Vec<&mut PathBuf> {
+        Vec::new()
+    }
+}
+
+/// Divides a TOML document between the two types, preserving the line numbers of errors.
+fn parse(text: &str) -> Result<(ConfigFile, ExtraConfig), toml::de::Error> {
+    let part = |is_extra: bool| {
+        DeTable::parse(text).map(|mut table| {
+            let all = std::mem::take(table.get_mut()).into_iter();
+            table
+                .get_mut()
+                .extend(all.filter(|(key, _)| ExtraConfig::SECTIONS.contains(&&**key.get_ref()) == is_extra));
+            table.into_deserializer()
+        })
+    };
+    Ok((ConfigFile::deserialize(part(false)?)?, ExtraConfig::deserialize(part(true)?)?))
+}
+
 impl ConfigFile {
     /// Reads and parses a configuration file.
     ///
     /// # Errors
     /// An [`ExitError`] with [`Exit::Configuration`] that gives the error's location.
     pub fn read(path: &Path) -> Result<Self, ExitError> {
+        Ok(Self::read_with_extra(path)?.0)
+    }
+
+    /// Like [`Self::read`], but also returns the file's [`ExtraConfig`].
+    ///
+    /// # Errors
+    /// As for [`Self::read`].
+    pub fn read_with_extra(path: &Path) -> Result<(Self, ExtraConfig), ExitError> {
         let wrong = |why: String| exit::in_file(Exit::Configuration, path, why);
         let text = file::read_text(path, MAX_FILE).map_err(|error| wrong(error.to_string()))?;
-        let mut read: Self = toml::from_str(&text).map_err(|error| {
+        let (mut read, mut extra) = parse(&text).map_err(|mut error| {
+            error.set_input(Some(&text));
             if text.lines().any(|line| line.trim() == "[mqtt]") {
                 return wrong("write [[mqtt]], with two brackets, once for each broker".into());
             }
@@ -212,16 +253,18 @@ impl ConfigFile {
             // Do not quote lines from these sections: they may contain a password, and the error is logged.
             let tables = ["mqtt", "[central]", "[score]", "telegram", "ntfy", "mail", "webhook"];
             let before = error.span().and_then(|span| text.get(..span.start));
-            match before.filter(|before| tables.iter().any(|table| before.contains(table))) {
+            match before.filter(|before| {
+                tables.iter().chain(ExtraConfig::SECTIONS).any(|table| before.contains(table))
+            }) {
                 Some(before) => wrong(format!("line {}: {}", before.split('\n').count(), error.message())),
                 None => wrong(error.to_string()),
             }
         })?;
         // Resolve paths relative to the configuration file, because a service has a different working directory.
-        for named in read.files() {
+        for named in read.files().into_iter().chain(extra.files()) {
             *named = path.with_file_name("").join(&named);
         }
-        Ok(read)
+        Ok((read, extra))
     }
 
     /// The file paths in the configuration's sections.

@@ -72,7 +72,8 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
     let lines = EventLines::to_stdout();
     let mut log = None;
     if gateway_model::settings::is_replica_dir(&config.data_dir)
-        && let Some(following) = ReplicaRunner::start(&config, Clock::start()).await?
+        && let Some(following) =
+            ReplicaRunner::start_with(&config, start.extra_config()?, Clock::start()).await?
     {
         log = args.background.then(|| background::report_ready(&config.data_dir)).transpose()?;
         if !following.run(&lines).await? {
@@ -81,7 +82,7 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
         // Rebuild the configuration after the failover, to include the settings replicated from the primary.
         config = Config { secret: config.secret, ..start.config()? };
     }
-    let mut gateway = Gateway::start(&config, Clock::start()).await?;
+    let mut gateway = Gateway::start_with(&config, start.extra_config()?, Clock::start()).await?;
     config.secret = None;
     let facts = gateway.facts();
     start.keep(gateway.data_dir(), facts.patients, facts.wearables);

@@ -11,7 +11,10 @@ use gateway_replication::{
 use gateway_store::{keyfile, retention::RetentionPolicy};
 use host::{Boxed, Clock, events::EventLines, exit::ExitError};
 
-use crate::{app::integrations::Integrations, config::Config};
+use crate::{
+    app::integrations::Integrations,
+    config::{Config, ExtraConfig},
+};
 
 /// A replica that is ready for the primary's connection.
 #[derive(Debug)]
@@ -23,9 +26,21 @@ impl ReplicaRunner {
     /// # Errors
     /// If the directory cannot be opened, or the configuration would prevent a failover.
     pub fn start(config: &Config, clock: Clock) -> Boxed<'_, Result<Option<Self>, ExitError>> {
+        Self::start_with(config, ExtraConfig::default(), clock)
+    }
+
+    /// Like [`Self::start`], with the remaining sections of the configuration file.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub fn start_with(
+        config: &Config,
+        extra: ExtraConfig,
+        clock: Clock,
+    ) -> Boxed<'_, Result<Option<Self>, ExitError>> {
         Box::pin(async move {
             // Validate now, so that an invalid setting is not first discovered during a failover.
-            Integrations::validate(config)?;
+            Integrations::validate(config, &extra)?;
             let replica = ReplicaConfig {
                 id: &config.id,
                 data_dir: &config.data_dir,

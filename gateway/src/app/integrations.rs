@@ -12,7 +12,7 @@ use gateway_ward::Ward;
 use host::exit::ExitError;
 
 use super::Gateway;
-use crate::config::Config;
+use crate::config::{Config, ExtraConfig};
 
 pub(crate) struct Integrations {
     /// The configured MQTT brokers, which [`Self::open`] turns into `bridges` and `subscribers`.
@@ -27,7 +27,7 @@ pub(crate) struct Integrations {
 
 impl Integrations {
     /// Validates the integrations' configuration, without touching the data directory.
-    pub(crate) fn validate(config: &Config) -> Result<Self, ExitError> {
+    pub(crate) fn validate(config: &Config, _extra: &ExtraConfig) -> Result<Self, ExitError> {
         let brokers = Brokers::of(&config.mqtt)?;
         #[cfg(not(feature = "central"))]
         if config.central.is_some() {

@@ -23,7 +23,7 @@ use host::{
 use protocol::id::DoctorId;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Config, ConfigFile, PATIENTS_PORT, WEARABLES_PORT, parse_public_address};
+use crate::config::{Config, ConfigFile, ExtraConfig, PATIENTS_PORT, WEARABLES_PORT, parse_public_address};
 
 /// The file in the data directory that stores the flags of the last start.
 const LAST_START: &str = "started.toml";
@@ -345,6 +345,15 @@ impl StartPlan {
         }
         config.announced = true;
         Ok(config)
+    }
+
+    /// Reads the sections of the configuration file that [`Self::config`] does not cover.
+    ///
+    /// # Errors
+    /// An [`ExitError`] if the configuration file is missing or invalid.
+    pub fn extra_config(&self) -> Result<ExtraConfig, ExitError> {
+        let Some(path) = &self.settings.config else { return Ok(ExtraConfig::default()) };
+        Ok(ConfigFile::read_with_extra(path)?.1)
     }
 
     /// The arguments that start this gateway headless with the same settings.
