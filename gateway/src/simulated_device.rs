@@ -66,7 +66,7 @@ pub(crate) fn wearable(serial: &str, clock: Clock) -> anyhow::Result<(Provisione
 /// Runs the simulated wearable's connection test: logs in with the configuration that it received.
 pub(crate) async fn log_in(push: Push, clock: Clock) -> anyhow::Result<ClientLink<TcpStream>> {
     let Push { granted, configuration, .. } = push;
-    let stream = TcpStream::connect(configuration.address()).await?;
+    let stream = host::net::connect(configuration.address()).await?;
     let terms = ClientOptions::of(ClientKind::Wearable, Channel::Plain, ClockFlag::Unsynced);
     let (identity, gateway) = (granted.identity.into(), granted.gateway);
     let endpoint = ClientEndpoint::connect(identity, gateway, None, terms, clock.now(), &mut system_rng())?;

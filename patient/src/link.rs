@@ -103,7 +103,7 @@ async fn connect(
     let address = || address.to_owned();
     let tls = |source| LinkError::Tls { address: address(), source };
     let unreachable = |source| LinkError::Unreachable { address: address(), source };
-    let stream = TcpStream::connect(address()).await.map_err(unreachable)?;
+    let stream = host::net::connect(address()).await.map_err(unreachable)?;
     stream.set_nodelay(true).map_err(unreachable)?;
     let config = trust::config_as(trust, own).map_err(|error| tls(io::Error::other(error)))?;
     let connector = TlsConnector::from(config);

@@ -198,7 +198,7 @@ impl Drop for SocketGuard {
 }
 
 pub(crate) async fn dial(address: &str) -> std::io::Result<TcpStream> {
-    let dialled = timeout(CONNECT_TIMEOUT, tokio::net::TcpStream::connect(address)).await;
+    let dialled = timeout(CONNECT_TIMEOUT, host::net::connect(address)).await;
     dialled.map_err(|_| ErrorKind::TimedOut)??.into_std()
 }
 

@@ -16,6 +16,7 @@ pub mod exit;
 pub mod file;
 mod instances;
 pub mod invitation;
+pub mod net;
 pub mod plain;
 pub mod service;
 pub mod signals;

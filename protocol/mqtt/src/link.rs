@@ -126,7 +126,7 @@ impl Link {
     }
 
     async fn log_in(broker: &BrokerAccess, connect: Connect) -> Result<Self, BrokerError> {
-        let socket = TcpStream::connect((&*broker.host.to_str(), broker.port))
+        let socket = host::net::connect((&*broker.host.to_str(), broker.port))
             .await
             .map_err(BrokerError::Unreachable)?;
         socket.set_nodelay(true)?;

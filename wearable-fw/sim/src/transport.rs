@@ -13,7 +13,6 @@ use protocol::{
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf, split},
-    net::TcpStream,
     time::{Instant, sleep_until, timeout},
 };
 
@@ -277,7 +276,7 @@ async fn connect_by_discovery(pinned: Option<GatewayId>) -> Option<(BoxedStream,
 }
 
 async fn connect(address: &str) -> io::Result<(BoxedStream, String)> {
-    let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address))
+    let stream = timeout(CONNECT_TIMEOUT, host::net::connect(address))
         .await
         .map_err(io::Error::from)
         .flatten()
@@ -383,7 +382,7 @@ async fn impostor_gateway(mut stream: tokio::io::DuplexStream) {
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
 

@@ -67,7 +67,7 @@ impl PicoBox {
     }
 
     async fn send(&self, address: &str, key: &Key) -> io::Result<TcpStream> {
-        let mut stream = timeout(CONNECTION_TIMEOUT, TcpStream::connect(address)).await??;
+        let mut stream = timeout(CONNECTION_TIMEOUT, host::net::connect(address)).await??;
         stream.set_nodelay(true)?;
         self.set_activity(
             json!({"event": "connected", "gateway": address}),
