@@ -7,6 +7,7 @@
 //! - Session traffic: [`session`] (records), [`vitals`] and their [`reading`]s, [`alert`] (alerts and receipts),
 //!   [`group`] (broadcast key)
 //! - Messaging between patient and clinic: [`consult`]
+//! - Flow control for bulk data: [`pacing`]
 //! - Negotiating optional messages: [`ability`]
 //! - Other wearable messages: [`status`], [`cadence`], [`rhythm`], [`waveform`], [`firmware`]
 //! - Complete connections: [`endpoint`]
@@ -41,6 +42,7 @@ pub mod keys;
 pub mod message;
 pub mod opcode;
 mod open_set;
+pub mod pacing;
 pub mod pairing;
 pub mod patient_info;
 pub mod reading;

@@ -17,7 +17,12 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 use tracing::Instrument;
 
-use crate::{connection, context::Context, tls};
+use crate::{
+    connection,
+    context::Context,
+    meter::{Meter, Metered},
+    tls,
+};
 
 /// A bound listener with its client kind and TLS configuration.
 #[derive(Debug)]
@@ -104,14 +109,22 @@ async fn open(
         let (channel, agreed) = (Channel::Plain, tls::HandshakeInfo::default());
         return Some(Box::pin(connection::serve(stream, source, place, kind, channel, agreed, context)));
     };
+    let meter = Meter::default();
+    let stream = Metered { stream, meter: meter.clone() };
     let handshake = async {
         let stream = timeout(LOGIN_LIMIT, acceptor.accept(stream)).await??;
         tls::channel(&stream).map(|(channel, agreed)| (stream, channel, agreed)).map_err(io::Error::other)
     };
     match handshake.await {
-        Ok((stream, channel, agreed)) => {
-            Some(Box::pin(connection::serve(stream, source, place, kind, channel, agreed, context)))
-        }
+        Ok((stream, channel, agreed)) => Some(Box::pin(connection::serve_metered(
+            (stream, Some(meter)),
+            source,
+            place,
+            kind,
+            channel,
+            agreed,
+            context,
+        ))),
         Err(error) => {
             tracing::debug!(%error, "TLS handshake failed");
             if let Some(fault) = fault_of(&error) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use protocol::{
-    consult::CHUNK,
+    consult::{CHUNK, CHUNK_UNIT},
     id::{MessageId, PatientId},
     time::UnixMillis,
 };
@@ -35,10 +35,11 @@ impl Upload {
         self.held == self.size && !self.is_given_up
     }
 
-    /// Whether `bytes` bytes at `offset` continue the upload. They must be whole chunks or the rest of the file.
+    /// Whether `bytes` bytes at `offset` continue the upload. They must be a multiple of [`CHUNK_UNIT`] or the rest of
+    /// the file.
     pub const fn accepts(&self, offset: u32, bytes: usize) -> bool {
         let rest = self.size.saturating_sub(self.held) as usize;
-        let fits = bytes == rest || bytes < rest && bytes.is_multiple_of(CHUNK as usize);
+        let fits = bytes == rest || bytes < rest && bytes.is_multiple_of(CHUNK_UNIT as usize);
         offset == self.held && bytes > 0 && fits && !self.is_given_up
     }
 }
@@ -59,15 +60,16 @@ impl ReadTx<'_> {
         })
     }
 
-    /// Reads `most` bytes of an attachment from `offset`, rounded up to the end of a chunk.
+    /// Reads `most` bytes of an attachment from `offset`, rounded up to the next multiple of [`CHUNK`] in the file.
     ///
     /// # Errors
     /// If the store fails.
     pub fn file_bytes(&self, upload: &Upload, offset: u32, most: u32) -> Result<Vec<u8>> {
         let (mut bytes, begin) = (Vec::new(), offset - offset % CHUNK);
+        let end = offset.saturating_add(most).checked_next_multiple_of(CHUNK).unwrap_or(u32::MAX);
         let sql =
             "SELECT bytes FROM chunks WHERE attachment = ?1 AND start >= ?2 AND start < ?3 ORDER BY start";
-        self.each(sql, params![upload.n, begin, offset.saturating_add(most)], |row| {
+        self.each(sql, params![upload.n, begin, end], |row| {
             bytes.extend_from_slice(row.get_ref(0)?.as_blob().map_err(rusqlite::Error::from)?);
             Ok(true)
         })?;
@@ -116,7 +118,9 @@ impl WriteTx<'_> {
             return Err(StoreError::Reserved);
         }
         let mut held = upload.held;
-        for chunk in bytes.chunks(CHUNK as usize) {
+        // No row spans a multiple of `CHUNK`, so that reads can start and end there.
+        let (first, rest) = bytes.split_at(bytes.len().min((CHUNK - held % CHUNK) as usize));
+        for chunk in std::iter::once(first).chain(rest.chunks(CHUNK as usize)) {
             let sql = "INSERT INTO chunks (attachment, start, bytes) VALUES (?1, ?2, ?3)";
             self.execute(sql, params![upload.n, held, chunk])?;
             held += u32::try_from(chunk.len()).unwrap_or(CHUNK);

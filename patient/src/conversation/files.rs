@@ -94,8 +94,14 @@ impl Files {
         File::open(&self.folder)?.sync_all()
     }
 
-    pub(super) fn chunk(&self, id: MessageId, file: &Attachment, offset: u32) -> io::Result<Chunk> {
-        let mut bytes = vec![0; file.size().saturating_sub(offset).min(CHUNK) as usize];
+    pub(super) fn chunk(
+        &self,
+        id: MessageId,
+        file: &Attachment,
+        offset: u32,
+        most: u32,
+    ) -> io::Result<Chunk> {
+        let mut bytes = vec![0; file.size().saturating_sub(offset).min(most) as usize];
         File::open(self.path(id, file))?.read_exact_at(&mut bytes, offset.into())?;
         Ok(Chunk { message: id, offset, bytes: Private(bytes) })
     }

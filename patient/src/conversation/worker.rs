@@ -363,7 +363,8 @@ impl<'a> ConversationWorker<'a> {
         match self.thread.next_step()? {
             Step::Say(request) => Some(request),
             Step::Upload(id, offset) => {
-                let chunk = self.files.chunk(id, self.thread.attachment(id)?, offset);
+                let size = self.thread.next_chunk_size(self.desk.clock.now().mono);
+                let chunk = self.files.chunk(id, self.thread.attachment(id)?, offset, size);
                 let chunk = chunk.inspect_err(|error| {
                     // Recheck the attachment, so that a missing file is not retried and does not block other uploads.
                     self.refresh_attachment(id);

@@ -10,8 +10,8 @@ pub const PAGE: u32 = 24;
 /// The maximum length of a row's text in a page, in bytes. Together with [`PAGE_BYTES`], this keeps a page within one
 /// frame.
 pub const TEXT: usize = 8 << 10;
-/// A page ends once its row texts and proofs exceed this many bytes.
-pub const PAGE_BYTES: usize = 32 << 10;
+/// A page ends once its row texts and proofs exceed this many bytes, so that it does not hold up an alert.
+pub const PAGE_BYTES: usize = protocol::pacing::SLOW_WINDOW as usize;
 
 /// An audit request from a patient client. The client repeats requests that get no reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -14,7 +14,7 @@ pub use self::{
     attachment::{Attachment, AttachmentError, FileKind, MAX_FILE},
     entry::{Author, Body, Content, Entry, MAX_TEXT, Parties, UnverifiedEntry},
     thread::{FileState, Line, Record, ReplyAction, Status, Step, Thread},
-    wire::{CHUNK, Chunk, Cursor, PAGE, Page, Private, Rejection, Reply, Request},
+    wire::{CHUNK, CHUNK_UNIT, Chunk, Cursor, PAGE, Page, Private, Rejection, Reply, Request},
 };
 
 #[doc(hidden)] // Former names, kept for backward compatibility.

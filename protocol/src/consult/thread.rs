@@ -11,7 +11,7 @@ use crypto::identity::{SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attachment, Author, Body, Chunk, Content, Cursor, Entry, Page, Parties, Private, Rejection, Reply,
+    Attachment, Author, Body, CHUNK, Chunk, Content, Cursor, Entry, Page, Parties, Private, Rejection, Reply,
     Request,
 };
 use crate::{
@@ -19,7 +19,8 @@ use crate::{
     error::{Fault, Malformed},
     id::MessageId,
     opcode::Opcode,
-    time::UnixMillis,
+    pacing::Pacer,
+    time::{Monotonic, UnixMillis},
 };
 
 /// A change to a [`Thread`], which the caller must store on disk.
@@ -102,8 +103,8 @@ pub struct Line<'a> {
 pub enum Step {
     /// Send this request to the gateway.
     Say(Request),
-    /// Send [`Request::Put`] with the chunk of this message's attachment at this offset. If the file cannot be read,
-    /// call [`Thread::pause`].
+    /// Send [`Request::Put`] with [`Thread::next_chunk_size`] bytes of this message's attachment from this offset. If
+    /// the file cannot be read, call [`Thread::pause`].
     Upload(MessageId, u32),
 }
 
@@ -133,6 +134,9 @@ struct Session {
     no_file: BTreeSet<MessageId>,
     /// Entries to retry in the next session, because the gateway's daily quota is used up.
     put_off: BTreeSet<MessageId>,
+    pacer: Pacer,
+    /// The chunk size that the gateway requires, if it has ignored a shorter chunk.
+    required_chunk: Option<u32>,
 }
 
 /// One patient's conversation with one gateway.
@@ -374,6 +378,12 @@ impl Thread {
         step
     }
 
+    /// Returns the number of bytes to upload next. Call this once for each [`Step::Upload`].
+    pub fn next_chunk_size(&mut self, now: Monotonic) -> u32 {
+        self.session.pacer.advance(1, now);
+        self.session.required_chunk.unwrap_or_else(|| self.session.pacer.window())
+    }
+
     fn sync(&mut self) -> Option<Step> {
         let has_news = core::mem::take(&mut self.session.has_news);
         let first_unread = self.unread.keys().next().map(|(number, _)| *number);
@@ -425,7 +435,9 @@ impl Thread {
             Reply::News | Reply::Posted(..) => self.session.has_news = true,
             Reply::Page(page) => changes = self.handle_page(page)?,
             Reply::Stored(id, there) if self.attachment(id).is_some_and(|file| there < file.size()) => {
-                self.lacks.insert(id, there);
+                if self.lacks.insert(id, there) == Some(there) {
+                    self.session.required_chunk = Some(CHUNK);
+                }
             }
             // Sync again, because a page lists only some of the attachments that the gateway lacks.
             Reply::Stored(..) => self.session.has_news = true,
@@ -484,6 +496,23 @@ mod tests {
     use crypto::Secret;
 
     use super::*;
+
+    #[test]
+    fn upload_uses_whole_chunks_if_the_gateway_ignores_a_short_one() {
+        let (key, id) = (SigningKey::from_secret(&Secret::new([1; 32])), MessageId::from_bytes([7; 16]));
+        let (gateway, computer) = (key.verifying_key(), key.verifying_key());
+        let mut thread = Thread::new(Parties { gateway, patient: "P001".parse().unwrap(), computer });
+        let attachment = Some(Attachment::of("a.txt", &vec![b'a'; 99_000]).unwrap());
+        let body = Body::Text { text: "Hello".into(), attachment };
+        thread.apply(thread.write(id, UnixMillis(1), body, &key).unwrap());
+        let is_whole = [0, 3_072, 3_072].map(|stored| {
+            thread.hear(&Private(codec::encode(&Reply::Stored(id, stored)))).unwrap();
+            thread.next_chunk_size(Monotonic(0)) == CHUNK
+        });
+        assert_eq!(is_whole, [false, false, true]);
+        thread.begin();
+        assert!(thread.next_chunk_size(Monotonic(0)) < CHUNK, "the gateway may have been upgraded");
+    }
 
     #[test]
     fn former_gateway_key_is_valid_only_in_patient_entries() {

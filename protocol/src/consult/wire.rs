@@ -9,8 +9,10 @@ use serde::{Deserialize, Serialize};
 use super::UnverifiedEntry;
 use crate::{id::MessageId, open_set::open_set};
 
-/// The size in bytes of each file chunk except the last. An alert or a call for help is delayed by at most one chunk.
+/// The maximum size of a file chunk, in bytes. Earlier gateways accept no shorter chunk, except at the end of a file.
 pub const CHUNK: u32 = 32 << 10;
+/// Every uploaded chunk except the last is a multiple of this many bytes, which bounds the number of chunks in a file.
+pub const CHUNK_UNIT: u32 = 1 << 10;
 /// The maximum number of entries in a page, chosen so that even the longest entries fit in one frame.
 pub const PAGE: u32 = 14;
 

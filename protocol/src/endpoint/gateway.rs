@@ -5,6 +5,7 @@
 //! [`GatewayEndpoint::refuse`].
 
 use alloc::{collections::VecDeque, vec::Vec};
+use core::time::Duration;
 
 use super::{HEARTBEAT_INTERVAL, LOGIN_LIMIT, Link, SILENCE_LIMIT};
 use crate::{
@@ -136,6 +137,8 @@ pub struct GatewayEndpoint {
     link: Link,
     /// When the gateway last sent its time to the client.
     time_sent_at: Monotonic,
+    /// The bytes that have postponed the silence timeout since the last valid record.
+    unverified: u16,
     state: State,
     events: VecDeque<Event>,
 }
@@ -149,6 +152,7 @@ impl GatewayEndpoint {
             channel,
             link: Link::new(now),
             time_sent_at: now.mono,
+            unverified: 0,
             state: State::AwaitFirst,
             events: VecDeque::new(),
         }
@@ -161,6 +165,20 @@ impl GatewayEndpoint {
         }
         self.link.reader.push(bytes);
         self.read_frames(now);
+    }
+
+    /// Records that the transport received `bytes` more bytes, so that a long frame on a slow link does not end the
+    /// session. Call this before [`Self::handle_bytes`].
+    ///
+    /// The bytes are not authenticated yet. Each therefore postpones the silence timeout by only 1 ms (8 kbit/s), and
+    /// at most 64 KiB count until the next valid record.
+    pub fn handle_progress(&mut self, bytes: usize, now: Now) {
+        if self.is_established() {
+            let before = self.unverified;
+            self.unverified = before.saturating_add(u16::try_from(bytes).unwrap_or(u16::MAX));
+            let credit = Duration::from_millis((self.unverified - before).into());
+            self.link.last_heard = now.mono.min(self.link.last_heard + credit);
+        }
     }
 
     fn read_frames(&mut self, now: Now) {
@@ -202,6 +220,7 @@ impl GatewayEndpoint {
                     self.handle_message(ToGateway::decode(frame.opcode, &plaintext)?)?;
                 }
                 self.link.mark_alive(now);
+                self.unverified = 0;
                 return Ok(());
             }
             (State::AwaitFirst | State::AwaitHello, Opcode::Hello) => {

@@ -43,7 +43,7 @@ impl Link {
         }
     }
 
-    /// Restarts the silence timeout. Only a complete, valid message counts as a sign of life.
+    /// Restarts the silence timeout.
     const fn mark_alive(&mut self, now: Now) {
         self.last_heard = now.mono;
     }

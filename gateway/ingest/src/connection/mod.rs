@@ -13,6 +13,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     pin::{Pin, pin},
     sync::Arc,
+    task::Poll,
     time::Duration,
 };
 
@@ -27,6 +28,7 @@ use protocol::{
     handshake::Channel,
     id::{ClientId, DeviceId, Seq},
     message::Instruction,
+    pacing::Pacer,
     vitals::VitalsBatch,
 };
 use tokio::{
@@ -37,6 +39,7 @@ use tokio::{
 use crate::{
     context::Context,
     login::{Refused, SessionStart},
+    meter::Meter,
     tls::HandshakeInfo,
 };
 
@@ -53,6 +56,19 @@ const HIGH_WATER: usize = 256 * 1024;
 /// for the whole session.
 pub fn serve<S: AsyncRead + AsyncWrite>(
     stream: S,
+    source: SocketAddr,
+    place: ConnectionSlot,
+    kind: ClientKind,
+    channel: Channel,
+    tls: HandshakeInfo,
+    context: Arc<Context>,
+) -> impl Future<Output = ()> {
+    serve_metered((stream, None), source, place, kind, channel, tls, context)
+}
+
+/// Like [`serve`], for a stream with a meter on its underlying transport.
+pub(crate) fn serve_metered<S: AsyncRead + AsyncWrite>(
+    (stream, meter): (S, Option<Meter>),
     source: SocketAddr,
     place: ConnectionSlot,
     kind: ClientKind,
@@ -78,6 +94,8 @@ pub fn serve<S: AsyncRead + AsyncWrite>(
         context,
         source: source.ip(),
         place,
+        meter,
+        download: Pacer::default(),
         outgoing: Vec::new(),
         events: VecDeque::new(),
         task: None,
@@ -124,6 +142,9 @@ struct Connection {
     arrival: LoginConnection,
     source: IpAddr,
     place: ConnectionSlot,
+    meter: Option<Meter>,
+    /// Sizes the attachment chunks that the client downloads.
+    download: Pacer,
     /// Unsent bytes. They are sent in one write, which costs the same for one record as for five.
     outgoing: Vec<u8>,
     /// Client messages that have not been handled yet.
@@ -193,10 +214,11 @@ impl Connection {
                     }
                     Err(error) => self.lost(&error),
                 },
-                read = read(&mut reader), if waiting < HIGH_WATER && has_room => match read {
-                    Ok(bytes) if bytes.is_empty() => self.lost(&io::ErrorKind::UnexpectedEof.into()),
-                    Ok(bytes) => {
-                        self.endpoint.handle_bytes(&bytes, self.context.ward.now());
+                read = read(&mut reader, self.meter.as_ref()), if waiting < HIGH_WATER && has_room => match read {
+                    Ok((bytes, received)) => {
+                        let now = self.context.ward.now();
+                        self.endpoint.handle_progress(received, now);
+                        self.endpoint.handle_bytes(&bytes, now);
                         if let Some(ClientSession { client, session_id, .. }) = &self.admitted {
                             self.context.ward.sessions().record_activity(client, *session_id, bytes.len());
                         }
@@ -287,12 +309,22 @@ impl Connection {
     }
 }
 
-/// Reads the available bytes; an empty result means end of stream. An idle connection holds no buffer.
-async fn read(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+/// Returns the available bytes and the number that the transport received. No bytes are available while a TLS record is
+/// incomplete. An idle connection holds no buffer.
+async fn read(reader: &mut (impl AsyncRead + Unpin), meter: Option<&Meter>) -> io::Result<(Vec<u8>, usize)> {
     poll_fn(|context| {
         let mut room = [MaybeUninit::uninit(); 16 * 1024];
         let mut room = ReadBuf::uninit(&mut room);
-        Pin::new(&mut *reader).poll_read(context, &mut room).map_ok(|()| room.filled().to_vec())
+        let polled = Pin::new(&mut *reader).poll_read(context, &mut room);
+        let bytes = room.filled();
+        match (polled, meter.map_or(bytes.len(), Meter::take)) {
+            (Poll::Pending, 0) => Poll::Pending,
+            (Poll::Ready(Err(error)), _) => Poll::Ready(Err(error)),
+            (Poll::Ready(Ok(())), _) if bytes.is_empty() => {
+                Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()))
+            }
+            (_, received) => Poll::Ready(Ok((bytes.to_vec(), received))),
+        }
     })
     .await
 }

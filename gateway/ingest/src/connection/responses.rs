@@ -83,7 +83,13 @@ impl Connection {
                 Ok(())
             }
             Ok(TaskOutcome::Instruct(instruction)) => self.instruct(&instruction),
-            Ok(TaskOutcome::Consult(reply)) => self.endpoint.say(&FromGateway::Consult(&reply), now),
+            Ok(TaskOutcome::Consult(mut reply)) => {
+                if let Reply::Chunk(chunk) = &mut reply {
+                    self.download.advance(1, now.mono);
+                    chunk.bytes.0.truncate(self.download.window() as usize);
+                }
+                self.endpoint.say(&FromGateway::Consult(&reply), now)
+            }
             Ok(TaskOutcome::Audit(Some(body))) => self.endpoint.say(&FromGateway::Audit(&body), now),
             Ok(TaskOutcome::Step(next, frame)) => {
                 self.endpoint.proceed(next, frame, now);

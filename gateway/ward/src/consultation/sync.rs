@@ -16,6 +16,7 @@ use protocol::{
     credential::GatewayIdentity,
     error::Fault,
     id::{MessageId, PatientId},
+    pacing::SLOW_WINDOW,
     time::UnixMillis,
 };
 
@@ -161,9 +162,18 @@ fn page(
 ) -> Result<Page, StoreError> {
     let is_rewound =
         view.message(patient, cursor.number)?.map(|message| message.cursor).unwrap_or_default() != cursor;
-    let messages = view.messages_for(patient, computer, if is_rewound { 0 } else { cursor.number }, PAGE)?;
+    let mut messages =
+        view.messages_for(patient, computer, if is_rewound { 0 } else { cursor.number }, PAGE)?;
     let end = view.last_message(patient)?;
-    let cursor = messages.get(PAGE as usize - 1).map_or(end, |last| last.cursor);
+    // End the page once it fills a window, so that it does not hold up an alert on a slow link.
+    let mut bytes = 0;
+    let filled = messages.iter().position(|message| {
+        bytes += message.entry.encode().len();
+        bytes >= SLOW_WINDOW as usize
+    });
+    let last = filled.unwrap_or(PAGE as usize - 1);
+    messages.truncate(last + 1);
+    let cursor = messages.get(last).map_or(end, |last| last.cursor);
     // Re-sign the clinic's messages with the key that this computer has pinned.
     let signed = |Message { entry, cursor, .. }: &Message| {
         let content = Some(entry.content()).filter(|content| !content.is_patients());
