@@ -29,6 +29,8 @@ use crate::{
 /// How long samples wait to share a commit, since commit overhead is most of what they write. Screens already show
 /// them, and devices tolerate the delayed acknowledgement.
 const GROUP_COMMIT_DELAY: Duration = Duration::from_millis(250);
+/// The same delay for a backlog, whose next batches the device sends only after the acknowledgement.
+const BACKLOG_COMMIT_DELAY: Duration = Duration::from_millis(10);
 /// A commit slower than this is shown as a disk delay, because some wearables send nothing new until they are
 /// acknowledged.
 const SLOW_COMMIT: Duration = Duration::from_secs(1);
@@ -104,7 +106,9 @@ impl Ward {
         device: DeviceId,
         batches: Arc<Vec<VitalsBatch>>,
     ) -> Result<Option<Seq>, Fault> {
-        self.store_vitals(device, batches, GROUP_COMMIT_DELAY, |_| Ok(())).await
+        let samples: usize = batches.iter().map(|batch| batch.samples.len()).sum();
+        let delay = if samples > 1 { BACKLOG_COMMIT_DELAY } else { GROUP_COMMIT_DELAY };
+        self.store_vitals(device, batches, delay, |_| Ok(())).await
     }
 
     /// Stores a device's batches, and runs `with_them` in the same transaction.

@@ -13,6 +13,7 @@ mod binding;
 mod connection;
 mod controls;
 mod event;
+mod expedited;
 mod measuring;
 mod pairing;
 #[cfg(feature = "provisioning")]
@@ -37,6 +38,7 @@ use protocol::{
     firmware::Firmware,
     handshake::resume::Ticket,
     id::{BootId, DeviceId, Seq, WearableName},
+    pacing::Pacer,
     pairing::{code::PairingCode, network::NetworkCredentials},
     time::{Monotonic, UnixMillis},
 };
@@ -48,6 +50,7 @@ use self::{
     connection::Connection,
     controls::{Controls, Gesture},
     event::Events,
+    expedited::Expedited,
     status::Status,
     strips::Strips,
     updates::Updates,
@@ -156,6 +159,9 @@ pub struct Device<F, P, R> {
     sampled: Option<Monotonic>,
     /// Until this time, an abnormal finding overrides the sample and upload intervals.
     urgent_until: Monotonic,
+    pacer: Pacer,
+    /// The latest call for help, and the latest onset of a lethal rhythm.
+    expedited: [Option<Expedited>; 2],
     boot: BootId,
     clock: DeviceClock,
     controls: Controls,
@@ -240,6 +246,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             upload: None,
             sampled: None,
             urgent_until: now,
+            pacer: Pacer::default(),
+            expedited: [None; 2],
             calls: false,
             events: Events::default(),
             #[cfg(feature = "provisioning")]

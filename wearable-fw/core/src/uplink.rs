@@ -52,7 +52,8 @@ pub struct Limits {
     pub in_flight: usize,
     /// Maximum samples per batch, 1 to 64.
     pub samples_per_batch: usize,
-    /// Maximum body size of a VITALS frame, in bytes. A single larger sample is still sent.
+    /// Maximum body size of a VITALS frame, in bytes. A single larger sample is still sent. A device also keeps
+    /// its unacknowledged batches within the [window](protocol::pacing).
     pub batch_bytes: usize,
 }
 
@@ -356,6 +357,16 @@ impl Uplink {
         seq <= self.formed
     }
 
+    /// Whether another batch must wait for an acknowledgement.
+    pub(crate) fn is_window_full(&self) -> bool {
+        self.in_flight.len() >= self.limits.in_flight.max(1)
+    }
+
+    /// Sets [`Limits::batch_bytes`] for new batches.
+    pub(crate) const fn set_batch_bytes(&mut self, bytes: usize) {
+        self.limits.batch_bytes = bytes;
+    }
+
     /// Restarts sending from the oldest unacknowledged batch, after a reconnect.
     pub const fn reconnected(&mut self) {
         self.sent = 0;
@@ -378,7 +389,7 @@ impl Uplink {
     ) -> Result<Option<VitalsBatch>, StoreError> {
         loop {
             let again = self.in_flight.get(self.sent).map(|batch| batch.last);
-            if again.is_none() && self.in_flight.len() >= self.limits.in_flight.max(1) {
+            if again.is_none() && self.is_window_full() {
                 return Ok(None);
             }
             let before = self.sent.checked_sub(1).and_then(|before| self.in_flight.get(before));

@@ -19,6 +19,7 @@ use protocol::{
     id::SessionId,
     incarnation::SignedIncarnation,
     message::{DisconnectReason, FromClient},
+    pacing::Pacer,
     pairing::code::PairingCode,
     time::{Monotonic, UnixMillis},
 };
@@ -417,6 +418,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
         self.line.refusal = None;
         self.status.begin_session();
         self.uplink.reconnected();
+        self.pacer = Pacer::default();
+        self.expedited.iter_mut().flatten().for_each(|one| one.is_sent = false);
         self.upload = None;
         if let Some(bound) = &self.configuration.bound {
             let doctor = bound.gateway.doctor.clone();

@@ -17,6 +17,7 @@ use thiserror::Error;
 
 use super::{
     Device, Event,
+    expedited::Expedited,
     urgency::{FOLLOW_UP, has_finding},
 };
 use crate::{
@@ -90,7 +91,15 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             self.urgent_until = now + FOLLOW_UP;
         }
         let is_call = |quantity: &Quantity| quantity.code == KnownQuantity::CALL_FOR_HELP.code;
-        if now < self.urgent_until || sample.quantities.iter().any(is_call) {
+        let has_call = sample.quantities.iter().any(is_call);
+        let [call, lethal] = &mut self.expedited;
+        if has_call {
+            *call = Some(Expedited::of(&sample, None));
+        }
+        if change >= Some(Rhythm::PULSELESS) {
+            *lethal = Some(Expedited::of(&sample, change));
+        }
+        if now < self.urgent_until || has_call {
             self.upload = None;
         }
         self.transmit_with(Some(&sample), now);

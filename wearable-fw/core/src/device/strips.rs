@@ -326,7 +326,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             return;
         }
         self.strips.batch_due = now + PACE;
-        if !self.outbox.is_empty() {
+        // A strip on top of a full window would delay live samples on a slow link.
+        if !self.outbox.is_empty() || self.uplink.is_window_full() {
             return;
         }
         match self.strips.next_batch(&mut self.flash, self.uplink.acknowledged()) {

@@ -18,8 +18,11 @@ use super::{Device, Event, refusal, waveforms::Waveforms};
 use crate::{
     flash::Flash,
     proximity::Proximity,
-    uplink::{Acknowledgement, StoreError},
+    uplink::{Acknowledgement, Limits, StoreError},
 };
+
+/// Live samples are dropped while this many frames wait for the host, which bounds the outbox.
+const MAX_OUTBOX: usize = 8;
 
 impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     /// Sends any samples, waveforms and ECG strips that are due.
@@ -37,9 +40,10 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
             // Send the whole backlog now. The next upload is scheduled once the gateway has acknowledged it.
             self.upload = None;
             self.send_samples(now);
+            self.send_expedited(now);
             if let Some(sample) = newest.filter(|sample| !self.uplink.is_batched(sample.seq)) {
                 self.drain();
-                if self.outbox.is_empty() {
+                if self.outbox.len() < MAX_OUTBOX {
                     self.send_message(&FromClient::LiveSample(sample), now);
                 }
             }
@@ -49,6 +53,8 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     }
 
     fn send_samples(&mut self, now: Monotonic) {
+        let Limits { in_flight, batch_bytes, .. } = self.setup.limits;
+        self.uplink.set_batch_bytes(batch_bytes.min(self.pacer.window() as usize / in_flight.max(1)));
         while self.line.is_established() {
             let batch =
                 self.uplink.next_batch_with(&mut self.flash, &|flash, lost| self.strips.finding(flash, lost));
@@ -78,6 +84,7 @@ impl<F: Flash, P: Proximity, R: CryptoRng> Device<F, P, R> {
     }
 
     pub(super) fn handle_acknowledgement(&mut self, seq: Seq, now: Monotonic) {
+        self.pacer.advance(self.setup.limits.in_flight.try_into().unwrap_or(u32::MAX), now);
         match self.uplink.acknowledge(&mut self.flash, seq) {
             Ok(Acknowledgement::Advanced { .. }) => self.events.emit(Event::Acknowledged(seq)),
             Ok(Acknowledgement::Old) => {}

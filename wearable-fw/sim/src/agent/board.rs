@@ -44,7 +44,7 @@ const STRIPS: &str = "strips";
 const STRIP_PAGES: u32 = 64;
 /// Sample rate of the ECG front end.
 const ECG_HZ: u16 = 256;
-/// Batch limits, sized to balance a batch's length against the fixed cost of encrypting and committing it.
+/// Batch limits. Memory is plentiful, so only the [window](protocol::pacing) restricts a batch's size.
 const LIMITS: Limits = Limits { in_flight: 4, samples_per_batch: 64, batch_bytes: 48 * 1_024 };
 
 /// How much flash a device has, in pages of 4 KiB.
