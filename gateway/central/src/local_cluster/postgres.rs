@@ -47,7 +47,7 @@ impl Postgres {
         )?;
         output(postgres.command("initdb").args(["--no-sync", "--no-locale", "--encoding=UTF8", "primary"]))?;
         let (primary, owner) = (folder.join("primary"), fs::metadata(&folder)?.uid());
-        for file in ["postgresql.crt", "postgresql.key", "centre-ca.crt"] {
+        for file in ["postgresql.crt", "postgresql.key", "centre-ca.crt", "centre-ca.crl"] {
             fs::copy(stage.join(file), primary.join(file))?;
             chown(primary.join(file), Some(owner), None)?;
         }
@@ -58,7 +58,7 @@ impl Postgres {
         let statements = SETUP.lines().filter(|line| !line.starts_with("--"));
         output(postgres.psql("postgres")?.args(statements.flat_map(|statement| ["-c", statement])))?;
         let from = format!(
-            "host={address} port={first} user=postgresql sslmode=verify-full sslrootcert=centre-ca.crt sslcert=postgresql.crt sslkey=postgresql.key"
+            "host={address} port={first} user=postgresql application_name=vitalward_standby sslmode=verify-full sslrootcert=centre-ca.crt sslcert=postgresql.crt sslkey=postgresql.key"
         );
         let copy =
             ["--write-recovery-conf", "--no-sync", "--checkpoint=fast", "-D", "../standby", "-d", &from];
