@@ -1,10 +1,14 @@
 //! Connects to the current PostgreSQL primary and applies schema migrations.
 
-use std::time::{Duration, SystemTime};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, SystemTime},
+};
 
 use anyhow::{Context, anyhow};
 use protocol::time::UnixMillis;
 use refinery::{Migration, Runner};
+use region::Name;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tokio_postgres::{Client, NoTls, Row, config::SslMode};
@@ -64,6 +68,13 @@ pub(crate) async fn migrate(db: &mut Client) -> anyhow::Result<()> {
         "cannot create the tables (the role must own the database, and no later version of central may have used it)",
     )?;
     Ok(db.batch_execute("SELECT pg_advisory_unlock(hashtext(current_schema), 1)").await?)
+}
+
+/// Returns the clinics that have sent a batch or a snapshot.
+pub(crate) async fn clinic_names(db: &Client) -> anyhow::Result<BTreeSet<Name>> {
+    let sql = "SELECT to_json(clinic)::text FROM clinics FULL JOIN pictures USING (clinic)";
+    let rows = db.query(sql, &[]).await.context("cannot read the clinics from PostgreSQL")?;
+    Ok(parse_json_rows(&rows)?.into_iter().collect())
 }
 
 /// Deserialises rows that consist of a single JSON column.

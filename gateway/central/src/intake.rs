@@ -15,6 +15,7 @@ use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{
     Shared, database,
+    flood::{self, FloodGuard},
     settings::Settings,
     writer::{ReceivedBatch, Writer},
 };
@@ -33,42 +34,54 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
     let settings = &shared.settings;
-    let stream = jetstream(settings).await?.get_or_create_stream(stream(settings)).await.context(
+    let nats = jetstream(settings).await?;
+    let stream = nats.get_or_create_stream(stream(settings)).await.context(
         "cannot open the stream (a majority of NATS nodes must be running; a new stream needs as many nodes as replicas, each with room for stream_megabytes)",
     )?;
     let mut writer = Writer::new(database::open(settings).await?, settings.keep).await?;
-    let consumer = recreate_consumer(&stream)
-        .await
-        .context("cannot read the stream (a majority of NATS nodes must be running)")?;
-    let mut delivered = 0;
+    let mut guard = FloodGuard::new(nats, stream.cached_info().config.subjects.clone());
+    guard.apply_suspensions(&writer.db).await?;
+    let (mut consumer, mut delivered) = (recreate_consumer(&stream).await?, 0);
     loop {
         shared.report_task_health(PART, None);
-        let messages = next(&consumer, &mut delivered).await.context(
+        let check = |message: &Message| if settings.limits_rate { guard.check(message) } else { Ok(None) };
+        let (messages, flooding) = next(&consumer, &mut delivered, check).await.context(
             "cannot fetch the next NATS messages; restarting from the oldest message in the stream",
         )?;
-        if messages.is_empty() {
-            writer.db.batch_execute("").await.context("lost the connection to PostgreSQL")?;
-            continue;
+        if let Some(clinic) = flooding.as_ref().filter(|clinic| !guard.is_suspended(clinic)) {
+            let events = writer.note(clinic, flood::NOTE, flood::WARNING).await?;
+            events.iter().for_each(|event| shared.lines.emit(event));
         }
-        let raw: Vec<_> = messages
-            .iter()
-            .map(|message| (Name::of_subject(&message.subject), message.payload.clone()))
-            .collect();
-        // Skip messages whose subject has no valid clinic name: no clinic account can publish to such a subject.
-        let decode =
-            |(name, payload): (Option<Name>, _)| Some(ReceivedBatch::new(name?, &Vec::from(payload)));
-        let came: Vec<ReceivedBatch> =
-            spawn_blocking(move || raw.into_iter().filter_map(decode).collect()).await?;
-        let written = timeout(COMMIT_TIMEOUT, writer.write(&came)).await;
-        let news =
-            written.context("the PostgreSQL commit timed out (is its synchronous standby running?)")?;
-        news.context("cannot write the records to PostgreSQL")?
-            .iter()
-            .for_each(|news| shared.lines.emit(news));
-        for message in messages {
-            message.ack().await.map_err(|error| anyhow!(error))?;
+        // Stop a flood first, but store the batches within the limit even if that fails.
+        let applied = guard.apply_suspensions(&writer.db).await;
+        if !messages.is_empty() {
+            store(&shared, &mut writer, messages).await?;
+        }
+        applied?;
+        if let Some(clinic) = flooding {
+            guard.purge(&clinic).await?;
+            (consumer, delivered) = (recreate_consumer(&stream).await?, 0);
         }
     }
+}
+
+/// Commits the messages and then acknowledges them.
+async fn store(shared: &Shared, writer: &mut Writer, messages: Vec<Message>) -> anyhow::Result<()> {
+    let raw: Vec<_> = messages
+        .iter()
+        .map(|message| (Name::of_subject(&message.subject), message.payload.clone()))
+        .collect();
+    // Skip messages whose subject has no valid clinic name: no clinic account can publish to such a subject.
+    let decode = |(name, payload): (Option<Name>, _)| Some(ReceivedBatch::new(name?, &Vec::from(payload)));
+    let came: Vec<ReceivedBatch> =
+        spawn_blocking(move || raw.into_iter().filter_map(decode).collect()).await?;
+    let written = timeout(COMMIT_TIMEOUT, writer.write(&came)).await;
+    let news = written.context("the PostgreSQL commit timed out (is its synchronous standby running?)")?;
+    news.context("cannot write the records to PostgreSQL")?.iter().for_each(|news| shared.lines.emit(news));
+    for message in messages {
+        message.ack().await.map_err(|error| anyhow!(error))?;
+    }
+    Ok(())
 }
 
 pub(crate) async fn jetstream(settings: &Settings) -> anyhow::Result<jetstream::Context> {
@@ -101,11 +114,19 @@ async fn recreate_consumer(stream: &Stream) -> anyhow::Result<PullConsumer> {
         ack_wait: 2 * COMMIT_TIMEOUT,
         ..pull::Config::default()
     };
-    Ok(stream.create_consumer(config).await?)
+    stream
+        .create_consumer(config)
+        .await
+        .context("cannot read the stream (a majority of NATS nodes must be running)")
 }
 
-/// Fetches the next messages in stream order, and fails if one was skipped.
-async fn next(consumer: &PullConsumer, delivered: &mut u64) -> anyhow::Result<Vec<Message>> {
+/// Fetches the next messages in stream order, and fails if one was skipped. Stops before the first message for which
+/// `check` returns a flooding clinic, and returns that clinic too.
+async fn next(
+    consumer: &PullConsumer,
+    delivered: &mut u64,
+    mut check: impl FnMut(&Message) -> anyhow::Result<Option<Name>>,
+) -> anyhow::Result<(Vec<Message>, Option<Name>)> {
     let mut batch =
         consumer.batch().max_messages(MAX_BATCH_MESSAGES).expires(BATCH_WINDOW).messages().await?;
     let mut messages = Vec::new();
@@ -117,6 +138,9 @@ async fn next(consumer: &PullConsumer, delivered: &mut u64) -> anyhow::Result<Ve
         *delivered += 1;
         let number = message.info().map_err(|error| anyhow!(error))?.consumer_sequence;
         ensure!(number == *delivered, "a message from the NATS stream was lost in delivery");
+        if let Some(clinic) = check(&message)? {
+            return Ok((messages, Some(clinic)));
+        }
         messages.push(message);
     }
     if messages.is_empty() {
@@ -126,5 +150,5 @@ async fn next(consumer: &PullConsumer, delivered: &mut u64) -> anyhow::Result<Ve
             "a message from the NATS stream was lost in delivery"
         );
     }
-    Ok(messages)
+    Ok((messages, None))
 }

@@ -7,6 +7,7 @@
 
 mod database;
 pub mod demo;
+mod flood;
 mod intake;
 mod listener;
 pub mod local_cluster;

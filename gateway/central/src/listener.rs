@@ -1,18 +1,24 @@
 //! Stores each ward's latest snapshot and replies with that gateway's stored cursors. Snapshots bypass the record
-//! stream, so the display stays current during a long backlog.
+//! stream, so the display stays current during a long backlog. Each clinic has its own rate-limited subscription, so a
+//! flood cannot displace other clinics' snapshots.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     convert::Infallible,
     sync::Arc,
     time::Duration,
 };
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
+use async_nats::Message;
 use futures_util::StreamExt;
 use region::{ALL_SNAPSHOTS, ClinicSnapshot, Name, PerStream, SnapshotReply};
 use serde_json::json;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::{
+    sync::mpsc,
+    task::JoinSet,
+    time::{Instant, sleep_until, timeout, timeout_at},
+};
 use tokio_postgres::Client;
 
 use crate::{Shared, database, progress::NAME_IN_USE};
@@ -20,7 +26,9 @@ use crate::{Shared, database, progress::NAME_IN_USE};
 pub(crate) const PART: &str = "listener";
 /// How long snapshots are collected before they are stored in one statement.
 const BATCH_WINDOW: Duration = Duration::from_millis(500);
-/// Maximum snapshots decoded per clinic in each round, which bounds the cost of a flood.
+/// Maximum snapshots that NATS delivers to a subscription per second. A gateway sends one.
+const MAX_PER_SECOND: u8 = 4;
+/// Maximum snapshots decoded per clinic in each round.
 const MAX_PER_CLINIC: usize = 3;
 /// Timeout for storing snapshots. On timeout, queued snapshots are dropped with the connection so that they are not
 /// shown as current.
@@ -51,13 +59,26 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
     // Snapshots are replaced every second, so do not wait for the disk or the standby.
     db.batch_execute("SET synchronous_commit = off").await?;
     let nats = shared.settings.login.connect().await.map_err(|why| anyhow!(why))?;
-    let mut messages = nats.subscribe(ALL_SNAPSHOTS).await?;
+    let (mut subscriptions, mut subscribed) = (JoinSet::new(), BTreeSet::new());
+    let (sender, mut messages) = mpsc::channel(1);
+    // A sample of all snapshots reveals new clinics even while the record stream is down.
+    let (sampler, mut sample) = mpsc::channel(MAX_PER_SECOND.into());
+    subscriptions.spawn(forward(nats.clone(), ALL_SNAPSHOTS.into(), sampler));
     loop {
+        ensure!(subscriptions.try_join_next().is_none(), "the connection to NATS broke");
+        let mut clinics = timeout(STORE_TIMEOUT, database::clinic_names(&db))
+            .await
+            .context("PostgreSQL is not responding")??;
+        while let Ok(message) = sample.try_recv() {
+            clinics.extend(Name::of_subject(&message.subject));
+        }
+        for clinic in clinics.into_iter().filter(|clinic| subscribed.insert(clinic.clone())) {
+            subscriptions.spawn(forward(nats.clone(), clinic.pictures(), sender.clone()));
+        }
         let (mut came, end) = (BTreeMap::<_, VecDeque<_>>::new(), Instant::now() + BATCH_WINDOW);
         while Instant::now() < end
-            && let Ok(message) = timeout_at(end, messages.next()).await
+            && let Ok(Some(message)) = timeout_at(end, messages.recv()).await
         {
-            let message = message.context("the connection to NATS broke")?;
             let Some(name) = Name::of_subject(&message.subject) else { continue };
             let last = came.entry(name).or_default();
             last.truncate(MAX_PER_CLINIC - 1);
@@ -87,6 +108,25 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
             nats.publish(name.answers(), answer.encode().map_err(|why| anyhow!(why))?.into()).await?;
         }
         shared.report_task_health(PART, None);
+    }
+}
+
+/// Forwards a subject's messages until the connection breaks. NATS ends each subscription after [`MAX_PER_SECOND`]
+/// messages and discards the rest until it is renewed, so a flood never reaches this process.
+async fn forward(
+    nats: async_nats::Client,
+    subject: String,
+    sender: mpsc::Sender<Message>,
+) -> anyhow::Result<Infallible> {
+    loop {
+        let renewal = Instant::now() + Duration::from_secs(1);
+        let mut subscription = nats.subscribe(subject.clone()).await?;
+        subscription.unsubscribe_after(MAX_PER_SECOND.into()).await?;
+        let mut messages = subscription.take(MAX_PER_SECOND.into());
+        while let Some(message) = messages.next().await {
+            sender.send(message).await?;
+        }
+        sleep_until(renewal).await;
     }
 }
 

@@ -85,7 +85,7 @@ pub fn simulated_batch(second: u64, beds: u64, began: UnixMillis) -> Batch {
 /// Fails if a required program is missing or fails, or if a sample is lost or duplicated.
 pub async fn run(gateways: usize, seconds: u64, clock: Clock) -> anyhow::Result<Figures> {
     let stage = LocalCluster::open(&[])?;
-    let settings = Settings::read(&stage.settings())?;
+    let settings = Settings { limits_rate: false, ..Settings::read(&stage.settings())? };
     let _central = Central::start(settings.clone(), EventLines::silent(), clock).await?;
     let names = (0..gateways)
         .map(|n| format!("clinic-{n}").parse())

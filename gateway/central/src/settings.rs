@@ -50,6 +50,8 @@ pub struct Settings {
     pub(crate) postgres: tokio_postgres::Config,
     pub(crate) replicas: usize,
     pub(crate) stream_bytes: i64,
+    /// Whether flooding clinics are suspended. Only the benchmark turns this off.
+    pub(crate) limits_rate: bool,
     pub(crate) keep: Duration,
     /// The web interface's listen address and access token file.
     pub(crate) web: Option<(SocketAddr, PathBuf)>,
@@ -103,6 +105,7 @@ impl Settings {
                 .filter(|replicas| (1..=5).contains(replicas))
                 .ok_or("replicas must be 1 to 5: the number of NATS nodes that store the stream")?,
             stream_bytes: i64::from(written.stream_megabytes.unwrap_or(1_024).max(1)) << 20,
+            limits_rate: true,
             keep: keep
                 .filter(|keep| (7 * DAY..=3_660 * DAY).contains(keep))
                 .ok_or("keep, the retention period, must be \"7d\" to \"3660d\"")?,

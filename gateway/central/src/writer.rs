@@ -118,12 +118,27 @@ impl Writer {
         Ok(news)
     }
 
+    /// Records an operator warning, without waiting for the standby.
+    pub(crate) async fn note(
+        &mut self,
+        clinic: &Name,
+        kind: &'static str,
+        text: &str,
+    ) -> anyhow::Result<Vec<IntakeEvent>> {
+        let db = self.db.transaction().await?;
+        db.batch_execute("SET LOCAL synchronous_commit = off").await?;
+        let mut progress = load_progress(&db, &[clinic.as_str()]).await?;
+        progress.note(clinic, kind, text.into(), now(&db).await?);
+        save_progress(&db, &progress).await?;
+        db.commit().await?;
+        Ok(progress.news)
+    }
+
     async fn commit(&mut self, came: &[ReceivedBatch]) -> anyhow::Result<Vec<IntakeEvent>> {
         let db = self.db.transaction().await?;
-        let now: i64 =
-            db.query_one("SELECT (extract(epoch FROM now()) * 1000)::bigint", &[]).await?.try_get(0)?;
-        let now = UnixMillis(now.try_into()?);
-        let (mut books, mut new) = (load_progress(&db, came).await?, PendingRecords::default());
+        let now = now(&db).await?;
+        let names: Vec<&str> = came.iter().map(|came| came.clinic.as_str()).collect();
+        let (mut books, mut new) = (load_progress(&db, &names).await?, PendingRecords::default());
         for ReceivedBatch { clinic, batch } in came {
             match batch {
                 Ok((batch, events)) => match books.take(clinic, batch) {
@@ -252,8 +267,13 @@ impl<'a> PendingRecords<'a> {
     }
 }
 
-async fn load_progress(db: &Transaction<'_>, came: &[ReceivedBatch]) -> anyhow::Result<ClinicProgress> {
-    let names: Vec<&str> = came.iter().map(|came| came.clinic.as_str()).collect();
+async fn now(db: &Transaction<'_>) -> anyhow::Result<UnixMillis> {
+    let now: i64 =
+        db.query_one("SELECT (extract(epoch FROM now()) * 1000)::bigint", &[]).await?.try_get(0)?;
+    Ok(UnixMillis(now.try_into()?))
+}
+
+async fn load_progress(db: &Transaction<'_>, names: &[&str]) -> anyhow::Result<ClinicProgress> {
     let sql = |table| format!("SELECT to_json({table})::text FROM {table} WHERE clinic = ANY($1)");
     let mut books = ClinicProgress::default();
     for clinic in parse_json_rows::<Clinic>(&db.query(&sql("clinics"), &[&names]).await?)? {

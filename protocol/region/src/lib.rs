@@ -9,6 +9,7 @@
 
 mod batch;
 mod login;
+mod rate;
 mod snapshot;
 
 use std::{fmt, str::FromStr};
@@ -18,6 +19,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     batch::{Batch, MAX_BATCH_ROWS, MAX_BATCH_SAMPLES, MAX_ROW_BYTES, Record, Row},
     login::NatsSettings,
+    rate::UploadRate,
     snapshot::{Alarm, Bed, ClinicSnapshot, MAX_SNAPSHOT_ALARMS, MAX_SNAPSHOT_BEDS, Priority, SnapshotReply},
 };
 

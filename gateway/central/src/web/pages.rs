@@ -1,14 +1,14 @@
 //! Renders the region's pages with the gateway's CSS classes. `maud` escapes all text received from gateways.
 
 use maud::{DOCTYPE, Markup, html};
-use region::{Alarm, Bed, Priority};
+use region::{Alarm, Bed, MAX_SNAPSHOT_ALARMS, Priority};
 
 use crate::status::{ClinicStatus, age, short};
 
 /// The CSS class and label of each vital sign on a bed tile.
 const SIGNS: [(&str, &str); 4] = [("hr", "HR"), ("spo2", "SpO₂"), ("resp", "RESP"), ("temp", "TEMP")];
-/// Maximum alarms listed on a page.
-const MAX_LISTED_ALARMS: usize = 200;
+/// Maximum alarms listed on a page. One clinic can fill at most half of the list.
+const MAX_LISTED_ALARMS: usize = 2 * MAX_SNAPSHOT_ALARMS;
 
 fn page(is_live: bool, body: &Markup) -> String {
     let page = html! {
@@ -182,6 +182,27 @@ fn bed(clinic: &ClinicStatus, bed: &Bed) -> Markup {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_clinic_cannot_fill_the_alarm_list() {
+        let clinics = [(Priority::High, "flood", MAX_SNAPSHOT_ALARMS), (Priority::Medium, "SpO2 low", 1)]
+            .map(|(priority, text, count)| {
+                let mut clinic = ClinicStatus::default();
+                clinic.alarms = vec![
+                    Alarm {
+                        patient: None,
+                        priority,
+                        text: text.into(),
+                        owner: None,
+                        with: None,
+                        for_ms: 0
+                    };
+                    count
+                ];
+                clinic
+            });
+        assert!(region(&clinics).into_string().contains("SpO2 low"));
+    }
 
     #[test]
     fn pages_escape_gateway_text_and_hide_stale_values() {

@@ -19,7 +19,7 @@ use gateway_store::StoreError;
 use gateway_ward::Ward;
 use host::{exit::ExitError, lock, text::sanitise_line};
 use protocol::time::Monotonic;
-use region::{Batch, Name, NatsSettings, PerStream, SnapshotReply};
+use region::{Batch, Name, NatsSettings, PerStream, SnapshotReply, UploadRate};
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -60,7 +60,13 @@ impl CentralServer {
 
     /// Returns a future that uploads the ward's records and never completes.
     pub fn bridge(self, ward: &Arc<Ward>) -> impl Future<Output = ()> + Send + use<> {
-        let bridge = Bridge { centre: self, ward: Arc::clone(ward), books: Mutex::default() };
+        let bridge = Bridge {
+            centre: self,
+            ward: Arc::clone(ward),
+            books: Mutex::default(),
+            rate: Mutex::default(),
+            started: ward.now().mono,
+        };
         bridge.report_status();
         Box::pin(async move {
             tokio::join!(bridge.reconnect_loop(), bridge.save_progress_loop());
@@ -72,6 +78,8 @@ struct Bridge {
     centre: CentralServer,
     ward: Arc<Ward>,
     books: Mutex<UploadProgress>,
+    rate: Mutex<UploadRate>,
+    started: Monotonic,
 }
 
 impl Bridge {
@@ -190,10 +198,16 @@ impl Bridge {
     /// Publishes a batch and waits for its acknowledgement. No message id is set, because the stream's deduplication
     /// window is short and shared by all clinics.
     async fn publish(&self, client: &Client, batch: &Batch) -> Result<(), String> {
-        let name = &self.centre.name;
-        let answer = client.request(name.records(), batch.encode()?.into()).await.map_err(|error| match error.kind() {
+        let (name, message) = (&self.centre.name, batch.encode()?);
+        let delay = {
+            let mut rate = lock(&self.rate);
+            rate.count(&message, 0, self.ward.now().mono.since(self.started));
+            rate.delay()
+        };
+        sleep(delay).await;
+        let answer = client.request(name.records(), message.into()).await.map_err(|error| match error.kind() {
             RequestErrorKind::NoResponders => format!(
-                "no stream accepts the records of \"{name}\": the central server is unreachable or not set up, or knows this clinic by another name"
+                "no stream accepts the records of \"{name}\": the central server is unreachable or not set up, knows this clinic by another name, or has suspended it for flooding"
             ),
             RequestErrorKind::TimedOut => {
                 "the stream does not acknowledge records: the network is down, or too few central NATS nodes are running".into()
