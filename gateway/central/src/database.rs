@@ -17,7 +17,10 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use crate::settings::Settings;
 
 /// Schema migrations. Never change one that has been released.
-const MIGRATIONS: [(&str, &str); 1] = [("V1__first", include_str!("migrations/V1__first.sql"))];
+const MIGRATIONS: [(&str, &str); 2] = [
+    ("V1__first", include_str!("migrations/V1__first.sql")),
+    ("V2__access", include_str!("migrations/V2__access.sql")),
+];
 
 /// Total connection timeout across all configured PostgreSQL servers.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -56,6 +59,14 @@ pub(crate) async fn connect(settings: &Settings) -> anyhow::Result<Client> {
 /// Connects to the primary and migrates the schema to this version.
 pub(crate) async fn open(settings: &Settings) -> anyhow::Result<Client> {
     let mut db = connect(settings).await?;
+    migrate(&mut db).await?;
+    Ok(db)
+}
+
+/// Like [`open`], but commits do not wait for the standby, so that access control works while the standby is down.
+pub(crate) async fn open_without_standby(settings: &Settings) -> anyhow::Result<Client> {
+    let mut db = connect(settings).await?;
+    db.batch_execute("SET synchronous_commit = local").await?;
     migrate(&mut db).await?;
     Ok(db)
 }

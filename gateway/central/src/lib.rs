@@ -2,9 +2,10 @@
 //! the status of all clinics.
 //!
 //! Three tasks run concurrently, each with its own connections, and restart after an error. `intake` consumes the
-//! record stream, `listener` stores and answers ward snapshots, and `retention` applies erasure and retention. `status`
-//! and `web` only read the database.
+//! record stream, `listener` stores and answers ward snapshots, and `retention` applies erasure and retention. `web`
+//! shows the `status` to holders of `tokens`, and writes the `access_log`.
 
+pub mod access_log;
 mod database;
 pub mod demo;
 mod flood;
@@ -17,6 +18,7 @@ mod retention;
 mod rows;
 pub mod settings;
 pub mod status;
+pub mod tokens;
 mod web;
 mod writer;
 

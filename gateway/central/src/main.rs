@@ -5,13 +5,22 @@ use std::{
     io::{Write, stdout},
     path::PathBuf,
     process::ExitCode,
+    time::Duration,
 };
 
-use central::{Central, demo, measure, settings::Settings, status::Status};
+use central::{
+    Central,
+    access_log::AccessLog,
+    demo, measure,
+    settings::Settings,
+    status::Status,
+    tokens::{self, TokenList},
+};
 use clap::{Parser, Subcommand, value_parser};
 use host::{
     Clock,
-    command_line::{log_to_stderr, parse_args},
+    command_line::{log_to_stderr, parse_args, parse_duration},
+    entropy::system_rng,
     events::EventLines,
     exit::{Exit, written},
     signals::Signals,
@@ -40,6 +49,21 @@ enum CentralCommand {
         #[arg(long)]
         json: bool,
     },
+    /// Manage individual tokens for the web interface.
+    #[command(subcommand)]
+    Token(TokenCommand),
+    /// Show who signed in to the web interface and which clinics they viewed.
+    AccessLog {
+        /// How far back to look, such as 2h or 30d.
+        #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = parse_duration)]
+        since: Duration,
+        /// Show only the entries for this token name.
+        #[arg(long)]
+        name: Option<String>,
+        /// Print one JSON object.
+        #[arg(long)]
+        json: bool,
+    },
     /// Measure rows per second and bytes per row on this machine, in a temporary directory.
     Measure {
         /// Number of simulated gateways, each with 20 beds.
@@ -48,6 +72,26 @@ enum CentralCommand {
         /// Seconds of samples that each gateway sends.
         #[arg(long, default_value_t = 50, value_parser = value_parser!(u64).range(1..=3_600))]
         seconds: u64,
+        /// Print one JSON object.
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+enum TokenCommand {
+    /// Create a token and print it. It cannot be shown again.
+    Add {
+        /// The person or screen that will use the token.
+        name: String,
+    },
+    /// Revoke a token and end its sessions.
+    Revoke {
+        /// The token's name.
+        name: String,
+    },
+    /// List the tokens, including revoked ones.
+    List {
         /// Print one JSON object.
         #[arg(long)]
         json: bool,
@@ -74,6 +118,10 @@ async fn run(Cli { config, verb }: Cli) -> anyhow::Result<()> {
         Some(CentralCommand::Status { json }) => {
             print(&Box::pin(Status::read(&Settings::read(&config)?)).await?, json)
         }
+        Some(CentralCommand::Token(command)) => Box::pin(token(command, &Settings::read(&config)?)).await,
+        Some(CentralCommand::AccessLog { since, name, json }) => {
+            print(&Box::pin(AccessLog::read(&Settings::read(&config)?, since, name.as_deref())).await?, json)
+        }
         Some(CentralCommand::Measure { gateways, seconds, json }) => {
             let mut signals = Signals::listen(true)?;
             tokio::select! {
@@ -90,6 +138,20 @@ async fn run(Cli { config, verb }: Cli) -> anyhow::Result<()> {
                 error = central.failed() => Err(error),
             }
         }
+    }
+}
+
+async fn token(command: TokenCommand, settings: &Settings) -> anyhow::Result<()> {
+    match command {
+        TokenCommand::Add { name } => {
+            let token = tokens::add(settings, &name, &mut system_rng()).await?;
+            print(&format!("{}\n", *token), false)
+        }
+        TokenCommand::Revoke { name } => {
+            tokens::revoke(settings, &name).await?;
+            print(&format!("Revoked the token of {name}.\n"), false)
+        }
+        TokenCommand::List { json } => print(&TokenList::read(settings).await?, json),
     }
 }
 

@@ -24,6 +24,11 @@ const DROP: &str = "
     FROM (SELECT week FROM weeks, (SELECT max(clock) AS clock FROM pictures WHERE heard > now() - interval '1 day') AS witness
           WHERE week + 7 + make_interval(secs => $1) < ALL (ARRAY[now(), clock]) ORDER BY week LIMIT 1) AS due";
 
+/// Deletes expired access log entries, with the same protection against a wrong clock.
+const EXPIRE_ACCESS_LOG: &str = "
+    DELETE FROM access_log WHERE time < (
+        SELECT max(least(clock, now())) - make_interval(secs => $1) FROM pictures WHERE heard > now() - interval '1 day')";
+
 pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
     let db = database::open(&shared.settings).await?;
     loop {
@@ -46,6 +51,9 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
         {
             shared.lines.emit(&json!({"event": "dropped", "week": week.try_get::<_, &str>(0)?}));
         }
+        db.execute(EXPIRE_ACCESS_LOG, &[&keep])
+            .await
+            .context("cannot delete expired access log entries; retrying")?;
         shared.report_task_health(PART, None);
         tokio::time::sleep(CLEANUP_INTERVAL).await;
     }

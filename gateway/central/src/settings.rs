@@ -53,8 +53,8 @@ pub struct Settings {
     /// Whether flooding clinics are suspended. Only the benchmark turns this off.
     pub(crate) limits_rate: bool,
     pub(crate) keep: Duration,
-    /// The web interface's listen address and access token file.
-    pub(crate) web: Option<(SocketAddr, PathBuf)>,
+    /// The web interface's listen address and the file with its shared token, if any.
+    pub(crate) web: Option<(SocketAddr, Option<PathBuf>)>,
     /// Whether browsers connect through a TLS reverse proxy.
     pub(crate) web_behind_proxy: bool,
 }
@@ -109,7 +109,7 @@ impl Settings {
             keep: keep
                 .filter(|keep| (7 * DAY..=3_660 * DAY).contains(keep))
                 .ok_or("keep, the retention period, must be \"7d\" to \"3660d\"")?,
-            web: written.web()?.zip(beside(&written.token_file)),
+            web: written.web()?.map(|address| (address, beside(&written.token_file))),
             web_behind_proxy: written.web_behind_proxy,
         })
     }
@@ -153,12 +153,6 @@ impl RawSettings {
             })?,
             None => SocketAddr::from((Ipv4Addr::LOCALHOST, WEB_PORT)),
         };
-        if self.token_file.is_none() {
-            return Err(
-                "the web interface needs token_file (create one: openssl rand -hex 16 >token); or set web = \"off\""
-                    .into(),
-            );
-        }
         if !address.ip().is_loopback() && !self.web_behind_proxy {
             return Err("the web interface does not support TLS; put a proxy with TLS in front of it, then set web_behind_proxy = true".into());
         }
@@ -186,7 +180,6 @@ mod tests {
             ("//a", "//me:hunter2@a", "must not contain a user or password"),
             ("host=db", "host=db password=hunter2", "postgres_password_file"),
             ("host=db'", "host=db password=hunter2", "line 3"),
-            ("'off'", "'127.0.0.1:1'", "token_file"),
             ("'off'", "'0.0.0.0:1'\ntoken_file = 't'", "proxy with TLS"),
             ("'off'", "'off'\nkeep = '1h'", "\"7d\" to"),
         ] {

@@ -1,17 +1,18 @@
-//! The central server's read-only web interface: authentication and routes.
+//! The central server's read-only web interface: the server and its routes.
 
+mod auth;
+pub(crate) mod credentials;
 mod pages;
 
 use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use axum::{
-    Router,
-    body::Bytes,
-    extract::{DefaultBodyLimit, Path, Request, State},
-    http::{HeaderMap, HeaderName, StatusCode, header},
-    middleware::{Next, from_fn_with_state, map_response},
-    response::{Html, IntoResponse, Redirect, Response},
+    Extension, Router,
+    extract::{DefaultBodyLimit, Path, State},
+    http::{HeaderName, StatusCode, header},
+    middleware::{from_fn_with_state, map_response},
+    response::{Html, IntoResponse, Response},
     routing::{get, post},
 };
 use host::{
@@ -22,25 +23,22 @@ use hyper::server::conn::http1;
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
 use maud::Markup;
 use region::Name;
-use subtle::ConstantTimeEq;
 use tokio::{
     net::TcpListener,
     sync::{Mutex, Semaphore},
     time::{sleep, timeout},
 };
-use zeroize::Zeroizing;
+use tokio_postgres::Client;
 
+use self::{auth::User, credentials::SharedToken};
 use crate::{
-    Shared, database,
-    settings::secret,
+    Shared,
+    access_log::{self, Action},
+    database,
     status::{self, ClinicStatus},
     writer::WRITER_LOCK_HELD,
 };
 
-/// Minimum token length, long enough to resist guessing without a rate limit.
-const MIN_TOKEN_LEN: usize = 24;
-const COOKIE: &str = "vitalward-central";
-const SESSION: Duration = Duration::from_secs(12 * 3_600);
 /// Maximum concurrent connections. Each serves one request within a timeout.
 const CONNECTIONS: usize = 256;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,17 +72,14 @@ pub(crate) struct WebServer {
 struct Site {
     shared: Arc<Shared>,
     clock: Clock,
-    token: Zeroizing<String>,
-    db: Mutex<Option<tokio_postgres::Client>>,
+    token: Option<SharedToken>,
+    db: Mutex<Option<Arc<Client>>>,
 }
 
 impl WebServer {
     pub(crate) async fn open(shared: &Arc<Shared>, clock: Clock) -> Result<Option<Self>, ExitError> {
         let Some((address, token_file)) = &shared.settings.web else { return Ok(None) };
-        let token = secret("token_file", token_file).and_then(|token| match token.len() {
-            MIN_TOKEN_LEN.. => Ok(token),
-            _ => Err(format!("token_file must contain {MIN_TOKEN_LEN} random characters or more")),
-        });
+        let token = token_file.as_deref().map(SharedToken::read).transpose();
         let token = token.map_err(|why| {
             ExitError::new(
                 Exit::Configuration,
@@ -106,12 +101,9 @@ impl WebServer {
         let mut router = Router::new()
             .route("/", get(region))
             .route("/clinic/{name}", get(clinic))
-            .route_layer(from_fn_with_state(Arc::clone(&self.site), guard))
-            .route("/enter", post(sign_in))
-            .route(
-                "/leave",
-                post(async |State(site): State<Arc<Site>>| with_cookie(&site, "", Duration::ZERO)),
-            );
+            .route_layer(from_fn_with_state(Arc::clone(&self.site), auth::guard))
+            .route("/enter", post(auth::sign_in))
+            .route("/leave", post(auth::sign_out));
         for (path, kind, text) in FILES {
             router = router.route(path, get(async move || ([(header::CONTENT_TYPE, kind)], text)));
         }
@@ -121,14 +113,14 @@ impl WebServer {
             .with_state(self.site);
         let places = Arc::new(Semaphore::new(CONNECTIONS));
         loop {
-            let (place, Ok((stream, _))) =
+            let (place, Ok((stream, peer))) =
                 (Arc::clone(&places).acquire_owned().await, self.listener.accept().await)
             else {
                 // Accepting usually fails for lack of file descriptors, so wait and retry.
                 sleep(Duration::from_millis(100)).await;
                 continue;
             };
-            let service = TowerToHyperService::new(router.clone());
+            let service = TowerToHyperService::new(router.clone().layer(Extension(peer.ip())));
             let served =
                 http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
             tokio::spawn(async move {
@@ -140,48 +132,38 @@ impl WebServer {
 }
 
 impl Site {
-    fn is_token(&self, shown: &str) -> bool {
-        constant_time_eq(shown, &self.token)
-    }
-
-    /// Returns a session cookie value that is valid until `until`. It is stateless, so it survives a restart and is
-    /// invalidated by changing the token.
-    fn session_cookie(&self, until: u64) -> String {
-        format!(
-            "{until}.{}",
-            hex::encode(crypto::sha256("central pass", &[self.token.as_bytes(), &until.to_be_bytes()]))
-        )
-    }
-
-    fn is_authorised(&self, headers: &HeaderMap) -> bool {
-        let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let mut passes = text(header::COOKIE)
-            .split(';')
-            .filter_map(|one| one.trim().strip_prefix(COOKIE)?.strip_prefix('='));
-        let holds = |pass: &str| {
-            let until = pass.split_once('.').and_then(|(until, _)| until.parse().ok());
-            until.is_some_and(|until| {
-                until > self.clock.now().wall.0 / 1_000 && constant_time_eq(pass, &self.session_cookie(until))
-            })
-        };
-        passes.any(holds)
-            || text(header::AUTHORIZATION).strip_prefix("Bearer ").is_some_and(|token| self.is_token(token))
-    }
-
-    async fn show(&self, only: Option<&Name>, draw: fn(&[ClinicStatus]) -> Option<Markup>) -> Response {
-        let read = async {
+    /// Runs `work` on the shared database connection, within a timeout.
+    async fn with_database<T, F>(&self, work: impl FnOnce(Arc<Client>) -> F) -> anyhow::Result<T>
+    where
+        F: Future<Output = anyhow::Result<T>>,
+    {
+        let run = async {
             // Take the cached connection out, so that it is discarded if the query fails or is cancelled.
             let mut kept = self.db.lock().await;
             let db = match kept.take().filter(|db| !db.is_closed()) {
                 Some(db) => db,
-                None => database::connect(&self.shared.settings).await?,
+                None => Arc::new(database::open_without_standby(&self.shared.settings).await?),
             };
-            let clinics = status::clinics(&db, only).await?;
+            let result = work(Arc::clone(&db)).await?;
             *kept = Some(db);
-            anyhow::Ok(clinics)
+            anyhow::Ok(result)
         };
-        let read =
-            timeout(DATABASE_TIMEOUT, Box::pin(read)).await.context("PostgreSQL is not responding").flatten();
+        timeout(DATABASE_TIMEOUT, Box::pin(run)).await.context("PostgreSQL is not responding").flatten()
+    }
+
+    /// Renders a page. It shows patient data only if the view has been logged.
+    async fn show(
+        &self,
+        user: &User,
+        only: Option<&Name>,
+        draw: fn(&[ClinicStatus]) -> Option<Markup>,
+    ) -> Response {
+        let read = self
+            .with_database(|db| async move {
+                access_log::record(&*db, Some(&user.name), Action::View(only), Some(user.address)).await?;
+                status::clinics(&db, only).await
+            })
+            .await;
         let mut errors: Vec<String> = self.shared.task_errors().values().flatten().cloned().collect();
         errors.retain(|failure| failure != WRITER_LOCK_HELD);
         let (code, main) = match read.map(|clinics| draw(&clinics)) {
@@ -197,46 +179,17 @@ impl Site {
     }
 }
 
-fn constant_time_eq(shown: &str, right: &str) -> bool {
-    let [shown, right] = [shown, right].map(|text| crypto::sha256("central compare", &[text.as_bytes()]));
-    shown.ct_eq(&right).into()
+async fn region(State(site): State<Arc<Site>>, Extension(user): Extension<User>) -> Response {
+    site.show(&user, None, |clinics| Some(pages::region(clinics))).await
 }
 
-async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
-    if site.is_authorised(request.headers()) {
-        return next.run(request).await;
-    }
-    (StatusCode::UNAUTHORIZED, Html(pages::sign_in_page(false))).into_response()
-}
-
-async fn sign_in(State(site): State<Arc<Site>>, form: Bytes) -> Response {
-    if form_urlencoded::parse(&form)
-        .find(|(key, _)| key == "token")
-        .is_some_and(|(_, token)| site.is_token(token.trim()))
-    {
-        return with_cookie(
-            &site,
-            &site.session_cookie(site.clock.now().wall.0 / 1_000 + SESSION.as_secs()),
-            SESSION,
-        );
-    }
-    (StatusCode::UNAUTHORIZED, Html(pages::sign_in_page(true))).into_response()
-}
-
-fn with_cookie(site: &Site, pass: &str, lasts: Duration) -> Response {
-    let secure = if site.shared.settings.web_behind_proxy { "; Secure" } else { "" };
-    let cookie =
-        format!("{COOKIE}={pass}; Max-Age={}; Path=/; HttpOnly; SameSite=Strict{secure}", lasts.as_secs());
-    ([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response()
-}
-
-async fn region(State(site): State<Arc<Site>>) -> Response {
-    site.show(None, |clinics| Some(pages::region(clinics))).await
-}
-
-async fn clinic(State(site): State<Arc<Site>>, Path(name): Path<String>) -> Response {
+async fn clinic(
+    State(site): State<Arc<Site>>,
+    Extension(user): Extension<User>,
+    Path(name): Path<String>,
+) -> Response {
     match name.parse() {
-        Ok(name) => site.show(Some(&name), |clinics| clinics.first().map(pages::clinic)).await,
+        Ok(name) => site.show(&user, Some(&name), |clinics| clinics.first().map(pages::clinic)).await,
         Err(_) => {
             (StatusCode::NOT_FOUND, Html(pages::signed_in_page(&[], &pages::unknown()))).into_response()
         }

@@ -29,7 +29,7 @@ fn page(is_live: bool, body: &Markup) -> String {
     page.into_string()
 }
 
-pub(super) fn sign_in_page(was_wrong: bool) -> String {
+pub(super) fn sign_in_page(error: Option<&str>) -> String {
     let body = html! {
         main.enter {
             h1 { "The region" }
@@ -37,9 +37,9 @@ pub(super) fn sign_in_page(was_wrong: bool) -> String {
                 p.field {
                     label for="token" { "Token" }
                     input #token name="token" type="password" autocomplete="current-password" required autofocus;
-                    small { "Ask the central server's administrator for the token. It is in the file named by token_file." }
+                    small { "Ask the central server's administrator for a token." }
                 }
-                @if was_wrong { p.trouble role="alert" { "Incorrect token." } }
+                @if let Some(error) = error { p.trouble role="alert" { (error) } }
                 button.main { "Sign in" }
             }
         }

@@ -1,7 +1,8 @@
 // Refreshes the page periodically. If that fails, the content is removed, because a stale page would suggest that all
 // is well.
 
-const REFRESH_MS = 2000;
+// Short enough that a page closes within two seconds of its token's revocation.
+const REFRESH_MS = 1000;
 const TIMEOUT_MS = 5000;
 
 const main = document.querySelector("main");
@@ -16,7 +17,10 @@ function watch() {
 async function refresh() {
   try {
     const answer = await fetch(location.href, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-    if (answer.status === 401) return location.reload();
+    if (answer.status === 401) {
+      main.replaceChildren();
+      return location.reload();
+    }
     // The selector does not match a proxy's error page, so such a page counts as a failed refresh.
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html").querySelector(".above + main");
     const place = [...main.querySelectorAll("a")].indexOf(document.activeElement);
