@@ -19,7 +19,7 @@ use crate::support::{
 const OF_SOUTH: &str = "SELECT count(*) FROM samples WHERE clinic = 'south' AND week <= now()";
 
 /// Returns a request's HTTP status and body. Cookies persist between calls.
-fn curl(spot: &TestHost, url: &str, more: &[&str]) -> (u16, String) {
+pub(crate) fn curl(spot: &TestHost, url: &str, more: &[&str]) -> (u16, String) {
     let mut curl = spot.command(
         "curl",
         &["-s", "--noproxy", "*", "-m", "15", "-w", "%{http_code}", "-b", "jar", "-c", "jar"],
@@ -32,14 +32,7 @@ fn curl(spot: &TestHost, url: &str, more: &[&str]) -> (u16, String) {
 
 /// Uses the `south` clinic's certificate to send invalid data directly to a central NATS node, bypassing its gateway.
 fn south_misbehaves(region: &Region, north: &Clinic) {
-    let file = |name| Some(region.stage.settings_of("south").with_file_name(name));
-    let login = NatsSettings {
-        nats: vec![format!("tls://{}:{}", region.stage.address, region.stage.ports.clients[0])],
-        allow_plain: false,
-        ca: file("centre-ca.crt"),
-        certificate: file("clinic.crt"),
-        certificate_key: file("clinic.key"),
-    };
+    let login = region.login("south");
     let mut batch = simulated_batch(0, 1, Clock::start().now().wall);
     batch.samples[0].sample.quantities[0].unit = "a\0b".into();
     batch.samples[0].sample.taken.wall = Some(protocol::time::UnixMillis(u64::MAX));

@@ -21,6 +21,7 @@ mod c_device;
 mod campaign;
 mod central;
 mod central_failures;
+mod central_security;
 mod channels;
 mod clocks;
 mod combined_faults;

@@ -4,6 +4,7 @@
 use std::{fs, io::Write as _};
 
 use central::local_cluster::LocalCluster;
+use region::NatsSettings;
 use serde_json::{Value, json};
 
 use super::{Program, TestHost, Ward};
@@ -44,6 +45,18 @@ impl Region {
 
     pub(crate) const fn central(&self) -> &Program {
         self.central.as_ref().expect("central runs")
+    }
+
+    /// Returns the settings for connecting directly to a central NATS node with a clinic's certificate.
+    pub(crate) fn login(&self, clinic: &str) -> NatsSettings {
+        let file = |name| Some(self.stage.settings_of(clinic).with_file_name(name));
+        NatsSettings {
+            nats: vec![format!("tls://{}:{}", self.stage.address, self.stage.ports.clients[0])],
+            allow_plain: false,
+            ca: file("centre-ca.crt"),
+            certificate: file("clinic.crt"),
+            certificate_key: file("clinic.key"),
+        }
     }
 
     /// Appends a line to the central server's configuration and restarts it.
