@@ -130,6 +130,7 @@ async fn run(Cli { config, verb }: Cli) -> anyhow::Result<()> {
             }
         }
         None => {
+            host::signals::ignore_hangup()?;
             let mut signals = Signals::listen(false)?;
             let mut central =
                 Central::start(Settings::read(&config)?, EventLines::to_stdout(), clock).await?;

@@ -79,13 +79,16 @@ PrivateDevices=yes
 ";
 
 impl Unit<'_> {
-    /// Renders the unit file. The service restarts indefinitely after failures, but not after a deliberate stop.
+    /// Renders the unit file. Unless `more` sets `Restart=`, the service restarts indefinitely after failures, but not
+    /// after a deliberate stop.
     #[must_use]
     pub fn text(&self, scope: Scope) -> String {
         let command: Vec<String> = self.command.iter().map(|word| quoted(word)).collect();
+        let has_policy = self.more.lines().any(|line| line.starts_with("Restart="));
+        let restart = if has_policy { "" } else { "Restart=on-failure\n" };
         let mut text = format!(
             "[Unit]\nDescription={}\nWants=network-online.target\nAfter=network-online.target time-set.target time-sync.target\n\
-             StartLimitIntervalSec=0\n\n[Service]\nExecStart={}\nRestart=on-failure\nRestartSec=5\n{}{HARDENED}",
+             StartLimitIntervalSec=0\n\n[Service]\nExecStart={}\n{restart}RestartSec=5\n{}{HARDENED}",
             self.description,
             command.join(" "),
             self.more,

@@ -4,6 +4,14 @@ use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+/// Ignores SIGHUP for the rest of the process's life. Administrators send it to reload a server, not to end it.
+///
+/// # Errors
+/// Fails if the handler cannot be installed.
+pub fn ignore_hangup() -> io::Result<()> {
+    signal(SignalKind::hangup()).map(drop)
+}
+
 /// Listens for SIGINT and SIGTERM, and for SIGHUP in interactive programs.
 #[derive(Debug)]
 pub struct Signals {
