@@ -2,6 +2,7 @@
 //! order.
 
 pub(crate) mod integrations;
+mod last_alive;
 
 use std::{
     net::SocketAddr,
@@ -355,6 +356,8 @@ impl Gateway {
         let (ticking, threads, copying) =
             (Arc::clone(&self.ward), self.store.clone(), Arc::clone(&self.backup));
         let (unrecorded, noting) = (Arc::clone(&self.ward), self.note.clone());
+        let recording = last_alive::record(Arc::clone(&self.ward), self.data_dir.path().to_owned());
+        self.spawn_essential("the task that records uptime", recording);
         self.spawn_essential("the snapshot publisher", async move { api.publish_snapshots().await });
         self.spawn_essential("the ward's timer task", async move { ticking.run().await });
         self.spawn_essential("the task that tracks pending writes", async move {
@@ -496,6 +499,7 @@ async fn identity(
         version: env!("CARGO_PKG_VERSION").into(),
         is_new,
         left_unrecorded: (!left.is_nothing()).then_some(left),
+        downtime: last_alive::downtime(store, &config.data_dir, now).await.filter(|_| !is_new),
     };
     store.write(move |ledger| ledger.note(&started, now)).await?;
     match stored {

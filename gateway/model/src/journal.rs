@@ -47,6 +47,9 @@ pub enum JournalEvent {
         /// The number of pending writes that the previous run lost.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         left_unrecorded: Option<Unrecorded>,
+        /// The unmonitored period before this start.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        downtime: Option<crate::view::Downtime>,
     },
     /// A client opened a session.
     Session {
@@ -669,6 +672,11 @@ pub enum JournalEvent {
         source: String,
         /// Further details of the event.
         detail: String,
+    },
+    /// Monitoring resumed without a restart, after the gateway hung or its machine was suspended.
+    Stalled {
+        /// The unmonitored period.
+        downtime: crate::view::Downtime,
     },
 }
 

@@ -10,6 +10,7 @@ mod consultation;
 mod hospital;
 mod keys;
 mod legacy;
+mod liveness;
 mod mqtt;
 mod news2;
 mod pages;
@@ -43,6 +44,7 @@ pub use self::{
     hospital::{DroppedView, HospitalStatus, KeyFile, KeyImportView, KeyView},
     keys::{Holder, KeyState, OwnKeyView, RotationView},
     legacy::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus, SAMPLE_KEY_ADVICE},
+    liveness::{Downtime, LivenessView, PingView},
     mqtt::MqttStatus,
     news2::{News2View, ObservedView, PartView, Trend},
     pages::WebInterfaceView,
@@ -240,6 +242,9 @@ pub struct Status {
     /// Gaps in duty and notification coverage.
     #[serde(default)]
     pub coverage: Coverage,
+    /// Recent downtime, and whether an alarm or a failure of the gateway would be noticed.
+    #[serde(default)]
+    pub liveness: LivenessView,
     /// The status of the port for legacy devices; absent if it is disabled and no patient has such a device.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub legacy: Option<LegacyStatus>,
@@ -416,6 +421,7 @@ impl Status {
             }))
             .chain(consultation::unattended(&self.unattended))
             .chain(ChannelView::worries(&self.channels))
+            .chain(self.liveness.warnings())
             .chain(self.coverage.warnings())
             .chain(self.second.iter().flat_map(ReplicaView::worries))
             .chain(self.load.worries())

@@ -9,8 +9,8 @@ use gateway_model::{
     messages::Language,
     time,
     view::{
-        AlarmView, AlertReport, EpisodeView, LimitsView, ObservedView, PatientView, PersonView, StepView,
-        TrendView,
+        AlarmView, AlertReport, Downtime, EpisodeView, LimitsView, ObservedView, PatientView, PersonView,
+        StepView, TrendView,
     },
 };
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -60,6 +60,14 @@ pub struct DischargedPatient {
     pub is_simulated: bool,
 }
 
+/// The period that a handover covers.
+#[derive(Debug)]
+pub struct Shift {
+    pub period: Range<UnixMillis>,
+    /// The unmonitored periods, or the error from loading them.
+    pub downtime: Result<Vec<Downtime>, String>,
+}
+
 /// How a printable page includes its stylesheet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Style {
@@ -96,7 +104,7 @@ pub fn write(
     left: &[DischargedPatient],
     emergencies: &[AlertReport],
     clinic: &str,
-    shift: Range<UnixMillis>,
+    Shift { period: shift, downtime }: Shift,
     language: Language,
     style: Style,
 ) -> String {
@@ -115,6 +123,11 @@ pub fn write(
                 main {
                     h1 { (translator.t("handover")) ", " (clinic) }
                     p { (time) @if is_simulated { " · SIMULATED" } " · " (translator.t("not_medical")) }
+                    @if let Err(error) = &downtime { p class="urgent" { (error) } }
+                    @for period in downtime.iter().flatten() {
+                        @let text = translator.with_time("handover.downtime", &period.until, until);
+                        p class="urgent" { (text.replace("{from}", &translator.moment(&period.from, until))) }
+                    }
                     @for report in emergencies { (emergency(report, &beds, translator, until)) }
                     @for bed in &beds { (section(bed, translator, until)) }
                     @if !left.is_empty() {

@@ -81,6 +81,8 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
     }
     message.extend(status.mqtt.iter().map(|broker| format!("\nMQTT        {}", broker.said())));
     message.extend(status.central.iter().map(|one| format!("\ncentre      {}", one.said())));
+    let ping = status.liveness.ping.iter().filter(|ping| ping.error.is_none());
+    message.extend(ping.map(|ping| format!("\nping        dead man's switch at {}: works", ping.server)));
     let servers = status.channels.iter().filter(|channel| channel.who.is_none());
     message.extend(servers.map(|one| format!("\nchannel     {}: {}", one.channel, one.said())));
 

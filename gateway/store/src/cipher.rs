@@ -49,6 +49,7 @@ pub(crate) const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0029-withdrawals.sql")),
     M::up(include_str!("migrations/0030-lost.sql")),
     M::up(include_str!("migrations/0031-monitoring.sql")),
+    M::up(include_str!("migrations/0032-downtime.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

@@ -53,6 +53,7 @@ mod column;
 mod commit_stats;
 pub mod compat;
 pub mod copy;
+pub mod downtime;
 pub mod drills;
 pub mod ecg;
 pub mod erasure;

@@ -8,7 +8,7 @@ use gateway_model::{
     time,
     view::{AlertKind, AlertReport, LimitsView, ObservedView},
 };
-use gateway_reports::handover::{Bed, DischargedPatient, Style, translated, write};
+use gateway_reports::handover::{Bed, DischargedPatient, Shift, Style, translated, write};
 use gateway_store::{StoreError, observations::RECENT_LIMIT};
 use protocol::time::UnixMillis;
 
@@ -90,8 +90,10 @@ pub async fn page(
     };
     let emergencies: Vec<AlertReport> = alerts.iter().filter(is_emergency).cloned().collect();
     let clinic = ward.admissions().clinic().name.unwrap_or_else(|| ward.identity().doctor.to_string());
+    let downtime = ward.store.list(move |view| view.downtime_since(since)).await;
+    let shift = Shift { period: since..until, downtime: downtime.map_err(|error| error.to_string()) };
     let written = tokio::task::spawn_blocking(move || {
-        write(beds, &left, &emergencies, &clinic, since..until, language, style)
+        write(beds, &left, &emergencies, &clinic, shift, language, style)
     });
     Ok(written.await.map_err(|_| StoreError::Closed)?)
 }

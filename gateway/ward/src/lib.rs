@@ -33,6 +33,7 @@ mod keyring;
 mod keys;
 pub mod legacy;
 mod lifecycle;
+pub mod liveness;
 mod login;
 mod maintenance;
 mod monitor;
@@ -116,6 +117,9 @@ pub struct Ward {
     setting: tokio::sync::Mutex<()>,
     /// Held while cached patient, staff or device data is reloaded from the store.
     refreshing: tokio::sync::Mutex<()>,
+    /// When the alarm loop last completed a pass; `None` unless it has been started. This is outside `state`, so that
+    /// it can be read during a deadlock.
+    last_pass: tokio::sync::watch::Sender<Option<Now>>,
     profile: OnceLock<Profile>,
     /// The patient whose one-year trend has been requested but not yet computed.
     year_wanted: Mutex<Option<PatientId>>,
@@ -151,6 +155,7 @@ impl Ward {
             setting: tokio::sync::Mutex::default(),
             refreshing: tokio::sync::Mutex::default(),
 
+            last_pass: tokio::sync::watch::Sender::new(None),
             profile: OnceLock::new(),
             year_wanted: Mutex::default(),
             legacy: Mutex::default(),

@@ -10,6 +10,7 @@ use tokio::time::MissedTickBehavior;
 
 use crate::{
     TICK, Ward,
+    liveness::AlarmLoop,
     pairing::PeopleError,
     state::{State, sessions::Revoked},
 };
@@ -38,6 +39,7 @@ impl Ward {
         self.overview().paired().await?;
         self.observations().load_observations().await?;
         self.state().sessions.set_incarnations(lives);
+        self.liveness().load_downtime().await;
         // Load alarms last: their owners and escalation depend on the loaded staff and patients.
         self.monitoring().load_alarms().await?;
         if let Some(since) = lives.replaced_since() {
@@ -69,6 +71,7 @@ impl Ward {
     /// Runs the periodic work that needs no I/O, so that a slow disk cannot delay removing a client from the broadcast
     /// group.
     async fn run_timers(&self) {
+        let alarm_loop = AlarmLoop(self);
         let mut tick = tokio::time::interval(TICK);
         let mut second = tokio::time::interval(Duration::from_secs(1));
         second.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -80,6 +83,7 @@ impl Ward {
                 _ = second.tick() => {
                     self.state().change_shifts(self.now());
                     self.monitoring().check_all_in_slices().await;
+                    alarm_loop.complete_pass();
                     self.keys().distribute_keys();
                 }
                 _ = own.tick() => self.monitoring().send_own_vitals(),

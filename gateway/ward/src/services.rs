@@ -48,6 +48,8 @@ services! {
     mqtt: MqttService,
     /// Alarms, their limits and the responses of staff.
     monitoring: MonitoringService,
+    /// Self-monitoring: the alarm loop, downtime, and whether an alarm would be heard.
+    liveness: LivenessService,
     /// Manually entered observations and NEWS2.
     observations: ObservationService,
     /// Alerts to patients, receipts and drills.

@@ -227,6 +227,7 @@ impl OverviewService<'_> {
                     || state.monitor.alarms().of(patient).next().is_some()
             }),
             coverage: state.coverage(),
+            liveness: state.liveness_view(now),
             legacy,
             hospital,
             profile: self.ward.profile(),

@@ -24,6 +24,13 @@ impl Handle<op::Status> for Api {
     }
 }
 
+impl Handle<op::ReportAudible> for Api {
+    async fn handle(&self, _: op::ReportAudible, _: &Actor) -> Reply<()> {
+        self.ward.liveness().report_audible();
+        Ok(())
+    }
+}
+
 impl Handle<op::Clinic> for Api {
     async fn handle(&self, op::Clinic { name, phone }: op::Clinic, by: &Actor) -> Reply<view::ClinicView> {
         if name.is_none() && phone.is_none() {

@@ -18,7 +18,9 @@ impl JournalEvent {
             },
             Self::Alert { text, .. } => self.alert_sent(text, None),
             // Nurses need to see a start, because no patient was monitored while the gateway was down.
-            Self::Started { .. } => "the gateway started".into(),
+            Self::Started { downtime, .. } => {
+                format!("the gateway started{}", prefixed("; ", downtime.as_ref()))
+            }
             _ => self.sentence(name).1,
         })
     }

@@ -49,7 +49,7 @@ impl JournalEvent {
             Self::Alert { .. } => (NoPatient, Nurses, Now),
             Self::Alarm { patient, .. } => (patient.as_ref().map_or(NoPatient, Patient), Nurses, Periodic),
             Self::Heartbeat { patient, .. } => (Patient(patient), Nurses, Periodic),
-            Self::Started { .. } | Self::Stopping { .. } | Self::Silenced { .. } => {
+            Self::Started { .. } | Self::Stalled { .. } | Self::Stopping { .. } | Self::Silenced { .. } => {
                 (NoPatient, Nurses, Periodic)
             }
             Self::Access { patient, step: AccessStep::Emergency { .. }, .. } => {

@@ -40,7 +40,9 @@ fn all() -> Vec<JournalEvent> {
             version: "1".into(),
             is_new: true,
             left_unrecorded: Some(Unrecorded::default()),
+            downtime: None,
         },
+        JournalEvent::Stalled { downtime: crate::view::Downtime::new(UnixMillis(0), UnixMillis(60_000)) },
         JournalEvent::Session {
             client: client.clone(),
             session: SessionId::from_bytes([2; 16]),

@@ -1055,6 +1055,10 @@ operations! {
     } -> () {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Local, example: {},
     }
+    /// Reports that the caller's screen can sound alarms. Repeat it every 10 seconds.
+    ReportAudible {} -> () {
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Polled, example: {},
+    }
     /// Lists what is still open for a patient, and what a discharge would do.
     PreviewDischarge { patient: String } -> Vec<crate::messages::Message> {
         permission: Permission::See, scope: Patient(patient), audit: Read(ViewedData::Details), exposure: Browser,

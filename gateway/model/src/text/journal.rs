@@ -34,11 +34,14 @@ impl JournalEvent {
         };
         let by = |by: &Option<_>| prefixed(" by ", by.as_ref());
         match self {
-            Self::Started { version, is_new, left_unrecorded } => {
+            Self::Stalled { downtime } => (Warning, format!("the gateway hung or was suspended; {downtime}")),
+            Self::Started { version, is_new, left_unrecorded, downtime } => {
+                let tone = if downtime.is_some() { Warning } else { Plain };
+                let downtime = prefixed("; ", downtime.as_ref());
                 let new = if *is_new { ", for the first time" } else { "" };
                 match left_unrecorded {
-                    Some(left) => (Severe, format!("the gateway started; {left}")),
-                    None => (Plain, format!("the gateway started (version {version}){new}")),
+                    Some(left) => (Severe, format!("the gateway started; {left}{downtime}")),
+                    None => (tone, format!("the gateway started (version {version}){new}{downtime}")),
                 }
             }
             // MQTT monitors do not log in.

@@ -10,6 +10,7 @@ pub(crate) mod devices;
 pub(crate) mod directory;
 pub(crate) mod health;
 pub(crate) mod journal;
+pub(crate) mod liveness;
 pub(crate) mod messaging;
 pub(crate) mod monitor;
 pub(crate) mod refusals;
@@ -17,7 +18,12 @@ pub(crate) mod sessions;
 pub(crate) mod trials;
 
 use alarms::{Change, Condition, Step};
-use gateway_model::{actor::Actor, journal::JournalEvent, person::Person, view::Coverage};
+use gateway_model::{
+    actor::Actor,
+    journal::JournalEvent,
+    person::Person,
+    view::{Coverage, LivenessView},
+};
 use gateway_store::{alarms::Episode, clients::EnrolledClient};
 use protocol::{
     id::{ClientId, DeviceId, PatientId},
@@ -35,6 +41,7 @@ use self::{
     directory::Directory,
     health::Health,
     journal::JournalQueue,
+    liveness::Liveness,
     messaging::Messaging,
     monitor::{Incoming, Monitor},
     refusals::Refusals,
@@ -60,6 +67,7 @@ pub(crate) struct State {
     pub(crate) journal: JournalQueue,
     pub(crate) audit: Audit,
     pub(crate) health: Health,
+    pub(crate) liveness: Liveness,
 }
 
 impl State {
@@ -77,6 +85,7 @@ impl State {
             journal: JournalQueue::default(),
             audit: Audit::default(),
             health: Health::default(),
+            liveness: Liveness::default(),
         }
     }
 
@@ -248,6 +257,15 @@ impl State {
 
     pub(crate) fn coverage(&self) -> Coverage {
         self.directory.coverage(self.health.has_phones())
+    }
+
+    pub(crate) fn liveness_view(&self, now: Now) -> LivenessView {
+        if self.sessions.is_inactive() {
+            return LivenessView::default();
+        }
+        let needs_screen =
+            !self.directory.people().is_empty() && !self.health.reaches_clinician(&self.directory);
+        self.liveness.view(needs_screen, now)
     }
 
     pub(crate) fn is_paired(&self, client: &ClientId) -> bool {

@@ -10,6 +10,7 @@ mod help;
 mod hospital;
 mod inputs;
 mod legacy;
+mod liveness;
 mod logins;
 mod observing;
 mod pairing;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use gateway_model::{
     event::rfc3339,
-    view::{MemberView, OnDuty},
+    view::{ChannelKind, MemberView, OnDuty},
 };
 use gateway_store::{
     channels::{Contact, Timetable},
@@ -61,6 +61,19 @@ impl Directory {
     pub(crate) fn clinicians(&self) -> Vec<String> {
         let members = self.staff.members.values().filter(|member| member.role.is_clinical());
         members.map(|member| member.name.clone()).collect()
+    }
+
+    /// The contacts to notify of an outage, on channels of these `kinds`: those of the staff on duty or, if they have
+    /// none, those of all nurses and doctors.
+    pub(crate) fn outage_contacts(&self, kinds: &[ChannelKind]) -> Vec<Contact> {
+        let StaffRecords { members, duties, contacts, .. } = &self.staff;
+        let (on_duty, others): (Vec<_>, Vec<_>) = contacts
+            .iter()
+            .filter(|contact| kinds.contains(&contact.kind))
+            .filter(|contact| members.get(&contact.member).is_some_and(|member| member.role.is_clinical()))
+            .cloned()
+            .partition(|contact| duties.iter().any(|duty| duty.member == contact.member));
+        if on_duty.is_empty() { others } else { on_duty }
     }
 
     /// Returns a staff member's display name, given the normalised name.

@@ -67,6 +67,16 @@ impl Health {
         self.servers.iter().any(|(_, kind, _)| *kind != ChannelKind::Webhook)
     }
 
+    /// Whether a nurse or doctor has a channel on which neither their address nor the server is failing.
+    pub(crate) fn reaches_clinician(&self, directory: &Directory) -> bool {
+        let (mut working, clinicians) = (self.channel_views(directory, |_| false), directory.clinicians());
+        working.retain(|channel| channel.trouble.is_none());
+        working.iter().any(|channel| {
+            channel.who.as_ref().is_some_and(|who| clinicians.contains(who))
+                && working.iter().any(|server| server.who.is_none() && server.kind == channel.kind)
+        })
+    }
+
     /// Lists the notification servers, then the staff members' channels. `is_shown` decides whose address is included.
     pub(crate) fn channel_views(
         &self,
