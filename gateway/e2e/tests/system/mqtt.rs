@@ -349,4 +349,8 @@ fn home_assistant_discovery_is_republished_until_discharge() {
         "homeassistant/sensor/vitalward_D001_P-d2/heart_rate/config",
         &json!({"name": "heart rate (SIMULATED)"}),
     );
+    all.json(
+        "homeassistant/sensor/vitalward_D001_P-d2/alarm_priority/config",
+        &json!({"value_template": "{{ value_json.alarm_priority }}"}),
+    );
 }

@@ -1,4 +1,4 @@
-//! Home Assistant MQTT discovery. Each bed is a device with one sensor per quantity and a binary alarm sensor.
+//! Home Assistant MQTT discovery. Each bed is a device with one sensor per quantity and three for its alarms.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,10 @@ use serde_json::{Value, json};
 use super::tree::{KEYS, RHYTHM, VALID_SECONDS};
 
 const ALARM: &str = "alarm";
+/// The bed state's fields that change when a more urgent or a further urgent alarm begins while [`ALARM`] is on.
+pub(super) const ALARM_PRIORITY: &str = "alarm_priority";
+pub(super) const HIGH_PRIORITY_ALARMS: &str = "high_priority_alarms";
+const ALARM_KEYS: [&str; 3] = [ALARM, ALARM_PRIORITY, HIGH_PRIORITY_ALARMS];
 
 #[derive(Debug)]
 pub(super) struct Discovery {
@@ -45,7 +49,8 @@ impl Discovery {
             let name = marked(&reading.quantity.name, std::slice::from_ref(reading));
             Some((KEYS.get(&reading.quantity.code)?.as_str(), (name, unit(&reading.quantity.unit))))
         });
-        for (key, looks) in sensors.chain([(ALARM, (marked(ALARM, &bed.readings), None))]) {
+        let alarms = ALARM_KEYS.map(|key| (key, (marked(&key.replace('_', " "), &bed.readings), None)));
+        for (key, looks) in sensors.chain(alarms) {
             let topic = topic(&node, key);
             if self.announced.get(&topic) == Some(&looks) {
                 continue;
@@ -71,7 +76,7 @@ impl Discovery {
     /// announced.
     pub(super) fn withdraw(&mut self, link: &mut Link, patient: &str) {
         let node = self.node(patient);
-        for topic in KEYS.values().map(String::as_str).chain([ALARM]).map(|key| topic(&node, key)) {
+        for topic in KEYS.values().map(String::as_str).chain(ALARM_KEYS).map(|key| topic(&node, key)) {
             self.announced.remove(&topic);
             link.publish(topic, "", Delivery::Retained);
         }
@@ -87,13 +92,14 @@ fn sensor(key: &str, unit: Option<&str>) -> [(&'static str, Value); 4] {
     // For a missing value the template renders `None`, which Home Assistant shows as unknown.
     let template = match key {
         RHYTHM => "{{ (value_json.rhythm or {}).get('finding') }}".into(),
+        ALARM_PRIORITY | HIGH_PRIORITY_ALARMS => ["{{ value_json.", key, " }}"].concat(),
         _ => ["{{ value_json.readings.get('", key, "', {}).get('value') }}"].concat(),
     };
     [
         ("value_template", json!(template)),
         ("unit_of_measurement", json!(unit)),
         ("device_class", json!((unit == Some("°C")).then_some("temperature"))),
-        ("state_class", json!((key != RHYTHM).then_some("measurement"))),
+        ("state_class", json!((key != RHYTHM && key != ALARM_PRIORITY).then_some("measurement"))),
     ]
 }
 

@@ -9,7 +9,7 @@ use std::{
     sync::LazyLock,
 };
 
-use alarms::Step;
+use alarms::{Priority, Step};
 use gateway_model::{
     event::rfc3339,
     journal::{Entry, JournalEvent, Stay},
@@ -26,7 +26,10 @@ use protocol::{
 };
 use serde_json::{Value, json};
 
-use super::{discovery::Discovery, settings::Topics};
+use super::{
+    discovery::{ALARM_PRIORITY, Discovery, HIGH_PRIORITY_ALARMS},
+    settings::Topics,
+};
 
 /// How long a published bed state is valid: three publishing intervals.
 pub(super) const VALID_SECONDS: u64 = 15;
@@ -141,6 +144,7 @@ fn state(bed: &PatientView, now: UnixMillis) -> Value {
             "state": state, "since": since, "origin": origin,
         })
     };
+    let priorities = || bed.needs.iter().map(|alarm| alarm.priority);
     json!({
         "patient": bed.id,
         "time": rfc3339(now),
@@ -149,6 +153,8 @@ fn state(bed: &PatientView, now: UnixMillis) -> Value {
         "rhythm": bed.rhythm,
         "readings": bed.readings.iter().filter_map(known).collect::<BTreeMap<_, _>>(),
         "alarms": bed.needs.iter().map(alarm).collect::<Vec<_>>(),
+        ALARM_PRIORITY: priorities().max().map_or_else(|| json!("no_alarm"), |highest| json!(highest)),
+        HIGH_PRIORITY_ALARMS: priorities().filter(|priority| *priority == Priority::High).count(),
     })
 }
 
@@ -178,6 +184,22 @@ fn reading(reading: &Reading, now: UnixMillis) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_urgent_alarm_changes_the_alarm_summary() {
+        let mut bed = PatientView { needs: Vec::new(), ..gateway_model::fixtures::fibrillating() };
+        assert_eq!(state(&bed, UnixMillis(0))[ALARM_PRIORITY], "no_alarm");
+        for (added, highest, count) in
+            [("low", "low", 0), ("high", "high", 1), ("high", "high", 2), ("medium", "high", 2)]
+        {
+            let alarm = json!({
+                "alarm": 1, "condition": "help", "priority": added, "state": "on", "since": "", "for_ms": 0, "text": "",
+            });
+            bed.needs.push(serde_json::from_value(alarm).unwrap());
+            let state = state(&bed, UnixMillis(0));
+            assert!(state[ALARM_PRIORITY] == highest && state[HIGH_PRIORITY_ALARMS] == count, "{state}");
+        }
+    }
 
     #[test]
     fn bed_state_lists_the_rhythm_separately_from_readings() {
