@@ -189,10 +189,10 @@ tests:
             exp_annotations: {summary: "storage_full; see: gateway status"}
 
   - name: a second machine is told of when it stays behind, not when it catches up
-    interval: 1m
+    interval: 5s
     input_series:
-      - {series: 'vitalward_second_in_step{instance="stays"}', values: 0x5}
-      - {series: 'vitalward_second_in_step{instance="catches_up"}', values: 0x3 1x1}
+      - {series: 'vitalward_second_in_step{instance="stays"}', values: 0x60}
+      - {series: 'vitalward_second_in_step{instance="catches_up"}', values: 0x47 1x12}
     alert_rule_test:
       - {alertname: SecondMachineBehind, eval_time: 4m, exp_alerts: []}
       - alertname: SecondMachineBehind
@@ -224,3 +224,69 @@ tests:
         exp_alerts:
           - exp_labels: {job: vitalward, severity: critical}
             exp_annotations: {summary: "The gateway is not scraped, so no other alert can fire"}
+
+  - name: a failed scrape does not restart the delay
+    interval: 5s
+    input_series:
+      - {series: 'up', values: 1x8 0 1x2}
+      - {series: 'spo2_percent{patient="p"}', values: 87x8 stale 87x2}
+      - {series: 'vitalward_bed{patient="q",state="lost"}', values: 1x8 stale 1x2}
+      - {series: 'vitalward_value_missing{patient="r",metric="spo2_percent"}', values: 1x8 stale 1x2}
+      - {series: 'vitalward_value_missing{patient="recovered",metric="spo2_percent"}', values: 1x8 stale}
+    alert_rule_test:
+      - alertname: LowSpO2
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {patient: p, severity: critical}
+            exp_annotations: {summary: "p: SpO2 87 %"}
+      - alertname: BedWithoutVitals
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {patient: q, severity: critical}
+            exp_annotations: {summary: "q: no vitals"}
+      - alertname: VitalSignMissing
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {patient: r, metric: spo2_percent, severity: warning}
+            exp_annotations: {summary: "r: no spo2_percent; see to patient and sensor"}
+
+  - name: an unanswered alarm fires at once, and a failing channel after a minute
+    interval: 5s
+    input_series:
+      - {series: 'vitalward_alarms_unanswered', values: 0 2}
+      - {series: 'vitalward_channels_down{kind="ntfy"}', values: 1x12}
+      - {series: 'vitalward_channels_down{kind="mail"}', values: 1x10 0 0}
+    alert_rule_test:
+      - {alertname: AlarmUnanswered, eval_time: 0s, exp_alerts: []}
+      - alertname: AlarmUnanswered
+        eval_time: 5s
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: "Unanswered alarms: 2; see: gateway alarms"}
+      - {alertname: NotificationChannelDown, eval_time: 55s, exp_alerts: []}
+      - alertname: NotificationChannelDown
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {kind: ntfy, severity: critical}
+            exp_annotations: {summary: "Notifications by ntfy are failing; see: gateway channel"}
+
+  - name: a missing or old backup fires
+    interval: 5s
+    input_series:
+      - {series: 'vitalward_warning{cause="no_backup"}', values: 1x180}
+      - {series: 'vitalward_warning{cause="backup_failing"}', values: 0x180}
+      - {series: 'vitalward_warning{cause="channel_down"}', values: 1x180}
+      - {series: 'vitalward_backup_age_seconds', values: 172795 172800}
+    alert_rule_test:
+      - {alertname: BackupUnavailable, eval_time: 14m, exp_alerts: []}
+      - alertname: BackupUnavailable
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {cause: no_backup, severity: warning}
+            exp_annotations: {summary: "no_backup; see: gateway status"}
+      - {alertname: BackupOld, eval_time: 0s, exp_alerts: []}
+      - alertname: BackupOld
+        eval_time: 5s
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "The backup is at least two days old; see: gateway status"}

@@ -1,45 +1,46 @@
 # Not a medical device. These limits are the same for everybody; the ward's own alarms go by each patient's, and need no Prometheus.
+# last_over_time bridges short gaps in a series, each of which would otherwise restart the `for` delay.
 groups:
   - name: hospital-vital-alerts
     rules:
       - alert: LowSpO2
-        expr: spo2_percent < 90
+        expr: last_over_time(spo2_percent[30s]) < 90
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ with $labels.simulated }}{{ . }} {{ end }}{{ $labels.patient }}: SpO2 {{ $value }} %"
       - alert: AnomalousHeartRate
-        expr: heart_rate_bpm < 50 or heart_rate_bpm > 120
+        expr: last_over_time(heart_rate_bpm[30s]) < 50 or last_over_time(heart_rate_bpm[30s]) > 120
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.simulated }}{{ . }} {{ end }}{{ $labels.patient }}: heart rate {{ $value }} /min"
       - alert: AnomalousBPSystolic
-        expr: bp_systolic < 90 or bp_systolic > 140
+        expr: last_over_time(bp_systolic[30s]) < 90 or last_over_time(bp_systolic[30s]) > 140
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.simulated }}{{ . }} {{ end }}{{ $labels.patient }}: systolic pressure {{ $value }} mmHg"
       - alert: AnomalousBPDiastolic
-        expr: bp_diastolic < 55 or bp_diastolic > 95
+        expr: last_over_time(bp_diastolic[30s]) < 55 or last_over_time(bp_diastolic[30s]) > 95
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.simulated }}{{ . }} {{ end }}{{ $labels.patient }}: diastolic pressure {{ $value }} mmHg"
       - alert: AnomalousRespiratoryRate
-        expr: respiratory_rate < 10 or respiratory_rate > 25
+        expr: last_over_time(respiratory_rate[30s]) < 10 or last_over_time(respiratory_rate[30s]) > 25
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.simulated }}{{ . }} {{ end }}{{ $labels.patient }}: respiration {{ $value }} /min"
       - alert: LowETCO2
-        expr: etco2 < 30
+        expr: last_over_time(etco2[30s]) < 30
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.simulated }}{{ . }} {{ end }}{{ $labels.patient }}: EtCO2 {{ $value }} mmHg"
       - alert: HighETCO2
-        expr: etco2 > 45
+        expr: last_over_time(etco2[30s]) > 45
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -49,14 +50,20 @@ groups:
   - name: vitalward-silence
     rules:
       - alert: BedWithoutVitals
-        expr: max without (state) (vitalward_bed{state!~"current|standby|no_wearable"})
+        expr: >
+          max without (state) (
+            vitalward_bed{state!~"current|standby|no_wearable"}
+            or last_over_time(vitalward_bed{state!~"current|standby|no_wearable"}[30s]) and on (job, instance) up == 0
+          )
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ with $labels.simulated }}{{ . }} {{ end }}{{ $labels.patient }}: no vitals"
       # The others may be measured only now and then.
       - alert: VitalSignMissing
-        expr: vitalward_value_missing{metric=~"heart_rate_bpm|spo2_percent"}
+        expr: >
+          vitalward_value_missing{metric=~"heart_rate_bpm|spo2_percent"}
+          or last_over_time(vitalward_value_missing{metric=~"heart_rate_bpm|spo2_percent"}[30s]) and on (job, instance) up == 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -73,14 +80,37 @@ groups:
         annotations:
           summary: "Messages of devices were dropped; see: gateway keys list"
       - alert: GatewayUnhealthy
-        expr: vitalward_fault == 1
+        expr: last_over_time(vitalward_fault[30s]) == 1
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.cause }}; see: gateway status"
+      - alert: BackupUnavailable
+        expr: last_over_time(vitalward_warning{cause=~".*backup.*"}[30s]) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cause }}; see: gateway status"
+      # `gateway status` warns at the same age.
+      - alert: BackupOld
+        expr: vitalward_backup_age_seconds >= 2 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup is at least two days old; see: gateway status"
+      - alert: AlarmUnanswered
+        expr: vitalward_alarms_unanswered > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Unanswered alarms: {{ $value }}; see: gateway alarms"
+      - alert: NotificationChannelDown
+        expr: last_over_time(vitalward_channels_down[30s]) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Notifications by {{ $labels.kind }} are failing; see: gateway channel"
       # It is behind for a while after each start.
       - alert: SecondMachineBehind
-        expr: vitalward_second_in_step == 0
+        expr: last_over_time(vitalward_second_in_step[30s]) == 0
         for: 5m
         labels: {severity: warning}
         annotations:

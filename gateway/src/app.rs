@@ -166,7 +166,8 @@ impl Gateway {
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
             let legacy = LegacyPort::open(&config.legacy, legacy_places, &ward).await?;
-            let metrics = MetricsPort::open(&config.metrics, &ward).await?;
+            let backup = Backup::open(Arc::clone(&ward), data_dir.path()).await?;
+            let metrics = MetricsPort::open(&config.metrics, &ward, &backup).await?;
             let facts = GatewayInfo {
                 patients: patients_address,
                 wearables: wearables_address,
@@ -181,7 +182,6 @@ impl Gateway {
                 mdns: config.mdns,
                 profile: config.profile,
             };
-            let backup = Backup::open(Arc::clone(&ward), data_dir.path()).await?;
             let api = Api::new(Arc::clone(&ward), facts.clone(), limits, Arc::clone(&backup), primary)
                 .with_simulator(|by| Box::pin(simulate(by)));
             let api = Arc::new(api.with_hs256_secret(config.score.as_ref())?);

@@ -17,6 +17,7 @@ use crate::{
     support::{
         AdjustableClock, TestHost, Ward,
         hospital::{Device, Hospital, now, vitals},
+        mock_server::MockServer,
         program::WAIT_TIMEOUT,
     },
 };
@@ -200,11 +201,29 @@ fn health_counts_beds_and_reports_a_lost_broker() {
     }
     let page = Page::of(&hospital.ward);
     assert_eq!(["lactate", "decryption_success_total"].map(|name| page.series(name)), [60, 60]);
-    let health_json = |status: &str, causes: &[&str]| json!({"status": status, "causes": causes, "mqtt_connected": causes.is_empty(), "crypto_available": true, "active_patients": 60});
+    let health_json = |status: &str, causes: &[&str]| json!({"status": status, "causes": causes, "warnings": ["no_backup"], "mqtt_connected": causes.is_empty(), "crypto_available": true, "active_patients": 60});
     assert_eq!(health(&hospital.ward), (200, health_json("healthy", &[])));
     hospital.broker.kill();
     hospital.ward.gateway().wait(&json!({"event": "mqtt", "connected": false}));
     assert_eq!(health(&hospital.ward), (503, health_json("unhealthy", &["broker_disconnected"])));
+}
+
+#[test]
+fn failing_channel_and_missing_backup_are_warnings() {
+    let (spot, ntfy) = (TestHost::new(), MockServer::<()>::start(|_, _| (500, json!({}))));
+    let file = port::write(&spot, &format!("{SETTINGS}[ntfy]\nserver = '{}'", ntfy.url), "");
+    let ward = Ward::launched(spot, &[], &["--config", &file]);
+    ward.gateway().wait(&json!({"event": "channel", "step": "down"}));
+    let (status, body) = health(&ward);
+    assert_eq!((status, &body["warnings"]), (200, &json!(["channel_down", "no_backup"])));
+    Page::of(&ward).has(r#"vitalward_channels_down{kind="ntfy"} 1"#).has("vitalward_alarms_unanswered 0");
+    let disk = tempfile::tempdir().unwrap();
+    ward.cli(&["backup", disk.path().to_str().unwrap()]).assert_exit(0, &[]);
+    let page = Page::of(&ward);
+    assert_eq!(
+        page.has(r#"vitalward_warning{cause="no_backup"} 0"#).series("vitalward_backup_age_seconds"),
+        1
+    );
 }
 
 #[test]

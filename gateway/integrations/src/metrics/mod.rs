@@ -4,6 +4,7 @@
 mod beds;
 mod devices;
 mod port;
+mod safeguards;
 mod scrape;
 mod settings;
 mod text;

@@ -15,6 +15,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use gateway_model::exit;
+use gateway_replication::backup::Backup;
 use gateway_ward::Ward;
 use host::exit::ExitError;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
@@ -55,7 +56,11 @@ impl MetricsPort {
     ///
     /// # Errors
     /// If a setting is invalid or the port cannot be bound.
-    pub async fn open(settings: &MetricsSettings, ward: &Arc<Ward>) -> Result<Option<Self>, ExitError> {
+    pub async fn open(
+        settings: &MetricsSettings,
+        ward: &Arc<Ward>,
+        backup: &Arc<Backup>,
+    ) -> Result<Option<Self>, ExitError> {
         let Some(listen) = settings.listen else { return Ok(None) };
         let token = settings.token().map_err(|why| exit::configuration(format!("[metrics] {why}")))?;
         let refused = |error: std::io::Error| {
@@ -66,7 +71,7 @@ impl MetricsPort {
         let listener = TcpListener::bind(listen).await.map_err(refused)?;
         let desk = MetricsHandler {
             token: token.map(|token| hash(&token)),
-            scraper: Scraper::new(Arc::clone(ward)),
+            scraper: Scraper::new(Arc::clone(ward), Arc::clone(backup)),
         };
         Ok(Some(Self { address: listener.local_addr().map_err(refused)?, listener, desk: Arc::new(desk) }))
     }

@@ -4,6 +4,7 @@ use std::{fmt::Display, sync::Arc};
 
 use bytes::Bytes;
 use gateway_model::storage::StoreHealth;
+use gateway_replication::backup::Backup;
 use gateway_ward::{Ward, statistics::Statistics};
 use serde_json::json;
 use tokio::{
@@ -15,6 +16,7 @@ use tokio::{
 use super::{
     beds, devices,
     devices::DeviceLocations,
+    safeguards,
     text::{Family, Labels},
 };
 
@@ -28,9 +30,9 @@ pub(super) struct Scrape {
     pub(super) is_healthy: bool,
 }
 
-#[derive(Debug)]
 pub(super) struct Scraper {
     ward: Arc<Ward>,
+    backup: Arc<Backup>,
     kept: Arc<Mutex<ScrapeCache>>,
 }
 
@@ -42,13 +44,13 @@ struct ScrapeCache {
 }
 
 impl Scraper {
-    pub(super) fn new(ward: Arc<Ward>) -> Self {
-        Self { ward, kept: Arc::default() }
+    pub(super) fn new(ward: Arc<Ward>, backup: Arc<Backup>) -> Self {
+        Self { ward, backup, kept: Arc::default() }
     }
 
     /// Returns a scrape that started after this call, shared between concurrent callers, or `None` if it panicked.
     pub(super) async fn scrape(&self) -> Option<Scrape> {
-        let (asked, ward) = (Instant::now(), Arc::clone(&self.ward));
+        let (asked, ward, backup) = (Instant::now(), Arc::clone(&self.ward), Arc::clone(&self.backup));
         let mut kept = Arc::clone(&self.kept).lock_owned().await;
         match kept.last.clone() {
             Some((scrape, began, _)) if began > asked => return Some(scrape),
@@ -58,7 +60,7 @@ impl Scraper {
         // The closure owns the lock, because it keeps running if the client disconnects.
         let work = move || {
             let began = Instant::now();
-            let scrape = collect_scrape(&ward, &mut kept.places);
+            let scrape = collect_scrape(&ward, &backup, &mut kept.places);
             kept.last = Some((scrape.clone(), began, began + began.elapsed() * SHARE));
             scrape
         };
@@ -66,12 +68,13 @@ impl Scraper {
     }
 }
 
-fn collect_scrape(ward: &Ward, places: &mut DeviceLocations) -> Scrape {
+fn collect_scrape(ward: &Ward, backup: &Backup, places: &mut DeviceLocations) -> Scrape {
     let mut page = Vec::new();
     devices::collect(ward, places, &mut page);
     let active = beds::collect(ward, places, &mut page);
     let census = ward.overview().statistics();
     collect(&census, &mut page);
+    let warnings = safeguards::collect(&ward.notifications().channels(|_| false), &backup.view(), &mut page);
     let latencies = ward.mqtt().hospital().latencies.clone();
     let metrics: String = page.into_iter().map(|family| family.lines).chain([latencies.text()]).collect();
 
@@ -80,6 +83,7 @@ fn collect_scrape(ward: &Ward, places: &mut DeviceLocations) -> Scrape {
     let health = json!({
         "status": if causes.is_empty() { "healthy" } else { "unhealthy" },
         "causes": causes,
+        "warnings": warnings,
         "mqtt_connected": !census.brokers.is_empty() && census.brokers.iter().all(|broker| broker.connected),
         "crypto_available": true,
         "active_patients": active,

@@ -162,7 +162,7 @@ fn every_rule_triggers_and_every_dashboard_query_has_data() {
         hospital.publish_and_expect_stored(device.bed.patient.as_str(), device.sealed(&vitals(70)));
     }
     prometheus.wait_for_result("count(heart_rate_bpm == 70) == 3");
-    prometheus.wait_for_result("absent(ALERTS)");
+    prometheus.wait_for_result(r#"absent(ALERTS{cause!="no_backup"})"#);
 
     // Patient 1 has low values, patient 2 has high values and no oximeter, and patient 3 stops sending.
     clock.set(0, 300);
@@ -191,6 +191,9 @@ fn every_rule_triggers_and_every_dashboard_query_has_data() {
         list(&groups["groups"]).flat_map(|group| list(&group["rules"])).map(|rule| &rule["name"]).collect();
     assert_eq!(rules.pop().unwrap(), "GatewayDown");
     assert_eq!(rules.pop().unwrap(), "SecondMachineBehind", "needs a replica, so only promtool tests it");
+    for name in ["NotificationChannelDown", "AlarmUnanswered", "BackupOld"] {
+        assert_eq!(rules.pop().unwrap(), name, "does not arise in this ward, so only promtool tests it");
+    }
     rules.iter().for_each(|name| prometheus.wait_for_result(&format!("ALERTS{{alertname={name}}}")));
     hospital.ward.take_gateway().kill();
     prometheus.wait_for_result(r#"ALERTS{alertname="GatewayDown"} and on () absent(heart_rate_bpm)"#);
