@@ -40,6 +40,15 @@ pub struct NtfySettings {
     /// Allow a connection without TLS. The `production` profile rejects this. Default: `false`.
     #[serde(default)]
     pub(crate) allow_plain: bool,
+    /// How many messages the server accepts at once, or 0 for no rate limit. Default: 60.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rate_burst: Option<u32>,
+    /// How many messages per minute the server accepts after a burst. Default: 12.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rate_per_minute: Option<u32>,
+    /// How many messages per day the server accepts, or 0 for no limit. Default: 250 for ntfy.sh, otherwise 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rate_per_day: Option<u32>,
 }
 
 /// The `[mail]` section: alarm notifications by email.
@@ -59,6 +68,18 @@ pub struct MailSettings {
     /// Allow a connection without TLS. The `production` profile rejects this. Default: `false`.
     #[serde(default)]
     pub(crate) allow_plain: bool,
+    /// The host name in the SMTP greeting (EHLO). Default: the domain of `from`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) hello_name: Option<String>,
+    /// How many messages the server accepts at once, or 0 for no rate limit. Default: 30.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rate_burst: Option<u32>,
+    /// How many messages per minute the server accepts after a burst. Default: 30.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rate_per_minute: Option<u32>,
+    /// How many messages per day the server accepts, or 0 for no limit. Default: 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rate_per_day: Option<u32>,
 }
 
 /// A `[[webhook]]` section: journal events posted to a URL.

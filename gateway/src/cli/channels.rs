@@ -183,7 +183,10 @@ fn format_added(AddedChannel { who, address, code, link, .. }: &AddedChannel) ->
     let once = code.as_ref().map(|_| {
         format!("\nthe code works once, within 10 minutes; anyone who sends it can answer alarms as {who}")
     });
-    format!("{text}{}\nthen test the channel: gateway channel test {who:?}", once.unwrap_or_default())
+    format!(
+        "{text}{}\nthen lock the phone and test the channel: gateway channel test {who:?}",
+        once.unwrap_or_default()
+    )
 }
 
 fn format_test(ChannelTest { channel, confirmed, answer, after_ms }: &ChannelTest) -> String {

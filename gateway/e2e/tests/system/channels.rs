@@ -190,6 +190,47 @@ fn quiet_hours_suppress_ntfy_until_on_duty() {
 }
 
 #[test]
+fn updates_leave_ntfys_default_rate_limit_to_alarms() {
+    let spot = TestHost::new();
+    let Some((_server, url)) = ntfy(&spot) else { return };
+    let ward = ward(spot.clone(), &format!("[ntfy]\nserver = '{url}'\ntoken_file = 'ntfy.token'"));
+    let nurses = Vec::from_iter((1..=12).map(|number| format!("Nurse {number}")));
+    for nurse in &nurses {
+        ward.cli_json(&["staff", "add", nurse, "--role", "nurse"]);
+        ward.cli_json(&["channel", "add", nurse, "ntfy"]);
+    }
+    // Four calls to all staff need 48 of ntfy's 60 requests. Their updates would need up to 96 more.
+    let mut patients = ["P001", "P002", "P003", "P004"].map(|id| {
+        let code = ward.code(&["--patient", id]);
+        let line = ward.patient_line(id, &["--pair", &code, "--create"]);
+        let patient = Program::interactive(ward.spot.command("patient", &line));
+        crate::support::ward::wait_for_group_key(&patient);
+        patient
+    });
+    for patient in &mut patients {
+        patient.type_line("help");
+        let told = Vec::from_iter(
+            nurses.iter().map(|who| ward.gateway().wait(&json!({"step": "told", "who": who}))),
+        );
+        ward.cli_json(&["alarm", "accept", &told[0]["alarm"].to_string(), "--as", "Ann"]);
+        patient.type_line("over");
+    }
+    assert_eq!(ward.gateway().all(&json!({"step": "not_told"})), Vec::<Value>::new());
+}
+
+#[test]
+fn corrected_ntfy_token_works_without_a_restart() {
+    let spot = TestHost::new();
+    let Some((_server, url)) = ntfy(&spot) else { return };
+    let ward = ward(spot.clone(), &format!("[ntfy]\nserver = '{url}'\ntoken_file = 'secret'"));
+    let phone = subscribe(&spot, &url, &ward.cli_json(&["channel", "add", "Ann", "ntfy"])["address"]);
+    assert!(ward.cli(&["channel", "test", "Ann"]).text().contains("401 Unauthorized"));
+    fs::write(spot.path().join("secret"), NTFY_TOKEN).unwrap();
+    ward.cli_json(&["channel", "test", "Ann"]);
+    phone.wait(&json!({"title": "Test", "priority": 5}));
+}
+
+#[test]
 fn webhook_gets_signed_events_in_order_after_an_outage() {
     let hook = MockServer::start(handle_webhook);
     let text = format!(
@@ -241,7 +282,7 @@ fn alarm_email_uses_starttls_and_a_password() {
         .assert_exit(64, &["one email address"]);
     ward.cli_json(&["channel", "add", "Ann", "mail", "ann@ward.invalid", "--names"]);
     assert_eq!(ward.cli_json(&["channel", "test", "Ann"])[0]["answer"], "the mail server says 250 queued");
-    server.wait(&json!({"subject": "Test"}));
+    server.wait(&json!({"subject": "Test", "ehlo": "ward.invalid", "auto-submitted": "auto-generated"}));
     let (_wearable, alarm) = (admit_with_wearable(&ward), call_for_help(&ward));
     let mail = server.wait(&json!({"rcpt": ["ann@ward.invalid"]}));
     assert!(
@@ -258,6 +299,8 @@ fn alarm_email_uses_starttls_and_a_password() {
     ward.crash_and_restart();
     let down = ward.gateway().wait(&json!({"event": "channel", "channel": "mail", "step": "down"}));
     assert!(down["trouble"].as_str().unwrap().contains("535"), "{down}");
+    fs::write(ward.spot.path().join("secret"), SECRET).unwrap();
+    ward.gateway().wait(&json!({"event": "channel", "channel": "mail", "step": "works"}));
 }
 
 #[test]

@@ -24,7 +24,7 @@ use tokio::{
 
 use super::{
     Pagers,
-    delivery::{DeliveryError, Notification, backoff},
+    delivery::{DeliveryError, FailureKind, Notification, backoff},
     messages,
     messages::Recipient,
     notified::{ACCEPT_ACTION, ESCALATE_ACTION, may_escalate},
@@ -77,16 +77,18 @@ pub(super) async fn listen(api: Arc<Api>, bot: Arc<Bot>, pagers: Arc<Pagers>) {
         let began = Instant::now();
         let updates = match chats.poll(offset, waits).await {
             Ok(updates) => updates,
-            Err(DeliveryError { why, wait, code }) => {
+            Err(DeliveryError { why, kind, wait, code }) => {
                 // If another program was polling the same bot, retry with a long poll: one that returns immediately
                 // would not detect that the conflict persists.
                 (failures, waits) = (failures.saturating_add(1), code == Some(CONFLICT));
                 ward.notifications().report_channel(&channel, Some(why));
-                sleep(wait.max(backoff(failures, 4))).await;
+                let longest_s = if kind == FailureKind::Login { 300 } else { 4 };
+                sleep(wait.max(backoff(failures, longest_s))).await;
                 continue;
             }
         };
         ward.notifications().report_channel(&channel, None);
+        host::lock(&chats.bot.throttle).clear_rejections();
         let now = ward.now().mono;
         if now.since(heard) > STALE {
             chats.pagers.all().iter().for_each(|(pager, _)| pager.notified().invalidate_buttons());

@@ -1,17 +1,32 @@
 //! Shared by all notification channels: messages, delivery results, secrets and server addresses.
 
-use std::{net::IpAddr, path::Path, time::Duration};
+use std::{
+    net::IpAddr,
+    path::{Path, PathBuf},
+    sync::Mutex,
+    time::Duration,
+};
 
 use alarms::Priority;
-use host::{file, text::sanitise_line};
+use host::{file, lock, text::sanitise_line};
 use hyper::Uri;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
+use tokio::{task::spawn_blocking, time::timeout};
 use zeroize::Zeroizing;
 
 /// A notification that is not confirmed within this time counts as undelivered.
 pub(super) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Upper limit on a retry delay requested by a server.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(3_600);
+/// Explanations of obscure rustls errors.
+const TLS_ERRORS: [(&str, &str); 3] = [
+    ("InvalidContentType", "this port does not use TLS"),
+    ("UnknownIssuer", "the server's certificate is not signed by a trusted CA; set ca to its CA certificate"),
+    (
+        "CaUsedAsEndEntity",
+        "the server uses a CA certificate as its own; reissue it with basicConstraints=CA:FALSE and the server's name as subjectAltName",
+    ),
+];
 
 /// A notification to send on any channel.
 #[derive(Debug, Clone, Default)]
@@ -37,10 +52,22 @@ pub(super) struct Sent {
     pub(super) answer: String,
 }
 
+/// The class of a failure, which determines when to retry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FailureKind {
+    Transient,
+    RateLimited,
+    /// The server rejected the credentials.
+    Login,
+    /// The server permanently rejected this request or its recipient.
+    Rejected,
+}
+
 /// A failed delivery. It contains no secrets, so it is safe to log.
 #[derive(Debug)]
 pub(super) struct DeliveryError {
     pub(super) why: String,
+    pub(super) kind: FailureKind,
     /// The retry delay that the server requested.
     pub(super) wait: Duration,
     /// Telegram's error code, if it sent one.
@@ -49,7 +76,7 @@ pub(super) struct DeliveryError {
 
 impl DeliveryError {
     pub(super) fn new(why: impl Into<String>) -> Self {
-        Self { why: why.into(), wait: Duration::ZERO, code: None }
+        Self { why: why.into(), kind: FailureKind::Transient, wait: Duration::ZERO, code: None }
     }
 
     pub(super) fn timed_out(server: &str) -> Self {
@@ -70,9 +97,9 @@ pub(super) fn backoff(failures: u32, longest_s: u64) -> Duration {
 pub(super) fn sanitise_response(text: &str, secrets: &[&str]) -> String {
     let secrets = secrets.iter().filter(|secret| !secret.is_empty());
     let text = secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "[secret]"));
-    // Replace the obscure error that rustls reports when a server replies in plain text.
-    let text =
-        text.replace("received corrupt message of type InvalidContentType", "this port does not use TLS");
+    if let Some((_, explanation)) = TLS_ERRORS.iter().find(|(error, _)| text.contains(error)) {
+        return (*explanation).into();
+    }
     sanitise_line(&text).trim().chars().take(160).collect()
 }
 
@@ -87,6 +114,32 @@ pub(super) fn secret(setting: &str, path: &Path) -> Result<Zeroizing<String>, St
         return Err(format!("{setting}: {} must contain only the secret, on one line", path.display()));
     }
     Ok(Zeroizing::new(line.to_owned()))
+}
+
+/// A secret that an administrator can replace while the gateway runs. It is cached, so sending needs no disk access.
+pub(super) struct SecretFile {
+    setting: &'static str,
+    path: PathBuf,
+    value: Mutex<Zeroizing<String>>,
+}
+
+impl SecretFile {
+    pub(super) fn open(setting: &'static str, path: &Path) -> Result<Self, String> {
+        Ok(Self { setting, path: path.into(), value: Mutex::new(secret(setting, path)?) })
+    }
+
+    pub(super) fn value(&self) -> Zeroizing<String> {
+        lock(&self.value).clone()
+    }
+
+    /// Reads the file again and returns whether the secret changed. An unreadable file changes nothing.
+    pub(super) async fn reload(&self) -> bool {
+        let (setting, path) = (self.setting, self.path.clone());
+        let read = timeout(DELIVERY_TIMEOUT, spawn_blocking(move || secret(setting, &path))).await;
+        let Ok(Ok(Ok(new))) = read else { return false };
+        let mut value = lock(&self.value);
+        std::mem::replace(&mut *value, new) != *value
+    }
 }
 
 /// Loads the trusted CA certificates from the file `ca`, or from the system store if it is unset.

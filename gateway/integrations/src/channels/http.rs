@@ -5,6 +5,7 @@ use std::{error::Error, path::Path, sync::Arc, time::Duration};
 use jiff::fmt::rfc2822::DateTimeParser;
 use reqwest::{
     Client, ClientBuilder, Method, Proxy, Response, StatusCode,
+    dns::{Addrs, Name, Resolve, Resolving},
     header::{CONTENT_TYPE, DATE, HeaderMap, RETRY_AFTER},
     redirect::Policy,
 };
@@ -55,16 +56,28 @@ fn retry_after(headers: &HeaderMap) -> Option<u64> {
     text(RETRY_AFTER)?.parse().ok().or_else(|| (second(RETRY_AFTER)? - second(DATE)?).try_into().ok())
 }
 
-/// Configures the HTTP client. `connect_timeout` is divided among a server's IP addresses, so an unreachable one leaves
-/// time to try the others.
-fn client_builder(roots: RootCertStore, connect_timeout: Duration) -> Result<ClientBuilder, String> {
+/// Resolves a name to an address that answers on this port. reqwest itself overlaps only IPv6 with IPv4 attempts.
+struct ReachableAddress(u16);
+
+impl Resolve for ReachableAddress {
+    fn resolve(&self, name: Name) -> Resolving {
+        let port = self.0;
+        Box::pin(async move {
+            let address = host::net::choose_address((name.as_str(), port)).await?;
+            let addresses: Addrs = Box::new(std::iter::once(address));
+            Ok(addresses)
+        })
+    }
+}
+
+fn client_builder(roots: RootCertStore) -> Result<ClientBuilder, String> {
     let tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let tls = tls.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
     Ok(Client::builder()
         .tls_backend_preconfigured(tls.with_root_certificates(roots).with_no_client_auth())
         .user_agent("vitalward")
         .redirect(Policy::none())
-        .connect_timeout(connect_timeout)
+        .connect_timeout(DELIVERY_TIMEOUT)
         // Do not reuse connections: a firewall can silently drop an idle one, which would delay the next alarm.
         .pool_max_idle_per_host(0)
         .no_proxy())
@@ -78,22 +91,24 @@ impl Server {
         proxy: Option<&Url>,
         allow_plain: bool,
     ) -> Result<Self, String> {
-        let ServerUrl { scheme, authority, path, .. } =
+        let ServerUrl { scheme, authority, path, mut port, .. } =
             ServerUrl::of(setting, url, &[("https", 443), ("http", 80)], allow_plain)?;
         let mut roots = RootCertStore::empty();
         if scheme == "https" {
             roots.add_parsable_certificates(ca_certificates(ca)?);
         }
 
-        let mut client = client_builder(roots, DELIVERY_TIMEOUT)?;
+        let mut client = client_builder(roots)?;
         if let Some(Url(proxy)) = proxy {
+            port = reqwest::Url::parse(proxy).ok().and_then(|url| url.port()).unwrap_or(80);
             let proxy =
                 Proxy::https(proxy).ok().filter(|_| proxy.starts_with("http://") && scheme == "https");
             client = client.proxy(
                 proxy.ok_or("proxy: must have the form http://HOST:PORT, and requires an https:// server")?,
             );
         }
-        let client = client.build().map_err(|error| error.to_string())?;
+        let client =
+            client.dns_resolver(ReachableAddress(port)).build().map_err(|error| error.to_string())?;
         Ok(Self { shown: format!("{scheme}://{authority}"), path, client })
     }
 
@@ -171,15 +186,17 @@ mod tests {
     async fn serve(response: &'static str) -> (String, JoinHandle<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let served = tokio::spawn(async move {
-            let (mut socket, mut head) = (listener.accept().await.unwrap().0, String::new());
-            while !head.ends_with("\r\n\r\n") {
-                head.push(socket.read_u8().await.unwrap().into());
-            }
-            socket.write_all(response.as_bytes()).await.unwrap();
-            head
-        });
-        (url, served)
+        (url, tokio::spawn(async move { respond(listener.accept().await.unwrap().0, response).await }))
+    }
+
+    async fn respond(mut stream: impl AsyncReadExt + AsyncWriteExt + Unpin, response: &str) -> String {
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            head.push(stream.read_u8().await.unwrap().into());
+        }
+        stream.write_all(response.as_bytes()).await.unwrap();
+        stream.flush().await.unwrap();
+        head
     }
 
     async fn server(response: &'static str) -> Server {
@@ -202,13 +219,49 @@ mod tests {
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let (silent, _listener) = (socket.local_addr().unwrap(), socket.listen(0).unwrap());
         let _queued = TcpStream::connect(silent).await.unwrap();
-        let working = serve("HTTP/1.1 200 OK\r\n\r\n").await.0.replace("http://", "").parse().unwrap();
-        let builder = client_builder(RootCertStore::empty(), DELIVERY_TIMEOUT / 2).unwrap();
-        let client = builder.resolve_to_addrs("localhost", &[silent, working]).build().unwrap();
-        assert_eq!(
-            client.get("http://localhost").timeout(DELIVERY_TIMEOUT).send().await.unwrap().status(),
-            200
-        );
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addresses = [silent, listener.local_addr().unwrap()];
+        let chosen = tokio::time::timeout(DELIVERY_TIMEOUT, host::net::choose_address(&addresses[..])).await;
+        assert_eq!(chosen.unwrap().unwrap(), addresses[1]);
+    }
+
+    /// Requests a page from a TLS server that has a trusted self-signed certificate and closes without `close_notify`.
+    async fn fetch_over_tls(is_ca: rcgen::IsCa) -> Result<HttpResponse, DeliveryError> {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut params = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap();
+        params.is_ca = is_ca;
+        let (certificate, ca) = (params.self_signed(&key).unwrap(), tempfile::NamedTempFile::new().unwrap());
+        std::fs::write(&ca, certificate.pem()).unwrap();
+        let config = rustls::ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+        let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+        let config =
+            config.with_single_cert(vec![certificate.der().clone()], key.serialize_der().try_into().unwrap());
+        let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap()));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("https://localhost:{}", listener.local_addr().unwrap().port());
+        tokio::spawn(async move {
+            while let Ok((socket, _)) = listener.accept().await {
+                if let Ok(stream) = acceptor.accept(socket).await {
+                    respond(stream, "HTTP/1.0 200 OK\r\n\r\n{}").await;
+                }
+            }
+        });
+        Server::of("url", &url, Some(ca.path()), None, false)
+            .unwrap()
+            .fetch("", &[], None, DELIVERY_TIMEOUT)
+            .await
+    }
+
+    #[tokio::test]
+    async fn response_without_tls_close_notify_is_accepted() {
+        assert_eq!(fetch_over_tls(rcgen::IsCa::ExplicitNoCa).await.unwrap().status, 200);
+    }
+
+    #[tokio::test]
+    async fn ca_certificate_used_by_the_server_is_explained() {
+        let error =
+            fetch_over_tls(rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained)).await.err().unwrap();
+        assert!(error.why.contains("reissue it with basicConstraints=CA:FALSE"), "{error:?}");
     }
 
     #[tokio::test]

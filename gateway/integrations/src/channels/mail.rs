@@ -1,15 +1,23 @@
 //! Sends notifications by SMTP. An email cannot be edited, so alarm updates are sent as replies to it.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use lettre::{
     Message, SmtpTransport, Transport,
-    message::{Mailbox, header::ContentType},
+    message::{
+        Mailbox,
+        header::{ContentType, HeaderName, HeaderValue},
+    },
     transport::{
         smtp,
         smtp::{
             authentication::Credentials,
             client::{Certificate, CertificateStore, Tls, TlsParameters},
+            extension::ClientId,
         },
     },
 };
@@ -17,31 +25,39 @@ use tokio::{
     sync::{Semaphore, oneshot},
     time::timeout,
 };
-use zeroize::Zeroizing;
 
-use super::delivery::{
-    DELIVERY_TIMEOUT, DeliveryError, Notification, Sent, ServerUrl, ca_certificates, sanitise_response,
-    secret,
+use super::{
+    delivery::{
+        DELIVERY_TIMEOUT, DeliveryError, FailureKind, Notification, SecretFile, Sent, ServerUrl,
+        ca_certificates, sanitise_response,
+    },
+    throttle::{RateLimit, Throttle},
 };
 use crate::channel_settings::MailSettings;
 
-/// Maximum concurrent SMTP connections, each on its own thread.
-const MAX_CONNECTIONS: usize = 4;
+/// Maximum concurrent SMTP connections, each on its own thread. Exchange Online rejects a fourth.
+const MAX_CONNECTIONS: usize = 3;
 /// Timeout for a whole email; each SMTP step has a shorter one. It is generous because a timed-out email may still
 /// arrive, and each retry would duplicate it.
 const SEND_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct Mail {
     pub(super) shown: String,
-    transport: SmtpTransport,
+    server: ServerUrl,
+    tls: Tls,
+    hello_name: String,
     from: Mailbox,
-    password: Zeroizing<String>,
+    user: Option<String>,
+    pub(super) password: Option<SecretFile>,
+    pub(super) throttle: Mutex<Throttle>,
     threads: Arc<Semaphore>,
+    /// Limits silent updates to one connection, so that alarms do not queue behind them.
+    updates: Semaphore,
 }
 
 impl Mail {
     pub(super) fn of(settings: &MailSettings) -> Result<Self, String> {
-        let MailSettings { server, from, user, password_file, ca, allow_plain } = settings;
+        let MailSettings { server, from, user, password_file, ca, allow_plain, hello_name, .. } = settings;
         let schemes = [("smtp+starttls", 587), ("smtps", 465), ("smtp", 25)];
         let place = ServerUrl::of("server", &server.0, &schemes, *allow_plain)?;
         let parameters = || {
@@ -63,24 +79,33 @@ impl Mail {
             "smtps" => Tls::Wrapper(parameters()?),
             _ => Tls::Required(parameters()?),
         };
-        let mut transport = SmtpTransport::builder_dangerous(&place.host)
-            .port(place.port)
-            .tls(tls)
-            .timeout(Some(DELIVERY_TIMEOUT));
-        let password = password_file.as_ref().map(|path| secret("password_file", path)).transpose()?;
-        match (user, &password) {
-            (Some(user), Some(password)) => {
-                transport = transport.credentials(Credentials::new(user.clone(), password.to_string()));
-            }
-            (None, None) => {}
-            _ => return Err("set both user and password_file, or neither".into()),
+        let password =
+            password_file.as_ref().map(|path| SecretFile::open("password_file", path)).transpose()?;
+        if user.is_some() != password.is_some() {
+            return Err("set both user and password_file, or neither".into());
         }
+        let from: Mailbox =
+            from.parse().map_err(|_| "from: must be one email address, such as ward@clinic.example")?;
+        if hello_name.as_deref().is_some_and(|name| rustls::pki_types::DnsName::try_from(name).is_err()) {
+            return Err("hello_name: must be a host name, such as gateway.clinic.example".into());
+        }
+        // The default is Exchange Online's limit of 30 messages a minute.
+        let limit = RateLimit {
+            burst: settings.rate_burst.unwrap_or(30),
+            per_minute: settings.rate_per_minute.unwrap_or(30),
+            per_day: settings.rate_per_day.unwrap_or(0),
+        };
         Ok(Self {
             shown: format!("{}://{}", place.scheme, place.authority),
-            transport: transport.build(),
-            from: from.parse().map_err(|_| "from: must be one email address, such as ward@clinic.example")?,
-            password: password.unwrap_or_default(),
+            server: place,
+            tls,
+            hello_name: hello_name.clone().unwrap_or_else(|| from.email.domain().into()),
+            from,
+            user: user.clone(),
+            password,
+            throttle: Mutex::new(Throttle::new(limit)),
             threads: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
+            updates: Semaphore::new(1),
         })
     }
 
@@ -88,6 +113,9 @@ impl Mail {
         let unfit = || DeliveryError::new("invalid email address; set it again with: gateway channel add");
         let to = to.parse().map_err(|_| unfit())?;
         let mail = Message::builder().from(self.from.clone()).to(to).subject(&note.title);
+        // RFC 3834: this header suppresses out-of-office replies.
+        let automatic = HeaderName::new_from_ascii_str("Auto-Submitted");
+        let mail = mail.raw_header(HeaderValue::new(automatic, "auto-generated".into()));
         let id = |id: &str| format!("<{id}@{}>", self.from.email.domain());
         let own = Some(id(&super::notified::random_id()));
         let mail = match note.thread.as_deref().map(id) {
@@ -98,8 +126,10 @@ impl Mail {
         };
         let mail =
             mail.header(ContentType::TEXT_PLAIN).body(format!("{}\n", note.text)).map_err(|_| unfit())?;
+        let _permit = if note.rings.is_none() { self.updates.acquire().await.ok() } else { None };
+        let password = self.password.as_ref().map(SecretFile::value).unwrap_or_default();
         let response = self.with_server(move |server| server.send(&mail)).await?;
-        let words = sanitise_response(response.first_line().unwrap_or_default(), &[&self.password]);
+        let words = sanitise_response(response.first_line().unwrap_or_default(), &[&password]);
         Ok(Sent { message: 0, answer: format!("the mail server says {} {words}", response.code()) })
     }
 
@@ -115,27 +145,56 @@ impl Mail {
         &self,
         job: impl FnOnce(&SmtpTransport) -> Result<T, smtp::Error> + Send + 'static,
     ) -> Result<T, DeliveryError> {
+        let password = self.password.as_ref().map(SecretFile::value).unwrap_or_default();
+        let timed_out = || DeliveryError::timed_out(&self.shown);
+        let failed = |error: String| {
+            DeliveryError::new(format!(
+                "{}: {}; check the network, [mail] in the configuration file, and the email address",
+                self.shown,
+                sanitise_response(&error, &[&password])
+            ))
+        };
         let done = async {
-            let place = Arc::clone(&self.threads).acquire_owned().await.ok()?;
-            let ((sender, receiver), transport) = (oneshot::channel(), self.transport.clone());
+            let permit = Arc::clone(&self.threads).acquire_owned().await.map_err(|_| timed_out())?;
+            let address = host::net::choose_address((self.server.host.as_str(), self.server.port));
+            let address = timeout(DELIVERY_TIMEOUT, address).await.map_err(|_| timed_out())?;
+            let transport = self.transport(address.map_err(|error| failed(error.to_string()))?, &password);
+            let (sender, receiver) = oneshot::channel();
             let thread = std::thread::Builder::new().name("mail".into()).spawn(move || {
                 sender.send(job(&transport)).ok();
-                drop(place);
+                drop(permit);
             });
-            thread.ok()?;
-            receiver.await.ok()
+            thread.map_err(|error| failed(error.to_string()))?;
+            let result = receiver.await.map_err(|_| timed_out())?;
+            result.map_err(|error| DeliveryError { kind: failure_kind(&error), ..failed(error.to_string()) })
         };
-        let server = &self.shown;
-        let result = timeout(SEND_TIMEOUT, done)
-            .await
-            .ok()
-            .flatten()
-            .ok_or_else(|| DeliveryError::timed_out(server))?;
-        result.map_err(|error| {
-            let error = sanitise_response(&error.to_string(), &[&self.password]);
-            DeliveryError::new(format!(
-                "{server}: {error}; check the network, [mail] in the configuration file, and the email address"
-            ))
-        })
+        timeout(SEND_TIMEOUT, done).await.map_err(|_| timed_out())?
+    }
+
+    /// Configures a connection to one of the server's addresses. TLS still verifies the server's name.
+    fn transport(&self, address: SocketAddr, password: &str) -> SmtpTransport {
+        let host = match address {
+            SocketAddr::V6(local) if local.scope_id() != 0 => format!("{}%{}", local.ip(), local.scope_id()),
+            _ => address.ip().to_string(),
+        };
+        let mut transport = SmtpTransport::builder_dangerous(host)
+            .port(address.port())
+            .tls(self.tls.clone())
+            .hello_name(ClientId::Domain(self.hello_name.clone()))
+            .timeout(Some(DELIVERY_TIMEOUT));
+        if let Some(user) = &self.user {
+            transport = transport.credentials(Credentials::new(user.clone(), password.into()));
+        }
+        transport.build()
+    }
+}
+
+/// Classifies an error by its reply code (RFC 5321 section 4.2, RFC 4954 section 6). Providers throttle with 421.
+fn failure_kind(error: &smtp::Error) -> FailureKind {
+    match error.status().map(u16::from) {
+        Some(421) => FailureKind::RateLimited,
+        Some(530..=539) => FailureKind::Login,
+        Some(500..) => FailureKind::Rejected,
+        _ => FailureKind::Transient,
     }
 }

@@ -148,9 +148,10 @@ pub(super) fn missed(count: u64, standing: usize) -> Notification {
     }
 }
 
+/// The test has high priority, because phones have separate sound settings for each priority.
 pub(super) fn test() -> Notification {
     let text = "This is a test of the gateway, not an alarm. No action is needed.".into();
-    Notification { title: "Test".into(), text, rings: Some(Priority::Low), ..Notification::default() }
+    Notification { title: "Test".into(), text, rings: Some(Priority::High), ..Notification::default() }
 }
 
 /// Returns ` (SIMULATED)` if any of the patient's readings is simulated.

@@ -2,6 +2,7 @@
 //!
 //! - Staff get the current alarm state: `notified` decides what is due, `messages` formats it, `pager` sends it and `chat`
 //!   handles responses.
+//! - `throttle` applies each server's rate limit and backs off after rejections.
 //! - Programs get every subscribed journal event through `webhook`.
 //! - `telegram`, `ntfy`, `mail` and `http` are the transports, with shared types in `delivery`.
 //!
@@ -16,6 +17,7 @@ mod notified;
 mod ntfy;
 mod pager;
 mod telegram;
+mod throttle;
 mod webhook;
 
 use std::{
@@ -31,7 +33,7 @@ use host::{exit::ExitError, lock};
 use tokio::{
     sync::{mpsc, watch},
     task::{AbortHandle, JoinSet},
-    time::{MissedTickBehavior, interval, sleep},
+    time::{Instant, MissedTickBehavior, interval, sleep},
 };
 
 use self::{
@@ -40,6 +42,7 @@ use self::{
     ntfy::Ntfy,
     pager::Pager,
     telegram::Bot,
+    throttle::{Attempt, Throttle, WHOLE_SERVER},
     webhook::Webhook,
 };
 use crate::channel_settings::ChannelSettings;
@@ -77,24 +80,68 @@ impl Channel {
         }
     }
 
+    /// Locks the server's throttle. A webhook has none, because it has only one sender.
+    fn throttle(&self) -> Option<MutexGuard<'_, Throttle>> {
+        match self {
+            Self::Telegram(bot) => Some(lock(&bot.throttle)),
+            Self::Ntfy(ntfy) => Some(lock(&ntfy.throttle)),
+            Self::Mail(mail) => Some(lock(&mail.throttle)),
+            Self::Webhook(_) => None,
+        }
+    }
+
+    /// Returns whether the caller may make this attempt now. [`Self::send`] itself never waits for the throttle.
+    fn admit(&self, attempt: Attempt, to: &str) -> bool {
+        self.throttle().is_none_or(|mut throttle| throttle.admit(attempt, to, Instant::now()))
+    }
+
+    /// Reads the password or token again. If it changed, rejected requests may be retried at once.
+    async fn reload_secret(&self) {
+        let secret = match self {
+            Self::Ntfy(ntfy) => ntfy.token.as_ref(),
+            Self::Mail(mail) => mail.password.as_ref(),
+            Self::Telegram(_) | Self::Webhook(_) => None,
+        };
+        let Some(secret) = secret else { return };
+        let has_changed = secret.reload().await;
+        if has_changed && let Some(mut throttle) = self.throttle() {
+            throttle.clear_rejections();
+        }
+    }
+
     /// Sends a notification and waits until the server confirms it or the request times out.
     async fn send(&self, to: &str, note: &Notification) -> Result<Sent, DeliveryError> {
-        match self {
+        if let Some(mut throttle) = self.throttle() {
+            throttle.start_message(Instant::now());
+        }
+        let result = match self {
             Self::Telegram(bot) => bot.send(to.parse().unwrap_or_default(), note).await,
             Self::Ntfy(ntfy) => ntfy.send(to, note).await,
             Self::Mail(mail) => mail.send(to, note).await,
             Self::Webhook(webhook) => webhook.send(note).await,
+        };
+        if let Some(mut throttle) = self.throttle() {
+            throttle.finish_message(to, result.as_ref().err().map(|error| error.kind), Instant::now());
         }
+        result
     }
 
     /// Checks the server without notifying staff and returns its response. A webhook is sent a test event.
     async fn probe(&self) -> Result<String, DeliveryError> {
-        match self {
+        let result = match self {
             Self::Telegram(bot) => bot.name().await.map(|name| format!("the bot is @{name}")),
             Self::Ntfy(ntfy) => ntfy.probe().await,
             Self::Mail(mail) => mail.probe().await,
             Self::Webhook(_) => self.send("", &messages::test()).await.map(|sent| sent.answer),
+        };
+        if let Some(mut throttle) = self.throttle() {
+            throttle.record_result(
+                WHOLE_SERVER,
+                result.as_ref().err().map(|error| error.kind),
+                Instant::now(),
+            );
         }
+        result
     }
 
     /// Runs the channel's background work forever: polling, journal delivery or health checks.
@@ -103,6 +150,11 @@ impl Channel {
             Self::Telegram(bot) => chat::listen(api, Arc::clone(bot), pagers).await,
             Self::Webhook(webhook) => webhook.follow(&api.ward).await,
             Self::Ntfy(_) | Self::Mail(_) => loop {
+                self.reload_secret().await;
+                if !self.admit(Attempt::Probe, WHOLE_SERVER) {
+                    sleep(PROBE_RETRY_DELAY).await;
+                    continue;
+                }
                 let error = self.probe().await.err().map(|error| error.why);
                 let pause = if error.is_some() { PROBE_RETRY_DELAY } else { PROBE_EVERY };
                 api.ward.notifications().report_channel(&self.display_name(), error);
@@ -241,6 +293,7 @@ async fn test_channel(ward: Arc<Ward>, servers: Vec<Channel>, (view, answer): Ch
             && (view.who.is_some() || server.display_name() == view.channel)
     };
     let Some(server) = servers.iter().find(is_it) else { return };
+    server.reload_secret().await;
     let answered = match view.who.and(view.address) {
         Some(to) => server.send(&to, &messages::test()).await.map(|sent| sent.answer),
         None => server.probe().await,

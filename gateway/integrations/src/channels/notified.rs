@@ -1,6 +1,8 @@
 //! Decides which notifications are due by comparing the current alarms with those already sent to one staff member on
 //! one channel. Current alarms are tracked individually; missed ones are only counted. No I/O.
 
+use std::collections::BTreeSet;
+
 use alarms::{EscalationStage, Priority, State};
 use gateway_model::view::ChannelKind;
 use gateway_ward::StaffCall;
@@ -21,6 +23,8 @@ const REPEAT_MEDIUM_MS: u64 = 600_000;
 /// Minimum interval between two repeat notifications on a channel, however many alarms are waiting, because providers
 /// rate-limit senders.
 const REPEAT_SPACING_MS: u64 = 60_000;
+/// How many resolved or superseded notifications may wait for their final update while the server is throttled.
+const MAX_DELAYED_UPDATES: usize = 20;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Notified {
@@ -90,7 +94,7 @@ pub(super) struct DueNotification {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum NotificationKind {
     /// An audible alarm notification. `shows` is a fingerprint of the alarm state in the message, and `is_new` means
-    /// that no delivery attempt has failed yet.
+    /// that this or another due alarm has not been attempted yet.
     Ring {
         alarm: u64,
         shows: String,
@@ -270,7 +274,11 @@ impl Notified {
                 let what = NotificationKind::Ring {
                     alarm: owed.alarm.0,
                     shows,
-                    is_new: owed.excuse != Some(UndeliveredReason::Down),
+                    is_new: self.entries.iter().any(|entry| {
+                        entry.sent.is_none()
+                            && entry.excuse != Some(UndeliveredReason::Down)
+                            && entry.call(calls).is_some_and(|call| is_due(call, reader, is_quiet))
+                    }),
                     is_repeat: owed.is_repeat,
                     at: reader.now.0,
                 };
@@ -310,6 +318,19 @@ impl Notified {
             note: messages::missed(self.missed, calls.len()),
             what: NotificationKind::Missed(self.missed),
         })
+    }
+
+    /// Forgets the oldest resolved or superseded notifications, so that delayed updates cannot accumulate.
+    pub(super) fn drop_excess_updates(&mut self, calls: &[StaffCall]) {
+        let (mut seen, mut delayed) = (BTreeSet::new(), 0);
+        self.entries.reverse();
+        self.entries.retain(|entry| {
+            let is_obsolete =
+                entry.sent.is_some() && (!seen.insert(entry.alarm) || entry.call(calls).is_none());
+            delayed += usize::from(is_obsolete);
+            !is_obsolete || delayed <= MAX_DELAYED_UPDATES
+        });
+        self.entries.reverse();
     }
 
     /// Records that the server accepted the notification under the id `message`.

@@ -1,27 +1,43 @@
 //! Sends push notifications through ntfy: <https://docs.ntfy.sh/publish/>. Messages use a JSON body, so that no text
 //! ends up in an HTTP header.
 
+use std::sync::Mutex;
+
 use alarms::Priority;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::{
-    delivery::{DELIVERY_TIMEOUT, DeliveryError, Notification, Sent, sanitise_response, secret},
+    delivery::{
+        DELIVERY_TIMEOUT, DeliveryError, FailureKind, Notification, SecretFile, Sent, sanitise_response,
+    },
     http::Server,
+    throttle::{RateLimit, Throttle},
 };
 use crate::channel_settings::NtfySettings;
 
+/// ntfy's error code for too many failed logins, which it sends with HTTP status 429.
+const TOO_MANY_LOGINS: u64 = 42_909;
+
 pub(super) struct Ntfy {
     pub(super) server: Server,
-    token: Option<Zeroizing<String>>,
+    pub(super) token: Option<SecretFile>,
+    pub(super) throttle: Mutex<Throttle>,
 }
 
 impl Ntfy {
     pub(super) fn of(settings: &NtfySettings) -> Result<Self, String> {
-        let NtfySettings { server, token_file, ca, proxy, allow_plain } = settings;
-        let token = token_file.as_ref().map(|path| secret("token_file", path)).transpose()?;
+        let NtfySettings { server, token_file, ca, proxy, allow_plain, .. } = settings;
+        let token = token_file.as_ref().map(|path| SecretFile::open("token_file", path)).transpose()?;
         let server = Server::of("server", &server.0, ca.as_deref(), proxy.as_ref(), *allow_plain)?;
-        Ok(Self { server, token })
+        // The defaults are from <https://docs.ntfy.sh/publish/#limitations>.
+        let per_day = if server.shown.eq_ignore_ascii_case("https://ntfy.sh") { 250 } else { 0 };
+        let limit = RateLimit {
+            burst: settings.rate_burst.unwrap_or(60),
+            per_minute: settings.rate_per_minute.unwrap_or(12),
+            per_day: settings.rate_per_day.unwrap_or(per_day),
+        };
+        Ok(Self { server, token, throttle: Mutex::new(Throttle::new(limit)) })
     }
 
     pub(super) async fn send(&self, topic: &str, note: &Notification) -> Result<Sent, DeliveryError> {
@@ -53,7 +69,8 @@ impl Ntfy {
         field: &str,
         topic: &str,
     ) -> Result<String, DeliveryError> {
-        let token = self.token.as_ref().map_or("", |token| token);
+        let token = self.token.as_ref().map(SecretFile::value).unwrap_or_default();
+        let token = token.as_str();
         let bearer = Zeroizing::new(format!("Bearer {token}"));
         let headers = Vec::from_iter(self.token.as_ref().map(|_| ("authorization", bearer.as_str())));
         let answer = self
@@ -70,7 +87,17 @@ impl Ntfy {
         };
         text(field).filter(|_| answer.status.is_success()).ok_or_else(|| {
             let error = text("error").unwrap_or_else(|| "not a valid ntfy response".into());
-            answer.to_error(&format!("{error}; check server and token_file in the configuration file"))
+            let kind = match (answer.status.as_u16(), response.get("code").and_then(Value::as_u64)) {
+                (401, _) | (_, Some(TOO_MANY_LOGINS)) => FailureKind::Login,
+                (403, Some(_)) => FailureKind::Rejected,
+                (429, _) => FailureKind::RateLimited,
+                _ => FailureKind::Transient,
+            };
+            let advice = match kind {
+                FailureKind::RateLimited => "exempt the gateway from the ntfy server's rate limits",
+                _ => "check server and token_file in the configuration file",
+            };
+            DeliveryError { kind, ..answer.to_error(&format!("{error}; {advice}")) }
         })
     }
 }

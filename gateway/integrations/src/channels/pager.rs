@@ -18,7 +18,8 @@ use super::{
     Channel,
     delivery::{DeliveryError, backoff},
     messages::Recipient,
-    notified::{NotificationKind, Notified, UndeliveredReason, json_of},
+    notified::{DueNotification, NotificationKind, Notified, UndeliveredReason, json_of},
+    throttle::Attempt,
 };
 
 /// Maximum retry backoff in seconds: for alarms, and for all other messages.
@@ -91,6 +92,9 @@ impl Pager {
                     due = None;
                 }
             }
+            if due.take_if(|due| !self.channel.admit(self.attempt(ward, due), address)).is_some() {
+                self.notified().drop_excess_updates(&calls);
+            }
             let kept = json_of(&*self.notified());
             remembered.send_if_modified(|before| std::mem::replace(before, kept) != *before);
             let Some(due) = due else {
@@ -112,6 +116,21 @@ impl Pager {
                     excuse(UndeliveredReason::Down, &failure.why);
                     let failures = failed.map_or(1, |(failures, ..)| failures.saturating_add(1));
                     failed = Some((failures, Instant::now(), failure));
+                }
+            }
+        }
+    }
+
+    fn attempt(&self, ward: &Ward, due: &DueNotification) -> Attempt {
+        match (&due.what, due.note.rings) {
+            (&NotificationKind::Ring { is_new: false, is_repeat, .. }, Some(priority)) => {
+                Attempt::Retry { priority, is_repeat }
+            }
+            (_, Some(_)) => Attempt::Alarm,
+            (_, None) => {
+                let contacts = ward.notifications().contacts();
+                Attempt::Update {
+                    recipients: contacts.iter().filter(|other| other.kind == self.contact.kind).count(),
                 }
             }
         }

@@ -1,15 +1,16 @@
 //! A rate-limited client for Telegram's Bot API: <https://core.telegram.org/bots/api>. Text is sent without a
 //! `parse_mode`, so it is never interpreted as markup.
 
-use std::{num::NonZeroU32, time::Duration};
+use std::{num::NonZeroU32, sync::Mutex, time::Duration};
 
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::{
-    delivery::{DELIVERY_TIMEOUT, DeliveryError, Notification, Sent, sanitise_response, secret},
+    delivery::{DELIVERY_TIMEOUT, DeliveryError, FailureKind, Notification, Sent, sanitise_response, secret},
     http::Server,
+    throttle::Throttle,
 };
 use crate::channel_settings::TelegramSettings;
 
@@ -31,6 +32,7 @@ pub(super) const BLOCKED: &str = "the bot is blocked in that chat; unblock it in
 pub(super) struct Bot {
     pub(super) server: Server,
     token: Zeroizing<String>,
+    pub(super) throttle: Mutex<Throttle>,
     of_chat: DefaultKeyedRateLimiter<i64>,
     of_all: DefaultDirectRateLimiter,
 }
@@ -57,6 +59,7 @@ impl Bot {
         Ok(Self {
             server: Server::of("api", api, ca.as_deref(), proxy.as_ref(), *allow_plain)?,
             token,
+            throttle: Mutex::default(),
             of_chat: RateLimiter::keyed(quota(1, Duration::from_secs(1))),
             of_all: RateLimiter::direct(quota(1, MIN_SEND_INTERVAL)),
         })
@@ -93,6 +96,7 @@ impl Bot {
         let wait = response.pointer("/parameters/retry_after").and_then(Value::as_u64).or(answer.retry_after);
         Err(DeliveryError {
             code: Some(code),
+            kind: if code == 401 { FailureKind::Login } else { FailureKind::Transient },
             ..DeliveryError::new(format!("{what} ({code} {words})")).with_retry_after(wait)
         })
     }

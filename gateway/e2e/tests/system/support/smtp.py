@@ -11,7 +11,7 @@ class Printer:
     async def handle_DATA(self, server, session, envelope):
         mail = email.message_from_bytes(envelope.content, policy=email.policy.default)
         fields = {name.lower(): str(value) for name, value in mail.items()}
-        print(json.dumps({**fields, "rcpt": envelope.rcpt_tos, "text": mail.get_content()}), flush=True)
+        print(json.dumps({**fields, "ehlo": session.host_name, "rcpt": envelope.rcpt_tos, "text": mail.get_content()}), flush=True)
         return "250 queued"
 
 

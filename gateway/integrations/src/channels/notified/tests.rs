@@ -75,6 +75,28 @@ fn recovered_channel_gets_current_alarm_and_missed_count() {
 }
 
 #[test]
+fn new_alarm_behind_a_failed_one_ends_the_backoff() {
+    let (mut notified, ann) = (Notified::default(), ann(false));
+    let calls = [1, 2].map(|number| call(number, "high", &with("asked")));
+    let is_new = [1, 1, 2, 2].map(|open| {
+        notified.update(&calls[..open], &ann);
+        let due = notified.next(&calls[..open], &ann, false).unwrap();
+        notified.mark_undelivered(UndeliveredReason::Down, &calls[..open], &ann, false);
+        matches!(due.what, NotificationKind::Ring { is_new: true, .. })
+    });
+    assert_eq!(is_new, [true, false, true, false]);
+}
+
+#[test]
+fn delayed_updates_are_bounded_and_open_alarms_are_kept() {
+    let (mut notified, ann) = (Notified::default(), ann(false));
+    let calls = Vec::from_iter((1..=50).map(|number| call(number, "high", &with("asked"))));
+    sent(&mut notified, &calls, &ann, false);
+    notified.drop_excess_updates(&calls[..1]);
+    assert!(notified.entries.iter().map(|entry| entry.alarm.0).eq([1].into_iter().chain(31..=50)));
+}
+
+#[test]
 fn phone_rings_at_each_escalation_stage() {
     let (mut notified, ann) = (Notified::default(), ann(true));
     let mut rings = |call: StaffCall| {
