@@ -16,6 +16,7 @@ use protocol::{
     },
     error::{Fault, Refusal},
     handshake::{Channel, ClientOptions, resume::Ticket},
+    help::Help,
     id::{AlertId, BootId, ClientId, DeviceId, PatientId, Seq},
     message::{DisconnectReason, FromClient},
     pairing::{
@@ -404,6 +405,14 @@ impl SimClient {
             self.send_receipt(&alert, Stage::Acknowledged, self.now(time));
             self.transmit();
         }
+    }
+
+    pub(crate) fn call_for_help(&mut self, time: u64) {
+        let now = self.now(time);
+        if let Phase::Online(endpoint) = &mut self.phase {
+            endpoint.say(&FromClient::Help(Help { is_needed: true, ms_ago: 0 }), now).unwrap();
+        }
+        self.transmit();
     }
 
     fn send_receipt(&mut self, alert: &Alert, stage: Stage, now: Now) {

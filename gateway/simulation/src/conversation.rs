@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use crypto::identity::VerifyingKey;
 use protocol::{
-    consult::{Attachment, Body, CHUNK, Chunk, Parties, Private, Record, ReplyAction, Request, Step, Thread},
+    consult::{Attachment, Body, Chunk, Parties, Private, Record, ReplyAction, Request, Step, Thread},
     credential::ClientIdentity,
     endpoint::client::{ClientEndpoint, Event},
     id::{MessageId, PatientId},
@@ -24,6 +24,8 @@ pub struct Conversation {
     pub files: BTreeMap<MessageId, Vec<u8>>,
     /// The number of attachment chunks sent and received.
     pub chunks: usize,
+    /// Overrides the size of uploaded chunks, to simulate a released client.
+    pub fixed_chunk: Option<u32>,
     records: Vec<Vec<u8>>,
     parties: Parties,
     identity: Arc<ClientIdentity>,
@@ -34,7 +36,15 @@ impl Conversation {
         let computer = identity.receipts.as_ref().unwrap().verifying_key();
         let parties = Parties { gateway: gateway.clone(), patient: patient.clone(), computer };
         let (thread, identity) = (Thread::new(parties.clone()), Arc::clone(identity));
-        Self { thread, files: BTreeMap::new(), chunks: 0, records: Vec::new(), parties, identity }
+        Self {
+            thread,
+            files: BTreeMap::new(),
+            chunks: 0,
+            fixed_chunk: None,
+            records: Vec::new(),
+            parties,
+            identity,
+        }
     }
 
     fn store_record(&mut self, record: Record) {
@@ -82,9 +92,10 @@ impl Conversation {
         let request = match endpoint.takes(Opcode::Consult).then(|| self.thread.next_step()).flatten() {
             Some(Step::Say(request)) => request,
             Some(Step::Upload(message, offset)) => {
-                self.chunks += 1;
+                let size = self.fixed_chunk.unwrap_or_else(|| self.thread.next_chunk_size(now.mono));
                 let bytes =
-                    self.files[&message].iter().skip(offset as usize).take(CHUNK as usize).copied().collect();
+                    self.files[&message].iter().skip(offset as usize).take(size as usize).copied().collect();
+                self.chunks += 1;
                 Request::Put(Chunk { message, offset, bytes: Private(bytes) })
             }
             None => return,
@@ -101,6 +112,13 @@ impl Sim {
             file.into_iter().for_each(|file| conversation.store_bytes(id, file));
             conversation.write(id, time, Body::Text { text: text.into(), attachment });
         });
+    }
+
+    /// Sends a call for help from a patient client.
+    pub fn call_for_help(&mut self, client: Index) {
+        let time = self.time();
+        self.clients[client].call_for_help(time);
+        self.collect();
     }
 
     /// Withdraws the message `of` on behalf of a patient.

@@ -14,6 +14,7 @@
 
 mod client;
 mod conversation;
+mod external;
 mod faults;
 mod network;
 mod node;
@@ -32,7 +33,7 @@ use gateway_ward::{
 use protocol::{
     alert::Stage,
     endpoint::client::{ClientEndpoint, Event},
-    frame::{self, FrameReader, MAX_BODY},
+    frame::{self, FrameReader},
     group::Epoch,
     handshake::Channel,
     id::{AlertId, ClientId, DeviceId, PatientId, Seq},
@@ -48,7 +49,7 @@ use rand_chacha::{
     rand_core::{Rng, SeedableRng},
 };
 
-use self::network::{Connection, End};
+use self::network::{Bottleneck, Connection, End};
 pub use self::{
     client::{PatientMemory, Role, SimClient, WearableMemory},
     conversation::Conversation,
@@ -98,6 +99,9 @@ pub struct Sim {
     /// Endpoints of revoked clients, which try to decrypt broadcasts with their old keys.
     outsiders: Vec<ClientEndpoint>,
     connections: BTreeMap<ConnId, (Connection, FrameReader)>,
+    /// The unread bytes of each connection opened by [`Self::dial`].
+    external: BTreeMap<ConnId, Vec<u8>>,
+    bottleneck: Bottleneck,
     next_connection: u64,
     rng: ChaCha20Rng,
 }
@@ -114,6 +118,8 @@ impl Sim {
             violations: Vec::new(),
             outsiders: Vec::new(),
             connections: BTreeMap::new(),
+            external: BTreeMap::new(),
+            bottleneck: Bottleneck::default(),
             next_connection: 1,
             rng: ChaCha20Rng::seed_from_u64(seed),
         }
@@ -215,6 +221,11 @@ impl Sim {
         if let Some((wire, _)) = wire {
             wire.swallow();
         }
+    }
+
+    /// Limits the bandwidth that all connections share, in each direction. `None` removes the limit.
+    pub const fn throttle(&mut self, kbit_per_s: Option<u64>) {
+        self.bottleneck.kbit_per_s = kbit_per_s;
     }
 
     /// Crashes and restarts a client. Only its stored state survives.
@@ -354,6 +365,8 @@ impl Sim {
                     End::Client => {
                         if let Some(client) = self.clients.iter_mut().find(|c| c.connection() == Some(id)) {
                             client.handle_bytes(&bytes, time, &mut self.rng);
+                        } else if let Some(unread) = self.external.get_mut(&id) {
+                            unread.extend(bytes);
                         }
                     }
                 }
@@ -378,8 +391,6 @@ impl Sim {
         if !self.node.is_up() {
             return self.clients[index].connection_lost(time, &mut self.rng);
         }
-        let id = ConnId(self.next_connection);
-        self.next_connection += 1;
         let kind = self.clients[index].id.kind();
         let channel = match &self.clients[index].role {
             Role::Patient(_) => {
@@ -389,8 +400,7 @@ impl Sim {
             }
             Role::Wearable(_) => Channel::Plain,
         };
-        self.connections.insert(id, (Connection::default(), FrameReader::new(MAX_BODY)));
-        self.node.accept(id, kind, channel);
+        let id = self.connect(kind, channel);
         self.clients[index].connected(id, channel, time, &mut self.rng);
     }
 
@@ -460,7 +470,9 @@ impl Sim {
     fn transmit(&mut self, id: ConnId, to: End, bytes: &[u8]) {
         let time = self.time();
         if let Some((wire, _)) = self.connections.get_mut(&id) {
-            wire.send(to, bytes, time, self.max_delay_ms, &mut self.rng);
+            for (sent, packet) in self.bottleneck.schedule(to, bytes, time) {
+                wire.send(to, packet, sent, self.max_delay_ms, &mut self.rng);
+            }
         }
     }
 

@@ -14,6 +14,29 @@ pub(crate) enum End {
     Gateway,
 }
 
+/// A link of limited bandwidth with one first-in, first-out queue in each direction.
+#[derive(Debug, Default)]
+pub(crate) struct Bottleneck {
+    pub(crate) kbit_per_s: Option<u64>,
+    /// When the queue towards each [`End`] will be empty.
+    busy_until: [u64; 2],
+}
+
+impl Bottleneck {
+    /// Splits `bytes` into packets, each with the time at which it has crossed the link.
+    pub(crate) fn schedule<'a>(&mut self, to: End, bytes: &'a [u8], time: u64) -> Vec<(u64, &'a [u8])> {
+        const PAYLOAD: usize = 1_448;
+        const TCP_IP_HEADERS: u64 = 52;
+        let Some(rate) = self.kbit_per_s else { return vec![(time, bytes)] };
+        let until = &mut self.busy_until[to as usize];
+        let packets = bytes.chunks(PAYLOAD).map(|packet| {
+            *until = time.max(*until) + (8 * (packet.len() as u64 + TCP_IP_HEADERS)).div_ceil(rate);
+            (*until, packet)
+        });
+        packets.collect()
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Connection {
     to_gateway: Stream,

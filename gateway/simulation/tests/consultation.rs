@@ -12,6 +12,7 @@ use gateway_model::{
 use protocol::{
     consult::{Body, CHUNK, FileState, MAX_FILE, Rejection, Status},
     id::{MessageId, PatientId},
+    pacing::{FAST_WINDOW, SLOW_WINDOW},
 };
 use rand_chacha::{
     ChaCha20Rng,
@@ -276,8 +277,10 @@ fn largest_upload_resumes_without_blocking_texts_or_alerts() {
         sim.run_for(Duration::from_secs(1));
     }
     assert!(staff_open(&mut sim, 0, 1) == Some(file));
+    // Each of the five sessions starts with a short chunk.
+    let needed = 5 + (MAX_FILE - 5 * SLOW_WINDOW).div_ceil(FAST_WINDOW);
     assert!(
-        sim.clients[0].converse().chunks <= (MAX_FILE / CHUNK) as usize + 4,
+        sim.clients[0].converse().chunks <= needed as usize + 4,
         "each disconnection may repeat at most one chunk"
     );
 }

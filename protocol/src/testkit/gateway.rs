@@ -185,6 +185,7 @@ impl ProtocolTestGateway {
     /// Processes bytes received on a connection.
     pub fn handle_bytes(&mut self, id: ConnId, bytes: &[u8], now: Now, rng: &mut ChaCha20Rng) {
         if let Some(line) = self.line(id) {
+            line.endpoint.handle_progress(bytes.len(), now);
             line.endpoint.handle_bytes(bytes, now);
             self.pump(id, now, rng);
         }

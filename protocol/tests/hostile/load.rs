@@ -11,7 +11,7 @@ use vitalward_protocol::{
         gateway::{self, GatewayEndpoint},
     },
     error::Fault,
-    frame::MAX_BODY,
+    frame::{self, MAX_BODY},
     handshake::Channel,
     message::{DisconnectReason, FromClient},
     opcode::Opcode,
@@ -47,6 +47,25 @@ fn slow_or_silent_client_times_out_before_login() {
         matches!(fault, Fault::PeerSlow | Fault::Mistake(ClientProtocolError::Unfinished { .. }))
     };
     assert!(refusals.len() > silent.len() && refusals.iter().all(is_slow));
+}
+
+#[test]
+fn incomplete_frame_prolongs_a_session_only_while_it_arrives_steadily() {
+    let frame = frame::encode(Opcode::Vitals, &vec![0; MAX_BODY]);
+    // Each row is the bytes per second, the bytes sent, and the second in which the session ends.
+    for (rate, total, expected) in [(10, 60_000, 10), (2_000, 60_000, 39), (60_000, 60_000, 10)] {
+        let mut clinic = Clinic::new(41);
+        let identity = clinic.enrolled(wearable(1));
+        let conn = clinic.session(&identity, None).conn;
+        let mut pieces = frame[..total].chunks(rate);
+        let ended = (1..100).find(|_| {
+            clinic.advance_time(Duration::from_secs(1));
+            clinic.send(conn, pieces.next().unwrap_or_default());
+            clinic.gateway.handle_timeout(clinic.now, &mut clinic.rng);
+            !clinic.has_session(&identity.id)
+        });
+        assert_eq!(ended, Some(expected), "{rate} bytes per second");
+    }
 }
 
 #[test]

@@ -355,3 +355,23 @@ async fn next_ward_command(admitted: &mut Option<ClientSession>, takes_more: boo
         Some(outbound) = queue.recv(), if takes_more => WardCommand::Say(*outbound),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt;
+
+    use super::*;
+    use crate::meter::Metered;
+
+    #[tokio::test(start_paused = true)]
+    async fn bytes_that_tls_holds_back_are_reported_once() {
+        let (mut client, stream) = tokio::io::duplex(64);
+        let meter = Meter::default();
+        let mut stream = Metered { stream, meter: meter.clone() };
+        client.write_all(&[1; 10]).await.unwrap();
+        stream.read_exact(&mut [0; 10]).await.unwrap();
+        let mut next = async || tokio::time::timeout(STALL_LIMIT, read(&mut stream, Some(&meter))).await;
+        assert_eq!(next().await.unwrap().unwrap(), (Vec::new(), 10));
+        assert!(next().await.is_err());
+    }
+}
