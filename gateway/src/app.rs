@@ -189,7 +189,7 @@ impl Gateway {
             if config.announced {
                 control.announce(&config.id);
             }
-            let pages = WebServer::open(config.web, Arc::clone(&api)).await?;
+            let pages = WebServer::open(config.web, extra.https.clone(), Arc::clone(&api)).await?;
             let patients = Port { listener: patients, kind: ClientKind::Patient, tls: Some(tls) };
             let wearables = Port { listener: wearables, kind: ClientKind::Wearable, tls: None };
             let (closing, closed) = watch::channel(false);

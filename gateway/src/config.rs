@@ -21,6 +21,7 @@ use gateway_model::{
     settings::{address, length},
 };
 use gateway_store::retention::RetentionPolicy;
+use gateway_web::HttpsSettings;
 pub use host::command_line::parse_duration;
 use host::{
     command_line::parse_address,
@@ -200,15 +201,20 @@ pub struct ConfigFile {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
-pub struct ExtraConfig {}
+pub struct ExtraConfig {
+    /// The `[https]` section: use your own certificate or a reverse proxy for the web interface.
+    pub https: HttpsSettings,
+}
 
 impl ExtraConfig {
     /// The names of the fields.
-    const SECTIONS: &[&str] = &[];
+    const SECTIONS: &[&str] = &["https"];
 
     /// The file paths in these sections.
     fn files(&mut self) -> Vec<&mut PathBuf> {
-        Vec::new()
+        let mut files = Vec::new();
+        files.extend(self.https.files());
+        files
     }
 }
 
@@ -365,6 +371,22 @@ mod tests {
         assert!(toml::from_str::<ConfigFile>("lisen = \"0.0.0.0:9000\"").is_err());
         let file: ConfigFile = toml::from_str("clock_tolerance = 30").unwrap();
         assert!(file.apply(&mut config).unwrap_err().to_string().contains("write 500ms, 30s"));
+    }
+
+    #[test]
+    fn extra_sections_resolve_paths_and_report_error_lines() {
+        let folder = tempfile::tempdir().unwrap();
+        let read = |text: &str| {
+            let path = folder.path().join("gateway.toml");
+            std::fs::write(&path, text).unwrap();
+            ConfigFile::read_with_extra(&path).map_err(|error| error.to_string())
+        };
+        let (file, mut extra) = read("mdns = false\n[https]\ncertificate = 'ward.crt'").unwrap();
+        assert_eq!(file.mdns, Some(false));
+        assert_eq!(*extra.files()[0], folder.path().join("ward.crt"));
+        for bad in ["mdns = false\n[https]\nurl = 1", "mdns = false\n\n[htps]"] {
+            assert!(read(bad).unwrap_err().contains("line 3"), "{bad}");
+        }
     }
 
     #[test]

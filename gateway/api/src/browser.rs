@@ -113,6 +113,12 @@ pub struct WebListenerState {
     pub trouble: Option<String>,
     /// The CA certificate that signed the web server's certificate, in DER.
     pub authority: Vec<u8>,
+    /// Warnings about the web server's certificates.
+    pub warnings: Vec<String>,
+    /// The configured URL for browsers on other machines.
+    pub public_url: Option<String>,
+    /// The host name or address in `public_url`.
+    pub public_host: Option<String>,
 }
 
 impl WebListenerState {
@@ -377,15 +383,23 @@ impl Api {
         self.ward.now()
     }
 
-    /// This machine's host names and its configured public address.
-    pub fn host_names(&self) -> Vec<String> {
+    /// The host in the gateway's `address` setting.
+    pub fn configured_host(&self) -> Option<String> {
         let address = self.facts.address.as_deref();
         let address = address.map(|text| parse_address(text).unwrap_or_else(|_| format!("{text}:1")));
-        let address =
-            address.and_then(|whole| Some(whole.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned()));
+        address.and_then(|whole| Some(whole.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned()))
+    }
+
+    /// This machine's host names and its configured public names.
+    pub fn host_names(&self) -> Vec<String> {
+        let public = self.web_listener().borrow().public_host.clone();
         let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let local = (!machine.contains('.')).then(|| format!("{machine}.local"));
-        address.into_iter().chain([machine]).chain(local).filter(|name| !name.is_empty()).collect()
+        [self.configured_host(), public, Some(machine), local]
+            .into_iter()
+            .flatten()
+            .filter(|name| !name.is_empty())
+            .collect()
     }
 
     /// Subscribes to all ward events, including live waveforms.

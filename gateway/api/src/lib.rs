@@ -187,6 +187,11 @@ impl Api {
         self.ward.store().read(|view| view.certificates()).await
     }
 
+    /// Publishes and journals an event of the web server.
+    pub fn log_web_event(&self, event: gateway_model::journal::JournalEvent) {
+        self.ward.log_event(event);
+    }
+
     /// Stores the web server's certificates.
     ///
     /// # Errors

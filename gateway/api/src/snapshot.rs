@@ -196,6 +196,7 @@ impl Api {
         (status.last_backup, status.backup) =
             (backup.last.clone(), (!self.facts.is_temporary).then_some(backup));
         status.load.count(&self.limits);
+        status.web_certificate_warnings.clone_from(&self.web_listener().borrow().warnings);
         status.web_trouble.clone_from(&self.web_listener().borrow().trouble);
         status.resolve_warnings();
         status

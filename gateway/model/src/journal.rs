@@ -637,6 +637,15 @@ pub enum JournalEvent {
     },
     /// The database was re-encrypted with a new key.
     KeyRotated {},
+    /// The web interface started to use a new certificate, or loaded the configured one.
+    WebCertificate {
+        /// The server certificate's SHA-256 fingerprint.
+        fingerprint: String,
+        /// When the certificate expires, in RFC 3339.
+        expires: String,
+        /// Whether it comes from the `[https]` section rather than from the gateway's CA.
+        configured: bool,
+    },
     /// The protection of the database key was set.
     KeyProtected {
         /// A description of how the key is now protected.

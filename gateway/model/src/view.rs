@@ -269,6 +269,9 @@ pub struct Status {
     /// Why the web interface is not available at its configured address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_trouble: Option<String>,
+    /// Warnings about the web interface's certificates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub web_certificate_warnings: Vec<String>,
     /// Address of the port for `/metrics` and `/health`, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<String>,
@@ -431,6 +434,7 @@ impl Status {
             .chain(self.hospital.iter().flat_map(HospitalStatus::warnings))
             .chain(backup)
             .chain(self.web_trouble.clone())
+            .chain(self.web_certificate_warnings.iter().cloned())
             .chain(certificates)
             .chain(phone)
             .collect()

@@ -27,7 +27,8 @@ pub(crate) struct Integrations {
 
 impl Integrations {
     /// Validates the integrations' configuration, without touching the data directory.
-    pub(crate) fn validate(config: &Config, _extra: &ExtraConfig) -> Result<Self, ExitError> {
+    pub(crate) fn validate(config: &Config, extra: &ExtraConfig) -> Result<Self, ExitError> {
+        extra.https.validate()?;
         let brokers = Brokers::of(&config.mqtt)?;
         #[cfg(not(feature = "central"))]
         if config.central.is_some() {

@@ -1,13 +1,9 @@
-//! The web interface's TLS certificate and its self-signed certificate authority (CA). Devices that trust the CA keep
-//! working when the gateway's address changes. Both are stored, because a browser's exception lasts only while the
-//! certificate is unchanged.
+//! Issues the web interface's certificate authority (CA) and server certificates. `tls` decides when.
 
-use std::{
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    sync::Arc,
-};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use anyhow::Context;
+use gateway_api::Api;
 use gateway_model::certificate::{Certificate, Certificates};
 use host::discovery;
 use jiff::{Timestamp, tz::TimeZone};
@@ -17,16 +13,9 @@ use rcgen::{
     GeneralSubtree, IsCa, KeyPair, KeyUsagePurpose, NameConstraints, PKCS_ECDSA_P256_SHA256, SanType,
     date_time_ymd,
 };
-use rustls::{
-    ServerConfig,
-    crypto::aws_lc_rs,
-    pki_types::{CertificateDer, PrivatePkcs8KeyDer},
-    version::TLS13,
-};
-use tokio_rustls::TlsAcceptor;
 use zeroize::Zeroizing;
 
-const DAY: u64 = 86_400_000;
+pub(crate) const DAY: u64 = 86_400_000;
 /// Lifetime of the CA certificate.
 const CA_LIFETIME: u64 = 20 * 365 * DAY;
 /// Lifetime of the server certificate, which is renewed `RENEWAL_MARGIN` before it expires. Browsers reject lifetimes over about
@@ -34,7 +23,7 @@ const CA_LIFETIME: u64 = 20 * 365 * DAY;
 const SERVER_LIFETIME: u64 = 390 * DAY;
 const RENEWAL_MARGIN: u64 = 30 * DAY;
 /// The earliest plausible time, 1 January 2026, used if the system clock is earlier.
-const EARLIEST: u64 = 1_767_225_600_000;
+pub(crate) const EARLIEST: u64 = 1_767_225_600_000;
 /// The loopback, private and link-local networks in the CA's name constraints, which stop a stolen CA key from
 /// impersonating public websites.
 const PRIVATE_NETWORKS: [(IpAddr, u8); 8] = [
@@ -58,44 +47,49 @@ fn is_private_name(name: &str) -> bool {
     }
 }
 
-/// The sorted host names and addresses for the server certificate, including the externally used `names`.
-pub(crate) fn subject_names(listen: SocketAddr, names: Vec<String>) -> Vec<String> {
+/// The gateway's sorted host names and addresses. Network addresses are included even while it listens on loopback, so
+/// that enabling network access needs no new certificate.
+pub(crate) fn subject_names(api: &Api) -> Vec<String> {
     let mut addresses = vec![IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()];
-    if listen.ip().is_unspecified() {
-        // Skip public IPv6 addresses: providers may change them daily, and each change would need a new CA.
-        let is_lasting = |address: &IpAddr| address.is_ipv4() || is_private_name(&address.to_string());
-        addresses.extend(discovery::addresses().into_iter().filter(is_lasting));
-    } else {
-        addresses.push(listen.ip());
-    }
+    // Skip public IPv6 addresses: providers may change them daily, and each change would need a new CA.
+    let is_lasting = |address: &IpAddr| address.is_ipv4() || is_private_name(&address.to_string());
+    addresses.extend(discovery::addresses().into_iter().filter(is_lasting));
+    let listen = api.web_listener().borrow().listen;
+    addresses.extend(listen.map(|listen| listen.ip()).filter(|address| !address.is_unspecified()));
     let addresses = addresses.iter().map(ToString::to_string);
-    let mut found: Vec<String> = names.into_iter().chain(addresses).chain(["localhost".into()]).collect();
+    let names = api.host_names().into_iter().map(|name| name.to_ascii_lowercase());
+    let mut found: Vec<String> = names.chain(addresses).chain(["localhost".into()]).collect();
     found.sort_unstable();
     found.dedup();
     found
 }
 
-/// Returns the certificates to serve, reusing the previous ones while they are valid for `names`.
-///
-/// # Errors
-/// Fails if a certificate cannot be generated.
-pub(crate) fn renewed(
-    before: Option<&Certificates>,
+/// Whether the CA's name constraints allow `name`.
+pub(crate) fn permits(authority: &Certificate, name: &str) -> bool {
+    is_private_name(name) || authority.names.iter().any(|allowed| allowed.eq_ignore_ascii_case(name))
+}
+
+/// Whether a server certificate is about to expire, or was issued while the clock was ahead. An unset clock shows neither.
+pub(crate) const fn is_due(server: &Certificate, now: UnixMillis) -> bool {
+    now.0 >= EARLIEST && (now.0 < server.since || now.0 + RENEWAL_MARGIN >= server.until)
+}
+
+/// Issues a server certificate for those of `names` that `authority` permits. Without one, it creates a CA for all of them.
+pub(crate) fn issue(
+    authority: Option<&Certificate>,
     doctor: &DoctorId,
     names: &[String],
     now: UnixMillis,
 ) -> anyhow::Result<Certificates> {
     let now = now.0.max(EARLIEST);
-    let is_good = |kept: &&Certificate| now + RENEWAL_MARGIN < kept.until && kept.since <= now;
-    let foreign: Vec<String> = names.iter().filter(|name| !is_private_name(name)).cloned().collect();
-    let vouches = |kept: &&Certificate| foreign.iter().all(|name| kept.names.contains(name));
-    let authority = before.map(|before| &before.authority).filter(is_good).filter(vouches);
-    let page = before.map(|before| &before.page).filter(is_good).filter(|page| page.names == *names);
-    if let Some((authority, page)) = authority.zip(page) {
-        return Ok(Certificates { authority: authority.clone(), page: page.clone() });
-    }
-    let authority = authority.map_or_else(|| new_authority(doctor, foreign, now), |kept| Ok(kept.clone()))?;
-    let page = new_server_certificate(&authority, doctor, names, now)?;
+    let authority = match authority {
+        Some(authority) => authority.clone(),
+        None => {
+            new_authority(doctor, names.iter().filter(|name| !is_private_name(name)).cloned().collect(), now)?
+        }
+    };
+    let names: Vec<String> = names.iter().filter(|name| permits(&authority, name)).cloned().collect();
+    let page = new_server_certificate(&authority, doctor, &names, now)?;
     Ok(Certificates { authority, page })
 }
 
@@ -165,48 +159,4 @@ fn new_server_certificate(
     let made = params.signed_by(&key, &issuer)?;
     let (der, key) = (made.der().to_vec(), Zeroizing::new(key.serialize_der()));
     Ok(Certificate { der, key, names: names.to_vec(), since, until })
-}
-
-/// Builds the TLS acceptor for browser connections.
-pub(crate) fn acceptor(Certificates { authority, page }: &Certificates) -> anyhow::Result<TlsAcceptor> {
-    let chain = [page, authority].map(|one| CertificateDer::from(one.der.clone())).to_vec();
-    let mut config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
-        .with_protocol_versions(&[&TLS13])?
-        .with_no_client_auth()
-        .with_single_cert(chain, PrivatePkcs8KeyDer::from(page.key.to_vec()).into())?;
-    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Ok(TlsAcceptor::from(Arc::new(config)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn certificates_are_reused_until_expiry_or_name_change() {
-        let (doctor, names) = ("D001".parse().unwrap(), |names: &[&str]| {
-            names.iter().map(ToString::to_string).collect::<Vec<_>>()
-        });
-        let home = names(&["127.0.0.1", "localhost", "ward.local"]);
-        let renewed = |before: Option<&Certificates>, names: &[String], day: u64| {
-            renewed(before, &doctor, names, UnixMillis(EARLIEST + day * DAY)).unwrap()
-        };
-        let same = |a: &Certificates, b: &Certificates| {
-            (a.authority.der == b.authority.der, a.page.der == b.page.der)
-        };
-        // The machine starts with an unset clock.
-        let first = super::renewed(None, &doctor, &home, UnixMillis(5)).unwrap();
-        assert_eq!(same(&first, &renewed(Some(&first), &home, 300)), (true, true));
-        assert_eq!(
-            same(&first, &renewed(Some(&first), &home, 370)),
-            (true, false),
-            "the server certificate is about to expire"
-        );
-        let moved = renewed(Some(&first), &names(&["192.168.1.7", "localhost"]), 1);
-        assert_eq!(same(&first, &moved), (true, false));
-        let named = renewed(Some(&moved), &names(&["clinic.example", "localhost"]), 2);
-        assert_eq!(same(&moved, &named), (false, false), "the name is outside the CA's constraints");
-        assert_eq!(same(&named, &renewed(Some(&named), &home, 3)), (true, false));
-        acceptor(&named).unwrap();
-    }
 }

@@ -53,6 +53,8 @@ pub(crate) async fn guard(State(api): State<Arc<Api>>, request: Request, next: N
         // Append rather than replace, so that a handler's stricter policy also applies.
         headers.append(name, HeaderValue::from_static(value));
     }
+    // Otherwise nginx delays live events, and writes large responses with patient data to temporary files.
+    headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     response
 }
@@ -83,8 +85,9 @@ fn refusal(api: &Api, request: &Request) -> Option<(StatusCode, String)> {
     let headers = request.headers();
     let host = host_of(request.uri(), headers);
     if !is_ours(host, ends, &api.host_names()) {
-        let message =
-            format!("{host:?} is not a host name of this gateway; look up its address: gateway status\n");
+        let message = format!(
+            "{host:?} is not a host name of this gateway; set public_url under [https], or look up its address: gateway status\n"
+        );
         return Some((StatusCode::MISDIRECTED_REQUEST, message));
     }
     let changes = !matches!(*request.method(), Method::GET | Method::HEAD) || headers.contains_key(UPGRADE);

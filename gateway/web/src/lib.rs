@@ -4,7 +4,8 @@
 //! | purpose | module |
 //! |---|---|
 //! | listener, host and origin checks | this file, `guard` |
-//! | TLS certificate and CA | `certificate` |
+//! | TLS certificate and CA | `tls`, `certificate` |
+//! | configuration and reverse proxies | `settings` |
 //! | sessions and API requests | `request` |
 //! | API description | `openapi` |
 //! | live ward updates | `live` |
@@ -30,12 +31,14 @@ mod openapi;
 mod page;
 mod predict;
 mod request;
+mod settings;
 mod signals;
+mod tls;
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::{
-        Arc, Weak,
+        Arc, Mutex, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -46,27 +49,32 @@ use axum::{
     Router,
     extract::DefaultBodyLimit,
     middleware,
+    response::Redirect,
     routing::{any, get, post},
 };
 use gateway_api::{Api, WebListenerState};
 use gateway_model::{
-    certificate::Certificates,
     limits::{browsers, descriptor_limit, network_of},
     settings::{WEB_PORT, WebListen},
 };
+use host::lock;
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto,
 };
+use rustls::server::Acceptor;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinSet,
     time::timeout,
 };
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::{LazyConfigAcceptor, server::TlsStream};
 use tower::ServiceExt;
+
+pub use self::settings::HttpsSettings;
+use self::tls::{Served, Tls};
 
 /// Timeout for the TLS handshake and for reading a request.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
@@ -80,6 +88,7 @@ const MAX_BODY_BYTES: usize = 4 << 20;
 /// A connection's addresses and authentication state.
 #[derive(Debug, Clone)]
 struct ConnectionInfo {
+    /// The client's address, which a trusted proxy supplies for each request.
     source: IpAddr,
     local: SocketAddr,
     /// Whether any request on this connection has authenticated.
@@ -93,7 +102,10 @@ pub struct WebServer {
     listener: TcpListener,
     /// The configured listen address.
     home: SocketAddr,
-    certificates: Option<Certificates>,
+    settings: Arc<HttpsSettings>,
+    tls: Option<Arc<Mutex<Tls>>>,
+    /// The server certificate that is in the store, in DER.
+    saved: Vec<u8>,
     connections: JoinSet<()>,
 }
 
@@ -102,7 +114,11 @@ impl WebServer {
     ///
     /// # Errors
     /// Fails if the store cannot be read or no port can be bound.
-    pub async fn open(listen: Option<WebListen>, api: Arc<Api>) -> anyhow::Result<Option<Self>> {
+    pub async fn open(
+        listen: Option<WebListen>,
+        settings: HttpsSettings,
+        api: Arc<Api>,
+    ) -> anyhow::Result<Option<Self>> {
         let wanted = match listen {
             Some(WebListen::Off) => return Ok(None),
             Some(WebListen::At(address)) => address,
@@ -123,10 +139,20 @@ impl WebServer {
         let served = WebListenerState {
             listen: listener.local_addr().ok(),
             wants_network: on_network.unwrap_or_else(|| !home.ip().is_loopback()),
+            public_url: settings.public_url.as_ref().map(|url| format!("https://{}", url.authority)),
+            public_host: settings.public_url.as_ref().map(|url| url.host.clone()),
             ..WebListenerState::default()
         };
         api.web_listener().send_replace(served);
-        let mut pages = Self { api, listener, home, certificates: None, connections: JoinSet::new() };
+        let mut pages = Self {
+            api,
+            listener,
+            home,
+            settings: Arc::new(settings),
+            tls: None,
+            saved: Vec::new(),
+            connections: JoinSet::new(),
+        };
         pages.rebind().await;
         Ok(Some(pages))
     }
@@ -138,23 +164,28 @@ impl WebServer {
         let places = Arc::new(Semaphore::new(count));
         let mut served = self.api.web_listener().subscribe();
         let mut looks = tokio::time::interval(REFRESH_INTERVAL);
-        let (mut sources, mut tls) = (Vec::<(IpAddr, Weak<AtomicBool>)>::new(), None);
+        let mut sources = Vec::<(IpAddr, Weak<AtomicBool>)>::new();
+        // Load the certificates before accepting the first connection.
+        looks.tick().await;
+        self.refresh().await;
         loop {
             tokio::select! {
-                _ = looks.tick() => tls = self.refresh().await.or(tls),
-                Ok(()) = served.changed() => tls = self.refresh().await.or(tls),
+                _ = looks.tick() => self.refresh().await,
+                Ok(()) = served.changed() => self.refresh().await,
                 Some(_) = self.connections.join_next() => {}
-                (accepted, place) = accept(&self.listener, &places) => match (accepted, &tls) {
+                (accepted, place) = accept(&self.listener, &places) => match (accepted, &self.tls) {
                     (Ok((stream, source)), Some(tls)) => {
-                        let source = network_of(source.ip());
+                        let (is_proxy, source) = (self.settings.is_proxy(source.ip()), network_of(source.ip()));
                         sources.retain(|(_, open)| open.strong_count() > 0);
                         // Limit each host to half of the connections, so that it cannot lock others out.
-                        if sources.iter().filter(|(other, _)| *other == source).count() >= count / 2 {
+                        if !is_proxy && sources.iter().filter(|(other, _)| *other == source).count() >= count / 2 {
                             continue;
                         }
                         let is_known = Arc::default();
                         sources.push((source, Arc::downgrade(&is_known)));
-                        self.connections.spawn(serve_one(stream, is_known, tls.clone(), routes.clone(), place));
+                        let handshake = Box::pin(handshake(stream, Arc::clone(tls), Arc::clone(&self.api)));
+                        let settings = Arc::clone(&self.settings);
+                        self.connections.spawn(serve_one(handshake, is_known, settings, routes.clone(), place));
                     }
                     (Err(error), _) => {
                         tracing::warn!(%error, "cannot accept a web connection");
@@ -166,38 +197,66 @@ impl WebServer {
         }
     }
 
-    /// Updates the listen address and the certificate. Returns a new TLS acceptor if the certificate changed.
-    async fn refresh(&mut self) -> Option<TlsAcceptor> {
+    /// Updates the listen address, the certificates and their warnings.
+    async fn refresh(&mut self) {
         self.rebind().await;
-        let made = self.renew().await;
-        made.inspect_err(|error| tracing::error!(%error, "cannot renew the web certificate")).ok()?
+        let failure =
+            self.renew().await.err().map(|error| format!("the web certificate cannot be updated: {error:#}"));
+        let mut warnings = Vec::from_iter(failure);
+        if let Some(tls) = &self.tls {
+            let mut tls = lock(tls);
+            tls.events.drain(..).for_each(|event| self.api.log_web_event(event));
+            warnings.extend(tls.warnings(self.api.now().wall));
+        }
+        self.api.web_listener().send_if_modified(|served| {
+            for warning in warnings.iter().filter(|warning| !served.warnings.contains(warning)) {
+                tracing::warn!("{warning}");
+            }
+            served.warnings = warnings;
+            false
+        });
     }
 
-    async fn renew(&mut self) -> anyhow::Result<Option<TlsAcceptor>> {
-        let names = certificate::subject_names(self.listener.local_addr()?, self.api.host_names());
-        let now = self.api.now().wall;
-        // No certificate is active at start-up or after a key rotation, so load it from the store.
-        let is_shown = !self.api.web_listener().borrow().authority.is_empty();
-        if !is_shown {
-            self.certificates = self.api.web_certificates().await?;
+    async fn renew(&mut self) -> anyhow::Result<()> {
+        let (names, now) = (certificate::subject_names(&self.api), self.api.now().wall);
+        // The published CA is empty at start-up, and key rotation clears it to request a new one.
+        let is_unpublished = self.api.web_listener().borrow().authority.is_empty();
+        let tls = if let Some(tls) = &self.tls {
+            if is_unpublished {
+                lock(tls).rotate(&names, now)?;
+            }
+            Arc::clone(tls)
+        } else {
+            let (stored, doctor) = (self.api.web_certificates().await?, self.api.doctor());
+            self.saved = stored.as_ref().map(|stored| stored.page.der.clone()).unwrap_or_default();
+            let certificates = stored.map_or_else(|| certificate::issue(None, doctor, &names, now), Ok)?;
+            Arc::clone(self.tls.insert(Arc::new(Mutex::new(Tls::new(doctor, certificates)?))))
+        };
+        // No early return from here on: an unpublished CA would be rotated at the next refresh.
+        let configured = Served::read(&self.settings);
+        let is_on_network = self.listener.local_addr().is_ok_and(|listen| !listen.ip().is_loopback());
+        let (mut result, certificates) = {
+            let mut tls = lock(&tls);
+            tls.configure(configured);
+            // Behind NAT, a handshake does not show that the client uses the configured address.
+            if is_on_network
+                && self.settings.public_url.is_none()
+                && let Some(host) = self.api.configured_host()
+            {
+                tls.require(&host.to_ascii_lowercase(), &names);
+            }
+            (tls.renew(&names, now), tls.certificates.clone())
+        };
+        if self.saved != certificates.page.der {
+            match self.api.save_web_certificates(certificates.clone()).await {
+                Ok(()) => self.saved = certificates.page.der,
+                Err(error) => result = Err(error).context("it is not saved, so it would change at a restart"),
+            }
         }
-        let renewed = certificate::renewed(self.certificates.as_ref(), self.api.doctor(), &names, now)?;
-        let is_same = self.certificates.as_ref().is_some_and(|before| before.page.der == renewed.page.der);
-        if is_same && is_shown {
-            return Ok(None);
+        if is_unpublished {
+            self.api.web_listener().send_modify(|served| served.authority = certificates.authority.der);
         }
-        let acceptor = certificate::acceptor(&renewed)?;
-        if !is_same && let Err(error) = self.api.save_web_certificates(renewed.clone()).await {
-            tracing::warn!(%error, "cannot save the web certificate, so browsers will warn again after a restart");
-        }
-        let authority = renewed.authority.der.clone();
-        self.api.web_listener().send_if_modified(|served| {
-            let is_new = served.authority != authority;
-            served.authority = authority;
-            is_new
-        });
-        self.certificates = Some(renewed);
-        Ok(Some(acceptor))
+        result
     }
 
     /// Rebinds the listener to the network or to loopback, as configured. Returns to the previous address if that
@@ -253,20 +312,47 @@ async fn accept(
     (listener.accept().await, place)
 }
 
-async fn serve_one(
+/// Completes the TLS handshake with a certificate for the host name or address that the client connected to.
+async fn handshake(
     stream: TcpStream,
+    tls: Arc<Mutex<Tls>>,
+    api: Arc<Api>,
+) -> anyhow::Result<TlsStream<TcpStream>> {
+    stream.set_nodelay(true).ok();
+    let local = stream.local_addr()?.ip().to_canonical();
+    let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+    let name = start.client_hello().server_name().map_or_else(|| local.to_string(), str::to_ascii_lowercase);
+    let config = {
+        let mut tls = lock(&tls);
+        if !tls.covers(&name) {
+            let names = certificate::subject_names(&api);
+            if tls.require(&name, &names) {
+                // Wake the server's loop, which saves and announces the outcome.
+                api.web_listener().send_modify(|_| ());
+                tls.renew(&names, api.now().wall)?;
+            }
+        }
+        tls.config_for(&name)
+    };
+    Ok(start.into_stream(config).await?)
+}
+
+async fn serve_one(
+    handshake: impl Future<Output = anyhow::Result<TlsStream<TcpStream>>>,
     is_known: Arc<AtomicBool>,
-    tls: TlsAcceptor,
+    settings: Arc<HttpsSettings>,
     routes: Router,
     _place: Option<OwnedSemaphorePermit>,
 ) {
-    let (Ok(local), Ok(source)) = (stream.local_addr(), stream.peer_addr()) else { return };
-    stream.set_nodelay(true).ok();
     // Handshake failures are normal for port probes and for browsers that do not trust the certificate yet.
-    let Ok(Ok(stream)) = timeout(READ_TIMEOUT, tls.accept(stream)).await else { return };
+    let Ok(Ok(stream)) = timeout(READ_TIMEOUT, handshake).await else { return };
+    let (Ok(local), Ok(source)) = (stream.get_ref().0.local_addr(), stream.get_ref().0.peer_addr()) else {
+        return;
+    };
     let ends = ConnectionInfo { source: source.ip(), local, is_known: Arc::clone(&is_known) };
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
-        request.extensions_mut().insert(ends.clone());
+        let source = settings.resolve_client(&mut request, ends.source);
+        request.extensions_mut().insert(ConnectionInfo { source, ..ends.clone() });
         routes.clone().oneshot(request)
     });
     let mut http = auto::Builder::new(TokioExecutor::new());
@@ -311,6 +397,7 @@ fn routes(api: Arc<Api>) -> Router {
         .route("/vitals.csv", get(csv_export::vitals))
         .route("/authority.crt", get(page::authority))
         .route("/files/{*file}", get(page::file))
+        .route("/favicon.ico", get(|| async { Redirect::to("/files/icon.svg") }))
         .fallback(get(page::page))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .layer(middleware::from_fn_with_state(Arc::clone(&api), guard::guard))

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use axum::{
     extract::{Path, Query, State},
-    http::{HeaderMap, StatusCode, header},
+    http::{HeaderMap, StatusCode, Uri, header},
     response::{Html, IntoResponse, Response},
 };
 use gateway_api::Api;
@@ -22,7 +22,18 @@ use crate::request::{HttpError, WebCaller};
 #[folder = "files"]
 pub(crate) struct Files;
 
-pub(crate) async fn page() -> Html<String> {
+/// The first path segments that `files/main.js` routes.
+const PAGES: [&str; 11] = [
+    "", "access", "bed", "devices", "events", "gateway", "messages", "patients", "settings", "staff", "trust",
+];
+
+/// Serves the HTML shell. Other paths get 404, so that a misdirected health check fails.
+pub(crate) async fn page(uri: Uri) -> Response {
+    if !uri.path().split('/').nth(1).is_some_and(|name| PAGES.contains(&name)) {
+        let message =
+            "not found; the ward overview is at /, and /health and /metrics are on the metrics port\n";
+        return (StatusCode::NOT_FOUND, message).into_response();
+    }
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -40,7 +51,7 @@ pub(crate) async fn page() -> Html<String> {
             }
         }
     };
-    Html(page.into_string())
+    Html(page.into_string()).into_response()
 }
 
 pub(crate) async fn file(Path(name): Path<String>, headers: HeaderMap) -> Response {

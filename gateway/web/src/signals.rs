@@ -69,7 +69,7 @@ async fn show(mut socket: WebSocket, visitor: &WebCaller) {
             _ = again.tick() => {
                 let Some(by) = visitor.actor() else { return };
                 let is_shut = api.web_listener().borrow().listen.is_some_and(|listen| listen.ip().is_loopback());
-                if is_shut && !visitor.ends.source.to_canonical().is_loopback() {
+                if is_shut && !visitor.ends.local.ip().to_canonical().is_loopback() {
                     return;
                 }
                 for (device, signal) in shown.iter().flat_map(|device| SHOWN.map(|signal| (device, signal))) {

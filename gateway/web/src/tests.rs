@@ -129,7 +129,9 @@ async fn every_route_enforces_the_permission_table() {
             "{path}"
         );
     }
-    assert_eq!(stranger.get("/files/../mod.rs").await, StatusCode::NOT_FOUND);
+    for path in ["/files/../mod.rs", "/health", "/metrics", "/bedroom"] {
+        assert_eq!(stranger.get(path).await, StatusCode::NOT_FOUND, "{path}");
+    }
     for role in Role::OF_STAFF {
         let mut browser = Browser::new(&api);
         let (name, pin) = (role.to_string(), "4071");
@@ -204,14 +206,17 @@ async fn network_setting_persists_and_bind_failure_is_not_fatal() {
     store.write(move |ledger| ledger.save_identity(&identity)).await.unwrap();
     let open = async |address: &str| {
         let listen = Some(address.parse().unwrap());
-        WebServer::open(listen, Arc::clone(&api)).await.unwrap().unwrap()
+        WebServer::open(listen, HttpsSettings::default(), Arc::clone(&api)).await.unwrap().unwrap()
     };
     let is_here = || api.web_listener().borrow().listen.unwrap().ip().is_loopback();
     let mut pages = open("127.0.0.1:0").await;
     assert!(is_here());
+    pages.refresh().await;
+    let first = api.web_certificates().await.unwrap().unwrap().page.der;
     for on_network in [true, false] {
         api.web_listener().send_modify(|served| served.wants_network = on_network);
-        assert!(pages.refresh().await.is_some() || !on_network, "new addresses need a new certificate");
+        pages.refresh().await;
+        assert_eq!(pages.saved, first, "the first certificate already covers the network addresses");
         assert_eq!(is_here(), !on_network);
     }
     drop(pages);

@@ -129,9 +129,10 @@ impl Handle<op::Web> for Api {
         let url = served.url().ok_or_else(off)?;
         let link = link.then(|| self.browsers.make_link(&by.to_string(), self.ward.now().mono));
         let reached = served.listen.and_then(|listen| self.facts.reached_at(listen, false));
+        let network = served.public_url.or_else(|| reached.map(|reached| format!("https://{reached}")));
         Ok(view::WebInterfaceView {
             link: link.map(|link| format!("{url}/#{link}")),
-            network: reached.filter(|_| served.wants_network).map(|reached| format!("https://{reached}")),
+            network: network.filter(|_| served.wants_network),
             authority: gateway_model::certificate::fingerprint(&served.authority),
             url,
         })

@@ -106,6 +106,7 @@ impl JournalEvent {
             | Self::AlarmReminders { .. }
             | Self::ClinicNamed { .. }
             | Self::Pages { .. }
+            | Self::WebCertificate { .. }
             | Self::Settings { .. }
             | Self::FirmwarePublished { .. }
             | Self::FirmwareWithdrawn { .. }

@@ -92,6 +92,11 @@ fn all() -> Vec<JournalEvent> {
             by: by.clone(),
         },
         JournalEvent::ClinicNamed { by: by.clone() },
+        JournalEvent::WebCertificate {
+            fingerprint: "AB:CD".into(),
+            expires: "2027-01-01T00:00:00.000Z".into(),
+            configured: false,
+        },
         JournalEvent::Pages { on_network: true, by: by.clone() },
         JournalEvent::Disconnected { client, reason: "gone".into(), on_purpose: true },
         JournalEvent::Refused {

@@ -236,6 +236,13 @@ impl JournalEvent {
             Self::Consultation { patient, step, by } => step.sentence(patient, by.as_ref()),
             Self::Access { patient, step, by } => step.sentence(patient, by),
             Self::ClinicNamed { by } => (Plain, format!("the clinic's name and number were set by {by}")),
+            Self::WebCertificate { fingerprint, expires, configured } => {
+                let what = if *configured { "loaded the configured" } else { "has a new" };
+                (
+                    Plain,
+                    format!("the web interface {what} certificate, valid until {expires} ({fingerprint})"),
+                )
+            }
             Self::Pages { on_network: true, by } => {
                 (Plain, format!("{by} opened the web interface to the clinic's network"))
             }
