@@ -106,7 +106,6 @@ test("the patient sees who accepted their call for help", async () => {
   const page = await owner();
   patient.child.stdin.write("help\n");
   const line = page.locator(".alarm-line");
-  await page.getByRole("button", { name: /SOUND OFF/ }).click();
   await line.getByText("Cem Ak: CALLS FOR HELP").waitFor();
   await until("the alarm sounds", () => page.evaluate(async () => (await import("/files/sound.js")).played > 0));
   // An alarm can be accepted while a form is open.

@@ -23,7 +23,7 @@ export function place({ room, name, patient }) {
 }
 
 /** @param {Alarm} alarm */
-const telephone = ({ phone }) => (phone ? `${t("person.phone")} ${phone}` : "");
+export const telephone = ({ phone }) => (phone ? `${t("person.phone")} ${phone}` : "");
 
 /**
  * Whether an alarm belongs in the banner and the alarm count. A high-priority alarm does even after it is accepted.

@@ -52,6 +52,8 @@ export async function call(path, body) {
   try {
     answer = text === "" ? null : JSON.parse(text);
   } catch {
+    // This is a reverse proxy's error page.
+    if (response.status >= 502) throw new Refused("not_reached", t("not_reached"));
     answer = { code: "failed", error: text };
   }
   if (!response.ok) throw new Refused(answer?.code ?? "failed", answer?.error ?? response.statusText, answer?.summary);

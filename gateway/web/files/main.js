@@ -3,6 +3,7 @@
 import { access } from "./access.js";
 import { alarmLine, counts, may, me } from "./alarms.js";
 import { setReauthentication, call, Refused } from "./api.js";
+import { allowNotifications, headline, maySleep, stayAwake } from "./awake.js";
 import { form, request } from "./dialog.js";
 import { fill, h, setText } from "./dom.js";
 import { guardedBedPage } from "./bedaccess.js";
@@ -11,9 +12,10 @@ import { gateway } from "./gateway.js";
 import * as live from "./live.js";
 import { messages } from "./messages.js";
 import { status as networkStatus } from "./network.js";
+import { discardWarning, lastAlarms } from "./outage.js";
 import { people } from "./people.js";
 import { provisioning } from "./provisioning.js";
-import { isOn, label, quiet, ring, switchOn } from "./sound.js";
+import { isOn, label, prepare, quiet, ring, switchOn } from "./sound.js";
 import { staff } from "./staff.js";
 import { trust } from "./trust.js";
 import { wall } from "./wall.js";
@@ -28,13 +30,21 @@ import { counted, duration, language, loadCatalogue, setLanguage, t } from "./wo
 /** The Settings page, which opens Provisioning by default for users who may provision devices. @type {Part} */
 const settings = (place, rest) => (rest === "network/provisioning" || (rest !== "network/status" && may("equip")) ? provisioning : networkStatus)(place);
 
-/** @type {Record<string, Part>} */
+/** The pages by first path segment, which `src/page.rs` must list too. @type {Record<string, Part>} */
 const PARTS = { "": wall, bed: guardedBedPage, messages, patients: people, access, devices, staff, events, gateway, settings };
 
 const main = h("main", { id: "main", tabindex: "-1" });
 const notices = h("div", { id: "notice", role: "status" });
 /** @type {(() => void) | void} */
 let end;
+let pageName = "";
+
+/** Puts alarms first in the title, where a background tab shows them. */
+function showTitle() {
+  if (!main.isConnected) return;
+  const title = [headline(), !isOn() && t("title.muted"), pageName, "Vitalward"].filter(Boolean).join(" - ");
+  if (document.title !== title) document.title = title;
+}
 
 /** Renders the page for the current URL. @param {boolean} [isFirst] */
 function route(isFirst = false) {
@@ -42,7 +52,8 @@ function route(isFirst = false) {
   end?.();
   const part = PARTS[name] ?? wall;
   end = part(main, decodeURIComponent(rest.join("/")));
-  document.title = `${main.querySelector("h1")?.textContent ?? ""} - Vitalward`;
+  pageName = main.querySelector("h1")?.textContent ?? "";
+  showTitle();
   for (const link of document.querySelectorAll("header nav a")) {
     if (link.getAttribute("href") === `/${name}`) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
@@ -72,13 +83,15 @@ function header() {
     h("span"), h("span", { class: "badge" }, "SIMULATED"), h("span", { class: "clock" }), h("p", { class: "silent", role: "alert" })];
   const phones = h("a", { class: "badge", href: "/gateway" }, t("phones.down"));
   const sound = h("button", { onclick: () => (live.silence() !== null && isOn() ? quiet(live.now()) : switchOn().then(draw)) });
+  sound.addEventListener("click", allowNotifications);
+  const sleep = h("span", { class: "badge", title: t("sleep.hint") }, t("sleep"));
   const who = h("span", {}, me.name);
   const out = h("button", { onclick: async () => { await call("/leave", {}); location.reload(); } }, t("sign_out"));
   const other = language === "de" ? ["en", "English"] : ["de", "Deutsch"];
   const tongue = h("button", { lang: other[0], onclick: () => setLanguage(other[0] ?? "en") }, other[1]);
   const names = ["", "messages", "patients", "access", "devices", "settings", "staff", "events", "gateway"];
   const nav = h("nav", { "aria-label": t("parts") }, names.map((name) => h("a", { href: `/${name}` }, t(`part.${name}`))));
-  const top = h("header", {}, h("div", { class: "state" }, clinic, beds, urgent, looks, phones, simulated, reach, clock),
+  const top = h("header", {}, h("div", { class: "state" }, clinic, beds, urgent, looks, phones, sleep, simulated, reach, clock),
     h("div", { class: "who" }, nav, sound, h("details", { class: "menu" }, h("summary", {}, who), h("div", {}, tongue, out))));
 
   function draw() {
@@ -98,13 +111,14 @@ function header() {
     setText(clock, new Date().toLocaleTimeString(language, { hourCycle: "h23" }));
     setText(sound, label());
     sound.classList.toggle("off", !isOn());
+    sleep.hidden = !maySleep;
     setText(who, me.name);
     document.body.classList.toggle("deaf", silence !== null);
     setText(silent, silence === null ? "" : t("silent", { age: duration(silence) }));
     silent.hidden = silence === null;
   }
   live.watch(draw);
-  return h("div", { class: "above" }, top, silent, alarmLine());
+  return h("div", { class: "above" }, top, discardWarning(), silent, alarmLine());
 }
 
 /** Shows the sign-in page, with an optional error message. @param {string} [why] */
@@ -153,8 +167,11 @@ async function start() {
     return undefined;
   }
   setReauthentication(reauthenticate);
-  fill(document.body, h("a", { class: "skip", href: "#main", target: "_self" }, t("skip")), header(), main, notices);
+  fill(document.body, h("a", { class: "skip", href: "#main", target: "_self" }, t("skip")), header(), lastAlarms(), main, notices);
+  prepare();
   live.listen(() => ring(live.calls, live.silence() !== null, live.now()));
+  live.listen(showTitle);
+  stayAwake();
   live.follow(() => {
     end?.();
     signIn(t("signed_out"));

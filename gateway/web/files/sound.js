@@ -24,15 +24,24 @@ let quietUntil = 0;
 /** The number of sounds played, for tests. */
 export let played = 0;
 
-/** Whether sound is enabled. Browsers allow audio only after a user gesture. */
+/** Whether sound is enabled. Browsers normally allow audio only after a user gesture. */
 export function isOn() {
   return audio?.state === "running";
 }
 
+/** Enables sound as soon as the browser allows it: at once on a kiosk, otherwise at the first click or key press. */
+export function prepare() {
+  // Without this, the silent switch of an iPhone or iPad mutes alarms.
+  if ("audioSession" in navigator) /** @type {{type: string}} */ (navigator.audioSession).type = "playback";
+  audio = new AudioContext();
+  // An alarm that opened while sound was blocked is due at once.
+  audio.addEventListener("statechange", () => { last = -Infinity; });
+  for (const event of ["click", "keyup", "visibilitychange"]) document.addEventListener(event, () => audio?.resume());
+}
+
 /** Enables sound and plays a test tone. */
 export async function switchOn() {
-  audio ??= new AudioContext();
-  await audio.resume();
+  await audio?.resume();
   play("medium");
 }
 

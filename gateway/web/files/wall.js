@@ -82,7 +82,7 @@ export function wall(main) {
   };
   const end = live.watch(draw);
   const above = new ResizeObserver(fit);
-  for (const part of [worries, waiting, departed, ...document.querySelectorAll(".above")]) above.observe(part);
+  for (const part of [worries, waiting, departed, ...document.querySelectorAll(".above, .last-alarms")]) above.observe(part);
   addEventListener("resize", fit);
   return () => {
     end();
