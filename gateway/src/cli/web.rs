@@ -1,16 +1,9 @@
 //! `gateway web`, which opens the web interface, and `gateway handover`, which writes the shift handover report.
 
-use std::{
-    env,
-    fs::OpenOptions,
-    io::Write,
-    os::unix::fs::OpenOptionsExt,
-    path::Path,
-    process::{Command, Stdio},
-};
+use std::{env, fs::OpenOptions, io::Write, os::unix::fs::OpenOptionsExt, path::Path};
 
 use gateway_model::{exit, request::operations as op, view::WebInterfaceView};
-use host::exit::ExitError;
+use host::{browser::RedirectFile, exit::ExitError};
 
 use super::{CommonArgs, json, line, print_result};
 
@@ -66,7 +59,5 @@ pub(super) async fn handover(
 /// Opens the link in a browser if there is a desktop session. Returns whether the opener was started.
 fn open(link: &str) -> bool {
     let has_desktop = ["DISPLAY", "WAYLAND_DISPLAY"].iter().any(|name| env::var_os(name).is_some());
-    let mut opener = Command::new("xdg-open");
-    opener.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    has_desktop && opener.spawn().is_ok()
+    has_desktop && RedirectFile::to(link).and_then(|file| file.open().map(|()| file.persist())).is_ok()
 }

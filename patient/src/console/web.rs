@@ -3,16 +3,7 @@
 
 mod chat;
 
-use std::{
-    convert::Infallible,
-    env, fs,
-    io::{self, Write},
-    net::Ipv4Addr,
-    os::unix::fs::OpenOptionsExt,
-    path::PathBuf,
-    process::{Command, Stdio},
-    sync::Arc,
-};
+use std::{convert::Infallible, io, net::Ipv4Addr, sync::Arc};
 
 use axum::{
     Json, Router,
@@ -25,7 +16,7 @@ use axum::{
     routing::{get, post},
 };
 use futures_util::{Stream, stream};
-use host::{entropy::system_rng, invitation::Invitation, plain::print};
+use host::{browser::RedirectFile, entropy::system_rng, invitation::Invitation, plain::print};
 use protocol::{consult::MAX_FILE, id::AlertId, time::Now};
 use provision::qr::Qr;
 use rand_core::Rng;
@@ -121,31 +112,6 @@ impl Drop for Web {
     }
 }
 
-/// An owner-only HTML file that redirects to the page. It keeps the secret URL out of the browser's command line, which
-/// other users can read.
-struct RedirectFile(PathBuf);
-
-impl RedirectFile {
-    fn to(url: &str) -> io::Result<Self> {
-        let own = env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|folder| folder.is_dir());
-        let path =
-            own.unwrap_or_else(env::temp_dir).join(format!("vitalward-{:x}.html", system_rng().next_u64()));
-        let mut file = fs::File::options().write(true).create_new(true).mode(0o600).open(&path)?;
-        let made = Self(path);
-        write!(
-            file,
-            r#"<!DOCTYPE html><meta http-equiv="refresh" content="0;url={url}"><a href="{url}">Your messages</a>"#
-        )?;
-        Ok(made)
-    }
-}
-
-impl Drop for RedirectFile {
-    fn drop(&mut self) {
-        fs::remove_file(&self.0).ok();
-    }
-}
-
 struct ServerState {
     stands: watch::Receiver<String>,
     files: watch::Receiver<Vec<(String, LocalAttachment)>>,
@@ -211,10 +177,9 @@ impl Web {
 
     /// Opens the page in the browser. Without a desktop, the user must open the printed URL.
     fn show(&self) {
-        let Some(RedirectFile(path)) = &self.signpost else { return };
-        let mut opener = Command::new("xdg-open");
-        opener.arg(path).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        opener.spawn().ok();
+        if let Some(file) = &self.signpost {
+            file.open().ok();
+        }
     }
 
     pub(super) async fn next(&mut self) -> Option<PageAction> {
@@ -357,8 +322,6 @@ pub(super) fn handle_action(screen: &mut Screen, action: PageAction, now: Now) -
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt;
-
     use super::*;
     use crate::{
         agent::{AgentEvent, HelpCallStatus, StopReason},
@@ -374,15 +337,5 @@ mod tests {
         let page = page_state(&screen, NOW);
         assert_eq!(json!([page["call"], page["can_call"], page["can_return"]]), json!([null, false, false]));
         assert!(page["stands"].as_str().unwrap().contains("no longer monitors you"), "{page}");
-    }
-
-    #[test]
-    fn redirect_file_is_private_and_deleted_on_drop() {
-        let signpost = RedirectFile::to("http://127.0.0.1:1/secret/").unwrap();
-        let path = signpost.0.clone();
-        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-        assert!(fs::read_to_string(&path).unwrap().contains("url=http://127.0.0.1:1/secret/"));
-        drop(signpost);
-        assert!(!path.exists());
     }
 }

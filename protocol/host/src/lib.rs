@@ -4,6 +4,7 @@
 #![warn(missing_docs)]
 
 pub mod ascii;
+pub mod browser;
 pub mod clock;
 pub mod command_line;
 pub mod control;
