@@ -93,6 +93,12 @@ pub trait ControlHandler: Send + Sync + 'static {
         async { Ok(Box::new(Some) as Filter<'_, Self::Event>) }
     }
 
+    /// Completes when the request's credentials are no longer valid, which closes its subscription. It is called before
+    /// [`Self::may_watch`], so that no change is missed, and awaited afterwards.
+    fn watch_revoked(&self, _request: &Self::Request) -> impl Future<Output = ()> + Send {
+        std::future::pending()
+    }
+
     /// Subscribes to the future events that the request selects.
     fn subscribe(&self, request: &Self::Request) -> broadcast::Receiver<Self::Event>;
 
@@ -226,14 +232,22 @@ async fn answer<D: ControlHandler>(stream: UnixStream, own_uid: u32, desk: &D) -
             }
         };
         let done = match request {
-            Ok(request) if D::watches(&request) => match desk.may_watch(&request, &caller).await {
-                Ok(mut filter) => {
-                    let select_event =
-                        |event| Some(event).filter(|event| D::tells(&request, event)).and_then(&mut filter);
-                    return watch(&mut writer, desk.subscribe(&request), select_event).await;
+            Ok(request) if D::watches(&request) => {
+                let revoked = desk.watch_revoked(&request);
+                match desk.may_watch(&request, &caller).await {
+                    Ok(mut filter) => {
+                        let select_event = |event| {
+                            Some(event).filter(|event| D::tells(&request, event)).and_then(&mut filter)
+                        };
+                        return tokio::select! {
+                            biased;
+                            () = revoked => Ok(()),
+                            ended = watch(&mut writer, desk.subscribe(&request), select_event) => ended,
+                        };
+                    }
+                    Err(stop) => Err(stop),
                 }
-                Err(stop) => Err(stop),
-            },
+            }
             Ok(request) => desk.carry_out(request, &caller).await,
             Err(stop) => Err(stop),
         };
