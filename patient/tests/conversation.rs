@@ -188,6 +188,8 @@ async fn download_resumes_is_verified_and_is_deleted_on_withdrawal() {
         .unwrap();
     let gone = patient.until(|letter| letter.status == Status::Withdrawn).await;
     assert_eq!((gone.text(), files(&folder).len()), (None, 1), "only the log is left");
+    let log = fs::read(&files(&folder)[0]).unwrap();
+    assert!(!String::from_utf8_lossy(&log).contains("Look"), "the text is still on the disk");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,8 @@
-//! The append-only log of a conversation. Each batch consists of a length, a checksum and length-prefixed records, and
-//! is applied completely or not at all.
+//! The log of a conversation. Each batch consists of a length, a checksum and length-prefixed records, and
+//! is applied completely or not at all. Batches are appended, and rewritten only to delete withdrawn messages.
 
 use std::{
+    collections::HashSet,
     fs::{self, File},
     io::{self, ErrorKind},
     os::unix::fs::FileExt,
@@ -9,11 +10,42 @@ use std::{
 };
 
 use crypto::sha256;
-use protocol::consult::Record;
+use protocol::{
+    consult::{Body, Record},
+    id::MessageId,
+};
 
 use super::files::open_private;
 
 const CHECKSUM: usize = 8;
+/// The file name prefix of the copies of a damaged log.
+const DAMAGED: &str = "log-damaged-";
+
+/// The messages in the log, each identified by its id and by whether the patient wrote it.
+#[derive(Default)]
+struct Index {
+    stored: HashSet<(MessageId, bool)>,
+    withdrawn: HashSet<(MessageId, bool)>,
+}
+
+impl Index {
+    fn add(&mut self, record: &Record) {
+        let Some(entry) = record.entry() else { return };
+        let content = entry.content();
+        match content.body {
+            Body::Text { .. } => self.stored.insert((content.id, content.is_patients())),
+            Body::Withdrawal(of) => self.withdrawn.insert((of, content.is_patients())),
+            Body::EmergencyAccess(_) => false,
+        };
+    }
+
+    fn is_withdrawn(&self, record: &[u8]) -> bool {
+        Record::decode(record).ok().and_then(|record| record.entry()).is_some_and(|entry| {
+            let message = (entry.content().id, entry.content().is_patients());
+            self.stored.contains(&message) && self.withdrawn.contains(&message)
+        })
+    }
+}
 
 pub(super) struct Log {
     path: PathBuf,
@@ -21,6 +53,7 @@ pub(super) struct Log {
     end: u64,
     /// Where to back up the log before truncating it. Set if the damage after `end` is more than an interrupted write.
     copy: Option<PathBuf>,
+    index: Index,
 }
 
 impl Log {
@@ -31,20 +64,22 @@ impl Log {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             read => read?,
         };
-        let mut rest = &*bytes;
+        let (mut rest, mut index) = (&*bytes, Index::default());
         while let Some((mut batch, after)) = whole_batch(rest) {
             while let Some((record, more)) = part(batch) {
                 let unknown =
                     |_| io::Error::other("the conversation was saved by a newer version of this app");
-                take(Record::decode(record).map_err(unknown)?);
+                let record = Record::decode(record).map_err(unknown)?;
+                index.add(&record);
+                take(record);
                 batch = more;
             }
             rest = after;
         }
         // A power cut can damage only the last batch, so a valid batch after the damage indicates corruption.
         let is_damaged = (1..rest.len()).any(|at| rest.get(at..).and_then(whole_batch).is_some());
-        let copy = is_damaged.then(|| folder.join(format!("log-damaged-{}", hex::encode(checksum(&bytes)))));
-        Ok(Self { path, end: (bytes.len() - rest.len()) as u64, copy })
+        let copy = is_damaged.then(|| folder.join(format!("{DAMAGED}{}", hex::encode(checksum(&bytes)))));
+        Ok(Self { path, end: (bytes.len() - rest.len()) as u64, copy, index })
     }
 
     pub(super) const fn is_damaged(&self) -> bool {
@@ -54,7 +89,7 @@ impl Log {
     /// Appends records and syncs them to disk, so that they survive a power cut.
     pub(super) fn append(&mut self, records: &[Record]) -> io::Result<()> {
         let body: Vec<u8> = records.iter().flat_map(|record| framed(&record.encode())).collect();
-        let batch = framed(&[&checksum(&body)[..], &body].concat());
+        let batch = batch_of(&body);
         let file = open_private(&self.path)?;
         if let Some(copy) = &self.copy {
             fs::copy(&self.path, copy)?;
@@ -69,6 +104,61 @@ impl Log {
         // Roll back a failed write, so that a message reported as not saved is not sent after a restart.
         written.inspect_err(|_| drop(file.set_len(self.end)))?;
         self.end += batch.len() as u64;
+        records.iter().for_each(|record| self.index.add(record));
+        Ok(())
+    }
+
+    /// Atomically rewrites the log without its withdrawn messages, if it has any. The withdrawals themselves remain.
+    pub(super) fn delete_withdrawn(&mut self) -> io::Result<()> {
+        // A damaged log must be backed up first, which the next append does.
+        if self.is_damaged() || self.index.stored.is_disjoint(&self.index.withdrawn) {
+            return Ok(());
+        }
+        let bytes = fs::read(&self.path)?;
+        let (mut rest, mut rewritten, mut deleted) = (&*bytes, Vec::new(), Vec::new());
+        while let Some((mut batch, after)) = whole_batch(rest) {
+            let mut body = Vec::new();
+            while let Some((record, more)) = part(batch) {
+                if self.index.is_withdrawn(record) {
+                    deleted.push(record);
+                } else {
+                    body.extend(framed(record));
+                }
+                batch = more;
+            }
+            rewritten.extend(batch_of(&body));
+            rest = after;
+        }
+        if (bytes.len() - rest.len()) as u64 != self.end {
+            return Err(ErrorKind::InvalidData.into());
+        }
+        self.blank_in_copies(&deleted)?;
+        let temporary = self.path.with_extension("new");
+        let file = open_private(&temporary)?;
+        file.set_len(0)?;
+        let written = file.write_all_at(&rewritten, 0).and_then(|()| file.sync_all());
+        written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+        fs::rename(&temporary, &self.path)?;
+        self.end = rewritten.len() as u64;
+        self.sync_folders()?;
+        self.index.stored.retain(|message| !self.index.withdrawn.contains(message));
+        Ok(())
+    }
+
+    /// Overwrites these records with zeros in the copies of damaged logs, which cannot be parsed.
+    fn blank_in_copies(&self, records: &[&[u8]]) -> io::Result<()> {
+        for entry in fs::read_dir(self.path.with_file_name(""))? {
+            let entry = entry?;
+            if entry.file_name().to_string_lossy().starts_with(DAMAGED) {
+                let (bytes, file) = (fs::read(entry.path())?, open_private(&entry.path())?);
+                for record in records {
+                    if let Some(at) = bytes.windows(record.len()).position(|found| found == *record) {
+                        file.write_all_at(&vec![0; record.len()], at as u64)?;
+                    }
+                }
+                file.sync_data()?;
+            }
+        }
         Ok(())
     }
 
@@ -79,6 +169,10 @@ impl Log {
 
 fn checksum(body: &[u8]) -> Vec<u8> {
     sha256("conversation log", &[body]).into_iter().take(CHECKSUM).collect()
+}
+
+fn batch_of(body: &[u8]) -> Vec<u8> {
+    framed(&[&checksum(body)[..], body].concat())
 }
 
 fn framed(bytes: &[u8]) -> Vec<u8> {

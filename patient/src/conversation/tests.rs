@@ -111,3 +111,26 @@ fn unsent_messages_are_reported_once_after_new_pairing() {
     let after = binding("P001", "D001");
     assert_eq!([(); 2].map(|()| losses(&run_worker(&store, &after, Vec::new()))), [1, 0]);
 }
+
+#[test]
+fn withdrawn_text_is_deleted_from_an_existing_log_and_its_copies() {
+    let (_parent, store, binding, parties) = paired();
+    let (thread, key) = (Thread::new(parties.clone()), binding.identity.receipts.as_ref().unwrap());
+    let id = |number| MessageId::from_bytes([number; 16]);
+    let text = |text: &str| Body::Text { text: text.into(), attachment: None };
+    let records = [(1, text("a mistake")), (2, text("correct")), (3, Body::Withdrawal(id(1)))]
+        .map(|(number, body)| thread.write(id(number), NOW, body, key).unwrap());
+    let folder = Files::of(store.path(), &parties).folder;
+    Log::open(&folder, drop).unwrap().append(&records).unwrap();
+    std::fs::copy(folder.join("log"), folder.join("log-damaged-0")).unwrap();
+    run_worker(&store, &binding, vec![send_action()]);
+    for name in ["log", "log-damaged-0"] {
+        let bytes = std::fs::read(folder.join(name)).unwrap();
+        let stored = String::from_utf8_lossy(&bytes);
+        assert!(!stored.contains("a mistake") && stored.contains("correct"), "{name}");
+    }
+    let events = run_worker(&store, &binding, Vec::new());
+    let [AgentEvent::Conversation(reopened)] = &*events else { panic!("{events:?}") };
+    let texts: Vec<_> = reopened.shown.iter().map(ChatMessage::text).collect();
+    assert_eq!(texts, [Some("correct"), None, Some("a")]);
+}

@@ -214,6 +214,7 @@ impl<'a> ConversationWorker<'a> {
                 if self.has_unreported {
                     self.publish();
                 }
+                self.delete_withdrawn();
                 return self.thread.resume();
             }
             WorkerCommand::Heard(body) => self.handle_response(&body),
@@ -385,6 +386,7 @@ impl<'a> ConversationWorker<'a> {
         }
         let gone = changed.iter().filter(|letter| letter.status == Status::Withdrawn);
         self.files.delete(&gone.map(|letter| letter.id).collect::<Vec<_>>());
+        self.delete_withdrawn();
         let mut shown: Vec<_> =
             self.thread.lines().rev().take(self.window).map(|line| self.to_message(&line)).collect();
         shown.reverse();
@@ -395,6 +397,13 @@ impl<'a> ConversationWorker<'a> {
         }
         self.desk.publish(AgentEvent::Conversation(Conversation { changed, shown, older, unread }));
         (self.has_unreported, self.reported_at) = (false, self.desk.clock.now().mono);
+    }
+
+    /// Deletes the text of withdrawn messages. Delete their attachments first, because only the log refers to them.
+    fn delete_withdrawn(&mut self) {
+        if let Err(error) = self.log.delete_withdrawn() {
+            tracing::debug!(%error, "cannot delete a withdrawn message yet; retrying at the next tick");
+        }
     }
 
     fn to_message(&self, line: &Line<'_>) -> ChatMessage {

@@ -40,6 +40,12 @@ enum Change {
 }
 
 impl Record {
+    /// The conversation entry that this record stores, if any. The caller may delete the record of a withdrawn message.
+    #[must_use]
+    pub fn entry(&self) -> Option<Entry> {
+        if let Change::Kept(bytes) = &self.0 { Entry::from_store(&bytes.0).ok() } else { None }
+    }
+
     /// Encodes the record for storage.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
