@@ -35,7 +35,7 @@ pub struct MessagesArgs {
     /// The file or directory for the saved attachment [default: its own name, in the current directory].
     #[arg(long, value_name = "FILE", requires = "save", conflicts_with_all = ["withdraw", "done", "last", "before"])]
     out: Option<PathBuf>,
-    /// Withdraw one of your own messages; both sides see that it was withdrawn.
+    /// Withdraw your own message or, as a doctor or the owner, a colleague's; both sides see that it was withdrawn.
     #[arg(long, value_name = "NUMBER", group = "instead")]
     withdraw: Option<u64>,
     /// Mark the patient's messages that staff have read as needing no answer.

@@ -57,9 +57,9 @@ export function thread(withdraw) {
       refill(text, message.text, () => words(message));
       const href = withdraw && `/attachment?${new URLSearchParams({ patient, message: String(number) })}`;
       refill(file, attached, () => (attached ? attachment(attached, href) : []));
-      const isOwn = by === (me.role === "owner" ? "" : me.name) && kind === "text" && message.text !== null;
+      const mayWithdraw = by !== null && (by === me.name || me.role === "doctor" || me.role === "owner") && kind === "text" && message.text !== null;
       refill(foot, message, () => [h("span", {}, state(message), message.as_notice && ` · ${t("sent.as_notice")}`), waits && h("strong", {}, t("question.waits")),
-        isOwn && withdraw && h("button", { type: "button", onclick: () => withdraw(message) }, t("withdraw"))]);
+        mayWithdraw && withdraw && h("button", { type: "button", onclick: () => withdraw(message) }, t("withdraw"))]);
     };
     return { item, draw };
   }

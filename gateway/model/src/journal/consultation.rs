@@ -11,7 +11,7 @@ pub enum ConsultationStep {
         /// The message number.
         message: u64,
     },
-    /// A message was withdrawn by its author.
+    /// A message was withdrawn.
     Withdrawn {
         /// The message number.
         message: u64,

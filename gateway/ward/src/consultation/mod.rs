@@ -55,8 +55,10 @@ pub enum ConsultError {
     /// The message has no attachment, or its upload is incomplete.
     #[error("message {1} has no fully uploaded file; gateway messages {0} shows the upload progress")]
     NoFile(PatientId, u64),
-    /// The caller is not the message's author, or the message is an emergency access notice.
-    #[error("only its author can withdraw message {0}, and emergency access notices cannot be withdrawn")]
+    /// The caller may not withdraw this message.
+    #[error(
+        "only its author can withdraw message {0}, or a doctor or the owner if staff wrote it; emergency access notices cannot be withdrawn"
+    )]
     NotOwn(u64),
     /// The caller has not read all of the patient's unanswered messages.
     #[error("{0} has sent messages that you have not read; read them first: gateway messages {0}")]

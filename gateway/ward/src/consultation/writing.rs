@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gateway_model::{
-    actor::Actor,
+    actor::{Actor, Role},
     journal::{ConsultationStep, JournalEvent},
     view::{Computer, MessageState, MessageView},
 };
@@ -153,7 +153,8 @@ impl MessagingService<'_> {
         self.message_view(patient, number).await
     }
 
-    /// Withdraws the caller's own message. Staff and the patient then see only that a message was withdrawn.
+    /// Withdraws a staff message. Staff and the patient then see only that a message was withdrawn. Doctors and the
+    /// owner may also withdraw a colleague's message.
     ///
     /// # Errors
     /// See [`ConsultError`] for the possible causes.
@@ -167,7 +168,8 @@ impl MessagingService<'_> {
         let message = self.ward.store.read(move |view| view.message(&patient_id, number)).await?;
         let message = message.ok_or_else(|| ConsultError::NoMessage(patient.clone(), number))?;
         let Content { id, author: wrote, body, .. } = message.entry.content();
-        if *wrote != author(by) || !matches!(body, Body::Text { .. }) {
+        let is_responsible = matches!(by.role(), Role::Doctor | Role::Owner) && *wrote != Author::Patient;
+        if !(*wrote == author(by) || is_responsible) || !matches!(body, Body::Text { .. }) {
             return Err(ConsultError::NotOwn(number));
         }
         let entry = self.sign(patient, MessageId::from_bytes(random_bytes()), Body::Withdrawal(*id), by)?;

@@ -231,3 +231,17 @@ async fn status_warns_of_a_question_no_on_duty_staff_can_read() {
     bed.ward.personnel().set_duty("Ann", false, None, &by()).await.unwrap();
     assert!(worries().await.starts_with("P001: a question or alarm is open"));
 }
+
+#[tokio::test]
+async fn doctor_or_owner_withdraws_staff_messages_but_not_the_patients() {
+    let (bed, patient) = (Bed::new().await, id("P001"));
+    let messaging = bed.ward.messaging();
+    post_question(&bed.ward).await;
+    for actor in [Actor::authenticated("Cleo", Role::Doctor, Via::Program), by()] {
+        assert!(matches!(messaging.withdraw(&patient, 1, &actor).await, Err(ConsultError::NotOwn(1))));
+        let reply = send_reply(&bed.ward).await;
+        assert_eq!(messaging.withdraw(&patient, reply, &actor).await.unwrap().text, None);
+        let is_theirs = |row: &gateway_model::view::EntryView| matches!(&row.happening, JournalEvent::Consultation { by: Some(by), .. } if *by == actor);
+        assert!(bed.ward.audit().journal(9).await.unwrap().iter().any(is_theirs));
+    }
+}

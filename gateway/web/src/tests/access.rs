@@ -201,6 +201,10 @@ async fn every_interface_enforces_the_access_matrix() {
                 let mut fields = fields(operation);
                 // Case and whitespace in the id must not affect the access check.
                 fields["patient"] = format!(" {} ", patient.to_lowercase()).into();
+                if operation == "withdraw" {
+                    // A doctor would withdraw message 1, which the other roles must still be able to read.
+                    fields["message"] = 99.into();
+                }
                 let (status, body) = browser.post(&format!("/api/{operation}"), &fields).await;
                 assert_eq!(
                     ![StatusCode::FORBIDDEN, StatusCode::UNAUTHORIZED].contains(&status),
