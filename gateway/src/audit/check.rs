@@ -273,7 +273,7 @@ impl Source {
         is_bare: bool,
     ) -> Result<(), ExitError> {
         let disk = |error: io::Error| failed(path, error);
-        let HeadView { head, archived, .. } = self.ask(Request::AuditHead { size: None }).await?;
+        let HeadView { head, archived, redactions, .. } = self.ask(Request::AuditHead { size: None }).await?;
         let mut last = if is_bare { head.size } else { archived };
         let before: HeadView = self.ask(Request::AuditHead { size: Some(last) }).await?;
         file::begin(&mut to, last, before.frontier).map_err(disk)?;
@@ -291,8 +291,12 @@ impl Source {
                 break;
             }
         }
-        let HeadView { head, key, .. } = self.ask(Request::AuditHead { size: Some(last) }).await?;
-        file::end(&mut to, head, key).map_err(disk)?;
+        let end: HeadView = self.ask(Request::AuditHead { size: Some(last) }).await?;
+        if self.ask::<HeadView>(Request::AuditHead { size: Some(head.size) }).await?.redactions != redactions
+        {
+            return Err(failed(path, "a patient was erased during the export; export the journal again"));
+        }
+        file::end_with_redactions(&mut to, end.head, end.key, end.redactions).map_err(disk)?;
         let file = to.into_inner().map_err(|error| disk(error.into_error()))?;
         file.sync_all().map_err(disk)?;
         let folder = std::path::absolute(path).map_err(disk)?.with_file_name("");

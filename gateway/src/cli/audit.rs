@@ -343,6 +343,7 @@ fn verify_file(
             text += &format!("it continues {}{other}\n", earlier.display());
         }
     }
+    text.extend(redaction_note(&verdict).map(|line| line + "\n"));
     text.extend(restore_warnings(&verdict.restores).map(|line| line + "\n"));
     text += &format!("gateway's key {key}");
     let file = FileSummary { first, gateway_key: key.to_string(), removed: false };
@@ -354,6 +355,15 @@ pub(super) fn restore_warnings(restores: &[(u64, UnixMillis)]) -> impl Iterator<
     restores.iter().map(|(n, time)| {
         let time = time::exactly(&rfc3339(*time));
         format!("RESTORED from a copy on {time}; row {n} gives the copy's age. Rows newer than the copy are lost, including records of reads. Earlier exports may have some, and `patient audit` shows those that a patient app had already fetched, at login or with that command")
+    })
+}
+
+fn redaction_note(Verdict { redacted, .. }: &Verdict) -> Option<String> {
+    (*redacted > 0).then(|| {
+        format!(
+            "redacted by patient erasure, with only the hash left to check: {}",
+            pluralise(*redacted, "row")
+        )
     })
 }
 
@@ -369,6 +379,7 @@ fn journal_summary(verdict: &Verdict, head: &Head, against: &[PathBuf]) -> Strin
     if *archived > 0 {
         lines.push(format!("{} archived to a file", rows(1, *archived)));
     }
+    lines.extend(redaction_note(verdict));
     lines.extend(restore_warnings(&verdict.restores));
     // Ignore a small difference: rows may have been added since the head was signed.
     if let Some(behind) = (read + archived).checked_sub(head.size).filter(|behind| *behind > 1_000) {

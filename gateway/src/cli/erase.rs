@@ -77,7 +77,7 @@ fn confirm(ErasureView { patient, name, amounts, .. }: &ErasureView) -> Result<(
     let stays = with_label(
         "keeps   ",
         &format!(
-            "the journal's rows about {patient}: they omit the name, but include observed values and the texts of emergencies and announcements"
+            "the journal's record of stays, logins and access to {patient}, without name or values; alerts that other patients also received"
         ),
     );
     let who =
@@ -107,7 +107,7 @@ fn format_erasure(
 ) -> String {
     let time = erased.as_deref().map(time::exactly).unwrap_or_default();
     let here = if *wiped {
-        "only journal rows remain, and the patient's id on past pairings and receipts"
+        "health data in the journal is redacted; the patient's id remains there, and on past pairings and receipts"
     } else {
         "LEFTOVERS of the record are not wiped yet; the gateway retries every minute. Run this command again to check"
     };

@@ -50,6 +50,7 @@ pub(crate) const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0030-lost.sql")),
     M::up(include_str!("migrations/0031-monitoring.sql")),
     M::up(include_str!("migrations/0032-downtime.sql")),
+    M::up(include_str!("migrations/0033-access.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

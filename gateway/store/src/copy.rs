@@ -253,8 +253,14 @@ impl BackupDatabase {
     /// # Errors
     /// If either database fails.
     pub fn bring(&self, whole: bool, now: UnixMillis) -> Result<Option<BackupOutcome>> {
+        let last_erasure =
+            || self.gateway.query_row("SELECT max(n) FROM erased", [], |row| row.get::<_, Option<i64>>(0));
+        let before = last_erasure()?;
         self.db.execute_batch("BEGIN IMMEDIATE")?;
-        let brought = self.update_rows(whole, now);
+        // An erasure during a full comparison redacts journal rows, which only the next attempt can apply.
+        let brought = self
+            .update_rows(whole, now)
+            .or_else(|error| if last_erasure()? > before { Ok(None) } else { Err(error) });
         let is_done = matches!(brought, Ok(Some(_)));
         let ended = self.db.execute_batch(if is_done { "COMMIT" } else { "ROLLBACK" });
         if is_done {

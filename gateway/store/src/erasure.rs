@@ -1,7 +1,7 @@
 //! Erases a patient (right to erasure) by deleting their encryption key (crypto-shredding) and rows in one transaction. The
 //! backup applies the same erasure, and `wipe` removes residual data from the database files.
 
-use gateway_model::view::Amounts;
+use gateway_model::{arguments::Stream, view::Amounts};
 use protocol::{
     alert::Audience,
     id::{AlertId, DeviceId, PatientId},
@@ -135,15 +135,18 @@ struct Recent {
 
 impl WriteTx<'_> {
     /// Erases a patient. Call it through `Store::write_alone`, so that no samples are moved into files concurrently.
+    /// A repeated erasure gets a new number, so that the backup applies it again.
     ///
     /// # Errors
     /// If the write fails.
     pub fn erase(&self, patient: &PatientId, time: UnixMillis) -> Result<()> {
         let sql = "INSERT INTO erased VALUES (NULL, ?1, ?2,
                        max(coalesce((SELECT max(alarm) FROM alarms), 0), coalesce((SELECT max(alarm) FROM erased), 0)),
-                       0, EXISTS (SELECT 1 FROM backup WHERE folder IS NOT NULL))";
+                       0, EXISTS (SELECT 1 FROM backup WHERE folder IS NOT NULL))
+                   ON CONFLICT (patient) DO UPDATE SET n = (SELECT max(n) + 1 FROM erased), wiped = 0, in_backup = excluded.in_backup";
         self.execute(sql, params![Text(patient), Millis(time)])?;
-        self.delete_record(patient)
+        self.delete_record(patient)?;
+        self.redact_journal(time)
     }
 
     fn delete_record(&self, patient: &PatientId) -> Result<()> {
@@ -163,7 +166,8 @@ impl WriteTx<'_> {
             self.execute(sql, params![together.first().map(|(device, _)| Text(device)), integer(samples)])?;
         }
         let sql = "SELECT alert FROM alerts CROSS JOIN recipients USING (doctor, alert) WHERE patient = ?1 AND NOT EXISTS
-                   (SELECT 1 FROM recipients AS r WHERE r.doctor = alerts.doctor AND r.alert = alerts.alert AND r.patient != ?1)";
+                   (SELECT 1 FROM recipients AS r WHERE r.doctor = alerts.doctor AND r.alert = alerts.alert
+                    AND r.patient NOT IN (SELECT patient FROM erased))";
         let theirs_alone: Vec<AlertId> = self.all(sql, [Text(patient)], |row| text(row, "alert"))?;
         for (table, rows) in ROWS {
             self.execute(&format!("DELETE FROM {table} WHERE {rows}"), [Text(patient)])?;
@@ -206,10 +210,11 @@ pub(crate) fn apply_to_backup(gateway: &Connection, copy: &Connection) -> Result
     let doctor = gateway.query_row("SELECT doctor FROM identity", [], |row| text(row, "doctor"))?;
     let copy = WriteTx::new(copy, &doctor);
     for Erasure { n, patient, time, alarm, .. } in erasures {
-        let sql = "INSERT INTO erased VALUES (?1, ?2, ?3, ?4, 1, 0)";
+        let sql = "INSERT OR REPLACE INTO erased VALUES (?1, ?2, ?3, ?4, 1, 0)";
         copy.execute(sql, params![integer(n), Text(&patient), Millis(time), alarm])?;
         copy.delete_record(&patient)?;
     }
+    copy.redact_rows(&ReadTx::new(gateway, &doctor).redacted_after(copy.end_of(Stream::Journal)?)?)?;
     copy.wipe(&copy.pages_with_leftovers()?)
 }
 
@@ -232,7 +237,7 @@ mod tests {
     use crate::cipher;
 
     /// Tables that `ROWS` does not erase. For a new table, state here what patient data remains in it and why.
-    const OTHERS: [(&str, &str); 7] = [
+    const OTHERS: [(&str, &str); 8] = [
         ("erased separately, unless shared with other patients", "recent alerts recipients receipts"),
         ("erasure waits until the table has no rows for the patient", "samples holds"),
         (
@@ -240,6 +245,7 @@ mod tests {
             "journal audit tree drills disputes",
         ),
         ("retains the id so that it is never reused", "erased"),
+        ("staff data", "sign_in_records"),
         ("device data: numbers and hashes", "batches senders high_water gaps settings firmware manifests"),
         (
             "device data: keys and addresses",

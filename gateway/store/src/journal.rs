@@ -3,7 +3,7 @@
 //! is a leaf of the Merkle `tree`, which third parties can verify.
 //!
 //! The oldest rows may be in the legacy `audit` table, with its original hash formula. Newer rows include their text in
-//! the chain through a salted hash, so the text could be erased without breaking the chain.
+//! the chain through a salted hash, so `redaction` can erase the text without breaking the chain.
 
 use audit::VERSION;
 use crypto::sha256;
@@ -70,9 +70,13 @@ impl ReadTx<'_> {
     pub fn verify_more(&self, chain: Chain) -> Result<Option<Chain>> {
         let archived = self.archived()?;
         let mut last = if archived.n > chain.n { archived } else { chain };
+        let authorised = self.redactions(last.n, last.n..last.n + u64::from(VERIFIED_AT_ONCE))?;
         for kept in self.raw_rows_after(last.n, VERIFIED_AT_ONCE)? {
             if kept.n != last.n + 1 || kept.is_altered || kept.is_unlinked {
                 return Err(StoreError::JournalBroken(last.n + 1));
+            }
+            if kept.row.is_redacted() && authorised.binary_search(&kept.n).is_err() {
+                return Err(StoreError::JournalBroken(kept.n));
             }
             last = Chain { n: kept.n, hash: kept.hash };
         }
@@ -110,7 +114,7 @@ impl ReadTx<'_> {
         all.extend(self.all(sql, params![integer(after), left], |found| {
             let row = raw_row(found, bytes(found, "salt"), found.get("happening").unwrap_or_default());
             let (n, leaf, hash) = (unsigned(found, "n")?, bytes(found, "leaf"), bytes(found, "hash"));
-            let is_altered = found.get("version") != Ok(VERSION) || row.salted() != leaf;
+            let is_altered = found.get("version") != Ok(VERSION) || row.original(n).salted != leaf;
             let linked = row_hash(&std::mem::replace(&mut before, hash), n, &row.doctor, row.time, &leaf);
             Ok(RawJournalRow { n, row, hash, is_altered, is_unlinked: linked != hash })
         })?);

@@ -79,6 +79,7 @@ mod patients;
 mod piece;
 pub mod record;
 pub mod recovery;
+mod redaction;
 mod reserve;
 pub mod retention;
 mod sample_migration;

@@ -99,7 +99,7 @@ impl WriteTx<'_> {
     /// Appends journal row `n` to the Merkle tree, which must contain all earlier rows. `None` adds an empty leaf for a
     /// missing row.
     pub(crate) fn append_leaf(&self, n: u64, row: Option<&Row>, about: Option<&PatientId>) -> Result<()> {
-        let (leaf, mark) = row.map(|row| (row.leaf(n), row.mark())).unwrap_or_default();
+        let (leaf, mark) = row.map(|row| row.original(n)).map(|row| (row.leaf, row.mark)).unwrap_or_default();
         let hashes = self.completed(n, leaf)?.concat();
         let sql = "INSERT INTO tree VALUES (?1, ?2, ?3, ?4)";
         self.run(sql, params![integer(n), hashes, mark, about.map(Text)])

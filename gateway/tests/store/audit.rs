@@ -272,3 +272,55 @@ async fn search_filters_rows_and_tolerates_an_unreadable_one() {
         assert_eq!((rows.iter().map(|row| row.n).collect::<Vec<_>>(), before), (wanted, more));
     }
 }
+
+/// Writes one row with health data for each patient.
+pub(crate) fn prescribe(ledger: &WriteTx<'_>, patients: &[&str]) -> Result<(), StoreError> {
+    let event =
+        |id| JournalEvent::OxygenScale { patient: patient(id), scale: 2, by: Actor::program("a test") };
+    patients.iter().copied().try_for_each(|id| ledger.note(&event(id), after(5)))
+}
+
+#[tokio::test]
+async fn erasure_redacts_rows_and_keeps_every_export_verifiable() {
+    let mut journal = Journal::of(2).await;
+    journal.store.write(|ledger| prescribe(ledger, &["P001", "P002"].repeat(201))).await.unwrap();
+    let before = [journal.export("before", None, false).await];
+    journal.store.write(|ledger| ledger.erase(&patient("P001"), after(9))).await.unwrap();
+    let verdict = journal.source.verify(&before).await.unwrap().0;
+    assert_eq!((verdict.redacted, named(&verdict)), (201, vec![]));
+    assert_eq!(journal.store.read(|view| view.verify_journal()).await.unwrap().n, 406);
+    let original = fs::read_to_string(&before[0]).unwrap();
+    // The second export ends before the rows that authorise its redactions.
+    for (name, until) in [("whole", None), ("part", Some(7))] {
+        let path = journal.export(name, until, false).await;
+        assert_eq!(named(&check::verify_file_against(&path, &before).unwrap()), [], "{name}");
+        let text = fs::read_to_string(&path).unwrap();
+        assert!(!text.contains("P001"));
+        assert!(original.lines().filter(|line| line.contains("P002")).all(|line| text.contains(line)));
+
+        let (n, row) = check::open(&path).unwrap().find(|row| row.text.contains("P002")).unwrap().unwrap();
+        let [row, forged] = [row.clone(), row.redacted()].map(|row| serde_json::to_string(&row).unwrap());
+        fs::write(&path, text.replace(&row, &forged)).unwrap();
+        let findings = check::verify_file(&path).unwrap().findings;
+        assert!(findings.iter().any(|found| (found.first..=found.last).contains(&n)), "{name}");
+    }
+    journal.store.write(|ledger| archive(ledger, 100)).await.unwrap();
+    let rest = journal.export("rest", Some(7), false).await;
+    assert_eq!(journal.named(&[rest]).await, []);
+}
+
+#[tokio::test]
+async fn redaction_hides_no_tampering() {
+    let mut journal = Journal::of(1).await;
+    journal.store.write(|ledger| prescribe(ledger, &["P001", "P001"])).await.unwrap();
+    let first = journal.store.read(|view| view.places_after(0, 1)).await.unwrap().remove(0).row.unwrap();
+    journal.tamper(&format!(
+        "UPDATE journal SET salt = zeroblob(16), happening = '{}' WHERE n = 1;
+         UPDATE journal SET happening = json_set(happening, '$.scale', 1) WHERE n = 3",
+        first.redacted().text
+    ));
+    journal.store.write(|ledger| ledger.erase(&patient("P001"), after(9))).await.unwrap();
+    assert_eq!(journal.named(&[]).await, [one(FindingKind::Changed, 1), one(FindingKind::Changed, 3)]);
+    let chain = journal.store.read(|view| view.verify_journal()).await;
+    assert!(matches!(chain, Err(StoreError::JournalBroken(1))), "{chain:?}");
+}

@@ -130,6 +130,7 @@ pub(crate) fn downgrade_to_first_schema(folder: &Folder, batches: &[VitalsBatch]
     db.execute_batch(
         &[
             "ALTER TABLE patients DROP COLUMN monitoring; ALTER TABLE identity DROP COLUMN alarm_reminders;",
+            "DROP TABLE sign_in_records;",
             "ALTER TABLE bindings DROP COLUMN is_lost;",
             WITHOUT_PARTNERS,
             WITHOUT_CHANNELS,
@@ -218,7 +219,8 @@ async fn migration_from_the_first_schema_preserves_all_data() {
     store.close().await;
     let version: u32 =
         folder.raw_connection().query_row("PRAGMA user_version", [], |row| row.get(0)).unwrap();
-    assert_eq!(version, 31);
+    let migrations = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/store/src/migrations")).unwrap();
+    assert_eq!(version as usize, migrations.count());
     let db = folder.raw_connection();
     let indexes = "SELECT count(*) FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'batches'";
     for (question, answer) in [("PRAGMA integrity_check", "ok"), (indexes, "0")] {

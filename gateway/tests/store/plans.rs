@@ -65,7 +65,7 @@ const BOUNDED_INDEXES: [&str; 13] = [
 
 /// Source files exempt from the query plan check. The backup reads all new rows and has its own plan test; an erasure
 /// is rare and covers a patient's whole history.
-const SKIPPED: [&str; 3] = ["copy.rs", "copy/tables.rs", "erasure.rs"];
+const SKIPPED: [&str; 4] = ["copy.rs", "copy/tables.rs", "erasure.rs", "redaction.rs"];
 
 /// Statements that are unbounded by design.
 const UNBOUNDED: [&str; 2] = [

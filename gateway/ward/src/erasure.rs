@@ -105,6 +105,10 @@ impl RecordService<'_> {
             erased.await??;
             self.forget(patient).await;
             self.ward.publish(event);
+        } else if !self.ward.store.list(|view| view.rows_to_redact()).await?.is_empty() {
+            // Earlier releases erased a record without redacting the journal.
+            let (id, now) = (patient.clone(), self.ward.now().wall);
+            self.ward.store.write_alone(move |ledger| ledger.erase(&id, now)).await?;
         }
         self.wipe().await;
         Ok(amounts)

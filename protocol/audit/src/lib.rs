@@ -14,5 +14,5 @@ pub mod witness;
 
 pub use self::{
     head::Head,
-    row::{Row, VERSION},
+    row::{OriginalHashes, Row, VERSION},
 };

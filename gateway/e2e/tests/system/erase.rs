@@ -60,14 +60,32 @@ fn erasure_wipes_only_that_patient_from_database_and_backup() {
     let (patient, wearable, photo) = populate_record(&ward);
     let to_all = ward.cli_json(&["alerts"])[0]["alert"].as_str().unwrap().to_owned();
     assert_eq!(ward.alert(&["For one alone", "--to", "P001"]).0, 0);
+    let pin = ward.cli_json(&["staff", "add", "Ann", "--role", "nurse"])["pin"].as_str().unwrap().to_owned();
+    ward.cli_json(&["staff", "add", "Ben", "--role", "doctor"]);
+    ward.cli_json(&["access", "grant", "Ben", "P001"]);
+    let emergency = ["access", "emergency", "P001", "--reason", "found on the floor", "--as", "Ann"];
+    Program::start(ward.spot.command("gateway", &emergency), Some(&format!("{pin}\n")))
+        .end()
+        .assert_exit(0, &[]);
+    let export = ward.spot.path().join("audit.jsonl");
+    ward.cli_json(&["audit", "export", "--out", export.to_str().unwrap()]);
     ward.cli_json(&["backup", stick.to_str().unwrap()]);
     let words = ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().to_owned();
     let copy_key = words.parse::<RecoveryKey>().unwrap().copy_key();
     let key = key_of_p001(&ward);
-    let traces: [&[u8]; 5] = [b"Quirinus", b"4930012345", b"stitch", &photo[5_000..5_016], &key];
+    let traces: [&[u8]; 8] = [
+        b"For one alone",
+        b"found on the floor",
+        b"\"event\":\"observed\"",
+        b"Quirinus",
+        b"4930012345",
+        b"stitch",
+        &photo[5_000..5_016],
+        &key,
+    ];
     let found = |all: &[u8]| traces.iter().filter(|trace| find(all, trace).is_some()).count();
     let in_backup = || decrypted(&stick.join("vitalward-D001"), copy_key.expose());
-    assert_eq!((found(&decrypted_database(&ward)), found(&in_backup())), (5, 5));
+    assert_eq!((found(&decrypted_database(&ward)), found(&in_backup())), (8, 8));
 
     let erase = |typed| Program::start(ward.spot.command("gateway", &["erase", "P001"]), typed).end();
     erase(Some("P001\n")).assert_exit(1, &["gateway patient discharge P001"]);
@@ -77,7 +95,7 @@ fn erasure_wipes_only_that_patient_from_database_and_backup() {
     erase(Some("P001\n")).assert_exit(1, &["on hold", "--release"]);
     ward.cli_json(&["hold", "P001", "--release"]);
     erase(None)
-        .assert_exit(64, &["Quirinus", "1 observation", "1 message, 1 file", "nothing was erased", "--yes"]);
+        .assert_exit(64, &["Quirinus", "1 observation", "2 messages, 1 file", "nothing was erased", "--yes"]);
     erase(Some("y\n")).assert_exit(1, &["nothing was erased"]);
     ward.cli_json(&["backup", "--now"]);
     let samples = |after: &str| {
@@ -136,6 +154,10 @@ fn erasure_wipes_only_that_patient_from_database_and_backup() {
     start_restore(&ward, &words, &[]).end().assert_exit(0, &[]);
     ward.start();
     assert_eq!(found(&decrypted_database(&ward)), 0);
+    assert!(
+        ward.cli_json(&["audit", "verify", "--against", export.to_str().unwrap()])["redacted"].as_u64()
+            > Some(3)
+    );
     ward.cli(&["export", "P001", "--out", proof.with_extension("csv").to_str().unwrap()])
         .assert_exit(1, &["was erased"]);
     assert_ne!(ward.cli_json(&["vitals", "P002", "--last", "100000"]), json!([]));
@@ -186,6 +208,7 @@ fn released_patient_data_can_be_erased() {
             (None, None)
         );
         assert_eq!(ward.cli_json(&["vitals", "P002", "--last", "1000000"]), others);
+        assert_eq!(ward.cli_json(&["audit", "verify"])["redacted"] == 0, is_first);
         ward.cli(&["journal", "--verify"]).assert_exit(0, &[]);
     }
 }

@@ -27,6 +27,8 @@ pub enum ViewedData {
     Ward,
     /// The stream of all patients' samples.
     Samples,
+    /// The whole journal, as for an audit export.
+    Journal,
 }
 
 /// An event that concerns the journal itself.
@@ -52,5 +54,10 @@ pub enum AuditStep {
         signed: String,
         /// Whether the gateway has been restored since signing, which would explain the mismatch.
         restored: bool,
+    },
+    /// An erasure removed the content of earlier rows. Verification accepts only the redactions listed in such rows.
+    Redacted {
+        /// The numbers of the redacted rows; at most 200.
+        rows: Vec<u64>,
     },
 }

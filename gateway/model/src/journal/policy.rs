@@ -2,7 +2,9 @@
 
 use protocol::{alert::Stage, id::PatientId};
 
-use super::{AccessStep, AuditStep, ChannelStep, ConsultationStep, JournalEvent, KeyStep, LegacyStep, Step};
+use super::{
+    AccessStep, AuditStep, ChannelStep, ConsultationStep, JournalEvent, KeyStep, LegacyStep, StaffStep, Step,
+};
 
 /// The patient whom an event concerns. Only staff with access to that patient receive it.
 enum Subject<'a> {
@@ -99,6 +101,7 @@ impl JournalEvent {
             | Self::Hold { patient, .. }
             | Self::PatientErased { patient, .. } => (Patient(patient), Console, Now),
             Self::FactoryReset { patient, .. } => (patient.as_ref().map_or(NoPatient, Patient), Console, Now),
+            Self::Staff { step: StaffStep::SignedOut {}, .. } => (NoPatient, Journal, Now),
             Self::Staff { .. }
             | Self::Hours { .. }
             | Self::Channel { step: ChannelStep::Added { .. } | ChannelStep::Removed { .. }, .. }
@@ -147,7 +150,9 @@ impl JournalEvent {
             | Self::Provisioning(_)
             | Self::Dropped { .. }
             | Self::Audited { .. }
-            | Self::Audit { step: AuditStep::Archived { .. } } => (NoPatient, Journal, Periodic),
+            | Self::Audit { step: AuditStep::Archived { .. } | AuditStep::Redacted { .. } } => {
+                (NoPatient, Journal, Periodic)
+            }
         }
     }
 

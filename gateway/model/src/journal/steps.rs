@@ -63,6 +63,8 @@ pub enum StaffStep {
     },
     /// An access token was revoked.
     TokenRevoked {},
+    /// The user signed out of a browser.
+    SignedOut {},
 }
 
 /// A step in pairing or revoking a client.

@@ -84,6 +84,7 @@ fn all() -> Vec<JournalEvent> {
         staff(StaffStep::Removed {}),
         staff(StaffStep::TokenMade { role: Role::Nurse, expires: "2026-12-21T10:00:00Z".into() }),
         staff(StaffStep::TokenRevoked {}),
+        staff(StaffStep::SignedOut {}),
         JournalEvent::Duty { who: "Nurse A".into(), on: true, patient: None, by: by.clone() },
         JournalEvent::Duty {
             who: "Nurse A".into(),
@@ -223,6 +224,7 @@ fn all() -> Vec<JournalEvent> {
         },
         JournalEvent::Read { patient: None, what: ViewedData::Ward, by: Actor::program("a test") },
         JournalEvent::Audit { step: AuditStep::Archived { first: 1, last: 9, by: Actor::program("a test") } },
+        JournalEvent::Audit { step: AuditStep::Redacted { rows: vec![2, 5] } },
         JournalEvent::NotKept { count: 4 },
         JournalEvent::Stopping { by: None },
         JournalEvent::Stopping { by: Some(Actor::program("a test")) },

@@ -758,7 +758,7 @@ operations! {
         permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Polled,
         example: { "patient": "P001", "message": 1 },
     }
-    /// Withdraws the caller's own message.
+    /// Withdraws the caller's own message or, for a doctor or the owner, a colleague's.
     Withdraw {
         patient: String,
         /// The message's number.

@@ -220,6 +220,7 @@ impl JournalEvent {
                 StaffStep::TokenMade { role, expires } => {
                     (Plain, format!("{who} was created by {by} with the role {role}, valid until {expires}"))
                 }
+                StaffStep::SignedOut {} => (Plain, format!("{who} signed out of a browser")),
                 StaffStep::TokenRevoked {} => (Plain, format!("{who} was revoked by {by}")),
             },
             Self::Duty { who, on, patient, by } => {
@@ -415,6 +416,9 @@ impl JournalEvent {
             }
             Self::Read { patient, what, by } => what.sentence(patient.as_ref(), by),
             Self::Audit { step } => step.sentence(),
+            Self::Audited { what, .. } if what == "redacted" => {
+                (Plain, "(redacted when a patient was erased)".into())
+            }
             Self::Audited { what, subject, source, detail } => {
                 let parts = [subject, source, detail].into_iter().filter(|part| !part.is_empty());
                 (Plain, parts.fold(what.clone(), |message, part| format!("{message}  {part}")))
@@ -435,6 +439,7 @@ impl ViewedData {
             Self::Handover => "handover",
             Self::Ward => "overview of the ward",
             Self::Samples => "stream of all samples",
+            Self::Journal => "whole journal",
         };
         let subject = prefixed(" of ", patient);
         (Plain, format!("{by} read the {what}{subject}"))
@@ -444,6 +449,9 @@ impl ViewedData {
 impl AuditStep {
     fn sentence(&self) -> (Tone, String) {
         match self {
+            Self::Redacted { rows } => {
+                (Plain, format!("journal rows redacted by an erasure: {}", rows.len()))
+            }
             Self::Archived { first, last, by } => {
                 (Plain, format!("journal rows {first} to {last} were moved to an archive by {by}"))
             }

@@ -31,6 +31,9 @@ pub struct HeadView {
     /// The row number and time of each restore recorded in the journal, including archived rows.
     #[schema(value_type = Vec<Vec<u64>>)]
     pub restores: Vec<(u64, UnixMillis)>,
+    /// A signature, in hexadecimal, of the rows under this head whose redaction is authorised by a row beyond it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redactions: Option<String>,
 }
 
 /// A page of the stored journal, in order.

@@ -15,7 +15,10 @@ use gateway_model::view::AuditSlot;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::verify::{RowHashes, Verdict, Verifier};
+use super::{
+    redactions::SignedRedactions,
+    verify::{RowHashes, Verdict, Verifier},
+};
 use crate::json::write_line;
 
 const FORMAT_NAME: &str = "vitalward audit";
@@ -51,6 +54,8 @@ struct End {
     head: Head,
     #[serde(with = "bytes")]
     key: [u8; 32],
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    redactions: Option<String>,
 }
 
 /// The reason a journal export cannot be verified.
@@ -101,7 +106,20 @@ pub fn row(to: &mut impl Write, AuditSlot { n, hashes, row, .. }: AuditSlot) -> 
 /// # Errors
 /// If the write fails.
 pub fn end(to: &mut impl Write, head: Head, key: [u8; 32]) -> io::Result<()> {
-    write_line(to, &End { head, key })
+    end_with_redactions(to, head, key, None)
+}
+
+/// Like [`end`], with the gateway's signature of the redactions that no exported row authorises.
+///
+/// # Errors
+/// If the write fails.
+pub fn end_with_redactions(
+    to: &mut impl Write,
+    head: Head,
+    key: [u8; 32],
+    redactions: Option<String>,
+) -> io::Result<()> {
+    write_line(to, &End { head, key, redactions })
 }
 
 /// An open journal export whose tree head is signed by the key named in the file.
@@ -111,6 +129,7 @@ pub struct Export<R> {
     pub head: Head,
     /// The public key that verifies the tree head.
     pub key: VerifyingKey,
+    redactions: Option<SignedRedactions>,
     before: Frontier,
     lines: R,
     /// Number of the last row read.
@@ -137,11 +156,14 @@ impl<R: BufRead + Seek> Export<R> {
             return Err(AuditFileError::Version(begin.version));
         }
         let last = tail.trim_ascii_end().rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
-        let End { head, key } = serde_json::from_slice(last).map_err(|_| AuditFileError::CutOff)?;
+        let End { head, key, redactions } =
+            serde_json::from_slice(last).map_err(|_| AuditFileError::CutOff)?;
         let key = VerifyingKey::from_bytes(&key).ok().filter(|key| head.is_signed_by(key));
         let before = Frontier::from_bytes(begin.after, &begin.frontier).filter(|_| begin.after <= head.size);
         let (key, before) = (key.ok_or(AuditFileError::Signature)?, before.ok_or(AuditFileError::Form)?);
-        Ok(Self { head, key, before, lines, at: begin.after })
+        let redactions =
+            redactions.map(|signature| SignedRedactions { root: head.root, key: key.clone(), signature });
+        Ok(Self { head, key, redactions, before, lines, at: begin.after })
     }
 
     /// Number of the journal row preceding the first exported row.
@@ -164,7 +186,7 @@ impl<R: BufRead + Seek> Export<R> {
 
     /// Creates a verifier that checks the rows against the file's own tree head and against `heads` held by witnesses.
     pub fn verifier(&self, heads: Vec<(Head, String)>) -> Verifier {
-        Verifier::of_file(self.before.clone(), &self.head, heads)
+        Verifier::of_file(self.before.clone(), &self.head, heads, self.redactions.clone())
     }
 
     /// Reads the next row in the form that the verifier accepts.
@@ -173,7 +195,7 @@ impl<R: BufRead + Seek> Export<R> {
     /// If the file is unreadable or malformed.
     pub fn next_slot(&mut self) -> Result<Option<AuditSlot>, AuditFileError> {
         Ok(self.line()?.map(|Line { n, leaf, row }| {
-            let mark = row.as_ref().map(Row::mark).unwrap_or_default();
+            let mark = row.as_ref().map(|row| row.original(n).mark).unwrap_or_default();
             AuditSlot { n, hashes: leaf.to_vec(), mark, row, ..AuditSlot::default() }
         }))
     }
@@ -184,7 +206,7 @@ impl<R: BufRead + Seek> Export<R> {
     /// [`AuditFileError`].
     pub fn next_row(&mut self) -> Result<Option<(u64, RowHashes)>, AuditFileError> {
         let was = |Line { n, leaf, row }| {
-            (n, RowHashes { leaf, mark: row.as_ref().map(Row::mark).unwrap_or_default() })
+            (n, RowHashes { leaf, mark: row.as_ref().map(|row| row.original(n).mark).unwrap_or_default() })
         };
         Ok(self.line()?.map(was))
     }

@@ -2,6 +2,7 @@
 //! ([`handle_request`]). The command's own process checks that data for consistency and against an exported [`mod@file`].
 
 pub mod file;
+mod redactions;
 pub mod verify;
 
 use audit::{Head, tree::Subtrees};
@@ -57,11 +58,23 @@ pub async fn handle_request(
             let (own, restores) = store.list(|view| Ok((view.alert_keys()?, view.restores()?))).await?;
             let newest =
                 own.first().ok_or_else(|| StoreError::Damaged("the gateway's identity is missing".into()))?;
+            let size = head.size;
+            let redacted = store.list(move |view| view.redacted_after(size)).await?;
+            let redactions = (!redacted.is_empty()).then(|| redactions::sign(&head, &redacted, newest));
             let public: Vec<_> = own.iter().map(SigningKey::verifying_key).collect();
             disputes.retain(|dispute| signer(&dispute.head, gateway, &public).is_some());
             let (head, key) = (head.signed(newest), newest.verifying_key().to_bytes());
             let keys = public.iter().map(|key| hex::encode(key.to_bytes())).collect();
-            serde_json::to_value(HeadView { head, key, keys, frontier, archived, disputes, restores })
+            serde_json::to_value(HeadView {
+                head,
+                key,
+                keys,
+                frontier,
+                archived,
+                disputes,
+                restores,
+                redactions,
+            })
         }
         Request::DeviceNames {} => serde_json::to_value(store.list(|view| view.device_names()).await?),
         _ => Ok(Value::Null),

@@ -1,7 +1,7 @@
 //! Verifies a journal in one pass and reports all tampering. Each row is compared with its leaf hash, preferring an
 //! exported file to the local Merkle tree. The leaves are then compared with signed tree heads.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use audit::{
     Head,
@@ -13,6 +13,8 @@ use gateway_model::{
 };
 use protocol::time::UnixMillis;
 use serde::Serialize;
+
+use super::redactions::SignedRedactions;
 
 /// The kind of discrepancy found in a range of journal rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -65,6 +67,8 @@ pub struct RowHashes {
 pub struct Verdict {
     /// Number of rows read.
     pub rows: u64,
+    /// Number of rows whose content an erasure has removed.
+    pub redacted: u64,
     /// Rows up to this number have been archived, so only their leaf hashes were checked.
     pub archived: u64,
     /// Discrepancies, ordered by first row. Those revealed by a witness come last.
@@ -100,6 +104,9 @@ pub struct Verifier {
     restores: Vec<(u64, UnixMillis)>,
     /// The last archived row according to the journal's own archive events.
     last_archived: u64,
+    /// Redacted rows that no later row has authorised yet.
+    unauthorised: BTreeSet<u64>,
+    signed_redactions: Option<SignedRedactions>,
     verdict: Verdict,
 }
 
@@ -123,6 +130,8 @@ impl Verifier {
             strays: HashMap::new(),
             restores: Vec::new(),
             last_archived: 0,
+            unauthorised: BTreeSet::new(),
+            signed_redactions: None,
             verdict: Verdict::default(),
         };
         judge.check_heads();
@@ -146,7 +155,8 @@ impl Verifier {
         }
         self.at = n;
         self.verdict.archived = archived;
-        let is = row.as_ref().map(|row| RowHashes { leaf: row.leaf(n), mark: row.mark() });
+        let is =
+            row.as_ref().map(|row| row.original(n)).map(|row| RowHashes { leaf: row.leaf, mark: row.mark });
         let planted = place.hashes.first_chunk().map(|leaf| RowHashes { leaf: *leaf, mark: place.mark });
         if let Some(row) = row {
             self.verdict.rows += 1;
@@ -184,6 +194,13 @@ impl Verifier {
         if self.last_archived < self.verdict.archived {
             self.add_finding(FindingKind::Removed, self.last_archived + 1, self.verdict.archived, None);
         }
+        let unauthorised = Vec::from_iter(std::mem::take(&mut self.unauthorised));
+        if !self.signed_redactions.as_ref().is_some_and(|signed| signed.covers(&unauthorised)) {
+            for n in unauthorised {
+                self.verdict.redacted -= 1;
+                self.wanted.entry(n).or_insert(([0; 8], true));
+            }
+        }
         let moved: BTreeMap<u64, u64> = (self.wanted.iter())
             .filter_map(|(n, (mark, _))| Some((*n, *self.strays.get(mark).filter(|to| *to != n)?)))
             .collect();
@@ -207,8 +224,12 @@ impl Verifier {
         Verdict { restores: self.restores, ..self.verdict }
     }
 
-    /// Collects restore and archive events from a journal row.
+    /// Collects restores, archivings and redactions from a journal row.
     fn read(&mut self, n: u64, row: &audit::Row) {
+        if row.is_redacted() {
+            self.verdict.redacted += 1;
+            self.unauthorised.insert(n);
+        }
         if !["{\"event\":\"restored\"", "{\"event\":\"audit\""]
             .iter()
             .any(|prefix| row.text.starts_with(prefix))
@@ -219,6 +240,11 @@ impl Verifier {
             Ok(JournalEvent::Restored { .. }) => self.restores.push((n, row.time)),
             Ok(JournalEvent::Audit { step: AuditStep::Archived { last, .. } }) => {
                 self.last_archived = self.last_archived.max(last);
+            }
+            Ok(JournalEvent::Audit { step: AuditStep::Redacted { rows } }) => {
+                for redacted in rows {
+                    self.unauthorised.remove(&redacted);
+                }
             }
             _ => {}
         }
@@ -278,8 +304,13 @@ impl Verifier {
 
 /// Verification of an exported file, which has leaf hashes but no inner tree nodes.
 impl Verifier {
-    pub(super) fn of_file(before: Frontier, head: &Head, mut heads: Vec<(Head, String)>) -> Self {
+    pub(super) fn of_file(
+        before: Frontier,
+        head: &Head,
+        mut heads: Vec<(Head, String)>,
+        signed_redactions: Option<SignedRedactions>,
+    ) -> Self {
         heads.push((head.clone(), "the file's last line".to_owned()));
-        Self { size: 0, ..Self::new(before, head, heads) }
+        Self { size: 0, signed_redactions, ..Self::new(before, head, heads) }
     }
 }

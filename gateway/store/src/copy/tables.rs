@@ -97,6 +97,7 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         small_table("staff", "member"),
         small_table("duty", "member, patient"),
         small_table("access", "access"),
+        small_table("sign_in_records", "name"),
         small_table("grants", "patient, holder"),
         small_table("channels", "member, kind"),
         small_table("timetables", "member, kind"),

@@ -59,6 +59,7 @@ fn writes_wait_for_the_replica_until_lag_is_reported() {
     let second = Replica::beside(&ward);
     let _patient = ward.pair("P001", &[]);
     ward.cli_json(&["patient", "add", "Erasmus Example", "--patient", "P002"]);
+    assert_eq!(ward.alert(&["Result of Erasmus Example", "--to", "P002"]).1["recorded"], true);
     ward.cli_json(&["patient", "discharge", "P002", "--yes"]);
     second.program.signal("STOP");
     ward.cli_json(&["patient", "add", "Patient C", "--patient", "P003"]);
