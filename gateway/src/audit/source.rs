@@ -3,7 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use gateway_console::client::{Client, Target};
-use gateway_model::{exit, request::Request, settings::DATABASE};
+use gateway_model::{
+    actor::Actor,
+    exit,
+    journal::{JournalEvent, ViewedData},
+    request::Request,
+    settings::{DATABASE, is_replica_dir},
+};
 use gateway_store::{Store, StoreError, keyfile};
 use host::{
     Clock,
@@ -49,6 +55,23 @@ impl Source {
         let store = store.map_err(failed)?;
         let identity = store.read(|view| view.identity()).await.map_err(failed)?;
         Ok(identity.map(|identity| Self::Stopped(store, identity.keys.gateway, data_dir)))
+    }
+
+    /// Journals an export from a stopped gateway. A running gateway does this itself, and a replica's journal must
+    /// remain a copy of the primary's.
+    ///
+    /// # Errors
+    /// If the write fails.
+    pub async fn log_export(&self) -> Result<(), StoreError> {
+        match self {
+            Self::Stopped(store, _, data_dir) if !is_replica_dir(data_dir.path()) => {
+                let by = Actor::program(&format!("uid {}", rustix::process::geteuid().as_raw()));
+                let event = JournalEvent::Read { patient: None, what: ViewedData::Journal, by };
+                let now = Clock::start().now().wall;
+                store.write(move |ledger| ledger.note(&event, now)).await
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Sends one audit request and returns the response.

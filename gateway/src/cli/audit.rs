@@ -152,6 +152,11 @@ impl AuditCommand {
                     source(&gateway).await?
                 };
                 source.export(&out, until.map(|until| until.end), head_only).await?;
+                if !head_only && let Err(error) = source.log_export().await {
+                    super::notice(format!(
+                        "warning: the export could not be recorded in the journal: {error}"
+                    ));
+                }
                 finish_export(&gateway.common, &mut source, &out, remove.then_some(even_unread)).await
             }
             Self::Verify { gateway, file: Some(file), gateway_key, against } => {

@@ -6,7 +6,7 @@ use gateway_model::{
     actor::Actor,
     arguments::RECENT_EVENTS,
     errors::{ErrorCode, usage},
-    journal::JournalEvent,
+    journal::{JournalEvent, ViewedData},
     request::{Handle, Request, operations as op},
     view,
     view::{AuditMatches, AuditPage, FhirPage, HeadView},
@@ -73,7 +73,8 @@ impl Handle<op::AuditList> for Api {
 }
 
 impl Handle<op::AuditRows> for Api {
-    async fn handle(&self, op::AuditRows { after }: op::AuditRows, _: &Actor) -> Reply<AuditPage> {
+    async fn handle(&self, op::AuditRows { after }: op::AuditRows, by: &Actor) -> Reply<AuditPage> {
+        self.ward.audit().log_read(None, ViewedData::Journal, by);
         convert(&self.read_audit(Request::AuditRows { after }).await?)
     }
 }
