@@ -185,6 +185,7 @@ impl Gateway {
             let api = Api::new(Arc::clone(&ward), facts.clone(), limits, Arc::clone(&backup), primary)
                 .with_simulator(|by| Box::pin(simulate(by)));
             let api = Arc::new(api.with_hs256_secret(config.score.as_ref())?);
+            api.load_sign_in_records().await?;
             let mut control = gateway_api::socket::Server::bind(data_dir.path(), Arc::clone(&api))?;
             if config.announced {
                 control.announce(&config.id);

@@ -1,5 +1,5 @@
 //! Browser sign-in and sessions. A session is a cookie value that the gateway signs and the browser stores. It survives
-//! a restart, and becomes invalid when the user's PIN changes or their account is removed.
+//! a restart, and becomes invalid when the user signs out, their PIN changes or their account is removed.
 
 use std::{
     collections::BTreeMap,
@@ -14,13 +14,13 @@ use gateway_model::{
     actor::{Actor, Via},
     errors::ErrorCode,
     event::WardEvent,
+    journal::{JournalEvent, StaffStep},
     limits::network_of,
     messages::Language,
     permission::Permission,
     request::Request,
 };
 use gateway_reports::handover::Style;
-use gateway_store::staff::Member;
 use gateway_ward::handover;
 use hmac::{Hmac, KeyInit, Mac};
 use host::{command_line::parse_address, entropy::random_bytes, exit::ExitError, lock};
@@ -37,6 +37,7 @@ use zeroize::Zeroizing;
 use crate::{
     Api,
     login::{Source, token_actor},
+    revocation::{Principal, RECHECK_INTERVAL, SignOuts, pin_hash},
 };
 
 /// A session expires after this long without a request. An open page renews it much sooner.
@@ -48,8 +49,6 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 const LINK_LIFETIME: Duration = Duration::from_secs(10 * 60);
 /// Maximum number of unused sign-in links.
 const MAX_LINKS: usize = 20;
-/// Maximum number of signed-out sessions that are remembered until they expire.
-const MAX_ENDED_SESSIONS: usize = 10_000;
 
 /// Credentials for signing in from a browser.
 #[derive(Deserialize)]
@@ -72,16 +71,6 @@ impl fmt::Debug for SignInCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Entry(..)")
     }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-enum Principal {
-    /// The owner of the data directory, by user name.
-    Owner(String),
-    /// A staff member's name, and the hash of their PIN at sign-in.
-    Member(String, [u8; 32]),
-    /// The hash of an access token.
-    Token([u8; 32]),
 }
 
 /// An authenticated browser session.
@@ -135,8 +124,7 @@ impl WebListenerState {
 pub(crate) struct Browsers {
     /// Unused sign-in links by hash, each with its user and expiry time.
     links: Mutex<BTreeMap<[u8; 32], (String, Monotonic)>>,
-    /// When each ended session was signed out, by session id.
-    ended: Mutex<BTreeMap<[u8; 16], UnixMillis>>,
+    pub(crate) sign_outs: Mutex<SignOuts>,
     pub(crate) served: watch::Sender<WebListenerState>,
 }
 
@@ -148,11 +136,6 @@ impl fmt::Debug for Browsers {
 
 fn link_hash(link: &str) -> [u8; 32] {
     sha256("link", &[link.trim().as_bytes()])
-}
-
-/// A hash of the member's stored PIN hash, which ties a session to their current PIN.
-fn pin_hash(member: &Member) -> [u8; 32] {
-    sha256("pin of a session", &[member.pin.as_ref().map_or(&[][..], |pin| pin.0.as_bytes())])
 }
 
 /// The key that signs sessions. It is derived from the alert key, so every backup can reproduce it.
@@ -247,10 +230,11 @@ impl Api {
     }
 
     fn is_session_valid(&self, session: &Session) -> bool {
-        let is_recent = self.ward.now().wall.since(UnixMillis(session.seen)) < SESSION_LIFETIME;
+        let (seen, now) = (UnixMillis(session.seen), self.ward.now().wall);
+        let is_recent = now.since(seen) < SESSION_LIFETIME;
         // Token sessions do not time out, because a wall display may be switched off overnight.
         (is_recent || matches!(session.who, Principal::Token(_)))
-            && !lock(&self.browsers.ended).contains_key(&session.number)
+            && !lock(&self.browsers.sign_outs).has(&session.who, session.number, seen, now)
             && session.key == self.ward.keyring().alert_key().verifying_key().to_bytes()
     }
 
@@ -273,19 +257,29 @@ impl Api {
     /// Renews a session and returns the signed value for the browser to store.
     pub fn renew_session(&self, session: &Session) -> Option<String> {
         let keyring = self.ward.keyring();
-        if session.is_program || session.key != keyring.alert_key().verifying_key().to_bytes() {
+        if session.is_program || !self.is_session_valid(session) {
             return None;
         }
         SessionKey::of(keyring.alert_key()).sign(&Session { seen: self.ward.now().wall.0, ..session.clone() })
     }
 
-    /// Ends a session.
-    pub fn end_session(&self, session: &Session) {
-        let now = self.ward.now().wall;
-        let mut ended = lock(&self.browsers.ended);
-        ended.retain(|_, since| now.since(*since) < SESSION_LIFETIME);
-        if ended.len() < MAX_ENDED_SESSIONS {
-            ended.insert(session.number, now);
+    /// Signs a session out. This takes effect at once, and waits only briefly for the disk.
+    pub async fn end_session(&self, session: &Session, source: IpAddr) {
+        let Some(by) = self.session_actor(session, source).filter(|_| !session.is_program) else { return };
+        {
+            let mut sign_outs = lock(&self.browsers.sign_outs);
+            let (name, content) = sign_outs.add(&session.who, session.number, self.ward.now().wall);
+            self.ward.personnel().save_sign_in_record(name, content);
+        }
+        // The event triggers a backup, which should include the record.
+        self.ward.await_journal().await;
+        self.ward.log_event(JournalEvent::Staff { step: StaffStep::SignedOut {}, who: by.to_string(), by });
+    }
+
+    /// Completes when a session has ended, and its streams must therefore close.
+    pub async fn session_ended(&self, session: &Session, source: IpAddr) {
+        while self.session_actor(session, source).is_some() {
+            tokio::time::sleep(RECHECK_INTERVAL).await;
         }
     }
 

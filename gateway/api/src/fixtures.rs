@@ -5,11 +5,15 @@ use std::{path::Path, sync::Arc};
 
 use gateway_model::{limits::Limits, settings::GatewayInfo, storage::Unrecorded};
 use gateway_replication::backup::Backup;
-use gateway_ward::fixtures::ward;
+use gateway_ward::{Ward, fixtures::ward};
 
 use crate::Api;
 
 pub async fn api(folder: &Path) -> Api {
+    api_of(ward(folder), folder).await
+}
+
+pub async fn api_of(ward: Arc<Ward>, folder: &Path) -> Api {
     let facts = GatewayInfo {
         patients: "127.0.0.1:1".parse().unwrap(),
         wearables: "127.0.0.1:2".parse().unwrap(),
@@ -24,7 +28,6 @@ pub async fn api(folder: &Path) -> Api {
         mdns: false,
         profile: None,
     };
-    let ward = ward(folder);
     let backup = Backup::open(Arc::clone(&ward), folder).await.unwrap();
     Api::new(ward, facts, Limits::new(100), backup, Arc::default())
 }

@@ -12,6 +12,7 @@ mod handlers;
 mod jwt;
 mod login;
 mod permissions;
+mod revocation;
 pub mod scorers;
 mod snapshot;
 pub mod socket;

@@ -17,8 +17,10 @@ use gateway_model::{
     pin,
 };
 use gateway_store::staff::{ApiToken, Member, key, token_name};
+use gateway_ward::Ward;
 use host::{entropy::random_bytes, exit::ExitError, lock};
-use protocol::time::{Monotonic, Readable};
+use protocol::time::{Monotonic, Now, Readable, UnixMillis};
+use serde::{Deserialize, Serialize};
 use tokio::{net::unix::UCred, task::spawn_blocking};
 
 use crate::Api;
@@ -36,7 +38,7 @@ const MAX_TRACKED: usize = 1_000;
 const TOKEN_PREFIX: &str = "vitalward_";
 
 /// The origin of a sign-in attempt. Wrong PINs lock an account for that origin only.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Source {
     /// A local user, by uid.
     User(u32),
@@ -44,10 +46,18 @@ pub(crate) enum Source {
     Browser(IpAddr),
 }
 
-/// The lockout key: whether the account exists, its name, and the origin of the attempt.
+/// The lockout key: whether the account exists, the hash of its name, and the origin of the attempt.
 type Account = (bool, String, Source);
 
-/// Recent failed PIN attempts.
+/// The name of the stored record of [`Attempts`].
+pub(crate) const FAILED_PINS: &str = "failed PINs";
+
+/// Names are hashed because they are stored, and an unknown name may be long or a mistyped PIN.
+fn name_hash(name: &str) -> String {
+    hex::encode(sha256("account name", &[key(name).as_bytes()]))
+}
+
+/// The number of recent failed PIN attempts per account, and when that count expires.
 #[derive(Debug, Default)]
 pub(crate) struct Attempts(BTreeMap<Account, (u8, Monotonic)>);
 
@@ -57,7 +67,7 @@ impl Attempts {
     /// # Errors
     /// The remaining lockout time, if the account is locked for this source.
     fn begin(&mut self, account: &Account, now: Monotonic) -> Result<(), Duration> {
-        self.0.retain(|_, (_, last)| now.since(*last) < LOCKOUT);
+        self.0.retain(|_, (_, until)| *until > now);
         let (_, name, source) = account;
         if matches!(source, Source::Browser(_)) {
             let wrong = |is: &dyn Fn(&Account) -> bool| -> u32 {
@@ -72,21 +82,40 @@ impl Attempts {
         }
         if self.0.len() >= MAX_TRACKED && !self.0.contains_key(account) {
             // Evict unknown names first, so that a flood of them cannot reset the counts of real accounts.
-            let oldest = self.0.iter().min_by_key(|((is_known, ..), (_, last))| (*is_known, *last));
+            let oldest = self.0.iter().min_by_key(|((is_known, ..), (_, until))| (*is_known, *until));
             let oldest = oldest.map(|(account, _)| account.clone());
             oldest.and_then(|oldest| self.0.remove(&oldest));
         }
-        let (wrong, last) = self.0.entry(account.clone()).or_insert((0, now));
+        let (wrong, until) = self.0.entry(account.clone()).or_insert((0, now));
         if *wrong >= MAX_ATTEMPTS {
-            return Err(LOCKOUT.saturating_sub(now.since(*last)));
+            return Err(until.since(now));
         }
-        (*wrong, *last) = (*wrong + 1, now);
+        (*wrong, *until) = (*wrong + 1, now + LOCKOUT);
         Ok(())
     }
 
     /// Clears an account's failed attempts after its PIN was changed.
     pub(crate) fn reset(&mut self, name: &str) {
-        self.0.retain(|(_, account, _), _| *account != key(name));
+        let name = name_hash(name);
+        self.0.retain(|(_, account, _), _| *account != name);
+    }
+
+    /// Queues the attempts for storage, with wall-clock expiry times.
+    pub(crate) fn save(&self, ward: &Ward) {
+        let now = ward.now();
+        let stored =
+            self.0.iter().map(|(account, (wrong, until))| (account, wrong, now.wall + until.since(now.mono)));
+        let content = serde_json::json!(stored.collect::<Vec<_>>()).to_string();
+        ward.personnel().save_sign_in_record(FAILED_PINS.into(), content);
+    }
+
+    /// Decodes stored attempts. A clock that was set back cannot lengthen a lockout beyond [`LOCKOUT`].
+    pub(crate) fn load(content: &str, now: Now) -> serde_json::Result<Self> {
+        let stored: Vec<(Account, u8, UnixMillis)> = serde_json::from_str(content)?;
+        let loaded = stored.into_iter().map(|(account, wrong, until)| {
+            (account, (wrong.min(MAX_ATTEMPTS), now.mono + until.since(now.wall).min(LOCKOUT)))
+        });
+        Ok(Self(loaded.collect()))
     }
 
     /// Number of attempts left before the account is locked.
@@ -162,7 +191,8 @@ impl Api {
         // Verify one PIN at a time, so that parallel guesses gain no extra attempts and use no extra memory.
         let mut tries = self.tries.lock().await;
         let member = self.ward.personnel().member(name);
-        let account = (member.is_some(), key(member.as_ref().map_or(name, |member| &member.name)), source);
+        let account =
+            (member.is_some(), name_hash(member.as_ref().map_or(name, |member| &member.name)), source);
         tries.begin(&account, self.ward.now().mono).map_err(|left| locked(name, left))?;
         let kept = member.as_ref().and_then(|member| member.pin.clone());
         let typed = pin.to_owned();
@@ -170,7 +200,9 @@ impl Api {
             spawn_blocking(move || pin::matches_hash(&typed, kept.as_ref())).await.unwrap_or(false);
         let member = match member {
             Some(member) if is_right => {
-                tries.0.remove(&account);
+                if tries.0.remove(&account).is_some_and(|(attempts, _)| attempts > 1) {
+                    tries.save(&self.ward);
+                }
                 return Ok(member);
             }
             // Only local users learn that a name is unknown, so that browsers cannot enumerate staff.
@@ -180,8 +212,12 @@ impl Api {
             }
             member => member,
         };
-        match tries.left(&account) {
+        tries.save(&self.ward);
+        let left = tries.left(&account);
+        drop(tries);
+        match left {
             0 => {
+                self.ward.await_journal().await;
                 if let Some(Member { name: who, .. }) = member {
                     let by = by.clone();
                     self.ward.log_event(JournalEvent::Staff { step: StaffStep::Locked {}, who, by });

@@ -2,7 +2,9 @@
 
 use std::{path::Path, sync::Arc};
 
-use gateway_model::{actor::Actor, control::ControlRequest, event::WardEvent, request::Request};
+use gateway_model::{
+    actor::Actor, control::ControlRequest, errors::ErrorCode, event::WardEvent, request::Request,
+};
 use host::{
     control::{ControlHandler, ControlSocket, Filter},
     exit::ExitError,
@@ -66,9 +68,14 @@ impl ControlHandler for Api {
         caller: &UCred,
     ) -> Result<Filter<'_, WardEvent>, ExitError> {
         let by = identify_caller(self, asked, caller).await?;
+        self.authorise(&asked.request, &by).await?;
         self.audit_ward_view(&by);
         let mut viewer = Viewer::new(by);
         Ok(Box::new(move |event| viewer.event(self, event)))
+    }
+
+    fn watch_revoked(&self, asked: &ControlRequest) -> impl Future<Output = ()> + Send {
+        self.login_revoked(asked.login.clone())
     }
 
     fn subscribe(&self, asked: &ControlRequest) -> broadcast::Receiver<WardEvent> {
@@ -93,8 +100,16 @@ impl ControlHandler for Api {
     }
 
     async fn carry_out(&self, asked: ControlRequest, caller: &UCred) -> Result<Value, ExitError> {
+        let revoked = self.login_revoked(asked.login.clone());
         let by = identify_caller(self, &asked, caller).await?;
-        self.carry_out(asked.request, &by).await
+        // Only a long poll is cancelled. Other requests must complete, so that a committed change is published.
+        let is_long_poll = matches!(asked.request, Request::Follow { .. });
+        let code = if by.is_member() { ErrorCode::SignedOut } else { ErrorCode::TokenExpired };
+        tokio::select! {
+            biased;
+            () = revoked, if is_long_poll => Err(code.error("your PIN or token is no longer valid; ask an administrator for a new one")),
+            done = self.carry_out(asked.request, &by) => done,
+        }
     }
 }
 

@@ -61,6 +61,14 @@ pub struct ApiToken {
 }
 
 impl ReadTx<'_> {
+    /// Returns the name and JSON content of each record of sign-outs or failed PIN attempts.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn sign_in_records(&self) -> Result<Vec<(String, String)>> {
+        self.all("SELECT name, content FROM sign_in_records", [], |row| Ok((row.get(0)?, row.get(1)?)))
+    }
+
     /// Returns the current staff members, ordered by name.
     ///
     /// # Errors
@@ -112,6 +120,14 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
+    /// Inserts or replaces a record of sign-outs or failed PIN attempts.
+    ///
+    /// # Errors
+    /// If the write fails.
+    pub fn save_sign_in_record(&self, name: &str, content: &str) -> Result<()> {
+        self.run("INSERT OR REPLACE INTO sign_in_records VALUES (?1, ?2)", [name, content])
+    }
+
     /// Inserts or updates a staff member.
     ///
     /// # Errors

@@ -106,6 +106,10 @@ impl Ward {
                 batch.ecgs.iter().try_for_each(|(source, ecg)| ledger.add_ecg(*source, ecg, now))?;
                 version.store(ledger.alarms_version()?, Ordering::SeqCst);
                 batch.events.iter().try_for_each(|event| event.write(ledger))?;
+                batch
+                    .sign_ins
+                    .iter()
+                    .try_for_each(|(name, content)| ledger.save_sign_in_record(name, content))?;
                 if batch.dropped > 0 {
                     ledger.note(&JournalEvent::NotKept { count: batch.dropped }, now)?;
                 }

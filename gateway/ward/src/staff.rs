@@ -120,6 +120,13 @@ impl StaffService<'_> {
         Ok(())
     }
 
+    /// Queues a record of sign-outs or failed PIN attempts for storage. The write is retried in the background, so a
+    /// failing disk never prevents a sign-in.
+    pub fn save_sign_in_record(self, name: String, content: String) {
+        self.ward.state().journal.push_sign_in_record(name, content);
+        self.ward.events.wake_writer();
+    }
+
     /// Finds a current staff member by name, ignoring case.
     pub fn member(self, name: &str) -> Option<Member> {
         self.ward.state().directory.staff().members.get(&key(name.trim())).cloned()

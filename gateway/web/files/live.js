@@ -186,6 +186,8 @@ function applyEvent(event) {
 let stream = null;
 let opened = 0;
 let isOut = false;
+/** Whether the gateway has just closed the stream, as it does when the session ends. */
+let wasClosed = false;
 
 /**
  * Opens or reopens the event stream. The browser does not reconnect automatically if the gateway loses power without
@@ -196,6 +198,7 @@ function open() {
   clockOffset.ahead = Infinity;
   stream = new EventSource("/live");
   stream.addEventListener("message", (message) => applyEvent(JSON.parse(message.data)));
+  stream.addEventListener("open", () => stream?.addEventListener("error", () => { wasClosed = true; }, { once: true }));
   opened = now();
 }
 
@@ -205,7 +208,8 @@ export function follow(signedOut) {
   const clock = new Worker("/files/clock.js");
   clock.addEventListener("message", async () => {
     changed();
-    if (isOut || silence() === null || now() - opened < RECONNECT_MS) return;
+    if (isOut || (!wasClosed && (silence() === null || now() - opened < RECONNECT_MS))) return;
+    wasClosed = false;
     opened = now();
     try {
       await call("/me");

@@ -1,7 +1,7 @@
 //! Streams real-time ward updates to the browser as server-sent events, at least once a second so that the page can
 //! detect an outage.
 
-use std::{convert::Infallible, time::Duration};
+use std::convert::Infallible;
 
 use axum::response::sse::{Event, Sse};
 use futures_util::{Stream, StreamExt, stream};
@@ -12,15 +12,9 @@ use gateway_model::{
     text::Tone,
 };
 use serde_json::{Value, json};
-use tokio::{
-    sync::broadcast::{Receiver, error::RecvError},
-    time::{Instant, Interval, interval_at},
-};
+use tokio::sync::broadcast::{Receiver, error::RecvError};
 
 use crate::request::{HttpError, WebCaller, signed_out, with_display_text};
-
-/// Interval for rechecking that the stream's session is still valid.
-const SESSION_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Number of past events sent when a stream opens.
 const PAST_EVENTS: u32 = 200;
@@ -30,7 +24,6 @@ struct LiveStream {
     viewer: Viewer,
     events: Receiver<WardEvent>,
     values: Receiver<Latest<Values>>,
-    looks: Interval,
 }
 
 pub(crate) async fn live(
@@ -43,14 +36,14 @@ pub(crate) async fn live(
     // Start with recent events, so that a new page shows the same event log as the others.
     let past = api.recent_events(PAST_EVENTS, &by).await.unwrap_or_default();
     let past = json!({ "event": "past", "entries": with_display_text(past) }).to_string();
-    let looks = interval_at(Instant::now() + SESSION_CHECK_INTERVAL, SESSION_CHECK_INTERVAL);
-    let live = LiveStream { visitor, viewer: Viewer::new(by), events, values, looks };
+    let live = LiveStream { visitor: visitor.clone(), viewer: Viewer::new(by), events, values };
     let events = stream::unfold(live, async |mut live| Some((live.next().await?, live)));
+    let events = events.take_until(async move { visitor.ended().await });
     Ok(Sse::new(stream::iter([past]).chain(events).map(|text| Ok(Event::default().data(text)))))
 }
 
 impl LiveStream {
-    /// Returns the next event, or `None` when the user is signed out or the gateway stops.
+    /// Returns the next event, or `None` when the gateway stops.
     async fn next(&mut self) -> Option<String> {
         loop {
             let text = tokio::select! {
@@ -65,10 +58,6 @@ impl LiveStream {
                     Err(RecvError::Lagged(_)) => None,
                     Err(RecvError::Closed) => return None,
                 },
-                _ = self.looks.tick() => {
-                    self.visitor.actor()?;
-                    None
-                }
             };
             if text.is_some() {
                 return text;

@@ -53,6 +53,21 @@ impl WebCaller {
         self.api.session_actor(&self.session, self.ends.source)
     }
 
+    /// Completes when the session has ended, or the web interface has been closed to the caller's network.
+    pub(crate) async fn ended(&self) {
+        let mut listener = self.api.web_listener().subscribe();
+        let closed = async {
+            listener
+                .wait_for(|state| state.listen.is_some_and(|listen| listen.ip().is_loopback()))
+                .await
+                .is_ok()
+        };
+        tokio::select! {
+            () = self.api.session_ended(&self.session, self.ends.source) => {}
+            _ = closed, if !self.ends.local.ip().to_canonical().is_loopback() => {}
+        }
+    }
+
     /// Executes a request in this caller's session.
     pub(crate) async fn execute(&mut self, request: Request) -> Result<Value, ExitError> {
         self.api.execute_for_session(request, &mut self.session, self.ends.source).await
@@ -160,8 +175,8 @@ pub(crate) async fn sign_in(
     Ok(me(WebCaller { api, session, ends }).await)
 }
 
-pub(crate) async fn sign_out(WebCaller { api, session, .. }: WebCaller) -> Response {
-    api.end_session(&session);
+pub(crate) async fn sign_out(WebCaller { api, session, ends }: WebCaller) -> Response {
+    api.end_session(&session, ends.source).await;
     (cookie(&api, "", 0), StatusCode::NO_CONTENT).into_response()
 }
 

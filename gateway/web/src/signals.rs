@@ -46,7 +46,12 @@ const MAX_LIST_BYTES: usize = 4_096;
 const SHOWN: [Signal; 3] = [Signal::ECG, Signal::PPG_INFRARED, Signal::PULSE];
 
 pub(crate) async fn signals(visitor: WebCaller, socket: WebSocketUpgrade) -> Response {
-    socket.max_message_size(MAX_LIST_BYTES).on_upgrade(async move |socket| show(socket, &visitor).await)
+    socket.max_message_size(MAX_LIST_BYTES).on_upgrade(async move |socket| {
+        tokio::select! {
+            () = visitor.ended() => {}
+            () = show(socket, &visitor) => {}
+        }
+    })
 }
 
 async fn show(mut socket: WebSocket, visitor: &WebCaller) {
@@ -68,10 +73,6 @@ async fn show(mut socket: WebSocket, visitor: &WebCaller) {
             },
             _ = again.tick() => {
                 let Some(by) = visitor.actor() else { return };
-                let is_shut = api.web_listener().borrow().listen.is_some_and(|listen| listen.ip().is_loopback());
-                if is_shut && !visitor.ends.local.ip().to_canonical().is_loopback() {
-                    return;
-                }
                 for (device, signal) in shown.iter().flat_map(|device| SHOWN.map(|signal| (device, signal))) {
                     if api.is_legacy_device(device) != (signal == Signal::PULSE) {
                         continue;

@@ -42,7 +42,9 @@ impl Handle<op::ChangePin> for Api {
     async fn handle(&self, op::ChangePin { name, pin }: op::ChangePin, by: &Actor) -> Reply<MemberView> {
         let (hash, pin) = hash_or_generate_pin(pin).await?;
         let member = self.ward.personnel().change_pin(&name, hash, by).await?;
-        self.tries.lock().await.reset(&member.name);
+        let mut tries = self.tries.lock().await;
+        tries.reset(&member.name);
+        tries.save(&self.ward);
         Ok(MemberView { pin, ..member })
     }
 }

@@ -1,4 +1,4 @@
-//! The write queue for journal events, alarms and ECG strips.
+//! The write queue for journal events, alarms, ECG strips and sign-in records.
 
 mod events;
 
@@ -37,6 +37,8 @@ pub(crate) struct JournalQueue {
     alarms: BTreeMap<u64, Arc<Episode>>,
     version: Arc<AtomicI64>,
     ecgs: Vec<(Source, Vec<Waveform>)>,
+    /// The latest content of each sign-in record that differs from the stored one.
+    sign_ins: BTreeMap<String, String>,
     /// Entries that were dropped because the queue was full.
     dropped: u64,
     /// Whether the last write failed.
@@ -48,6 +50,7 @@ pub(crate) struct Batch {
     pub(crate) events: Vec<Arc<QueuedEvent>>,
     pub(crate) alarms: Vec<Arc<Episode>>,
     pub(crate) ecgs: Vec<(Source, Vec<Waveform>)>,
+    pub(crate) sign_ins: BTreeMap<String, String>,
     pub(crate) dropped: u64,
 }
 
@@ -92,6 +95,10 @@ impl JournalQueue {
         }
     }
 
+    pub(crate) fn push_sign_in_record(&mut self, name: String, content: String) {
+        self.sign_ins.insert(name, content);
+    }
+
     pub(crate) fn has_ecg(&self, source: Source) -> bool {
         self.ecgs.iter().any(|(waiting, _)| *waiting == source)
     }
@@ -126,7 +133,7 @@ impl JournalQueue {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && !self.has_alarms()
+        self.waiting.is_empty() && self.sign_ins.is_empty() && !self.has_alarms()
     }
 
     pub(crate) fn next_batch(&self) -> Option<Batch> {
@@ -135,6 +142,7 @@ impl JournalQueue {
             alarms: self.alarms().take(BATCH_SIZE).cloned().collect(),
             // An ECG is attached to a stored alarm, so write the alarms first.
             ecgs: if self.alarms.len() <= BATCH_SIZE { self.ecgs.clone() } else { Vec::new() },
+            sign_ins: self.sign_ins.clone(),
             dropped: self.dropped,
         })
     }
@@ -151,6 +159,7 @@ impl JournalQueue {
                 self.alarms.remove(&episode.alarm.number);
             }
         }
+        self.sign_ins.retain(|name, content| batch.sign_ins.get(name) != Some(&*content));
         self.dropped -= batch.dropped;
     }
 }
