@@ -33,6 +33,12 @@ const DATA_DIR_TIMEOUT: Duration = Duration::from_secs(1);
 /// The error code for a gateway that belongs to another system user.
 pub const NOT_YOURS: &str = "another_user";
 
+/// The access token in the environment variable `VITALWARD_TOKEN`, if any.
+pub fn token_from_environment() -> Option<Login> {
+    let token = std::env::var("VITALWARD_TOKEN").ok().filter(|token| !token.trim().is_empty());
+    token.map(|token| Login::Token { token })
+}
+
 /// A connection to a running gateway. Without a login, requests run as the owner of the data directory.
 #[derive(Debug)]
 pub struct Client {

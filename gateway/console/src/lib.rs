@@ -238,7 +238,10 @@ pub fn run_with(
                             is_urgent |= matches!(event, WardEvent::Alarms(_));
                             lists.want(state.apply_event(event, now));
                         }
-                        None => state.mark_disconnected(now),
+                        None => match link.revocation().await {
+                            Some(error) => return Err(error),
+                            None => state.mark_disconnected(now),
+                        },
                     }
                     is_stale = true;
                     KeyOutcome::Nothing
@@ -262,6 +265,9 @@ pub fn run_with(
                 && state.unsent().next().is_none()
             {
                 tried = now.mono;
+                if let Some(error) = link.revocation().await {
+                    return Err(error);
+                }
                 if let Ok(Ok(again)) = timeout(RECONNECT_INTERVAL, link.reconnect()).await {
                     (link, state, lists, awaits_trend) =
                         (again, State::new(now), ReloadSchedule::default(), false);

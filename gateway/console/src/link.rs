@@ -16,7 +16,7 @@ use tokio::{
 };
 
 use crate::{
-    client::{Client, Target, Watch},
+    client::{Client, Target, Watch, token_from_environment},
     requests::{ConsoleRequest, ConsoleResponse, execute_request},
     signals::{SIGNALS, WaveformView, watch_signals},
 };
@@ -50,11 +50,11 @@ impl Link {
     /// Connects to the gateway.
     ///
     /// # Errors
-    /// Fails if the gateway is unreachable.
+    /// Fails if the gateway is unreachable or rejects the access token.
     pub(crate) async fn open(target: &Target) -> Result<Self, ExitError> {
         let broken =
             |error: std::io::Error| exit::unavailable(format!("lost the connection to the gateway: {error}"));
-        let events = target.connect().await?.watch(true).await.map_err(broken)?;
+        let events = authenticate(target).await?.watch(true).await.map_err(broken)?;
         let (replies, answers) = mpsc::channel(QUEUE);
         let (readings, questions) = mpsc::channel(QUEUE);
         let reader = tokio::spawn(read(target.connect().await?, questions, replies.clone()));
@@ -86,9 +86,20 @@ impl Link {
     /// # Errors
     /// As [`Self::open`].
     pub(crate) async fn reconnect(&self) -> Result<Self, ExitError> {
+        Self::open(&self.pinned_target()).await
+    }
+
+    /// Returns the gateway's error if it no longer accepts the console's access token.
+    pub(crate) async fn revocation(&self) -> Option<ExitError> {
+        token_from_environment()?;
+        let error = timeout(CLOSE_TIMEOUT, authenticate(&self.pinned_target())).await.ok()?.err()?;
+        (error.code() == Some("token_expired")).then_some(error)
+    }
+
+    fn pinned_target(&self) -> Target {
         match &self.folder {
-            Some(folder) => Self::open(&Target { id: None, data_dir: Some(folder.clone()) }).await,
-            None => Self::open(&self.target).await,
+            Some(folder) => Target { id: None, data_dir: Some(folder.clone()) },
+            None => self.target.clone(),
         }
     }
 
@@ -153,6 +164,15 @@ impl Drop for Link {
     fn drop(&mut self) {
         self.reader.abort();
     }
+}
+
+/// Opens the connection for the event stream. With an access token, the gateway closes it when the token ends.
+async fn authenticate(target: &Target) -> Result<Client, ExitError> {
+    let (mut client, token) = (target.connect().await?, token_from_environment());
+    if let Some(token) = &token {
+        client.request_as::<serde_json::Value>(token, &Request::ReplacedSince {}).await?;
+    }
+    Ok(client.logged_in(token))
 }
 
 /// Runs a user's request on its own connection. Broadcasts and conversation actions have no overall timeout; the user

@@ -12,9 +12,6 @@ use zeroize::Zeroizing;
 
 use super::CommonArgs;
 
-/// The environment variable that holds an access token.
-const TOKEN_VARIABLE: &str = "VITALWARD_TOKEN";
-
 impl CommonArgs {
     /// The caller's PIN or token, or `None` to act as the owner of the data directory.
     pub(super) fn login(&self) -> Result<Option<Login>, ExitError> {
@@ -26,10 +23,7 @@ impl CommonArgs {
                 let pin = secret(&format!("PIN of {name}"))?;
                 Some(Login::Pin { name: name.clone(), pin: pin.to_string() })
             }
-            None => {
-                let token = std::env::var(TOKEN_VARIABLE).ok().filter(|token| !token.trim().is_empty());
-                token.map(|token| Login::Token { token })
-            }
+            None => gateway_console::client::token_from_environment(),
         };
         Ok(self.login.get_or_init(|| login).clone())
     }
