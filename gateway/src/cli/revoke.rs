@@ -30,7 +30,7 @@ pub struct RevokeArgs {
     #[arg(long, value_name = "NAME|UUID-PREFIX", conflicts_with = "whom")]
     wearable: Option<String>,
     /// The device is lost or stolen. If it is paired again, its unsent data is discarded, since another person may have
-    /// worn it.
+    /// worn it. This also works for a device that is already revoked.
     #[arg(long)]
     lost: bool,
     /// Skip the confirmation prompt. Scripts are never prompted.
@@ -42,7 +42,7 @@ impl RevokeArgs {
     pub(super) async fn execute(self) -> Result<(), ExitError> {
         let Self { common, whom, patient, wearable, lost, yes } = self;
         let (kind, name) = match (whom, patient, wearable) {
-            (Some(target), ..) => selectors::client(&common, target).await?,
+            (Some(target), ..) => selectors::client(&common, target, lost).await?,
             (None, Some(patient), _) => (ClientKind::Patient, patient.to_string()),
             (None, None, wearable) => (ClientKind::Wearable, wearable.unwrap_or_default()),
         };
@@ -106,12 +106,6 @@ impl RevokeArgs {
         };
         revoked.map_err(|stop| match instead {
             Some(message) if stop.code() == Some("unknown") => exit::failed(message).coded("unknown"),
-            None if lost && stop.code() == Some("unknown") => {
-                let message = format!(
-                    "{stop}. If the device was already revoked and is found later, erase it before it is paired again"
-                );
-                exit::failed(message).coded("unknown")
-            }
             _ => stop,
         })
     }

@@ -70,7 +70,11 @@ pub(super) fn worn_by(wearables: &[WearableView], typed: &str) -> Option<String>
 }
 
 /// Determines whether a name given to `gateway revoke` is a patient or a device.
-pub(super) async fn client(common: &CommonArgs, typed: String) -> Result<(ClientKind, String), ExitError> {
+pub(super) async fn client(
+    common: &CommonArgs,
+    typed: String,
+    is_lost: bool,
+) -> Result<(ClientKind, String), ExitError> {
     let wearables = common.call(op::Wearables {}).await?;
     let patients = common.call(op::People { all: false }).await?;
     let is_wearable = wearables.iter().any(|wearable| matches_name(wearable, &typed));
@@ -79,13 +83,15 @@ pub(super) async fn client(common: &CommonArgs, typed: String) -> Result<(Client
     match (is_patient, is_wearable) {
         (true, false) => Ok((ClientKind::Patient, typed)),
         (false, true) => Ok((ClientKind::Wearable, typed)),
+        // The gateway also accepts the loss of a device that is already revoked.
+        (false, false) if is_lost => Ok((ClientKind::Wearable, typed)),
         (true, true) => {
             let message =
                 format!("{typed} is both a patient and a device; add --patient or --wearable before it");
             Err(exit::usage(message))
         }
         (false, false) => Err(exit::failed(format!(
-            "there is no patient or device {typed}; it may be revoked already (if a lost device turns up, erase it before it is paired again). See `gateway patient list` and `gateway wearables`"
+            "there is no patient or device {typed}; it may be revoked already (to report a revoked device as lost, add --lost). See `gateway patient list` and `gateway wearables`"
         ))),
     }
 }

@@ -96,12 +96,12 @@ impl Wearers {
 }
 
 impl WriteTx<'_> {
-    /// Marks a device as lost. Call it before revoking the device.
+    /// Marks a device as lost. It may already be revoked.
     ///
     /// # Errors
     /// If the write fails.
     pub fn lose(&self, id: &ClientId) -> Result<()> {
-        let sql = "UPDATE bindings SET is_lost = 1 WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'";
+        let sql = "UPDATE bindings SET is_lost = 1 WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state IN ('active', 'revoked')";
         self.run(sql, params![Text(self.doctor), Text(id.kind()), Text(id)])
     }
 

@@ -366,3 +366,13 @@ async fn backup_that_lagged_at_migration_receives_all_patients() {
     let sql = "SELECT count(*) FROM patients WHERE patient = 'P007'";
     assert_eq!(opened(&both.other.database(), 9).query_row(sql, [], |row| row.get::<_, i64>(0)).unwrap(), 1);
 }
+
+#[tokio::test]
+async fn backup_receives_a_loss_reported_after_revocation() {
+    let both = StoreWithBackup::new().await;
+    both.change(|ledger| ledger.revoke(&ClientId::Wearable(device(1)), NOW)).await;
+    both.assert_equal_after("the revocation");
+    both.change(|ledger| ledger.lose(&ClientId::Wearable(device(1)))).await;
+    assert!(both.store.read(|view| view.exists("SELECT 1 FROM bindings WHERE is_lost", [])).await.unwrap());
+    both.assert_equal_after("the loss");
+}

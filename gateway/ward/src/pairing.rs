@@ -278,7 +278,7 @@ impl PairingService<'_> {
     }
 
     /// Like [`Self::revoke`], for a lost device. If the device is found, its unsent samples are not added to any
-    /// patient's record.
+    /// patient's record. The loss of a wearable can also be reported after it was revoked.
     ///
     /// # Errors
     /// See [`PeopleError`] for the possible causes.
@@ -288,7 +288,21 @@ impl PairingService<'_> {
         name: &str,
         by: &Actor,
     ) -> Result<ClientId, PeopleError> {
-        self.revoke_client(self.find(kind, name).await?, true, by).await
+        let client = self.find_active_or_revoked(kind, name).await?;
+        let is_pending =
+            self.ward.state().sessions.revocations().iter().any(|revoked| revoked.key == client.key_id);
+        if client.standing == BindingState::Active && !is_pending {
+            return self.revoke_client(client, true, by).await;
+        }
+        self.write_revocations().await?;
+        let step = Step::Revoked { client: Some(client.id.clone()), by: Some(by.clone()), lost: true };
+        let (event, id) = (JournalEvent::Pairing { step, kind, patient: client.patient }, client.id.clone());
+        let reported = self.ward.commit(event, self.ward.now().wall, move |ledger| {
+            // The device may have been paired again since the lookup.
+            if ledger.client(&id)?.is_some() { Err(StoreError::UnknownClient) } else { ledger.lose(&id) }
+        });
+        reported.await?;
+        Ok(client.id)
     }
 
     pub(crate) async fn revoke_client(
@@ -335,12 +349,34 @@ impl PairingService<'_> {
         written.await
     }
 
-    /// Returns the patient to whom the named client is paired.
+    /// Returns the patient to whom the named client is or was last paired.
     pub async fn owner_of(self, kind: ClientKind, name: &str) -> Option<PatientId> {
-        Some(self.find(kind, name).await.ok()?.patient)
+        Some(self.find_active_or_revoked(kind, name).await.ok()?.patient)
     }
 
     pub(crate) async fn find(self, kind: ClientKind, name: &str) -> Result<EnrolledClient, PeopleError> {
+        self.find_in(|state| matches!(state, BindingState::Active), kind, name).await
+    }
+
+    async fn find_active_or_revoked(
+        self,
+        kind: ClientKind,
+        name: &str,
+    ) -> Result<EnrolledClient, PeopleError> {
+        match self.find(kind, name).await {
+            Err(PeopleError::NoSuchClient { .. }) if kind == ClientKind::Wearable => {
+                self.find_in(|state| matches!(state, BindingState::Revoked(_)), kind, name).await
+            }
+            found => found,
+        }
+    }
+
+    async fn find_in(
+        self,
+        is_wanted: fn(&BindingState) -> bool,
+        kind: ClientKind,
+        name: &str,
+    ) -> Result<EnrolledClient, PeopleError> {
         // Patient ids match case-insensitively.
         let typed = match kind {
             ClientKind::Patient => self.ward.admissions().resolve_id_urgently(name).await.ok(),
@@ -358,7 +394,7 @@ impl PairingService<'_> {
         // Use `read` instead of `list`, so that revoking a stolen computer does not wait behind a long query.
         let clients = self.ward.store.read(|view| view.clients()).await?;
         let mut found: Vec<EnrolledClient> =
-            clients.into_iter().filter(|c| c.standing == BindingState::Active && fits(c)).collect();
+            clients.into_iter().filter(|c| is_wanted(&c.standing) && fits(c)).collect();
         // Prefer an exact match, because names may differ only in case or look like a UUID prefix.
         let is_exact =
             |client: &EnrolledClient| client.name.as_ref().is_some_and(|given| given.as_str() == name);

@@ -7,6 +7,7 @@
     reason = "clippy.toml allows these in tests, but not in test helpers"
 )]
 
+mod access;
 mod alarms;
 mod appliance;
 mod audit;

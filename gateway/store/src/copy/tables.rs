@@ -144,7 +144,7 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
                 groups: "SELECT client FROM bindings WHERE binding >= ?1
                          UNION SELECT client FROM bindings INDEXED BY pending_binding WHERE state = 'pending'
                          UNION SELECT client FROM bindings INDEXED BY current_binding
-                               WHERE state IN ('active', 'revoked') AND state = 'active'"
+                               WHERE state IN ('active', 'revoked') AND (state = 'active' OR is_lost)"
                     .into(),
                 of: "doctor = (SELECT doctor FROM identity) AND kind IN ('patient', 'wearable')
                      AND client IN (SELECT value FROM json_each(?1))"
