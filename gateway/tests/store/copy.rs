@@ -376,3 +376,16 @@ async fn backup_receives_a_loss_reported_after_revocation() {
     assert!(both.store.read(|view| view.exists("SELECT 1 FROM bindings WHERE is_lost", [])).await.unwrap());
     both.assert_equal_after("the loss");
 }
+
+#[tokio::test]
+async fn backup_applies_the_redactions_of_a_first_and_a_repeated_erasure() {
+    let both = StoreWithBackup::new().await;
+    for _ in 0..2 {
+        both.change(|ledger| crate::audit::prescribe(ledger, &["P001", "P002"])).await;
+        both.assert_equal_after("new rows");
+        both.change(|ledger| ledger.erase(&patient("P001"), NOW)).await;
+        both.assert_equal_after("the erasure");
+        let journal = format!("{:?}", rows(&opened(&both.other.database(), 9))["journal"]);
+        assert!(!journal.contains("P001") && journal.contains("P002"));
+    }
+}
