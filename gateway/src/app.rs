@@ -335,6 +335,7 @@ impl Gateway {
             tokio::time::timeout(SHUTDOWN_TIMEOUT, late).await.ok();
             let bridges = self.bridges.drain(..).map(|bridge| async move { bridge.stop().await });
             bridges.collect::<JoinSet<()>>().join_all().await;
+            self.backup.finish().await;
             self.tasks.shutdown().await;
             self.backup.stop().await;
             let left = self.ward.unrecorded();

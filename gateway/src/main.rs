@@ -33,7 +33,7 @@ fn main() -> ExitCode {
     if let Some(hint) = cli::hint_for_unknown_command(&words) {
         return exit_code(Err(ExitError::new(Exit::Usage, hint).into()));
     }
-    let cli: Cli = match parse_args_from(cli::command(), words) {
+    let cli: Cli = match parse_args_from(cli::command(), words.clone()) {
         Ok(cli) => cli,
         Err(exit) => return exit,
     };
@@ -46,7 +46,7 @@ fn main() -> ExitCode {
     exit_code(runtime.block_on(async move {
         match cli.verb {
             Some(CliCommand::Console { common, .. }) => attach(&common.target_of_screen()?, form).await,
-            Some(command) => Ok(command.carry_out().await?),
+            Some(command) => Ok(command.run(&words).await?),
             None if form != OutputMode::Json => Ok(cli::open(form, &cli.run).await?),
             None => run(cli.run).await,
         }

@@ -52,7 +52,11 @@ pub(crate) async fn search(
             store.list(move |view| search::audit_events(view, patient.as_ref(), &asked, &doctor)).await
         }
         (Kind::Observation, Some(patient)) => {
-            store.list(move |view| search::observations(view, &patient, &asked)).await
+            let found =
+                store.list(move |view| view.intact(|view| search::observations(view, &patient, &asked)));
+            found
+                .await
+                .map(|(page, skipped)| FhirPage { damaged_files: skipped.into_keys().collect(), ..page })
         }
         (Kind::Communication, Some(patient)) => {
             store.list(move |view| search::communications(view, &patient, &asked)).await

@@ -141,6 +141,12 @@ pub enum KeyName {
 }
 
 impl KeyName {
+    /// Whether clients reject a copy of the gateway that lacks the current version of this key.
+    #[must_use]
+    pub const fn is_pinned(self) -> bool {
+        matches!(self, Self::Login | Self::Alert | Self::Tls | Self::Devices)
+    }
+
     /// All key names.
     pub const ALL: [Self; 8] = [
         Self::Alert,

@@ -25,7 +25,7 @@ pub use self::{
     consultation::{AccessStep, ConsultationStep},
     provisioning::{Provisioning, ProvisioningStep},
     replication::ReplicaStep,
-    steps::{BackupStep, Heart, KeyStep, LegacyStep, StaffStep, Stay, Step},
+    steps::{BackupStep, Heart, KeyStep, LegacyStep, SampleFileStep, StaffStep, Stay, Step},
 };
 use crate::{
     actor::Actor,
@@ -687,6 +687,15 @@ pub enum JournalEvent {
         /// The unmonitored period.
         downtime: crate::view::Downtime,
     },
+    /// A sample file was found damaged, or was repaired.
+    SampleFile {
+        /// The file's number.
+        file: u64,
+        /// What happened to the file.
+        step: SampleFileStep,
+    },
+    /// Rotated keys that had been waiting for the replica took effect.
+    OwnKeysActivated {},
 }
 
 /// A client and the patient to whom it belongs.

@@ -7,6 +7,7 @@ mod backup;
 mod central;
 mod channels;
 mod consultation;
+mod damage;
 mod hospital;
 mod keys;
 mod legacy;
@@ -41,8 +42,9 @@ pub use self::{
         AccessView, AttachmentView, Computer, ConversationView, GrantView, MessageKind, MessageState,
         MessageView, PieceView,
     },
+    damage::{IntactRows, IntactVitals, incomplete_notice},
     hospital::{DroppedView, HospitalStatus, KeyFile, KeyImportView, KeyView},
-    keys::{Holder, KeyState, OwnKeyView, RotationView},
+    keys::{Holder, KEYS_WITHHELD, KeyState, OwnKeyView, RotationView},
     legacy::{ImportView, LegacyDeviceView, LegacyList, LegacyStatus, SAMPLE_KEY_ADVICE},
     liveness::{Downtime, LivenessView, PingView},
     mqtt::MqttStatus,
@@ -309,6 +311,12 @@ pub struct Status {
     /// Where the database is damaged, if that is known.
     #[serde(default)]
     pub storage_damaged: Option<String>,
+    /// The sample files that are damaged and have not been repaired.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damaged_files: Vec<u64>,
+    /// Whether rotated keys are unused until the replica has them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keys_withheld: bool,
     /// A description of how the database key is protected.
     pub key_protection: String,
     /// Samples stored since start.
@@ -432,6 +440,8 @@ impl Status {
             .chain(self.mqtt.iter().filter_map(MqttStatus::warning))
             .chain(self.central.iter().flat_map(CentralStatus::warnings))
             .chain(self.hospital.iter().flat_map(HospitalStatus::warnings))
+            .chain(damage::warning(&self.damaged_files))
+            .chain(self.keys_withheld.then(|| KEYS_WITHHELD.to_owned()))
             .chain(backup)
             .chain(self.web_trouble.clone())
             .chain(self.web_certificate_warnings.iter().cloned())

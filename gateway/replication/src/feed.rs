@@ -1,7 +1,7 @@
 //! The primary's side of a replication connection: initial catch-up, then continuous rounds. Each round carries all
 //! commits since the previous one, so a slow replica gets fewer, larger rounds and no queue builds up.
 
-use std::{collections::BTreeSet, io::ErrorKind, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use gateway_model::view::ReplicaProgress;
 use gateway_store::{
@@ -16,6 +16,7 @@ use tokio::{runtime::Handle, sync::Notify};
 use crate::{
     message::{CHUNK, Commit, FromPrimary, FromReplica, LinkEnd, LocalFeature},
     primary::Setup,
+    repair::Repairs,
     wire::{MESSAGE_TIMEOUT, Wire},
 };
 
@@ -67,11 +68,12 @@ pub(crate) struct Feed<'a> {
     files: (u64, Option<u64>),
     /// Catch-up progress in bytes: missing sample files first, then the database.
     progress: Option<ReplicaProgress>,
+    repairs: Repairs,
 }
 
 impl<'a> Feed<'a> {
-    pub(crate) const fn new(wire: Wire, ward: &'a Ward) -> Self {
-        Self { wire, ward, files: (0, None), progress: None }
+    pub(crate) fn new(wire: Wire, ward: &'a Ward) -> Self {
+        Self { wire, ward, files: (0, None), progress: None, repairs: Repairs::default() }
     }
 
     /// Replicates until the connection ends. `welcomed` is notified once the replica has accepted this primary.
@@ -122,6 +124,7 @@ impl<'a> Feed<'a> {
                 rests.joined = Some(clock.elapsed());
                 mirror.set_sync_state(SyncState::Joining);
             }
+            self.repairs.run(&mut self.wire, &tap, self.ward)?;
             let snapshot = tap.next(if mirror.sync_state() == SyncState::Together {
                 HEARTBEAT
             } else {
@@ -201,34 +204,17 @@ impl<'a> Feed<'a> {
         let (commit, size, is_tidied) = (snapshot.commit, snapshot.size, snapshot.is_tidied);
         drop(snapshot);
         self.wire.send(&FromPrimary::Commit(Commit { size, time, is_waited_for, is_tidied, sweeps }), &[])?;
-        self.wire.expect_done()?;
+        self.repairs.expect_done(&mut self.wire)?;
         self.ward.replica_status().confirm(time);
         mirror.confirm(commit);
         Ok(())
     }
 
     fn send_files(&mut self, tap: &Tap, files: &[(u64, u64)]) -> Result<(), LinkEnd> {
-        for &(file, _) in files {
+        for &(file, bytes) in files {
             self.files.0 = file;
-            let content = match tap.file(file) {
-                Ok(content) => content,
-                // The file expired after it was listed, or is lost on the primary. Replicate the remaining files
-                // anyway.
-                Err(error) if error.kind() == ErrorKind::NotFound => {
-                    tracing::warn!(%error, file, "a sample file is missing and was not sent to the replica");
-                    continue;
-                }
-                Err(error) => {
-                    return Err(LinkEnd::failure(format!(
-                        "samples/{file} cannot be read on the primary: {error}"
-                    )));
-                }
-            };
-            for part in content.chunks(CHUNK) {
-                self.wire.send(&FromPrimary::File { file, is_whole: false }, part)?;
-                self.add_progress(part.len());
-            }
-            self.wire.send(&FromPrimary::File { file, is_whole: true }, &[])?;
+            self.repairs.send_missing(&mut self.wire, tap, file)?;
+            self.add_progress(usize::try_from(bytes).unwrap_or_default());
         }
         Ok(())
     }

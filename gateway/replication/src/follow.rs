@@ -6,10 +6,12 @@ use std::{net::TcpStream, time::Duration};
 use gateway_store::{
     mirror::{CONTENT, Replica},
     partners::{Partner, Role},
+    sample_files::Scrub,
 };
 
 use crate::{
-    message::{Commit, FromPrimary, FromReplica, LinkEnd, MAX_SAMPLE_FILE},
+    message::{CHUNK, Commit, FromPrimary, FromReplica, LinkEnd, MAX_SAMPLE_FILE},
+    repair::{self, Report},
     replica::{Follower, WriteState},
     wire::{Authenticated, Wire},
 };
@@ -129,6 +131,7 @@ impl Link<'_> {
         // Save the settings only once the primary continues after `Welcome`. A primary with outdated data disconnects
         // instead.
         let (mut settings, mut noted) = (Some((settings, has)), None);
+        let (mut scrub, mut report) = (Scrub::default(), Report::default());
         loop {
             let (message, bytes) = wire.receive()?;
             if let Some((settings, has)) = settings.take() {
@@ -139,11 +142,18 @@ impl Link<'_> {
             follower.link_state().heard = follower.clock.now().mono;
             match message {
                 FromPrimary::File { file, is_whole } => self.receive_file(file, is_whole, &bytes)?,
+                FromPrimary::SendFile(file) => {
+                    let content = self.with(|replica| repair::intact_copy(replica, file))?;
+                    content
+                        .chunks(CHUNK)
+                        .chain([&[][..]])
+                        .try_for_each(|chunk| wire.send(&FromReplica::File, chunk))?;
+                }
                 FromPrimary::Compare => self.send_hashes(wire)?,
                 FromPrimary::Pages(numbers) => self.receive_pages(&numbers, &bytes)?,
                 FromPrimary::Commit(commit) => {
                     self.commit(commit)?;
-                    wire.send(&FromReplica::Done, &[])?;
+                    wire.send(&FromReplica::Done, &report.encode())?;
                     if commit.sweeps {
                         let swept = self.with(|replica| Ok(replica.sweep()));
                         // Log only a failure to delete files. If a failover prevented the attempt, the response to the
@@ -153,6 +163,9 @@ impl Link<'_> {
                         }
                     }
                     let now = follower.clock.now().mono;
+                    report = self
+                        .with(|replica| Ok(Report::of_scrub(&mut scrub, replica, now)))
+                        .unwrap_or_default();
                     if noted.is_none_or(|noted| now.since(noted) >= SAVE_INTERVAL) {
                         noted = Some(now);
                         follower.save_state(&follower.write_state());

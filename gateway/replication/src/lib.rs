@@ -11,6 +11,7 @@
 //! | primary: sending changes | `feed` |
 //! | replica: failover, state files and operations | `replica`, `folder`, `operations` |
 //! | replica: applying changes | `follow` |
+//! | repairing sample files in both directions | `repair` |
 //! | fencing the old primary after a failover (split-brain detection) | `superseded` |
 //! | backup and restore | [`backup`] |
 //!
@@ -24,6 +25,7 @@ mod follow;
 pub mod message;
 mod operations;
 mod primary;
+mod repair;
 pub mod replica;
 mod superseded;
 mod tls;

@@ -29,6 +29,8 @@ pub(crate) enum FromPrimary {
     Pages(Vec<u32>),
     /// Ends a round. The replica responds with `FromReplica::Done` once all received data is on disk.
     Commit(Commit),
+    /// Requests a sample file, which arrives as `FromReplica::File` messages until an empty one. See `repair`.
+    SendFile(u64),
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -62,6 +64,8 @@ pub(crate) enum FromReplica {
     Lives(UnixMillis),
     /// The reason the replica cannot continue. May be sent instead of any other response.
     Cannot(String),
+    /// The payload is the next chunk of the requested sample file.
+    File,
 }
 
 /// A feature that is configured per server and is not replicated with the database.

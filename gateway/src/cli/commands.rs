@@ -535,6 +535,7 @@ pub enum CliCommand {
         now: bool,
     },
     /// Restore a gateway from its backup. Needs no running gateway.
+    #[command(arg = super::added_flags::erased())]
     Restore {
         /// The directory that contains the backup.
         #[arg(value_name = "DIR")]

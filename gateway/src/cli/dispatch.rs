@@ -1,5 +1,7 @@
 //! Dispatches each CLI command to its implementation.
 
+use std::{ffi::OsString, path::PathBuf};
+
 use gateway_model::{
     exit,
     request::operations as op,
@@ -35,11 +37,23 @@ impl CliCommand {
     /// # Errors
     /// An [`ExitError`] with the command's exit status.
     pub fn carry_out(self) -> LocalBoxed<'static, Result<Exit, ExitError>> {
+        self.run(&[])
+    }
+
+    /// Like [`Self::carry_out`], but also applies the flags in `arguments` that the parsed command has no field for.
+    ///
+    /// # Errors
+    /// An [`ExitError`] with the command's exit status.
+    pub fn run(self, arguments: &[OsString]) -> LocalBoxed<'static, Result<Exit, ExitError>> {
+        let erased = matches!(self, Self::Restore { .. }).then(|| {
+            let matches = super::command().try_get_matches_from(arguments).ok()?;
+            matches.subcommand()?.1.get_one::<PathBuf>(super::added_flags::ERASED).cloned()
+        });
         Box::pin(async move {
             let now = now();
             // Convert the UTC times in the gateway's errors to local time.
             let local = |stop: ExitError| exit::reworded(&stop, time::localised(&stop.to_string(), now));
-            let ended = Box::pin(self.execute()).await;
+            let ended = Box::pin(self.execute(erased.flatten())).await;
             // Clear the progress line before any error is printed.
             progress("");
             ended.map_err(local)
@@ -47,7 +61,7 @@ impl CliCommand {
     }
 
     /// Runs the command. Match arms with a specific exit status return early; the others exit with success.
-    async fn execute(self) -> Result<Exit, ExitError> {
+    async fn execute(self, erased: Option<PathBuf>) -> Result<Exit, ExitError> {
         match self {
             Self::Console { .. } => Ok(()),
             Self::Handover { common, since, html, german } => {
@@ -166,7 +180,7 @@ impl CliCommand {
             Self::TakeOver { common, yes } => Box::pin(replica::take_over(&common, yes)).await,
             Self::Restore { folder, data_dir, recovery_key, only_look, json } => {
                 let from_stdin = recovery_key.is_some();
-                let typed = restore::RestoreOptions { folder, data_dir, from_stdin, only_look, json };
+                let typed = restore::RestoreOptions { folder, data_dir, erased, from_stdin, only_look, json };
                 return restore::restore(&typed).await;
             }
             Self::Backup { common, folder, now } => {

@@ -1,17 +1,19 @@
 //! `gateway journal`, which lists events, and `gateway follow`, which streams events or samples to other systems.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io::{self, Write},
     time::Duration,
 };
 
 use gateway_model::{
     arguments::Stream,
+    errors::ErrorCode,
+    exit,
     request::{Request, operations as op},
     text, time,
     time::millis,
-    view::{EntryView, JournalProof, Row},
+    view::{EntryView, IntactRows, JournalProof, Row, incomplete_notice},
 };
 use host::exit::{Exit, ExitError, written};
 use protocol::id::DeviceId;
@@ -80,7 +82,7 @@ pub(super) async fn follow(
     once: bool,
 ) -> Result<(), ExitError> {
     let mut client = common.connect().await?;
-    let mut done = after;
+    let (mut done, mut damaged) = (after, BTreeSet::new());
     loop {
         let wait_ms = if once { 0 } else { millis(WAIT) };
         let request = Request::Follow { reader: reader.clone(), stream, done, limit: PAGE, wait_ms };
@@ -91,6 +93,23 @@ pub(super) async fn follow(
                 client = common.target().connect_again(RECONNECT_INTERVAL).await.logged_in(common.login()?);
                 continue;
             }
+            // An older gateway lacks the second operation, so its original error is reported.
+            Err(error) if stream == Stream::Samples && error.code() == Some(ErrorCode::Storage.as_str()) => {
+                let intact = op::IntactRows { reader: reader.clone(), done, limit: PAGE };
+                let mut intact = match client.ask::<IntactRows>(&intact.into()).await {
+                    Ok(intact) if done < Some(intact.done) => intact,
+                    _ => return Err(error),
+                };
+                intact.damaged_files.retain(|file| damaged.insert(*file));
+                if let Some(text) = incomplete_notice(intact.damaged_files).filter(|_| !once) {
+                    notice(format!("gateway: {text}"));
+                }
+                if let Err(error) = print_atomically(&intact.rows) {
+                    return written(Err(error));
+                }
+                done = Some(intact.done);
+                continue;
+            }
             answer => answer?,
         };
         if let Err(error) = print_atomically(&rows) {
@@ -98,7 +117,9 @@ pub(super) async fn follow(
         }
         match rows.last() {
             Some(last) => done = Some(last.n()),
-            None if once => return Ok(()),
+            None if once => {
+                return incomplete_notice(damaged).map_or(Ok(()), |text| Err(exit::partial(text)));
+            }
             None => {}
         }
     }

@@ -58,6 +58,7 @@ pub enum KeysCommand {
         devices: Vec<String>,
     },
     /// Rotate keys; clients do not have to pair again.
+    #[command(arg = super::added_flags::compromised())]
     Rotate {
         /// Gateway selection and the destination of the keys.
         #[command(flatten)]
@@ -151,6 +152,11 @@ impl KeysCommand {
                 own_keys::rotate(&output.common, &devices, secret_file, yes, without_backup).await
             }
             Self::Rotate { output, devices, grace, .. } => {
+                if output.common.added.compromised {
+                    return Err(exit::usage(
+                        "--compromised applies only to the gateway's keys; for a device, use --grace 0s",
+                    ));
+                }
                 let more = match grace.unwrap_or(GRACE) {
                     Duration::ZERO => "; the old key is rejected from now on".into(),
                     grace => format!("; the old key is accepted for {}", Readable(grace)),

@@ -257,7 +257,13 @@ pub(super) async fn stop_gateway(mut client: Client) -> Result<(), ExitError> {
     };
     timeout(START_STOP_TIMEOUT, ended).await.map_err(|_| {
         exit::unavailable("the gateway was asked to stop but is still running; see gateway status")
-    })
+    })?;
+    if let Some(reason) = gateway_replication::backup::shutdown::failure(Path::new(&data_dir)) {
+        super::notice(format!(
+            "WARNING: the backup was NOT UPDATED, so a restore would lose recent data: {reason}"
+        ));
+    }
+    Ok(())
 }
 
 /// Waits until a gateway started as a service responds.

@@ -8,11 +8,11 @@ use gateway_model::{
     exit,
     request::operations as op,
     time,
-    view::{Holder, KeyState, OwnKeyView},
+    view::{Holder, KEYS_WITHHELD, KeyState, OwnKeyView},
 };
 use host::exit::ExitError;
 
-use super::{CommonArgs, ask::require_confirmation, backup, now, print::or_dash, rotate};
+use super::{CommonArgs, ask::require_confirmation, backup, notice, now, print::or_dash, rotate};
 
 const DATABASE: &str = "database";
 const RECOVERY: &str = "recovery";
@@ -65,15 +65,33 @@ pub(super) async fn rotate(
     let keys: Vec<KeyName> = typed.iter().map(key).collect::<Result<_, _>>().map_err(exit::usage)?;
     let noticed: Vec<&str> = keys.iter().filter_map(|key| rotation_warning(*key)).collect();
     require_confirmation(yes || noticed.is_empty(), &format!("{} Continue?", noticed.join(" ")))?;
-    let done = common.call(op::RotateOwnKeys { keys: keys.clone(), without_backup }).await?;
+    let done = if common.added.compromised {
+        common.call(op::RotateCompromisedKeys { keys: keys.clone() }).await?
+    } else {
+        common.call(op::RotateOwnKeys { keys: keys.clone(), without_backup }).await?
+    };
     let changed = await_key_uptake(common, &keys).await?;
     common.output(&changed, format!("{}\n{}", format_keys(&changed), noticed.join("\n")).trim_end())?;
-    done.not_backed_up.map_or(Ok(()), |why| {
-        Err(exit::partial(format!(
-            "the keys were rotated, but the backup may lack them ({why}): after a restore, every client would have to pair again. \
-             Next: gateway backup --now"
-        )))
-    })
+    if done.withheld {
+        notice(format!("WARNING: {KEYS_WITHHELD}"));
+    }
+    if !common.json && keys.iter().any(|key| key.is_pinned()) {
+        notice(
+            "Update any disconnected backup drives and manual copies: clients reject a copy without the new keys.",
+        );
+    }
+    let replica = done.stranded_replica.map(|address| {
+        format!("the replica at {address} lacks them: until it has caught up, every client would have to pair again after a failover")
+    });
+    let backup = done.not_backed_up.map(|why| {
+        format!("the backup may lack them ({why}): after a restore, every client would have to pair again. Next: gateway backup --now")
+    });
+    let stranded = replica.into_iter().chain(backup).collect::<Vec<_>>().join("; and ");
+    if stranded.is_empty() {
+        Ok(())
+    } else {
+        Err(exit::partial(format!("the keys were rotated, but {stranded}")))
+    }
 }
 
 /// The user-visible effect of rotating this key, if any.

@@ -4,7 +4,7 @@ use std::{
     fs::{self, DirBuilder},
     io::{self, BufRead, ErrorKind, IsTerminal, Read, Write},
     os::unix::fs::{DirBuilderExt, symlink},
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 use crypto::Secret;
@@ -24,16 +24,19 @@ use host::{
     exit::{Exit, ExitError},
     signals::Signals,
 };
+use protocol::id::PatientId;
 use tokio::task::JoinHandle;
 use zeroize::Zeroizing;
 
-use super::{line, now, print::with_label, progress};
+use super::{line, notice, now, print::with_label, progress};
 use crate::app::BackupViewer;
 
 /// Arguments of `gateway restore`.
 pub(super) struct RestoreOptions {
     pub(super) folder: PathBuf,
     pub(super) data_dir: Option<PathBuf>,
+    /// A file that lists the ids of erased patients.
+    pub(super) erased: Option<PathBuf>,
     pub(super) from_stdin: bool,
     pub(super) only_look: bool,
     pub(super) json: bool,
@@ -48,6 +51,7 @@ pub(super) async fn restore(typed: &RestoreOptions) -> Result<Exit, ExitError> {
         // Check the destination first, so that the user does not type the recovery key in vain.
         require_empty(&data_dir)?;
     }
+    let erased = typed.erased.as_deref().map(erased_ids).transpose()?.unwrap_or_default();
     let key = recovery_key(typed.from_stdin)?;
     if typed.only_look {
         return inspect_backup(&found, &key, typed.json).await;
@@ -55,10 +59,15 @@ pub(super) async fn restore(typed: &RestoreOptions) -> Result<Exit, ExitError> {
     let on_progress =
         |done: u64, all: u64| progress(&format!("restoring: {} of {}", bytes(done), bytes(all)));
     let clearing = remove_on_signal(staging_dir(&data_dir)?, io::stderr().is_terminal(), Exit::Failed)?;
-    let restored = found.restore(&key, &data_dir, now(), on_progress).await;
+    let restored = found.restore_without(&erased, &key, &data_dir, now(), on_progress).await;
     clearing.abort();
     progress("");
     let restored = restored?;
+    let absent = erased.iter().map(ToString::to_string).filter(|id| !restored.erased.contains(id));
+    let absent = absent.collect::<Vec<_>>().join(", ");
+    if !absent.is_empty() {
+        notice(format!("The backup has no record to erase for: {absent}"));
+    }
     let start = match &typed.data_dir {
         None => format!("gateway --id {doctor}"),
         Some(data_dir) => format!("gateway --id {doctor} --data-dir {}", data_dir.display()),
@@ -69,6 +78,16 @@ pub(super) async fn restore(typed: &RestoreOptions) -> Result<Exit, ExitError> {
         format_instructions(&restored, &start)
     })?;
     Ok(if restored.lost_files == 0 { Exit::Done } else { Exit::InPart })
+}
+
+/// Reads a list of patient ids, one per line.
+fn erased_ids(file: &Path) -> Result<Vec<PatientId>, ExitError> {
+    let text =
+        host::file::read_text(file, 1 << 20).map_err(|error| exit::in_file(Exit::Usage, file, error))?;
+    let invalid =
+        |number: usize| exit::in_file(Exit::Usage, file, format!("line {number} is not a patient id"));
+    let lines = text.lines().map(str::trim).zip(1..).filter(|(id, _)| !id.is_empty());
+    lines.map(|(id, number)| id.parse().map_err(|_| invalid(number))).collect()
 }
 
 /// Reads the recovery key from standard input, or prompts for it.
@@ -170,9 +189,12 @@ fn summary(restored: &Restored) -> String {
 
 fn format_instructions(restored: &Restored, start: &str) -> String {
     let mut text = format!("The gateway is restored in {}.\n{}\n", restored.data_dir, summary(restored));
+    if !restored.erased.is_empty() {
+        text += &format!("Erased again: {}.\n", restored.erased.join(", "));
+    }
     if restored.lost_files > 0 {
         text += &format!(
-            "\nDamaged in the backup: {}. About one hour of vitals per file is MISSING. Keep the backup; more may be recoverable.\n",
+            "\nDamaged in the backup: {}. Up to an hour of vitals per file is MISSING. Keep the backup; more may be recoverable.\n",
             pluralise(restored.lost_files, "file")
         );
     }

@@ -1,9 +1,20 @@
 //! `gateway vitals`: fetches and prints a patient's samples page by page, so memory use is constant in both the CLI and
 //! the gateway.
 
-use std::io::{self, BufWriter, IsTerminal, Write};
+use std::{
+    collections::BTreeSet,
+    io::{self, BufWriter, IsTerminal, Write},
+};
 
-use gateway_model::{arguments::PAGE, event::SampleView, exit, request::Request, time, view::WearableView};
+use gateway_model::{
+    arguments::PAGE,
+    errors::ErrorCode,
+    event::SampleView,
+    exit,
+    request::{Request, operations as op},
+    time,
+    view::{IntactVitals, WearableView, incomplete_notice},
+};
 use gateway_reports::record::samples::csv;
 use host::{
     exit::{ExitError, written},
@@ -56,17 +67,26 @@ pub(super) async fn vitals(common: &CommonArgs, asked: &VitalsQuery) -> Result<(
         if is_judged { gateway.ask(&Request::Wearables {}).await? } else { Vec::new() };
     let upload_ms =
         |device: &str| worn.iter().find(|one| one.id == device).map_or(0, |one| cadence_of(one).upload_ms);
-    let mut has_late = false;
+    let (mut has_late, mut damaged) = (false, BTreeSet::new());
     for part in 1.. {
         let wanted = PAGE.min(last - printed);
         let patient = asked.patient.to_string();
-        let request = Request::Vitals { patient, last: wanted, before, since_ms, until_ms };
-        let samples: Vec<SampleView> = gateway.ask(&request).await?;
+        let request = Request::Vitals { patient: patient.clone(), last: wanted, before, since_ms, until_ms };
+        let samples: Vec<SampleView> = match gateway.ask(&request).await {
+            // An older gateway lacks the second operation, so its original error is reported.
+            Err(error) if error.code() == Some(ErrorCode::Storage.as_str()) => {
+                let intact = op::IntactVitals { patient, last: wanted, before, since_ms, until_ms };
+                let intact: IntactVitals = gateway.ask(&intact.into()).await.map_err(|_| error)?;
+                damaged.extend(intact.damaged_files);
+                intact.samples
+            }
+            samples => samples?,
+        };
         let is_first = printed == 0;
         let put = match asked.form {
             VitalsFormat::Json => write_json(&mut out, &samples, is_first),
             VitalsFormat::Csv => out.write_all(csv(&samples, is_first).as_bytes()),
-            _ if wanted > 0 && is_first && samples.is_empty() => {
+            _ if wanted > 0 && is_first && samples.is_empty() && damaged.is_empty() => {
                 writeln!(out, "{}", if has_time { "no vitals in that time range" } else { "no vitals yet" })
             }
             VitalsFormat::Short => {
@@ -101,7 +121,7 @@ pub(super) async fn vitals(common: &CommonArgs, asked: &VitalsQuery) -> Result<(
             progress(&format!("{printed} samples"));
         }
     }
-    Ok(())
+    incomplete_notice(damaged).map_or(Ok(()), |notice| Err(exit::partial(notice)))
 }
 
 fn came_late(sample: &SampleView, upload_ms: u32) -> bool {

@@ -10,6 +10,7 @@ use std::{
     io::Write,
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use crypto::{AeadKey, Secret, framed, purpose};
@@ -26,6 +27,7 @@ use crate::{
     column::{Millis, Text, damaged, integer, text, unsigned},
     error::unavailable,
     piece::{Piece, taken},
+    sample_files::DamagedFiles,
     vitals::in_series,
 };
 
@@ -44,7 +46,7 @@ const ROW: usize = 16 << 10;
 /// covers.
 pub(crate) struct Block {
     pub(crate) run: u64,
-    file: u64,
+    pub(crate) file: u64,
     start: u64,
     length: u64,
     patient: PatientId,
@@ -68,6 +70,12 @@ pub(crate) fn block(row: &Row<'_>) -> rusqlite::Result<Block> {
         patient: text(row, "patient")?,
         device: text(row, "device")?,
     })
+}
+
+/// Decodes a row of `sample_keys`: the current key first, then earlier ones.
+pub(crate) fn keys(row: &Row<'_>) -> rusqlite::Result<Vec<Secret<purpose::SampleKey>>> {
+    let (key, former) = (row.get("key")?, row.get_ref("former")?.as_blob()?.as_chunks().0);
+    Ok([key].iter().chain(former).map(|key| Secret::new(*key)).collect())
 }
 
 /// Reads a sample file's number and size from a row of `files`.
@@ -187,12 +195,8 @@ impl Packer {
 impl ReadTx<'_> {
     /// Returns a patient's sample encryption keys: the current one first, then earlier ones.
     fn sample_keys(&self, patient: &PatientId) -> Result<Vec<Secret<purpose::SampleKey>>> {
-        let keys =
-            self.first("SELECT key, former FROM sample_keys WHERE patient = ?1", [Text(patient)], |row| {
-                let (key, former) = (row.get("key")?, row.get_ref("former")?.as_blob()?.as_chunks().0);
-                Ok([key].iter().chain(former).map(|key| Secret::new(*key)).collect())
-            });
-        Ok(keys?.unwrap_or_default())
+        let sql = "SELECT key, former FROM sample_keys WHERE patient = ?1";
+        Ok(self.first(sql, [Text(patient)], keys)?.unwrap_or_default())
     }
 
     /// Returns all blocks in the sample file identified by `run`.
@@ -200,24 +204,13 @@ impl ReadTx<'_> {
         self.all("SELECT * FROM places WHERE run = ?1", [integer(run)], block)
     }
 
-    /// Reads, decrypts and decompresses a sample block.
-    pub(crate) fn open_block(&self, block: &Block) -> Result<Pieces> {
-        self.sealed(block)?.open()
-    }
-
     /// Looks up a block's location and keys, so that the much slower decryption can run without a database connection.
     pub(crate) fn sealed(&self, block: &Block) -> Result<Sealed> {
-        let name = block.file.to_string();
-        let keys = Some(self.sample_keys(&block.patient)?).filter(|keys| !keys.is_empty());
-        Ok(Sealed {
-            keys: keys.ok_or_else(|| {
-                StoreError::Corrupt(format!("samples/{name}: its encryption key is missing"))
-            })?,
-            context: context(&block.patient, block.device, block.run),
-            file: folder(self.path()).join(name),
-            start: block.start,
-            length: usize::try_from(block.length).map_err(damaged)?,
-        })
+        let keys = self.sample_keys(&block.patient)?;
+        if keys.is_empty() {
+            return Err(StoreError::of_sample_file(block.file, "its encryption key is missing"));
+        }
+        Ok(Sealed::new(block, keys, folder(self.path()), self.damaged.cloned()))
     }
 
     /// Deletes sample files that the database does not reference: crash leftovers and replaced files.
@@ -244,25 +237,51 @@ impl ReadTx<'_> {
 pub(crate) struct Sealed {
     keys: Vec<Secret<purpose::SampleKey>>,
     context: Vec<u8>,
-    file: PathBuf,
+    folder: PathBuf,
+    file: u64,
     start: u64,
-    length: usize,
+    length: u64,
+    damaged: Option<Arc<DamagedFiles>>,
 }
 
 impl Sealed {
+    pub(crate) fn new(
+        block: &Block,
+        keys: Vec<Secret<purpose::SampleKey>>,
+        folder: PathBuf,
+        damaged: Option<Arc<DamagedFiles>>,
+    ) -> Self {
+        let context = context(&block.patient, block.device, block.run);
+        Self { keys, context, folder, file: block.file, start: block.start, length: block.length, damaged }
+    }
+
+    /// Whether the block is authentic in this copy of its file.
+    pub(crate) fn is_intact_in(&self, content: &[u8]) -> bool {
+        let [start, end] =
+            [self.start, self.start + self.length].map(|at| usize::try_from(at).unwrap_or(usize::MAX));
+        content.get(start..end).and_then(|sealed| self.decrypt(sealed)).is_some()
+    }
+
+    fn decrypt(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+        let (nonce, sealed) = bytes.strip_prefix(&[FORMAT_VERSION])?.split_first_chunk::<NONCE>()?;
+        self.keys.iter().find_map(|key| AeadKey::new(key).open(nonce, &self.context, sealed).ok())
+    }
+
     /// Reads, decrypts and decompresses the sample block.
     ///
     /// # Errors
     /// [`StoreError::Corrupt`].
     pub(crate) fn open(&self) -> Result<Pieces> {
-        let name = self.file.file_name().unwrap_or_default().display();
-        let lost = |why: &str| StoreError::Corrupt(format!("samples/{name}: {why}"));
-        let mut sealed = vec![0; self.length];
-        let read = File::open(&self.file).and_then(|file| file.read_exact_at(&mut sealed, self.start));
+        let lost = |why: &str| {
+            self.damaged.iter().for_each(|damaged| damaged.set(self.file, true));
+            StoreError::of_sample_file(self.file, why)
+        };
+        let mut sealed = vec![0; usize::try_from(self.length).map_err(damaged)?];
+        let file = File::open(self.folder.join(self.file.to_string()));
+        let read = file.and_then(|file| file.read_exact_at(&mut sealed, self.start));
         read.map_err(|error| lost(&error.to_string()))?;
-        self.keys
-            .iter()
-            .find_map(|key| open(key, &self.context, &sealed))
+        self.decrypt(&sealed)
+            .and_then(|compressed| zstd::stream::decode_all(&*compressed).ok())
             .map(Pieces)
             .ok_or_else(|| lost("it failed its integrity check"))
     }
@@ -320,6 +339,7 @@ impl WriteTx<'_> {
 }
 
 /// The decrypted content of a sample block: a sequence of length-prefixed `Piece` values.
+#[derive(Default)]
 pub(crate) struct Pieces(Vec<u8>);
 
 impl Pieces {
@@ -361,12 +381,6 @@ fn seal(key: &Secret<purpose::SampleKey>, context: &[u8], plain: &[u8]) -> Resul
     Ok([&[FORMAT_VERSION], &nonce[..], &sealed].concat())
 }
 
-fn open(key: &Secret<purpose::SampleKey>, context: &[u8], bytes: &[u8]) -> Option<Vec<u8>> {
-    let (nonce, sealed) = bytes.strip_prefix(&[FORMAT_VERSION])?.split_first_chunk::<NONCE>()?;
-    let compressed = AeadKey::new(key).open(nonce, context, sealed).ok()?;
-    zstd::stream::decode_all(&*compressed).ok()
-}
-
 /// Returns the directory of a database's sample files.
 pub(crate) fn folder(database: &Path) -> PathBuf {
     database.with_file_name("samples")
@@ -374,16 +388,16 @@ pub(crate) fn folder(database: &Path) -> PathBuf {
 
 /// Stores a sample file beside a database.
 pub(crate) fn write_file(database: &Path, file: u64, content: &[u8]) -> Result<()> {
-    write_atomically(&folder(database), file, content)
+    write_atomically(&folder(database), "unfinished", file, content)
         .map_err(|error| cipher::detect_disk_full(unavailable(error), database))
 }
 
 /// Writes a sample file atomically and durably, using a temporary file and a rename.
-fn write_atomically(folder: &Path, file: u64, content: &[u8]) -> io::Result<()> {
+pub(crate) fn write_atomically(folder: &Path, draft: &str, file: u64, content: &[u8]) -> io::Result<()> {
     if !folder.exists() {
         DirBuilder::new().mode(0o700).create(folder)?;
     }
-    let unfinished = folder.join("unfinished");
+    let unfinished = folder.join(draft);
     let mut new = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
     let written = new.write_all(content).and_then(|()| new.sync_all());
     if let Err(error) = written {

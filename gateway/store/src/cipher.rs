@@ -51,6 +51,7 @@ pub(crate) const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0031-monitoring.sql")),
     M::up(include_str!("migrations/0032-downtime.sql")),
     M::up(include_str!("migrations/0033-access.sql")),
+    M::up(include_str!("migrations/0034-withheld-keys.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

@@ -29,6 +29,7 @@ use crate::{
     cipher::Key,
     column::{Millis, damaged, optional_time, time, unsigned},
     erasure,
+    sample_files::{DamagedFiles, SampleFile},
     transaction::collect,
 };
 
@@ -147,6 +148,7 @@ pub struct BackupDatabase {
     gateway: Connection,
     db: Connection,
     stop: Arc<AtomicBool>,
+    damaged: Arc<DamagedFiles>,
 }
 
 impl Store {
@@ -156,7 +158,7 @@ impl Store {
     /// [`StoreError::WrongKey`]; [`StoreError::Newer`] if a later version wrote it; an I/O error on either disk.
     pub fn copy_at(&self, path: &Path, key: &Key, stop: &Arc<AtomicBool>) -> Result<BackupDatabase> {
         let (gateway, db) = (cipher::reader(&self.place.0, &self.place.1)?, cipher::copy(path, key)?);
-        let copy = BackupDatabase { gateway, db, stop: Arc::clone(stop) };
+        let copy = BackupDatabase { gateway, db, stop: Arc::clone(stop), damaged: Arc::clone(&self.damaged) };
         for db in [&copy.gateway, &copy.db] {
             let stop = Arc::clone(stop);
             db.progress_handler(STEPS, Some(move || stop.load(Ordering::Relaxed)))?;
@@ -197,6 +199,14 @@ impl BackupDatabase {
         let sql = "SELECT file, bytes FROM files ORDER BY file";
         let files: Vec<_> = collect(&self.gateway, sql, [], file_and_size)?;
         Ok(files.into_iter().filter(|(file, _)| !there.contains(file)).collect())
+    }
+
+    /// Describes one of the gateway's sample files, unless it has expired.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn sample_file(&self, file: u64) -> Result<Option<SampleFile>> {
+        SampleFile::load(&self.gateway, &self.damaged, file)
     }
 
     /// Records that a sample file has been durably copied to the backup.

@@ -34,7 +34,7 @@ pub enum StoreError {
     )]
     Reserved,
     /// The database or a sample file is corrupt.
-    #[error("the database is damaged ({0}); stop the gateway and restore a backup")]
+    #[error("{}", corruption_message(.0))]
     Corrupt(String),
     /// The disk or file system reported an error.
     #[error("storage is unavailable: {0}")]
@@ -123,7 +123,24 @@ pub enum StoreError {
     SequenceRange,
 }
 
+/// The start of the location in a [`StoreError::Corrupt`] that concerns a sample file.
+const SAMPLE_FILE: &str = "samples/";
+
+fn corruption_message(place: &str) -> String {
+    if place.starts_with(SAMPLE_FILE) {
+        format!(
+            "a sample file is damaged ({place}); the gateway repairs it if the backup or replica has an intact copy"
+        )
+    } else {
+        format!("the database is damaged ({place}); stop the gateway and restore a backup")
+    }
+}
+
 impl StoreError {
+    pub(crate) fn of_sample_file(file: u64, why: &str) -> Self {
+        Self::Corrupt(format!("{SAMPLE_FILE}{file}: {why}"))
+    }
+
     /// The storage health that this error implies, if any.
     pub(crate) const fn implied_health(&self) -> Option<StoreHealth> {
         match self {

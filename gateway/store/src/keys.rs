@@ -69,12 +69,14 @@ pub struct Pins {
 }
 
 impl ReadTx<'_> {
-    /// Returns all gateway keys except the initial login keys, oldest first.
+    /// Returns all gateway keys except the initial login keys and withheld keys, oldest first.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`].
     pub fn own_keys(&self) -> Result<Vec<OwnKey>> {
         let sql = "SELECT n, name, made, secret, certificate FROM own_keys
+                   WHERE name NOT IN ('login', 'alert', 'tls', 'devices')
+                      OR NOT EXISTS (SELECT 1 FROM partners WHERE withheld_from <= n)
                    UNION ALL SELECT 0, 'alert', NULL, alert_signing, NULL FROM identity
                    UNION ALL SELECT 0, 'tls', NULL, tls_key, tls_certificate FROM identity
                    UNION ALL SELECT 0, 'devices', NULL, authority_key, NULL FROM identity WHERE authority_key IS NOT NULL
@@ -89,6 +91,14 @@ impl ReadTx<'_> {
         })
     }
 
+    /// Whether new keys are waiting for the replica.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn has_withheld_keys(&self) -> Result<bool> {
+        self.exists("SELECT 1 FROM partners WHERE withheld_from IS NOT NULL", [])
+    }
+
     /// Returns all current and former alert signing keys, newest first.
     ///
     /// # Errors
@@ -101,6 +111,24 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
+    /// If there is a replica, withholds the pinned keys that are added from now until [`Self::release_keys`].
+    ///
+    /// # Errors
+    /// If the write fails.
+    pub fn withhold_new_keys(&self) -> Result<()> {
+        let sql = "UPDATE partners SET withheld_from = (SELECT coalesce(max(n), 0) + 1 FROM own_keys)
+                   WHERE role = 'second' AND withheld_from IS NULL";
+        self.run(sql, [])
+    }
+
+    /// Puts all withheld keys into use.
+    ///
+    /// # Errors
+    /// If the write fails.
+    pub fn release_keys(&self) -> Result<()> {
+        self.run("UPDATE partners SET withheld_from = NULL WHERE withheld_from IS NOT NULL", [])
+    }
+
     /// Stores a new gateway key, retaining its predecessors.
     ///
     /// # Errors

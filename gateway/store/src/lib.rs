@@ -21,6 +21,7 @@
 //! | staff, duties and API tokens | [`staff`] |
 //! | samples: ingestion and attribution to patients | [`vitals`], `wearers` |
 //! | samples: queries | [`history`] |
+//! | samples: verification and repair of files | [`sample_files`] |
 //! | samples: hourly trends | [`hourly_trends`] |
 //! | samples: retention | [`retention`] |
 //! | samples: packing into files, and migration | [`maintenance`], `piece`, `blocks`, `sample_migration` |
@@ -82,6 +83,7 @@ pub mod recovery;
 mod redaction;
 mod reserve;
 pub mod retention;
+pub mod sample_files;
 mod sample_migration;
 mod search;
 pub mod staff;
@@ -153,6 +155,7 @@ pub struct Store {
     commits: watch::Receiver<()>,
     pace: Arc<CommitStats>,
     mirror: Arc<Mirror>,
+    damaged: Arc<sample_files::DamagedFiles>,
     still: Option<fn() -> TimePause>,
     /// Limits the number of deferrable jobs in the write queue.
     places: Arc<Semaphore>,
@@ -226,6 +229,7 @@ impl Store {
             commits,
             pace,
             mirror,
+            damaged: Arc::default(),
             still: None,
             places: Arc::new(Semaphore::new(SAMPLES)),
             keep: RetentionPolicy::default(),
@@ -386,7 +390,11 @@ impl Store {
     {
         let _still = self.still.map(|still| still());
         let (sender, answer) = oneshot::channel();
-        let read: Read = Box::new(|view| drop(sender.send(view.in_snapshot(job))));
+        let damaged = Arc::clone(&self.damaged);
+        let read: Read = Box::new(move |view| {
+            let view = ReadTx { damaged: Some(&damaged), ..*view };
+            drop(sender.send(view.in_snapshot(job)));
+        });
         queue.send(Some(read)).await.map_err(|_| StoreError::Closed)?;
         answer.await.map_err(|_| StoreError::Closed)?
     }

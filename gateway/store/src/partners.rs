@@ -43,7 +43,8 @@ impl WriteTx<'_> {
     /// # Errors
     /// If the store fails.
     pub fn save_partner(&self, role: Role, partner: &Partner) -> Result<()> {
-        let sql = "INSERT OR REPLACE INTO partners VALUES (?1, ?2, ?3)";
+        let sql = "INSERT INTO partners (role, address, secret) VALUES (?1, ?2, ?3)
+                   ON CONFLICT (role) DO UPDATE SET address = ?2, secret = ?3";
         self.run(sql, params![role.name(), partner.address, partner.secret.expose()])
     }
 

@@ -2,22 +2,30 @@
 //! methods are in `clients`, `vitals`, `alerts` and so on.
 
 use std::{
-    cell::{Cell, OnceCell},
+    cell::{Cell, OnceCell, RefCell},
     ops::Deref,
     panic::{AssertUnwindSafe, catch_unwind},
     path::Path,
+    sync::Arc,
 };
 
 use protocol::id::{DeviceId, DoctorId};
 use rusqlite::{Connection, OptionalExtension, Params, Row, types::FromSql};
 
-use crate::{Result, StoreError, reserve};
+use crate::{
+    Result, StoreError, reserve,
+    sample_files::{DamagedFiles, Skipped},
+};
 
 /// Read access to one doctor's database.
 #[derive(Debug)]
 pub struct ReadTx<'a> {
-    db: &'a Connection,
+    pub(crate) db: &'a Connection,
     pub(crate) doctor: &'a DoctorId,
+    /// Where reads report damaged sample files.
+    pub(crate) damaged: Option<&'a Arc<DamagedFiles>>,
+    /// If set, reads skip damaged sample blocks and list their files here.
+    pub(crate) skipped: Option<&'a RefCell<Skipped>>,
 }
 
 /// Read and write access to one doctor's database, within an open transaction.
@@ -35,7 +43,7 @@ pub struct WriteTx<'a> {
 
 impl<'a> ReadTx<'a> {
     pub(crate) const fn new(db: &'a Connection, doctor: &'a DoctorId) -> Self {
-        Self { db, doctor }
+        Self { db, doctor, damaged: None, skipped: None }
     }
 
     /// Runs `job` in one snapshot.

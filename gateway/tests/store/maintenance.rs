@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::MetadataExt};
 
 use crypto::Secret;
 
-use gateway_store::{Store, StoreError, vitals::StoredSample};
+use gateway_store::{Store, StoreError, sample_files::FileState, vitals::StoredSample};
 use protocol::{
     id::{ClientId, Seq},
     time::UnixMillis,
@@ -184,6 +184,39 @@ async fn damaged_or_missing_file_fails_reads_but_not_writes() {
     assert!(matches!(lost().await, StoreError::Corrupt(_)));
     let again = batch([0; 32], 99..=101);
     assert_eq!(append(&store, &again, after(3)).await.acknowledged, Seq(101));
+}
+
+#[tokio::test]
+async fn any_damage_is_detected_and_only_an_intact_copy_repairs_it() {
+    let folder = Folder::new();
+    let store = with_wearable(&folder).await;
+    enrol(&store, &client(ClientId::Wearable(device(2)), 2), &patient("P002")).await;
+    append_all(&store, &chain(1..11, 10)).await;
+    store
+        .write(|ledger| ledger.append_vitals(device(2), &batch([0; 32], 1..6), None, after(1)))
+        .await
+        .unwrap();
+    run_maintenance(&store, after(2), true).await;
+    store.write(|ledger| ledger.rotate_sample_keys()).await.unwrap();
+    let file = store.list(|view| view.sample_file(1)).await.unwrap().unwrap();
+    let (state, intact) = file.read();
+    assert_eq!(state, FileState::Intact);
+    let flipped = |at: usize| [&intact[..at], &[intact[at] ^ 1], &intact[at + 1..]].concat();
+    for at in 0..intact.len() {
+        assert_eq!(file.verify(&flipped(at)), FileState::Partial, "byte {at}");
+        assert_eq!((file.repair(&flipped(at)), file.repair(&intact[..at])), (Ok(false), Ok(false)));
+    }
+
+    fs::write(folder.path().join("samples/1"), flipped(0)).unwrap();
+    let (rest, skipped) = store.list(|view| view.intact(|view| view.outbox_after(0, 99))).await.unwrap();
+    assert_eq!((rest.len(), skipped.len(), store.damaged_files().numbers()), (5, 1, vec![1]));
+    assert_eq!(file.repair(&intact), Ok(true));
+    assert!(store.damaged_files().numbers().is_empty());
+    assert_eq!(store.list(|view| view.intact_outbox_after(0, 99)).await.unwrap().0.len(), 15);
+
+    fs::remove_file(folder.path().join("samples/1")).unwrap();
+    let error = store.list(|view| view.intact_outbox_after(0, 99)).await.unwrap_err();
+    assert!(error.to_string().starts_with("a sample file is damaged (samples/1: waiting"), "{error}");
 }
 
 #[tokio::test]

@@ -8,11 +8,11 @@ use gateway_model::{
     person::Person,
     view::{Amounts, ErasureView},
 };
-use gateway_store::{ReadTx, StoreError};
-use protocol::id::PatientId;
+use gateway_store::{ReadTx, Store, StoreError};
+use protocol::{id::PatientId, time::UnixMillis};
 use thiserror::Error;
 
-use crate::{pairing::PeopleError, services::RecordService};
+use crate::{pairing::PeopleError, people::revoke_all_clients, services::RecordService};
 
 /// The reason why a patient's record could not be erased.
 #[derive(Debug, Error)]
@@ -52,6 +52,35 @@ fn erasable(view: &ReadTx<'_>, patient: &PatientId) -> Result<Person, EraseError
     }
     view.refuse_if_being_moved()?;
     Ok(person)
+}
+
+/// Repeats erasures in a restored database that is not yet in use, and returns the patients that it contained. The
+/// backup may predate their discharge and the release of a hold, so neither prevents the erasure.
+///
+/// # Errors
+/// Fails if the store returns an error.
+pub async fn erase_again(
+    store: &Store,
+    patients: Vec<PatientId>,
+    now: UnixMillis,
+) -> Result<Vec<PatientId>, StoreError> {
+    let erased = store.write_alone(move |ledger| {
+        let (by, mut erased) = (Actor::program("the restore"), Vec::new());
+        for patient in patients {
+            if ledger.person(&patient)?.is_none() {
+                continue;
+            }
+            ledger.append_events(&revoke_all_clients(ledger, &patient, &by, now)?.1, now)?;
+            ledger.hold(&patient, false, now)?;
+            ledger.erase(&patient, now)?;
+            ledger.note(&JournalEvent::PatientErased { patient: patient.clone(), by: by.clone() }, now)?;
+            erased.push(patient);
+        }
+        Ok(erased)
+    });
+    let erased = erased.await?;
+    store.wipe().await?;
+    Ok(erased)
 }
 
 impl RecordService<'_> {

@@ -152,7 +152,7 @@ impl RecordService<'_> {
     }
 }
 
-fn stored_view(stored: &StoredSample) -> SampleView {
+pub(crate) fn stored_view(stored: &StoredSample) -> SampleView {
     let view = SampleView::new(&stored.device.to_string(), stored.received, &stored.sample, stored.dated);
     SampleView { cursor: Some(stored.cursor), ..view }
 }

@@ -77,6 +77,8 @@ pub struct Keyring {
     pub(crate) tls: Vec<NumberedKey<TlsKey>>,
     pub(crate) authorities: Vec<NumberedKey<Authority>>,
     oldest: OldestPins,
+    /// Whether newer keys are waiting for the replica.
+    pub(crate) has_withheld: bool,
 }
 
 fn damaged(error: impl std::fmt::Display) -> StoreError {
@@ -98,6 +100,7 @@ impl Keyring {
             tls: Vec::new(),
             authorities: Vec::new(),
             oldest: OldestPins::default(),
+            has_withheld: false,
         }
     }
 

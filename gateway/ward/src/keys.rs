@@ -17,6 +17,7 @@ use gateway_store::{
     certificates::Stage,
     clients::{BindingState, EnrolledClient},
     keys::KeyMaterial,
+    mirror::SyncState,
 };
 use host::entropy::system_rng;
 use protocol::{
@@ -56,16 +57,17 @@ impl KeyService<'_> {
         let read = self.ward.store.list(|view| {
             let kept = view.own_keys()?;
             let clients = if kept.iter().any(|key| key.n > 0) { pinning_clients(view)? } else { Vec::new() };
-            Ok((kept, clients, view.oldest_authority()?))
+            Ok((kept, clients, view.oldest_authority()?, view.has_withheld_keys()?))
         });
-        let (kept, clients, authority) = read.await?;
-        let keyring = Keyring::of(&self.ward.identity, &kept, &clients, authority)?;
+        let (kept, clients, authority, has_withheld) = read.await?;
+        let mut keyring = Keyring::of(&self.ward.identity, &kept, &clients, authority)?;
+        keyring.has_withheld = has_withheld;
         *self.ward.keyring.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(keyring);
         Ok(())
     }
 
-    /// Rotates the named keys. Clients receive the new keys only after `backed_up` completes, because they would reject
-    /// a gateway restored from a backup without those keys.
+    /// Rotates the named keys. Clients receive the new keys only after `backed_up` completes and the replica has them,
+    /// because they would reject a copy of the gateway without those keys.
     ///
     /// # Errors
     /// Fails if the store returns an error.
@@ -88,6 +90,9 @@ impl KeyService<'_> {
         let now = self.ward.now();
         let kept = self.ward.commit(rotated, now.wall, move |ledger| {
             for (name, key) in &fresh {
+                if name.is_pinned() {
+                    ledger.withhold_new_keys()?;
+                }
                 ledger.add_key(*name, key, now.wall)?;
                 match name {
                     KeyName::Web => ledger.forget_web_certificates()?,
@@ -99,15 +104,57 @@ impl KeyService<'_> {
         });
         kept.await?;
         let backed_up = backed_up.await;
-        self.read_keys().await?;
+        self.activate(self.is_replica_in_sync()).await?;
         if names.contains(&KeyName::Group) {
             self.ward.state().sessions.roster_mut().rekey(now.mono, &mut system_rng());
         }
-        if names.contains(&KeyName::Devices) {
+        Ok(backed_up)
+    }
+
+    /// Whether rotated keys are unused until the replica has them.
+    pub fn are_withheld(self) -> bool {
+        self.ward.keyring().has_withheld
+    }
+
+    /// Puts withheld keys into use, even if the replica lacks them.
+    ///
+    /// # Errors
+    /// Fails if the store returns an error.
+    pub async fn release_withheld(self) -> Result<(), StoreError> {
+        let _alone = self.ward.rotating.lock().await;
+        self.activate(true).await
+    }
+
+    /// Puts withheld keys into use once the replica has caught up or has been removed.
+    pub(crate) async fn follow_replica(self) {
+        if self.are_withheld()
+            && let Ok(_alone) = self.ward.rotating.try_lock()
+            && (self.is_replica_in_sync() || self.ward.replica_view().is_none())
+            && let Err(error) = self.activate(self.is_replica_in_sync()).await
+        {
+            tracing::warn!(%error, "cannot put the rotated keys into use; will retry");
+        }
+    }
+
+    fn is_replica_in_sync(self) -> bool {
+        self.ward.store.mirror().sync_state() == SyncState::Together
+    }
+
+    /// Starts to use the stored keys, including withheld ones if `release` is set. The caller holds `Ward::rotating`.
+    async fn activate(self, release: bool) -> Result<(), StoreError> {
+        let before = self.ward.keyring();
+        if release {
+            self.ward.store.write(|ledger| ledger.release_keys()).await?;
+        }
+        self.read_keys().await?;
+        if before.has_withheld && !self.are_withheld() {
+            self.ward.log_event(JournalEvent::OwnKeysActivated {});
+        }
+        if self.ward.keyring().authorities.len() > before.authorities.len() {
             self.ward.state().sessions.restart_renewals();
             self.ward.provisioning().maintain_certificates().await?;
         }
-        Ok(backed_up)
+        Ok(())
     }
 
     /// Generates new key material. It is empty for keys that are generated and stored elsewhere; their row only records

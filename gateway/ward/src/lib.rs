@@ -45,6 +45,7 @@ pub mod people;
 mod presence;
 pub mod provisioning;
 mod rota;
+mod sample_files;
 pub mod services;
 mod shifts;
 pub mod snapshot;

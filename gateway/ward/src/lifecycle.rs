@@ -64,6 +64,8 @@ impl Ward {
             self.run_journal(),
             self.audit().run_tree_upkeep(),
             self.maintenance().run_store_upkeep(),
+            self.maintenance().run_scrub(),
+            self.maintenance().run_damage_reports(),
             self.maintenance().run_trend_cache()
         );
     }
@@ -104,6 +106,7 @@ impl Ward {
                     self.broadcasts().write_pending().await;
                     self.grants().write_emergencies().await;
                     self.personnel().follow_rotas().await;
+                    self.keys().follow_replica().await;
                     self.devices().follow_limits().await;
                     self.monitoring().save_monitoring().await.ok();
                 }

@@ -410,7 +410,7 @@ impl PatientService<'_> {
 }
 
 /// Revokes all of a patient's clients and cancels their pairing codes.
-fn revoke_all_clients(
+pub(crate) fn revoke_all_clients(
     ledger: &WriteTx<'_>,
     patient: &PatientId,
     by: &Actor,

@@ -246,6 +246,8 @@ impl OverviewService<'_> {
             storage,
             storage_checking,
             storage_damaged,
+            damaged_files: self.ward.store.damaged_files().numbers(),
+            keys_withheld: self.ward.keys().are_withheld(),
             samples_stored: state.health.samples_stored(),
             samples: state.health.storage().samples,
             store_bytes: state.health.storage().bytes,

@@ -89,11 +89,7 @@ impl RecordService<'_> {
             let read = self.samples_of(patient, UnixMillis(from), UnixMillis(to), |at, sign, value| {
                 drawn.measure(at, sign, value);
             });
-            match read.await {
-                // One corrupt sample file must not hide the rest of the trend.
-                Err(StoreError::Corrupt(_)) => damaged = true,
-                read => read?,
-            }
+            damaged |= read.await?;
         }
         let TrendPoints { signs, insecure, .. } = drawn;
         let signs =
@@ -107,18 +103,24 @@ impl RecordService<'_> {
         Ok(TrendView { since_ms: since.0, step_ms, damaged, signs: signs.collect() })
     }
 
-    /// Calls `take` with the time, sign index and value of each measurement between `from` and `to`.
+    /// Calls `take` with the time, sign index and value of each measurement between `from` and `to`. Returns whether
+    /// damaged samples were skipped.
     async fn samples_of(
         self,
         patient: &PatientId,
         from: UnixMillis,
         to: UnixMillis,
         mut take: impl FnMut(u64, usize, Measurement),
-    ) -> Result<(), StoreError> {
-        let mut next = Some((to, 0));
+    ) -> Result<bool, StoreError> {
+        let (mut next, mut is_damaged) = (Some((to, 0)), false);
         while let Some(until) = next {
             let id = patient.clone();
-            let read = self.ward.store.list(move |view| view.vitals_between(&id, from, until, PAGE)).await?;
+            let read = self
+                .ward
+                .store
+                .list(move |view| view.intact(|view| view.vitals_between(&id, from, until, PAGE)));
+            let (read, skipped) = read.await?;
+            is_damaged |= !skipped.is_empty();
             // A sample without a timestamp cannot be plotted.
             let dated = |stored: &&StoredSample| stored.sample.taken.wall.or(stored.dated).is_some();
             for stored in read.iter().filter(dated) {
@@ -130,7 +132,7 @@ impl RecordService<'_> {
             }
             next = read.get(PAGE as usize - 1).map(|last| (last.taken(), last.cursor));
         }
-        Ok(())
+        Ok(is_damaged)
     }
 
     /// Caches trend summaries for hours whose samples have moved to files, newest first. A patient whose long trend was
@@ -155,7 +157,7 @@ impl RecordService<'_> {
                 let (began, mut drawn) = (self.ward.now().mono, Vec::new());
                 for undrawn in some {
                     match self.summarise_hour(undrawn).await {
-                        Ok(points) => drawn.push((undrawn.clone(), points)),
+                        Ok(points) => drawn.extend(points.map(|points| (undrawn.clone(), points))),
                         Err(error) => {
                             tracing::warn!(%error, "cannot compute an hourly trend summary; will retry");
                         }
@@ -171,16 +173,18 @@ impl RecordService<'_> {
         }
     }
 
+    /// Returns `None` if samples are damaged, because a cached summary would hide that it is incomplete.
     async fn summarise_hour(
         self,
         PendingTrendHour { patient, hour, .. }: &PendingTrendHour,
-    ) -> Result<Vec<u8>, StoreError> {
+    ) -> Result<Option<Vec<u8>>, StoreError> {
         let since = hour * HOUR;
         let count = usize::try_from(HOUR / CACHED_STEP_MS).unwrap_or_default();
         let mut drawn = TrendPoints::new(since, CACHED_STEP_MS, count);
         let (from, to) = (UnixMillis(since), UnixMillis(since + HOUR));
-        self.samples_of(patient, from, to, |at, sign, value| drawn.measure(at, sign, value)).await?;
-        Ok(drawn.encode())
+        let is_damaged =
+            self.samples_of(patient, from, to, |at, sign, value| drawn.measure(at, sign, value)).await?;
+        Ok((!is_damaged).then(|| drawn.encode()))
     }
 }
 

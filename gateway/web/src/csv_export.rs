@@ -1,6 +1,6 @@
 //! Exports a patient's vital signs as CSV, streamed page by page.
 
-use std::io;
+use std::{collections::BTreeSet, io};
 
 use axum::{
     body::Body,
@@ -9,7 +9,12 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use futures_util::stream;
-use gateway_model::{arguments::PAGE, event::SampleView, request::Request};
+use gateway_model::{
+    arguments::PAGE,
+    exit,
+    request::Request,
+    view::{IntactVitals, incomplete_notice},
+};
 use gateway_reports::record::samples::csv;
 use serde::Deserialize;
 
@@ -30,6 +35,9 @@ struct ExportCursor {
     wanted: ExportQuery,
     before: Option<u64>,
     is_first: bool,
+    /// The damaged sample files skipped so far, which the last row reports.
+    damaged: BTreeSet<u64>,
+    is_over: bool,
 }
 
 pub(crate) async fn vitals(
@@ -37,7 +45,14 @@ pub(crate) async fn vitals(
     Query(wanted): Query<ExportQuery>,
 ) -> Result<Response, HttpError> {
     let name = format!("attachment; filename=\"vitals-{}.csv\"", file_name_part(&wanted.patient));
-    let mut next = ExportCursor { visitor, wanted, before: None, is_first: true };
+    let mut next = ExportCursor {
+        visitor,
+        wanted,
+        before: None,
+        is_first: true,
+        damaged: BTreeSet::new(),
+        is_over: false,
+    };
     // Fetch the first page now, so that an error is returned before the download starts.
     let first = next.part().await?;
     let parts = stream::unfold((Ok(first), next), async |(part, mut next)| {
@@ -58,8 +73,11 @@ fn file_name_part(id: &str) -> String {
 impl ExportCursor {
     /// The next page of CSV rows, newest first; `None` at the end.
     async fn part(&mut self) -> Result<Option<String>, HttpError> {
+        if self.is_over {
+            return Ok(None);
+        }
         let ExportQuery { patient, since, until } = &self.wanted;
-        let request = Request::Vitals {
+        let request = Request::IntactVitals {
             patient: patient.clone(),
             last: PAGE,
             before: self.before,
@@ -67,11 +85,16 @@ impl ExportCursor {
             until_ms: Some(*until),
         };
         let samples = self.visitor.execute(request).await?;
-        let samples: Vec<SampleView> = serde_json::from_value(samples).unwrap_or_default();
+        let IntactVitals { samples, damaged_files } =
+            serde_json::from_value(samples).map_err(exit::failed)?;
+        self.damaged.extend(damaged_files);
         let is_first = std::mem::take(&mut self.is_first);
         if let Some(last) = samples.last() {
             (self.before, self.wanted.until) = (last.cursor, last.taken_ms().unwrap_or(self.wanted.until));
         }
-        Ok((is_first || !samples.is_empty()).then(|| csv(&samples, is_first)))
+        self.is_over = samples.is_empty();
+        let notice = incomplete_notice(self.damaged.iter().copied()).filter(|_| self.is_over);
+        let notice = notice.map(|notice| format!("\"{notice}\"\n")).unwrap_or_default();
+        Ok(Some(csv(&samples, is_first) + &notice).filter(|rows| !rows.is_empty()))
     }
 }

@@ -16,10 +16,14 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use gateway_api::Api;
-use gateway_model::{arguments::Kind, request::Request, view::FhirPage};
+use gateway_model::{
+    arguments::Kind,
+    request::Request,
+    view::{FhirPage, incomplete_notice},
+};
 use gateway_reports::fhir::{
     query::{Query, capabilities},
-    resources::outcome,
+    resources::{incomplete, outcome},
 };
 use serde_json::{Value, json};
 
@@ -118,7 +122,10 @@ async fn answer(api: &Arc<Api>, parts: &mut Parts, body: Body) -> Result<Value, 
         [_, id] if id.len() <= 64 && !id.contains(',') => {
             let parameters = vec![("_id".into(), id.into())];
             let query = Query::read(kind, &parameters).map_err(usage)?;
-            return search(visitor, kind, &query).await?.resources.pop().ok_or_else(absent);
+            let FhirPage { mut resources, damaged_files, .. } = search(visitor, kind, &query).await?;
+            let damaged =
+                incomplete_notice(damaged_files).map(|why| failure(StatusCode::SERVICE_UNAVAILABLE, why));
+            return resources.pop().ok_or_else(|| damaged.unwrap_or_else(absent));
         }
         _ => return Err(absent()),
     }
@@ -151,7 +158,7 @@ async fn search(mut visitor: WebCaller, kind: Kind, query: &Query) -> Result<Fhi
 }
 
 /// Builds a search Bundle. Its `self` link lists the applied parameters, from which FHIR clients detect ignored ones.
-fn bundle(url: &str, query: &Query, FhirPage { resources, next }: FhirPage) -> Value {
+fn bundle(url: &str, query: &Query, FhirPage { resources, next, damaged_files }: FhirPage) -> Value {
     let link = |relation, page: Option<&String>| {
         let kept = query.used.iter().filter(|(name, _)| name != "_page");
         let all = kept.map(|(name, value)| (name.as_str(), value)).chain(page.map(|page| ("_page", page)));
@@ -164,7 +171,9 @@ fn bundle(url: &str, query: &Query, FhirPage { resources, next }: FhirPage) -> V
         let id = resource.get("id").and_then(Value::as_str).unwrap_or_default();
         json!({ "fullUrl": format!("{url}/{id}"), "resource": resource, "search": { "mode": "match" } })
     });
-    let entries: Vec<Value> = entries.collect();
+    let warning = incomplete_notice(damaged_files)
+        .map(|notice| json!({ "resource": incomplete(&notice), "search": { "mode": "outcome" } }));
+    let entries: Vec<Value> = entries.chain(warning).collect();
     let entries = (!entries.is_empty()).then(|| ("entry", entries.into()));
     let head =
         [("resourceType", "Bundle".into()), ("type", "searchset".into()), ("link", Value::Array(links))];

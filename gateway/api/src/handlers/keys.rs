@@ -10,7 +10,7 @@ use gateway_model::{
     event::rfc3339,
     request::{Handle, operations as op},
     view,
-    view::{KeyFile, OwnKeyView, RotationView},
+    view::{KeyFile, OwnKeyView, ReplicaState, RotationView},
 };
 use gateway_ward::mqtt_monitors::{GRACE, KeyChange, KeyError};
 use hospital::{keyfile, keyfile::Keys};
@@ -95,14 +95,9 @@ impl Handle<op::OwnKeys> for Api {
 impl Handle<op::RotateOwnKeys> for Api {
     async fn handle(&self, op: op::RotateOwnKeys, by: &Actor) -> Reply<RotationView> {
         let (names, without_backup) = (&op.keys, op.without_backup);
-        if names.is_empty() || names.contains(&KeyName::Database) {
-            return Err(usage(
-                "specify only keys that can be rotated while the gateway runs; `gateway keys list` lists them",
-            ));
-        }
-        let is_pinned =
-            names.iter().any(|name| !matches!(name, KeyName::Web | KeyName::Group | KeyName::Samples));
-        let back_up = async || if is_pinned && !without_backup { back_up_now(self).await } else { None };
+        let is_pinned = any_pinned(names)?;
+        let back_up =
+            async || if is_pinned && !without_backup { self.backup.update(LONGEST_WAIT).await } else { None };
         if let Some(error) = back_up().await {
             let message = format!(
                 "no key was changed, because clients would reject a gateway restored from a backup without the new key. \
@@ -114,24 +109,52 @@ impl Handle<op::RotateOwnKeys> for Api {
         if is_pinned && without_backup && self.backup.ask().is_ok() {
             not_backed_up = Some("--without-backup skipped the wait".into());
         }
-        if names.contains(&KeyName::Web) {
-            self.web_listener().send_modify(|served| served.authority.clear());
-            let mut served = self.web_listener().subscribe();
-            let is_shown = served.wait_for(|served| served.listen.is_none() || !served.authority.is_empty());
-            tokio::time::timeout(LONGEST_WAIT, is_shown).await.ok();
+        renew_web_authority(self, names).await;
+        let withheld = is_pinned && self.ward.keys().are_withheld();
+        Ok(RotationView { not_backed_up, withheld, stranded_replica: None })
+    }
+}
+
+impl Handle<op::RotateCompromisedKeys> for Api {
+    async fn handle(&self, op: op::RotateCompromisedKeys, by: &Actor) -> Reply<RotationView> {
+        let is_pinned = any_pinned(&op.keys)?;
+        self.ward.keys().rotate_own_keys(&op.keys, by, async {}).await?;
+        if is_pinned {
+            self.ward.keys().release_withheld().await?;
         }
-        Ok(RotationView { not_backed_up })
+        renew_web_authority(self, &op.keys).await;
+        let not_backed_up = if is_pinned { self.backup.update(LONGEST_WAIT).await } else { None };
+        let stranded =
+            self.ward.replica_view().filter(|replica| is_pinned && replica.state != ReplicaState::InStep);
+        Ok(RotationView {
+            not_backed_up,
+            withheld: false,
+            stranded_replica: stranded.map(|replica| replica.address),
+        })
+    }
+}
+
+/// Validates the keys to rotate, and returns whether clients pin any of them.
+fn any_pinned(names: &[KeyName]) -> Reply<bool> {
+    if names.is_empty() || names.contains(&KeyName::Database) {
+        return Err(usage(
+            "specify only keys that can be rotated while the gateway runs; `gateway keys list` lists them",
+        ));
+    }
+    Ok(names.iter().any(|name| name.is_pinned()))
+}
+
+/// If the web key was rotated, waits until the web server uses the new one.
+async fn renew_web_authority(api: &Api, names: &[KeyName]) {
+    if names.contains(&KeyName::Web) {
+        api.web_listener().send_modify(|served| served.authority.clear());
+        let mut served = api.web_listener().subscribe();
+        let is_shown = served.wait_for(|served| served.listen.is_none() || !served.authority.is_empty());
+        tokio::time::timeout(LONGEST_WAIT, is_shown).await.ok();
     }
 }
 
 /// Formats secret keys as a `device_keys.json` response.
 fn file(done: Result<Keys, KeyError>) -> Reply<KeyFile> {
     Ok(serde_json::from_str(&keyfile::write(&done?)).unwrap_or_default())
-}
-
-/// Runs a backup and returns why it did not complete. Returns `None` on success, or if no backup is set up.
-async fn back_up_now(api: &Api) -> Option<String> {
-    let copy = api.backup.ask().ok()?;
-    let backup = api.backup.wait(copy, LONGEST_WAIT).await;
-    backup.trouble.or_else(|| (backup.copies < copy).then(|| "the backup is still copying".into()))
 }

@@ -106,6 +106,17 @@ impl Handle<op::Vitals> for Api {
     }
 }
 
+impl Handle<op::IntactVitals> for Api {
+    async fn handle(&self, op: op::IntactVitals, _: &Actor) -> Reply<view::IntactVitals> {
+        let op::IntactVitals { patient, last, before, since_ms, until_ms } = op;
+        let patient = self.resolve_patient(&patient).await?;
+        let period = since_ms
+            .or(until_ms)
+            .map(|_| (UnixMillis(since_ms.unwrap_or(0)), UnixMillis(until_ms.unwrap_or(u64::MAX))));
+        Ok(self.ward.records().intact_vitals(&patient, period, before, last).await?)
+    }
+}
+
 impl Handle<op::News2> for Api {
     async fn handle(&self, op::News2 { patient }: op::News2, by: &Actor) -> Reply<Vec<view::News2View>> {
         let patient = self.resolve_optional_patient(patient).await?;

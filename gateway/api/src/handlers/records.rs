@@ -116,6 +116,12 @@ impl Handle<op::Follow> for Api {
     }
 }
 
+impl Handle<op::IntactRows> for Api {
+    async fn handle(&self, op: op::IntactRows, _: &Actor) -> Reply<view::IntactRows> {
+        Ok(self.ward.records().intact_rows(&op.reader, op.done, op.limit).await?)
+    }
+}
+
 /// Converts a result from `reports`, whose public types cannot change, to the operation's response type. Both serialise
 /// to the same JSON.
 pub(super) fn convert<T: DeserializeOwned>(result: &impl Serialize) -> Reply<T> {

@@ -21,8 +21,8 @@ pub(super) struct Page {
     rows: VecDeque<Entry>,
     /// The cursors at the end of the page. Not every cursor value has a record.
     end: PerStream,
-    /// The approximate number of samples that retention deleted in this page's range, and the cursor up to which it did
-    /// so.
+    /// The approximate number of samples in this page's range that expired or are damaged, and the last cursor that may
+    /// be affected.
     pruned: (u64, u64),
     /// Whether the store has more records after this page.
     pub(super) has_more: bool,
@@ -35,15 +35,16 @@ impl Page {
     }
 
     pub(super) fn read(view: &ReadTx<'_>, after: PerStream) -> Result<Self, StoreError> {
-        let (samples, rows) =
-            (view.outbox_after(after.samples, SAMPLES)?, view.journal_after(after.journal, ROWS)?);
+        let ((samples, skipped), rows) =
+            (view.intact_outbox_after(after.samples, SAMPLES)?, view.journal_after(after.journal, ROWS)?);
         let last_sample = samples.get(SAMPLES as usize - 1).map(|last| last.cursor);
         let last_row = rows.get(ROWS as usize - 1).map(|last| last.n);
         let end = PerStream {
             samples: last_sample.map_or_else(|| view.end_of(Stream::Samples), Ok)?,
             journal: last_row.map_or_else(|| view.end_of(Stream::Journal), Ok)?,
         };
-        let until = view.pruned_until()?.clamp(after.samples.min(end.samples), end.samples);
+        let until = skipped.into_values().fold(view.pruned_until()?, u64::max);
+        let until = until.clamp(after.samples.min(end.samples), end.samples);
         let numbers = view.waiting_after(after.samples)?.saturating_sub(view.waiting_after(until)?);
         let left = samples.iter().take_while(|stored| stored.cursor <= until).count() as u64;
         Ok(Self {

@@ -33,7 +33,10 @@ pub(super) struct Page {
 
 impl Page {
     pub(super) fn read(view: &ReadTx<'_>, after: u64, topics: Topics) -> Result<Self, StoreError> {
-        let samples = view.outbox_after(after, PAGE)?;
+        let (samples, skipped) = view.intact_outbox_after(after, PAGE)?;
+        for file in skipped.into_keys() {
+            tracing::warn!(file, "damaged samples were not published to MQTT");
+        }
         let has_more = samples.len() >= PAGE as usize;
         let end = match samples.last() {
             Some(last) if has_more => last.cursor,

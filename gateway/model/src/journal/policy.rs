@@ -49,7 +49,10 @@ impl JournalEvent {
             | Self::Key { step: KeyStep::Assigned { patient }, .. } => (Patient(patient), Nurses, Now),
             Self::Duty { patient, .. } => (patient.as_ref().map_or(NoPatient, Patient), Nurses, Now),
             Self::Alert { .. } => (NoPatient, Nurses, Now),
-            Self::Alarm { patient, .. } => (patient.as_ref().map_or(NoPatient, Patient), Nurses, Periodic),
+            Self::Alarm { patient, priority, .. } => {
+                let backup = if *priority == alarms::Priority::Low { Periodic } else { Now };
+                (patient.as_ref().map_or(NoPatient, Patient), Nurses, backup)
+            }
             Self::Heartbeat { patient, .. } => (Patient(patient), Nurses, Periodic),
             Self::Started { .. } | Self::Stalled { .. } | Self::Stopping { .. } | Self::Silenced { .. } => {
                 (NoPatient, Nurses, Periodic)
@@ -138,6 +141,8 @@ impl JournalEvent {
             | Self::Restored { .. }
             | Self::Second { .. }
             | Self::Backup { .. }
+            | Self::SampleFile { .. }
+            | Self::OwnKeysActivated {}
             | Self::Mqtt { .. }
             | Self::Central { .. }
             | Self::NotKept { .. } => (NoPatient, Console, Periodic),

@@ -111,6 +111,20 @@ pub enum Step {
     },
 }
 
+/// What happened to a sample file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SampleFileStep {
+    /// The file is missing or failed its integrity check.
+    Damaged,
+    /// The file was replaced with the backup's copy.
+    RepairedFromBackup,
+    /// The file was replaced with the replica's copy.
+    RepairedFromReplica,
+    /// The replica's copy was damaged, and the file was sent again.
+    ResentToReplica,
+}
+
 /// What happened to the backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
@@ -125,6 +139,11 @@ pub enum BackupStep {
     /// Backups are failing.
     Fails {
         /// The cause of the failure and its remedy.
+        reason: String,
+    },
+    /// The gateway stopped without updating the backup.
+    Outdated {
+        /// Why the last backup run did not complete.
         reason: String,
     },
     /// Backups are working again.

@@ -141,6 +141,9 @@ fn all() -> Vec<JournalEvent> {
         JournalEvent::Backup { step: BackupStep::SetUp { folder: "/media/stick".into(), by: by.clone() } },
         JournalEvent::Backup { step: BackupStep::Fails { reason: "x".into() } },
         JournalEvent::Backup { step: BackupStep::Works {} },
+        JournalEvent::Backup { step: BackupStep::Outdated { reason: "x".into() } },
+        JournalEvent::SampleFile { file: 1, step: SampleFileStep::Damaged },
+        JournalEvent::OwnKeysActivated {},
         JournalEvent::Backup { step: BackupStep::Damaged { found: "x".into() } },
         JournalEvent::Backup { step: BackupStep::KeyShown { by: by.clone() } },
         JournalEvent::Backup { step: BackupStep::KeyMade { by: by.clone() } },
@@ -295,6 +298,15 @@ fn declared_patient_is_the_stored_patient_field() {
         let stored = serde_json::to_value(&event).unwrap();
         assert_eq!(event.patient().map(PatientId::as_str), stored["patient"].as_str(), "{stored}");
     }
+}
+
+#[test]
+fn alarms_that_call_staff_are_backed_up_at_once() {
+    let urgency = [Priority::Low, Priority::Medium, Priority::High].map(|priority| {
+        let (condition, step) = (Condition::Help, alarms::Step::Began {});
+        JournalEvent::Alarm { alarm: 1, patient: None, condition, priority, step }.needs_backup_now()
+    });
+    assert_eq!(urgency, [false, true, true]);
 }
 
 #[test]

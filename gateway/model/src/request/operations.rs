@@ -1064,4 +1064,25 @@ operations! {
         permission: Permission::See, scope: Patient(patient), audit: Read(ViewedData::Details), exposure: Browser,
         example: { "patient": "P001" },
     }
+    /// Like `vitals`, but skips and names damaged sample files instead of failing.
+    IntactVitals {
+        patient: String,
+        last: u32,
+        before: Option<u64>,
+        since_ms: Option<u64>,
+        until_ms: Option<u64>,
+    } -> view::IntactVitals {
+        permission: Permission::See, scope: Patient(patient), audit: Read(ViewedData::Vitals), exposure: Browser,
+        example: { "patient": "P001", "last": 1 },
+    }
+    /// Reads the sample stream past a damaged file, at which `follow` fails. Does not store the reader's position.
+    IntactRows { reader: String, done: Option<u64>, limit: u32 } -> view::IntactRows {
+        permission: Permission::Export, scope: Ward, audit: Read(ViewedData::Samples), exposure: Local,
+        wait_ms: MINUTE, example: { "reader": "r", "limit": 1 },
+    }
+    /// Rotates the gateway's own keys at once, even if the backup or the replica cannot receive them.
+    RotateCompromisedKeys { keys: Vec<KeyName> } -> view::RotationView {
+        permission: Permission::Keys, scope: Ward, audit: Handler, exposure: Local, wait_ms: 3 * MINUTE,
+        example: { "keys": ["group"] },
+    }
 }

@@ -15,7 +15,8 @@ use crate::{
     actor::Actor,
     journal::{
         AccessStep, AuditStep, BackupStep, ChannelStep, Client, ConsultationStep, Heart, JournalEvent,
-        KeyStep, LegacyStep, Provisioning, ProvisioningStep, ReplicaStep, StaffStep, Stay, Step, ViewedData,
+        KeyStep, LegacyStep, Provisioning, ProvisioningStep, ReplicaStep, SampleFileStep, StaffStep, Stay,
+        Step, ViewedData,
     },
     storage::StoreHealth,
     view::{HoursKind, UpdateView, storage},
@@ -390,11 +391,26 @@ impl JournalEvent {
                     (Good, format!("{by} set the backup location to {folder}"))
                 }
                 BackupStep::Fails { reason } => (Warning, format!("BACKUP FAILING: {reason}")),
+                BackupStep::Outdated { reason } => {
+                    (Warning, format!("the backup was NOT UPDATED before the gateway stopped: {reason}"))
+                }
                 BackupStep::Works {} => (Good, "the backup works again".into()),
                 BackupStep::Damaged { found } => (Warning, format!("backup verification: {found}")),
                 BackupStep::KeyShown { by } => (Plain, format!("the recovery key was shown to {by}")),
                 BackupStep::KeyMade { by } => (Plain, format!("{by} made a new recovery key")),
             },
+            Self::SampleFile { file, step } => {
+                let what = match step {
+                    SampleFileStep::Damaged => "is DAMAGED; check the gateway's disk",
+                    SampleFileStep::RepairedFromBackup => "was damaged and has been repaired from the backup",
+                    SampleFileStep::RepairedFromReplica => {
+                        "was damaged and has been repaired from the replica"
+                    }
+                    SampleFileStep::ResentToReplica => "was damaged on the replica and has been sent again",
+                };
+                (Warning, format!("the sample file samples/{file} {what}"))
+            }
+            Self::OwnKeysActivated {} => (Plain, "the gateway's rotated keys are now in use".into()),
             Self::KeyRotated {} => (Plain, "the database has a new key".into()),
             Self::KeyProtected { protection, interrupted } => {
                 let cut = if *interrupted { "a key change was interrupted; " } else { "" };

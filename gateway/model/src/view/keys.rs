@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The warning for a rotation that waits for the replica.
+pub const KEYS_WITHHELD: &str = "the new keys are NOT IN USE yet; they take effect when the replica has caught up. If a key was stolen: gateway keys rotate NAME --compromised";
+
 /// Whether a key is in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -68,4 +71,10 @@ pub struct Holder {
 pub struct RotationView {
     /// Why the new keys could not be backed up; null if they were, or if no backup is set up.
     pub not_backed_up: Option<String>,
+    /// Whether the new keys are unused until the replica has them.
+    #[serde(default)]
+    pub withheld: bool,
+    /// The address of a replica that lacks keys in use. Clients would reject it after a failover.
+    #[serde(default)]
+    pub stranded_replica: Option<String>,
 }

@@ -136,6 +136,9 @@ pub struct ExportPart {
 #[expect(missing_debug_implementations, reason = "this type's content must not be logged")]
 pub struct FhirPage {
     pub resources: Vec<Value>,
+    /// The damaged sample files that the search skipped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damaged_files: Vec<u64>,
     /// The `_page` parameter for the next page.
     pub next: Option<String>,
 }

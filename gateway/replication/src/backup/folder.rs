@@ -7,7 +7,7 @@ use std::{
     fs,
     fs::{DirBuilder, DirEntry, File, OpenOptions},
     io,
-    io::{ErrorKind, Read, Write},
+    io::{ErrorKind, Write},
     os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::{
@@ -17,12 +17,14 @@ use std::{
 };
 
 use crypto::{Secret, purpose};
-use gateway_model::settings::DATABASE;
+use gateway_model::{journal::SampleFileStep, settings::DATABASE};
 use gateway_store::{
     Store, StoreError,
     copy::{BackupDatabase, BackupOutcome},
     recovery::WORDS,
+    sample_files::{FileState, SampleFile},
 };
+use gateway_ward::Ward;
 use protocol::time::UnixMillis;
 use rustix::fs::{Advice, fadvise};
 use serde::{Deserialize, Serialize};
@@ -38,7 +40,7 @@ pub(super) const SAMPLES: &str = "samples";
 const README: &str = "README.txt";
 /// Number of sample files verified in one step of a backup check.
 const CHECKED_AT_ONCE: u32 = 4;
-/// Placeholder hash for a sample file that the gateway cannot read from its own disk.
+/// Placeholder hash for a sample file of which the backup has no intact copy.
 const UNREADABLE: [u8; 32] = [0; 32];
 /// Maximum attempts per backup run. An attempt is repeated if a new sample file appears during it.
 const TRIES: usize = 10;
@@ -180,6 +182,7 @@ pub(super) struct BackupDir {
     pub(super) path: PathBuf,
     pub(super) label: BackupLabel,
     pub(super) store: Store,
+    pub(super) ward: Arc<Ward>,
     pub(super) data_dir: PathBuf,
     pub(super) key: Secret<purpose::DatabaseKey>,
     pub(super) progress: Arc<Progress>,
@@ -300,9 +303,10 @@ impl BackupDir {
         for _ in 0..TRIES {
             let missing = copy.missing_files()?;
             self.progress.all.fetch_add(missing.iter().map(|(_, bytes)| bytes).sum(), Ordering::Relaxed);
-            for (file, bytes) in missing {
-                copy.has_file(file, &self.copy_sample_file(file, bytes)?)?;
+            for (file, _) in missing {
+                copy.has_file(file, &self.copy_sample_file(copy, file)?)?;
             }
+            self.repair_originals(copy)?;
             if let Some(brought) = copy.bring(whole, now)? {
                 for file in copy.needless_files()? {
                     remove(&self.file(file))?;
@@ -318,46 +322,48 @@ impl BackupDir {
         self.path.join(SAMPLES).join(file.to_string())
     }
 
-    /// Backs up a sample file and returns its hash. An unreadable or just-deleted source yields `UNREADABLE`, so that
-    /// the other files are still copied.
-    fn copy_sample_file(&self, file: u64, bytes: u64) -> Result<[u8; 32], BackupFailure> {
-        let (source, target) = (self.data_dir.join(SAMPLES).join(file.to_string()), self.file(file));
-        // Reuse an identical file left by an interrupted run, or by a run before the recovery key changed.
-        if target.metadata().is_ok_and(|there| there.len() == bytes)
-            && let (Ok(here), Ok(there)) =
-                (self.hash(&source, &mut io::sink()), self.hash(&target, &mut io::sink()))
-            && here == there
-        {
-            return Ok(there);
-        }
-        let draft = target.with_extension("new");
-        let mut copy = create_private(&draft)?;
-        let hash = match self.hash(&source, &mut copy) {
-            Ok(hash) => hash,
-            Err(error) => {
-                remove(&draft)?;
-                return if matches!(error, BackupFailure::NotThere(_)) { Ok(UNREADABLE) } else { Err(error) };
-            }
-        };
-        copy.sync_all()?;
-        fs::rename(&draft, &target)?;
-        File::open(self.path.join(SAMPLES))?.sync_all()?;
-        Ok(hash)
+    /// Reads the backup's copy of a sample file, provided that it is intact.
+    fn intact_copy(&self, file: &SampleFile) -> Result<Option<Vec<u8>>, BackupFailure> {
+        let content = fs::read(self.file(file.number)).ok();
+        self.progress.advance(content.as_ref().map_or(0, Vec::len))?;
+        Ok(content.filter(|content| file.verify(content) == FileState::Intact))
     }
 
-    /// Hashes a file while writing its content to `copy`. Fails with [`BackupFailure::NotThere`] if the file is unreadable.
-    fn hash(&self, file: &Path, copy: &mut impl Write) -> Result<[u8; 32], BackupFailure> {
-        let unreadable = |error: io::Error| BackupFailure::NotThere(error.to_string());
-        let mut file = File::open(file).map_err(unreadable)?;
-        let (mut hash, mut piece) = (Sha256::new(), vec![0; 1 << 20]);
-        loop {
-            let count = file.read(&mut piece).map_err(unreadable)?;
-            let Some(read) = piece.get(..count).filter(|read| !read.is_empty()) else { break };
-            hash.update(read);
-            copy.write_all(read)?;
-            self.progress.advance(count)?;
+    /// Repairs the gateway's damaged sample files from the backup.
+    fn repair_originals(&self, copy: &BackupDatabase) -> Result<(), BackupFailure> {
+        for number in self.store.damaged_files().numbers() {
+            if let Some(file) = copy.sample_file(number)?
+                && let Some(content) = self.intact_copy(&file)?
+            {
+                self.ward.maintenance().repair_sample_file(
+                    &file,
+                    &content,
+                    SampleFileStep::RepairedFromBackup,
+                );
+            }
         }
-        Ok(hash.finalize().into())
+        Ok(())
+    }
+
+    /// Backs up a sample file and returns its hash, or `UNREADABLE` if neither copy is intact. A damaged original never
+    /// replaces a file.
+    fn copy_sample_file(&self, copy: &BackupDatabase, number: u64) -> Result<[u8; 32], BackupFailure> {
+        let Some(file) = copy.sample_file(number)? else { return Ok(UNREADABLE) };
+        // An interrupted run, or a run before the recovery key changed, may have left a copy.
+        let ((state, original), existing) = (file.read(), self.intact_copy(&file)?);
+        let is_needed = match state {
+            FileState::Intact => existing.as_ref() != Some(&original),
+            // The other patients' blocks are still worth a backup.
+            FileState::Partial => matches!(self.file(number).try_exists(), Ok(false)),
+            FileState::Lost => false,
+        };
+        if is_needed {
+            write_atomically(&self.file(number), &original)?;
+            File::open(self.path.join(SAMPLES))?.sync_all()?;
+            self.progress.advance(original.len())?;
+        }
+        let intact = if state == FileState::Intact { Some(original) } else { existing };
+        Ok(intact.map_or(UNREADABLE, |content| Sha256::digest(content).into()))
     }
 
     /// Runs one step of the backup check: first the database, then a few sample files per call. Damaged data is copied
@@ -390,21 +396,23 @@ impl BackupDir {
         for (file, hash) in &files {
             found.last = *file;
             evict_from_cache(&self.file(*file));
-            let there = self.hash(&self.file(*file), &mut io::sink());
-            self.progress.advance(0)?;
-            if *hash != UNREADABLE && there == Ok(*hash) {
-                continue;
+            let Some(original) = copy.sample_file(*file)? else { continue };
+            let matches = |content: &[u8]| <[u8; 32]>::from(Sha256::digest(content)) == *hash;
+            match self.intact_copy(&original)? {
+                Some(content) if matches(&content) => continue,
+                // Only the hash covers the blocks of erased patients.
+                Some(_) if *hash != UNREADABLE && !matches(&original.read().1) => {
+                    found.lost += 1;
+                    continue;
+                }
+                _ => {}
             }
-            let source = self.data_dir.join(SAMPLES).join(file.to_string());
-            match self.hash(&source, &mut io::sink()) {
-                // Repair only from an intact original. If the original is also corrupt, preserve what remains of the
-                // backup file.
-                Ok(here) if *hash == UNREADABLE || here == *hash => {
-                    remove(&self.file(*file))?;
-                    copy.has_file(*file, &self.copy_sample_file(*file, 0)?)?;
+            match self.copy_sample_file(&copy, *file)? {
+                UNREADABLE => found.lost += 1,
+                new => {
+                    copy.has_file(*file, &new)?;
                     found.mended += u64::from(*hash != UNREADABLE);
                 }
-                _ => found.lost += 1,
             }
         }
         if files.is_empty() {
@@ -480,8 +488,11 @@ pub(super) fn create_private(path: &Path) -> io::Result<File> {
 fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), BackupFailure> {
     let draft = path.with_extension("new");
     let mut file = create_private(&draft)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
+    if let Err(error) = file.write_all(bytes).and_then(|()| file.sync_all()) {
+        // The partial file may be what filled the disk.
+        remove(&draft)?;
+        return Err(error.into());
+    }
     Ok(fs::rename(&draft, path)?)
 }
 

@@ -7,6 +7,7 @@ mod erased;
 mod folder;
 pub mod restore;
 mod schedule;
+pub mod shutdown;
 #[cfg(test)]
 mod tests;
 
@@ -195,6 +196,7 @@ impl Backup {
     /// Runs scheduled backups and checks for as long as the ward exists.
     pub async fn run(&self) {
         let mut events = self.ward.subscribe_to_journal();
+        let mut damaged = self.store.damaged_files().watch();
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -205,6 +207,8 @@ impl Backup {
                     Ok(_) | Err(RecvError::Lagged(_)) => self.mark_changed(),
                     Err(RecvError::Closed) => return,
                 },
+                // A backup run also repairs the gateway's sample files.
+                Ok(()) = damaged.changed() => self.mark_changed(),
                 () = self.wake.notified() => {}
                 _ = tick.tick() => {}
             }
@@ -234,6 +238,8 @@ impl Backup {
             (state.changed, state.tried) = (None, Some(now.mono));
             state.asked
         };
+        // Alarms are published before they are stored. If storing fails, the rest is still copied.
+        self.ward.write_journal().await.ok();
         let erased = self.load_erased().await;
         let copied = self.job(move |folder| {
             let brought = folder.copy(false, now.wall)?;
@@ -333,6 +339,7 @@ impl Backup {
             path: BackupDir::path_in(place, &label.doctor),
             label,
             store: self.store.clone(),
+            ward: Arc::clone(&self.ward),
             data_dir: self.data_dir.clone(),
             key: self.state().record.copy_key.duplicate(),
             progress: Arc::default(),

@@ -17,10 +17,12 @@ use gateway_model::{
     journal::JournalEvent,
     settings::DATABASE,
 };
-use gateway_store::{Store, StoreError, clients::BindingState, keyfile, recovery::RecoveryKey};
+use gateway_store::{
+    Store, StoreError, clients::BindingState, keyfile, recovery::RecoveryKey, sample_files::FileState,
+};
 use host::{datadir::DataDir, exit::ExitError};
 use protocol::{
-    id::{ClientId, DoctorId},
+    id::{ClientId, DoctorId, PatientId},
     time::UnixMillis,
 };
 use rustix::fs::{FlockOperation, fcntl_lock};
@@ -52,8 +54,11 @@ pub struct Restored {
     pub lacks_samples_until: Option<String>,
     /// Number of samples restored.
     pub samples: u64,
-    /// Number of sample files that were missing or damaged in the backup. Their samples are lost.
+    /// Number of sample files that were missing or damaged in the backup. Some or all of their samples are lost.
     pub lost_files: usize,
+    /// The patients whom the restore erased again.
+    #[serde(default)]
+    pub erased: Vec<String>,
     /// Clients that can connect to the restored gateway, including any that were revoked after the backup.
     pub let_in: Vec<RestoredClient>,
 }
@@ -148,6 +153,21 @@ impl BackupSource {
         now: UnixMillis,
         on_progress: impl Fn(u64, u64),
     ) -> Result<Restored, ExitError> {
+        self.restore_without(&[], key, data_dir, now, on_progress).await
+    }
+
+    /// Like [`Self::restore`], but erases the listed patients before the data directory comes into use.
+    ///
+    /// # Errors
+    /// As [`Self::restore`].
+    pub async fn restore_without(
+        &self,
+        erased: &[PatientId],
+        key: &RecoveryKey,
+        data_dir: &Path,
+        now: UnixMillis,
+        on_progress: impl Fn(u64, u64),
+    ) -> Result<Restored, ExitError> {
         let draft = staging_dir(data_dir)?;
         let data_dir = &draft.with_extension("");
         require_empty(data_dir)?;
@@ -160,7 +180,7 @@ impl BackupSource {
             let folder = DataDir::open(&draft)?;
             let own = keyfile::obtain(&folder)?.key;
             let store = self.open(key, &folder, own).await?;
-            let lost = self.restore_samples(&store, &draft, on_progress).await?;
+            let (lost, partial) = self.restore_samples(&store, &draft, on_progress).await?;
             let backup = store.read(|view| view.backup()).await.map_err(failed)?;
             let reaches = backup.and_then(|backup| backup.copied).map(rfc3339);
             let gone = lost.clone();
@@ -176,7 +196,11 @@ impl BackupSource {
                 ledger.note(&JournalEvent::Restored { reaches, second: false }, now)
             });
             begun.await.map_err(failed)?;
-            let restored = self.summarise(&store, data_dir, lost.len()).await?;
+            let erased =
+                gateway_ward::erasure::erase_again(&store, erased.to_vec(), now).await.map_err(failed)?;
+            let erased = erased.iter().map(ToString::to_string).collect();
+            let restored =
+                Restored { erased, ..self.summarise(&store, data_dir, lost.len() + partial).await? };
             store.close().await;
             drop(folder);
             fs::rename(&draft, data_dir).map_err(failed)?;
@@ -242,32 +266,37 @@ impl BackupSource {
         })
     }
 
-    /// Restores the sample files and returns the numbers of those that are missing or damaged.
+    /// Restores and authenticates the sample files. Returns those that are lost, and the count of partly readable ones.
     async fn restore_samples(
         &self,
         store: &Store,
         draft: &Path,
         on_progress: impl Fn(u64, u64),
-    ) -> Result<Vec<u64>, ExitError> {
+    ) -> Result<(Vec<u64>, usize), ExitError> {
         let files = store.list(|view| view.copied_files()).await.map_err(failed)?;
         let all = files.iter().map(|file| file.bytes).sum();
-        let (to, mut done, mut lost) = (draft.join(SAMPLES), 0, Vec::new());
+        let (to, mut done, mut lost, mut partial) = (draft.join(SAMPLES), 0, Vec::new(), 0);
         DirBuilder::new().mode(0o700).create(&to).map_err(failed)?;
         for file in files {
             let name = file.file.to_string();
             let so_far = |bytes| on_progress(done + bytes, all);
             let copied = copy(&self.folder.join(SAMPLES).join(&name), &to.join(&name), so_far);
-            match copied {
-                Ok(hash) if hash == file.hash => {}
-                Err(error) if error.kind() == ErrorKind::StorageFull => return Err(disk_full_error()),
-                _ => {
+            let is_same = copied.as_ref().is_ok_and(|hash| *hash == file.hash);
+            if copied.is_err_and(|error| error.kind() == ErrorKind::StorageFull) {
+                return Err(disk_full_error());
+            }
+            // The recorded hash alone is no proof: an earlier release may have computed it from a damaged original.
+            match store.verify_file(file.file).await.map_err(failed)? {
+                Some(FileState::Intact) if is_same => {}
+                Some(FileState::Intact | FileState::Partial) => partial += 1,
+                Some(FileState::Lost) | None => {
                     fs::remove_file(to.join(&name)).ok();
                     lost.push(file.file);
                 }
             }
             done += file.bytes;
         }
-        Ok(lost)
+        Ok((lost, partial))
     }
 
     /// Summarises the contents of a store restored from this backup.
@@ -301,6 +330,7 @@ impl BackupSource {
             lacks_samples_until: backup.and_then(|backup| backup.lacks_until).map(rfc3339),
             samples,
             lost_files,
+            erased: Vec::new(),
             let_in: let_in.collect(),
         })
     }

@@ -251,6 +251,6 @@ impl Query {
         page.truncate(self.count);
         let next = if has_more { page.last().map(|(after, _)| after.clone()) } else { end };
         let resources = page.into_iter().map(|(_, one)| one).collect();
-        FhirPage { resources, next: next.filter(|_| self.id.is_none()) }
+        FhirPage { resources, next: next.filter(|_| self.id.is_none()), damaged_files: Vec::new() }
     }
 }

@@ -137,3 +137,9 @@ pub fn outcome(issue: &str, message: &str, code: Option<&str>) -> Value {
         json!({ "severity": "error", "code": issue, "details": { "coding": [coding], "text": message } });
     sanitise(json!({ "resourceType": "OperationOutcome", "issue": [issue] }))
 }
+
+/// Builds the warning that a search Bundle lacks some matches.
+pub fn incomplete(message: &str) -> Value {
+    let issue = json!({ "severity": "warning", "code": "incomplete", "details": { "text": message } });
+    json!({ "resourceType": "OperationOutcome", "issue": [issue] })
+}

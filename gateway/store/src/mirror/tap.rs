@@ -2,8 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    fs, io, mem,
-    path::PathBuf,
+    mem,
     sync::{Arc, PoisonError, atomic::Ordering},
     time::Duration,
 };
@@ -16,6 +15,7 @@ use crate::{
     Result, Store, StoreError, blocks, cipher,
     column::{integer, unsigned},
     holes,
+    sample_files::{DamagedFiles, SampleFile},
 };
 
 /// Reader of changed database pages. The writer tracks changes while it exists. Only one may exist at a time, and all
@@ -24,7 +24,7 @@ use crate::{
 pub struct Tap {
     db: Connection,
     mirror: Arc<Mirror>,
-    samples: PathBuf,
+    damaged: Arc<DamagedFiles>,
     /// Database size in pages at the last snapshot, or `None` before the first.
     size: Option<u32>,
 }
@@ -55,7 +55,7 @@ impl Store {
     /// If the store fails.
     pub fn tap(&self) -> Result<Tap> {
         let db = cipher::reader(&self.place.0, &self.place.1)?;
-        Ok(Tap { db, mirror: Arc::clone(&self.mirror), samples: blocks::folder(&self.place.0), size: None })
+        Ok(Tap { db, mirror: Arc::clone(&self.mirror), damaged: Arc::clone(&self.damaged), size: None })
     }
 }
 
@@ -89,10 +89,12 @@ impl Tap {
             .query_row([], |row| unsigned(row, "bytes"))?)
     }
 
+    /// Describes one of the gateway's sample files, unless it has expired.
+    ///
     /// # Errors
-    /// If the file cannot be accessed.
-    pub fn file(&self, file: u64) -> io::Result<Vec<u8>> {
-        fs::read(self.samples.join(file.to_string()))
+    /// If the store fails.
+    pub fn sample_file(&self, file: u64) -> Result<Option<SampleFile>> {
+        SampleFile::load(&self.db, &self.damaged, file)
     }
 
     /// Waits up to `longest` for a change, then takes a snapshot of the database.
