@@ -1,5 +1,6 @@
 //! High availability: replication to a replica, and manual failover.
 
+mod copies;
 mod failures;
 mod network;
 
