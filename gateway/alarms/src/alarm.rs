@@ -123,6 +123,8 @@ pub enum Latch {
     Correction,
     /// The sign was marked as no longer monitored.
     Unmonitored,
+    /// The alarm was ongoing on a superseded primary.
+    Failover,
 }
 
 impl std::fmt::Display for Latch {
@@ -137,6 +139,7 @@ impl std::fmt::Display for Latch {
             Self::Edit => "record changed",
             Self::Correction => "observation withdrawn",
             Self::Unmonitored => "monitoring stopped",
+            Self::Failover => "from the former primary",
         })
     }
 }

@@ -101,8 +101,8 @@ impl Alarms {
         let Finding { priority, value, limit, device, failing, since } = found;
         let (mut step, mut was_closed) = (None, false);
         if !self.active.contains_key(key) {
-            let Some(earlier) = self.continue_late(key, now).or_else(|| self.reopen(key, priority, now))
-            else {
+            let latched = self.continue_adopted(key).or_else(|| self.continue_late(key, now));
+            let Some(earlier) = latched.or_else(|| self.reopen(key, priority, now)) else {
                 let alarm = self.new_alarm(key, found, now);
                 return self.open(alarm, now);
             };

@@ -9,7 +9,7 @@ use super::{Alarm, Alarms, Condition, Finding, Key, Latch, Moment, Step, deterio
 
 /// A late episode that ends at most this long before a live alarm begins is merged into it. This allows for the longest
 /// high-priority alarm delay.
-const ADJOINING: Duration = Duration::from_secs(20);
+pub(crate) const ADJOINING: Duration = Duration::from_secs(20);
 /// A late episode that continues for this long after its alarm was accepted calls staff again. This happens when all of
 /// a device's readings arrive late.
 const STILL_GOING: Duration = Duration::from_secs(240);

@@ -3,7 +3,7 @@
 //! - From readings to findings: `limits` and `prescribed`; `watch` (a patient), `course` (one measurement), `track`
 //!   (one ordered series) and `dwell` (delays); `heart` and `rhythm` (cardiac arrest and arrhythmias); `coverage`
 //!   (missing readings)
-//! - From findings to alarms: `signs`, `episode`, `deterioration`, `late` and `administration`
+//! - From findings to alarms: `signs`, `episode`, `deterioration`, `late`, `foreign` and `administration`
 //! - From alarms to people: `escalation` (escalation), and here accepting, reminders and sound
 //!
 //! `docs/concepts/guarantees.md` states the guarantees that these rules implement.
@@ -17,6 +17,7 @@ mod deterioration;
 mod dwell;
 mod episode;
 mod escalation;
+mod foreign;
 mod heart;
 mod late;
 mod limits;
@@ -46,6 +47,7 @@ pub use self::{
     condition::{Condition, Priority},
     coverage::Coverage,
     escalation::{Escalation, EscalationStage, EscalationTimes, Moment, Reminders},
+    foreign::ForeignAlarm,
     limits::{Level, Limits, ParseRangeError, Profile, Range, Rule, Side, Sign},
     prescribed::{LimitOutOfRange, LimitRisk},
     rhythm::Arrhythmia,

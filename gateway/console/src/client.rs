@@ -17,6 +17,7 @@ use gateway_model::{
     exit,
     request::{Operation, Request},
     time,
+    view::{ReplicaState, ReplicaView},
 };
 use host::{
     control::{CONTROL_REPLY_TIMEOUT, ControlClient, Reply},
@@ -285,6 +286,9 @@ impl Client {
         if request.may_be_stale() {
             self.warn_if_superseded().await?;
         }
+        if request.removes_access() {
+            self.warn_if_replica_lags().await;
+        }
         Ok(answer)
     }
 
@@ -296,6 +300,25 @@ impl Client {
             let message =
                 "which has a non-default data directory; select another with --data-dir or VITALWARD_HOME";
             writeln!(io::stderr(), "note: using the running gateway of {doctor}, {message}").ok();
+        }
+    }
+
+    /// Warns once that the replica lacks a change. The change has succeeded, so a failure here is not an error.
+    async fn warn_if_replica_lags(&mut self) {
+        static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+        let request =
+            ControlRequest { login: self.login.as_ref(), signed_in: None, request: &Request::Second {} };
+        let replica: Option<ReplicaView> =
+            self.caller.request_within(CONTROL_REPLY_TIMEOUT, &request).await.unwrap_or_default();
+        if replica.is_some_and(|replica| replica.state != ReplicaState::InStep)
+            && !HAS_WARNED.swap(true, Ordering::Relaxed)
+        {
+            let advice = "If you fail over before it is in sync, repeat the change there";
+            writeln!(
+                io::stderr(),
+                "warning: the replica is LAGGING and does not have this change yet. {advice}"
+            )
+            .ok();
         }
     }
 

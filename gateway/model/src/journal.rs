@@ -6,6 +6,7 @@ mod channels;
 mod consultation;
 mod policy;
 mod provisioning;
+mod reconciliation;
 mod replication;
 mod steps;
 mod text;
@@ -24,6 +25,7 @@ pub use self::{
     channels::ChannelStep,
     consultation::{AccessStep, ConsultationStep},
     provisioning::{Provisioning, ProvisioningStep},
+    reconciliation::ReconciliationStep,
     replication::ReplicaStep,
     steps::{BackupStep, Heart, KeyStep, LegacyStep, SampleFileStep, StaffStep, Stay, Step},
 };
@@ -610,6 +612,12 @@ pub enum JournalEvent {
         /// The change in replication.
         #[serde(flatten)]
         step: ReplicaStep,
+    },
+    /// A superseded primary's data was merged after a failover.
+    Reconciliation {
+        /// What was merged, or needs attention.
+        #[serde(flatten)]
+        step: ReconciliationStep,
     },
     /// The backup's configuration or health changed, or its recovery key was shown.
     Backup {

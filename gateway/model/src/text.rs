@@ -2,6 +2,7 @@
 
 mod alarm;
 mod journal;
+mod reconciliation;
 
 use std::{fmt::Display, time::Duration};
 
@@ -186,7 +187,7 @@ pub fn gateway_clock_warning(ahead_ms: i64) -> String {
 #[must_use]
 pub fn superseded_warning(since: &str) -> String {
     format!(
-        "this gateway is SUPERSEDED: another machine has been the primary since {since}, and clients connect there. Switch this machine off, or make it the primary again: gateway take-over"
+        "this gateway is SUPERSEDED: another machine has been the primary since {since}, and clients connect there. Switch this machine off unless its status says NOT RECONCILED, or make it the primary again: gateway take-over"
     )
 }
 

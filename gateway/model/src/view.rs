@@ -18,6 +18,7 @@ mod pages;
 mod patients;
 mod provisioning;
 pub mod reach;
+mod reconciliation;
 mod records;
 mod replication;
 mod rhythm;
@@ -56,6 +57,7 @@ pub use self::{
     },
     provisioning::{CertificateView, DeviceView, JobView, ManifestView, ProvisioningAction, ResetView},
     reach::{DrillView, LastDrillView, ReachView},
+    reconciliation::{PendingErasure, ReconciliationStatus},
     records::{
         Amounts, AuditMatches, AuditPage, AuditSlot, Dispute, ErasureView, ExportPart, FhirPage, HeadView,
     },
@@ -365,6 +367,9 @@ pub struct Status {
     /// The replica's status; absent if there is no replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub second: Option<ReplicaView>,
+    /// What remains to be done after a failover; absent if nothing does.
+    #[serde(default, skip_serializing_if = "ReconciliationStatus::is_empty")]
+    pub reconciliation: ReconciliationStatus,
     /// The gateway's resource usage and limits.
     #[serde(flatten)]
     pub load: Load,
@@ -435,6 +440,7 @@ impl Status {
             .chain(self.liveness.warnings())
             .chain(self.coverage.warnings())
             .chain(self.second.iter().flat_map(ReplicaView::worries))
+            .chain(self.reconciliation.warnings())
             .chain(self.load.worries())
             .chain(self.legacy.iter().flat_map(LegacyStatus::worries))
             .chain(self.mqtt.iter().filter_map(MqttStatus::warning))

@@ -13,6 +13,7 @@
 //! | replica: applying changes | `follow` |
 //! | repairing sample files in both directions | `repair` |
 //! | fencing the old primary after a failover (split-brain detection) | `superseded` |
+//! | sending the old primary's data to the new one | `reconcile` |
 //! | backup and restore | [`backup`] |
 //!
 //! `store::mirror` captures changed pages and makes commits wait for the replica.
@@ -25,6 +26,7 @@ mod follow;
 pub mod message;
 mod operations;
 mod primary;
+mod reconcile;
 mod repair;
 pub mod replica;
 mod superseded;
@@ -35,6 +37,7 @@ pub use self::{
     change::{add, remove},
     folder::init_replica,
     primary::{Primary, start_replication},
+    reconcile::recode_reconciliation,
     replica::Failover,
     wire::recoded,
 };

@@ -28,6 +28,7 @@ use crate::{
     feed::Feed,
     folder::InheritedSettings,
     message::{LinkEnd, LocalFeature},
+    reconcile::send_when_superseded,
     superseded::refuse_former,
     wire::{Authenticated, Wire},
 };
@@ -45,7 +46,7 @@ pub struct Primary {
     wanted: watch::Sender<Option<Arc<Partner>>>,
     /// Held by the task that connects to the replica.
     turn: tokio::sync::Mutex<()>,
-    /// Held while a replica is being added or removed.
+    /// Held while a replica is being added or removed, or a superseded primary's data is being merged.
     pub(crate) changing: tokio::sync::Mutex<()>,
     /// Notified once a connection attempt has failed or has shown whether the replica was promoted.
     asked: Notify,
@@ -100,6 +101,7 @@ pub async fn start_replication(
         tokio::join!(
             maintain_connection(&ward, &link, &own),
             report_sync_changes(&ward),
+            send_when_superseded(&ward, &own),
             refuse_former(&ward, &link, former)
         );
     });
@@ -188,7 +190,7 @@ async fn handle_disconnect(ward: &Ward, ended: LinkEnd) {
 }
 
 /// Guard that shuts down the socket, which ends the thread blocked on it.
-struct SocketGuard(TcpStream, Arc<Mirror>);
+pub(crate) struct SocketGuard(pub(crate) TcpStream, pub(crate) Arc<Mirror>);
 
 impl Drop for SocketGuard {
     fn drop(&mut self) {

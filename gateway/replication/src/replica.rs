@@ -364,6 +364,7 @@ impl Follower {
         let now = self.clock.now().wall.max(whole_until.unwrap_or(UnixMillis(0)));
         let store = Store::open(&self.folder.join(DATABASE), &self.key, &self.doctor)?;
         let begun = store.write(move |ledger| {
+            ledger.record_fork(now)?;
             if let Some(Partner { secret, .. }) = ledger.partner(Role::Second)? {
                 ledger.save_partner(Role::Former, &Partner { address: listen.to_string(), secret })?;
                 ledger.delete_partner(Role::Second)?;

@@ -9,7 +9,7 @@ use gateway_model::{
     request::{Request, operations as op},
     settings::{is_replica_dir, parse_listen},
     time,
-    view::{ReplicaState, ReplicaView, Status},
+    view::{PendingErasure, ReplicaState, ReplicaView, Status},
 };
 use gateway_replication::{Failover, init_replica};
 use host::{
@@ -17,6 +17,7 @@ use host::{
     datadir::{self, DataDir},
     discovery,
     exit::{Exit, ExitError},
+    text::sanitise_line,
 };
 use serde_json::json;
 use tokio::time::{sleep, timeout};
@@ -27,6 +28,7 @@ use super::{
     json, line, now,
     open::{START_STOP_TIMEOUT, start_gateway},
     progress,
+    restore::{lost_changes, numbered},
     run::{RunArgs, SettingArgs},
 };
 
@@ -71,6 +73,15 @@ pub enum ReplicaCommand {
         #[arg(long)]
         yes: bool,
     },
+    /// List the former primary's erasures that await confirmation. Confirm one with `gateway erase`.
+    Erasures {
+        /// Gateway selection, login and output options.
+        #[command(flatten)]
+        common: CommonArgs,
+        /// Reject this patient's erasure, and retain the record.
+        #[arg(long, value_name = "PATIENT")]
+        reject: Option<String>,
+    },
 }
 
 pub(super) async fn execute(command: Option<ReplicaCommand>, common: CommonArgs) -> Result<Exit, ExitError> {
@@ -80,6 +91,9 @@ pub(super) async fn execute(command: Option<ReplicaCommand>, common: CommonArgs)
             follow(&common, on, no_start, *settings).await.map(|()| Exit::Done)
         }
         Some(ReplicaCommand::Add { common, address, code }) => add(&common, address, code).await,
+        Some(ReplicaCommand::Erasures { common, reject }) => {
+            erasures(&common, reject).await.map(|()| Exit::Done)
+        }
         Some(ReplicaCommand::Remove { common, yes }) => remove(&common, yes).await.map(|()| Exit::Done),
     }
 }
@@ -221,6 +235,28 @@ async fn remove(common: &CommonArgs, yes: bool) -> Result<(), ExitError> {
     common.output(&json!({ "was_told": was_notified }), text)
 }
 
+async fn erasures(common: &CommonArgs, reject: Option<String>) -> Result<(), ExitError> {
+    if let Some(patient) = reject {
+        let text = format!("The record of {patient} is retained.");
+        return common.print(op::RejectErasure { patient }, |()| text).await;
+    }
+    let row = |PendingErasure { patient, name, is_admitted }: &PendingErasure| {
+        let note = if *is_admitted { " (still admitted here)" } else { "" };
+        format!("    {patient}  {}{note}\n", sanitise_line(name.as_deref().unwrap_or_default()))
+    };
+    let render = |pending: &Vec<PendingErasure>| {
+        if pending.is_empty() {
+            return "No erasures await confirmation.".into();
+        }
+        format!(
+            "The former primary erased these records:\n\n{}\n\
+             To confirm: gateway erase PATIENT\nTo reject:  gateway replica erasures --reject PATIENT",
+            pending.iter().map(row).collect::<String>()
+        )
+    };
+    common.print(op::PendingErasures {}, render).await
+}
+
 /// Makes this machine the primary. Works on a running or stopped replica, and on a superseded primary.
 pub(super) async fn take_over(common: &CommonArgs, yes: bool) -> Result<(), ExitError> {
     let mut client = match common.connect().await {
@@ -316,7 +352,10 @@ fn format_failover(took: &Failover, status: &Status) -> String {
          Most patient apps and wearables on this network find it automatically within 30 seconds.\n\
          For the others, point the clinic's host name, address or forwarded ports at this machine.\n\n    \
          gateway               shows the ward\n    \
-         gateway backup DIR    this machine has no backup yet",
-        status.doctor
+         gateway backup DIR    this machine has no backup yet\n\n\
+         If the former primary still works, reconnect it to this machine. It then stops serving clients, and sends\n\
+         its open alarms, revocations, new patients and samples. If it continued alone, check what is still missing:\n\n{}",
+        status.doctor,
+        numbered(lost_changes("the last sync")).trim_end()
     )
 }

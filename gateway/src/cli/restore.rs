@@ -211,24 +211,34 @@ fn format_instructions(restored: &Restored, start: &str) -> String {
     let steps = [
         "Point the clinic's address or host name at this machine. Clients in the backup do not need to pair again. Wearables upload their buffered data automatically; the journal reports any gaps.",
         "Inform the staff: beds may raise an alarm that some vitals are missing, for the time since the backup. It ends automatically 10 minutes after the gap is detected. The journal may also report that a batch was lost or altered. The restore causes both.",
-        "Emergencies and announcements sent after the backup are unknown here and cannot be cancelled, but patients still see them. Resend those that still apply, and announce which have ended: gateway alert, gateway message",
         "Set up a backup for the restored gateway: gateway backup DIR. The same recovery key unlocks it.",
         "The configuration file is not in the backup. If the gateway had one, copy it here and start with --config FILE.",
-        "Repeat the admissions and discharges made after the backup before you admit new patients, or their ids will be reused for other people. Give each patient their original id: gateway patient add \"NAME\" --patient ID",
-        "Clients paired after the backup are refused and must pair again; gateway status lists them.",
-        "Staff accounts, PINs, tokens and access revoked after the backup work again; alarms, observations, limits and journal rows since then are lost. Check: gateway staff, gateway token list. An audit export may show what was lost: gateway audit list FILE",
-        "Patients who were erased after the backup was made are back: erase them again.",
-        "If you use legacy devices or MQTT monitors, check their assigned patients and revoked keys: gateway keys list",
     ];
-    let revoked = (!restored.let_in.is_empty()).then_some(
-        "Clients revoked after the backup may log in again. To revoke one of those below: gateway revoke PATIENT (the app), gateway revoke WEARABLE",
-    );
-    for (step, number) in steps.into_iter().chain(revoked).zip(1..) {
-        text += &(with_label(&format!(" {number}. "), step) + "\n");
-    }
+    text += &numbered(steps.into_iter().map(String::from).chain(lost_changes("the backup")));
     let mut clients: Vec<&RestoredClient> = restored.let_in.iter().collect();
     clients.sort_by_cached_key(|&client| (natural_sort_key(&client.patient), &client.name));
     text + &clients.into_iter().map(format_client).collect::<String>()
+}
+
+/// The checklist for the changes made after `copy`, which a restore or failover loses.
+pub(super) fn lost_changes(copy: &str) -> Vec<String> {
+    vec![
+        format!("Emergencies and announcements sent after {copy} are unknown here and cannot be cancelled, but patients still see them. Resend those that still apply, and announce which have ended: gateway alert, gateway message"),
+        format!("Repeat the admissions and discharges made after {copy}. Give each patient their original id: gateway patient add \"NAME\" --patient ID"),
+        format!("Clients paired after {copy} are refused and must pair again; gateway status lists them."),
+        format!("Staff accounts, PINs, tokens and access revoked after {copy} work again; alarms, observations, limits and journal rows since then are lost. Check: gateway staff, gateway token list. An audit export may show what was lost: gateway audit list FILE"),
+        format!("Patients who were erased after {copy} are back: erase them again."),
+        "If you use legacy devices or MQTT monitors, check their assigned patients and revoked keys: gateway keys list".into(),
+        format!("Clients revoked after {copy} may log in again. To revoke one: gateway revoke PATIENT (the app), gateway revoke WEARABLE"),
+    ]
+}
+
+pub(super) fn numbered(steps: impl IntoIterator<Item = String>) -> String {
+    steps
+        .into_iter()
+        .zip(1..)
+        .map(|(step, number)| with_label(&format!(" {number}. "), &step) + "\n")
+        .collect()
 }
 
 fn format_client(client: &RestoredClient) -> String {

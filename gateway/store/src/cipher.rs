@@ -52,6 +52,7 @@ pub(crate) const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0032-downtime.sql")),
     M::up(include_str!("migrations/0033-access.sql")),
     M::up(include_str!("migrations/0034-withheld-keys.sql")),
+    M::up(include_str!("migrations/0035-reconciliation.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

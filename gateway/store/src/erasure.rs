@@ -18,7 +18,7 @@ use crate::{
 
 /// Each table with patient data, and the condition selecting the rows of patient `?1`. Order matters, because some
 /// conditions read other tables.
-const ROWS: [(&str, &str); 18] = [
+const ROWS: [(&str, &str); 20] = [
     ("sample_keys", "patient = ?1"),
     ("blocks", "patient = ?1"),
     ("hours", "patient = ?1"),
@@ -33,6 +33,8 @@ const ROWS: [(&str, &str); 18] = [
     // Retain the restricted-access marker, which still protects the patient's journal rows.
     ("grants", "patient = ?1 AND holder != ''"),
     ("duty", "patient = ?1"),
+    ("reconciled_devices", "patient = ?1"),
+    ("proposed_erasures", "patient = ?1"),
     ("tokens", "client = ?1"),
     ("certificates", "client = ?1"),
     // Retain past pairings, so that samples still on a device are not attributed to its next wearer, and so that
@@ -244,7 +246,7 @@ mod tests {
             "signed or chained: they keep the id, and docs/guides/administration/patient-records.md says so",
             "journal audit tree drills disputes",
         ),
-        ("retains the id so that it is never reused", "erased"),
+        ("retains the id so that it is never reused", "erased patient_identities"),
         ("staff data", "sign_in_records"),
         ("device data: numbers and hashes", "batches senders high_water gaps settings firmware manifests"),
         (
@@ -253,7 +255,7 @@ mod tests {
         ),
         (
             "gateway data",
-            "identity own_keys segments restores readers files in_files backup copied_files staff access channels timetables partners sqlite_sequence",
+            "identity own_keys segments restores readers files in_files backup copied_files staff access channels timetables partners fork sqlite_sequence",
         ),
     ];
 

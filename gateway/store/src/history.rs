@@ -234,7 +234,8 @@ impl ReadTx<'_> {
 
     /// The devices that a patient wears or wore.
     pub(crate) fn wearables_of(&self, patient: &PatientId) -> Result<Vec<DeviceId>> {
-        let sql = "SELECT DISTINCT client FROM bindings WHERE patient = ?1 AND kind = 'wearable'";
+        let sql = "SELECT client FROM bindings WHERE patient = ?1 AND kind = 'wearable'
+                   UNION SELECT device FROM reconciled_devices WHERE patient = ?1";
         self.all(sql, [Text(patient)], |row| text(row, "client"))
     }
 

@@ -7,6 +7,7 @@ use rusqlite::params;
 use crate::{
     ReadTx, Result, WriteTx,
     column::{Millis, Text, damaged, integer, time, unsigned},
+    patient_identity::series,
 };
 
 /// Gateway incarnations, identified by start time. Zero is the original, before any restore or failover.
@@ -105,7 +106,7 @@ impl WriteTx<'_> {
     /// Starts an incarnation later than all known ones, so that clients follow this copy, and returns its start time.
     ///
     /// Session tokens and pairing codes are invalidated, because another copy may have consumed them. Alert and sample
-    /// numbers jump beyond any that it can have assigned.
+    /// numbers jump beyond any that it can have assigned, and patient ids start a new series.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`] if there is no gateway yet.
@@ -116,6 +117,7 @@ impl WriteTx<'_> {
         let began = began.ok_or_else(|| {
             damaged("cannot start an incarnation because the gateway's identity is missing")
         })?;
+        self.execute("UPDATE identity SET patient_series = ?1", [series(began)])?;
         self.execute("DELETE FROM tokens", [])?;
         self.cancel_offers(now)?;
         // External consumers remember their last sample cursor, so continue far above any cursor that another copy has

@@ -34,6 +34,7 @@
 //! | notification channels and rotas | `channels` |
 //! | backup database | [`copy`] |
 //! | page replication and the replica's pairing | `mirror`, `partners` |
+//! | merging a superseded primary's data | [`reconciliation`], `patient_identity` |
 //! | journal and consumer cursors | [`journal`] |
 //! | journal proofs, search and archiving | `tree`, [`audit`] |
 //!
@@ -76,8 +77,10 @@ pub mod mirror;
 pub mod observations;
 pub mod offers;
 pub mod partners;
+mod patient_identity;
 mod patients;
 mod piece;
+pub mod reconciliation;
 pub mod record;
 pub mod recovery;
 mod redaction;

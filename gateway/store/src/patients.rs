@@ -86,18 +86,16 @@ impl ReadTx<'_> {
         self.all(sql, [Text(patient)], |row| text(row, "patient"))
     }
 
-    /// Returns a never-used patient id from P001, P002 and so on, normally the one after the highest in use.
+    /// Returns a never-used patient id from P001, P002 and so on, normally the one after the highest in use. After a
+    /// restore or failover, ids look like PKDXM01, because another copy may have issued further numbers.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
     pub fn free_id(&self) -> Result<PatientId> {
-        let id = |n: u32| format!("P{n:03}");
-        let is_taken = |n: u32| {
-            let sql = "SELECT 1 FROM patients WHERE patient = ?1 COLLATE NOCASE
-                       UNION ALL SELECT 1 FROM erased WHERE patient = ?1 COLLATE NOCASE";
-            let offered = "SELECT 1 FROM offers INDEXED BY open_offers WHERE outcome IS NULL AND patient = ?1 COLLATE NOCASE";
-            Ok::<_, StoreError>(self.exists(sql, [id(n)])? || self.exists(offered, [id(n)])?)
-        };
+        let series: String = self.value("SELECT patient_series FROM identity", [])?.unwrap_or_default();
+        let digits = if series.is_empty() { 3 } else { 2 };
+        let id = |n: u32| format!("P{series}{n:0digits$}");
+        let is_taken = |n: u32| self.is_id_taken(&id(n));
         // Use exponential and binary search to avoid scanning years of former patients.
         let (mut taken, mut free) = (0, 1);
         while is_taken(free)? {
@@ -108,6 +106,14 @@ impl ReadTx<'_> {
             if is_taken(middle)? { taken = middle } else { free = middle }
         }
         id(free).parse().map_err(damaged)
+    }
+
+    /// Whether a current, former, erased or invited patient has this id, ignoring case.
+    pub(crate) fn is_id_taken(&self, id: &str) -> Result<bool, StoreError> {
+        let sql = "SELECT 1 FROM patients WHERE patient = ?1 COLLATE NOCASE
+                   UNION ALL SELECT 1 FROM erased WHERE patient = ?1 COLLATE NOCASE";
+        let offered = "SELECT 1 FROM offers INDEXED BY open_offers WHERE outcome IS NULL AND patient = ?1 COLLATE NOCASE";
+        Ok(self.exists(sql, [id])? || self.exists(offered, [id])?)
     }
 
     /// Whether a patient has a computer, and the names of their wearables (UUIDs where they have none).
@@ -141,6 +147,7 @@ impl WriteTx<'_> {
     /// If the write fails.
     pub fn keep_person(&self, person: &Person) -> Result<()> {
         let Person { patient, details, admitted, standby, discharged, limits, low_oxygen } = person;
+        self.assign_identity(patient, None)?;
         self.run(
             "INSERT INTO patients VALUES (?1, ?2, ?3, ?4, ?5, (SELECT coalesce(max(version), 0) + 1 FROM patients), ?6, ?7, NULL)
              ON CONFLICT (patient) DO UPDATE SET details = excluded.details, admitted = excluded.admitted,

@@ -78,7 +78,7 @@ pub(crate) struct Neighbour {
 }
 
 impl Neighbour {
-    fn new(sample: &Sample, patient: &PatientId) -> Self {
+    pub(crate) fn new(sample: &Sample, patient: &PatientId) -> Self {
         let since_boot_ms = sample.taken.since_boot_ms;
         Self { seq: sample.seq, boot: sample.boot, since_boot_ms, patient: patient.clone() }
     }
@@ -104,7 +104,7 @@ impl UploadState {
     pub(crate) const ENDS: usize = 8;
 
     /// Advances the current series past a received sample. `patient` is `None` if the sample was not stored.
-    fn record_received(&mut self, sample: &Sample, patient: Option<&PatientId>) {
+    pub(crate) fn record_received(&mut self, sample: &Sample, patient: Option<&PatientId>) {
         let end = self.ends.entry(self.series).or_default();
         end.newest = end.newest.max(Some(sample.seq));
         if let Some(patient) = patient
@@ -201,8 +201,8 @@ pub struct StoredSample {
 
 /// Cache of a device's stored samples, loaded while checking one batch for duplicates.
 #[derive(Default)]
-struct DuplicateCache {
-    known: BTreeMap<(u64, Seq), Neighbour>,
+pub(crate) struct DuplicateCache {
+    pub(crate) known: BTreeMap<(u64, Seq), Neighbour>,
     /// Cursor at which to resume reading the device's rows in `recent`.
     next: Option<u64>,
     blocks: BTreeSet<(u64, u64)>,
@@ -412,7 +412,7 @@ impl WriteTx<'_> {
 
     /// Selects the numbering series for a sample. Returns the stored sample at or before its number, and whether it
     /// starts a new series.
-    fn find_series(
+    pub(crate) fn find_series(
         &self,
         device: DeviceId,
         sample: &Sample,

@@ -15,6 +15,9 @@ const WITHOUT_OBSERVATIONS: &str = "
     DROP TABLE withdrawals;
     DROP TABLE observations;";
 
+const WITHOUT_RECONCILIATION: &str = "
+    DROP TABLE patient_identities; DROP TABLE fork; DROP TABLE reconciled_devices; DROP TABLE proposed_erasures;
+    ALTER TABLE identity DROP COLUMN patient_series;";
 const WITHOUT_PARTNERS: &str = "DROP TABLE partners;";
 const WITHOUT_CHANNELS: &str = "DROP TABLE channels; DROP TABLE timetables;";
 const WITHOUT_KEYS: &str = "
@@ -129,6 +132,7 @@ pub(crate) fn downgrade_to_first_schema(folder: &Folder, batches: &[VitalsBatch]
     let db = folder.raw_connection();
     db.execute_batch(
         &[
+            WITHOUT_RECONCILIATION,
             "ALTER TABLE patients DROP COLUMN monitoring; ALTER TABLE identity DROP COLUMN alarm_reminders;",
             "DROP TABLE sign_in_records;",
             "ALTER TABLE bindings DROP COLUMN is_lost;",

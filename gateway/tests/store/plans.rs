@@ -11,7 +11,7 @@ use rusqlite::Connection;
 use crate::support::*;
 
 /// Tables that grow with every sample, login, pairing or alert.
-const GROWING: [&str; 28] = [
+const GROWING: [&str; 29] = [
     "alarms",
     "alerts",
     "attachments",
@@ -31,6 +31,7 @@ const GROWING: [&str; 28] = [
     "messages",
     "observations",
     "offers",
+    "patient_identities",
     "patients",
     "receipts",
     "recipients",
@@ -47,7 +48,7 @@ const GROWING: [&str; 28] = [
 const UNSELECTIVE_COLUMNS: [&str; 6] = ["doctor", "device", "patient", "kind", "event", "subject"];
 
 /// Indexes with bounded results: they cover only current state, or a few rows per patient.
-const BOUNDED_INDEXES: [&str; 13] = [
+const BOUNDED_INDEXES: [&str; 14] = [
     "undelivered_messages",
     "unread_messages",
     "open_questions",
@@ -59,6 +60,7 @@ const BOUNDED_INDEXES: [&str; 13] = [
     "alerts_by_expiry",
     "wearables_of_patient",
     "present_patients",
+    "sqlite_autoindex_patient_identities",
     "patients_in_any_case",
     "patients USING PRIMARY KEY",
 ];

@@ -150,6 +150,9 @@ impl RecordService<'_> {
             state.messaging.forget(patient);
             state.sessions.forget(patient);
         }
+        if let Err(error) = self.ward.failover().count_pending_erasures().await {
+            tracing::warn!(%error, "cannot count the erasures that await confirmation");
+        }
         if let Err(error) = self.ward.personnel().load_staff().await {
             tracing::warn!(%error, "cannot reload the staff; an erased patient's access grants stay in memory until the next start");
         }

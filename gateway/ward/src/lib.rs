@@ -44,6 +44,7 @@ pub mod pending;
 pub mod people;
 mod presence;
 pub mod provisioning;
+pub mod reconciliation;
 mod rota;
 mod sample_files;
 pub mod services;

@@ -33,6 +33,7 @@ impl Ward {
         self.personnel().load_staff().await?;
         self.messaging().load_conversations(None).await?;
         self.legacy().load_legacy().await?;
+        self.failover().count_pending_erasures().await?;
         self.mqtt().load_monitors().await?;
         self.broadcasts().load_paired().await;
         // Load device assignments first: which observations still count depends on the patient's devices.

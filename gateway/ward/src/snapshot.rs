@@ -261,6 +261,7 @@ impl OverviewService<'_> {
             replaced_since: state.sessions.incarnations().replaced_since().map(rfc3339),
             audit_disputed: state.audit.disputed(now.wall),
             second: self.ward.replica_view(),
+            reconciliation: state.reconciliation_status(),
             load: Load::on_disk(self.ward.store.longest_commit()),
             ..Status::default()
         }

@@ -1,5 +1,7 @@
 // The API client. Each operation is at /api/NAME, and is the same one that `gateway ... --json` uses.
 
+import { show } from "./dialog.js";
+import { h } from "./dom.js";
 import { isKnown, localised, t } from "./words.js";
 
 /** Request timeout in milliseconds; a test broadcast may take a minute. */
@@ -57,6 +59,9 @@ export async function call(path, body) {
     answer = { code: "failed", error: text };
   }
   if (!response.ok) throw new Refused(answer?.code ?? "failed", answer?.error ?? response.statusText, answer?.summary);
+  if (response.headers.get("vitalward-replica") === "lagging") {
+    await show(t("second"), (close) => [h("p", { class: "warning" }, t("second.lacks_change")), h("button", { onclick: close }, t("ok"))]);
+  }
   return answer;
 }
 

@@ -4,6 +4,7 @@ import { may } from "./alarms.js";
 import { ask } from "./api.js";
 import { attempt, notice, request } from "./dialog.js";
 import { fill, h, refill } from "./dom.js";
+import { pendingErasures } from "./erasures.js";
 import * as live from "./live.js";
 import { POLL_MS, poll } from "./network.js";
 import { duration, moment, size, t } from "./words.js";
@@ -11,6 +12,7 @@ import { duration, moment, size, t } from "./words.js";
 /** @param {HTMLElement} main */
 export function gateway(main) {
   const [facts, worries] = [h("dl", { class: "facts" }), h("ul", { class: "plain" })];
+  const erasures = h("div");
   const clinic = () => request(t("clinic"), [
     { name: "name", label: t("clinic.name"), value: live.status?.clinic?.name ?? "" }, { name: "phone", label: t("clinic.phone"), value: live.status?.clinic?.phone ?? "" },
   ], t("ok"), async (values) => { await ask("clinic", values); }, t("clinic.hint"));
@@ -28,12 +30,14 @@ export function gateway(main) {
     await ask("back_up", { folder: values["folder"] });
     notice(t("backup.runs"));
   }, t("backup.hint"));
-  fill(main, h("h1", {}, t("part.gateway")), worries, h("div", { class: "cards" }, h("section", { class: "card" }, facts)), h("div", { class: "buttons" },
+  fill(main, h("h1", {}, t("part.gateway")), worries, erasures, h("div", { class: "cards" }, h("section", { class: "card" }, facts)), h("div", { class: "buttons" },
     may("staff") && h("button", { onclick: clinic }, t("clinic")), may("limits") && h("button", { onclick: () => attempt(times) }, t("times")),
     may("backup") && h("button", { onclick: backup }, t("backup"))));
   // Poll the status, because the live stream updates these statistics only when something else changes.
   const asked = poll("status", POLL_MS, (status) => {
     refill(worries, status.worries, () => (status.worries ?? []).map((/** @type {string} */ worry) => h("li", { class: "warning" }, live.named(worry))));
+    const pending = status.reconciliation?.pending_erasures ?? 0;
+    refill(erasures, pending, () => [pending > 0 && may("forget") && pendingErasures()]);
     const lines = [
       [t("version"), status.version], [t("runs_for"), duration(status.uptime_ms)], [t("computers"), `${status.patients_connected} / ${status.patients_paired}`],
       [t("part.devices"), `${status.wearables_connected} / ${status.wearables_paired}`], [t("samples"), status.samples], [t("store"), size(status.store_bytes)],

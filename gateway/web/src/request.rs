@@ -194,8 +194,10 @@ pub(crate) async fn handle_operation(
     Path(operation): Path<String>,
     Json(fields): Json<Map<String, Value>>,
 ) -> Result<Response, HttpError> {
-    let (done, visitor) = execute_operation(visitor, &operation, fields).await?;
-    Ok(visitor.respond(done))
+    let (done, visitor, removes_access) = execute_operation(visitor, &operation, fields).await?;
+    let warning =
+        (removes_access && visitor.api.is_replica_lagging()).then_some([("vitalward-replica", "lagging")]);
+    Ok((warning, visitor.respond(done)).into_response())
 }
 
 /// Handles [`Request::ProvisionPair`] at [`PAIR`], whose responses all have a `success` field.
@@ -212,7 +214,7 @@ pub(crate) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract
         execute_operation(visitor, "provision_pair", fields).await
     };
     match paired.await {
-        Ok((job, visitor)) => {
+        Ok((job, visitor, _)) => {
             visitor.respond(json!({ "success": true, "configuration": job.get("configuration") }))
         }
         Err(refusal) => {
@@ -223,12 +225,12 @@ pub(crate) async fn pair(State(api): State<Arc<Api>>, mut request: axum::extract
     }
 }
 
-/// Executes an operation, and returns its response and the caller with the updated session.
+/// Executes an operation. Returns its response, the caller with the updated session, and whether it removes access.
 async fn execute_operation(
     mut visitor: WebCaller,
     operation: &str,
     mut fields: Map<String, Value>,
-) -> Result<(Value, WebCaller), HttpError> {
+) -> Result<(Value, WebCaller, bool), HttpError> {
     // A `login` field runs this one request as a different user from the one who is signed in.
     let login =
         fields.remove("login").map(serde_json::from_value::<SignInCredentials>).transpose().map_err(usage)?;
@@ -239,6 +241,7 @@ async fn execute_operation(
         *wait = LONGEST_WAIT_MS.into();
     }
     let request: Request = serde_json::from_value(Value::Object(fields)).map_err(usage)?;
+    let removes_access = request.removes_access();
     let is_journal = matches!(request, Request::Journal { .. });
     let asked = async move {
         let done = if let Some(login) = login {
@@ -250,7 +253,7 @@ async fn execute_operation(
         Ok((done, visitor))
     };
     let (done, visitor) = run_to_completion(asked).await?;
-    Ok((if is_journal { with_display_text(done) } else { done }, visitor))
+    Ok((if is_journal { with_display_text(done) } else { done }, visitor, removes_access))
 }
 
 /// Adds display text to each journal entry.

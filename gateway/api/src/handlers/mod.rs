@@ -8,6 +8,7 @@ mod keys;
 mod messages;
 mod patients;
 mod provisioning;
+mod reconciliation;
 mod records;
 mod staff;
 mod system;

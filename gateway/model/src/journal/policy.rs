@@ -103,6 +103,7 @@ impl JournalEvent {
             Self::Pairing { patient, step: Step::Cancelled { .. }, .. }
             | Self::Hold { patient, .. }
             | Self::PatientErased { patient, .. } => (Patient(patient), Console, Now),
+            Self::Reconciliation { step } => (step.patient().map_or(NoPatient, Patient), Nurses, Now),
             Self::FactoryReset { patient, .. } => (patient.as_ref().map_or(NoPatient, Patient), Console, Now),
             Self::Staff { step: StaffStep::SignedOut {}, .. } => (NoPatient, Journal, Now),
             Self::Staff { .. }

@@ -168,6 +168,9 @@ fn all() -> Vec<JournalEvent> {
         JournalEvent::Second { step: ReplicaStep::Behind { reason: "x".into() } },
         JournalEvent::Second { step: ReplicaStep::InStep {} },
         JournalEvent::Second { step: ReplicaStep::Removed { by: by.clone() } },
+        JournalEvent::Reconciliation {
+            step: ReconciliationStep::ErasureProposed { patient: "P001".parse().unwrap() },
+        },
         JournalEvent::Restored { reaches: None, second: true },
         JournalEvent::TookOver { by: Actor::program("a test") },
         JournalEvent::Channel { channel: "mail".into(), step: ChannelStep::Down { trouble: "no".into() } },

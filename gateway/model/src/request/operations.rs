@@ -1085,4 +1085,18 @@ operations! {
         permission: Permission::Keys, scope: Ward, audit: Handler, exposure: Local, wait_ms: 3 * MINUTE,
         example: { "keys": ["group"] },
     }
+    /// Lists the records that a superseded primary erased and whose erasure awaits confirmation.
+    PendingErasures {} -> Vec<view::PendingErasure> {
+        permission: Permission::Forget, scope: Ward, audit: Read(ViewedData::Ward), exposure: Browser, example: {},
+    }
+    /// Confirms a pending erasure, which permanently erases the record.
+    ConfirmErasure { patient: String } -> view::ErasureView {
+        permission: Permission::Forget, scope: Patient(patient), audit: Handler, exposure: Browser,
+        wait_ms: 10 * MINUTE, example: { "patient": "P001" },
+    }
+    /// Rejects a pending erasure, so that the record is retained.
+    RejectErasure { patient: String } -> () {
+        permission: Permission::Forget, scope: Patient(patient), audit: Handler, exposure: Browser,
+        example: { "patient": "P001" },
+    }
 }

@@ -94,6 +94,32 @@ impl Request {
         self.permission().only_reads() && !matches!(self, Self::Status {} | Self::Second {})
     }
 
+    /// Whether the request can end a credential or permission, which a failover to a lagging replica would bring back.
+    pub const fn removes_access(&self) -> bool {
+        matches!(
+            self,
+            Self::Revoke { .. }
+                | Self::Discharge { .. }
+                | Self::RemoveStaff { .. }
+                | Self::ChangePin { .. }
+                | Self::RevokeToken { .. }
+                | Self::RemoveChannel { .. }
+                | Self::RevokeAccess { .. }
+                // The first grant ends the access of all other staff.
+                | Self::GrantAccess { .. }
+                | Self::KeysRevoke { .. }
+                | Self::KeysRotate { .. }
+                | Self::KeysImport { .. }
+                | Self::LegacyRemove { .. }
+                | Self::LegacyImport { .. }
+                | Self::RotateCertificate { .. }
+                | Self::ProvisionReset { .. }
+                | Self::FactoryReset { .. }
+                | Self::ConfirmErasure { .. }
+                | Self::Web { network: Some(false), .. }
+        )
+    }
+
     pub fn is_provisioning(&self) -> bool {
         self.policy().audit == Audit::Provisioning
     }

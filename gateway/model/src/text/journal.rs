@@ -377,6 +377,7 @@ impl JournalEvent {
             },
             Self::Replaced { since } => (Severe, superseded_warning(since)),
             Self::TookOver { by } => (Warning, format!("{by} made this gateway the primary")),
+            Self::Reconciliation { step } => step.sentence(),
             Self::Second { step } => step.sentence(),
             Self::Restored { reaches, second } => {
                 let reaches = reaches.as_deref().unwrap_or("an unknown time");

@@ -94,6 +94,8 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         small_table("sample_keys", "patient"),
         small_table("senders", "device"),
         small_table("holds", "patient"),
+        small_table("reconciled_devices", "patient, device"),
+        small_table("proposed_erasures", "patient"),
         small_table("staff", "member"),
         small_table("duty", "member, patient"),
         small_table("access", "access"),
@@ -176,6 +178,7 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         growing("tree", "n"),
         growing("observations", "n"),
         growing("withdrawals", "n"),
+        growing("patient_identities", "n"),
         growing("legacy_connections", "n"),
         growing("hospital_keys", "n"),
         growing("recent", "cursor"),
@@ -202,8 +205,17 @@ mod tests {
     #[test]
     fn every_table_is_backed_up_or_explicitly_excluded() {
         // The backup fills its own `erased` table when it applies an erasure.
-        const LEFT_OUT: [&str; 8] =
-            ["tokens", "samples", "batches", "copied_files", "drawn", "undrawn", "erased", "partners"];
+        const LEFT_OUT: [&str; 9] = [
+            "tokens",
+            "samples",
+            "batches",
+            "copied_files",
+            "drawn",
+            "undrawn",
+            "erased",
+            "partners",
+            "fork",
+        ];
         let folder = tempfile::tempdir().unwrap();
         let db = cipher::writer(&folder.path().join("ward.db"), &Secret::new([1; 32])).unwrap();
         let mut names = db.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").unwrap();

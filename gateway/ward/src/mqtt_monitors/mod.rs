@@ -134,7 +134,10 @@ impl<'a> MqttService<'a> {
     }
 
     /// Reloads the named devices after a change. Reloads are serialised, so the later one wins.
-    async fn reload_devices(self, names: Vec<WearableName>) -> Result<Vec<HospitalDevice>, StoreError> {
+    pub(crate) async fn reload_devices(
+        self,
+        names: Vec<WearableName>,
+    ) -> Result<Vec<HospitalDevice>, StoreError> {
         let _alone = self.ward.seating.lock().await;
         let read = self.ward.store.read(move |view| {
             names.iter().filter_map(|name| view.hospital_device(name).transpose()).collect()

@@ -148,5 +148,7 @@ fn partitioned_primary_continues_until_it_learns_of_failover() {
     wait_for_both_clients(&clinic.follower);
     wait_for_group_key(&patient);
     more_acknowledgements(&wearable, 2);
+    gateway.wait(&json!({"event": "reconciliation", "step": "completed"}));
+    assert_none_lost("partition, reconciled", acknowledged_to(&wearable), &second.ask(&ALL_VITALS));
     second.ask(&["audit", "verify"]);
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use gateway_model::{
     journal::JournalEvent,
-    view::{CentralStatus, ChannelKind, MqttStatus},
+    view::{CentralStatus, ChannelKind, MqttStatus, ReconciliationStatus},
 };
 use gateway_store::maintenance::StorageStats;
 
@@ -24,6 +24,7 @@ pub struct Health {
     servers: Vec<(String, ChannelKind, String)>,
     channels: BTreeMap<String, ChannelHealth>,
     storage: StorageStats,
+    reconciliation: ReconciliationStatus,
     /// The number of samples stored since start-up.
     samples_stored: u64,
     events: Vec<JournalEvent>,
@@ -62,6 +63,19 @@ impl Health {
             self.events.push(JournalEvent::Central { connected, trouble: error });
         }
         self.central = Some(status);
+    }
+
+    /// Sets or clears the reason why this superseded primary has not sent all of its data.
+    pub fn set_unreconciled(&mut self, reason: Option<String>) {
+        self.reconciliation.unsent = reason;
+    }
+
+    pub(crate) const fn set_pending_erasures(&mut self, count: usize) {
+        self.reconciliation.pending_erasures = count;
+    }
+
+    pub(crate) const fn reconciliation(&self) -> &ReconciliationStatus {
+        &self.reconciliation
     }
 
     pub(crate) fn set_storage(&mut self, figures: StorageStats) {

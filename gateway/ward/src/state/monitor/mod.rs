@@ -4,6 +4,7 @@
 mod administration;
 pub(crate) mod beds;
 pub(crate) mod chart;
+mod foreign;
 pub(crate) mod help;
 mod monitoring;
 mod related;
@@ -23,6 +24,7 @@ use alarms::{
     Step,
 };
 use gateway_model::person::Person;
+use gateway_store::reconciliation::Fingerprint;
 use protocol::{
     id::{ClientId, DeviceId, PatientId},
     time::{Monotonic, Now},
@@ -82,6 +84,8 @@ pub(crate) struct Monitor {
     /// Whether each device's ECG, oximeter and thermometer have given a signal.
     sensors: BTreeMap<DeviceId, [bool; 3]>,
     last: LastSeen,
+    /// A superseded primary's alarms that were processed, so that a retry after a failed write raises none twice.
+    adopted: BTreeSet<Fingerprint>,
 }
 
 impl Monitor {

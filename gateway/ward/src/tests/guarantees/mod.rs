@@ -2,6 +2,7 @@
 //! their own thresholds, so they share no code with the rules.
 
 mod properties;
+mod reconciliation;
 mod regressions;
 mod rhythms;
 mod settings;

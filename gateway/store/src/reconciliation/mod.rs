@@ -1,0 +1,196 @@
+//! Stores what a new primary needs to merge its superseded primary's data: the state at the failover, imported patients
+//! and proposed erasures.
+
+mod rights;
+mod samples;
+
+use std::collections::BTreeSet;
+
+use alarms::Limits;
+use gateway_model::person::{Details, Order, Person};
+use protocol::{id::PatientId, time::UnixMillis};
+use serde::{Deserialize, Serialize};
+
+pub use self::{
+    rights::{Fingerprint, Right},
+    samples::ForeignSample,
+};
+pub use crate::patient_identity::PatientIdentity;
+use crate::{
+    ReadTx, Result, WriteTx,
+    column::{Text, damaged, json, text, to_json},
+    grants::{Grant, RESTRICTED_MARKER},
+    mirror::HistoryPosition,
+};
+
+/// The state that both servers shared at the last failover, and the progress of reconciliation.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Fork {
+    pub position: Option<HistoryPosition>,
+    /// The shared rights whose removal the superseded primary has not reported.
+    pub rights: BTreeSet<Fingerprint>,
+    /// The superseded primary's sample cursor, up to which this gateway has its samples.
+    pub cursor: u64,
+    /// The superseded primary's alarms that have been processed.
+    pub alarms: BTreeSet<Fingerprint>,
+    /// Whether the journal reports that the rights could not be compared.
+    pub has_diverged: bool,
+    pub is_reconciled: bool,
+}
+
+/// A patient as another copy of the gateway knows them.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ForeignPatient {
+    pub identity: PatientIdentity,
+    /// The patient's id on that copy, which may belong to another patient here.
+    pub id: PatientId,
+    details: Details,
+    admitted: UnixMillis,
+    discharged: Option<UnixMillis>,
+    limits: Limits,
+    low_oxygen: Option<Order>,
+    is_restricted: bool,
+}
+
+impl ReadTx<'_> {
+    /// Returns the record of the last failover, if there is one.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn fork(&self) -> Result<Option<Fork>> {
+        self.first("SELECT state FROM fork", [], |row| json(row, "state"))
+    }
+
+    /// Describes a current or former patient for another copy of the gateway.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn export_patient(&self, patient: &PatientId) -> Result<Option<ForeignPatient>> {
+        let (identity, is_restricted) = (self.identity_of(patient)?, self.has_care_team(patient)?);
+        Ok(self.person(patient)?.map(|person| {
+            let Person { patient: id, details, admitted, discharged, limits, low_oxygen, .. } = person;
+            ForeignPatient { identity, id, details, admitted, discharged, limits, low_oxygen, is_restricted }
+        }))
+    }
+
+    fn has_care_team(&self, patient: &PatientId) -> Result<bool> {
+        self.exists(
+            "SELECT 1 FROM grants WHERE patient = ?1 AND holder = ?2",
+            (Text(patient), RESTRICTED_MARKER),
+        )
+    }
+
+    /// Returns the identities of all erased patients.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn erased_identities(&self) -> Result<Vec<PatientIdentity>> {
+        let erased: Vec<PatientId> =
+            self.all("SELECT patient FROM erased", [], |row| text(row, "patient"))?;
+        erased.iter().map(|patient| self.identity_of(patient)).collect()
+    }
+
+    /// Returns the patients whose erasure awaits confirmation.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn pending_erasures(&self) -> Result<Vec<PatientId>> {
+        self.all("SELECT patient FROM proposed_erasures WHERE NOT is_rejected", [], |row| {
+            text(row, "patient")
+        })
+    }
+}
+
+impl WriteTx<'_> {
+    /// Records the state that a replica shares with its primary. Call it before anything else changes in a failover.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn record_fork(&self, now: UnixMillis) -> Result<()> {
+        // An unreadable row must not prevent the failover. Without a position, reconciliation reports that it could
+        // not compare the rights.
+        let rights =
+            self.rights(now).inspect_err(|error| tracing::error!(%error, "cannot list the access rights"));
+        self.save_fork(&Fork {
+            position: self.history_position()?.filter(|_| rights.is_ok()),
+            rights: rights.unwrap_or_default().into_keys().collect(),
+            cursor: self.last_cursor()?,
+            ..Fork::default()
+        })
+    }
+
+    /// Updates the record of the last failover.
+    ///
+    /// # Errors
+    /// If there is none, or the store fails.
+    pub fn update_fork<T>(&self, change: impl FnOnce(&mut Fork) -> T) -> Result<T> {
+        let mut fork = self.fork()?.ok_or_else(|| damaged("the record of the failover is missing"))?;
+        let result = change(&mut fork);
+        self.save_fork(&fork).map(|()| result)
+    }
+
+    fn save_fork(&self, fork: &Fork) -> Result<()> {
+        self.run("INSERT OR REPLACE INTO fork VALUES (1, ?1)", [to_json(fork)?])
+    }
+
+    /// Stores a patient whose identity is unknown here, and returns their id: the original one unless it is in use.
+    /// Returns `None` for a known patient, whose record stays unchanged.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn import_patient(
+        &self,
+        foreign: ForeignPatient,
+        by: &str,
+        now: UnixMillis,
+    ) -> Result<Option<PatientId>> {
+        let ForeignPatient { identity, id, details, admitted, discharged, limits, low_oxygen, is_restricted } =
+            foreign;
+        if self.patient_with(&identity)?.is_some() {
+            return Ok(None);
+        }
+        let patient = if self.is_id_taken(id.as_str())? { self.free_id()? } else { id };
+        self.assign_identity(&patient, Some(&identity))?;
+        if discharged.is_none() {
+            self.admit(&patient, now)?;
+        }
+        let details = details.tidied(now.max(admitted)).unwrap_or_default();
+        self.keep_person(&Person {
+            details,
+            discharged,
+            limits,
+            low_oxygen,
+            ..Person::new(patient.clone(), admitted)
+        })?;
+        if is_restricted {
+            self.restrict(&patient, by, now)?;
+        }
+        Ok(Some(patient))
+    }
+
+    /// Restricts a patient to their care team without adding a member to it.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn restrict(&self, patient: &PatientId, by: &str, since: UnixMillis) -> Result<()> {
+        let (patient, holder) = (patient.clone(), RESTRICTED_MARKER.into());
+        self.save_grant(&Grant { patient, holder, since, by: by.into(), until: None }).map(drop)
+    }
+
+    /// Proposes a patient's erasure. Returns false if the patient is already erased, or it was proposed before.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn propose_erasure(&self, patient: &PatientId) -> Result<bool> {
+        let sql = "INSERT OR IGNORE INTO proposed_erasures VALUES (?1, 0)";
+        Ok(self.is_patient(patient)? && self.execute(sql, [Text(patient)])? > 0)
+    }
+
+    /// Rejects a proposed erasure.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn reject_erasure(&self, patient: &PatientId) -> Result<()> {
+        self.run("UPDATE proposed_erasures SET is_rejected = 1 WHERE patient = ?1", [Text(patient)])
+    }
+}
