@@ -1,6 +1,8 @@
 //! The `gateway` binary: parses the command line, then runs a gateway or sends a command to a running one.
 
-use std::{io::stdout, os::fd::AsFd, pin::pin, process::ExitCode};
+mod systemd;
+
+use std::{io::stdout, os::fd::AsFd, pin::pin, process::ExitCode, time::Duration};
 
 use anyhow::Context;
 use gateway::{
@@ -44,12 +46,13 @@ fn main() -> ExitCode {
         Err(error) => return exit_code(Err(error)),
     };
     exit_code(runtime.block_on(async move {
-        match cli.verb {
-            Some(CliCommand::Console { common, .. }) => attach(&common.target_of_screen()?, form).await,
-            Some(command) => Ok(command.run(&words).await?),
-            None if form != OutputMode::Json => Ok(cli::open(form, &cli.run).await?),
-            None => run(cli.run).await,
-        }
+        let exit = match cli.verb {
+            Some(CliCommand::Console { common, .. }) => attach(&common.target_of_screen()?, form).await?,
+            Some(command) => command.run(&words).await?,
+            None if form != OutputMode::Json => cli::open(form, &cli.run).await?,
+            None => return run(cli.run).await,
+        };
+        Ok(exit.into())
     }))
 }
 
@@ -62,10 +65,12 @@ async fn attach(target: &Target, form: OutputMode) -> anyhow::Result<Exit> {
 }
 
 /// Runs a headless gateway in this process: for scripts, services, and the background process that the console starts.
-async fn run(args: RunArgs) -> anyhow::Result<Exit> {
+async fn run(args: RunArgs) -> anyhow::Result<ExitCode> {
+    systemd::extend_watchdog(systemd::START_TIMEOUT);
     let start = args.start()?;
     let mut config = start.config()?;
     config.secret = cli::startup_secret(&config, args.background)?;
+    host::signals::ignore_hangup()?;
     if args.background {
         background::detach_terminal().context("cannot detach from the terminal")?;
     }
@@ -76,9 +81,12 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
             ReplicaRunner::start_with(&config, start.extra_config()?, Clock::start()).await?
     {
         log = args.background.then(|| background::report_ready(&config.data_dir)).transpose()?;
-        if !following.run(&lines).await? {
-            return Ok(Exit::Done);
+        let mut signals = Signals::listen(false)?;
+        if !systemd::with_watchdog(following.run(&lines)).await? {
+            let was_signalled = tokio::time::timeout(Duration::ZERO, signals.next()).await.is_ok();
+            return Ok(if was_signalled { ExitCode::SUCCESS } else { systemd::stop_status() });
         }
+        systemd::extend_watchdog(systemd::START_TIMEOUT);
         // Rebuild the configuration after the failover, to include the settings replicated from the primary.
         config = Config { secret: config.secret, ..start.config()? };
     }
@@ -98,6 +106,7 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
         log = Some(background::report_ready(&config.data_dir)?);
     }
     let ended = serve(&gateway, &lines, &mut events, log.as_ref()).await;
+    systemd::extend_watchdog(systemd::STOP_TIMEOUT);
     if let Some(appliance) = appliance {
         appliance.stop().await;
     }
@@ -110,7 +119,7 @@ async fn run(args: RunArgs) -> anyhow::Result<Exit> {
             Err(TryRecvError::Empty | TryRecvError::Closed) => break,
         }
     }
-    ended.map(|()| Exit::Done)
+    ended
 }
 
 /// Whether `output` is `/dev/null`. Compares device numbers, because a service may have a private `/dev`.
@@ -124,21 +133,28 @@ async fn serve(
     lines: &EventLines,
     events: &mut Receiver<WardEvent>,
     log: Option<&Log>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<ExitCode> {
     // Install signal handlers first: a script may send a signal as soon as it reads the listening event.
     let mut signals = Signals::listen(false)?;
     lines.emit(&gateway.listening());
     let mut stopped = pin!(gateway.asked_to_stop());
+    let mut watchdog = pin!(async {
+        loop {
+            systemd::feed_watchdog();
+            gateway.ward().liveness().next_pass().await;
+        }
+    });
     let mut shortening = tokio::time::interval(background::LOG_INTERVAL);
     loop {
         tokio::select! {
             event = events.recv() => match event {
                 Ok(event) => lines.emit(&event),
                 Err(RecvError::Lagged(count)) => lines.emit(&WardEvent::LinesLost { count }),
-                Err(RecvError::Closed) => return Ok(()),
+                Err(RecvError::Closed) => return Ok(ExitCode::SUCCESS),
             },
-            () = signals.next() => return Ok(()),
-            () = &mut stopped => return Ok(()),
+            () = signals.next() => return Ok(ExitCode::SUCCESS),
+            () = &mut stopped => return Ok(systemd::stop_status()),
+            () = &mut watchdog => {}
             _ = shortening.tick() => {
                 // A failure to truncate the log is no reason to stop the gateway.
                 log.map(Log::shorten);
@@ -148,9 +164,9 @@ async fn serve(
     }
 }
 
-fn exit_code(result: anyhow::Result<Exit>) -> ExitCode {
+fn exit_code(result: anyhow::Result<ExitCode>) -> ExitCode {
     match result {
-        Ok(exit) => exit.into(),
+        Ok(code) => code,
         Err(error) => host::exit::failed("gateway", error.as_ref()),
     }
 }

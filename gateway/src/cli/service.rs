@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use gateway_model::{exit, request::Request, view::Status};
+use gateway_model::{exit, request::Request, settings::is_replica_dir, view::Status};
 use host::{
     exit::ExitError,
     service::{Service, Unit},
@@ -20,7 +20,20 @@ use super::{
 
 /// Extra lines for the systemd unit. Standard output is discarded, so ward events stay in the gateway's journal and out
 /// of the system log.
-const EXTRA_UNIT_LINES: &str = "StandardOutput=null\nLimitNOFILE=20000\n";
+const EXTRA_UNIT_LINES: &str = "\
+StandardOutput=null
+LimitNOFILE=20000
+Restart=always
+# The gateway exits with this status after `gateway stop`.
+Environment=VITALWARD_STOP_STATUS=80
+RestartPreventExitStatus=80
+SuccessExitStatus=80
+WatchdogSec=20
+# The default signal would dump keys and patient data to a core file.
+WatchdogSignal=SIGKILL
+";
+/// Advice for a gateway that has no dead man's switch.
+const SWITCH_ADVICE: &str = "\nTo be notified if this machine fails, add a dead man's switch or a replica: docs/guides/administration/self-monitoring.md";
 
 #[derive(Debug, Serialize)]
 struct Installed {
@@ -41,6 +54,11 @@ fn name(start: &StartPlan) -> String {
 pub(super) async fn install(common: &CommonArgs, user: bool, settings: SettingArgs) -> Result<(), ExitError> {
     let start = RunArgs { settings, ..common.run_args() }.start()?;
     let config = start.config()?;
+    let advice = if start.extra_config()?.dead_mans_switch.is_none() && !is_replica_dir(&start.data_dir) {
+        SWITCH_ADVICE
+    } else {
+        ""
+    };
     // Skip the check for an existing service, which may already get its secret as a systemd credential.
     if service_of(&start).is_none() || config.secret_file.is_some() {
         unlock::check_for_service(&config)?;
@@ -59,7 +77,7 @@ pub(super) async fn install(common: &CommonArgs, user: bool, settings: SettingAr
     wait_for(&start, &service).await?;
     let (doctor, role, log) = (start.id.to_string(), start.role(), service.log());
     let text = format!(
-        "The {role} of {doctor} is running, and starts with this machine. To see it: gateway. To stop it: gateway stop. Its log: {log}"
+        "The {role} of {doctor} is running, and starts with this machine. To see it: gateway. To stop it: gateway stop. Its log: {log}{advice}"
     );
     let data_dir = start.data_dir.display().to_string();
     common.output(&Installed { service: service.name, doctor, data_dir }, &text)

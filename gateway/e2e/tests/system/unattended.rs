@@ -155,7 +155,7 @@ fn clients_rediscover_a_gateway_whose_address_changed() {
 }
 
 #[test]
-fn service_restarts_after_a_crash_but_not_after_stop() {
+fn service_restarts_after_a_signal_but_not_after_stop() {
     let systemd = "[ -x /lib/systemd/systemd ] && umount -l /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup && \
                    mkdir /sys/fs/cgroup/test-$$ && echo $$ > /sys/fs/cgroup/test-$$/cgroup.procs && \
                    mount -t tmpfs none /run && mkdir -p /run/systemd/system /run/user/0 && \
@@ -185,7 +185,9 @@ fn service_restarts_after_a_crash_but_not_after_stop() {
     assert_eq!(installed.json()["service"], unit);
     let pid = || run("gateway", &["status", "--json"]).json()["pid"].as_u64().unwrap();
     let first = pid();
-    run("kill", &["-9", &first.to_string()]).assert_exit(0, &[]);
+    // SIGTERM gives exit status 0, so a unit that restarts after it also restarts after a crash.
+    run("kill", &[&first.to_string()]).assert_exit(0, &[]);
+    until(&format!("[ $(systemctl --user show -p NRestarts --value {unit}) = 1 ]"));
     until(&format!("{} status", path_of("gateway").display()));
     assert_ne!(pid(), first, "systemd must restart the gateway");
 
