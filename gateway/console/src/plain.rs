@@ -180,6 +180,7 @@ impl Plain {
             self.teller.say(now.wall, &format!("ALARM: {text}"))?;
             if state.gone.is_some() {
                 print(&recovery_advice(state))?;
+                state.last_known_alarms().iter().try_for_each(|line| print(line))?;
             }
         }
         self.alarms.news(state, now.mono).iter().try_for_each(|line| self.teller.say(now.wall, line))

@@ -36,7 +36,7 @@ use ratatui::{
 
 pub(crate) use self::palette::Palette;
 use self::{
-    fit::{cells, cut},
+    fit::{Row, cells, cut},
     palette::{marked, strong},
     window::WindowArea,
 };
@@ -125,8 +125,15 @@ fn draw_connection_lost(frame: &mut Frame<'_>, area: Rect, state: &State, now: N
     let second = state.status.as_ref().and_then(|status| status.second.as_ref()?.way_out()).map(Line::from);
     lines.splice(5..5, second.into_iter().chain(unsent));
     let height = cells(lines.len() + 3);
-    let [middle] = Layout::vertical([Length(height)]).flex(Flex::Center).areas(area);
+    let width = usize::from(area.width);
+    let wrap = |alarm: String| Row::after(vec![Span::raw(" ")], alarm, strong()).lines(width);
+    let alarms: Vec<Line<'_>> = state.last_known_alarms().into_iter().flat_map(wrap).collect();
+    // On a small screen, the alarms take precedence over all but the notice's first lines.
+    let listed = cells(alarms.len()).min(area.height.saturating_sub(height).max(area.height / 2));
+    let heights = [Length(height.min(area.height - listed)), Length(listed)];
+    let [middle, below] = Layout::vertical(heights).flex(Flex::Center).areas(area);
     frame.render_widget(Clear, area);
+    frame.render_widget(Paragraph::new(alarms), below);
     let page = Paragraph::new(lines).centered().wrap(Wrap { trim: true }).block(Block::bordered());
     frame.render_widget(page, middle);
 }

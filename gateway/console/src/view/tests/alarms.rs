@@ -35,6 +35,24 @@ fn ward_with_alarms() -> State {
 }
 
 #[test]
+fn disconnected_console_keeps_alarms_with_room_and_telephone() {
+    let mut ward = ward_with_alarms();
+    let person = serde_json::json!({"id": ward.patients[2].id, "phone": "5550103", "admitted": "", "has_computer": false, "wearables": []});
+    ward.people = vec![serde_json::from_value(person).unwrap()];
+    ward.mark_disconnected(START);
+    for size in [(40, 12), (80, 24)] {
+        let parts = [
+            "Lost the connection",
+            "Last known alarms (3",
+            "room 3, Name 3: NO HEARTBEAT",
+            "5550103",
+            "HR 132",
+        ];
+        assert_shows(&drawn(&mut ward, size, START), &parts);
+    }
+}
+
+#[test]
 fn three_alarms_are_legible_at_any_size() {
     let mut ward = ward_with_alarms();
     let beds = ["!!! Name 3", "!!  Name 7", "NO HEARTBEAT", "HR 132 > 120", "!   Name 9", "SpO2 sensor off"];
