@@ -71,7 +71,13 @@ impl ControlHandler for Api {
         self.authorise(&asked.request, &by).await?;
         self.audit_ward_view(&by);
         let mut viewer = Viewer::new(by);
-        Ok(Box::new(move |event| viewer.event(self, event)))
+        Ok(Box::new(move |event| {
+            // Snapshots go to consoles, whose sound is always on. One that stops reading no longer gets here.
+            if let WardEvent::Picture(_) = event {
+                self.ward.liveness().report_audible();
+            }
+            viewer.event(self, event)
+        }))
     }
 
     fn watch_revoked(&self, asked: &ControlRequest) -> impl Future<Output = ()> + Send {

@@ -55,6 +55,11 @@ test("a kiosk sounds without a click, also after a reload", async () => {
   assert.deepEqual(await page.evaluate(async () => [navigator.audioSession.type, (await navigator.locks.query()).held.length]), ["playback", 1]);
 });
 
+test("a page with sound reports that it is audible", async () => {
+  await open();
+  assert.ok((await page.waitForResponse("**/api/report_audible")).ok());
+});
+
 test("a discarded tab warns, and any click enables blocked sound", async () => {
   await open(() => {
     Object.defineProperty(document, "wasDiscarded", { value: true });

@@ -4,6 +4,7 @@ import { access } from "./access.js";
 import { alarmLine, counts, may, me } from "./alarms.js";
 import { setReauthentication, call, Refused } from "./api.js";
 import { allowNotifications, headline, maySleep, stayAwake } from "./awake.js";
+import { reportAudible } from "./audible.js";
 import { form, request } from "./dialog.js";
 import { fill, h, setText } from "./dom.js";
 import { guardedBedPage } from "./bedaccess.js";
@@ -172,6 +173,7 @@ async function start() {
   live.listen(() => ring(live.calls, live.silence() !== null, live.now()));
   live.listen(showTitle);
   stayAwake();
+  live.listen(reportAudible);
   live.follow(() => {
     end?.();
     signIn(t("signed_out"));
