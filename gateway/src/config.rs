@@ -12,7 +12,10 @@ use gateway_ingest::legacy::settings::LegacySettings;
 pub use gateway_integrations::metrics::MetricsSettings;
 use gateway_integrations::{
     central_settings::CentralSettings,
-    channel_settings::{ChannelSettings, MailSettings, NtfySettings, TelegramSettings, WebhookSettings},
+    channel_settings::{
+        ChannelSettings, DeadMansSwitchSettings, MailSettings, NtfySettings, TelegramSettings,
+        WebhookSettings,
+    },
     mqtt::settings::MqttSettings,
 };
 pub use gateway_model::settings::{CLOCK_TOLERANCE, Profile, WEB_PORT, WebListen, parse_listen};
@@ -202,18 +205,21 @@ pub struct ConfigFile {
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ExtraConfig {
+    /// The `[dead_mans_switch]` section: ping an external service, which raises an alert when the gateway fails.
+    pub dead_mans_switch: Option<DeadMansSwitchSettings>,
     /// The `[https]` section: use your own certificate or a reverse proxy for the web interface.
     pub https: HttpsSettings,
 }
 
 impl ExtraConfig {
     /// The names of the fields.
-    const SECTIONS: &[&str] = &["https"];
+    const SECTIONS: &[&str] = &["dead_mans_switch", "https"];
 
     /// The file paths in these sections.
     fn files(&mut self) -> Vec<&mut PathBuf> {
         let mut files = Vec::new();
         files.extend(self.https.files());
+        files.extend(self.dead_mans_switch.iter_mut().flat_map(|switch| &mut switch.ca));
         files
     }
 }

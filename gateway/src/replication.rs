@@ -18,7 +18,11 @@ use crate::{
 
 /// A replica that is ready for the primary's connection.
 #[derive(Debug)]
-pub struct ReplicaRunner(ReplicaServer);
+pub struct ReplicaRunner {
+    server: ReplicaServer,
+    /// The task that notifies staff of the primary's outages.
+    notifier: tokio::task::JoinSet<()>,
+}
 
 impl ReplicaRunner {
     /// Opens a replica's data directory. Returns `None` if it had already become the primary before it last stopped.
@@ -40,23 +44,33 @@ impl ReplicaRunner {
     ) -> Boxed<'_, Result<Option<Self>, ExitError>> {
         Box::pin(async move {
             // Validate now, so that an invalid setting is not first discovered during a failover.
-            Integrations::validate(config, &extra)?;
+            let integrations = Integrations::validate(config, &extra)?;
             let replica = ReplicaConfig {
                 id: &config.id,
                 data_dir: &config.data_dir,
                 secret: config.secret.as_ref(),
                 equipment: &|| enabled_features(config),
             };
-            Ok(ReplicaServer::start(replica, clock).await?.map(Self))
+            let Some(server) = ReplicaServer::start(replica, clock).await? else { return Ok(None) };
+            let notifier = [integrations.watch_primary(server.primary_watch())].into_iter().collect();
+            Ok(Some(Self { server, notifier }))
         })
     }
 
     /// Replicates until it is stopped. Returns whether it has become the primary.
     ///
     /// # Errors
-    /// If signal handlers cannot be installed.
+    /// If signal handlers cannot be installed, or the notification task fails.
     pub fn run(self, lines: &EventLines) -> Boxed<'_, Result<bool, ExitError>> {
-        self.0.run(lines)
+        let Self { server, mut notifier } = self;
+        Box::pin(async move {
+            let message =
+                "the notification task stopped unexpectedly, so the replica is shutting down; restart it";
+            tokio::select! {
+                ended = server.run(lines) => ended,
+                _ = notifier.join_next() => Err(gateway_model::exit::failed(message)),
+            }
+        })
     }
 }
 

@@ -104,6 +104,24 @@ pub struct WebhookSettings {
     pub(crate) allow_plain: bool,
 }
 
+/// The `[dead_mans_switch]` section: pings to an external service that raises an alert when they stop.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DeadMansSwitchSettings {
+    /// The ping URL of a Healthchecks check, or the push URL of an Uptime Kuma monitor.
+    pub(crate) url: Url,
+    /// Also stop pinging while no screen or channel could sound an alarm. Default: `false`.
+    #[serde(default)]
+    pub(crate) require_audible: bool,
+    /// A PEM file with the server's CA certificate. Default: the system's trusted CAs.
+    pub ca: Option<PathBuf>,
+    /// An outgoing proxy for an `https://` server: `http://[USER:PASSWORD@]HOST:PORT`.
+    pub(crate) proxy: Option<Url>,
+    /// Allow a connection without TLS. The `production` profile rejects this. Default: `false`.
+    #[serde(default)]
+    pub(crate) allow_plain: bool,
+}
+
 /// An unvalidated URL from the configuration file.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]

@@ -117,6 +117,10 @@ impl<'a> Feed<'a> {
         let (mirror, clock, mut quick) = (self.ward.store().mirror(), Clock::start(), 0);
         let mut rests = RejoinBackoff::default();
         loop {
+            // Stay silent while the alarm loop hangs, so that the replica notifies staff.
+            while self.ward.liveness().is_overdue() {
+                std::thread::park_timeout(CATCH_UP_HEARTBEAT);
+            }
             if mirror.sync_state() == SyncState::Alone
                 && rests.is_over(clock.elapsed())
                 && quick >= QUICK_ROUNDS

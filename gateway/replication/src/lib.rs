@@ -26,6 +26,7 @@ mod follow;
 pub mod message;
 mod operations;
 mod primary;
+pub mod primary_watch;
 mod reconcile;
 mod repair;
 pub mod replica;

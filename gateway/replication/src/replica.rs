@@ -198,6 +198,10 @@ impl ReplicaServer {
         })
     }
 
+    pub fn primary_watch(&self) -> crate::primary_watch::PrimaryWatch {
+        crate::primary_watch::PrimaryWatch(Arc::clone(&self.follower))
+    }
+
     /// Replicates until stopped or promoted. Returns whether this server is now the primary.
     ///
     /// # Errors

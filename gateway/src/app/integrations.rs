@@ -6,8 +6,9 @@ use gateway_api::Api;
 #[cfg(feature = "central")]
 use gateway_integrations::central::CentralServer;
 #[cfg(feature = "chat")]
-use gateway_integrations::channels::Channels;
+use gateway_integrations::channels::{Channels, dead_mans_switch::DeadMansSwitch};
 use gateway_integrations::mqtt::{Bridge, Subscriber, settings::Brokers};
+use gateway_replication::primary_watch::PrimaryWatch;
 use gateway_ward::Ward;
 use host::exit::ExitError;
 
@@ -23,6 +24,8 @@ pub(crate) struct Integrations {
     central: Option<CentralServer>,
     #[cfg(feature = "chat")]
     channels: Channels,
+    #[cfg(feature = "chat")]
+    dead_mans_switch: Option<DeadMansSwitch>,
 }
 
 impl Integrations {
@@ -43,10 +46,29 @@ impl Integrations {
             central: config.central.as_ref().map(CentralServer::of).transpose()?,
             #[cfg(feature = "chat")]
             channels: Channels::of(&config.channels)?,
+            #[cfg(feature = "chat")]
+            dead_mans_switch: extra
+                .dead_mans_switch
+                .as_ref()
+                .map(|settings| DeadMansSwitch::of(settings, config.profile))
+                .transpose()?,
         };
         #[cfg(not(feature = "chat"))]
         config.channels.refuse()?;
+        #[cfg(not(feature = "chat"))]
+        if extra.dead_mans_switch.is_some() {
+            let message = "[dead_mans_switch] needs a gateway that was built with --features chat";
+            return Err(gateway_model::exit::configuration(message));
+        }
         Ok(integrations)
+    }
+
+    /// Runs on a replica, and notifies staff while the primary does not respond. Never returns.
+    #[cfg_attr(not(feature = "chat"), expect(unused_variables, reason = "this build has no channels"))]
+    pub(crate) async fn watch_primary(self, primary: PrimaryWatch) {
+        #[cfg(feature = "chat")]
+        self.channels.watch_primary(primary).await;
+        std::future::pending::<()>().await;
     }
 
     /// Loads the integrations' stored state.
@@ -83,6 +105,10 @@ impl Integrations {
         #[cfg(feature = "central")]
         if let Some(central) = self.central {
             gateway.spawn_essential("the bridge to the central server", central.bridge(&api.ward));
+        }
+        #[cfg(feature = "chat")]
+        if let Some(switch) = self.dead_mans_switch {
+            gateway.spawn_essential("the dead man's switch", switch.run(Arc::clone(&api.ward)));
         }
         if !config.channels.is_empty() {
             #[cfg(feature = "chat")]

@@ -30,13 +30,13 @@ fn handle_webhook(server: &MockServer<Inbox>, asked: &MockRequest) -> (u16, Valu
     })
 }
 
-fn settings(spot: &TestHost, text: &str) -> String {
+pub(crate) fn settings(spot: &TestHost, text: &str) -> String {
     fs::write(spot.path().join("secret"), SECRET).unwrap();
     fs::write(spot.path().join("ward.toml"), text).unwrap();
     spot.path().join("ward.toml").display().to_string()
 }
 
-fn ward(spot: TestHost, text: &str) -> Ward {
+pub(crate) fn ward(spot: TestHost, text: &str) -> Ward {
     let settings = settings(&spot, text);
     let ward = Ward::launched(spot, &["env", "TZ=UTC"], &["--config", &settings]);
     ward.cli_json(&["staff", "add", "Ann", "--role", "nurse"]);
@@ -56,7 +56,7 @@ fn call_for_help(ward: &Ward) -> String {
 
 /// Starts an ntfy server that requires the token in `ntfy.token`, and returns it with its URL.
 #[expect(clippy::print_stderr, reason = "a skipped test prints the reason")]
-fn ntfy(spot: &TestHost) -> Option<(Program, String)> {
+pub(crate) fn ntfy(spot: &TestHost) -> Option<(Program, String)> {
     if Command::new("ntfy").arg("--help").output().is_err() {
         eprintln!("SKIP: there is no ntfy on the path: micromamba create -p DIR -c conda-forge ntfy");
         return None;
@@ -76,7 +76,7 @@ fn ntfy(spot: &TestHost) -> Option<(Program, String)> {
 }
 
 /// Subscribes to an ntfy topic, as a phone would.
-fn subscribe(spot: &TestHost, url: &str, topic: &Value) -> Program {
+pub(crate) fn subscribe(spot: &TestHost, url: &str, topic: &Value) -> Program {
     let (bearer, stream) =
         (format!("Authorization: Bearer {NTFY_TOKEN}"), format!("{url}/{}/json", topic.as_str().unwrap()));
     let phone = spot.start("curl", &["-sN", "--retry", "9", "--retry-connrefused", "-H", &bearer, &stream]);

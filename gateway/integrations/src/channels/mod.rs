@@ -3,18 +3,21 @@
 //! - Staff get the current alarm state: `notified` decides what is due, `messages` formats it, `pager` sends it and `chat`
 //!   handles responses.
 //! - `throttle` applies each server's rate limit and backs off after rejections.
+//! - `outage` and `dead_mans_switch` report failures of the gateway itself.
 //! - Programs get every subscribed journal event through `webhook`.
 //! - `telegram`, `ntfy`, `mail` and `http` are the transports, with shared types in `delivery`.
 //!
 //! This module defines the common `Channel` type and supervises the tasks.
 
 mod chat;
+pub mod dead_mans_switch;
 mod delivery;
 mod http;
 mod mail;
 mod messages;
 mod notified;
 mod ntfy;
+mod outage;
 mod pager;
 mod telegram;
 mod throttle;
@@ -241,6 +244,7 @@ impl Channels {
         for server in &self.servers {
             tasks.spawn(server.clone().run(Arc::clone(&api), Arc::clone(&pagers)));
         }
+        tasks.spawn(outage::report_downtime(Arc::clone(ward), self.servers.clone()));
         let ((asking, mut trials), mut testing) = (mpsc::channel(MAX_CONCURRENT_TESTS), JoinSet::new());
         api.chats.trials.set(asking).ok();
         let (calls, mut events) =

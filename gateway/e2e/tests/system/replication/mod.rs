@@ -3,6 +3,7 @@
 mod copies;
 mod failures;
 mod network;
+mod outage;
 mod reconciliation;
 
 use std::collections::BTreeSet;

@@ -1,0 +1,50 @@
+//! What a replica knows about an outage of its primary.
+
+use std::{sync::Arc, time::Duration};
+
+use gateway_model::view::ChannelKind;
+use gateway_store::{StoreError, channels::Contact};
+use gateway_ward::liveness::stored_outage_contacts;
+use protocol::{id::DoctorId, time::Now};
+
+use crate::replica::Follower;
+
+/// How long an open connection may be silent. One large message can take seconds on a slow link.
+const CONNECTED_SILENCE: Duration = Duration::from_secs(10);
+
+/// A read-only handle to a running replica.
+#[derive(Debug, Clone)]
+pub struct PrimaryWatch(pub(crate) Arc<Follower>);
+
+impl PrimaryWatch {
+    pub fn id(&self) -> &DoctorId {
+        &self.0.doctor
+    }
+
+    pub fn now(&self) -> Now {
+        self.0.clock.now()
+    }
+
+    /// How long the primary has been silent. `None` if it responds, or if this replica has no primary.
+    pub fn silence(&self) -> Option<Duration> {
+        self.0.view().trouble?;
+        let link = self.0.link_state();
+        Some(self.now().mono.since(link.heard))
+            .filter(|silence| !link.is_connected || *silence >= CONNECTED_SILENCE)
+    }
+
+    /// Reads whom to notify on channels of these `kinds`.
+    ///
+    /// # Errors
+    /// If the store fails, or the replica is failing over or shutting down.
+    pub async fn contacts(&self, kinds: Vec<ChannelKind>) -> Result<Vec<Contact>, StoreError> {
+        let (follower, now) = (Arc::clone(&self.0), self.now());
+        let read = tokio::task::spawn_blocking(move || {
+            // The lock keeps a new connection or a failover from changing the file meanwhile.
+            let state = follower.write_state();
+            state.ensure_open().map_err(|_| StoreError::Closed)?;
+            follower.replica()?.tables(|tables| stored_outage_contacts(tables, &kinds, now))
+        });
+        read.await.map_err(|_| StoreError::Closed)?
+    }
+}
