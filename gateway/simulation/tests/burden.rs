@@ -44,7 +44,7 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
     }) {
         let labels =
             std::fs::read_to_string(root.join(format!("{}.beats.csv", found.name))).unwrap_or_default();
-        let mut true_calls = 0;
+        let mut true_calls = Vec::new();
         let mut sim = Sim::ward(1, 1, 1);
         for moment in play(&found.read().unwrap()).unwrap().moments {
             let none = Reason::NoSignal;
@@ -69,7 +69,7 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
                     if alarm.condition.to_string() == "ventricular_tachycardia"
                         && has_labelled_vt(&labels, moment.now)
                     {
-                        true_calls += 1;
+                        true_calls.push(moment.now);
                     } else {
                         *calls.entry(format!("{} {}", found.name, alarm.condition)).or_default() += 1;
                     }
@@ -77,7 +77,11 @@ fn ordinary_recordings_call_no_more_often_than_in_the_last_release() {
                 }
             });
         }
-        assert!(true_calls > 0 || found.name != "mitdb/m223", "the slow VT in mitdb/m223 must call staff");
+        let is_called = |onset: &f64| true_calls.iter().any(|at| (*onset..onset + 15.0).contains(at));
+        assert!(
+            found.name != "mitdb/m223" || [578.0, 1044.0].iter().all(is_called),
+            "both slow VTs must call staff: {true_calls:?}"
+        );
     }
     let total: usize = calls.values().sum();
     println!("{total} calls in {seconds} s, {} per patient-day: {calls:#?}", total * 86_400 / seconds);

@@ -83,12 +83,12 @@ impl Complexes {
         }
         let shape = Shape::at(trace, age);
         let (likeness, aligned) = self.dominant.best_match(trace, age);
-        let repeats_last = || self.last.best_match(trace, age).0 >= REPEATED;
+        let last_likeness = || self.last.best_match(trace, age).0;
+        let repeats_last = || last_likeness() >= REPEATED;
         let alternates = || self.before_last.best_match(trace, age).0 >= ALIGNED;
-        let is_suspect = 100 * shape.width >= self.dominant.width * SUSPECT
-            && self.support > SUPPORT / 2
-            && interval_ms >= CONFIRMED_MS
-            && !repeats_last();
+        let is_wide = 100 * shape.width >= self.dominant.width * SUSPECT;
+        let is_suspect =
+            is_wide && self.support > SUPPORT / 2 && interval_ms >= CONFIRMED_MS && !repeats_last();
         let is_bidirectional =
             is_suspect && 100 * self.last.width >= self.dominant.width * WIDER && alternates();
         let is_alike =
@@ -117,7 +117,8 @@ impl Complexes {
                 self.confirmed = shape;
             }
             if is_alike {
-                if !is_suspect {
+                // Isolated wide beats must not widen the dominant complex, or a later run of them would look normal.
+                if !is_wide || last_likeness() >= ALIGNED {
                     self.dominant.blend(&Shape::at(trace, aligned));
                 }
                 self.support = SUPPORT.min(self.support + 2);
