@@ -129,8 +129,8 @@ fn breathing_in_step_with_the_pulse_never_reads_as_slow() {
 #[test]
 fn dangerous_breathing_never_reads_as_normal_in_af() {
     let mut failures = Failures::default();
-    // Regression cases: seed 1570 has a weak spectral line at a normal rate, and seed 50 121 is briefly regular.
-    for seed in (0..PATIENTS / 2).chain([1570, 50_121]) {
+    // Regression cases: weak spectral lines at a normal rate, and rhythms that are briefly regular.
+    for seed in (0..PATIENTS / 2).chain([871, 1570, 2476, 2478, 50_121, 910_601, 910_966]) {
         let mut patient = fibrillating(seed);
         let truth = dangerous_rate(&mut patient, seed);
         run_dangerous_breathing(&mut patient, seed, truth, &mut failures);
@@ -186,8 +186,8 @@ fn pulsus_alternans_does_not_read_as_fast_breathing() {
 fn any_measurable_rate_returns_within_30_s_after_a_gap() {
     let gaps = [Gap::Arrest, Gap::SensorsOff, Gap::Shaking, Gap::Rocking];
     let (mut failures, mut count) = (Failures::default(), 0);
-    // The extra seeds give patients whose respiratory rate is close to a harmonic of their pulse rate.
-    for seed in (0..PATIENTS).chain([1547, 50_235, 50_332, 50_364]) {
+    // The extra seeds give patients with a rapid pulse, or with breathing close to a harmonic of their pulse.
+    for seed in (0..PATIENTS).chain([1547, 1599, 50_235, 50_332, 50_364, 910_725]) {
         let gap = *gaps.get(seed as usize % gaps.len()).unwrap();
         let mut patient = patient(seed);
         patient.respiration = patient.between(5.0, if seed % 3 == 0 { 100.0 } else { 40.0 });

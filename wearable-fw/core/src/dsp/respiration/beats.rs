@@ -7,6 +7,10 @@ use super::estimators::ratio;
 /// The search radius in samples: a beat must have the steepest rise within 0.28 s on either side (0.2 s at a rapid
 /// pulse).
 pub(super) const REACH: usize = 7;
+/// The beat interval at 160 /min, in 25 Hz samples (Q8).
+const RAPID: i32 = 2400;
+/// The longest apparent interval (91 /min) when every second beat lies within [`REACH`] of a steeper one.
+const HALVED: i32 = 4224;
 /// After this many samples (3 s) without a beat, the pulse counts as absent.
 pub(super) const NO_BEAT: i32 = 75;
 
@@ -58,8 +62,9 @@ impl Beats {
     }
 
     /// Processes one sample. If a beat began [`REACH`] samples ago, returns the measurements of the preceding beat.
+    /// `pace` is a short recent beat interval, or 0 if none is known.
     #[expect(clippy::cast_possible_truncation, reason = "the mean of i32 values always fits in an i32")]
-    pub(super) fn push(&mut self, absorbance: i32, is_rapid: bool) -> Option<Modulations> {
+    pub(super) fn push(&mut self, absorbance: i32, pace: i32) -> Option<Modulations> {
         self.absorbances = [self.absorbances[1], self.absorbances[2], absorbance];
         self.smooth.copy_within(1.., 0);
         self.smooth[REACH + 1] = self.absorbances.iter().sum();
@@ -79,9 +84,17 @@ impl Beats {
         let [before, rise, after] = [self.rises[REACH - 1], self.rises[REACH], self.rises[REACH + 1]];
         // Narrow the search at a rapid pulse: it has no secondary wave to reject, and taller neighbouring beats would
         // hide this one.
-        let eased = usize::from(is_rapid);
-        let steepest =
-            (2 * eased..2 * (REACH - eased) + 1).all(|at| self.rises[at] < rise + i32::from(at >= REACH));
+        let eased = usize::from((1..RAPID).contains(&pace));
+        // A rapid pulse looks half as fast while every second beat is missed, so accept a nearly equal rise at the edge.
+        let steepest = (2 * eased..2 * (REACH - eased) + 1).all(|at| {
+            self.rises[at]
+                < rise
+                    + if at.abs_diff(REACH) == REACH && (1..HALVED).contains(&pace) {
+                        rise / 4
+                    } else {
+                        (at >= REACH).into()
+                    }
+        });
         if !steepest || rise <= 0 || rise < octile(&self.heights, 4) >> (1 + eased) {
             return None;
         }

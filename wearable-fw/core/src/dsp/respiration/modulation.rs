@@ -20,8 +20,6 @@ use super::baseline::{Baseline, Line, SPAN};
 use super::beats::{Beats, Modulations, NO_BEAT, REACH};
 use super::estimators::{self, LONGEST, SHORTEST, Spectrum, Trace, UNCONFIRMED, agree, ratio};
 
-/// The beat interval at 160 /min, in 25 Hz samples (Q8).
-const RAPID: i32 = 2400;
 /// The longest gap between beats that is interpolated: a quarter of the window. A longer gap restarts the analysis.
 const BRIDGED: i32 = 300;
 /// Power ratios ([`Line::lead`]) at which a spectral line is present, confirms the observed rate, or overrides it.
@@ -122,13 +120,13 @@ const HIDING_PULSE: i32 = 1100;
 struct Window {
     /// Whether breathing has been clearly detected, so that a later lack of modulation can be reported as apnoea.
     breathed: bool,
-    /// Whether the pulse is [`RAPID`], judged by the shorter recent intervals because missed beats lengthen the others.
-    is_rapid: bool,
     /// Count of recent updates in which the baseline showed fast breathing.
     fast: u8,
     /// Whether the beat intervals were [`UNEVEN`] at the previous update. Retained because their variation can dip by
     /// chance.
     was_uneven: bool,
+    /// One of the shorter recent beat intervals, because missed beats lengthen the others.
+    pace: i32,
     /// The last reported respiratory rate in tenths per minute, or 0.
     published: i32,
     /// A confidence score that rises when an update finds a rate and falls otherwise.
@@ -188,9 +186,9 @@ impl Window {
     const fn new(absorbance: i32) -> Self {
         Self {
             breathed: false,
-            is_rapid: false,
             fast: 0,
             was_uneven: false,
+            pace: 0,
             published: 0,
             support: 0,
             learnt: 0,
@@ -227,7 +225,7 @@ impl Window {
     /// Processes one absorbance sample and returns a reading if it has been updated.
     #[inline(never)] // Not inlining saves flash.
     fn push(&mut self, absorbance: i32) -> Option<Reading<Rate>> {
-        let beat = self.beats.push(absorbance, self.is_rapid).filter(|beat| beat[1] >= FAINT / 2);
+        let beat = self.beats.push(absorbance, self.pace).filter(|beat| beat[1] >= FAINT / 2);
         self.baseline.push(self.beats.mean());
         self.since += 256;
         if self.since > BRIDGED * 256 {
@@ -241,7 +239,7 @@ impl Window {
         self.since = interval / 2;
         self.amplitudes.push(amplitude);
         self.intervals.push(interval);
-        self.is_rapid = octile(&self.intervals, 2) < RAPID;
+        self.pace = octile(&self.intervals, 2);
         let longest = 18 * octile(&self.intervals, 4);
         let is_gap = distance * 10 > longest;
         if is_gap && distance + self.since > PAUSE {
@@ -534,7 +532,11 @@ impl Window {
                 if is_alias && self.fast >= LASTING { DOMINANT / 3 } else { DOMINANT >> u8::from(is_alias) };
             let dominant = beyond_timing && line.lead >= least && !agree(2 * line.rate, pulse);
             // Very slow breathing also distorts the beats, but moves their baseline more than their height.
-            let gain = if is_hidden && self.steps[1] > self.steps[0] { LASTING } else { 1 };
+            let gain = if (is_hidden || line.lead >= 2 * DOMINANT) && self.steps[1] > self.steps[0] {
+                LASTING
+            } else {
+                1
+            };
             self.fast = if dominant { (self.fast + gain).min(2 * LASTING) } else { self.fast / 2 };
             return (self.fast >= LASTING && dominant).then_some((line.rate, UNCONFIRMED));
         }
@@ -545,7 +547,11 @@ impl Window {
         // spectral line.
         let may_be_fast = (self.fast > 0 && is_resting) || (fast_lead >= PROMINENT && votes < VOTES + 2);
         // With irregular beats, the estimates can agree by chance, but only briefly.
-        let may_be_chance = uneven && (is_hidden || (self.support < ESTABLISHED && own_lead < DOMINANT));
+        let is_contradicted =
+            own_lead == 0 && line.rate != median && (self.published == 0 || line.over_seen >= 2 * CLEAR);
+        // Contrary evidence counts at a lower variation, which is understated in a new window and can dip by chance.
+        let may_be_chance = ((uneven || scatter >= UNEVEN * 3 / 4) && (is_hidden || is_contradicted))
+            || (uneven && self.support < ESTABLISHED && own_lead < DOMINANT);
         if is_alias || may_be_fast || may_be_chance || (line.lead == 0 && median > *RESTING.end()) {
             return None;
         }
