@@ -29,10 +29,10 @@ pub(crate) fn check(config: &Config, path: &Path) -> Result<(), ExitError> {
         return Ok(());
     }
     let text = file::read_text(path, MAX_FILE).unwrap_or_default();
-    let lines = unfit.into_iter().map(|(table, number, (key, mend))| {
+    let lines = unfit.into_iter().map(|(table, number, (key, remedy))| {
         let line =
             line_of(&text, table, number, key).map(|line| format!(", line {line}")).unwrap_or_default();
-        format!("\n  {}{line}: {key}: {mend}", path.display())
+        format!("\n  {}{line}: {key}: {remedy}", path.display())
     });
     Err(exit::configuration(format!(
         "the production profile does not allow these settings:{}",

@@ -175,7 +175,7 @@ mod tests {
         let good = "nats = ['nats://a']\nallow_plain = true\npostgres = 'host=db'\nweb = 'off'\n";
         let parse = |from, to| Settings::parse(&good.replace(from, to), Path::new("central.toml"));
         assert_eq!(parse("", "").unwrap().postgres.get_ssl_mode(), SslMode::Require);
-        for (from, to, mend) in [
+        for (from, to, remedy) in [
             ("allow_plain = true", "", "use tls://"),
             ("//a", "//me:hunter2@a", "must not contain a user or password"),
             ("host=db", "host=db password=hunter2", "postgres_password_file"),
@@ -184,7 +184,7 @@ mod tests {
             ("'off'", "'off'\nkeep = '1h'", "\"7d\" to"),
         ] {
             let error = parse(from, to).unwrap_err();
-            assert!(error.contains(mend) && !error.contains("hunter2"), "{error}");
+            assert!(error.contains(remedy) && !error.contains("hunter2"), "{error}");
         }
     }
 }

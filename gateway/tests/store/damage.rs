@@ -111,7 +111,7 @@ async fn torn_database_copy_is_reported_as_damaged_at_every_start() {
 #[tokio::test]
 async fn health_stays_failing_until_the_damaged_write_succeeds() {
     let folder = stored().await;
-    let mend = damage(&folder);
+    let repair = damage(&folder);
     let store = folder.open();
     let health = || *store.health().borrow();
     for from in [2_000, 2_064] {
@@ -121,7 +121,7 @@ async fn health_stays_failing_until_the_damaged_write_succeeds() {
             assert_eq!(health(), StoreHealth::Failing);
         }
     }
-    mend();
+    repair();
     append(&store, 3, 2_000).await.unwrap();
     assert_eq!(health(), StoreHealth::Ok);
     store.close().await;

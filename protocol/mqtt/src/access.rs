@@ -87,8 +87,8 @@ impl BrokerSettings {
                 "user must have at most 65535 bytes and no line breaks or control characters",
             ),
         ];
-        if let Some((_, mend)) = mistakes.into_iter().find(|(is_made, _)| *is_made) {
-            return Err(mend.into());
+        if let Some((_, remedy)) = mistakes.into_iter().find(|(is_made, _)| *is_made) {
+            return Err(remedy.into());
         }
         Ok(BrokerAccess {
             url: whole,

@@ -62,7 +62,7 @@ impl NatsSettings {
             options = options.require_tls(true).tls_client_config(tls);
         }
         options.connect(servers).await.map_err(|error| {
-            let mend = match error.kind() {
+            let remedy = match error.kind() {
                 ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
                     "add this client certificate to the NATS accounts"
                 }
@@ -71,7 +71,7 @@ impl NatsSettings {
                 }
                 _ => "check that NATS is running, and check the network",
             };
-            format!("NATS cannot be reached ({error}); {mend}")
+            format!("NATS cannot be reached ({error}); {remedy}")
         })
     }
 

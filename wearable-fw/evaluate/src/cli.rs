@@ -15,7 +15,7 @@ use crate::{Options, goals::Set, plot::Span};
                   Exit status: 0 on success, 3 if a file was rejected, 1 if --check is given and a goal is missed."
 )]
 pub struct EvaluateArgs {
-    /// Directory of annotated recordings [default: ../shared/recordings, if it exists]
+    /// Directory of annotated recordings [default: the external test data, if it is installed]
     #[arg(long, value_name = "DIR", env = "VITALWARD_RECORDINGS")]
     pub recordings: Option<PathBuf>,
 

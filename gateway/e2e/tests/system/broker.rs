@@ -214,7 +214,7 @@ fn repeated_setup_keeps_secrets_and_renews_certificates() {
 fn harmful_broker_commands_are_refused_with_a_remedy() {
     let site = BrokerSetup::set_up("");
     site.run_ok("mv DIR/certs/ca.key mosquitto.conf");
-    for (line, code, mend) in [
+    for (line, code, remedy) in [
         ("setup .", 78, "will not be overwritten"),
         ("setup DIR", 78, "ca.key is missing; restore the file"),
         ("setup DIR --network 0.0.0.0", 78, "another port"),
@@ -223,6 +223,6 @@ fn harmful_broker_commands_are_refused_with_a_remedy() {
         ("revoke DIR ../certs/ca", 78, "has no certificate here"),
         ("allow DIR hospital/h/ward/+/patient/p", 64, "full topic"),
     ] {
-        site.run(&format!("gateway broker {line}")).assert_exit(code, &[mend]);
+        site.run(&format!("gateway broker {line}")).assert_exit(code, &[remedy]);
     }
 }

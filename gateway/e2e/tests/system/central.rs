@@ -212,13 +212,13 @@ fn central_demo_runs_and_cleans_up() {
 fn plaintext_nats_and_wildcard_clinic_names_are_refused() {
     let spot = TestHost::new();
     let file = spot.path().join("gateway.toml");
-    for (settings, mend) in [
+    for (settings, remedy) in [
         ("clinic = 'north'\nnats = ['nats://127.0.0.1:1']", "use tls://"),
         ("clinic = '*'\nnats = ['nats://127.0.0.1:1']\nallow_plain = true", "lower-case letters"),
     ] {
         fs::write(&file, format!("[central]\n{settings}")).unwrap();
         spot.run("gateway", &["--id", "D001", "--headless", "--config", file.to_str().unwrap()])
-            .assert_exit(78, &["[central]", mend]);
+            .assert_exit(78, &["[central]", remedy]);
     }
     spot.run("central", &["status", "--config", "missing.toml"]).assert_exit(78, &["central demo"]);
 }

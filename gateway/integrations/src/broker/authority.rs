@@ -72,8 +72,8 @@ impl CertificateAuthority {
     /// Loads the directory's CA, or creates one. An existing CA is never replaced, because devices may trust it.
     pub(super) fn of(folder: &BrokerDir, now: UnixMillis) -> anyhow::Result<Self> {
         let kept = folder.read(CERTIFICATE)?;
-        let mend = "restore the file from a backup, or delete certs/ and give every device its new files";
-        ensure!(kept.is_none() || folder.path.join(KEY).exists(), "{KEY} is missing; {mend}");
+        let remedy = "restore the file from a backup, or delete certs/ and give every device its new files";
+        ensure!(kept.is_none() || folder.path.join(KEY).exists(), "{KEY} is missing; {remedy}");
         let key = key(folder, KEY, FileAccess::Owner)?;
         let id = hex::encode(crypto::sha256("broker authority", &[key.public_key_raw()]));
         let name = format!("Vitalward broker authority {id:.16}");
@@ -88,7 +88,7 @@ impl CertificateAuthority {
         let authority = Self { name, issuer: Issuer::new(params, key), now: Duration::from_millis(now.0) };
         ensure!(
             kept.is_none_or(|pem| authority.valid_until(&pem, &itself, authority.issuer.key()).is_some()),
-            "{CERTIFICATE} does not match {KEY}, or this machine's clock is wrong; {mend}"
+            "{CERTIFICATE} does not match {KEY}, or this machine's clock is wrong; {remedy}"
         );
         Ok(authority)
     }

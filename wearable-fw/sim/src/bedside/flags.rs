@@ -164,11 +164,11 @@ impl BedsideFlags {
 fn login_of(folder: &Path) -> Result<BrokerSettings, ExitError> {
     let path = folder.join("gateway.toml");
     let stop = |why: &str| {
-        let mend = format!(
+        let remedy = format!(
             "to create the broker's files, run: gateway broker setup {}; or specify --broker-dir or --broker",
             folder.display()
         );
-        ExitError::new(Exit::Configuration, format!("{}: {why}; {mend}", path.display()))
+        ExitError::new(Exit::Configuration, format!("{}: {why}; {remedy}", path.display()))
     };
     let text = file::read_text(&path, MAX_SETTINGS).map_err(|error| stop(&error.to_string()))?;
     let broker = text.parse::<toml::Table>().ok().and_then(|settings| {
