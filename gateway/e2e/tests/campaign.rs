@@ -21,7 +21,7 @@ mod support {
     pub(crate) use self::{
         clock::AdjustableClock,
         disk::Disk,
-        program::{Program, ProgramOutput},
+        program::{Program, ProgramOutput, until},
         ward::{TestHost, Ward},
     };
 }
@@ -35,7 +35,7 @@ use clap::{CommandFactory, Parser, value_parser};
 
 use self::campaign::Campaign;
 
-/// Kill, freeze and restore real processes, inject disk and clock faults, and check for data loss.
+/// Inject process, disk, clock and network faults into real programs, and check for lost data and missed alarms.
 ///
 /// Exits with status 0 if all checks pass.
 #[derive(Debug, Parser)]

@@ -19,17 +19,19 @@ fn counts(account: &ExpectedHistory, record: &GatewayRecord) -> BTreeSet<Count> 
 }
 
 #[test]
-fn no_kind_of_fault_loses_samples_or_alerts() {
+fn no_kind_of_fault_loses_samples_alerts_or_alarms() {
     let rounds = Mutex::new(Vec::new());
-    let campaign = Campaign { seed: 1, cycles: 1..1 + u32::try_from(KINDS.len()).unwrap(), jobs: 3 };
+    let campaign = Campaign { seed: 1, cycles: 1..1 + u32::try_from(KINDS.len()).unwrap(), jobs: 4 };
     let report = campaign.run(|_, round| rounds.lock().unwrap().extend(round.cloned()));
     assert!(report.failures.is_empty(), "{report}");
     assert_eq!((report.cycles as usize, report.faults.len()), (KINDS.len(), KINDS.len()));
-    // Remove real samples and alerts from the results, to prove that the checks would notice their loss.
+    // Remove real samples, alerts and alarms from the results, to prove that the checks would notice their loss.
     for (mut account, mut record) in rounds.into_inner().unwrap() {
         record.samples[0].truncate(record.samples[0].len() - 2);
         account.patients[0].shown.clear();
-        assert!(counts(&account, &record).is_superset(&[Count::SamplesLost, Count::AlertsNeverShown].into()));
+        record.offered = Default::default();
+        let wanted = [Count::SamplesLost, Count::AlertsNeverShown, Count::EpisodesWithoutAlarm];
+        assert!(counts(&account, &record).is_superset(&wanted.into()));
     }
 }
 
@@ -79,6 +81,7 @@ fn lose(record: &mut GatewayRecord, seq: u64, is_reported: bool) {
 #[test]
 fn each_failure_count_detects_its_discrepancy() {
     assert_counts(&[], |_, _| ());
+    assert_counts(&[Count::EpisodesWithoutAlarm], |account, _| account.wearables[0].episodes.push(3));
     assert_counts(&[Count::SamplesLost], |_, record| lose(record, 2, true));
     assert_counts(&[Count::SamplesLost, Count::SamplesUntold], |_, record| lose(record, 2, false));
     assert_counts(&[Count::SamplesDoubled], |_, record| record.samples[0].extend_from_within(..1));

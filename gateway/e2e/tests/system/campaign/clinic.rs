@@ -1,5 +1,8 @@
 //! Runs one ward of real processes, injects each cycle's faults and records the expected history.
 
+mod copies;
+mod episodes;
+
 use std::{
     collections::BTreeMap,
     fs::{self, File},
@@ -11,12 +14,17 @@ use std::{
 use host::Clock;
 use serde_json::Value;
 
+use self::{
+    copies::Replica,
+    episodes::{Heart, NURSE},
+};
 use super::{
     evaluation::GatewayRecord,
     history::{AlertOutcome, Emergency, ExpectedHistory, joined},
+    network::{Link, NetworkFault},
     plan::{BEDS, Cycle, Fault, FaultKind, Target},
 };
-use crate::support::{AdjustableClock, Disk, Program, TestHost, Ward};
+use crate::support::{AdjustableClock, Disk, Program, ProgramOutput, TestHost, Ward};
 
 /// Timeout for recovery from faults. A refused wearable backs off for a minute, and the machine may be busy.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(150);
@@ -56,6 +64,11 @@ pub(crate) struct Clinic {
     computers: BTreeMap<Target, Computer>,
     /// The running client processes.
     clients: BTreeMap<Target, Program>,
+    /// Each client's link to the gateway, and the gateway's link to its replica.
+    links: BTreeMap<Target, Link>,
+    replica: Option<Replica>,
+    is_reconciled: bool,
+    hearts: [Heart; BEDS],
     /// Running `gateway alert` commands: alert text, process and outcome so far.
     raising: Vec<(String, Program, AlertOutcome)>,
     /// Text of the last alert that the gateway accepted.
@@ -81,7 +94,14 @@ impl Clinic {
         let computers: BTreeMap<_, _> = computers.collect();
         let ward = Ward::launched(computers[&Target::Gateway].spot.clone(), &[], &["--web", "off"]);
         fs::create_dir(home.path().join("stick")).unwrap();
+        ward.cli_json(&["staff", "add", NURSE, "--role", "nurse"]);
+        ward.cli_json(&["duty", NURSE, "on"]);
+        let port = |who| if matches!(who, Target::Patient(_)) { &ward.patients } else { &ward.wearables };
         let mut clinic = Self {
+            links: clients().map(|who| (who, Link::to(port(who)))).collect(),
+            replica: None,
+            is_reconciled: false,
+            hearts: Default::default(),
             home: home.clone(),
             recovery_key: ward.cli_json(&["recovery-key"])["words"].as_str().unwrap().into(),
             ward,
@@ -132,6 +152,8 @@ impl Clinic {
         cycle.faults.iter().rev().for_each(|fault| self.end(*fault));
         if cycle.rests {
             self.settle();
+            self.reconcile();
+            self.answer_alarms();
         }
         if self.lacks_backup || cycle.rests && cycle.backs_up {
             self.back_up();
@@ -151,18 +173,23 @@ impl Clinic {
             let output = self.clients.remove(&who).unwrap().end();
             output.lines.iter().for_each(|line| self.record_event(who, line));
             output.assert_exit(0, &[]);
+            self.wait_for_repairs(bed);
             self.record.samples[bed] = self.stored(bed);
         }
+        self.answer_alarms();
         self.record.journal = self.ask(&["follow", "--reader", "campaign", "--after", "0", "--once"]);
         clients().chain([Target::Gateway]).for_each(|who| self.kill(who));
         (self.account, self.record)
     }
 
-    /// Returns the sequence number and values of a bed's samples, in storage order.
+    fn vitals(&self, bed: usize) -> ProgramOutput {
+        self.run(&["vitals", &Target::Patient(bed).to_string(), "--last", "1000000", "--json"])
+    }
+
+    /// Returns the sequence number and values of a bed's intact samples, in storage order.
     fn stored(&self, bed: usize) -> Vec<(u64, String)> {
-        let patient = Target::Patient(bed).to_string();
-        let stored = self.ask(&["vitals", &patient, "--last", "1000000", "--json"]).remove(0);
-        let mut stored: Vec<&Value> = stored.as_array().unwrap().iter().collect();
+        let stored = self.vitals(bed);
+        let mut stored: Vec<&Value> = stored.json().as_array().unwrap().iter().collect();
         stored.sort_by_key(|sample| sample["cursor"].as_u64().unwrap());
         let sample = |sample: &&Value| {
             let values = sample["quantities"].as_array().unwrap().iter().map(|quantity| &quantity["text"]);
@@ -183,6 +210,9 @@ impl Clinic {
             FaultKind::SlowDisk => switch("slow"),
             FaultKind::StalledDisk => switch("stalled"),
             FaultKind::Clock(by) => computer.clock.as_ref().unwrap().set(by, 0),
+            FaultKind::Network(fault) => self.links[&who].set(Some(fault)),
+            FaultKind::Failover { is_partitioned } => self.fail_over(is_partitioned),
+            FaultKind::DamagedFile => self.damage_file(),
             FaultKind::Kill => {
                 self.kill(who);
                 self.copy(who);
@@ -203,8 +233,13 @@ impl Clinic {
                 computer.clear_disk_faults();
             }
             FaultKind::Clock(_) => computer.clock.as_ref().unwrap().set(0, 0),
-            FaultKind::Kill | FaultKind::Restore if self.program(who).is_some() => {}
-            FaultKind::Kill | FaultKind::Restore => self.start(who, &[]),
+            FaultKind::Network(_) => self.links[&who].set(None),
+            FaultKind::DamagedFile => {}
+            FaultKind::Kill | FaultKind::Restore | FaultKind::Failover { .. } => {
+                if self.program(who).is_none() {
+                    self.start(who, &[]);
+                }
+            }
         }
     }
 
@@ -227,10 +262,13 @@ impl Clinic {
                 computer.clear_disk_faults();
                 return self.ward.start();
             }
-            Target::Patient(_) => self.ward.patient_at(&computer.spot, &name, more),
+            Target::Patient(_) => computer.spot.start(
+                "patient",
+                &["--id", &name, "--doctor_id", "D001", "--gateway", &self.links[&who].address, "--headless"],
+            ),
             Target::Wearable(_) => {
                 let line =
-                    ["--name", &name, "--gateway", &self.ward.wearables, "--headless", "--tell-samples"];
+                    ["--name", &name, "--gateway", &self.links[&who].address, "--headless", "--tell-samples"];
                 computer
                     .spot
                     .start("wearable", &[&line, &["--speed", SPEED, "--seed", &seed][..], more].concat())
@@ -278,52 +316,26 @@ impl Clinic {
         self.home.run("cp", &["-a", by.to_str().unwrap(), folder.to_str().unwrap()]).assert_exit(0, &[]);
     }
 
-    fn restore_gateway(&mut self) {
-        if std::mem::replace(&mut self.lacks_backup, true) {
-            return;
-        }
-        self.computers[&Target::Gateway].clear_disk_faults();
-        // Before restoring, read the samples that the gateway holds. Start it without access to its clients or backup,
-        // so that nothing changes.
-        let (stick, away) = (self.home.path().join("stick"), self.home.path().join("stick away"));
-        fs::rename(&stick, &away).unwrap();
-        let ports = ["--listen", "127.0.0.1:0", "--wearable-listen", "127.0.0.1:0", "--web", "off"];
-        let alone = self.ward.spot.start("gateway", &[&["--id", "D001", "--headless"], &ports[..]].concat());
-        alone.wait_within(RECOVERY_TIMEOUT, &serde_json::json!({"event": "listening"}));
-        let had = std::array::from_fn(|bed| self.stored(bed));
-        alone.kill();
-        fs::rename(&away, &stick).unwrap();
-        fs::remove_dir_all(self.folder(Target::Gateway)).unwrap();
-        let restore =
-            self.ward.spot.command("gateway", &["restore", stick.to_str().unwrap(), "--recovery-key", "-"]);
-        Program::start(restore, Some(&self.recovery_key)).end().assert_exit(0, &[]);
-        self.collect_output(Duration::ZERO, |_| false);
-        self.account.record_gateway_restore(&had);
-    }
-
     // Staff actions.
 
     /// Runs a gateway command, retrying after its 10 s timeout, which a busy machine can exceed.
-    fn ask(&self, arguments: &[&str]) -> Vec<Value> {
+    fn run(&self, arguments: &[&str]) -> ProgramOutput {
         let begun = self.time.now().mono;
         loop {
             let output = self.ward.cli(arguments);
             if !output.err.contains("is running but does not answer")
                 || self.time.now().mono.since(begun) > RECOVERY_TIMEOUT
             {
-                output.assert_exit(0, &[]);
-                return output.lines;
+                return output;
             }
         }
     }
 
-    fn back_up(&mut self) {
-        self.account.record_backup();
-        let stick = self.home.path().join("stick");
-        let place = if std::mem::take(&mut self.lacks_backup) { stick.to_str().unwrap() } else { "--now" };
-        let backup = self.ask(&["backup", place, "--json"]).remove(0);
-        assert!(backup["trouble"].is_null(), "the backup failed: {backup}");
-        self.write_log("campaign", "backed up");
+    /// Runs a gateway command that must succeed.
+    fn ask(&self, arguments: &[&str]) -> Vec<Value> {
+        let output = self.run(arguments);
+        output.assert_exit(0, &[]);
+        output.lines
     }
 
     fn raise(&mut self, when: &str) -> String {
@@ -372,6 +384,7 @@ impl Clinic {
                 }
             }
             self.collect_alert_outcomes();
+            self.control_hearts();
             if left.is_zero() || is_enough(self) {
                 return;
             }
@@ -411,7 +424,13 @@ impl Clinic {
         assert!(line["event"] != "lines_lost" && line["event"] != "missed", "{who} lost lines");
         match who {
             Target::Patient(bed) => self.account.patients[bed].record_event(self.cycle, line),
-            Target::Wearable(bed) => self.account.wearables[bed].record_event(self.cycle, line),
+            Target::Wearable(bed) => {
+                self.hearts[bed].record_event(line, self.account.wearables[bed].samples.len());
+                self.account.wearables[bed].record_event(self.cycle, line);
+            }
+            Target::Gateway if line["event"] == "reconciliation" => {
+                self.is_reconciled |= line["step"] == "completed";
+            }
             Target::Gateway if line["event"] == "alert" => {
                 self.taken = line["text"].as_str().unwrap_or_default().into();
             }

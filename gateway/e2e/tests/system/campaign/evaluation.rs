@@ -15,6 +15,8 @@ use super::{
 pub(crate) struct GatewayRecord {
     /// Sequence number and values of each bed's samples, in storage order.
     pub(crate) samples: [Vec<(u64, String)>; BEDS],
+    /// For each bed, the episodes whose alarm called staff.
+    pub(crate) offered: [Vec<usize>; BEDS],
     pub(crate) journal: Vec<Value>,
     /// For each bed, the cycles in which the gateway reported that the wearable restarted its numbering.
     pub(crate) renumbered: [Vec<u32>; BEDS],
@@ -31,6 +33,7 @@ pub(crate) enum Count {
     SamplesAltered,
     AlertsShownTwice,
     AlertsNeverShown,
+    EpisodesWithoutAlarm,
     WardsStuck,
     // The remaining counts are unavoidable consequences of a fault, not failures.
     SamplesAfterBackup,
@@ -39,11 +42,12 @@ pub(crate) enum Count {
     AlertsAfterBackup,
     AlertsUnrecorded,
     AlertsForgotten,
+    EpisodesUndone,
 }
 
 impl Count {
     /// The counts that must be 0 for the campaign to pass.
-    pub(crate) const FAILURES: [Self; 9] = [
+    pub(crate) const FAILURES: [Self; 10] = [
         Self::SamplesLost,
         Self::SamplesDoubled,
         Self::SamplesDisordered,
@@ -52,15 +56,17 @@ impl Count {
         Self::SamplesAltered,
         Self::AlertsShownTwice,
         Self::AlertsNeverShown,
+        Self::EpisodesWithoutAlarm,
         Self::WardsStuck,
     ];
-    pub(crate) const UNAVOIDABLE: [Self; 6] = [
+    pub(crate) const UNAVOIDABLE: [Self; 7] = [
         Self::SamplesAfterBackup,
         Self::SamplesOnReplacedFlash,
         Self::SamplesWithoutTrace,
         Self::AlertsAfterBackup,
         Self::AlertsUnrecorded,
         Self::AlertsForgotten,
+        Self::EpisodesUndone,
     ];
 }
 
@@ -86,6 +92,15 @@ pub(crate) fn find_discrepancies(account: &ExpectedHistory, record: &GatewayReco
     for bed in 0..BEDS {
         samples(account, record, bed, are_restores_reported, &mut findings);
         alerts(account, bed, are_restores_reported, &mut findings);
+        let wearable = &account.wearables[bed];
+        for at in wearable.episodes.iter().filter(|at| !record.offered[bed].contains(at)) {
+            let sample = &wearable.samples[*at];
+            let is_undone =
+                sample.may_be_lost() && !record.samples[bed].contains(&(sample.seq, sample.values.clone()));
+            let count = if is_undone { Count::EpisodesUndone } else { Count::EpisodesWithoutAlarm };
+            let what = format!("the arrest in sample {} of {}", sample.seq, Target::Wearable(bed));
+            findings.push(Finding { count, cycle: sample.cycle, what });
+        }
     }
     findings
 }
@@ -115,7 +130,9 @@ fn samples(
             Some(at) => {
                 // A rolled-back wearable may resend a sample that the restored gateway lacks, so it arrives out of
                 // order.
-                let may_be_late = |sample: &Sample| sample.is_after_backup && sample.is_brought_back;
+                let may_be_late = |sample: &Sample| {
+                    sample.may_be_handed_over || sample.is_after_backup && sample.is_brought_back
+                };
                 if at < latest && !sample.is_some_and(may_be_late) {
                     find(Count::SamplesDisordered, cycle, *seq);
                 }

@@ -30,12 +30,23 @@ pub(crate) struct Sample {
     pub(crate) undone: Option<u32>,
     /// A rollback of the wearable made this acknowledged sample pending again.
     pub(crate) is_brought_back: bool,
+    /// A failover followed this sample, so the superseded primary may hand it over late.
+    pub(crate) may_be_handed_over: bool,
+}
+
+impl Sample {
+    /// Whether a restore of the gateway or the wearable may have destroyed the only copy.
+    pub(crate) const fn may_be_lost(&self) -> bool {
+        self.is_after_backup || self.is_wiped
+    }
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Wearable {
     /// All samples, in order of measurement.
     pub(crate) samples: Vec<Sample>,
+    /// For each cardiac arrest, the index of the first sample that reports it.
+    pub(crate) episodes: Vec<usize>,
     /// Indices of the samples that await acknowledgement.
     waiting: Vec<usize>,
     /// The sample count and pending indices when the data directory was last copied.
@@ -209,7 +220,7 @@ pub(crate) struct ExpectedHistory {
     pub(crate) patients: [Patient; BEDS],
     /// Emergency alerts, keyed by text.
     pub(crate) emergencies: BTreeMap<String, Emergency>,
-    /// How many times the gateway was restored from its backup.
+    /// How many times the gateway was restored from its backup or failed over.
     pub(crate) restorations: usize,
 }
 
@@ -246,6 +257,15 @@ impl ExpectedHistory {
         for emergency in self.emergencies.values_mut() {
             emergency.is_backed_up |= emergency.answer == AlertOutcome::Recorded;
         }
+    }
+
+    /// Records a failover. It excuses no lost sample, but the replica may lack an undelivered alert.
+    pub(crate) fn record_failover(&mut self) {
+        self.restorations += 1;
+        for sample in self.wearables.iter_mut().flat_map(|wearable| &mut wearable.samples) {
+            sample.may_be_handed_over = true;
+        }
+        self.emergencies.values_mut().for_each(|one| one.is_after_backup |= !one.is_settled);
     }
 
     /// Records a gateway restore. `had` holds the samples stored just before it, so that losses from earlier faults are

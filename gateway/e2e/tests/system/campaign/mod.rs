@@ -5,6 +5,7 @@
 mod clinic;
 pub(crate) mod evaluation;
 pub(crate) mod history;
+mod network;
 pub(crate) mod plan;
 
 use std::{
@@ -51,6 +52,8 @@ pub(crate) struct Report {
     samples: usize,
     /// Number of emergency alerts sent.
     emergencies: usize,
+    /// Number of cardiac arrests that the wearables measured.
+    episodes: usize,
     /// How many times each kind of fault was injected.
     pub(crate) faults: BTreeMap<String, u32>,
     counts: BTreeMap<Count, usize>,
@@ -132,6 +135,8 @@ impl Report {
                 self.samples +=
                     account.wearables.iter().map(|wearable| wearable.samples.len()).sum::<usize>();
                 self.emergencies += account.emergencies.keys().filter(|text| account.was_sent(text)).count();
+                self.episodes +=
+                    account.wearables.iter().map(|wearable| wearable.episodes.len()).sum::<usize>();
                 find_discrepancies(account, record)
             }
             Err(why) => {
@@ -181,11 +186,11 @@ impl fmt::Display for Failure {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.failures.iter().try_for_each(|failure| writeln!(f, "{failure}"))?;
-        let Self { seed, cycles, seconds, samples, emergencies, .. } = self;
+        let Self { seed, cycles, seconds, samples, emergencies, episodes, .. } = self;
         let (faults, kinds) = (self.faults.values().sum::<u32>(), self.faults.len());
         writeln!(
             f,
-            "seed {seed}: {cycles} cycles in {seconds} s, {faults} faults of {kinds} kinds, {samples} samples, {emergencies} emergencies"
+            "seed {seed}: {cycles} cycles in {seconds} s, {faults} faults of {kinds} kinds, {samples} samples, {emergencies} emergencies, {episodes} episodes"
         )?;
         for (heading, counts) in [("must be 0", &self.counts), ("unavoidable", &self.unavoidable)] {
             writeln!(f, "{heading}:")?;

@@ -7,6 +7,8 @@ use rand_chacha::{
     rand_core::{Rng, SeedableRng},
 };
 
+use super::network::NetworkFault::{self, HalfOpen, Partition, Stall, Throttle};
+
 /// Patients per ward; each has a patient client and a wearable.
 pub(crate) const BEDS: usize = 2;
 
@@ -30,14 +32,23 @@ pub(crate) enum FaultKind {
     Clock(i64),
     /// The process is killed and its data restored: the gateway's from its backup, a client's from an older copy.
     Restore,
+    /// A fault on a client's link to the gateway, or on the gateway's link to its replica.
+    Network(NetworkFault),
+    /// The primary is killed and its replica promoted, optionally after a partition between them.
+    Failover {
+        is_partitioned: bool,
+    },
+    DamagedFile,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Fault(pub(crate) FaultKind, pub(crate) Target);
 
 /// All combinations of fault and program. Wearables have no wall clock to set and no disk to fill.
-pub(crate) const KINDS: [Fault; 21] = {
-    use FaultKind::{Clock, FullDisk, Kill, Restore, SlowDisk, StalledDisk, Stop};
+pub(crate) const KINDS: [Fault; 36] = {
+    use FaultKind::{
+        Clock, DamagedFile, Failover, FullDisk, Kill, Network, Restore, SlowDisk, StalledDisk, Stop,
+    };
     let (gateway, patient, wearable) = (Target::Gateway, Target::Patient(0), Target::Wearable(0));
     [
         Fault(Kill, gateway),
@@ -61,6 +72,21 @@ pub(crate) const KINDS: [Fault; 21] = {
         Fault(Restore, gateway),
         Fault(Restore, patient),
         Fault(Restore, wearable),
+        Fault(Network(Stall), gateway),
+        Fault(Network(Stall), patient),
+        Fault(Network(Stall), wearable),
+        Fault(Network(Throttle), gateway),
+        Fault(Network(Throttle), patient),
+        Fault(Network(Throttle), wearable),
+        Fault(Network(HalfOpen), gateway),
+        Fault(Network(HalfOpen), patient),
+        Fault(Network(HalfOpen), wearable),
+        Fault(Network(Partition), gateway),
+        Fault(Network(Partition), patient),
+        Fault(Network(Partition), wearable),
+        Fault(Failover { is_partitioned: false }, gateway),
+        Fault(Failover { is_partitioned: true }, gateway),
+        Fault(DamagedFile, gateway),
     ]
 };
 
@@ -115,7 +141,7 @@ impl FaultRng {
 }
 
 impl Cycle {
-    /// Plans cycle `number`, counting from 1. Each block of 21 cycles has every kind of fault once as its first fault.
+    /// Plans cycle `number`, counting from 1. Each block of 36 cycles has every kind of fault once as its first fault.
     pub(crate) fn generate(seed: u64, number: u32) -> Self {
         let (deal, card) = ((number as usize - 1) / KINDS.len(), (number as usize - 1) % KINDS.len());
         let mut dealer = FaultRng::new(seed, 1 << 32 | deal as u64);
@@ -151,6 +177,13 @@ impl Fault {
             FaultKind::Clock(1..) => "clock ahead",
             FaultKind::Clock(_) => "clock back",
             FaultKind::Restore => "restored copy",
+            FaultKind::Network(Stall) => "stalled link",
+            FaultKind::Network(Throttle) => "throttled link",
+            FaultKind::Network(HalfOpen) => "half-open link",
+            FaultKind::Network(Partition) => "partition",
+            FaultKind::Failover { is_partitioned: false } => "failover",
+            FaultKind::Failover { is_partitioned: true } => "failover after a partition",
+            FaultKind::DamagedFile => "damaged file",
         };
         format!("{harm}: {}", self.1.program())
     }
