@@ -13,6 +13,7 @@
 )]
 
 mod audit;
+mod central_server;
 mod certificate;
 mod content;
 mod conversation;
@@ -26,15 +27,16 @@ mod monitor;
 mod pairing;
 mod records;
 mod region;
+mod replication;
 mod seeds;
 mod text;
 mod uplink;
 mod ward;
 
 pub use self::{
-    content::content, conversation::conversation, files::files, frames::frames, keys::keys, login::login,
-    messages::messages, monitor::monitor, pairing::pairing, records::records, seeds::seeds, text::text,
-    uplink::uplink, ward::ward,
+    central_server::central, content::content, conversation::conversation, files::files, frames::frames,
+    keys::keys, login::login, messages::messages, monitor::monitor, pairing::pairing, records::records,
+    replication::replication, seeds::seeds, text::text, uplink::uplink, ward::ward,
 };
 
 /// A fuzz target, which takes arbitrary bytes and panics if an invariant is violated.
@@ -42,6 +44,7 @@ pub type Target = fn(&[u8]);
 
 /// All fuzz targets by name. The libFuzzer binary and the corpus directory have the same name.
 pub const TARGETS: &[(&str, Target)] = &[
+    ("central", central),
     ("content", content),
     ("conversation", conversation),
     ("files", files),
@@ -52,6 +55,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("monitor", monitor),
     ("pairing", pairing),
     ("records", records),
+    ("replication", replication),
     ("text", text),
     ("uplink", uplink),
     ("ward", ward),

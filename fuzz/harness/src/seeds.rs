@@ -10,12 +10,15 @@ use protocol::{
 
 use rand_chacha::rand_core::Rng;
 
-use crate::{content, files, fixture::rng, keys, login, monitor, pairing, region, text};
+use crate::{
+    central_server, content, files, fixture::rng, keys, login, monitor, pairing, region, replication, text,
+};
 
 /// Returns the seed inputs for a fuzz target.
 #[must_use]
 pub fn seeds(target: &str) -> Vec<Vec<u8>> {
     match target {
+        "central" => central_server::genuine(),
         "content" => content::genuine(),
         "files" => files::genuine(),
         "frames" => frames(),
@@ -24,6 +27,7 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
         "messages" => [messages(), region::genuine()].concat(),
         "monitor" => monitor::genuine(),
         "pairing" => pairing::genuine(),
+        "replication" => replication::genuine(),
         "text" => text::genuine(),
         _ => random_operations(),
     }

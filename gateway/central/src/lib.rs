@@ -9,6 +9,8 @@ pub mod access_log;
 mod database;
 pub mod demo;
 mod flood;
+#[doc(hidden)]
+pub mod fuzzing;
 mod intake;
 mod listener;
 pub mod local_cluster;

@@ -165,7 +165,7 @@ pub(crate) async fn copy_samples(
 /// memory.
 #[derive(Debug)]
 pub(crate) struct EventJson {
-    text: String,
+    pub(crate) text: String,
     /// The patient whose data this event erases, if any.
     pub(crate) erases: Option<String>,
 }

@@ -24,7 +24,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// The configuration file before validation. Paths are relative to its directory.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RawSettings {
+pub(crate) struct RawSettings {
     nats: Vec<String>,
     postgres: String,
     postgres_password_file: Option<PathBuf>,
@@ -116,7 +116,7 @@ impl Settings {
 }
 
 impl RawSettings {
-    fn postgres(&self) -> Result<tokio_postgres::Config, String> {
+    pub(crate) fn postgres(&self) -> Result<tokio_postgres::Config, String> {
         let config: Option<tokio_postgres::Config> = self.postgres.parse().ok();
         let mut config = config.filter(|config| !config.get_hosts().is_empty()).ok_or(
             "postgres must look like \"host=db1,db2 user=central dbname=central\"; certificates have separate settings",
@@ -145,7 +145,7 @@ impl RawSettings {
         Ok(config)
     }
 
-    fn web(&self) -> Result<Option<SocketAddr>, String> {
+    pub(crate) fn web(&self) -> Result<Option<SocketAddr>, String> {
         let address = match self.web.as_deref() {
             Some("off") => return Ok(None),
             Some(typed) => typed.parse().map_err(|_| {

@@ -127,7 +127,7 @@ pub(crate) async fn clinics(db: &Client, only: Option<&Name>) -> anyhow::Result<
 }
 
 impl ClinicStatus {
-    fn apply_snapshot(&mut self, picture: ClinicSnapshot, with_beds: bool) {
+    pub(crate) fn apply_snapshot(&mut self, picture: ClinicSnapshot, with_beds: bool) {
         self.worries.extend(
             picture
                 .is_replaced

@@ -23,6 +23,8 @@ mod change;
 mod feed;
 pub mod folder;
 mod follow;
+#[doc(hidden)]
+pub mod fuzzing;
 pub mod message;
 mod operations;
 mod primary;

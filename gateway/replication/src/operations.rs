@@ -16,7 +16,7 @@ use tokio::{net::unix::UCred, runtime::Handle, sync::broadcast, task::spawn_bloc
 use crate::replica::Follower;
 
 /// A request to a replica, in the same JSON format as requests to a gateway.
-#[derive(Deserialize)]
+#[derive(serde::Serialize, Deserialize)]
 #[serde(tag = "verb", rename_all = "snake_case")]
 pub(crate) enum ReplicaRequest {
     Second,

@@ -39,7 +39,7 @@ const MAX_CONNECTIONS: usize = 16;
 pub(crate) type SharedCredential = Zeroizing<Vec<u8>>;
 
 #[derive(Serialize, Deserialize)]
-enum Handshake {
+pub(crate) enum Handshake {
     Begin { version: u32, doctor: String, by_code: bool, share: Vec<u8> },
     Share(Vec<u8>),
     Proof([u8; 32]),
@@ -48,7 +48,7 @@ enum Handshake {
 
 /// The reason a handshake was refused. These are fixed codes instead of text, because the sender is unauthenticated.
 #[derive(Serialize, Deserialize)]
-enum HandshakeRefusal {
+pub(crate) enum HandshakeRefusal {
     Version,
     OtherDoctor,
     /// The code or secret was not accepted. After a wrong proof, a one-byte payload gives the attempts remaining.

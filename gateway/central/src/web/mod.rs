@@ -2,7 +2,7 @@
 
 mod auth;
 pub(crate) mod credentials;
-mod pages;
+pub(crate) mod pages;
 
 use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
 

@@ -69,7 +69,7 @@ pub(super) fn unknown() -> Markup {
     html! { p.empty { "No clinic with this name has connected. " a href="/" { "All clinics" } } }
 }
 
-pub(super) fn region(clinics: &[ClinicStatus]) -> Markup {
+pub(crate) fn region(clinics: &[ClinicStatus]) -> Markup {
     let mut in_order = Vec::from_iter(clinics);
     in_order.sort_by_key(|clinic| (!clinic.silent, clinic.worries.is_empty()));
     html! {
@@ -94,7 +94,7 @@ pub(super) fn region(clinics: &[ClinicStatus]) -> Markup {
     }
 }
 
-pub(super) fn clinic(clinic: &ClinicStatus) -> Markup {
+pub(crate) fn clinic(clinic: &ClinicStatus) -> Markup {
     html! {
         div.title {
             h1 { (clinic.title.as_deref().unwrap_or(&clinic.clinic)) }

@@ -47,7 +47,7 @@ const TRIES: usize = 10;
 
 /// Identifies the gateway that owns a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct BackupLabel {
+pub(crate) struct BackupLabel {
     pub(super) doctor: String,
     pub(super) gateway: String,
     /// The gateway's incarnation, which increases with each restore.

@@ -4,7 +4,7 @@
 //! Each job has its own thread, so a hung disk blocks only the backup.
 
 mod erased;
-mod folder;
+pub(crate) mod folder;
 pub mod restore;
 mod schedule;
 pub mod shutdown;
