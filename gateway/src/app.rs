@@ -349,6 +349,8 @@ impl Gateway {
                 tracing::error!(%error, "cannot save the list of pending writes");
             }
             self.store.close().await;
+            // Without this line, the future would not capture the lock, which would be released before the shutdown.
+            drop(self.data_dir);
         })
     }
 
