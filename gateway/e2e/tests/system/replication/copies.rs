@@ -106,6 +106,10 @@ fn readers_return_what_is_intact_and_report_the_rest() {
     let (https, token) = (Https::to(&ward), token(&ward, "doctor", "1h"));
     let page = https.post("/api/intact_vitals", &token, &json!({"patient": "P001", "last": 99})).1;
     assert_eq!((count(&page["samples"]), &page["damaged_files"]), (20, &json!([2])));
+    let now = host::Clock::start().now().wall.0;
+    let hour = json!({"patient": "P001", "since_ms": now - 3_600_000, "until_ms": now, "step_ms": 60_000});
+    let trend = https.post("/api/trend", &token, &hour).1;
+    assert!(trend["damaged"] == true && count(&trend["signs"]) > 0, "{trend}");
     let csv = https.curl("/vitals.csv?patient=P001&since=0&until=9000000000000", &token, &[]).1;
     let (rows, last) = csv.trim_end().rsplit_once('\n').unwrap();
     assert!(last.contains("INCOMPLETE") && rows.lines().count() > 20, "{csv}");
