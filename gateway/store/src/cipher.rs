@@ -142,6 +142,14 @@ pub fn key_opens(path: &Path, key: &Key) -> Result<bool> {
     }
 }
 
+/// Whether any page fails authentication. The database must not be a sparse file.
+///
+/// # Errors
+/// If the database cannot be opened.
+pub fn has_damaged_page(path: &Path, key: &Key) -> Result<bool> {
+    Ok(open(path, key, OpenFlags::empty())?.prepare("PRAGMA cipher_integrity_check")?.exists([])?)
+}
+
 /// Re-encrypts every page with `next`, in one transaction. No other connection may be open.
 ///
 /// # Errors

@@ -123,7 +123,7 @@ use self::{
 };
 pub use self::{
     check::Integrity,
-    cipher::{key_opens, rekey},
+    cipher::{has_damaged_page, key_opens, rekey},
     error::StoreError,
     transaction::{ReadTx, WriteTx},
 };

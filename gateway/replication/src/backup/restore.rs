@@ -251,9 +251,14 @@ impl BackupSource {
                 return Err(StoreError::WrongKey);
             }
             gateway_store::rekey(&database, &copy_key, &own)?;
-            // SQLCipher reports a successful rekey even when the disk is full.
+            // SQLCipher reports a successful rekey even when a page is damaged or the disk is full.
             if gateway_store::key_opens(&database, &copy_key)? {
-                return Err(StoreError::Full);
+                let is_damaged = gateway_store::has_damaged_page(&database, &copy_key)?;
+                return Err(if is_damaged {
+                    StoreError::Corrupt("a page failed its integrity check".into())
+                } else {
+                    StoreError::Full
+                });
             }
             Store::open(&database, &own, &doctor)
         });
@@ -262,6 +267,9 @@ impl BackupSource {
                 "these words do not open this backup; check their spelling and order against your written recovery key. If the key has been replaced, use the newest one",
             ),
             StoreError::Full => disk_full_error(),
+            StoreError::Corrupt(why) => failed(format!(
+                "the backup's database is damaged ({why}), and nothing was restored; use another backup drive"
+            )),
             error => failed(error),
         })
     }

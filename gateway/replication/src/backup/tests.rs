@@ -341,6 +341,22 @@ async fn restored_gateway_does_not_write_to_its_damaged_backup() {
 }
 
 #[tokio::test]
+async fn restore_reports_a_damaged_database() {
+    let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
+    gateway.set_up(stick.path()).await.unwrap();
+    gateway.after(0).await;
+    let database = stick.path().join("vitalward-D001").join(DATABASE);
+    let mut bytes = fs::read(&database).unwrap();
+    bytes[9 * 4_096 + 500] ^= 1;
+    fs::write(&database, bytes).unwrap();
+    let key =
+        gateway.backup.recovery_key(false, &Actor::program("a test")).await.unwrap().words.parse().unwrap();
+    let (source, new) = (BackupSource::at(stick.path()).unwrap(), stick.path().join("new"));
+    let error = source.restore(&key, &new, UnixMillis(START), |_, _| ()).await.unwrap_err();
+    assert!(error.to_string().starts_with("the backup's database is damaged") && !new.exists(), "{error}");
+}
+
+#[tokio::test]
 async fn nightly_check_repairs_damaged_backup() {
     const DAY: u64 = 86_400_000;
     let (mut gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
