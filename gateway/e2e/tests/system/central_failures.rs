@@ -244,6 +244,31 @@ fn while_stopped(ward: &mut Ward, work: impl AsyncFnOnce(&Store)) {
 }
 
 #[test]
+fn damaged_file_becomes_a_gap_and_later_samples_arrive() {
+    let Some(region) = Region::open() else { return };
+    let mut north = region.north(TestHost::new());
+    region.assert_received_once(&north, "before the damage");
+    let device =
+        region.stage.ask("SELECT device FROM samples WHERE patient = 'P002'").unwrap().parse().unwrap();
+    let now = Clock::start().now().wall;
+    while_stopped(&mut north.ward, async |store| {
+        for first in [1_000, 2_000, 3_000] {
+            let stored = store.write(move |ledger| {
+                store_samples(ledger, device, first, 50, now.0 - DAY);
+                Ok(())
+            });
+            stored.await.unwrap();
+            while store.keep_up(now, true).await.unwrap() {}
+        }
+    });
+    fs::write(north.ward.folder().join("samples/2"), "damaged").unwrap();
+    north.ward.start();
+    assert_eq!(region.central().wait(&json!({"event": "gap", "clinic": "north"}))["gone"]["samples"], 50);
+    let later = || region.number("SELECT count(*) FROM readings WHERE value = 36.6 AND boot = 3000");
+    until("the later samples arrive", later, |count| *count == 50);
+}
+
+#[test]
 fn week_of_backlog_arrives_once_even_after_a_restore() {
     let Some(mut region) = Region::open() else { return };
     let mut north = region.north(TestHost::new());
