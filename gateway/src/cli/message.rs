@@ -78,13 +78,6 @@ impl MessageArgs {
         let Some(text) = self.second.take() else {
             // A lone patient id means that the text was forgotten, so do not broadcast the id.
             let number = self.text.as_deref().and_then(|text| text.strip_prefix('P'));
-            // Ids issued after a restore or failover have four more letters.
-            let is_series = |letters: &str| letters.bytes().all(|letter| letter.is_ascii_uppercase());
-            let number = number.map(|rest| {
-                rest.split_at_checked(4)
-                    .filter(|(letters, _)| is_series(letters))
-                    .map_or(rest, |(_, number)| number)
-            });
             let is_id = self.to == "all" && number.is_some_and(|number| number.parse::<u32>().is_ok());
             return if is_id { Err(exit::usage(message)) } else { Ok(()) };
         };

@@ -16,12 +16,10 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PatientIdentity(PatientId);
 
-/// The four letters that distinguish the patient ids of the incarnation that starts at `began`. They come from the
+/// The six digits that distinguish the patient ids of the incarnation that starts at `began`. They come from the
 /// time, because a counter would repeat if one backup were restored twice.
 pub(crate) fn series(began: UnixMillis) -> String {
-    // Consonants spell no words, and exclude I and O, which resemble digits.
-    const LETTERS: &str = "BCDFGHJKLMNPQRSTVWXZ";
-    (0..4).filter_map(|place| LETTERS.chars().nth((began.0 / 20_u64.pow(place) % 20) as usize)).collect()
+    (100_000 + began.0 % 900_000).to_string()
 }
 
 impl ReadTx<'_> {

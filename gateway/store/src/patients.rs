@@ -87,7 +87,7 @@ impl ReadTx<'_> {
     }
 
     /// Returns a never-used patient id from P001, P002 and so on, normally the one after the highest in use. After a
-    /// restore or failover, ids look like PKDXM01, because another copy may have issued further numbers.
+    /// restore or failover, ids look like P48213701, because another copy may have issued further numbers.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].

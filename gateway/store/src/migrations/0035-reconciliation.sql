@@ -1,4 +1,4 @@
--- The letters in the patient ids that this incarnation issues. Empty before the first restore or failover.
+-- The leading digits of the patient ids that this incarnation issues. Empty before the first restore or failover.
 ALTER TABLE identity ADD COLUMN patient_series TEXT NOT NULL DEFAULT '';
 
 -- Patients admitted before this migration have no row: their id is their identity in every copy of the gateway.

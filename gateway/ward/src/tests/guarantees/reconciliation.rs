@@ -280,7 +280,7 @@ async fn copies_of_one_database_issue_different_patient_ids() {
         let copy = promote_copy(&scene).await;
         for _ in 0..2 {
             let patient = admit_patient(&copy, "Patient B").await.id;
-            assert!(patient.len() == 7 && issued.insert(patient));
+            assert!(patient.len() == 9 && issued.insert(patient));
         }
     }
     assert_eq!(admit_patient(&scene.ward, "Patient B").await.id, "P002");
