@@ -102,6 +102,10 @@ test("an unanswered alarm stays latched through standby and discharge", async ()
   await shows("#notice", /on standby for 1 h/);
   await shows(".needs", /NO HEARTBEAT at .*\d\d:\d\d, put on standby by .*: check the patient/);
   await inspect("standby");
+  // A long alarm text must not displace the standby note, and the arrest must stay highlighted.
+  await visit("/");
+  await shows("li.bed .monitoring", "device alarms OFF");
+  await page.locator("li.bed", { hasText: "Patient C" }).locator('.hr [data-alarm="high"]').waitFor();
   await visit("/handover?hours=1&german=false");
   await shows("section", /NO HEARTBEAT, put on standby/);
   json("patient", "discharge", "P003", "--yes");

@@ -65,8 +65,8 @@ export const isOngoing = ({ state, settling }) => state !== "latched" && !settli
  * @param {{limit: Schemas["Sign"]}} sign
  */
 export function alarmOf(bed, { limit }) {
-  // "VF" replaces the heart rate, and must not look normal while standby suspends its alarm.
-  if (bed && limit === "heart_rate" && rhythmOf(bed)?.finding === "ventricular fibrillation") return "high";
+  // A cardiac arrest must not look normal while standby suspends its alarm.
+  if (bed && limit === "heart_rate" && ["ventricular fibrillation", "asystole"].includes(rhythmOf(bed)?.finding ?? "")) return "high";
   const name = limit === "sp_o2" ? "spo2" : limit;
   const arrests = limit === "heart_rate" ? ["no_heartbeat", "ventricular_fibrillation"] : [];
   return bed?.needs.find((alarm) => isOngoing(alarm) && [`${name}_low`, `${name}_high`, ...arrests].includes(alarm.condition))?.priority
@@ -198,8 +198,7 @@ export function needs(bed) {
     isTaken: alarm.owner !== null,
     alarm,
   }));
-  if (bed.standby_until) return [...found, { text: t("without.standby", { time: moment(bed.standby_until) }), priority: null, isTaken: false }];
-  if (found.length > 0) return found;
+  if (found.length > 0 || bed.standby_until) return found;
   const age = oldest(bed);
   if (bed.without) {
     const text = t(`without.${bed.without}`, { age: age === null ? "" : duration(age) });

@@ -3,7 +3,7 @@
 import { findingName, perMinute, rhythmOf, SIGNS } from "./bed.js";
 import { h, refill } from "./dom.js";
 import { now } from "./live.js";
-import { duration, t } from "./words.js";
+import { duration, moment, t } from "./words.js";
 
 /** @import { Patient } from "./types.js" */
 /** @typedef {{text: string, look: string}} Note */
@@ -21,10 +21,11 @@ export function inWords(range) {
 }
 
 /** @param {Patient} bed @returns {Note[]} */
-function marks({ own_limits = [], not_monitored = [], adult_limits, alarm_delay_ms }) {
+function marks({ own_limits = [], not_monitored = [], adult_limits, alarm_delay_ms, standby_until }) {
   // Skip disabled alarms of the four main vital signs, which show "ALARM OFF" beside their value.
   const limits = own_limits.filter(({ sign, risk }) => risk !== "off" || !SIGNS.some(({ limit }) => limit === sign));
   return [
+    ...(standby_until ? [{ text: t("without.standby", { time: moment(standby_until) }), look: "standby" }] : []),
     ...limits.map(({ sign, range, risk }) =>
       ({ text: t(risk === "off" ? "mark.off" : risk ? "mark.risky" : "mark.own", { sign: label(sign), range: inWords(range) }), look: risk ? "reduced" : "" })),
     ...not_monitored.map((sign) => ({ text: t("mark.unmonitored", { sign: label(sign) }), look: "reduced" })),
