@@ -299,14 +299,17 @@ fn long_messages_do_not_hold_up_urgent_messages() {
 }
 
 #[test]
-fn released_client_uploads_whole_chunks_without_reconnecting() {
-    let mut sim = Sim::ward(1, 1, 0);
-    sim.throttle(SLOW);
-    sim.clients[0].converse().fixed_chunk = Some(CHUNK);
-    sim.write(0, FILE, "a picture", Some(&picture(100_000)));
-    sim.run_for(Duration::from_secs(70));
-    assert_eq!(sim.clients[0].converse().thread.lines().next().unwrap().file, Some(FileState::Whole));
-    assert_eq!(sim.clients[0].logins, (1, 0));
+fn released_client_completes_its_upload_without_starving_the_wearable() {
+    let mut home = Home::new(1, PROGRAM);
+    home.sim.throttle(SLOW);
+    home.sim.clients[0].converse().fixed_chunk = Some(CHUNK);
+    home.start_transfer(true, 150_000);
+    home.run_for(12_000);
+    home.rhythm = Rhythm::VENTRICULAR_FIBRILLATION;
+    home.press_twice();
+    home.within(20, "alarms", Home::has_alarms);
+    home.within(150, "upload", Home::is_transferred);
+    assert_eq!(home.sim.clients[0].logins, (1, 0));
 }
 
 #[test]

@@ -29,6 +29,7 @@ use protocol::{
     id::{ClientId, DeviceId, Seq},
     message::Instruction,
     pacing::Pacer,
+    time::Monotonic,
     vitals::VitalsBatch,
 };
 use tokio::{
@@ -96,6 +97,7 @@ pub(crate) fn serve_metered<S: AsyncRead + AsyncWrite>(
         place,
         meter,
         download: Pacer::default(),
+        replied: now.mono,
         outgoing: Vec::new(),
         events: VecDeque::new(),
         task: None,
@@ -145,6 +147,8 @@ struct Connection {
     meter: Option<Meter>,
     /// Sizes the attachment chunks that the client downloads.
     download: Pacer,
+    /// When the last conversation reply was sent, which is when the client starts to upload its next chunk.
+    replied: Monotonic,
     /// Unsent bytes. They are sent in one write, which costs the same for one record as for five.
     outgoing: Vec<u8>,
     /// Client messages that have not been handled yet.

@@ -5,16 +5,22 @@ use std::{sync::Arc, time::Duration};
 use crypto::identity::VerifyingKey;
 use gateway_ward::{ClientSession, SessionEnd};
 use protocol::{
+    consult::Request,
     credential::GatewayIdentity,
     endpoint::gateway::{Event, Work},
     error::Fault,
     id::{ClientId, DeviceId},
     message::Instruction,
+    pacing::FAST_WINDOW,
     vitals::VitalsBatch,
 };
 
 use super::{Connection, TaskOutcome};
 use crate::{login, login::Refused};
+
+/// Released clients upload chunks larger than the window. After one that took this long, the reply waits as long again,
+/// so that a wearable on the same link can get through.
+const UPLOAD_PAUSE: Duration = Duration::from_secs(5);
 
 impl Connection {
     /// Queues the endpoint's new events and starts the next one unless a task is still running.
@@ -125,10 +131,15 @@ impl Connection {
                 });
             }
             (Event::Consult(request), Some(ClientId::Patient(_)), Some(patient)) => {
+                let has_blocked_link = ward.now().mono.since(self.replied) >= UPLOAD_PAUSE
+                    && matches!(&request, Request::Put(chunk) if chunk.bytes.0.len() > FAST_WINDOW as usize);
                 let keys = self.keys();
                 self.start(async move {
                     let (key, gateway) = keys?;
                     let reply = Box::pin(ward.messaging().consult(patient, key, gateway, request)).await?;
+                    if has_blocked_link {
+                        tokio::time::sleep(UPLOAD_PAUSE).await;
+                    }
                     Ok(TaskOutcome::Consult(reply))
                 });
             }

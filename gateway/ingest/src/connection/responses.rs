@@ -84,6 +84,7 @@ impl Connection {
             }
             Ok(TaskOutcome::Instruct(instruction)) => self.instruct(&instruction),
             Ok(TaskOutcome::Consult(mut reply)) => {
+                self.replied = now.mono;
                 if let Reply::Chunk(chunk) = &mut reply {
                     self.download.advance(1, now.mono);
                     chunk.bytes.0.truncate(self.download.window() as usize);
