@@ -25,7 +25,10 @@ impl FailoverService<'_> {
         let (unsaved, now) = (self.ward.unrecorded(), self.ward.now().wall);
         let alarms = self.ward.state().monitor.export_alarms();
         let summary = self.ward.store.list(move |view| {
-            let mut rights = view.rights(now)?;
+            // An unreadable credential must not hold back the alarms. The new primary then asks for a manual check.
+            let rights = view.rights(now).inspect_err(|error| tracing::error!(%error, "cannot list the access rights"));
+            let fork = fork.filter(|_| rights.is_ok());
+            let mut rights = rights.unwrap_or_default();
             rights.retain(|_, right| !matches!(right, Right::Pairing(client) if unsaved.revoked.contains(&client.key_id)));
             let mut patients = BTreeMap::new();
             for id in view.present_patients()?.into_iter().chain(alarms.iter().map(|(id, _)| id.clone())) {
@@ -43,15 +46,19 @@ impl FailoverService<'_> {
                     patient.devices.push((*device, *fingerprint));
                 }
             }
-            let markers = view.grants()?.into_iter().filter(|grant| grant.holder == RESTRICTED_MARKER);
-            let rights = HeldRights {
-                held: rights.into_keys().collect(),
-                lost: view.lost_keys()?.into_iter().chain(unsaved.lost).collect(),
-                restricted: markers.map(|grant| grant.patient).collect(),
+            let rights = if fork.map_or(Ok(false), |fork| view.descends_from(&fork))? {
+                let markers = view.grants()?.into_iter().filter(|grant| grant.holder == RESTRICTED_MARKER);
+                Some(HeldRights {
+                    held: rights.into_keys().collect(),
+                    lost: view.lost_keys()?.into_iter().chain(unsaved.lost).collect(),
+                    restricted: markers.map(|grant| grant.patient).collect(),
+                })
+            } else {
+                None
             };
             Ok(Summary {
                 patients: patients.into_values().collect(),
-                rights: fork.map_or(Ok(false), |fork| view.descends_from(&fork))?.then_some(rights),
+                rights,
                 erased: view.erased_identities()?,
             })
         });

@@ -1,5 +1,7 @@
 //! The new primary's side of reconciliation: merges patients, alarms and samples.
 
+use std::{pin::pin, time::Duration};
+
 use alarms::{Alarm, ForeignAlarm};
 use gateway_model::{
     journal::{JournalEvent, ReconciliationStep},
@@ -11,12 +13,15 @@ use gateway_store::{
 };
 use host::exit::ExitError;
 use protocol::{id::ClientId, time::UnixMillis, vitals::UnverifiedBatch};
+use tokio::time::timeout;
 
 use super::{PatientSummary, SamplePage, Summary, former_primary};
 use crate::{pairing::PeopleError, services::FailoverService};
 
 /// Number of a patient's past alarms that are searched for the same episode.
 const RECENT_ALARMS: u32 = 100;
+/// How long a new patient's alarm waits for their record to be stored. It is then raised for the ward.
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One patient's alarms that have not been merged yet.
 struct NewAlarms {
@@ -61,11 +66,18 @@ impl FailoverService<'_> {
     /// # Errors
     /// If a change was not stored. Alarms are raised and clients are revoked even then; retry to complete the rest.
     pub async fn merge_summary(self, Summary { patients, rights, erased }: Summary) -> Result<(), ExitError> {
-        let imported =
-            self.import_patients(patients.iter().map(|patient| patient.record.clone()).collect()).await;
-        // Revoke first, so that a device that was paired again on the other side counts as unpaired.
+        // Alarms must not wait for the disk. The last call repeats the earlier ones, and reports any error.
+        self.adopt_alarms(&patients, |new| new.person.is_some()).await.ok();
+        let records = patients.iter().map(|patient| patient.record.clone()).collect();
+        let mut importing = pin!(self.import_patients(records));
+        let in_time = timeout(IMPORT_TIMEOUT, &mut importing).await;
+        self.adopt_alarms(&patients, |_| true).await.ok();
+        let imported = if let Ok(imported) = in_time { imported } else { importing.await };
         let revoked = self.remove_rights(rights).await;
-        self.adopt_alarms(patients).await?;
+        let keys = self.adopt_alarms(&patients, |_| true).await?;
+        // Store the alarms before marking them as processed, so that a crash cannot lose them.
+        self.ward.write_journal().await?;
+        self.ward.store.write(move |ledger| ledger.update_fork(|fork| fork.alarms.extend(keys))).await?;
         imported?;
         revoked?;
         Ok(self.propose_erasures(erased).await?)
@@ -96,13 +108,19 @@ impl FailoverService<'_> {
         Ok(())
     }
 
-    async fn adopt_alarms(self, patients: Vec<PatientSummary>) -> Result<(), StoreError> {
-        let now = self.ward.now().wall;
+    /// Raises the selected patients' alarms, each at most once, and returns their fingerprints. Does not write.
+    async fn adopt_alarms(
+        self,
+        patients: &[PatientSummary],
+        select: fn(&NewAlarms) -> bool,
+    ) -> Result<Vec<Fingerprint>, StoreError> {
+        let (patients, now) = (patients.to_vec(), self.ward.now().wall);
         let found = self.ward.store.list(move |view| {
             let fork = view.fork()?.unwrap_or_default();
             patients.into_iter().map(|patient| NewAlarms::find(view, &fork, patient, now)).collect()
         });
-        let found: Vec<NewAlarms> = found.await?;
+        let mut found: Vec<NewAlarms> = found.await?;
+        found.retain(select);
         self.ward.with_monitor(|monitor, _, now| {
             for NewAlarms { person, alarms, closed } in &found {
                 alarms
@@ -110,10 +128,7 @@ impl FailoverService<'_> {
                     .for_each(|(key, alarm)| monitor.adopt(*key, person.as_ref(), alarm, closed, now));
             }
         });
-        // Store the alarms before marking them as processed, so that a crash cannot lose them.
-        self.ward.write_journal().await?;
-        let keys: Vec<_> = found.into_iter().flat_map(|new| new.alarms).map(|(key, _)| key).collect();
-        self.ward.store.write(move |ledger| ledger.update_fork(|fork| fork.alarms.extend(keys))).await
+        Ok(found.into_iter().flat_map(|new| new.alarms).map(|(key, _)| key).collect())
     }
 
     /// Stores a superseded primary's samples. They raise no alarms, because that server has evaluated them.

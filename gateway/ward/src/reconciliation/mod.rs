@@ -21,8 +21,8 @@ use crate::state::State;
 pub struct Summary {
     /// The patients who are admitted or have an open alarm.
     patients: Vec<PatientSummary>,
-    /// `None` if the sender's history does not include the failover's position. A missing right then proves no
-    /// revocation: the sender may have been rolled back to before it was granted.
+    /// `None` if they are unreadable, or if the sender's history does not include the failover's position. A missing
+    /// right then proves no revocation: the sender may have been rolled back to before it was granted.
     rights: Option<HeldRights>,
     erased: Vec<PatientIdentity>,
 }

@@ -1,12 +1,18 @@
 //! Applies a superseded primary's revocations. A right is removed if both servers had it at the failover and the
 //! superseded primary no longer has it. Rights granted here since the failover are therefore out of its reach.
 
+use alarms::ForeignAlarm;
 use gateway_model::journal::{AccessStep, JournalEvent, KeyStep, LegacyStep, ReconciliationStep};
 use gateway_store::{
-    StoreError, WriteTx, grants::Grant, hospital::HospitalDevice, legacy::LegacyDevice,
-    reconciliation::Right, staff::Member,
+    StoreError, WriteTx,
+    grants::Grant,
+    hospital::HospitalDevice,
+    legacy::LegacyDevice,
+    reconciliation::{Fingerprint, Right},
+    staff::Member,
 };
 use host::exit::ExitError;
+use protocol::id::ClientId;
 
 use super::{HeldRights, former_primary};
 use crate::{mqtt_monitors::KeyChange, services::FailoverService};
@@ -34,8 +40,8 @@ impl FailoverService<'_> {
         // Remove accounts first, because that also removes their PINs, contacts and grants.
         removed.sort_by_key(|(_, right)| !matches!(right, Right::Account(_)));
         let mut result = Ok(());
-        for (_, right) in removed {
-            result = result.and(self.remove_right(right, &theirs).await);
+        for (key, right) in removed {
+            result = result.and(self.remove_right(key, right, &theirs).await);
         }
         result?;
         // Forget the removed rights, so that staff can grant them again.
@@ -45,7 +51,12 @@ impl FailoverService<'_> {
         Ok(forgotten.await?)
     }
 
-    async fn remove_right(self, right: Right, theirs: &HeldRights) -> Result<(), ExitError> {
+    async fn remove_right(
+        self,
+        key: Fingerprint,
+        right: Right,
+        theirs: &HeldRights,
+    ) -> Result<(), ExitError> {
         let (ward, by, now) = (self.ward, former_primary(), self.ward.now().wall);
         match right {
             // An earlier attempt has revoked the client, and the write is pending.
@@ -54,7 +65,15 @@ impl FailoverService<'_> {
             }
             Right::Pairing(client) => {
                 let is_lost = theirs.lost.contains(&client.key_id);
-                ward.pairing().revoke_client(client, is_lost, &by).await?;
+                let wearer = matches!(client.id, ClientId::Wearable(_)).then(|| client.patient.clone());
+                let revoked = ward.pairing().revoke_client(client, is_lost, &by).await;
+                // A revoked device raises no "no data" alarm, but the staff here may still rely on it.
+                if let Some(person) = wearer.and_then(|patient| ward.admissions().known(&patient)) {
+                    ward.with_monitor(|monitor, _, now| {
+                        monitor.adopt(key, Some(&person), &ForeignAlarm::unmonitored(now.wall), &[], now);
+                    });
+                }
+                revoked?;
             }
             Right::Account(name) => drop(ward.personnel().remove_member(&name, &by).await?),
             Right::Token(number) => ward.personnel().revoke_token(number, &by).await.map(drop)?,

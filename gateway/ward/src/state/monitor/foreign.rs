@@ -1,6 +1,6 @@
 //! Exchanges open alarms with another copy of the gateway after a failover.
 
-use alarms::{Alarm, Condition, ForeignAlarm};
+use alarms::{Alarm, Condition, ForeignAlarm, Latch};
 use gateway_model::person::Person;
 use gateway_store::reconciliation::Fingerprint;
 use protocol::{help::Help, id::PatientId, time::Now};
@@ -37,7 +37,12 @@ impl Monitor {
         let Some(person @ Person { patient, .. }) = person else {
             return self.alarms.adopt(None, foreign, now);
         };
-        if self.alarms.of(patient).any(|local| foreign.is_covered_by(local, true))
+        // A replaced device is reported twice: for the revocation, and for the new pairing.
+        let is_repeat = |local: &Alarm| {
+            [local.condition, foreign.condition] == [Condition::NoData; 2]
+                && local.latch == Some(Latch::Failover)
+        };
+        if self.alarms.of(patient).any(|local| foreign.is_covered_by(local, true) || is_repeat(local))
             || closed.iter().any(|local| foreign.is_covered_by(local, false))
         {
             return;

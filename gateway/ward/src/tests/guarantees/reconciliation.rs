@@ -96,6 +96,59 @@ async fn call_for_help_is_raised_once_across_restarts() {
 }
 
 #[tokio::test]
+async fn alarms_do_not_wait_for_the_new_primarys_disk() {
+    let mut scene = Scene::new().await;
+    let new = promote_copy(&scene).await;
+    let old = std::mem::replace(&mut scene.ward, Arc::clone(&new));
+    admit_as(&old, "P002", "Patient B").await;
+    for patient in ["P001", "P002"] {
+        old.monitoring().handle_help(&id(patient), HELP);
+    }
+    let (disk, mut events) = (hold_disk(&new).await, new.subscribe_to_journal());
+    let has_call = |patient| scene.calls().iter().any(|call| call["patient"].as_str() == patient);
+    let called = async {
+        while !(has_call(Some("P001")) && has_call(None)) {
+            tokio::time::timeout(Duration::from_secs(60), events.recv()).await.unwrap().unwrap();
+        }
+        drop(disk);
+    };
+    tokio::join!(reconcile(&old, &new), called);
+    assert!(has_call(Some("P002")));
+}
+
+#[tokio::test]
+async fn unreadable_credential_does_not_hold_back_alarms() {
+    let mut scene = Scene::new().await;
+    add_token(&scene.ward, 1).await;
+    let new = promote_copy(&scene).await;
+    let old = std::mem::replace(&mut scene.ward, new);
+    old.store.write(|ledger| ledger.execute("UPDATE access SET role = 'damaged'", [])).await.unwrap();
+    assert!(old.store.read(|view| view.rights(UnixMillis(0))).await.is_err());
+    old.monitoring().handle_help(&id("P001"), HELP);
+    reconcile(&old, &scene.ward).await;
+    assert_eq!(scene.call()["condition"], "help");
+    assert!(scene.ward.personnel().member("A").is_some());
+}
+
+#[tokio::test]
+async fn revoking_or_replacing_a_device_calls_staff_once() {
+    let mut scene = Scene::new().await;
+    let new = promote_copy(&scene).await;
+    let old = std::mem::replace(&mut scene.ward, new);
+    scene.run(20, &normal());
+    let now = old.now().wall;
+    old.store.write(move |ledger| ledger.revoke(&ClientId::Wearable(BODY), now)).await.unwrap();
+    reconcile(&old, &scene.ward).await;
+    scene.run(60, &[]);
+    assert_eq!(scene.call()["condition"], "no_data");
+
+    let (name, key) = ("W2".parse().unwrap(), protocol::id::KeyId::from_bytes([1; 16]));
+    old.store.write(move |ledger| ledger.bind_sender(BODY, &name, key, &id("P001"), now)).await.unwrap();
+    reconcile(&old, &scene.ward).await;
+    assert_eq!(scene.call()["condition"], "no_data");
+}
+
+#[tokio::test]
 async fn ongoing_alarm_is_not_duplicated_in_any_order() {
     for (is_replicated, device_moves_first) in [(true, true), (true, false), (false, true), (false, false)] {
         let mut scene = Scene::new().await;
@@ -155,9 +208,10 @@ async fn patients_with_the_same_id_are_not_confused() {
     let imported = id(calls[0]["patient"].as_str().unwrap());
     assert_eq!(new.admissions().known(&imported).unwrap().details.name.unwrap(), "Old side");
     assert!(
-        calls.iter().map(|call| call["condition"].as_str().unwrap()).eq(["help", "no_data"]),
+        calls.iter().map(|call| call["condition"].as_str().unwrap()).eq(["help", "no_data", "no_data"]),
         "{calls:?}"
     );
+    assert_eq!(calls[2]["patient"], "P001", "the previous wearer is unmonitored too");
     assert_eq!(stored_numbers(&new, imported).await, [sample.seq.0]);
     assert!(stored_numbers(&new, id("P002")).await.is_empty());
     assert!(new.failover().pending_erasures().await.unwrap().is_empty());
