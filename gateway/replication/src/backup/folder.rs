@@ -300,13 +300,14 @@ impl BackupDir {
         whole: bool,
         now: UnixMillis,
     ) -> Result<BackupOutcome, BackupFailure> {
+        // Repair first, because that also works when the backup disk is full.
+        self.repair_originals(copy)?;
         for _ in 0..TRIES {
             let missing = copy.missing_files()?;
             self.progress.all.fetch_add(missing.iter().map(|(_, bytes)| bytes).sum(), Ordering::Relaxed);
             for (file, _) in missing {
                 copy.has_file(file, &self.copy_sample_file(copy, file)?)?;
             }
-            self.repair_originals(copy)?;
             if let Some(brought) = copy.bring(whole, now)? {
                 for file in copy.needless_files()? {
                     remove(&self.file(file))?;

@@ -357,6 +357,21 @@ async fn restore_reports_a_damaged_database() {
 }
 
 #[tokio::test]
+async fn backup_that_cannot_be_written_still_repairs_the_gateway() {
+    let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
+    gateway.add_samples(1, b"an hour");
+    gateway.set_up(stick.path()).await.unwrap();
+    gateway.after(0).await;
+    gateway.add_samples(2, b"the next");
+    fs::create_dir(stick.path().join("vitalward-D001/samples/2.new")).unwrap();
+    let original = gateway.data.path().join("samples/1");
+    fs::remove_file(&original).unwrap();
+    gateway.backup.store.verify_file(1).await.unwrap();
+    assert!(gateway.after(5 * MINUTE).await.trouble.is_some());
+    assert_eq!(fs::read(original).unwrap(), b"an hour");
+}
+
+#[tokio::test]
 async fn nightly_check_repairs_damaged_backup() {
     const DAY: u64 = 86_400_000;
     let (mut gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
