@@ -41,6 +41,12 @@ fn south_misbehaves(region: &Region, north: &Clinic) {
     let mut again = region::Batch { life: 1, ..batch.clone() };
     again.samples[0].sample.taken.wall = None;
     again.samples[0].received.0 -= 30 * 86_400_000;
+    // After a restore, an older gateway can admit a second patient under the same id.
+    let admission = json!({"event": "patient", "step": "admitted", "patient": "P003"}).to_string();
+    again.rows = [1, 2]
+        .map(|n| Row { n, time: protocol::time::UnixMillis(batch.made.0 + n), happening: admission.clone() })
+        .into();
+    again.until.journal = 2;
     let again = again.encode().unwrap();
     // One sample for an erased patient, and one that is past retention.
     let mut late = region::Batch { life: 2, ..simulated_batch(0, 2, batch.made) };
@@ -122,7 +128,7 @@ fn central_shows_alarms_without_names_or_erased_patients() {
             .central()
             .wait_for(cause, |line| line["clinic"] == "south" && line["reason"].to_string().contains(cause));
     }
-    for kind in ["expired", "of_erased"] {
+    for kind in ["expired", "of_erased", "admitted_twice"] {
         region.central().wait(&json!({"event": "note", "clinic": "south", "kind": kind}));
     }
     north.sends_while(|| {});

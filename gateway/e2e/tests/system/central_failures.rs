@@ -312,9 +312,11 @@ fn week_of_backlog_arrives_once_even_after_a_restore() {
     region.assert_received_once(&north, "a restored gateway sends the week again");
     let worries = region.status()["clinics"][0]["worries"].to_string();
     assert!(
-        worries.contains("P003 was admitted twice") && worries.contains("were deleted on the gateway"),
+        !worries.contains("admitted twice") && worries.contains("were deleted on the gateway"),
         "{worries}"
     );
+    let admitted = "SELECT count(DISTINCT patient) FROM journal WHERE happening ->> 'step' = 'admitted'";
+    assert_eq!(region.number(admitted), 4, "the restored gateway must issue a new patient id");
     assert_eq!(region.number("SELECT count(*) FROM journal WHERE event = 'limits'"), 2);
     assert!(
         region.number("SELECT count(*) - count(DISTINCT n) FROM journal") > 0,
