@@ -61,6 +61,13 @@ impl Api {
         by.role() == Role::Owner || !self.ward.grants().has_restricted_patients()
     }
 
+    /// Counts the caller's screen as audible, provided that every patient's alarms would reach it.
+    pub(crate) fn report_audible(&self, by: &Actor) {
+        if PatientAccess::of(by.role(), by.is_member(), AccessBasis::Alarm).bed || self.sees_all(by) {
+            self.ward.liveness().report_audible();
+        }
+    }
+
     /// Whether the caller may see this patient's bedside data.
     pub(crate) fn sees(&self, by: &Actor, patient: &str) -> bool {
         self.sees_all(by) || patient.parse().is_ok_and(|patient| self.patient_access(by, &patient).bed)
@@ -199,4 +206,37 @@ fn no_access(by: &Actor, patient: &str) -> ExitError {
         );
     }
     ErrorCode::NoAccess.error(message)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use gateway_model::actor::Via;
+    use gateway_ward::fixtures::Clinic;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::fixtures::api_of;
+
+    #[tokio::test]
+    async fn screen_is_audible_only_if_every_alarm_reaches_it() {
+        let (clinic, folder) = (Clinic::new().await, tempfile::tempdir().unwrap());
+        let api = api_of(Arc::clone(&clinic.ward), folder.path()).await;
+        let execute = async |role: Role, request: Value| {
+            let by = Actor::authenticated("token 1", role, Via::Program);
+            api.carry_out(serde_json::from_value(request).unwrap(), &by).await.unwrap();
+        };
+        let is_audible = async |role: Role| {
+            clinic.wait(60).await;
+            execute(role, json!({"verb": "report_audible"})).await;
+            !clinic.ward.liveness().view().inaudible
+        };
+        clinic.hire("Ann").await;
+        execute(Role::Owner, json!({"verb": "admit", "patient": "P001", "person": {"name": "A"}})).await;
+        assert!(is_audible(Role::Technician).await);
+        execute(Role::Owner, json!({"verb": "grant_access", "name": "Ann", "patient": "P001"})).await;
+        assert!(!is_audible(Role::Technician).await);
+        assert!(is_audible(Role::Nurse).await, "an alarm gives every nurse access to its patient");
+    }
 }

@@ -70,11 +70,11 @@ impl ControlHandler for Api {
         let by = identify_caller(self, asked, caller).await?;
         self.authorise(&asked.request, &by).await?;
         self.audit_ward_view(&by);
-        let mut viewer = Viewer::new(by);
+        let mut viewer = Viewer::new(by.clone());
         Ok(Box::new(move |event| {
             // Snapshots go to consoles, whose sound is always on. One that stops reading no longer gets here.
             if let WardEvent::Picture(_) = event {
-                self.ward.liveness().report_audible();
+                self.report_audible(&by);
             }
             viewer.event(self, event)
         }))

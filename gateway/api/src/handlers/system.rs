@@ -25,8 +25,8 @@ impl Handle<op::Status> for Api {
 }
 
 impl Handle<op::ReportAudible> for Api {
-    async fn handle(&self, _: op::ReportAudible, _: &Actor) -> Reply<()> {
-        self.ward.liveness().report_audible();
+    async fn handle(&self, _: op::ReportAudible, by: &Actor) -> Reply<()> {
+        self.report_audible(by);
         Ok(())
     }
 }
