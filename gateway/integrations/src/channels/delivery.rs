@@ -64,7 +64,7 @@ pub(super) enum FailureKind {
 }
 
 /// A failed delivery. It contains no secrets, so it is safe to log.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct DeliveryError {
     pub(super) why: String,
     pub(super) kind: FailureKind,

@@ -23,8 +23,9 @@ use lettre::{
 };
 use tokio::{
     sync::{Semaphore, oneshot},
-    time::timeout,
+    time::{Instant, timeout},
 };
+use zeroize::Zeroizing;
 
 use super::{
     delivery::{
@@ -40,6 +41,14 @@ const MAX_CONNECTIONS: usize = 3;
 /// Timeout for a whole email; each SMTP step has a shorter one. It is generous because a timed-out email may still
 /// arrive, and each retry would duplicate it.
 const SEND_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a rejected login also fails other emails, so that the recipients of one alarm cannot lock the account.
+const SHARED_REJECTION: Duration = Duration::from_secs(2);
+
+struct RejectedLogin {
+    at: Instant,
+    password: Zeroizing<String>,
+    error: DeliveryError,
+}
 
 pub(super) struct Mail {
     pub(super) shown: String,
@@ -53,6 +62,8 @@ pub(super) struct Mail {
     threads: Arc<Semaphore>,
     /// Limits silent updates to one connection, so that alarms do not queue behind them.
     updates: Semaphore,
+    /// Set if the server rejected the last login. The next connection then holds the lock, so that it is the only one.
+    rejected_login: tokio::sync::Mutex<Option<RejectedLogin>>,
 }
 
 impl Mail {
@@ -106,6 +117,7 @@ impl Mail {
             throttle: Mutex::new(Throttle::new(limit)),
             threads: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
             updates: Semaphore::new(1),
+            rejected_login: tokio::sync::Mutex::default(),
         })
     }
 
@@ -154,19 +166,36 @@ impl Mail {
                 sanitise_response(&error, &[&password])
             ))
         };
+        let started = Instant::now();
         let done = async {
             let permit = Arc::clone(&self.threads).acquire_owned().await.map_err(|_| timed_out())?;
             let address = host::net::choose_address((self.server.host.as_str(), self.server.port));
             let address = timeout(DELIVERY_TIMEOUT, address).await.map_err(|_| timed_out())?;
             let transport = self.transport(address.map_err(|error| failed(error.to_string()))?, &password);
+            let rejected = self.rejected_login.lock().await;
+            if let Some(last) = &*rejected
+                && started < last.at + SHARED_REJECTION
+                && last.password == password
+            {
+                return Err(last.error.clone());
+            }
+            let exclusive = rejected.is_some().then_some(rejected);
             let (sender, receiver) = oneshot::channel();
             let thread = std::thread::Builder::new().name("mail".into()).spawn(move || {
-                sender.send(job(&transport)).ok();
-                drop(permit);
+                sender.send((job(&transport), permit)).ok();
             });
             thread.map_err(|error| failed(error.to_string()))?;
-            let result = receiver.await.map_err(|_| timed_out())?;
-            result.map_err(|error| DeliveryError { kind: failure_kind(&error), ..failed(error.to_string()) })
+            let (result, _permit) = receiver.await.map_err(|_| timed_out())?;
+            let result = result
+                .map_err(|error| DeliveryError { kind: failure_kind(&error), ..failed(error.to_string()) });
+            let mut rejected = match exclusive {
+                Some(rejected) => rejected,
+                None => self.rejected_login.lock().await,
+            };
+            let error = result.as_ref().err().filter(|error| error.kind == FailureKind::Login).cloned();
+            *rejected =
+                error.map(|error| RejectedLogin { at: Instant::now(), password: password.clone(), error });
+            result
         };
         timeout(SEND_TIMEOUT, done).await.map_err(|_| timed_out())?
     }
@@ -196,5 +225,65 @@ fn failure_kind(error: &smtp::Error) -> FailureKind {
         Some(530..=539) => FailureKind::Login,
         Some(500..) => FailureKind::Rejected,
         _ => FailureKind::Transient,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use serde_json::json;
+    use tokio::{
+        io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
+        net::TcpListener,
+        task::JoinSet,
+    };
+
+    use super::*;
+
+    async fn reject_logins(listener: TcpListener, logins: Arc<AtomicUsize>) {
+        while let Ok((mut socket, _)) = listener.accept().await {
+            socket.write_all(b"220 localhost\r\n").await.unwrap();
+            let mut lines = BufReader::new(socket).lines();
+            while let Ok(Some(line)) = lines.next_line().await {
+                let reply = if line.starts_with("AUTH") {
+                    logins.fetch_add(1, Ordering::Relaxed);
+                    "535 wrong password\r\n"
+                } else {
+                    "250-localhost\r\n250 AUTH PLAIN\r\n"
+                };
+                lines.get_mut().write_all(reply.as_bytes()).await.ok();
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn recipients_of_one_alarm_share_a_rejected_login() {
+        let (listener, logins) =
+            (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::<AtomicUsize>::default());
+        let (server, file) =
+            (format!("smtp://{}", listener.local_addr().unwrap()), tempfile::NamedTempFile::new().unwrap());
+        tokio::spawn(reject_logins(listener, Arc::clone(&logins)));
+        std::fs::write(&file, "first").unwrap();
+        let settings =
+            json!({"server": server, "from": "a@ward.invalid", "user": "a", "password_file": file.path()});
+        let mail = Arc::new(Mail::of(&serde_json::from_value(settings).unwrap()).unwrap());
+        let logins_for_alarm = async || {
+            let send = |mail: Arc<Mail>| async move {
+                let note = Notification { rings: Some(alarms::Priority::High), ..Notification::default() };
+                mail.send("b@ward.invalid", &note).await.unwrap_err().kind
+            };
+            let sending: JoinSet<_> = std::iter::repeat_n(Arc::clone(&mail), 12).map(send).collect();
+            assert_eq!(sending.join_all().await, [FailureKind::Login; 12]);
+            logins.swap(0, Ordering::Relaxed)
+        };
+        assert!((1..=MAX_CONNECTIONS).contains(&logins_for_alarm().await));
+        tokio::time::pause();
+        tokio::time::advance(SHARED_REJECTION).await;
+        tokio::time::resume();
+        assert_eq!(logins_for_alarm().await, 1);
+        std::fs::write(&file, "second").unwrap();
+        assert!(mail.password.as_ref().unwrap().reload().await);
+        assert_eq!(logins_for_alarm().await, 1, "a new password is tried at once");
     }
 }
