@@ -49,7 +49,7 @@ fn examples(codec: &str) -> Value {
             {"Welcome": {"past": position, "has": ["metrics"]}}, {"Files": [[1, 4_096]]},
             "Hashes", "Done", "HoldOn", {"Lives": now}, {"Cannot": "the disk is full"}, "File",
         ]),
-        "repair report" => json!([{"damaged": 1}]),
+        "repair report" => json!([{"damaged": 1, "has_failing_channel": true}]),
         "reconciliation request" => reconciliation_requests(),
         "reconciliation response" => {
             json!([{"fork": {"position": position, "cursor": 1}}, "stored", {"failed": "the disk is full"}])

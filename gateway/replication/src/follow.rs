@@ -153,6 +153,7 @@ impl Link<'_> {
                 FromPrimary::Pages(numbers) => self.receive_pages(&numbers, &bytes)?,
                 FromPrimary::Commit(commit) => {
                     self.commit(commit)?;
+                    report.has_failing_channel = !follower.link_state().failing_channels.is_empty();
                     wire.send(&FromReplica::Done, &report.encode())?;
                     if commit.sweeps {
                         let swept = self.with(|replica| Ok(replica.sweep()));

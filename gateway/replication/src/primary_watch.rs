@@ -12,7 +12,14 @@ use crate::replica::Follower;
 /// How long an open connection may be silent. One large message can take seconds on a slow link.
 const CONNECTED_SILENCE: Duration = Duration::from_secs(10);
 
-/// A read-only handle to a running replica.
+/// Adds a failing notification server to the list of what a replica lacks, or removes it.
+pub(crate) fn set_channel_failure(lacks: &mut Vec<String>, is_failing: bool) {
+    let text = "access to a notification server (see the replica's log)";
+    lacks.retain(|other| other != text);
+    lacks.extend(is_failing.then(|| text.to_owned()));
+}
+
+/// A handle to a running replica.
 #[derive(Debug, Clone)]
 pub struct PrimaryWatch(pub(crate) Arc<Follower>);
 
@@ -31,6 +38,17 @@ impl PrimaryWatch {
         let link = self.0.link_state();
         Some(self.now().mono.since(link.heard))
             .filter(|silence| !link.is_connected || *silence >= CONNECTED_SILENCE)
+    }
+
+    /// Records a notification server's latest result. Both servers' status shows a failure.
+    pub fn report_channel(&self, channel: &str, error: Option<&str>) {
+        let Some(error) = error else {
+            self.0.link_state().failing_channels.remove(channel);
+            return;
+        };
+        if self.0.link_state().failing_channels.insert(channel.into()) {
+            tracing::warn!(channel, "staff could not be notified of an outage: {error}");
+        }
     }
 
     /// Reads whom to notify on channels of these `kinds`.

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     message::{CHUNK, FromPrimary, FromReplica, LinkEnd, MAX_SAMPLE_FILE},
+    primary_watch::set_channel_failure,
     wire::Wire,
 };
 
@@ -29,6 +30,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(600);
 pub(crate) struct Report {
     /// A sample file that the replica has found damaged or missing since its last report.
     damaged: Option<u64>,
+    /// Whether one of the replica's notification servers is failing.
+    pub(crate) has_failing_channel: bool,
 }
 
 impl Report {
@@ -39,7 +42,10 @@ impl Report {
         let file = file.inspect_err(|error| tracing::warn!(%error, "cannot verify the sample files"));
         let file = file.ok().flatten();
         scrub.advance(file.as_ref().map(|file| file.number), now);
-        Self { damaged: file.filter(|file| file.read().0 != FileState::Intact).map(|file| file.number) }
+        Self {
+            damaged: file.filter(|file| file.read().0 != FileState::Intact).map(|file| file.number),
+            ..Self::default()
+        }
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -85,6 +91,7 @@ impl Repairs {
     /// Runs the next repairs. Call it between rounds.
     pub(crate) fn run(&mut self, wire: &mut Wire, tap: &Tap, ward: &Ward) -> Result<(), LinkEnd> {
         if let Some(report) = self.report.take() {
+            set_channel_failure(&mut ward.replica_status().lacks, report.has_failing_channel);
             self.owed.extend(report.damaged);
             self.fetch(wire, tap, ward)?;
         }

@@ -2,6 +2,7 @@
 //! operations, but serves no clients. It runs until it is stopped or promoted by a manual failover.
 
 use std::{
+    collections::BTreeSet,
     path::{Path, PathBuf},
     pin::pin,
     sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
@@ -40,6 +41,7 @@ use crate::{
     follow,
     message::{LinkEnd, LocalFeature},
     operations::Operations,
+    primary_watch::{PrimaryWatch, set_channel_failure},
     wire,
     wire::SharedCredential,
 };
@@ -102,6 +104,8 @@ pub(crate) struct LinkState {
     pub(crate) follows: ReplicaRecord,
     pub(crate) is_connected: bool,
     pub(crate) heard: Monotonic,
+    /// The notification servers whose last health check failed.
+    pub(crate) failing_channels: BTreeSet<String>,
     secret: Option<Secret<purpose::PartnerKey>>,
     /// The current pairing code, its expiry and the attempts remaining.
     code: Option<(PairingCode, Monotonic, u8)>,
@@ -181,7 +185,14 @@ impl ReplicaServer {
                     "cannot register the control socket, so commands need --data-dir to find this replica: {error}"
                 );
             }
-            let seen = LinkState { follows, is_connected: false, heard: Monotonic(0), secret, code: None };
+            let seen = LinkState {
+                follows,
+                is_connected: false,
+                heard: Monotonic(0),
+                failing_channels: BTreeSet::new(),
+                secret,
+                code: None,
+            };
             let follower = Arc::new(Follower {
                 doctor: config.id.clone(),
                 folder: folder.to_owned(),
@@ -198,8 +209,8 @@ impl ReplicaServer {
         })
     }
 
-    pub fn primary_watch(&self) -> crate::primary_watch::PrimaryWatch {
-        crate::primary_watch::PrimaryWatch(Arc::clone(&self.follower))
+    pub fn primary_watch(&self) -> PrimaryWatch {
+        PrimaryWatch(Arc::clone(&self.follower))
     }
 
     /// Replicates until stopped or promoted. Returns whether this server is now the primary.
@@ -302,6 +313,8 @@ impl Follower {
             }
             _ => ReplicaState::Behind,
         };
+        let mut lacks = LocalFeature::lacking(&seen.follows.first_has, &self.has);
+        set_channel_failure(&mut lacks, !seen.failing_channels.is_empty());
         ReplicaView {
             is_this_machine: true,
             address: seen.follows.listen.to_string(),
@@ -310,7 +323,7 @@ impl Follower {
             trouble: (state == ReplicaState::Behind && is_silent)
                 .then(|| "the primary is not responding".into()),
             copying: None,
-            lacks: LocalFeature::lacking(&seen.follows.first_has, &self.has),
+            lacks,
             data_dir: Some(self.folder.display().to_string()),
         }
     }

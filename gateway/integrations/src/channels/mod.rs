@@ -152,17 +152,27 @@ impl Channel {
         match &self {
             Self::Telegram(bot) => chat::listen(api, Arc::clone(bot), pagers).await,
             Self::Webhook(webhook) => webhook.follow(&api.ward).await,
-            Self::Ntfy(_) | Self::Mail(_) => loop {
-                self.reload_secret().await;
-                if !self.admit(Attempt::Probe, WHOLE_SERVER) {
-                    sleep(PROBE_RETRY_DELAY).await;
-                    continue;
-                }
-                let error = self.probe().await.err().map(|error| error.why);
-                let pause = if error.is_some() { PROBE_RETRY_DELAY } else { PROBE_EVERY };
-                api.ward.notifications().report_channel(&self.display_name(), error);
-                sleep(pause).await;
-            },
+            Self::Ntfy(_) | Self::Mail(_) => {
+                self.check_health(|error| {
+                    api.ward.notifications().report_channel(&self.display_name(), error);
+                })
+                .await;
+            }
+        }
+    }
+
+    /// Probes the server forever, and reports each error or success.
+    async fn check_health(&self, mut report: impl FnMut(Option<String>)) {
+        loop {
+            self.reload_secret().await;
+            if !self.admit(Attempt::Probe, WHOLE_SERVER) {
+                sleep(PROBE_RETRY_DELAY).await;
+                continue;
+            }
+            let error = self.probe().await.err().map(|error| error.why);
+            let pause = if error.is_some() { PROBE_RETRY_DELAY } else { PROBE_EVERY };
+            report(error);
+            sleep(pause).await;
         }
     }
 }

@@ -108,14 +108,22 @@ async fn send_with_retries(server: Channel, contact: Contact, note: Notification
             pause = pause.max(error.wait);
         }
         sleep(pause).await;
-        server.reload_secret().await;
     }
+}
+
+/// Detects a broken setting before an outage does. Never returns.
+async fn probe_from_replica(server: Channel, primary: PrimaryWatch) {
+    server.check_health(|error| primary.report_channel(&server.display_name(), error.as_deref())).await;
 }
 
 impl Channels {
     /// Notifies staff, from a replica, while the primary does not respond. Never returns.
     pub async fn watch_primary(self, primary: PrimaryWatch) {
         let (mut detector, mut contacts, mut _sending) = (Detector::default(), Vec::new(), JoinSet::new());
+        // A webhook gets no outage notifications, and probing it would send an event.
+        let probed = self.servers.iter().filter(|server| !matches!(server, Channel::Webhook(_)));
+        let _probing: JoinSet<()> =
+            probed.map(|server| probe_from_replica(server.clone(), primary.clone())).collect();
         let mut due = None;
         loop {
             sleep(Duration::from_millis(500)).await;

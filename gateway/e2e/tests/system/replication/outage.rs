@@ -14,14 +14,21 @@ fn phones_are_notified_of_a_hang_a_crash_and_the_unmonitored_periods() {
     let mut ward = ward(host.clone(), &config);
     ward.cli_json(&["duty", "Ann", "on"]);
     let phone = subscribe(&host, &url, &ward.cli_json(&["channel", "add", "Ann", "ntfy"])["address"]);
+    let token = replica_host.path().join("ntfy.token");
+    std::fs::write(&token, "wrong").unwrap();
     let follow = format!(
         "second follow --id D001 --no-start --on 127.0.0.1:{} --listen 127.0.0.1:0 --wearable-listen 127.0.0.1:0 --config {}",
         free_port(),
-        settings(&replica_host, &config)
+        settings(&replica_host, &format!("[ntfy]\nserver = '{url}'\ntoken_file = '{}'", token.display()))
     );
     ask(&replica_host, &Vec::from_iter(follow.split(' ')));
     let replica = Replica::start(replica_host.with(&clock));
     replica.add_to(&ward.spot, ward.gateway());
+    let warning = "access to a notification server";
+    until("the warning", || ward.cli(&["status"]).text(), |text| text.contains(warning));
+    assert!(replica.spot.run("gateway", &["second"]).text().contains(warning));
+    std::fs::copy(host.path().join("ntfy.token"), token).unwrap();
+    until("the warning to end", || ward.cli(&["status"]).text(), |text| !text.contains(warning));
     let lost = json!({"title": "!!! GATEWAY D001 IS NOT RESPONDING", "priority": 5});
     let resumed = json!({"title": "Gateway D001 is monitoring again"});
 
