@@ -67,3 +67,36 @@ impl DeadMansSwitch {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use gateway_ward::fixtures::{Clinic, hold_disk};
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn pings_stop_for_a_hung_alarm_loop_but_not_for_a_stalled_disk() {
+        let (clinic, listener) = (Clinic::new().await, std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let switch = DeadMansSwitch {
+            server: Server::of("url", &url, None, None, false).unwrap(),
+            require_audible: false,
+        };
+        // The alarm loop hangs whenever this future is not polled.
+        let (ward, mut alarm_loop) = (&clinic.ward, Box::pin(clinic.ward.run()));
+        let _stalled = hold_disk(ward).await;
+        timeout(INTERVAL, &mut alarm_loop).await.unwrap_err();
+        tokio::spawn(switch.run(Arc::clone(ward)));
+
+        timeout(INTERVAL, clinic.wait(60)).await.ok();
+        timeout(3 * INTERVAL, ward.liveness().next_pass()).await.unwrap_err();
+        assert!(ward.liveness().is_overdue());
+        assert_eq!(ward.liveness().view().ping, None);
+
+        timeout(INTERVAL, &mut alarm_loop).await.unwrap_err();
+        assert!(!ward.liveness().is_overdue());
+        let view = ward.liveness().view();
+        assert!(view.ping.is_some() && view.downtime.len() == 1, "{view:?}");
+    }
+}
