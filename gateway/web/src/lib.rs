@@ -67,7 +67,7 @@ use rustls::server::Acceptor;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::{OwnedSemaphorePermit, Semaphore},
-    task::JoinSet,
+    task::{JoinHandle, JoinSet, spawn_blocking},
     time::timeout,
 };
 use tokio_rustls::{LazyConfigAcceptor, server::TlsStream};
@@ -82,6 +82,9 @@ const READ_TIMEOUT: Duration = Duration::from_secs(20);
 const UNAUTHENTICATED_TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval for rechecking the listener and certificate, since the machine's addresses can change.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a refresh waits for the disk. No screen can connect meanwhile.
+const DISK_TIMEOUT: Duration = Duration::from_secs(5);
+const DISK_STALLED: &str = "the disk is not responding";
 /// Maximum request body size, which fits a hex-encoded firmware image.
 const MAX_BODY_BYTES: usize = 4 << 20;
 
@@ -106,6 +109,8 @@ pub struct WebServer {
     tls: Option<Arc<Mutex<Tls>>>,
     /// The server certificate that is in the store, in DER.
     saved: Vec<u8>,
+    /// An unfinished read of the configured certificate. It is resumed, so that a stalled disk blocks only one thread.
+    reading: Option<JoinHandle<anyhow::Result<Option<Served>>>>,
     connections: JoinSet<()>,
 }
 
@@ -151,6 +156,7 @@ impl WebServer {
             settings: Arc::new(settings),
             tls: None,
             saved: Vec::new(),
+            reading: None,
             connections: JoinSet::new(),
         };
         pages.rebind().await;
@@ -217,6 +223,14 @@ impl WebServer {
         });
     }
 
+    async fn read_configured(&mut self) -> anyhow::Result<Option<Served>> {
+        let settings = Arc::clone(&self.settings);
+        let reading = self.reading.get_or_insert_with(|| spawn_blocking(move || Served::read(&settings)));
+        let read = timeout(DISK_TIMEOUT, reading).await.ok().context(DISK_STALLED)?;
+        self.reading = None;
+        read?
+    }
+
     async fn renew(&mut self) -> anyhow::Result<()> {
         let (names, now) = (certificate::subject_names(&self.api), self.api.now().wall);
         // The published CA is empty at start-up, and key rotation clears it to request a new one.
@@ -233,7 +247,7 @@ impl WebServer {
             Arc::clone(self.tls.insert(Arc::new(Mutex::new(Tls::new(doctor, certificates)?))))
         };
         // No early return from here on: an unpublished CA would be rotated at the next refresh.
-        let configured = Served::read(&self.settings);
+        let configured = self.read_configured().await;
         let is_on_network = self.listener.local_addr().is_ok_and(|listen| !listen.ip().is_loopback());
         let (mut result, certificates) = {
             let mut tls = lock(&tls);
@@ -248,7 +262,8 @@ impl WebServer {
             (tls.renew(&names, now), tls.certificates.clone())
         };
         if self.saved != certificates.page.der {
-            match self.api.save_web_certificates(certificates.clone()).await {
+            let saved = timeout(DISK_TIMEOUT, self.api.save_web_certificates(certificates.clone())).await;
+            match saved.ok().context(DISK_STALLED).and_then(|saved| saved.map_err(anyhow::Error::from)) {
                 Ok(()) => self.saved = certificates.page.der,
                 Err(error) => result = Err(error).context("it is not saved, so it would change at a restart"),
             }

@@ -102,3 +102,18 @@ fn configured_certificate_is_reloaded_and_survives_a_bad_renewal() {
     reload(2, "");
     assert!(warns(&tls, day(80), "expires at 2026-04-01"));
 }
+
+#[tokio::test]
+async fn stalled_disk_does_not_block_the_accept_loop() {
+    let folder = tempfile::tempdir().unwrap();
+    let api = Arc::new(gateway_api::fixtures::api(folder.path()).await);
+    let listen = Some(crate::WebListen::At("127.0.0.1:0".parse().unwrap()));
+    let mut server =
+        crate::WebServer::open(listen, HttpsSettings::default(), Arc::clone(&api)).await.unwrap().unwrap();
+    server.refresh().await;
+    server.saved.clear();
+    let _stalled = gateway_ward::fixtures::hold_disk(&api.ward).await;
+    tokio::time::pause();
+    tokio::time::timeout(crate::REFRESH_INTERVAL, server.refresh()).await.unwrap();
+    assert!(api.web_listener().borrow().warnings.concat().contains("it is not saved"));
+}
