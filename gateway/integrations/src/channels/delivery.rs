@@ -3,7 +3,7 @@
 use std::{
     net::IpAddr,
     path::{Path, PathBuf},
-    sync::Mutex,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -11,7 +11,7 @@ use alarms::Priority;
 use host::{file, lock, text::sanitise_line};
 use hyper::Uri;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
-use tokio::{task::spawn_blocking, time::timeout};
+use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 use zeroize::Zeroizing;
 
 /// A notification that is not confirmed within this time counts as undelivered.
@@ -121,11 +121,18 @@ pub(super) struct SecretFile {
     setting: &'static str,
     path: PathBuf,
     value: Mutex<Zeroizing<String>>,
+    /// Allows one read at a time, so that a stalled disk cannot use up the threads that DNS lookups need.
+    reading: Arc<Semaphore>,
 }
 
 impl SecretFile {
     pub(super) fn open(setting: &'static str, path: &Path) -> Result<Self, String> {
-        Ok(Self { setting, path: path.into(), value: Mutex::new(secret(setting, path)?) })
+        Ok(Self {
+            setting,
+            path: path.into(),
+            value: Mutex::new(secret(setting, path)?),
+            reading: Arc::new(Semaphore::new(1)),
+        })
     }
 
     pub(super) fn value(&self) -> Zeroizing<String> {
@@ -135,8 +142,11 @@ impl SecretFile {
     /// Reads the file again and returns whether the secret changed. An unreadable file changes nothing.
     pub(super) async fn reload(&self) -> bool {
         let (setting, path) = (self.setting, self.path.clone());
-        let read = timeout(DELIVERY_TIMEOUT, spawn_blocking(move || secret(setting, &path))).await;
-        let Ok(Ok(Ok(new))) = read else { return false };
+        let read = async {
+            let permit = Arc::clone(&self.reading).acquire_owned().await;
+            spawn_blocking(move || (secret(setting, &path), permit)).await
+        };
+        let Ok(Ok((Ok(new), _))) = timeout(DELIVERY_TIMEOUT, read).await else { return false };
         let mut value = lock(&self.value);
         std::mem::replace(&mut *value, new) != *value
     }
