@@ -169,6 +169,9 @@ impl Plain {
                 Some("lost the connection to the gateway. This console is NOT MONITORING patients")
             }
             (None, Some(_)) => Some("the gateway is not responding. Earlier values may be out of date"),
+            (None, None) if state.is_superseded() => {
+                Some("another server has taken over. This console is NOT MONITORING patients")
+            }
             (None, None) => None,
         };
         if let Some((text, since)) = self.outage.take_if(|(text, _)| Some(*text) != deaf) {

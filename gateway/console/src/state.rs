@@ -252,7 +252,7 @@ impl State {
 
     /// Advances all timers: outage detection, idle sign-out, and the expiry of notices and pairing codes.
     pub(crate) fn tick(&mut self, now: Now) {
-        self.bell.set_outage(self.gone.is_some() || self.silence(now.mono).is_some());
+        self.bell.set_outage(self.gone.is_some() || self.silence(now.mono).is_some() || self.is_superseded());
         self.waves.tick(now.mono);
         self.desk.tick(now.mono);
         self.close_unattended_conversation(now);
@@ -410,6 +410,11 @@ impl State {
     /// How long the gateway has been unresponsive; `None` below the timeout.
     pub(crate) fn silence(&self, now: Monotonic) -> Option<Duration> {
         Some(now.since(self.contact.any)).filter(|silence| *silence > CONTACT_TIMEOUT)
+    }
+
+    /// Whether another server has taken over. This gateway then still responds, but raises no alarms.
+    pub(crate) fn is_superseded(&self) -> bool {
+        self.status.as_ref().is_some_and(|status| status.replaced_since.is_some())
     }
 
     pub(crate) fn wearables_of(&self, patient: &str) -> impl Iterator<Item = &WearableView> {

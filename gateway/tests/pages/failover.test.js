@@ -52,6 +52,13 @@ test("the owner is warned of a lagging replica, and reviews erasures after failo
   primary.run("gateway", ["--data-dir", primary.data, ...anyPort("--web", "--listen", "--wearable-listen"), "--headless"]);
   await promoted.line('"completed"');
 
+  const stale = await openAsOwner(primary, "/");
+  await stale.getByRole("alert").getByText("another server has taken over").waitFor();
+  await until("the superseded primary's page sounds", () => stale.evaluate(async () => (await import("/files/sound.js")).played > 0));
+  assert.match(await stale.title(), /^NOT MONITORING/);
+  await stale.screenshot({ path: join(pictures, "superseded.png") });
+  await stale.close();
+
   const page = await openAsOwner(replica, "/gateway");
   const row = (id) => page.getByRole("listitem").filter({ hasText: `Patient ${id}` });
   await row("P001").waitFor();

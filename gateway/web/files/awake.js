@@ -41,7 +41,7 @@ export function allowNotifications() {
 /** The outage or the alarm count, if any. It names no patient, because titles and notifications outlive the session. */
 export function headline() {
   const { alarms } = counts();
-  return live.silence() !== null ? t("title.outage") : alarms > 0 ? counted("alarms.count", alarms) : "";
+  return !live.isMonitoring() ? t("title.outage") : alarms > 0 ? counted("alarms.count", alarms) : "";
 }
 
 /** Shows the headline as a desktop notification while the tab is hidden. */

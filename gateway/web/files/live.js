@@ -53,6 +53,11 @@ export function silence() {
   return silent < OUTAGE_MS ? null : silent;
 }
 
+/** Whether new alarms reach this page. A superseded primary still responds, but raises none. */
+export function isMonitoring() {
+  return !isOut && silence() === null && !status?.replaced_since;
+}
+
 /** Calls `draw` on every change and once a second. Returns an unsubscribe function. @param {() => void} draw */
 export function watch(draw) {
   screens.add(draw);

@@ -83,7 +83,7 @@ function header() {
     h("a", { class: "clinic", href: "/" }), h("span"), h("span", { class: "badge high" }), h("span", { class: "badge" }),
     h("span"), h("span", { class: "badge" }, "SIMULATED"), h("span", { class: "clock" }), h("p", { class: "silent", role: "alert" })];
   const phones = h("a", { class: "badge", href: "/gateway" }, t("phones.down"));
-  const sound = h("button", { onclick: () => (live.silence() !== null && isOn() ? quiet(live.now()) : switchOn().then(draw)) });
+  const sound = h("button", { onclick: () => (!live.isMonitoring() && isOn() ? quiet(live.now()) : switchOn().then(draw)) });
   sound.addEventListener("click", allowNotifications);
   const sleep = h("span", { class: "badge", title: t("sleep.hint") }, t("sleep"));
   const who = h("span", {}, me.name);
@@ -115,8 +115,8 @@ function header() {
     sleep.hidden = !maySleep;
     setText(who, me.name);
     document.body.classList.toggle("deaf", silence !== null);
-    setText(silent, silence === null ? "" : t("silent", { age: duration(silence) }));
-    silent.hidden = silence === null;
+    setText(silent, status?.replaced_since ? t("superseded") : silence === null ? "" : t("silent", { age: duration(silence) }));
+    silent.hidden = live.isMonitoring();
   }
   live.watch(draw);
   return h("div", { class: "above" }, top, discardWarning(), silent, alarmLine());
@@ -170,7 +170,7 @@ async function start() {
   setReauthentication(reauthenticate);
   fill(document.body, h("a", { class: "skip", href: "#main", target: "_self" }, t("skip")), header(), lastAlarms(), main, notices);
   prepare();
-  live.listen(() => ring(live.calls, live.silence() !== null, live.now()));
+  live.listen(() => ring(live.calls, !live.isMonitoring(), live.now()));
   live.listen(showTitle);
   stayAwake();
   live.listen(reportAudible);

@@ -68,7 +68,7 @@ export function quiet(now) {
 /**
  * Plays the alarm sound if it is due.
  * @param {Calls} calls
- * @param {boolean} isSilent whether the gateway is unreachable
+ * @param {boolean} isSilent whether new alarms cannot reach this page
  * @param {number} now
  */
 export function ring({ alarms, sound }, isSilent, now) {

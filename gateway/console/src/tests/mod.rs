@@ -305,6 +305,16 @@ fn lost_or_unresponsive_gateway_sounds_an_alarm() {
 }
 
 #[test]
+fn superseded_gateway_sounds_an_alarm() {
+    let mut state = state(snapshot_event(vec![patient("P001")], Vec::new()));
+    state.tick(after(1));
+    assert!(state.bell.rings(after(1).mono).is_none());
+    state.status.as_mut().unwrap().replaced_since = Some("2026-12-21T12:10:00.000Z".into());
+    state.tick(after(2));
+    assert!(state.bell.rings(after(2).mono).is_some());
+}
+
+#[test]
 fn typing_does_not_mute_the_outage_sound() {
     let mut state = three_patients();
     keys(&mut state, "m");

@@ -40,9 +40,14 @@ const TEXT: usize = 25;
 pub(super) fn draw(frame: &mut Frame<'_>, area: Rect, cx: Context<'_>) -> bool {
     let Context { state, palette, now } = cx;
     let width = usize::from(area.width);
-    if let Some(silence) = state.silence(now.mono) {
-        let text =
-            format!(" GATEWAY NOT RESPONDING FOR {}: displayed data is out of date", Readable(silence));
+    let outage = if state.is_superseded() {
+        Some(" NOT MONITORING: another server has taken over, so use its console".to_owned())
+    } else {
+        state.silence(now.mono).map(|silence| {
+            format!(" GATEWAY NOT RESPONDING FOR {}: displayed data is out of date", Readable(silence))
+        })
+    };
+    if let Some(text) = outage {
         frame.render_widget(Line::raw(cut(&text, width)).style(palette.severe_banner()), area);
         return false;
     }

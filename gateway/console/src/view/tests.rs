@@ -338,7 +338,7 @@ fn gateway_problems_are_displayed() {
     ward.status.as_mut().unwrap().gateway_clock_ahead_ms = Some(-10_800_000);
     assert_shows(&drawn(&mut ward, (120, 40), START), &["clock is probably 3 h behind"]);
     ward.status.as_mut().unwrap().replaced_since = Some("2026-12-21T12:10:00.000Z".into());
-    assert_shows(&drawn(&mut ward, (120, 40), START), &["SUPERSEDED"]);
+    assert_shows(&drawn(&mut ward, (120, 40), START), &["SUPERSEDED", "NOT MONITORING"]);
     ward.gone = Some(START.mono);
     assert_shows(
         &drawn(&mut ward, (80, 24), START),
