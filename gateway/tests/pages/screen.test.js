@@ -104,6 +104,30 @@ test("a background tab shows alarms in its title and in a notification", async (
   assert.equal(await page.evaluate(() => window.notified), "Vitalward: 4 ALARMS");
 });
 
+test("a wall display without a session sounds, also after a reload, unless a user signed it out", async () => {
+  const enter = async () => {
+    const { number, token } = JSON.parse(ward.ask("token", "create", "--role", "nurse", "--expires", "1d", "--json"));
+    await page.getByText("Sign in as a wall display").click();
+    await page.locator("[name=token]").fill(token);
+    await page.keyboard.press("Enter");
+    await titled("4 ALARMS");
+    return String(number);
+  };
+  page = await openPage(opened, {}, pageErrors);
+  await page.goto(ward.at.web);
+  ward.ask("token", "revoke", await enter());
+  await titled("NOT MONITORING - Sign in");
+  await page.reload();
+  await page.getByText("SIGNED OUT").waitFor();
+  await sounds();
+
+  await enter();
+  await page.locator(".menu summary").click();
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await titled("Sign in");
+  await page.getByText("SIGNED OUT").waitFor({ state: "detached" });
+});
+
 // This test must be last, because it stops the gateway.
 test("a disconnected page lists every open alarm with room and telephone", async () => {
   await open();

@@ -207,9 +207,15 @@ function open() {
   opened = now();
 }
 
-/** Starts the live stream, and reconnects after outages. @param {() => void} signedOut */
-export function follow(signedOut) {
-  open();
+/**
+ * Starts the clock and the live stream, and reconnects after outages.
+ * @param {boolean} isSignedIn
+ * @param {() => void} signedOut called once the page has no session
+ */
+export function follow(isSignedIn, signedOut) {
+  isOut = !isSignedIn;
+  if (isOut) signedOut();
+  else open();
   const clock = new Worker("/files/clock.js");
   clock.addEventListener("message", async () => {
     changed();

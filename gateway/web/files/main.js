@@ -34,6 +34,9 @@ const settings = (place, rest) => (rest === "network/provisioning" || (rest !== 
 /** The pages by first path segment, which `src/page.rs` must list too. @type {Record<string, Part>} */
 const PARTS = { "": wall, bed: guardedBedPage, messages, patients: people, access, devices, staff, events, gateway, settings };
 
+/** The storage key that marks a wall display, which must sound if it restarts unattended without a session. */
+const WALL_DISPLAY = "wall-display";
+
 const main = h("main", { id: "main", tabindex: "-1" });
 const notices = h("div", { id: "notice", role: "status" });
 /** @type {(() => void) | void} */
@@ -42,7 +45,6 @@ let pageName = "";
 
 /** Puts alarms first in the title, where a background tab shows them. */
 function showTitle() {
-  if (!main.isConnected) return;
   const title = [headline(), !isOn() && t("title.muted"), pageName, "Vitalward"].filter(Boolean).join(" - ");
   if (document.title !== title) document.title = title;
 }
@@ -87,7 +89,7 @@ function header() {
   sound.addEventListener("click", allowNotifications);
   const sleep = h("span", { class: "badge", title: t("sleep.hint") }, t("sleep"));
   const who = h("span", {}, me.name);
-  const out = h("button", { onclick: async () => { await call("/leave", {}); location.reload(); } }, t("sign_out"));
+  const out = h("button", { onclick: async () => { await call("/leave", {}); localStorage.removeItem(WALL_DISPLAY); location.reload(); } }, t("sign_out"));
   const other = language === "de" ? ["en", "English"] : ["de", "Deutsch"];
   const tongue = h("button", { lang: other[0], onclick: () => setLanguage(other[0] ?? "en") }, other[1]);
   const names = ["", "messages", "patients", "access", "devices", "settings", "staff", "events", "gateway"];
@@ -154,6 +156,21 @@ async function reauthenticate(act) {
   return done;
 }
 
+/** Starts sounding alarms, including the alarm for a lost connection or session. @param {boolean} isSignedIn */
+function monitor(isSignedIn) {
+  prepare();
+  live.listen(() => ring(live.calls, !live.isMonitoring(), live.now()));
+  live.listen(showTitle);
+  stayAwake();
+  live.listen(reportAudible);
+  live.follow(isSignedIn, () => {
+    end?.();
+    pageName = t("enter");
+    signIn(t("signed_out"));
+    document.querySelector("h1")?.after(h("button", { type: "button", onclick: () => quiet(live.now()) }, t("sound.quiet")));
+  });
+}
+
 async function start() {
   await loadCatalogue();
   if (location.pathname === "/trust") return trust(document.body);
@@ -164,21 +181,14 @@ async function start() {
     Object.assign(me, await call("/me"));
   } catch (error) {
     const isOut = error instanceof Refused && error.code === "signed_out";
-    signIn(isOut || !(error instanceof Error) ? undefined : error.message);
+    if (localStorage.getItem(WALL_DISPLAY)) monitor(false);
+    else signIn(isOut || !(error instanceof Error) ? undefined : error.message);
     return undefined;
   }
+  if (/^token \d/.test(me.name)) localStorage.setItem(WALL_DISPLAY, "yes");
   setReauthentication(reauthenticate);
   fill(document.body, h("a", { class: "skip", href: "#main", target: "_self" }, t("skip")), header(), lastAlarms(), main, notices);
-  prepare();
-  live.listen(() => ring(live.calls, !live.isMonitoring(), live.now()));
-  live.listen(showTitle);
-  stayAwake();
-  live.listen(reportAudible);
-  live.follow(() => {
-    end?.();
-    signIn(t("signed_out"));
-    document.querySelector("h1")?.after(h("button", { type: "button", onclick: () => quiet(live.now()) }, t("sound.quiet")));
-  });
+  monitor(true);
   addEventListener("popstate", () => route());
   route(true);
   // Renew the session regularly, so that an open page stays signed in.
