@@ -29,10 +29,8 @@ async function startReplica() {
 test("the owner is warned of a lagging replica, and reviews erasures after failover", async () => {
   await primary.begin([], "127.0.0.1:0");
   primary.ask("staff", "add", "Ann", "--role", "nurse");
-  for (const id of ["P001", "P002"]) {
-    primary.ask("patient", "add", `Patient ${id}`);
-    primary.ask("patient", "discharge", id, "--yes");
-  }
+  for (const id of ["P001", "P002"]) primary.ask("patient", "add", `Patient ${id}`);
+  primary.ask("patient", "discharge", "P002", "--yes");
   replica.data = join(replica.home, "gateway-D001");
   replica.ask("replica", "follow", "--id", "D001", "--no-start", ...anyPort("--on", "--listen", "--wearable-listen"));
   const following = await startReplica();
@@ -45,6 +43,7 @@ test("the owner is warned of a lagging replica, and reviews erasures after failo
   await staff.locator("dialog form button.main").click();
   await staff.getByText("does not have this change yet").waitFor();
   await staff.close();
+  primary.ask("patient", "discharge", "P001", "--yes");
   for (const id of ["P001", "P002"]) assert.throws(() => primary.ask("erase", id, "--yes"), { status: 3 });
   await primary.gateway.stop();
   const promoted = await startReplica();
@@ -61,7 +60,8 @@ test("the owner is warned of a lagging replica, and reviews erasures after failo
 
   const page = await openAsOwner(replica, "/gateway");
   const row = (id) => page.getByRole("listitem").filter({ hasText: `Patient ${id}` });
-  await row("P001").waitFor();
+  await row("P001").getByText("still admitted").waitFor();
+  replica.ask("patient", "discharge", "P001", "--yes");
   await page.screenshot({ path: join(pictures, "pending-erasures.png") });
   await row("P001").getByRole("button", { name: "Erase record" }).click();
   await page.getByLabel("Type P001 to erase").fill("P001");

@@ -37,7 +37,8 @@ export function gateway(main) {
   const asked = poll("status", POLL_MS, (status) => {
     refill(worries, status.worries, () => (status.worries ?? []).map((/** @type {string} */ worry) => h("li", { class: "warning" }, live.named(worry))));
     const pending = status.reconciliation?.pending_erasures ?? 0;
-    refill(erasures, pending, () => [pending > 0 && may("forget") && pendingErasures()]);
+    // A discharge can make an erasure possible, so it also reloads the list.
+    refill(erasures, [pending, status.reach?.patients], () => [pending > 0 && may("forget") && pendingErasures()]);
     const lines = [
       [t("version"), status.version], [t("runs_for"), duration(status.uptime_ms)], [t("computers"), `${status.patients_connected} / ${status.patients_paired}`],
       [t("part.devices"), `${status.wearables_connected} / ${status.wearables_paired}`], [t("samples"), status.samples], [t("store"), size(status.store_bytes)],
