@@ -113,7 +113,7 @@ impl Monitor {
         self.score_sample(cx, &heard, taken, now);
     }
 
-    /// Evaluates, as late data, a sample of a patient who no longer wears the device.
+    /// Evaluates, as late data, a sample that is dated before the device's current pairing.
     fn evaluate_former(&mut self, cx: Context<'_>, input: Incoming<'_>, now: Now) {
         let Incoming { device, patient, sample } = input;
         if cx.directory.contains(patient) {
@@ -134,11 +134,11 @@ impl Monitor {
         former.insert(device, (wearer, watch));
     }
 
-    /// Evaluates a previous wearer's sample, or one without a time.
+    /// Evaluates a previous wearer's sample, one without a time, or one that a wrong clock dated before the pairing.
     pub(crate) fn evaluate_late(&mut self, cx: Context<'_>, input: Incoming<'_>, is_former: bool, now: Now) {
-        if is_former {
+        if is_former || input.sample.taken.wall.is_some() {
             self.evaluate_former(cx, input, now);
-        } else if input.sample.taken.wall.is_none() {
+        } else {
             self.evaluate(cx, input, cx.devices.date(input.device, input.sample, now), now);
         }
     }

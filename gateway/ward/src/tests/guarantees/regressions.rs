@@ -281,6 +281,21 @@ async fn backlog_of_a_reassigned_device_alarms_for_its_earlier_wearer() {
 }
 
 #[tokio::test]
+async fn backlog_dated_before_the_pairing_by_a_wrong_clock_alarms() {
+    let mut scene = Scene::new().await;
+    let paired = scene.ward.now().wall;
+    scene.disconnect();
+    scene.run(10, &arrest());
+    scene.run(20, &normal());
+    let mut samples = scene.backlog.take().unwrap();
+    for taken in samples.iter_mut().filter_map(|sample| sample.taken.wall.as_mut()) {
+        taken.0 -= 3 * 3_600_000;
+    }
+    scene.ward.show_vitals(BODY, &"P001".parse().unwrap(), paired, &samples, false);
+    assert_eq!(scene.call()["condition"], "no_heartbeat");
+}
+
+#[tokio::test]
 async fn backlog_that_extends_an_alarm_keeps_its_identity_on_phones() {
     let mut scene = Scene::new().await;
     scene.disconnect();
