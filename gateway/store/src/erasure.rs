@@ -148,7 +148,7 @@ impl WriteTx<'_> {
                    ON CONFLICT (patient) DO UPDATE SET n = (SELECT max(n) + 1 FROM erased), wiped = 0, in_backup = excluded.in_backup";
         self.execute(sql, params![Text(patient), Millis(time)])?;
         self.delete_record(patient)?;
-        self.redact_journal(time)
+        self.redact_journal(patient, time)
     }
 
     fn delete_record(&self, patient: &PatientId) -> Result<()> {

@@ -15,7 +15,7 @@ use gateway::audit::{
 use gateway_model::{
     actor::Actor,
     arguments::Filter,
-    journal::{AuditStep, JournalEvent, ViewedData},
+    journal::{AccessStep, AuditStep, JournalEvent, ViewedData},
 };
 use gateway_store::{Store, StoreError, WriteTx};
 use host::datadir::DataDir;
@@ -323,4 +323,35 @@ async fn redaction_hides_no_tampering() {
     assert_eq!(journal.named(&[]).await, [one(FindingKind::Changed, 1), one(FindingKind::Changed, 3)]);
     let chain = journal.store.read(|view| view.verify_journal()).await;
     assert!(matches!(chain, Err(StoreError::JournalBroken(1))), "{chain:?}");
+}
+
+#[tokio::test]
+async fn erasure_keeps_who_took_emergency_access_but_not_why() {
+    let access = |reason: &str| JournalEvent::Access {
+        patient: patient("P001"),
+        step: AccessStep::Emergency { reason: reason.into(), until: "2026-01-01T01:00:00Z".into() },
+        by: Actor::program("Ann"),
+    };
+    let mut journal = Journal::of(1).await;
+    journal.store.write(move |ledger| ledger.note(&access("an overdose"), after(5))).await.unwrap();
+    for name in ["first", "repeated"] {
+        journal.store.write(|ledger| ledger.erase(&patient("P001"), after(9))).await.unwrap();
+        let path = journal.export(name, None, false).await;
+        assert!(!fs::read_to_string(&path).unwrap().contains("overdose"));
+        let (n, row) = check::open(&path).unwrap().find(|row| row.text.contains("P001")).unwrap().unwrap();
+        assert_eq!((n, row.text), (3, serde_json::to_string(&access("")).unwrap()));
+        assert_eq!(journal.named(&[path]).await, []);
+    }
+}
+
+#[tokio::test]
+async fn erasure_does_not_revisit_other_erased_patients() {
+    let journal = Journal::of(1).await;
+    let left = journal.store.write(|ledger| {
+        ledger.erase(&patient("P001"), after(2))?;
+        prescribe(ledger, &["P001", "P002"])?;
+        ledger.erase(&patient("P002"), after(9))?;
+        Ok([ledger.rows_to_redact(&patient("P001"))?, ledger.rows_to_redact(&patient("P002"))?])
+    });
+    assert_eq!(left.await.unwrap(), [vec![2], vec![]]);
 }

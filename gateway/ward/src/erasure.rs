@@ -134,10 +134,14 @@ impl RecordService<'_> {
             erased.await??;
             self.forget(patient).await;
             self.ward.publish(event);
-        } else if !self.ward.store.list(|view| view.rows_to_redact()).await?.is_empty() {
+        } else {
             // Earlier releases erased a record without redacting the journal.
-            let (id, now) = (patient.clone(), self.ward.now().wall);
-            self.ward.store.write_alone(move |ledger| ledger.erase(&id, now)).await?;
+            for id in self.ward.store.list(|view| view.erased_patients()).await? {
+                let (checked, now) = (id.clone(), self.ward.now().wall);
+                if !self.ward.store.list(move |view| view.rows_to_redact(&checked)).await?.is_empty() {
+                    self.ward.store.write_alone(move |ledger| ledger.erase(&id, now)).await?;
+                }
+            }
         }
         self.wipe().await;
         Ok(amounts)

@@ -565,6 +565,10 @@ impl AccessStep {
             Self::Granted { who } => (Plain, format!("{who} was granted access to {patient} by {by}")),
             Self::Revoked { who } => (Plain, format!("{who}'s access to {patient} was revoked by {by}")),
             Self::Opened {} => (Plain, format!("{by} opened access to {patient} to all ward staff")),
+            Self::Emergency { reason, until } if reason.is_empty() => (
+                Plain,
+                format!("{by} had EMERGENCY ACCESS to {patient} until {until}; the reason was erased"),
+            ),
             Self::Emergency { reason, .. } => {
                 (Warning, format!("{by} took EMERGENCY ACCESS to {patient}: {reason}"))
             }

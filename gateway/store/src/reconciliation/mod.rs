@@ -85,9 +85,7 @@ impl ReadTx<'_> {
     /// # Errors
     /// If the store fails.
     pub fn erased_identities(&self) -> Result<Vec<PatientIdentity>> {
-        let erased: Vec<PatientId> =
-            self.all("SELECT patient FROM erased", [], |row| text(row, "patient"))?;
-        erased.iter().map(|patient| self.identity_of(patient)).collect()
+        self.erased_patients()?.iter().map(|patient| self.identity_of(patient)).collect()
     }
 
     /// Returns the patients whose erasure awaits confirmation.
