@@ -156,6 +156,7 @@ impl Gateway {
             let integrations = integrations.open(&ward, &identity.tls_key).await?;
 
             tables.await?;
+            ward.load_sign_outs().await?;
             // Contact the replica before opening any port, because a failover may have happened while this gateway was
             // down.
             let (mut tasks, dead, since_then) = (JoinSet::new(), watch::Sender::new(None), ward.subscribe());

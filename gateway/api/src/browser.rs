@@ -37,7 +37,7 @@ use zeroize::Zeroizing;
 use crate::{
     Api,
     login::{Source, token_actor},
-    revocation::{Principal, RECHECK_INTERVAL, SignOuts, pin_hash},
+    revocation::{Principal, RECHECK_INTERVAL, pin_hash},
 };
 
 /// A session expires after this long without a request. An open page renews it much sooner.
@@ -119,12 +119,11 @@ impl WebListenerState {
     }
 }
 
-/// Sign-in links, signed-out sessions and the web server's state.
+/// Sign-in links and the web server's state.
 #[derive(Default)]
 pub(crate) struct Browsers {
     /// Unused sign-in links by hash, each with its user and expiry time.
     links: Mutex<BTreeMap<[u8; 32], (String, Monotonic)>>,
-    pub(crate) sign_outs: Mutex<SignOuts>,
     pub(crate) served: watch::Sender<WebListenerState>,
 }
 
@@ -234,7 +233,7 @@ impl Api {
         let is_recent = now.since(seen) < SESSION_LIFETIME;
         // Token sessions do not time out, because a wall display may be switched off overnight.
         (is_recent || matches!(session.who, Principal::Token(_)))
-            && !lock(&self.browsers.sign_outs).has(&session.who, session.number, seen, now)
+            && !self.ward.is_signed_out(&session.who.record_name(), session.number, seen)
             && session.key == self.ward.keyring().alert_key().verifying_key().to_bytes()
     }
 
@@ -266,11 +265,7 @@ impl Api {
     /// Signs a session out. This takes effect at once, and waits only briefly for the disk.
     pub async fn end_session(&self, session: &Session, source: IpAddr) {
         let Some(by) = self.session_actor(session, source).filter(|_| !session.is_program) else { return };
-        {
-            let mut sign_outs = lock(&self.browsers.sign_outs);
-            let (name, content) = sign_outs.add(&session.who, session.number, self.ward.now().wall);
-            self.ward.personnel().save_sign_in_record(name, content);
-        }
+        self.ward.sign_out(session.who.record_name(), session.number);
         // The event triggers a backup, which should include the record.
         self.ward.await_journal().await;
         self.ward.log_event(JournalEvent::Staff { step: StaffStep::SignedOut {}, who: by.to_string(), by });

@@ -1,10 +1,7 @@
 //! Enforces the end of access: across restarts, by storing sign-outs and lockouts, and on open streams, by checking
 //! their credentials again.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    time::Duration,
-};
+use std::time::Duration;
 
 use crypto::sha256;
 use gateway_model::control::Login;
@@ -12,8 +9,6 @@ use gateway_store::{
     StoreError,
     staff::{Member, key},
 };
-use host::lock;
-use protocol::time::UnixMillis;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -23,8 +18,6 @@ use crate::{
 
 /// How often an open stream checks its credentials. Polling also detects expiry, which has no event.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Number of sign-outs that are stored per user.
-const MAX_SIGN_OUTS: usize = 100;
 
 /// A user, and the credential with which they signed in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +31,7 @@ pub(crate) enum Principal {
 }
 
 impl Principal {
-    fn record_name(&self) -> String {
+    pub(crate) fn record_name(&self) -> String {
         match self {
             Self::Owner(_) => "sign-outs of the owner".into(),
             Self::Member(name, _) => format!("sign-outs of member {}", key(name)),
@@ -52,40 +45,8 @@ pub(crate) fn pin_hash(member: &Member) -> [u8; 32] {
     sha256("pin of a session", &[member.pin.as_ref().map_or(&[][..], |pin| pin.0.as_bytes())])
 }
 
-/// Each user's latest sign-outs, oldest first, as session id and time.
-#[derive(Debug, Default)]
-pub(crate) struct SignOuts(BTreeMap<String, VecDeque<([u8; 16], UnixMillis)>>);
-
-impl SignOuts {
-    /// Adds a sign-out, and returns the name and content of the record to store.
-    pub(crate) fn add(&mut self, who: &Principal, session: [u8; 16], now: UnixMillis) -> (String, String) {
-        let latest = self.0.entry(who.record_name()).or_default();
-        if latest.len() >= MAX_SIGN_OUTS {
-            latest.pop_front();
-        }
-        latest.push_back((session, now));
-        (who.record_name(), serde_json::json!(latest).to_string())
-    }
-
-    /// Whether a session is signed out. A session last renewed before all entries of a full list may have been dropped
-    /// from it, so it counts too. That rule is suspended while the clock is behind, when it would reject new sessions.
-    pub(crate) fn has(
-        &self,
-        who: &Principal,
-        session: [u8; 16],
-        renewed: UnixMillis,
-        now: UnixMillis,
-    ) -> bool {
-        self.0.get(&who.record_name()).is_some_and(|latest| {
-            let oldest = latest.front().filter(|_| latest.len() >= MAX_SIGN_OUTS);
-            latest.iter().any(|(ended, _)| *ended == session)
-                || oldest.is_some_and(|(_, time)| (renewed..now).contains(time))
-        })
-    }
-}
-
 impl Api {
-    /// Loads the stored sign-outs and lockouts. Call this before serving requests.
+    /// Loads the stored lockouts. Call this before serving requests.
     ///
     /// # Errors
     /// If the store fails.
@@ -95,9 +56,6 @@ impl Api {
             if name == FAILED_PINS {
                 let attempts = Attempts::load(&content, self.ward.now()).map_err(damaged)?;
                 *self.tries.lock().await = attempts;
-            } else {
-                let latest = serde_json::from_str(&content).map_err(damaged)?;
-                lock(&self.browsers.sign_outs).0.insert(name, latest);
             }
         }
         Ok(())

@@ -49,6 +49,7 @@ mod rota;
 mod sample_files;
 pub mod services;
 mod shifts;
+mod sign_outs;
 pub mod snapshot;
 pub mod staff;
 mod state;
@@ -125,6 +126,8 @@ pub struct Ward {
     profile: OnceLock<Profile>,
     /// The patient whose one-year trend has been requested but not yet computed.
     year_wanted: Mutex<Option<PatientId>>,
+    /// Lock order: acquire this before `state`.
+    sign_outs: Mutex<sign_outs::SignOuts>,
     legacy: Mutex<Legacy>,
     hospital: Mutex<MqttMonitors>,
     /// Held from numbering MQTT monitor readings until they are stored.
@@ -160,6 +163,7 @@ impl Ward {
             last_pass: tokio::sync::watch::Sender::new(None),
             profile: OnceLock::new(),
             year_wanted: Mutex::default(),
+            sign_outs: Mutex::default(),
             legacy: Mutex::default(),
             hospital: Mutex::default(),
             taking: tokio::sync::Mutex::default(),

@@ -18,6 +18,7 @@ const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 async fn start(clinic: &Clinic) -> Api {
     clinic.ward.write_journal().await.unwrap();
     let api = api_of(Arc::clone(&clinic.ward), tempfile::tempdir().unwrap().path()).await;
+    clinic.ward.load_sign_outs().await.unwrap();
     api.load_sign_in_records().await.unwrap();
     api
 }
@@ -85,20 +86,6 @@ async fn sign_in_and_sign_out_work_while_writes_fail_and_are_stored_later() {
     run("DROP TRIGGER fails").await;
     let api = start(&clinic).await;
     assert!(api.session_actor(&ended, HERE).is_none() && api.session_actor(&other, HERE).is_some());
-}
-
-#[test]
-fn many_sign_outs_neither_revive_a_session_nor_affect_other_users() {
-    let (mut sign_outs, [one, other]) = (SignOuts::default(), [[1; 32], [2; 32]].map(Principal::Token));
-    let day = |n: u8| UnixMillis(u64::from(n) * 86_400_000);
-    for n in 0..250 {
-        sign_outs.add(&one, [n; 16], day(n));
-    }
-    assert_eq!(sign_outs.0[&one.record_name()].len(), MAX_SIGN_OUTS);
-    assert!((0..250).all(|n| sign_outs.has(&one, [n; 16], day(n), day(250))));
-    assert!(!sign_outs.has(&one, [255; 16], day(249), day(250)));
-    assert!(!sign_outs.has(&other, [255; 16], day(0), day(250)));
-    assert!(!sign_outs.has(&one, [255; 16], day(1), day(1)), "a wrong clock must not prevent a sign-in");
 }
 
 #[tokio::test]

@@ -24,6 +24,7 @@ impl FailoverService<'_> {
     pub async fn export_summary(self, fork: Option<HistoryPosition>) -> Result<Summary, StoreError> {
         let (unsaved, now) = (self.ward.unrecorded(), self.ward.now().wall);
         let alarms = self.ward.state().monitor.export_alarms();
+        let sign_outs = host::lock(&self.ward.sign_outs).clone();
         let summary = self.ward.store.list(move |view| {
             // An unreadable credential must not hold back the alarms. The new primary then asks for a manual check.
             let rights = view.rights(now).inspect_err(|error| tracing::error!(%error, "cannot list the access rights"));
@@ -60,6 +61,7 @@ impl FailoverService<'_> {
                 patients: patients.into_values().collect(),
                 rights,
                 erased: view.erased_identities()?,
+                sign_outs,
             })
         });
         summary.await

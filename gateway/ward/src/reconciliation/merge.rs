@@ -65,7 +65,11 @@ impl FailoverService<'_> {
     ///
     /// # Errors
     /// If a change was not stored. Alarms are raised and clients are revoked even then; retry to complete the rest.
-    pub async fn merge_summary(self, Summary { patients, rights, erased }: Summary) -> Result<(), ExitError> {
+    pub async fn merge_summary(
+        self,
+        Summary { patients, rights, erased, sign_outs }: Summary,
+    ) -> Result<(), ExitError> {
+        self.ward.merge_sign_outs(sign_outs);
         // Alarms must not wait for the disk. The last call repeats the earlier ones, and reports any error.
         self.adopt_alarms(&patients, |new| new.person.is_some()).await.ok();
         let records = patients.iter().map(|patient| patient.record.clone()).collect();

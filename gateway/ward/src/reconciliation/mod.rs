@@ -14,7 +14,7 @@ use gateway_store::reconciliation::{Fingerprint, ForeignPatient, ForeignSample, 
 use protocol::id::{DeviceId, KeyId, PatientId};
 use serde::{Deserialize, Serialize};
 
-use crate::state::State;
+use crate::{sign_outs::SignOuts, state::State};
 
 /// A superseded primary's state, apart from its samples.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -25,6 +25,8 @@ pub struct Summary {
     /// right then proves no revocation: the sender may have been rolled back to before it was granted.
     rights: Option<HeldRights>,
     erased: Vec<PatientIdentity>,
+    #[serde(default)]
+    sign_outs: SignOuts,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -339,3 +339,16 @@ async fn copies_of_one_database_issue_different_patient_ids() {
     }
     assert_eq!(admit_patient(&scene.ward, "Patient B").await.id, "P002");
 }
+
+#[tokio::test]
+async fn sign_outs_on_both_servers_apply_and_are_stored() {
+    const WHO: &str = "sign-outs of the owner";
+    let scene = Scene::new().await;
+    let new = promote_copy(&scene).await;
+    scene.ward.sign_out(WHO.into(), [1; 16]);
+    new.sign_out(WHO.into(), [2; 16]);
+    reconcile(&scene.ward, &new).await;
+    assert_eq!([1, 2, 3].map(|n| new.is_signed_out(WHO, [n; 16], new.now().wall)), [true, true, false]);
+    let stored = new.store.read(|view| view.sign_in_records()).await.unwrap();
+    assert_eq!(serde_json::from_str::<Vec<Value>>(&stored[0].1).unwrap().len(), 2);
+}
