@@ -54,6 +54,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(3_600);
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long shutdown waits for a running backup job.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a backup waits for each write to the gateway's own database.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The backup service of a running gateway.
 #[derive(Debug)]
@@ -238,8 +240,13 @@ impl Backup {
             (state.changed, state.tried) = (None, Some(now.mono));
             state.asked
         };
-        // Alarms are published before they are stored. If storing fails, the rest is still copied.
-        self.ward.write_journal().await.ok();
+        // Alarms are published before they are stored. If storing fails or stalls, the rest is still copied. The write
+        // has its own task, because cancelling it would store its batch twice.
+        let ward = Arc::clone(&self.ward);
+        let writing = tokio::spawn(async move { ward.write_journal().await });
+        if tokio::time::timeout(WRITE_TIMEOUT, writing).await.is_err() {
+            self.mark_changed();
+        }
         let erased = self.load_erased().await;
         let copied = self.job(move |folder| {
             let brought = folder.copy(false, now.wall)?;
@@ -264,7 +271,8 @@ impl Backup {
                     (record.copied, record.lacks_until) = (Some(now.wall), lacks_until);
                 })
                 .await;
-                self.confirm_erasures(erased).await;
+                // After a timeout, the next run confirms them.
+                tokio::time::timeout(WRITE_TIMEOUT, self.confirm_erasures(erased)).await.ok();
             }
         }
         self.answered.send_replace(asked);
@@ -366,8 +374,10 @@ impl Backup {
 
     /// Saves the backup status for the next start. A failed write is only logged, so that backups continue.
     async fn save_status(&self, change: impl FnOnce(&mut BackupRecord) + Send + 'static) {
-        if let Err(error) = self.change(change, None).await {
-            tracing::warn!(%error, "cannot save the backup status");
+        match tokio::time::timeout(WRITE_TIMEOUT, self.change(change, None)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "cannot save the backup status"),
+            Err(_) => tracing::warn!("saving the backup status timed out"),
         }
     }
 

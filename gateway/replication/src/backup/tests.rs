@@ -454,3 +454,19 @@ fn nightly_check_uses_local_time_and_per_gateway_offset() {
     assert_eq!(at("2026-11-21T06:59:59Z", 0), "2026-11-20T07:00:00.000Z");
     assert_eq!(at("2026-11-21T12:00:00Z", 119), "2026-11-21T08:59:00.000Z");
 }
+
+#[tokio::test]
+async fn backup_completes_while_the_gateways_writes_are_stalled() {
+    let (gateway, stick) = (Gateway::new().await, tempfile::tempdir().unwrap());
+    gateway.add_samples(1, b"an hour");
+    gateway.set_up(stick.path()).await.unwrap();
+    let ((_release, held), (begin, begun)) = (std::sync::mpsc::channel::<()>(), oneshot::channel());
+    let store = gateway.backup.store.clone();
+    tokio::spawn(async move { store.write(move |_| Ok((begin.send(()), held.recv()))).await });
+    begun.await.unwrap();
+    gateway.backup.record_event(BackupStep::Works {});
+    tokio::time::timeout(Duration::from_secs(60), gateway.backup.copy()).await.unwrap();
+    assert_eq!(fs::read(stick.path().join("vitalward-D001/samples/1")).unwrap(), b"an hour");
+    assert_eq!(gateway.backup.view().copies, 1);
+    assert!(gateway.backup.state().changed.is_some(), "a later run copies the queued event");
+}
