@@ -169,6 +169,7 @@ impl Link<'_> {
                         .unwrap_or_default();
                     if noted.is_none_or(|noted| now.since(noted) >= SAVE_INTERVAL) {
                         noted = Some(now);
+                        follower.read_staff().ok();
                         follower.save_state(&follower.write_state());
                     }
                 }

@@ -4,13 +4,15 @@ use std::{sync::Arc, time::Duration};
 
 use gateway_model::view::ChannelKind;
 use gateway_store::{StoreError, channels::Contact};
-use gateway_ward::liveness::stored_outage_contacts;
+use host::lock;
 use protocol::{id::DoctorId, time::Now};
 
 use crate::replica::Follower;
 
 /// How long an open connection may be silent. One large message can take seconds on a slow link.
 const CONNECTED_SILENCE: Duration = Duration::from_secs(10);
+/// How long a notification waits for the replica's disk.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Adds a failing notification server to the list of what a replica lacks, or removes it.
 pub(crate) fn set_channel_failure(lacks: &mut Vec<String>, is_failing: bool) {
@@ -51,18 +53,18 @@ impl PrimaryWatch {
         }
     }
 
-    /// Reads whom to notify on channels of these `kinds`.
+    /// Reads whom to notify on channels of these `kinds`. If the disk fails or stalls, uses the staff as last read.
     ///
     /// # Errors
-    /// If the store fails, or the replica is failing over or shutting down.
+    /// If the staff could never be read, or the replica is failing over or shutting down.
     pub async fn contacts(&self, kinds: Vec<ChannelKind>) -> Result<Vec<Contact>, StoreError> {
-        let (follower, now) = (Arc::clone(&self.0), self.now());
-        let read = tokio::task::spawn_blocking(move || {
-            // The lock keeps a new connection or a failover from changing the file meanwhile.
-            let state = follower.write_state();
-            state.ensure_open().map_err(|_| StoreError::Closed)?;
-            follower.replica()?.tables(|tables| stored_outage_contacts(tables, &kinds, now))
-        });
-        read.await.map_err(|_| StoreError::Closed)?
+        let follower = Arc::clone(&self.0);
+        let read = tokio::task::spawn_blocking(move || follower.read_staff());
+        let error = match tokio::time::timeout(READ_TIMEOUT, read).await {
+            Ok(Ok(Err(StoreError::Closed))) => return Err(StoreError::Closed),
+            Ok(Ok(Err(error))) => error,
+            _ => StoreError::Closed,
+        };
+        lock(&self.0.staff).as_mut().map(|staff| staff.outage_contacts(&kinds, self.now())).ok_or(error)
     }
 }

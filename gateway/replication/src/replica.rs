@@ -23,6 +23,7 @@ use gateway_store::{
     mirror::Replica,
     partners::{Partner, Role},
 };
+use gateway_ward::liveness::StoredStaff;
 use host::{
     Boxed, Clock, control::ControlSocket, datadir::DataDir, entropy::system_rng, events::EventLines,
     exit::ExitError, lock, signals::Signals,
@@ -50,6 +51,8 @@ const CODE_LIFETIME: Duration = Duration::from_secs(600);
 const GUESSES: u8 = 3;
 /// The primary is reported as unresponsive after this long without a message.
 const PRIMARY_SILENCE: Duration = Duration::from_secs(3);
+/// The same while the replica writes, when the primary may be waiting for it. A stuck disk must not hide an outage.
+const SILENCE_WHILE_WRITING: Duration = Duration::from_secs(15);
 /// Interval for polling status changes, and the grace period for sending the last response at shutdown.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -85,6 +88,8 @@ pub(crate) struct Follower {
     /// Signalled when a failover finishes, successfully or not.
     settles: Condvar,
     seen: Mutex<LinkState>,
+    /// The staff as last read, so that outage notifications do not depend on the disk.
+    pub(crate) staff: Mutex<Option<StoredStaff>>,
     pub(crate) ends: Notify,
 }
 
@@ -202,8 +207,10 @@ impl ReplicaServer {
                 holding: Mutex::default(),
                 settles: Condvar::new(),
                 seen: Mutex::new(seen),
+                staff: Mutex::default(),
                 ends: Notify::new(),
             });
+            follower.read_staff().ok();
             follower.save_state(&follower.write_state());
             Ok(Some(Self { follower, listener, control, data_dir }))
         })
@@ -269,6 +276,16 @@ impl Follower {
         Replica::open(&self.folder.join(DATABASE), &self.key, &self.doctor)
     }
 
+    /// Refreshes `staff`. Fails with [`StoreError::Closed`] during a failover or shutdown.
+    pub(crate) fn read_staff(&self) -> Result<(), StoreError> {
+        // The lock keeps a new connection or a failover from changing the file meanwhile.
+        let state = self.write_state();
+        state.ensure_open().map_err(|_| StoreError::Closed)?;
+        let staff = self.replica()?.tables(|tables| StoredStaff::read(tables))?;
+        *lock(&self.staff) = Some(staff);
+        Ok(())
+    }
+
     /// Saves the replication state, unless the replica has been promoted, is failing over or is closed.
     pub(crate) fn save_state(&self, holding: &WriteState) {
         let follows = self.link_state().follows.clone();
@@ -300,11 +317,11 @@ impl Follower {
     }
 
     pub(crate) fn view(&self) -> ReplicaView {
-        let is_at_work = self.holding.try_lock().is_err();
+        let limit = if self.holding.try_lock().is_err() { SILENCE_WHILE_WRITING } else { PRIMARY_SILENCE };
         let seen = self.link_state();
         // Before the first message, the timeout runs from process start: a running primary would reconnect within that
         // time.
-        let is_silent = !is_at_work && self.clock.now().mono.since(seen.heard) >= PRIMARY_SILENCE;
+        let is_silent = self.clock.now().mono.since(seen.heard) >= limit;
         let state = match &seen.follows {
             _ if seen.secret.is_none() => ReplicaState::Waiting,
             ReplicaRecord { is_dismissed: true, .. } => ReplicaState::Removed,
@@ -399,5 +416,71 @@ impl Follower {
         let begun = runtime.block_on(begun);
         runtime.block_on(store.close());
         begun
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use super::*;
+
+    #[derive(Debug)]
+    struct Seconds(AtomicU64);
+
+    impl host::clock::TimeSource for Seconds {
+        fn age(&self) -> Duration {
+            Duration::from_secs(self.0.load(Ordering::Relaxed))
+        }
+
+        fn wall(&self) -> UnixMillis {
+            UnixMillis(1_795_262_400_000) + self.age()
+        }
+    }
+
+    #[test]
+    fn replica_stuck_in_a_write_detects_an_outage_and_finds_its_recipients() {
+        static TIME: Seconds = Seconds(AtomicU64::new(0));
+        let (folder, key) = (tempfile::tempdir().unwrap(), Secret::new([1; 32]));
+        std::fs::write(folder.path().join(DATABASE), "").unwrap();
+        Replica::prepare(&folder.path().join(DATABASE), &key).unwrap();
+        let follows = ReplicaRecord {
+            listen: ([127, 0, 0, 1], 0).into(),
+            whole_until: None,
+            was_waited_for: true,
+            is_dismissed: false,
+            first_has: Vec::new(),
+        };
+        let seen = LinkState {
+            follows,
+            is_connected: true,
+            heard: Monotonic(0),
+            failing_channels: BTreeSet::new(),
+            secret: Some(Secret::new([2; 32])),
+            code: None,
+        };
+        let watch = PrimaryWatch(Arc::new(Follower {
+            doctor: "D001".parse().unwrap(),
+            folder: folder.path().into(),
+            has: Vec::new(),
+            clock: Clock::start_by(&TIME),
+            key,
+            holding: Mutex::default(),
+            settles: Condvar::new(),
+            seen: Mutex::new(seen),
+            staff: Mutex::default(),
+            ends: Notify::new(),
+        }));
+        watch.0.read_staff().unwrap();
+
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let _writing = watch.0.write_state();
+        for (seconds, is_silent) in [(14, false), (15, true)] {
+            TIME.0.store(seconds, Ordering::Relaxed);
+            assert_eq!(watch.silence().is_some(), is_silent);
+        }
+        let contacts =
+            async { tokio::time::timeout(Duration::from_secs(60), watch.contacts(Vec::new())).await };
+        assert!(matches!(runtime.block_on(contacts), Ok(Ok(_))));
     }
 }

@@ -96,24 +96,28 @@ impl LivenessService<'_> {
     }
 }
 
-/// Like [`LivenessService::outage_contacts`], from a replica's database. It applies the shift changes that the primary
-/// has missed.
-///
-/// # Errors
-/// If the store fails.
-pub fn stored_outage_contacts(
-    view: &ReadTx<'_>,
-    kinds: &[ChannelKind],
-    now: Now,
-) -> Result<Vec<Contact>, StoreError> {
-    let mut directory = Directory::default();
-    directory.load_staff(StaffRecords {
-        members: view.staff()?.into_iter().map(|member| (key(&member.name), member)).collect(),
-        duties: view.duties()?,
-        contacts: view.contacts()?,
-        timetables: view.timetables()?,
-        ..StaffRecords::default()
-    });
-    directory.change_shifts(now);
-    Ok(directory.outage_contacts(kinds))
+/// The staff and rota in a replica's database.
+#[derive(Debug)]
+pub struct StoredStaff(Directory);
+
+impl StoredStaff {
+    /// # Errors
+    /// If the store fails.
+    pub fn read(view: &ReadTx<'_>) -> Result<Self, StoreError> {
+        let mut directory = Directory::default();
+        directory.load_staff(StaffRecords {
+            members: view.staff()?.into_iter().map(|member| (key(&member.name), member)).collect(),
+            duties: view.duties()?,
+            contacts: view.contacts()?,
+            timetables: view.timetables()?,
+            ..StaffRecords::default()
+        });
+        Ok(Self(directory))
+    }
+
+    /// Like [`LivenessService::outage_contacts`]. It applies the shift changes that the primary has missed.
+    pub fn outage_contacts(&mut self, kinds: &[ChannelKind], now: Now) -> Vec<Contact> {
+        self.0.change_shifts(now);
+        self.0.outage_contacts(kinds)
+    }
 }

@@ -12,7 +12,7 @@ use gateway_reports::handover::Style;
 use super::*;
 use crate::{
     fixtures::{Clinic, by},
-    liveness::{AlarmLoop, stored_outage_contacts},
+    liveness::{AlarmLoop, StoredStaff},
 };
 
 async fn warnings(ward: &Ward) -> String {
@@ -101,7 +101,11 @@ async fn outage_contacts_follow_the_rota_without_the_primary() {
     for (hours, expected) in [(1, "Ann"), (6, "Bob"), (8, "AnnBob"), (8, "AnnBob")] {
         clinic.wait_without_disk(hours * 3_600);
         let now = clinic.ward.now();
-        let contacts = clinic.ward.store.read(move |view| stored_outage_contacts(view, &[Ntfy], now)).await;
+        let contacts = clinic
+            .ward
+            .store
+            .read(move |view| Ok(StoredStaff::read(view)?.outage_contacts(&[Ntfy], now)))
+            .await;
         assert_eq!(
             contacts.unwrap().into_iter().map(|contact| contact.address).collect::<String>(),
             expected
