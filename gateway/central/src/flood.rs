@@ -18,10 +18,13 @@ use crate::{database, intake::STREAM};
 
 /// The kind of the operator warning. Its timestamp also starts the suspension, which therefore survives a restart.
 pub(crate) const NOTE: &str = "flood";
-pub(crate) const WARNING: &str = "the gateway exceeded the rate limit, so its records were suspended for a minute; update it, or revoke its certificate if this continues";
+pub(crate) const WARNING: &str = "the gateway exceeded the rate limit, so its records were paused for 10 seconds; update it, or revoke its certificate if this continues without a backlog";
+/// The time that one burst takes at the permitted rate. Older gateways do not pace themselves, so their backlog arrives
+/// as one burst per suspension, and a longer suspension would keep them below that rate.
+const SUSPENSION: Duration = Duration::from_secs(10);
 const SUSPENDED: &str = "
     SELECT to_json(clinic)::text FROM clinics
-    WHERE abs(extract(epoch FROM now()) * 1000 - (notes -> $1::text ->> 0)::bigint) < 60000";
+    WHERE abs(extract(epoch FROM now()) * 1000 - (notes -> $1::text ->> 0)::bigint) < $2::float8 * 1000";
 
 /// Measures each clinic's rate and applies suspensions to the stream.
 pub(crate) struct FloodGuard {
@@ -57,7 +60,10 @@ impl FloodGuard {
 
     /// Makes the stream accept the records of all clinics that are not suspended.
     pub(crate) async fn apply_suspensions(&mut self, db: &Client) -> anyhow::Result<()> {
-        let rows = db.query(SUSPENDED, &[&NOTE]).await.context("lost the connection to PostgreSQL")?;
+        let rows = db
+            .query(SUSPENDED, &[&NOTE, &SUSPENSION.as_secs_f64()])
+            .await
+            .context("lost the connection to PostgreSQL")?;
         self.suspended = database::parse_json_rows(&rows)?.into_iter().collect();
         self.rates.retain(|clinic, _| !self.suspended.contains(clinic));
         let subjects = if self.suspended.is_empty() {
@@ -92,5 +98,27 @@ impl FloodGuard {
             bail!("{FAILED}: {error}");
         }
         Ok(reply)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unpaced_backlog_progresses_at_the_permitted_rate() {
+        for interval in [1, 10, 40].map(Duration::from_millis) {
+            let (mut rate, mut now, mut stored) = (UploadRate::default(), Duration::ZERO, 0);
+            while now < Duration::from_secs(600) {
+                now += interval;
+                rate.count(&[], 0, now);
+                if rate.is_flood() {
+                    (rate, now) = (UploadRate::default(), now + SUSPENSION);
+                } else {
+                    stored += 1;
+                }
+            }
+            assert!((19 * 600..21 * 600).contains(&stored), "{stored} batches at {interval:?}");
+        }
     }
 }

@@ -59,7 +59,13 @@ pub(crate) async fn run(shared: Arc<Shared>) -> anyhow::Result<Infallible> {
         }
         applied?;
         if let Some(clinic) = flooding {
+            let newest = stream.get_last_raw_message_by_subject(&clinic.records()).await;
             guard.purge(&clinic).await?;
+            // The newest batch reveals the hole, so the gateway rewinds during its suspension. Otherwise it would spend
+            // its next burst on batches beyond the hole.
+            if let Ok(newest) = newest {
+                commit(&shared, &mut writer, &[ReceivedBatch::new(clinic, &newest.payload)]).await?;
+            }
             (consumer, delivered) = (recreate_consumer(&stream).await?, 0);
         }
     }
@@ -75,12 +81,17 @@ async fn store(shared: &Shared, writer: &mut Writer, messages: Vec<Message>) -> 
     let decode = |(name, payload): (Option<Name>, _)| Some(ReceivedBatch::new(name?, &Vec::from(payload)));
     let came: Vec<ReceivedBatch> =
         spawn_blocking(move || raw.into_iter().filter_map(decode).collect()).await?;
-    let written = timeout(COMMIT_TIMEOUT, writer.write(&came)).await;
-    let news = written.context("the PostgreSQL commit timed out (is its synchronous standby running?)")?;
-    news.context("cannot write the records to PostgreSQL")?.iter().for_each(|news| shared.lines.emit(news));
+    commit(shared, writer, &came).await?;
     for message in messages {
         message.ack().await.map_err(|error| anyhow!(error))?;
     }
+    Ok(())
+}
+
+async fn commit(shared: &Shared, writer: &mut Writer, batches: &[ReceivedBatch]) -> anyhow::Result<()> {
+    let written = timeout(COMMIT_TIMEOUT, writer.write(batches)).await;
+    let news = written.context("the PostgreSQL commit timed out (is its synchronous standby running?)")?;
+    news.context("cannot write the records to PostgreSQL")?.iter().for_each(|news| shared.lines.emit(news));
     Ok(())
 }
 

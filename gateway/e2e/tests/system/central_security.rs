@@ -206,4 +206,18 @@ fn flooding_clinic_cannot_silence_another_or_block_its_records() {
         runtime.block_on(south.request(RECORDS, batch.clone().into())).ok();
         (region.number("SELECT count(*) FROM samples WHERE clinic = 'south'") == 1).then_some(())
     });
+
+    // An unpaced backlog is stored up to the limit, and the rest is requested without waiting for another batch.
+    let now = Clock::start().now().wall;
+    let backlog: Vec<_> = (1..1_000).map(|n| simulated_batch(n, 1, now).encode().unwrap()).collect();
+    runtime.block_on(async {
+        for batch in backlog {
+            south.publish(RECORDS, batch.into()).await.unwrap();
+        }
+        south.flush().await.unwrap();
+    });
+    north.until("south is asked to resend", || {
+        (region.number("SELECT count(hole) FROM lives WHERE clinic = 'south'") == 1).then_some(())
+    });
+    assert!(region.number("SELECT count(*) FROM samples WHERE clinic = 'south'") > 100);
 }
