@@ -44,7 +44,7 @@ pub fn request(bytes: &[u8], token: &str) -> (bool, Option<IpAddr>) {
     let token = SharedToken(token.to_owned().into());
     let mut credentials =
         Credential::from_headers(&headers).into_iter().chain([Credential::from_form(bytes)]);
-    (credentials.any(|credential| token.accepts(&credential, UnixMillis(0))), forwarded_address(&headers))
+    (credentials.any(|credential| token.accepts(&credential)), forwarded_address(&headers))
 }
 
 /// Parses a configuration without opening the files that it names. Returns the web interface's address.

@@ -67,9 +67,9 @@ impl Central {
     ///
     /// # Errors
     /// Fails if the web port is in use or the token cannot be read.
-    pub async fn start(settings: Settings, lines: EventLines, clock: Clock) -> Result<Self, ExitError> {
+    pub async fn start(settings: Settings, lines: EventLines, _clock: Clock) -> Result<Self, ExitError> {
         let shared = Arc::new(Shared { settings, lines, task_errors: Mutex::default() });
-        let pages = web::WebServer::open(&shared, clock).await?;
+        let pages = web::WebServer::open(&shared).await?;
         let web = pages.as_ref().map(|pages| pages.address);
         shared
             .lines

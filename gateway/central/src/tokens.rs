@@ -7,16 +7,17 @@ use anyhow::{Context, ensure};
 use rand_core::CryptoRng;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use tokio_postgres::Client;
+use tokio_postgres::{Client, Row};
 use zeroize::Zeroizing;
 
 use crate::{
     access_log::{self, Action},
     database,
     settings::Settings,
+    web::credentials::SharedToken,
 };
 
-/// The prefix of individual tokens and their session cookies.
+/// The prefix of individual tokens and of all session cookies.
 pub(crate) const PREFIX: &str = "vwc_";
 /// The lifetime of a browser session.
 pub(crate) const SESSION: Duration = Duration::from_secs(12 * 3_600);
@@ -78,18 +79,24 @@ pub async fn revoke(settings: &Settings, name: &str) -> anyhow::Result<()> {
 
 /// Looks up a token. Returns its name and whether it is still valid.
 pub(crate) async fn find(db: &Client, token: &str) -> anyhow::Result<Option<(String, bool)>> {
-    look_up(db, "SELECT name, revoked IS NULL FROM tokens WHERE hash = $1", token).await
+    holder(db.query_opt("SELECT name, revoked IS NULL FROM tokens WHERE hash = $1", &[&hash(token)]).await?)
 }
 
-/// Looks up a session cookie. Returns its token's name and whether the session is still valid.
-pub(crate) async fn find_session(db: &Client, cookie: &str) -> anyhow::Result<Option<(String, bool)>> {
-    let sql = "SELECT name, revoked IS NULL AND expires > now()
-               FROM sessions JOIN tokens ON tokens.hash = token WHERE sessions.hash = $1";
-    look_up(db, sql, cookie).await
+/// Looks up a session cookie. Returns its token's name and whether the session is still valid. The sessions of a former
+/// shared token are unknown.
+pub(crate) async fn find_session(
+    db: &Client,
+    cookie: &str,
+    shared: Option<&SharedToken>,
+) -> anyhow::Result<Option<(String, bool)>> {
+    let sql = "SELECT coalesce(name, $3), revoked IS NULL AND expires > now()
+               FROM sessions LEFT JOIN tokens ON tokens.hash = token
+               WHERE sessions.hash = $1 AND (name IS NOT NULL OR token = $2)";
+    let shared = shared.map(|token| hash(&token.0));
+    holder(db.query_opt(sql, &[&hash(cookie), &shared, &SharedToken::NAME]).await?)
 }
 
-async fn look_up(db: &Client, sql: &str, secret: &str) -> anyhow::Result<Option<(String, bool)>> {
-    let row = db.query_opt(sql, &[&hash(secret)]).await?;
+fn holder(row: Option<Row>) -> anyhow::Result<Option<(String, bool)>> {
     row.map(|row| Ok((row.try_get(0)?, row.try_get(1)?))).transpose()
 }
 

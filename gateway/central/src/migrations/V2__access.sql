@@ -9,7 +9,8 @@ CREATE UNIQUE INDEX ON tokens (name) WHERE revoked IS NULL;
 
 CREATE TABLE sessions (
     hash    bytea PRIMARY KEY,
-    token   bytea NOT NULL REFERENCES tokens,
+    -- The hash of an individual token or of the shared token.
+    token   bytea NOT NULL,
     expires timestamptz NOT NULL
 );
 

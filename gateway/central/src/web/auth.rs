@@ -43,7 +43,7 @@ impl Site {
     ) -> anyhow::Result<Option<User>> {
         let mut former_holder = None;
         for credential in credentials {
-            if self.token.as_ref().is_some_and(|token| token.accepts(credential, self.clock.now().wall)) {
+            if self.token.as_ref().is_some_and(|token| token.accepts(credential)) {
                 return Ok(Some(User { name: SharedToken::NAME.into(), address }));
             }
             if !credential.secret().starts_with(tokens::PREFIX) {
@@ -52,7 +52,9 @@ impl Site {
             let found = self.with_database(|db| async move {
                 match credential {
                     Credential::Token(token) => tokens::find(&db, token).await,
-                    Credential::Session(cookie) => tokens::find_session(&db, cookie).await,
+                    Credential::Session(cookie) => {
+                        tokens::find_session(&db, cookie, self.token.as_ref()).await
+                    }
                 }
             });
             match found.await? {
@@ -120,17 +122,11 @@ pub(super) async fn sign_in(
         let Some(user) = site.authenticate(slice::from_ref(credential), address).await? else {
             return Ok(None);
         };
-        let cookie = match &site.token {
-            Some(token) if user.name == SharedToken::NAME => {
-                zeroize::Zeroizing::new(token.open_session(site.clock.now().wall))
-            }
-            _ => {
-                site.with_database(|db| async move {
-                    tokens::open_session(&db, credential.secret(), &mut system_rng()).await
-                })
-                .await?
-            }
-        };
+        let cookie = site
+            .with_database(|db| async move {
+                tokens::open_session(&db, credential.secret(), &mut system_rng()).await
+            })
+            .await?;
         site.log(Some(&user.name), Action::SignIn, address).await;
         anyhow::Ok(Some(cookie))
     };

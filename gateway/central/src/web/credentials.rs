@@ -3,11 +3,10 @@
 use std::{net::IpAddr, path::Path};
 
 use axum::http::{HeaderMap, header};
-use protocol::time::UnixMillis;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-use crate::{settings::secret, tokens::SESSION};
+use crate::settings::secret;
 
 pub(super) const COOKIE: &str = "vitalward-central";
 /// Minimum length of the shared token, long enough to resist guessing without a rate limit.
@@ -51,12 +50,12 @@ pub(crate) fn forwarded_address(headers: &HeaderMap) -> Option<IpAddr> {
     String::from_utf8_lossy(last.as_bytes()).rsplit(',').next()?.trim().parse().ok()
 }
 
-/// The token in `token_file`. Its sessions are stateless: they survive a restart, and end when the token changes.
+/// The token in `token_file`. Its sessions are stored like those of individual tokens.
 pub(crate) struct SharedToken(pub(crate) Zeroizing<String>);
 
 impl SharedToken {
     /// The name in the access log. No individual token can have it.
-    pub(super) const NAME: &str = "(shared)";
+    pub(crate) const NAME: &str = "(shared)";
 
     pub(super) fn read(path: &Path) -> Result<Self, String> {
         let token = secret("token_file", path)?;
@@ -66,26 +65,8 @@ impl SharedToken {
         }
     }
 
-    /// Returns the cookie for a session that starts at `now`.
-    pub(super) fn open_session(&self, now: UnixMillis) -> String {
-        self.cookie(now.0 / 1_000 + SESSION.as_secs())
-    }
-
-    pub(crate) fn accepts(&self, credential: &Credential, now: UnixMillis) -> bool {
-        match credential {
-            Credential::Token(token) => constant_time_eq(token, &self.0),
-            Credential::Session(cookie) => {
-                let until = cookie.split_once('.').and_then(|(until, _)| until.parse::<u64>().ok());
-                until.is_some_and(|until| {
-                    until > now.0 / 1_000 && constant_time_eq(cookie, &self.cookie(until))
-                })
-            }
-        }
-    }
-
-    fn cookie(&self, until: u64) -> String {
-        let tag = crypto::sha256("central pass", &[self.0.as_bytes(), &until.to_be_bytes()]);
-        format!("{until}.{}", hex::encode(tag))
+    pub(crate) fn accepts(&self, credential: &Credential) -> bool {
+        matches!(credential, Credential::Token(token) if constant_time_eq(token, &self.0))
     }
 }
 
@@ -99,13 +80,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shared_session_ends_after_twelve_hours_or_with_its_token() {
-        let [token, changed] = ["old", "new"].map(|text| SharedToken(text.to_owned().into()));
-        let session = Credential::Session(token.open_session(UnixMillis(0)));
-        assert!(token.accepts(&session, UnixMillis(43_199_999)));
-        assert!(
-            !token.accepts(&session, UnixMillis(43_200_000)) && !changed.accepts(&session, UnixMillis(0))
-        );
+    fn shared_token_accepts_no_cookie_without_the_database() {
+        let token = SharedToken("right".to_owned().into());
+        let credentials = [
+            Credential::Token("right".into()),
+            Credential::Token("wrong".into()),
+            Credential::Session("right".into()),
+        ];
+        assert_eq!(credentials.map(|credential| token.accepts(&credential)), [true, false, false]);
     }
 
     #[test]

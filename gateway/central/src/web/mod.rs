@@ -15,10 +15,7 @@ use axum::{
     response::{Html, IntoResponse, Response},
     routing::{get, post},
 };
-use host::{
-    Clock,
-    exit::{Exit, ExitError},
-};
+use host::exit::{Exit, ExitError};
 use hyper::server::conn::http1;
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
 use maud::Markup;
@@ -71,13 +68,12 @@ pub(crate) struct WebServer {
 
 struct Site {
     shared: Arc<Shared>,
-    clock: Clock,
     token: Option<SharedToken>,
     db: Mutex<Option<Arc<Client>>>,
 }
 
 impl WebServer {
-    pub(crate) async fn open(shared: &Arc<Shared>, clock: Clock) -> Result<Option<Self>, ExitError> {
+    pub(crate) async fn open(shared: &Arc<Shared>) -> Result<Option<Self>, ExitError> {
         let Some((address, token_file)) = &shared.settings.web else { return Ok(None) };
         let token = token_file.as_deref().map(SharedToken::read).transpose();
         let token = token.map_err(|why| {
@@ -93,7 +89,7 @@ impl WebServer {
             )
         };
         let listener = TcpListener::bind(address).await.map_err(taken)?;
-        let site = Arc::new(Site { shared: Arc::clone(shared), clock, token, db: Mutex::default() });
+        let site = Arc::new(Site { shared: Arc::clone(shared), token, db: Mutex::default() });
         Ok(Some(Self { address: listener.local_addr().map_err(taken)?, listener, site }))
     }
 

@@ -46,11 +46,14 @@ fn check_tokens(region: &mut Region) {
     central(&["token", "revoke", "anne"]).assert_exit(1, &["no token has this name"]);
 
     // Signing out also invalidates a copy of the cookie.
-    assert_eq!(sign_in(region, &bob), 303);
-    let cookies = fs::read(browser.path().join("jar")).unwrap();
-    assert_eq!(request(region, &browser, "/leave", &["-d", ""]), 303);
-    fs::write(browser.path().join("jar"), cookies).unwrap();
-    assert_eq!(request(region, &browser, "/", &[]), 401);
+    for token in [&bob, &shared] {
+        assert_eq!(sign_in(region, token), 303);
+        assert_eq!(request(region, &browser, "/", &[]), 200);
+        let cookies = fs::read(browser.path().join("jar")).unwrap();
+        assert_eq!(request(region, &browser, "/leave", &["-d", ""]), 303);
+        fs::write(browser.path().join("jar"), cookies).unwrap();
+        assert_eq!(request(region, &browser, "/", &[]), 401);
+    }
 
     assert_eq!(sign_in(region, &ann), 303);
     assert_eq!(
@@ -73,9 +76,12 @@ fn check_tokens(region: &mut Region) {
     assert!(central(&["access-log"]).text().contains("(shared)"));
 
     // Reissue a token, retire the shared one and restart.
+    let display = TestHost::new();
+    assert_eq!(request(region, &display, "/enter", &["-d", &format!("token={shared}")]), 303);
     let new = central(&["token", "add", "ann"]).text().trim().to_owned();
     fs::write(&config, fs::read_to_string(&config).unwrap().replace("token_file", "#")).unwrap();
     region.restart_with("");
+    assert_eq!(request(region, &display, "/", &[]), 401);
     assert_eq!([&ann, &new, &bob, &shared].map(|token| view(region, token)), [401, 200, 200, 401]);
     assert_eq!([request(region, &browser, "/", &[]), sign_in(region, "")], [401; 2]);
 
