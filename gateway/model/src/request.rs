@@ -150,6 +150,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn pairing_removes_access_only_if_it_replaces_an_app() {
+        for replace in [false, true] {
+            let pair = json!({ "verb": "pair", "kind": "patient", "patient": "P001", "replace": replace });
+            assert_eq!(serde_json::from_value::<Request>(pair).unwrap().removes_access(), replace);
+        }
+    }
+
+    #[test]
     fn every_operation_has_a_valid_example() {
         let described = describe();
         for (index, example) in Request::EXAMPLES.iter().enumerate() {

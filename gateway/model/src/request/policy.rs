@@ -99,6 +99,7 @@ impl Request {
         matches!(
             self,
             Self::Revoke { .. }
+                | Self::Pair { replace: true, .. }
                 | Self::Discharge { .. }
                 | Self::RemoveStaff { .. }
                 | Self::ChangePin { .. }
