@@ -162,7 +162,7 @@ pub(super) async fn report_downtime(ward: Arc<Ward>, servers: Vec<Channel>) {
         let lines =
             lines.map(|period| capitalise_first(&time::localised(&period.to_string(), now.wall)) + ".\n");
         let note = Notification {
-            title: format!("Gateway {} is monitoring again", ward.identity().doctor),
+            title: format!("Gateway {} is running again", ward.identity().doctor),
             text: lines.collect::<String>() + "Check the patients and the open alarms.",
             rings: Some(Priority::Medium),
             ..Notification::default()

@@ -30,7 +30,7 @@ fn phones_are_notified_of_a_hang_a_crash_and_the_unmonitored_periods() {
     std::fs::copy(host.path().join("ntfy.token"), token).unwrap();
     until("the warning to end", || ward.cli(&["status"]).text(), |text| !text.contains(warning));
     let lost = json!({"title": "!!! GATEWAY D001 IS NOT RESPONDING", "priority": 5});
-    let resumed = json!({"title": "Gateway D001 is monitoring again"});
+    let resumed = json!({"title": "Gateway D001 is running again"});
 
     ward.gateway().signal("STOP");
     phone.wait(&lost);
