@@ -72,8 +72,9 @@ impl Abilities {
 
     /// Whether the peer that announced these abilities supports `opcode`.
     #[must_use]
+    #[expect(clippy::manual_contains, reason = "`contains` would add `memchr` to a board's image")]
     pub fn takes(&self, opcode: Opcode) -> bool {
-        !opcode.is_announced() || self.0.contains(&(opcode as u8))
+        !opcode.is_announced() || self.0.iter().any(|known| *known == (opcode as u8))
     }
 }
 

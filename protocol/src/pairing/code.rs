@@ -71,7 +71,7 @@ impl FromStr for PairingCode {
         let mut given = text.bytes().filter(|c| !matches!(c, b'-' | b' ')).map(|c| c.to_ascii_uppercase());
         let mut missing = characters.len();
         for (character, typed) in characters.iter_mut().zip(&mut given) {
-            *character = Some(typed).filter(|c| ALPHABET.contains(c)).ok_or(InvalidCode::Other)?;
+            *character = Some(typed).filter(|c| is_in_alphabet(*c)).ok_or(InvalidCode::Other)?;
             missing -= 1;
         }
         match missing {
@@ -82,10 +82,20 @@ impl FromStr for PairingCode {
     }
 }
 
+#[expect(clippy::manual_contains, reason = "`contains` would add `memchr` to a board's image")]
+fn is_in_alphabet(character: u8) -> bool {
+    ALPHABET.iter().any(|known| *known == character)
+}
+
+/// Converts characters of [`ALPHABET`] to text.
+fn text(characters: &[u8]) -> &str {
+    str::from_utf8(characters).unwrap_or_default()
+}
+
 impl fmt::Display for PairingCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (a, b) = self.password.0.split_at(3);
-        write!(f, "{}-{}-{}", self.selector, a.escape_ascii(), b.escape_ascii())
+        write!(f, "{}-{}-{}", self.selector, text(a), text(b))
     }
 }
 
@@ -95,7 +105,7 @@ impl Selector {
     /// # Errors
     /// [`InvalidCode`] if a character is not allowed in pairing codes.
     pub fn from_bytes(bytes: [u8; 3]) -> Result<Self, InvalidCode> {
-        if bytes.iter().all(|c| ALPHABET.contains(c)) { Ok(Self(bytes)) } else { Err(InvalidCode::Other) }
+        if bytes.iter().all(|c| is_in_alphabet(*c)) { Ok(Self(bytes)) } else { Err(InvalidCode::Other) }
     }
 
     /// The selector's three characters.
@@ -107,7 +117,7 @@ impl Selector {
 
 impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.escape_ascii().fmt(f)
+        f.write_str(text(&self.0))
     }
 }
 
@@ -117,7 +127,7 @@ impl Password {
     /// # Errors
     /// [`InvalidCode`] if a character is not allowed in pairing codes.
     pub fn from_bytes(bytes: [u8; 6]) -> Result<Self, InvalidCode> {
-        if bytes.iter().all(|c| ALPHABET.contains(c)) { Ok(Self(bytes)) } else { Err(InvalidCode::Other) }
+        if bytes.iter().all(|c| is_in_alphabet(*c)) { Ok(Self(bytes)) } else { Err(InvalidCode::Other) }
     }
 
     /// Exposes the password's six secret characters.

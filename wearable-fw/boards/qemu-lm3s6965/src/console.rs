@@ -69,7 +69,10 @@ impl Console {
 }
 
 fn understood(line: &str) -> Option<Command> {
-    match line.trim_ascii().split_once(' ').unwrap_or((line.trim_ascii(), "")) {
+    // `split_once` would add its string searcher to the image.
+    let line = line.trim_ascii();
+    let split = |at| line.get(..at).zip(line.get(at + 1..));
+    match line.bytes().position(|byte| byte == b' ').and_then(split).unwrap_or((line, "")) {
         ("switch", "configuration") => Some(Command::Slide(Switch::Configuration)),
         ("switch", "working") => Some(Command::Slide(Switch::Working)),
         ("code", code) => code.parse().ok().map(Command::Code),
