@@ -171,6 +171,11 @@ function monitor(isSignedIn) {
   });
 }
 
+/** Lets a wall display recover unattended if its session is valid, but the first request failed. */
+function reloadOnceSignedIn() {
+  setTimeout(() => call("/me").then(() => location.reload(), reloadOnceSignedIn), 2_000);
+}
+
 async function start() {
   await loadCatalogue();
   if (location.pathname === "/trust") return trust(document.body);
@@ -181,8 +186,10 @@ async function start() {
     Object.assign(me, await call("/me"));
   } catch (error) {
     const isOut = error instanceof Refused && error.code === "signed_out";
-    if (localStorage.getItem(WALL_DISPLAY)) monitor(false);
-    else signIn(isOut || !(error instanceof Error) ? undefined : error.message);
+    if (localStorage.getItem(WALL_DISPLAY)) {
+      monitor(false);
+      if (!isOut) reloadOnceSignedIn();
+    } else signIn(isOut || !(error instanceof Error) ? undefined : error.message);
     return undefined;
   }
   if (/^token \d/.test(me.name)) localStorage.setItem(WALL_DISPLAY, "yes");
