@@ -59,6 +59,8 @@ pub(crate) struct MeasurementTracks {
     late_arrival: Option<At>,
     /// The time since which the live track has seen every report.
     unbroken_since: At,
+    /// The time of the last abnormal live reading.
+    last_abnormal: Option<At>,
     /// The number of usable readings in the current series, and the time of the last.
     series: (u8, At),
     /// The interval between the last two live reports.
@@ -100,6 +102,7 @@ impl MeasurementTracks {
         let newest = self.live.reported;
         let follows_gap = newest.is_none_or(|newest| at.since(newest) > GAP);
         let is_current = timing.is_current();
+        let is_abnormal = reading.is_some_and(|reading| reading.place.beyond().is_some());
         if (follows_gap || !is_current && Some(at) > newest)
             && self.is_idle(now)
             && self.late.as_ref().and_then(|late| late.reported) < newest
@@ -117,10 +120,14 @@ impl MeasurementTracks {
             }
             self.interval = newest.map_or(Duration::ZERO, |newest| at.since(newest));
             self.live.add(reading, at, delays);
+            self.last_abnormal = is_abnormal.then_some(at).or(self.last_abnormal);
             return None;
         }
         let was_seen = self.unbroken_since.since(at) <= JITTER && Some(at) <= newest;
-        if was_seen && (adjoining.is_none() || at.since(self.unbroken_since) > OVERLAP) {
+        if was_seen && is_abnormal && self.last_abnormal.is_none_or(|last| at.since(last) > JITTER) {
+            // The live data was normal then, so this is no duplicate: a clock step has backdated new readings.
+            self.unbroken_since = now;
+        } else if was_seen && (adjoining.is_none() || at.since(self.unbroken_since) > OVERLAP) {
             return None;
         }
         self.late_arrival = Some(now);

@@ -296,6 +296,19 @@ async fn backlog_dated_before_the_pairing_by_a_wrong_clock_alarms() {
 }
 
 #[tokio::test]
+async fn danger_backdated_into_live_data_by_a_clock_step_alarms() {
+    for (danger, condition) in [(arrest(), "no_heartbeat"), (with(SPO2, 70), "spo2_low")] {
+        let mut scene = Scene::new().await;
+        scene.run(90, &normal());
+        for age in (20..30).rev() {
+            scene.send(age, &danger);
+        }
+        scene.run(10, &normal());
+        assert_eq!(scene.call()["condition"], condition);
+    }
+}
+
+#[tokio::test]
 async fn backlog_that_extends_an_alarm_keeps_its_identity_on_phones() {
     let mut scene = Scene::new().await;
     scene.disconnect();
