@@ -64,7 +64,7 @@ impl Beats {
     /// Processes one sample. If a beat began [`REACH`] samples ago, returns the measurements of the preceding beat.
     /// `pace` is a short recent beat interval, or 0 if none is known.
     #[expect(clippy::cast_possible_truncation, reason = "the mean of i32 values always fits in an i32")]
-    pub(super) fn push(&mut self, absorbance: i32, pace: i32) -> Option<Modulations> {
+    pub(super) fn push(&mut self, absorbance: i32, pace: i32, is_starting: bool) -> Option<Modulations> {
         self.absorbances = [self.absorbances[1], self.absorbances[2], absorbance];
         self.smooth.copy_within(1.., 0);
         self.smooth[REACH + 1] = self.absorbances.iter().sum();
@@ -85,12 +85,13 @@ impl Beats {
         // Narrow the search at a rapid pulse: it has no secondary wave to reject, and taller neighbouring beats would
         // hide this one.
         let eased = usize::from((1..RAPID).contains(&pace));
-        // A rapid pulse looks half as fast while every second beat is missed, so accept a nearly equal rise at the edge.
+        // A rapid pulse looks half as fast while every second beat is missed, so accept a nearly equal rise at the
+        // edge. Do so only at the start, because this also admits some secondary waves.
         let steepest = (2 * eased..2 * (REACH - eased) + 1).all(|at| {
             self.rises[at]
                 < rise
-                    + if at.abs_diff(REACH) == REACH && (1..HALVED).contains(&pace) {
-                        rise / 4
+                    + if is_starting && at.abs_diff(REACH) == REACH && (1..HALVED).contains(&pace) {
+                        rise >> 4
                     } else {
                         (at >= REACH).into()
                     }

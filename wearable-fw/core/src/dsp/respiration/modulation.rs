@@ -225,7 +225,8 @@ impl Window {
     /// Processes one absorbance sample and returns a reading if it has been updated.
     #[inline(never)] // Not inlining saves flash.
     fn push(&mut self, absorbance: i32) -> Option<Reading<Rate>> {
-        let beat = self.beats.push(absorbance, self.pace).filter(|beat| beat[1] >= FAINT / 2);
+        let beat =
+            self.beats.push(absorbance, self.pace, self.len < SHORTEST).filter(|beat| beat[1] >= FAINT / 2);
         self.baseline.push(self.beats.mean());
         self.since += 256;
         if self.since > BRIDGED * 256 {
@@ -547,10 +548,14 @@ impl Window {
         // spectral line.
         let may_be_fast = (self.fast > 0 && is_resting) || (fast_lead >= PROMINENT && votes < VOTES + 2);
         // With irregular beats, the estimates can agree by chance, but only briefly.
-        let is_contradicted =
-            own_lead == 0 && line.rate != median && (self.published == 0 || line.over_seen >= 2 * CLEAR);
-        // Contrary evidence counts at a lower variation, which is understated in a new window and can dip by chance.
-        let may_be_chance = ((uneven || scatter >= UNEVEN * 3 / 4) && (is_hidden || is_contradicted))
+        // Sinus arrhythmia also strengthens an alias line, so that counts only if the beats vary more.
+        let is_contradicted = scatter >= UNEVEN * 3 / 2
+            && own_lead == 0
+            && line.rate != median
+            && (self.published == 0 || line.over_seen >= 2 * CLEAR);
+        // A new window understates the variation, so hidden breathing counts below `UNEVEN`.
+        let may_be_chance = is_contradicted
+            || (is_hidden && (uneven || scatter >= UNEVEN * 3 / 4))
             || (uneven && self.support < ESTABLISHED && own_lead < DOMINANT);
         if is_alias || may_be_fast || may_be_chance || (line.lead == 0 && median > *RESTING.end()) {
             return None;
