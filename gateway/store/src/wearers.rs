@@ -88,9 +88,10 @@ impl Wearers {
     pub fn of(&self, seq: Seq, taken: Option<UnixMillis>, received: UnixMillis) -> Option<&PatientId> {
         let is_unworn = taken.is_some_and(|taken| was_unworn(&self.pairings, taken, received));
         let present = self.pairings.last().filter(|_| self.present_from.is_some_and(|from| from < seq));
-        worn_by(&self.pairings, taken, received)
-            .filter(|_| !is_unworn)
-            .or_else(|| present.map(|worn| &worn.patient))
+        // Sequence numbers take precedence, because the clock may have stepped back.
+        present
+            .map(|worn| &worn.patient)
+            .or_else(|| worn_by(&self.pairings, taken, received).filter(|_| !is_unworn))
             .filter(|_| !was_lost(&self.pairings, taken, received))
     }
 }
@@ -159,5 +160,26 @@ impl ReadTx<'_> {
                 is_lost: row.get("is_lost")?,
             })
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backdated_sample_of_a_reassigned_device_is_the_current_wearers() {
+        let period = |(since, patient): (u64, &str)| WearPeriod {
+            since: UnixMillis(since),
+            until: None,
+            patient: patient.parse().unwrap(),
+            is_now: patient == "P002",
+            is_erased: false,
+            is_lost: false,
+        };
+        let pairings = [(0, "P001"), (100, "P002")].map(period).into();
+        let wearers = Wearers { pairings, present_from: Some(Seq(5)) };
+        let wearer = |seq| wearers.of(Seq(seq), Some(UnixMillis(50)), UnixMillis(200)).unwrap().as_str();
+        assert_eq!([4, 6].map(wearer), ["P001", "P002"]);
     }
 }
