@@ -124,17 +124,17 @@ test("a wall display without a session sounds, also after a reload, unless a use
   await enter();
   // A network failure during start-up does not end the session.
   await page.addInitScript(() => {
-    if (sessionStorage.getItem("failed")) return;
+    if (globalThis.sessionStorage.getItem("failed")) return;
     const working = window.fetch.bind(window);
     window.fetch = (path, options) => {
-      if (path !== "/me" || sessionStorage.getItem("failed")) return working(path, options);
-      sessionStorage.setItem("failed", "yes");
+      if (path !== "/me" || globalThis.sessionStorage.getItem("failed")) return working(path, options);
+      globalThis.sessionStorage.setItem("failed", "yes");
       return Promise.reject(new TypeError("offline"));
     };
   });
   await page.reload();
   await page.locator(".menu summary").waitFor();
-  assert.equal(await page.evaluate(() => sessionStorage.getItem("failed")), "yes");
+  assert.equal(await page.evaluate(() => globalThis.sessionStorage.getItem("failed")), "yes");
 
   await page.locator(".menu summary").click();
   await page.getByRole("button", { name: "Sign out" }).click();
