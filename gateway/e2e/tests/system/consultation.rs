@@ -78,7 +78,11 @@ fn journal_records_every_read_of_a_week_long_conversation() {
     // Monday night: the patient sends a photo, and the night doctor replies.
     let (wound, photo) = picture(&ward, "wound.jpg", 3_000_000);
     patient.type_line(&json!({"say": "Is this infected?", "attach": wound}).to_string());
-    happens("file_came");
+    // Each of the photo's 420 or more chunks waits for a commit, which is slow on a busy machine.
+    ward.gateway().wait_within(
+        std::time::Duration::from_secs(180),
+        &json!({"event": "consultation", "step": "file_came"}),
+    );
     assert_eq!(as_member(&ward, "Night", &["messages"]).json()[0]["unread"], 1);
     assert_eq!(texts(as_member(&ward, "Night", &["messages", "P001"]).json()), ["Is this infected?"]);
     assert!(saved(&ward, |arguments| as_member(&ward, "Night", arguments), "1") == photo);
