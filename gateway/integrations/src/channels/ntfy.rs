@@ -89,8 +89,8 @@ impl Ntfy {
             let error = text("error").unwrap_or_else(|| "not a valid ntfy response".into());
             let kind = match (answer.status.as_u16(), response.get("code").and_then(Value::as_u64)) {
                 (401, _) | (_, Some(TOO_MANY_LOGINS)) => FailureKind::Login,
-                (403, Some(_)) => FailureKind::Rejected,
                 (429, _) => FailureKind::RateLimited,
+                // This includes 403, which a busy ntfy occasionally returns for a valid token.
                 _ => FailureKind::Transient,
             };
             let advice = match kind {
