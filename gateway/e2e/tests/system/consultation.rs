@@ -67,7 +67,6 @@ pub(crate) fn as_member(ward: &Ward, name: &str, arguments: &[&str]) -> ProgramO
 fn journal_records_every_read_of_a_week_long_conversation() {
     let clock = AdjustableClock::new();
     let ward = Ward::launched(TestHost::new().with(&clock), &[], &[]);
-    let happens = |step: &str| ward.gateway().wait(&json!({"event": "consultation", "step": step}));
     for name in ["Night", "Day", "Other"] {
         let add = ward.spot.command("gateway", &["staff", "add", name, "--role", "doctor", "--pin", "-"]);
         Program::start(add, Some("4071\n")).end().assert_exit(0, &[]);
