@@ -1,3 +1,5 @@
+//! Tests of sign-outs and revoked credentials.
+
 use std::{
     net::{IpAddr, Ipv4Addr},
     pin::pin,

@@ -1,3 +1,5 @@
+//! Tests of the web server's TLS certificates.
+
 use std::fs;
 
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
