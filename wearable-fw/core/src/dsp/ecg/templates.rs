@@ -45,17 +45,18 @@ impl Templates {
     }
 
     fn best(&self, signal: &Signal, middle: u32) -> Option<Match> {
-        let known =
-            self.0.iter().enumerate().filter_map(|(slot, shape)| shape.as_ref().map(|shape| (slot, shape)));
-        known
-            .flat_map(|(slot, shape)| {
-                SHIFTS.map(move |shift| Match {
-                    slot,
-                    shift,
-                    likeness: shape.likeness(signal, middle, shift),
-                })
-            })
-            .max_by_key(|candidate| candidate.likeness)
+        // Plain loops take less flash than an iterator chain.
+        let mut best: Option<Match> = None;
+        for (slot, shape) in self.0.iter().enumerate() {
+            let Some(shape) = shape else { continue };
+            for shift in SHIFTS {
+                let likeness = shape.likeness(signal, middle, shift);
+                if best.is_none_or(|best| likeness >= best.likeness) {
+                    best = Some(Match { slot, shift, likeness });
+                }
+            }
+        }
+        best
     }
 
     /// Merges the beat at `middle` into a matching template, or else replaces the least recently used template.

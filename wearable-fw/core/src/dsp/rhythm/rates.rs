@@ -1,7 +1,6 @@
 //! Pauses, extreme bradycardia and extreme tachycardia, from the intervals between beats.
 
 use super::{Rhythm, rate_of};
-use crate::dsp::filter::Ring;
 
 /// The mean beat intervals at the bradycardia (40 /min) and tachycardia (140 /min) thresholds.
 const BRADYCARDIA_MS: u32 = 1500;
@@ -34,12 +33,19 @@ pub(super) struct Rates {
     pub(super) is_overloaded: bool,
     /// The current finding and the seconds until it expires.
     held: Option<(Rhythm, u32)>,
-    intervals_ms: Ring<16>,
+    /// Newest first. Unknown intervals are too long for any tachycardia.
+    intervals_ms: [u16; 16],
 }
 
 impl Rates {
     pub(super) const fn new() -> Self {
-        Self { intervals_ms: Ring::new(), trusted: 0, gap: Gap::Unnoticed, is_overloaded: false, held: None }
+        Self {
+            intervals_ms: [u16::MAX; 16],
+            trusted: 0,
+            gap: Gap::Unnoticed,
+            is_overloaded: false,
+            held: None,
+        }
     }
 
     /// Adds a beat and its preceding interval. `is_complete` is false if the interval may contain missed beats.
@@ -47,7 +53,8 @@ impl Rates {
         let is_pause =
             (self.gap == Gap::Open || (interval_ms >= PAUSE_MS && is_complete)) && self.is_pause_new();
         self.gap = Gap::Unnoticed;
-        self.intervals_ms.push(interval_ms.cast_signed());
+        self.intervals_ms.copy_within(..15, 1);
+        self.intervals_ms[0] = u16::try_from(interval_ms).unwrap_or(u16::MAX);
         self.trusted = self.trusted << 1 | u16::from(is_trusted && is_complete);
         if let Some(mean) = self.bradycardia_ms() {
             self.held = Some((Rhythm::Bradycardia(rate_of(mean)), HELD + mean / 1000));
@@ -95,13 +102,10 @@ impl Rates {
         let mean = self.newest(16).sum::<u32>() / 16;
         let margin =
             if matches!(self.finding(), Some(Rhythm::Tachycardia(_))) { mean / HYSTERESIS } else { 0 };
-        (mean - margin < TACHYCARDIA_MS
-            && self.intervals_ms.is_full()
-            && self.trusted.count_ones() >= TRUSTED)
-            .then_some(mean)
+        (mean - margin < TACHYCARDIA_MS && self.trusted.count_ones() >= TRUSTED).then_some(mean)
     }
 
     fn newest(&self, count: u32) -> impl Iterator<Item = u32> {
-        self.intervals_ms.iter().rev().take(count as usize).map(i32::unsigned_abs)
+        self.intervals_ms.iter().take(count as usize).map(|interval| u32::from(*interval))
     }
 }
