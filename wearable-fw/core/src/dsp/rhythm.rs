@@ -1,10 +1,11 @@
 //! Arrhythmia detection: reports the most serious rhythm finding that the ECG and the pulse wave support.
 //!
-//! `trace` filters the ECG. `oscillation`, `standstill` and `obscured` analyse it without beat detection. `complexes`
-//! classifies the beats from `ecg`, and `ventricular` and `rates` count them. `pulses` cross-checks findings against
-//! the PPG, and `circulation` detects loss of pulse. `analysis` combines the results. Method and limits:
+//! `trace` filters the ECG. `oscillation`, `standstill`, `agonal` and `obscured` analyse it without beat detection.
+//! `complexes` classifies the beats from `ecg`, and `ventricular` and `rates` count them. `pulses` cross-checks findings
+//! against the PPG, and `circulation` detects loss of pulse. `analysis` combines the results. Method and limits:
 //! docs/reference/rhythms.md.
 
+mod agonal;
 mod analysis;
 mod circulation;
 mod complexes;

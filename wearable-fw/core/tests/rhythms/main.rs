@@ -106,6 +106,30 @@ fn asystole_is_found_within_10_s_despite_p_waves() {
 }
 
 #[test]
+fn agonal_deflections_after_vf_are_asystole_until_vf_or_beats_return() {
+    for patient in resting() {
+        for (rate, finger) in [(12.0, Pulseless), (25.0, Noisy), (25.0, Off), (45.0, Pulseless)] {
+            let mut patient = patient.clone();
+            assert_arrest(VF, &patient.run(20, Fibrillation(0.5), finger));
+            let agonal = patient.run(60, Heart::Agonal(rate), finger);
+            assert!(worst(&agonal[14..]) < VF, "{rate} /min, {finger:?}: {:?}", rhythms(&agonal));
+            assert_from(20, &agonal, |rhythm| rhythm == Rhythm::Asystole);
+            for size in [0.1, 0.5] {
+                assert_arrest(VF, &patient.clone().run(30, Fibrillation(size), finger));
+            }
+            assert_from(10, &patient.run(20, Sinus(RESTING), Off), |rhythm| rhythm < Rhythm::Asystole);
+        }
+    }
+}
+
+#[test]
+fn low_wide_complexes_with_a_pulse_are_not_asystole() {
+    for mut patient in resting().chain(switched_on()) {
+        assert!(worst(&patient.run(40, Heart::Agonal(45.0), Unchanged)) < Rhythm::Asystole);
+    }
+}
+
+#[test]
 fn recovery_from_a_long_arrest_raises_no_other_finding() {
     for patient in resting() {
         for (heart, arrest) in [(Fibrillation(0.5), VF), (Flat, Rhythm::Asystole)] {

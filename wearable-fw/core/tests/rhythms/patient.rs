@@ -15,6 +15,8 @@ pub(crate) enum Heart {
     Fibrillation(f64),
     Flutter,
     PWaves(f64),
+    /// Wide deflections of 0.75 mV at this rate, on a slightly rippling baseline.
+    Agonal(f64),
     Flat,
     /// A flat line on a baseline that swings by millivolts.
     Drifting,
@@ -156,6 +158,12 @@ impl Patient {
             }
             Heart::Flutter => (TAU * 4.5 * self.time).sin(),
             Heart::PWaves(size) => size * bell(self.time % 0.8, 0.3, 0.03),
+            Heart::Agonal(rate) => {
+                let since = self.time % (60.0 / rate);
+                0.5 * bell(since, 0.2, 0.05)
+                    + 0.45 * bell(since, 0.3, 0.13)
+                    + 0.02 * (TAU * 3.0 * self.time).sin()
+            }
             Heart::Drifting => 2.0 * (TAU * 0.3 * self.time).sin(),
             Heart::Noise => 3.0 * self.noise(),
             _ => 0.0,

@@ -245,6 +245,7 @@ impl Analysis {
 
     fn is_asystole(&self, ecg: &Ecg) -> bool {
         (self.since_normal >= OBSCURED && self.has_no_complexes())
+            || self.oscillation.agonal.is_reported
             || self.standstill.is_asystole(ecg, &self.pulses)
     }
 

@@ -5,7 +5,7 @@
 //! filter that cancels a sine of the mean frequency (Kuo and Dillman 1978, Computers in Cardiology 5:347), and the share of
 //! time in which the trace is flat compared with its steepest slope.
 
-use super::{HZ, TICK_MS, pulses::Pulses, trace::Trace, ventricular::SLOWEST_MS};
+use super::{HZ, TICK_MS, agonal::Agonal, pulses::Pulses, trace::Trace, ventricular::SLOWEST_MS};
 
 /// Filter leakage plus flat time, in percent, below which a second of ECG counts as oscillating.
 const THRESHOLD: i32 = 110;
@@ -78,6 +78,7 @@ pub(super) struct Oscillation {
     monomorphic: u8,
     /// The oscillation period in the latest monomorphic second.
     period_ms: u32,
+    pub(super) agonal: Agonal,
 }
 
 impl Oscillation {
@@ -103,6 +104,12 @@ impl Oscillation {
         self.period_ms = period.unwrap_or(self.period_ms);
         // Evidence can reach twice the threshold, so that a confirmed oscillation survives seven doubtful seconds.
         self.evidence = (self.evidence + step).clamp(0, 2 * CONFIRMED);
+        match context {
+            Context::Beats => self.agonal = Agonal::default(),
+            Context::Unknown if pulses.is_present() => self.agonal = Agonal::default(),
+            _ if self.agonal.step(trace) => self.evidence = 0,
+            _ => {}
+        }
 
         self.state = if is_new && pulses.contradicts(period) {
             self.evidence = self.evidence.min(STEP);
