@@ -46,7 +46,7 @@ const PERIODIC: i32 = 450;
 pub struct ImpedanceRespiration {
     rate_hz: u16,
     /// The fraction of the next 4 Hz sample accumulated in `sum`, in units of 1/`rate_hz`.
-    filled: i64,
+    filled: i32,
     sum: i64,
     /// The impedance at 4 Hz, newest last.
     values: [i32; WINDOW],
@@ -87,21 +87,21 @@ impl ImpedanceRespiration {
             self.reading = Err(Reason::Settling);
         }
         self.age += 1;
-        const RATE_HZ: i64 = estimators::RATE_HZ as i64;
+        const RATE_HZ: i32 = estimators::RATE_HZ as i32;
         let value = i64::from(impedance);
-        let rate_hz = i64::from(self.rate_hz);
+        let rate_hz = i32::from(self.rate_hz);
         let take = (rate_hz - self.filled).min(RATE_HZ);
-        self.sum += value * take;
+        self.sum += value * i64::from(take);
         self.filled += take;
         if self.filled < rate_hz {
             return;
         }
         self.values.copy_within(1.., 0);
-        self.values[WINDOW - 1] = (self.sum / rate_hz) as i32;
+        self.values[WINDOW - 1] = (self.sum / i64::from(rate_hz)) as i32;
         self.len = (self.len + 1).min(WINDOW);
         self.fresh += 1;
         self.filled = RATE_HZ - take;
-        self.sum = value * self.filled;
+        self.sum = value * i64::from(self.filled);
         if self.len >= estimators::SHORTEST && self.fresh >= UPDATE_INTERVAL {
             self.fresh = 0;
             self.age = 0;
@@ -112,7 +112,7 @@ impl ImpedanceRespiration {
     fn estimate(&mut self) -> Reading<Rate> {
         self.usual -= self.usual / DECAY_DIVISOR;
         // Drop an artefact from the window as soon as enough signal follows it.
-        if self.swing(self.len) * 2 > self.swing(estimators::SHORTEST) * 3 {
+        if self.swing(self.len, 1) * 2 > self.swing(estimators::SHORTEST, 1) * 3 {
             self.len = estimators::SHORTEST;
         }
         let levelled = self.detrended();
@@ -143,33 +143,29 @@ impl ImpedanceRespiration {
         })
     }
 
-    /// Mean change over the newest `len` values.
-    fn swing(&self, len: usize) -> u64 {
+    /// Returns `factor` times the mean change over the newest `len` values.
+    fn swing(&self, len: usize, factor: i64) -> i64 {
         let pairs = self.values[WINDOW - len..].windows(2);
-        pairs.map(|pair| u64::from(pair[0].abs_diff(pair[1]))).sum::<u64>() / len as u64
+        factor * pairs.map(|pair| i64::from(pair[0].abs_diff(pair[1]))).sum::<i64>() / len as i64
     }
 
     /// Returns the window, oldest first, with steps clipped and baseline drift removed.
     #[expect(clippy::cast_possible_truncation, reason = "clamped")]
     fn detrended(&self) -> [i32; WINDOW] {
-        let mut course = [0_i64; WINDOW];
-        let course = &mut course[..self.len];
-        for (slot, value) in course.iter_mut().zip(&self.values[WINDOW - self.len..]) {
-            *slot = i64::from(*value);
+        let values = &self.values[WINDOW - self.len..];
+        let cut = self.swing(self.len, STEP);
+        let mut course = [0; WINDOW];
+        for at in 1..values.len() {
+            let change = i64::from(values[at]) - i64::from(values[at - 1]);
+            course[at] = course[at - 1] + change.min(cut).max(-cut);
         }
-        let change = |pair: &[i64]| pair[1] - pair[0];
-        let cut = STEP * course.windows(2).map(|pair| change(pair).abs()).sum::<i64>() / self.len as i64;
-        let (mut before, mut level) = (course[0], 0);
-        for value in &mut *course {
-            level += (*value - before).min(cut).max(-cut);
-            before = core::mem::replace(value, level);
-        }
-        core::array::from_fn(|at| {
-            let at = at.min(self.len - 1);
+        let mut levelled = [0; WINDOW];
+        for (at, value) in levelled[..self.len].iter_mut().enumerate() {
             let around = &course[at.saturating_sub(SLOWEST / 2)..self.len.min(at + SLOWEST / 2 + 1)];
             let mean = around.iter().sum::<i64>() / around.len() as i64;
-            (course[at] - mean).clamp(i32::MIN.into(), i32::MAX.into()) as i32
-        })
+            *value = (course[at] - mean).clamp(i32::MIN.into(), i32::MAX.into()) as i32;
+        }
+        levelled
     }
 
     /// Resets all state after a gap in the samples.
