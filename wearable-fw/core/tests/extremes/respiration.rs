@@ -39,6 +39,19 @@ fn outlasts_alarm_delay(mut seconds: impl Iterator<Item = bool>, delay: u32) -> 
     })
 }
 
+/// Whether the gateway's default rules notify staff of these readings, one per second. A rate must be outside its limits
+/// for 60 s, or for 15 s beyond their margin or high-priority threshold. Otherwise it must be missing for 4 minutes,
+/// which count from 12 s after the last value.
+fn notifies_staff(seen: &[Option<f64>]) -> bool {
+    let lasts =
+        |is_bad: fn(&f64) -> bool, delay| outlasts_alarm_delay(seen.iter().flatten().map(is_bad), delay);
+    lasts(|rate| *rate < 8.0, 15)
+        || lasts(|rate| *rate > 27.0, 15)
+        || lasts(|rate| *rate < 10.0, 60)
+        || lasts(|rate| *rate > 25.0, 60)
+        || outlasts_alarm_delay(seen.windows(13).map(|recent| recent.iter().all(Option::is_none)), 240)
+}
+
 /// Picks a dangerous respiratory rate: below 8 /min for every fifth patient, otherwise 35 to 100 /min.
 fn dangerous_rate(patient: &mut Patient, seed: u64) -> f64 {
     if seed.is_multiple_of(5) { patient.between(0.0, 8.0) } else { patient.between(35.0, 100.0) }
@@ -130,10 +143,27 @@ fn breathing_in_step_with_the_pulse_never_reads_as_slow() {
 fn dangerous_breathing_never_reads_as_normal_in_af() {
     let mut failures = Failures::default();
     // Regression cases: weak spectral lines at a normal rate, and rhythms that are briefly regular.
-    for seed in (0..PATIENTS / 2).chain([871, 1570, 2476, 2478, 50_121]) {
+    for seed in (0..PATIENTS / 2).chain([871, 1570, 2476, 2478, 50_121, 840_767, 910_601, 910_966]) {
         let mut patient = fibrillating(seed);
         let truth = dangerous_rate(&mut patient, seed);
         run_dangerous_breathing(&mut patient, seed, truth, &mut failures);
+    }
+    failures.assert_none();
+}
+
+#[test]
+fn dangerous_breathing_in_af_always_notifies_staff() {
+    let mut failures = Failures::default();
+    for seed in 1000..1050 {
+        let mut patient = fibrillating(seed);
+        let truth = dangerous_rate(&mut patient, seed);
+        let mut seen = run_dangerous_breathing(&mut patient, seed, truth, &mut failures);
+        while !notifies_staff(&seen) && seen.len() < 600 {
+            seen.extend(rates(&mut patient, 10));
+        }
+        if !notifies_staff(&seen) {
+            failures.0.push(format!("{} notifies no one in 10 minutes", case(&patient, seed)));
+        }
     }
     failures.assert_none();
 }
@@ -187,7 +217,7 @@ fn any_measurable_rate_returns_within_30_s_after_a_gap() {
     let gaps = [Gap::Arrest, Gap::SensorsOff, Gap::Shaking, Gap::Rocking];
     let (mut failures, mut count) = (Failures::default(), 0);
     // The extra seeds give patients with a rapid pulse, or with breathing close to a harmonic of their pulse.
-    for seed in (0..PATIENTS).chain([1547, 1599, 50_235, 50_332, 50_364, 910_725]) {
+    for seed in (0..PATIENTS).chain([1547, 1599, 2007, 50_235, 50_332, 50_364, 840_675, 840_910, 910_725]) {
         let gap = *gaps.get(seed as usize % gaps.len()).unwrap();
         let mut patient = patient(seed);
         patient.respiration = patient.between(5.0, if seed % 3 == 0 { 100.0 } else { 40.0 });

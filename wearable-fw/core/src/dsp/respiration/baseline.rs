@@ -5,7 +5,7 @@
 //! baseline is taken as the true rate.
 #![expect(clippy::indexing_slicing, reason = "indices stay within the fixed array lengths")]
 
-use super::super::filter::Resampler;
+use super::super::filter::{Resampler, sqrt};
 use super::estimators::{RATE_HZ, SHORTEST, Trace, ratio, vertex};
 
 const LENGTH: usize = 24 * RATE_HZ;
@@ -23,6 +23,8 @@ const LINE_SPACING: i32 = 30;
 const LINES: core::ops::Range<i32> = 1..37;
 /// The pulse's power divided by this bounds the sidebands caused by normal amplitude modulation (up to 25 %).
 const SIDEBAND_PART: i32 = 64;
+/// The spectral magnitude, per sample and times [`Trace::deviation`], of a sine whose amplitude is 1 in Q20.
+const SPECTRAL_GAIN: i32 = 45;
 
 /// The candidate respiratory rate with the strongest spectral line.
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +35,8 @@ pub(super) struct Line {
     pub(super) lead: i32,
     /// The ratio, in tenths, of this spectral line's power to that of the observed rate or an ordinary sideband.
     pub(super) over_seen: i32,
+    /// The amplitude (Q20) of the baseline's oscillation at the observed rate, in the newest values alone.
+    pub(super) depth: i32,
 }
 
 /// The recent PPG baseline: the absorbance, smoothed and resampled to 4 Hz.
@@ -123,6 +127,10 @@ impl Baseline {
 
     /// Returns the most likely true respiratory rate behind the possibly aliased rate `seen`, using at most the newest
     /// `len` values. Rates are in tenths per minute.
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "spectral power is below 2^38, and baseline samples have only 16 bits"
+    )]
     pub(super) fn strongest(&mut self, seen: i32, pulse: i32, len: usize) -> Option<Line> {
         let trace = self.trace(len)?;
         if (core::mem::replace(&mut self.seen, seen) - seen).abs() > RESOLUTION {
@@ -149,10 +157,12 @@ impl Baseline {
             && powers[0] < powers[1] / 256
             && powers[3] > powers[1] / 8
             && rates[3] <= FASTEST * 5 / 4;
+        let magnitude = sqrt(power((seen + 5).unsigned_abs() as usize / 10)) as i32;
+        let depth = ratio(magnitude, len.min(LENGTH) as i32) * trace.deviation() as i32 / SPECTRAL_GAIN;
         Some(if is_sideband {
-            Line { rate: seen, lead: 10, over_seen: 10 }
+            Line { rate: seen, lead: 10, over_seen: 10, depth }
         } else {
-            Line { rate: rates[best], lead: over(rival), over_seen: over(powers[0]) }
+            Line { rate: rates[best], lead: over(rival), over_seen: over(powers[0]), depth }
         })
     }
 }

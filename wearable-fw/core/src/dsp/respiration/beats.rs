@@ -64,6 +64,7 @@ impl Beats {
     /// Processes one sample. If a beat began [`REACH`] samples ago, returns the measurements of the preceding beat.
     /// `pace` is a short recent beat interval, or 0 if none is known.
     #[expect(clippy::cast_possible_truncation, reason = "the mean of i32 values always fits in an i32")]
+    #[inline(never)] // Not inlining saves flash.
     pub(super) fn push(&mut self, absorbance: i32, pace: i32, is_starting: bool) -> Option<Modulations> {
         self.absorbances = [self.absorbances[1], self.absorbances[2], absorbance];
         self.smooth.copy_within(1.., 0);
@@ -96,7 +97,9 @@ impl Beats {
                         (at >= REACH).into()
                     }
         });
-        if !steepest || rise <= 0 || rise < octile(&self.heights, 4) >> (1 + eased) {
+        // Compare with the second steepest recent beat. If breaths or secondary waves were once accepted as beats, they
+        // would hold a median down and go on being accepted.
+        if !steepest || rise <= 0 || rise < (octile(&self.heights, 7) * 3) >> (3 + eased) {
             return None;
         }
         self.heights.push(rise);

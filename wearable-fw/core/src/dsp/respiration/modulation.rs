@@ -7,7 +7,7 @@
 //! have above-chance power there.
 //!
 //! The continuous `baseline` measures fast breathing and resolves its aliases. In an irregular rhythm it also replaces
-//! the interval, and must confirm the rate.
+//! the interval, and must oscillate at the rate more deeply than beat timing can explain.
 //!
 //! Breathing close to a harmonic of the pulse looks like slow breathing or apnoea in the beats, but it changes their
 //! height or shape without moving their baseline. No slow rate is reported then.
@@ -21,7 +21,7 @@ use super::super::optics::Light;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason};
 use super::baseline::Baseline;
 use super::beats::{Beats, Modulations, NO_BEAT, REACH};
-use super::estimators::{self, LONGEST, SHORTEST, Spectrum, ratio};
+use super::estimators::{self, LONGEST, SHORTEST, Spectrum, UNCONFIRMED, agree, ratio};
 
 /// The longest gap between beats that is interpolated: a quarter of the window. A longer gap restarts the analysis.
 const BRIDGED: i32 = 300;
@@ -40,6 +40,8 @@ const PAUSE: i32 = 50 * 256;
 const LEARNING: i32 = 4;
 /// The baseline has moved if it differs from the last beat's by more than the amplitude divided by this.
 const MOVED_PART: i32 = 42;
+/// Beats over which the changes between beats are averaged.
+const STEPS: i32 = 24;
 /// Beats over which shape and distortion are averaged.
 const SHAPES: i32 = 32;
 /// Weight for the shape distortion expected from a pulse rate change: (relative interval change times this) squared.
@@ -53,17 +55,20 @@ struct Window {
     breathed: bool,
     /// Count of recent updates in which the baseline showed fast breathing.
     fast: u8,
-    /// Whether the beat intervals were [`UNEVEN`] at the previous update. Retained because their variation can dip by
-    /// chance.
-    was_uneven: bool,
     /// One of the shorter recent beat intervals, because missed beats lengthen the others.
     pace: i32,
-    /// The last reported respiratory rate in tenths per minute, or 0.
+    /// The last reported respiratory rate in tenths per minute, or 0. It is kept across gaps.
     published: i32,
-    /// A confidence score that rises when an update finds a rate and falls otherwise.
+    /// The baseline's dominant spectral line in tenths per minute, if it may stand in for a vote, or 0.
+    dominant: i32,
+    /// The last rate that beat timing could not explain, in tenths per minute, and the number of updates for which it
+    /// remains established.
+    established: i32,
     support: i32,
     /// Beats since the start or a pause, up to [`LEARNING`].
     learnt: i32,
+    /// The number of beats averaged in `steps`. Starting above 0 limits the weight of the first, least reliable ones.
+    averaged: i32,
     outliers: i32,
     /// Time since the middle of the last beat, in 25 Hz samples (Q8). `next_in` is the time from that beat to the next
     /// trace value.
@@ -97,15 +102,17 @@ struct Window {
 }
 
 impl Window {
-    const fn new(absorbance: i32) -> Self {
+    const fn new(absorbance: i32, published: i32) -> Self {
         Self {
             breathed: false,
             fast: 0,
-            was_uneven: false,
             pace: 0,
-            published: 0,
+            published,
+            dominant: 0,
+            established: 0,
             support: 0,
             learnt: 0,
+            averaged: 2,
             outliers: 0,
             since: 0,
             next_in: 0,
@@ -132,7 +139,7 @@ impl Window {
     #[inline(never)] // Keeps a second window out of the caller's stack frame.
     const fn restart(&mut self, absorbance: i32) {
         let breathed = self.breathed;
-        *self = Self::new(absorbance);
+        *self = Self::new(absorbance, self.published);
         self.breathed = breathed;
     }
 
@@ -203,7 +210,11 @@ impl Window {
             self.baseline.forget_lines();
             reading = self.rate(amplitude);
         }
-        self.published = reading.map_or(0, |(tenths, _)| tenths);
+        // A rate that is already known needs less evidence, which shortens the recovery from a gap or an artefact.
+        if reading.is_none() && self.dominant > 0 && agree(self.dominant, self.published) {
+            reading = Some((self.dominant, UNCONFIRMED));
+        }
+        self.published = reading.map_or(self.published, |(tenths, _)| tenths);
         let reason = if amplitude < FAINT { Reason::LowPerfusion } else { Reason::LowQuality };
         Some(reading.ok_or(reason).map(|(tenths, quality)| Measurement {
             value: estimators::rate(tenths),
@@ -222,9 +233,11 @@ impl Window {
         } else {
             let moved = (beat[0] - self.raw[0]).abs() > beat[1] / MOVED_PART;
             self.shapes += i32::from(moved && self.shapes < SHAPES);
+            self.averaged = (self.averaged + 1).min(STEPS);
             let mut unexplained = 0;
             for (which, value) in beat.iter().enumerate() {
-                self.steps[which] += ((value - self.raw[which]).abs() * 4 - self.steps[which]) / 24;
+                self.steps[which] +=
+                    ratio((value - self.raw[which]).abs() * 4 - self.steps[which], self.averaged);
                 let departure = self.beats.shape[which] - self.usual_shape[which];
                 if moved {
                     self.usual_shape[which] += ratio(departure, self.shapes);
@@ -290,23 +303,25 @@ pub struct PulseRespiration {
     reading: Reading<Rate>,
     /// 25 Hz samples since `reading` was computed.
     age: u32,
+    /// The window's last reported rate, which outlives the window.
+    published: i32,
     window: Option<Window>,
 }
 
 impl PulseRespiration {
     pub(in super::super) const fn new() -> Self {
-        Self { window: None, reading: Err(Reason::NoSignal), age: 0 }
+        Self { window: None, reading: Err(Reason::NoSignal), age: 0, published: 0 }
     }
 
     pub(in super::super) fn push(&mut self, light: Light) {
         let absorbance = -light.infrared;
         let window = self.window.get_or_insert_with(|| {
             self.reading = Err(Reason::Settling);
-            Window::new(absorbance)
+            Window::new(absorbance, self.published)
         });
         self.age += 1;
         if let Some(reading) = window.push(absorbance) {
-            (self.reading, self.age) = (reading, 0);
+            (self.reading, self.age, self.published) = (reading, 0, window.published);
         }
     }
 

@@ -29,12 +29,13 @@ const BEYOND_TIMING: i32 = 30;
 /// Mean change between successive beat intervals, in percent, above which the rhythm always counts as irregular.
 const ARRHYTHMIC: i32 = 30;
 /// Mean change between successive beat intervals, in percent, at which rate estimates can agree by chance.
-const UNEVEN: i32 = 8;
-/// The [`Window::support`] at which a rate is established: five updates, or two that the baseline confirms.
-const ESTABLISHED: i32 = 6;
-const MOST_SUPPORT: i32 = 16;
-/// Share of the power near a rate (in 1/10 000) at which a [`PROMINENT`] lead over its aliases counts as confirmation.
-const CONCENTRATED: i32 = 3000;
+const UNEVEN: i32 = 7;
+/// Random beat timing alone makes the baseline oscillate. In the strongest spectral line of a window, the depth relative
+/// to the pulse amplitude is about 0.2 times the relative change between beat intervals, and exceeds 0.5 times that
+/// change in about one window of 1 000, at any pulse rate. This is the multiple, in percent, that proves breathing.
+const ABOVE_TIMING_NOISE: i32 = 80;
+/// The number of updates (about 20 s) for which a rate stays established without new proof.
+const ESTABLISHED_FOR: i32 = 9;
 /// The range of resting respiratory rates, in tenths per minute. Rates outside it may be artefacts of vasomotion or
 /// ectopic beats.
 const RESTING: core::ops::RangeInclusive<i32> = 100..=250;
@@ -47,11 +48,9 @@ const SETTLED: usize = 32 * estimators::RATE_HZ;
 const NOISE: i32 = 330;
 /// The number of rate estimates that must agree. Each modulation gives three, so at least two modulations are needed.
 const VOTES: usize = 4;
-/// Required margin of the power near a rate over a flat spectrum, in 1/10 000. A resting rate that is [`ESTABLISHED`]
+/// Required margin of the power near a rate over a flat spectrum, in 1/10 000. A resting rate that is established
 /// or has a majority of the votes needs none.
 const ABOVE_CHANCE: i32 = 500;
-/// Required spectral power margin in an irregular rhythm, per percent of variation between successive intervals.
-const ABOVE_CHANCE_IRREGULAR: i32 = 130;
 /// Required spectral power margin while the window is shorter than [`SETTLED`] and holds fewer than five breaths.
 const ABOVE_CHANCE_EARLY: i32 = 4000;
 /// Spectral lines up to this rate, in tenths per minute, are often vasomotion rather than breathing.
@@ -85,6 +84,7 @@ impl Window {
         reason = "window lengths and durations are small and positive, so the casts are lossless"
     )]
     pub(super) fn rate(&mut self, amplitude: i32) -> Option<(i32, Quality)> {
+        self.dominant = 0;
         if self.outliers > NOISE || amplitude < FAINT {
             return None;
         }
@@ -96,8 +96,7 @@ impl Window {
         let scatter = ratio(step * 100, interval);
         let irregular =
             scatter > ARRHYTHMIC || (excess < TIMING_ONLY.max(scatter * 3 / 2) && step > 4 * LEAST_INTERVAL);
-        let uneven = irregular || scatter >= UNEVEN || self.was_uneven;
-        self.was_uneven = scatter >= UNEVEN;
+        let uneven = irregular || scatter >= UNEVEN;
         let beyond_timing = !irregular && excess >= BEYOND_TIMING;
         let mut found = self.candidates(amplitude, interval, fastest, irregular);
         // An irregular pulse has spectral power far below its mean rate, so search for breathing only up to 5/8 of
@@ -105,6 +104,10 @@ impl Window {
         let ceiling = if irregular && scatter >= UNEVEN { pulse * 5 / 8 } else { i32::MAX };
         let (peak, lead) =
             self.baseline.peak(amplitude, ceiling, |rate| self.is_pulse(rate, pulse)).unwrap_or_default();
+        // Uneven beats can produce such a line by chance, which must never pass for normal breathing.
+        if lead >= DOMINANT && !(uneven && RESTING.contains(&peak)) {
+            self.dominant = peak;
+        }
         // Sinus arrhythmia puts a strong sideband just below the pulse rate.
         let is_apart = (pulse - peak).abs() * 10 > 3 * pulse;
         let is_sideband =
@@ -137,9 +140,8 @@ impl Window {
             && own_lead < DOMINANT
             && self.len < SETTLED
             && median as usize * self.len < 5 * 600 * estimators::RATE_HZ;
-        let needed =
-            if is_resting && (votes > VOTES || self.support >= ESTABLISHED) { 0 } else { ABOVE_CHANCE };
-        let needed = if irregular { ABOVE_CHANCE_IRREGULAR * scatter.clamp(15, 50) } else { needed };
+        let is_established = self.support > 0 && agree(median, self.established);
+        let needed = if is_resting && (votes > VOTES || is_established) { 0 } else { ABOVE_CHANCE };
         let needed = if is_early { needed.max(ABOVE_CHANCE_EARLY) } else { needed };
         // Require only half the votes when just one modulation may be usable: the amplitude for an aliased rate, or
         // the baseline for uneven beats.
@@ -178,30 +180,27 @@ impl Window {
             return (self.fast >= LASTING && dominant).then_some((line.rate, UNCONFIRMED));
         }
         self.fast /= 2;
-        let stands_out = line.rate == median && line.lead >= PROMINENT && power >= CONCENTRATED;
-        self.support = (self.support + if confirmed || stands_out { 4 } else { 2 }).min(MOST_SUPPORT);
+        // Uneven beats disturb all three modulations alike, so their estimates can agree by chance or on an alias. Only
+        // a baseline oscillation proves such a rate: too deep for beat timing, and not leaking from a dominant line.
+        let is_deep = ratio(line.depth * (10_000 / ABOVE_TIMING_NOISE), amplitude) >= scatter;
+        if !uneven || (is_deep && (own_lead > 0 || lead < DOMINANT)) {
+            (self.established, self.support) = (median, ESTABLISHED_FOR);
+        } else if !is_established {
+            return None;
+        }
         // Do not switch from fast breathing to a normal rate after a single update, or on a narrow vote against a fast
         // spectral line.
         let may_be_fast = (self.fast > 0 && is_resting) || (fast_lead >= PROMINENT && votes < VOTES + 2);
-        // With irregular beats, the estimates can agree by chance, but only briefly.
-        // Sinus arrhythmia also strengthens an alias line, so that counts only if the beats vary more.
-        let is_contradicted = scatter >= UNEVEN * 3 / 2
-            && own_lead == 0
-            && line.rate != median
-            && (self.published == 0 || line.over_seen >= 2 * CLEAR);
-        // A new window understates the variation, so hidden breathing counts below `UNEVEN`.
-        let may_be_chance = is_contradicted
-            || (is_hidden && (uneven || scatter >= UNEVEN * 3 / 4))
-            || (uneven && self.support < ESTABLISHED && own_lead < DOMINANT);
-        if is_alias || may_be_fast || may_be_chance || (line.lead == 0 && median > *RESTING.end()) {
+        if is_alias || may_be_fast || (line.lead == 0 && median > *RESTING.end()) {
             return None;
         }
-        let peak = self.evidence.peak().filter(|peak| agree(*peak, median)).unwrap_or(median);
-        Some(((median + peak) >> 1, Quality::clamped(((votes as i32 * 100 / 9 + power / 100) / 2).into())))
+        let rate = self.established;
+        let peak = self.evidence.peak().filter(|peak| agree(*peak, rate)).unwrap_or(rate);
+        Some(((rate + peak) >> 1, Quality::clamped(((votes as i32 * 100 / 9 + power / 100) / 2).into())))
     }
 
     /// Whether the spectral line at `rate` is a harmonic of the current pulse rate, or of an earlier one that lasted a
-    /// quarter of the window. Earlier pulse rates are ignored if `rate` is already being reported. Rates are in tenths
+    /// quarter of the window. Earlier pulse rates are ignored if `rate` was the last one reported. Rates are in tenths
     /// per minute.
     fn is_pulse(&self, rate: i32, pulse: i32) -> bool {
         let is_harmonic = |pulse: i32| (rate + PULSE_WIDTH) % pulse.max(1) < 2 * PULSE_WIDTH;
