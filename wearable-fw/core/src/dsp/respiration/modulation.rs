@@ -210,8 +210,12 @@ impl Window {
             self.baseline.forget_lines();
             reading = self.rate(amplitude);
         }
-        // A rate that is already known needs less evidence, which shortens the recovery from a gap or an artefact.
-        if reading.is_none() && self.dominant > 0 && agree(self.dominant, self.published) {
+        // Until the window has filled again after a gap or an artefact, a rate that is already known needs less evidence.
+        if reading.is_none()
+            && self.len < LONGEST
+            && self.dominant > 0
+            && agree(self.dominant, self.published)
+        {
             reading = Some((self.dominant, UNCONFIRMED));
         }
         self.published = reading.map_or(self.published, |(tenths, _)| tenths);
