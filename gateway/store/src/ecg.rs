@@ -5,11 +5,7 @@ use std::time::Duration;
 use alarms::Latch;
 use protocol::{id::DeviceId, time::UnixMillis, waveform::Waveform};
 
-use crate::{
-    Result, WriteTx,
-    column::damaged,
-    wearers::{was_lost, was_unworn, worn_by},
-};
+use crate::{Result, WriteTx, column::damaged, wearers::attribute};
 
 /// Limit on the ECG samples stored per alarm: about six strips and their continuations.
 const MAX_SAMPLES: usize = 30_000;
@@ -43,11 +39,7 @@ impl WriteTx<'_> {
     /// part recorded before that patient received the device is omitted.
     fn add_strip(&self, device: DeviceId, strip: &[Waveform], now: UnixMillis) -> Result<()> {
         let wearers = self.wearers(device)?;
-        let wearer = |taken: Option<UnixMillis>| {
-            let is_unworn =
-                was_lost(&wearers, taken, now) || taken.is_some_and(|taken| was_unworn(&wearers, taken, now));
-            worn_by(&wearers, taken, now).filter(|_| !is_unworn)
-        };
+        let wearer = |taken| attribute(&wearers, taken, now, None).ok();
         let end = strip.last().and_then(end_of);
         let Some(patient) = wearer(end) else { return Ok(()) };
         let own: Vec<_> =

@@ -24,7 +24,7 @@ use crate::{
     blocks::{Pieces, block},
     column::{Millis, Text, damaged, integer},
     piece::{Head, Piece, taken},
-    wearers::{was_lost, was_unworn, worn_by},
+    wearers::{Unattributed, attribute},
 };
 
 /// Maximum number of unacknowledged batches that are recognised when a device resends them. Vitalward's firmware has at
@@ -336,16 +336,10 @@ impl WriteTx<'_> {
             let taken = sample.taken.wall.or(dated);
             let last_that_came = before.as_ref().filter(|before| Some(before.seq) == sender.newest());
             let since_before = last_that_came.and_then(|before| before.time_to(sample));
-            let is_lost = was_lost(&wearers, taken, received);
-            let is_unworn = is_lost || taken.is_some_and(|taken| was_unworn(&wearers, taken, received));
-            let wearer = match worn_by(&wearers, taken, received).filter(|_| !is_unworn) {
-                _ if is_stored => before.map(|before| before.patient),
-                _ if is_lost => None,
-                // Attribute an undated sample to the current wearer if the preceding sample was theirs, because
-                // sequence numbers only increase.
-                None => before.map(|before| before.patient).filter(|owner| *owner == appended.patient),
-                known => known.cloned(),
-            };
+            let before = before.map(|before| before.patient);
+            let preceding = wearers.iter().find(|worn| Some(&worn.patient) == before.as_ref());
+            let attributed = attribute(&wearers, taken, received, preceding);
+            let wearer = if is_stored { before } else { attributed.ok().cloned() };
             // Acknowledge an erased patient's samples that are still on the device, but do not store them.
             let is_erased =
                 wearers.iter().any(|worn| worn.is_erased && Some(&worn.patient) == wearer.as_ref());
@@ -353,7 +347,7 @@ impl WriteTx<'_> {
             appended.counted_anew += usize::from(begins_anew || appended.counted_anew > 0);
             match &wearer {
                 _ if is_stored => appended.duplicates += 1,
-                None if is_unworn => appended.unworn += 1,
+                None if attributed == Err(Unattributed::Unworn) => appended.unworn += 1,
                 None => appended.nobodys += 1,
                 Some(patient) if *patient == appended.patient => appended.stored.push(sample.seq),
                 Some(patient) => {

@@ -24,14 +24,40 @@ pub(crate) struct WearPeriod {
     is_lost: bool,
 }
 
+/// Why a measurement belongs to no patient.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Unattributed {
+    /// It has no time, and the device has had several wearers.
+    Undated,
+    /// It was taken between two patients, or while the device was lost.
+    Unworn,
+}
+
+/// Returns the patient to whom a measurement belongs. `preceding` is the period of a measurement with a lower sequence
+/// number. This one cannot be older, even if the device's clock has stepped back.
+pub(crate) fn attribute<'a>(
+    wearers: &'a [WearPeriod],
+    taken: Option<UnixMillis>,
+    received: UnixMillis,
+    preceding: Option<&'a WearPeriod>,
+) -> Result<&'a PatientId, Unattributed> {
+    let taken = taken.map(|taken| preceding.map_or(taken, |period| taken.max(period.since)));
+    if was_lost(wearers, taken, received) {
+        return Err(Unattributed::Unworn);
+    }
+    let dated = if taken.is_some_and(|taken| was_unworn(wearers, taken, received)) {
+        Err(Unattributed::Unworn)
+    } else {
+        worn_by(wearers, taken, received).ok_or(Unattributed::Undated)
+    };
+    let is_current = |patient: &&PatientId| wearers.last().is_some_and(|worn| worn.patient == **patient);
+    dated.or_else(|why| preceding.map(|period| &period.patient).filter(is_current).ok_or(why))
+}
+
 /// Returns the patient who wore the device at `taken`. A device retains its samples when it is paired again, so they
 /// may arrive under another patient's pairing. A pairing time after `received` comes from a wrong clock and does not
 /// rule that patient out.
-pub(crate) fn worn_by(
-    wearers: &[WearPeriod],
-    taken: Option<UnixMillis>,
-    received: UnixMillis,
-) -> Option<&PatientId> {
+fn worn_by(wearers: &[WearPeriod], taken: Option<UnixMillis>, received: UnixMillis) -> Option<&PatientId> {
     let newest = wearers.last()?;
     if wearers.iter().all(|worn| worn.patient == newest.patient) {
         return Some(&newest.patient);
@@ -43,7 +69,7 @@ pub(crate) fn worn_by(
 
 /// Whether `taken` falls between one patient's revocation and the next patient's pairing, when the wearer is unknown.
 /// Out-of-order times indicate a wrong clock and are ignored.
-pub(crate) fn was_unworn(wearers: &[WearPeriod], taken: UnixMillis, received: UnixMillis) -> bool {
+fn was_unworn(wearers: &[WearPeriod], taken: UnixMillis, received: UnixMillis) -> bool {
     wearers.iter().zip(wearers.iter().skip(1)).any(|(one, next)| {
         let is_between =
             |until| one.since <= until && until < taken && taken < next.since && next.since <= received;
@@ -53,7 +79,7 @@ pub(crate) fn was_unworn(wearers: &[WearPeriod], taken: UnixMillis, received: Un
 
 /// Whether a sample may have been measured while the device was lost. Undated samples count as such until the recovered
 /// device has had time to upload its backlog.
-pub(crate) fn was_lost(wearers: &[WearPeriod], taken: Option<UnixMillis>, received: UnixMillis) -> bool {
+fn was_lost(wearers: &[WearPeriod], taken: Option<UnixMillis>, received: UnixMillis) -> bool {
     const BACKLOG: Duration = Duration::from_secs(86_400);
     wearers.iter().zip(wearers.iter().skip(1)).filter(|(one, _)| one.is_lost).any(
         |(one, found)| match taken {
@@ -75,8 +101,11 @@ pub struct Wearers {
 impl Wearers {
     /// When the current wearer first received the device, ignoring later re-pairings.
     pub fn since(&self) -> Option<UnixMillis> {
-        let present = self.pairings.chunk_by(|one, next| one.patient == next.patient).next_back();
-        present.and_then(<[_]>::first).map(|worn| worn.since)
+        self.present().map(|worn| worn.since)
+    }
+
+    fn present(&self) -> Option<&WearPeriod> {
+        self.pairings.chunk_by(|one, next| one.patient == next.patient).next_back()?.first()
     }
 
     /// Records that the sample with this sequence number belongs to the current wearer.
@@ -86,13 +115,8 @@ impl Wearers {
 
     /// The patient from whom a sample was taken, if that is certain.
     pub fn of(&self, seq: Seq, taken: Option<UnixMillis>, received: UnixMillis) -> Option<&PatientId> {
-        let is_unworn = taken.is_some_and(|taken| was_unworn(&self.pairings, taken, received));
-        let present = self.pairings.last().filter(|_| self.present_from.is_some_and(|from| from < seq));
-        // Sequence numbers take precedence, because the clock may have stepped back.
-        present
-            .map(|worn| &worn.patient)
-            .or_else(|| worn_by(&self.pairings, taken, received).filter(|_| !is_unworn))
-            .filter(|_| !was_lost(&self.pairings, taken, received))
+        let preceding = self.present().filter(|_| self.present_from.is_some_and(|from| from < seq));
+        attribute(&self.pairings, taken, received, preceding).ok()
     }
 }
 

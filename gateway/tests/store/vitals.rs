@@ -230,6 +230,24 @@ async fn late_samples_go_to_the_patient_who_wore_the_device() {
 }
 
 #[tokio::test]
+async fn clock_step_does_not_return_samples_to_the_previous_wearer() {
+    for is_lost in [false, true] {
+        let folder = Folder::new();
+        let store = with_wearable(&folder).await;
+        // The clock steps back to when the device was unworn, and then to when P001 wore it.
+        let mut sent = batch([0; 32], 1..=4);
+        for (sample, minutes) in sent.samples.iter_mut().zip([61, 30, 5, 62]) {
+            sample.taken.wall = Some(after(minutes));
+        }
+        let appended = store.write(move |ledger| {
+            pair_again(ledger, "P002", is_lost)?;
+            ledger.append_vitals(device(1), &sent, None, after(63))
+        });
+        assert_eq!(appended.await.unwrap().stored, [1, 2, 3, 4].map(Seq));
+    }
+}
+
+#[tokio::test]
 async fn reassignment_discards_samples_taken_while_revoked() {
     assert_eq!(found_again("P002", false).await, (1, vec![2, 1]));
     assert_eq!(found_again("P001", false).await, (0, vec![4, 3, 2, 1]));
@@ -241,14 +259,25 @@ async fn unsent_samples_of_a_lost_device_are_discarded() {
     assert_eq!(found_again("P001", true).await, (2, vec![4, 1]));
 }
 
-/// P001's device sends a sample, is revoked at minute 10 and is paired for `next` at minute 60. It then sends samples
-/// from minutes 5, 30 and 61. Returns the number discarded and the sequence numbers in P001's record.
-async fn found_again(next: &str, is_lost: bool) -> (usize, Vec<u64>) {
-    let folder = Folder::new();
-    let store = with_wearable(&folder).await;
+/// Revokes P001's device at minute 10, and pairs it for `next` at minute 60.
+fn pair_again(ledger: &gateway_store::WriteTx<'_>, next: &str, is_lost: bool) -> Result<(), StoreError> {
     let again = client(ClientId::Wearable(device(1)), 2);
     let mut handed = offer("BCD-EFG-HJ3", ClientKind::Wearable, &patient(next));
     handed.expires = after(70);
+    if is_lost {
+        ledger.lose(&again.id)?;
+    }
+    ledger.revoke(&again.id, after(10))?;
+    ledger.create_offer(&handed)?;
+    ledger.enrol_pending(&again, None, handed.code.selector, after(60))?;
+    ledger.confirm_enrolment(&again.id, again.login.key_id(), after(60)).map(drop)
+}
+
+/// P001's device sends a sample and is paired again. It then sends samples from minutes 5, 30 and 61. Returns the number
+/// discarded and the sequence numbers in P001's record.
+async fn found_again(next: &'static str, is_lost: bool) -> (usize, Vec<u64>) {
+    let folder = Folder::new();
+    let store = with_wearable(&folder).await;
     let first = batch([0; 32], 1..=1);
     let mut sent = batch(first.hash(), 2..=4);
     for (sample, minutes) in sent.samples.iter_mut().zip([5, 30, 61]) {
@@ -256,13 +285,7 @@ async fn found_again(next: &str, is_lost: bool) -> (usize, Vec<u64>) {
     }
     let appended = store.write(move |ledger| {
         ledger.append_vitals(device(1), &first, None, NOW)?;
-        if is_lost {
-            ledger.lose(&again.id)?;
-        }
-        ledger.revoke(&again.id, after(10))?;
-        ledger.create_offer(&handed)?;
-        ledger.enrol_pending(&again, None, handed.code.selector, after(60))?;
-        ledger.confirm_enrolment(&again.id, again.login.key_id(), after(60))?;
+        pair_again(ledger, next, is_lost)?;
         ledger.append_vitals(device(1), &sent, None, after(62))
     });
     let appended = appended.await.unwrap();
