@@ -111,13 +111,16 @@ impl WriteTx<'_> {
     /// # Errors
     /// [`crate::StoreError::Damaged`] if there is no gateway yet.
     pub fn begin_life(&self, now: UnixMillis) -> Result<UnixMillis> {
-        let sql =
-            "UPDATE identity SET life = max(?2, life + 1, latest_life + 1) WHERE doctor = ?1 RETURNING life";
-        let began = self.first(sql, params![Text(self.doctor), Millis(now)], |row| time(row, "life"))?;
-        let began = began.ok_or_else(|| {
-            damaged("cannot start an incarnation because the gateway's identity is missing")
-        })?;
-        self.execute("UPDATE identity SET patient_series = ?1", [series(began)])?;
+        let Incarnations { own, latest } = self.lives()?;
+        let mut began = UnixMillis(now.0.max(own.max(latest).0.saturating_add(1)));
+        // The original gateway has no series. Other copies that may still be running keep theirs.
+        while [own, latest].iter().any(|known| known.0 > 0 && series(*known) == series(began)) {
+            began.0 += 1;
+        }
+        let sql = "UPDATE identity SET life = ?2, patient_series = ?3 WHERE doctor = ?1";
+        if self.execute(sql, params![Text(self.doctor), Millis(began), series(began)])? == 0 {
+            return Err(damaged("cannot start an incarnation because the gateway's identity is missing"));
+        }
         self.execute("DELETE FROM tokens", [])?;
         self.cancel_offers(now)?;
         // External consumers remember their last sample cursor, so continue far above any cursor that another copy has

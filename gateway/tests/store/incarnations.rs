@@ -38,6 +38,22 @@ async fn new_incarnation_is_the_latest_regardless_of_the_clock() {
 }
 
 #[tokio::test]
+async fn new_incarnation_avoids_the_patient_ids_of_known_copies() {
+    let folder = Folder::new();
+    let store = folder.open();
+    // The series of ids repeats every 15 minutes.
+    let first_id_at = async |now| {
+        store.write(move |ledger| ledger.begin_life(now).and_then(|_| ledger.free_id())).await.unwrap()
+    };
+    store.write(|ledger| ledger.save_identity(&identity())).await.unwrap();
+    let original = first_id_at(after(1)).await;
+    let successor = first_id_at(after(16)).await;
+    store.write(|ledger| ledger.hear_life(after(31))).await.unwrap();
+    let last = first_id_at(after(46)).await;
+    assert!(original != successor && last != original && last != successor, "{original} {successor} {last}");
+}
+
+#[tokio::test]
 async fn new_incarnation_reuses_no_tokens_codes_or_sequence_numbers() {
     let folder = Folder::new();
     let store = with_wearable(&folder).await;
