@@ -233,7 +233,73 @@ impl<'a> Feed<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        net::{TcpListener, TcpStream},
+        pin::pin,
+        sync::Arc,
+    };
+
+    use gateway_ward::fixtures::Clinic;
+    use tokio::task::spawn_blocking;
+
     use super::*;
+    use crate::folder::InheritedSettings;
+
+    /// Starts a feed, and plays an empty replica up to the first commit, which it does not confirm yet.
+    fn connect_replica(ward: Arc<Ward>) -> Wire {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (socket, doctor) =
+            (TcpStream::connect(listener.local_addr().unwrap()).unwrap(), ward.identity().doctor.clone());
+        let settings = InheritedSettings {
+            listen: [None; 2],
+            keep: [Duration::ZERO; 2],
+            clock_tolerance: Duration::ZERO,
+            code_lifetime: Duration::ZERO,
+            require_post_quantum: false,
+            mdns: false,
+            profile: None,
+        };
+        spawn_blocking(move || {
+            let wire = Wire::connect(socket, &ward.identity().doctor, b"secret", false).unwrap().wire;
+            Feed::new(wire, &ward).run(&(settings, Vec::new()), &Notify::new())
+        });
+        let known = |_| Some((b"secret".to_vec().into(), 0));
+        let mut wire = Wire::accept(listener.accept().unwrap().0, &doctor, &known).unwrap().wire;
+        loop {
+            let responses = match wire.receive().unwrap().0 {
+                FromPrimary::Hello { .. } => {
+                    vec![FromReplica::Welcome { past: None, has: Vec::new() }, FromReplica::Files(Vec::new())]
+                }
+                FromPrimary::Compare => vec![FromReplica::Hashes],
+                FromPrimary::Commit(_) => return wire,
+                _ => Vec::new(),
+            };
+            responses.iter().for_each(|response| wire.send(response, &[]).unwrap());
+        }
+    }
+
+    #[tokio::test]
+    async fn replica_gets_no_heartbeat_while_the_alarm_loop_hangs() {
+        for hangs in [false, true] {
+            let clinic = Clinic::new().await;
+            let ward = Arc::clone(&clinic.ward);
+            let mut wire = spawn_blocking(move || connect_replica(ward)).await.unwrap();
+            // The alarm loop completes one pass, and is then no longer polled.
+            let mut running = pin!(clinic.ward.run());
+            tokio::select! {
+                biased;
+                _ = clinic.ward.liveness().next_pass() => {}
+                () = &mut running => {}
+            }
+            clinic.wait_without_disk(if hangs { 5 } else { 4 });
+            let heard = spawn_blocking(move || {
+                wire.set_timeout(if hangs { 5 * CATCH_UP_HEARTBEAT } else { TRANSFER_TIMEOUT });
+                wire.send(&FromReplica::Done, &[]).unwrap();
+                wire.receive::<FromPrimary>().is_ok()
+            });
+            assert_eq!(heard.await.unwrap(), !hangs);
+        }
+    }
 
     #[test]
     fn repeatedly_lagging_replica_gets_increasing_backoff() {
