@@ -52,7 +52,10 @@ fn examples(codec: &str) -> Value {
         "repair report" => json!([{"damaged": 1, "has_failing_channel": true}]),
         "reconciliation request" => reconciliation_requests(),
         "reconciliation response" => {
-            json!([{"fork": {"position": position, "cursor": 1}}, "stored", {"failed": "the disk is full"}])
+            json!([
+                {"fork": {"position": position, "cursor": 1}}, "stored", {"failed": "the disk is full"},
+                {"reversed": {"position": position, "rights": [1], "cursor": 1}},
+            ])
         }
         "replica request" => json!([{"verb": "take_over"}]),
         "replica state" => json!([{
@@ -81,6 +84,7 @@ fn reconciliation_requests() -> Value {
         }},
         {"samples": {"cursor": 1, "groups": [[patient, record.device, [sample]]]}},
         "end",
+        "reverse",
     ])
 }
 

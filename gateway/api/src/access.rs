@@ -46,7 +46,14 @@ impl PatientAccess {
 
 impl Api {
     pub(crate) fn patient_access(&self, by: &Actor, patient: &PatientId) -> PatientAccess {
-        PatientAccess::of(by.role(), by.is_member(), self.ward.grants().tie(by, patient))
+        let role = if self.is_withheld_from(by) { Role::Stranger } else { by.role() };
+        PatientAccess::of(role, by.is_member(), self.ward.grants().tie(by, patient))
+    }
+
+    /// Whether all patients are withheld from the caller. A superseded primary does not learn whose access has ended,
+    /// so staff must use the new primary once it has the data.
+    fn is_withheld_from(&self, by: &Actor) -> bool {
+        by.role() != Role::Owner && self.ward.failover().has_handed_over()
     }
 
     /// Whether the caller may export the patient's record. Temporary access through an alarm is only for responding to
@@ -58,7 +65,8 @@ impl Api {
 
     /// Whether the caller may see every patient, so that results need no filtering.
     pub(crate) fn sees_all(&self, by: &Actor) -> bool {
-        by.role() == Role::Owner || !self.ward.grants().has_restricted_patients()
+        by.role() == Role::Owner
+            || !(self.ward.grants().has_restricted_patients() || self.is_withheld_from(by))
     }
 
     /// Counts the caller's screen as audible, provided that every patient's alarms would reach it.
@@ -103,7 +111,7 @@ impl Api {
     }
 
     pub(crate) fn must_see(&self, by: &Actor, patient: &str) -> Result<(), ExitError> {
-        if self.sees(by, patient) { Ok(()) } else { Err(no_access(by, patient)) }
+        if self.sees(by, patient) { Ok(()) } else { Err(self.no_access(by, patient)) }
     }
 
     /// Requires access to every patient. Used for signed documents, which cannot be filtered.
@@ -155,7 +163,7 @@ impl Api {
         if is_allowed {
             return Ok(());
         }
-        if right == Permission::Alarms && !by.is_member() {
+        if right == Permission::Alarms && !by.is_member() && !self.is_withheld_from(by) {
             let message = "access to this patient is restricted to their care team: enter your PIN";
             return Err(ErrorCode::PinNeeded.error(message));
         }
@@ -165,7 +173,7 @@ impl Api {
             );
             return Err(ErrorCode::NotAllowed.error(message));
         }
-        Err(no_access(by, patient.as_str()))
+        Err(self.no_access(by, patient.as_str()))
     }
 
     /// Whether the caller may pair a client for this patient. Non-clinical roles manage devices by patient id alone.
@@ -194,18 +202,22 @@ impl Api {
             self.ward.log_event(JournalEvent::Access { patient, step, by: by.clone() });
         }
     }
-}
 
-fn no_access(by: &Actor, patient: &str) -> ExitError {
-    let mut message = format!(
-        "not done: {by} has no access to {patient}. `gateway access list` shows the care team; a doctor on the team, or an administrator, can grant access"
-    );
-    if by.is_member() && by.role().is_clinical() {
-        message += &format!(
-            ". In an emergency, use emergency access: gateway access emergency {patient} --reason \"WHY\""
+    fn no_access(&self, by: &Actor, patient: &str) -> ExitError {
+        if self.is_withheld_from(by) {
+            let message = "not done: this gateway is SUPERSEDED, so only its owner can read patient data here. Use the new primary";
+            return ErrorCode::OldCopy.error(message);
+        }
+        let mut message = format!(
+            "not done: {by} has no access to {patient}. `gateway access list` shows the care team; a doctor on the team, or an administrator, can grant access"
         );
+        if by.is_member() && by.role().is_clinical() {
+            message += &format!(
+                ". In an emergency, use emergency access: gateway access emergency {patient} --reason \"WHY\""
+            );
+        }
+        ErrorCode::NoAccess.error(message)
     }
-    ErrorCode::NoAccess.error(message)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::{
     io::ErrorKind,
     net::{Shutdown, TcpStream},
-    sync::Arc,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -17,7 +17,8 @@ use gateway_store::{
     partners::{Partner, Role},
 };
 use gateway_ward::{Ward, health::ReplicaStatus};
-use host::Boxed;
+use host::{Boxed, lock};
+use protocol::time::UnixMillis;
 use tokio::{
     sync::{Notify, watch},
     task::spawn_blocking,
@@ -28,7 +29,7 @@ use crate::{
     feed::Feed,
     folder::InheritedSettings,
     message::{LinkEnd, LocalFeature},
-    reconcile::send_when_superseded,
+    reconcile::reconcile_with_replica,
     superseded::refuse_former,
     wire::{Authenticated, Wire},
 };
@@ -51,6 +52,8 @@ pub struct Primary {
     /// Notified once a connection attempt has failed or has shown whether the replica was promoted.
     asked: Notify,
     pub(crate) former_is_forgotten: Notify,
+    /// The replica's incarnation, if it was promoted and this gateway has since taken over again.
+    pub(crate) superseded_replica: Mutex<Option<UnixMillis>>,
 }
 
 impl Primary {
@@ -58,6 +61,7 @@ impl Primary {
     pub(crate) fn set_replica(&self, ward: &Ward, second: Option<Arc<Partner>>) {
         let address = second.as_ref().map(|second| second.address.clone());
         *ward.replica_status() = ReplicaStatus { address, ..ReplicaStatus::default() };
+        *lock(&self.superseded_replica) = None;
         self.wanted.send_replace(second);
     }
 
@@ -101,7 +105,7 @@ pub async fn start_replication(
         tokio::join!(
             maintain_connection(&ward, &link, &own),
             report_sync_changes(&ward),
-            send_when_superseded(&ward, &own),
+            reconcile_with_replica(&ward, &link, &own, former.is_some()),
             refuse_former(&ward, &link, former)
         );
     });
@@ -161,7 +165,7 @@ async fn maintain_connection(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc
                 if has_worked && matches!(ended, LinkEnd::Trouble(_)) {
                     continue;
                 }
-                handle_disconnect(ward, ended).await;
+                handle_disconnect(ward, primary, ended).await;
             }
             primary.asked.notify_one();
             timeout(RECONNECT_DELAY, wanted.clone().changed()).await.ok();
@@ -169,13 +173,14 @@ async fn maintain_connection(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Arc
     }
 }
 
-async fn handle_disconnect(ward: &Ward, ended: LinkEnd) {
+async fn handle_disconnect(ward: &Ward, primary: &Primary, ended: LinkEnd) {
     let error = match ended {
         LinkEnd::Lives(began) if began > ward.failover().own_incarnation() => {
             ward.store().mirror().set_sync_state(SyncState::Refused);
             return ward.failover().yield_to(began).await;
         }
-        LinkEnd::Lives(_) => {
+        LinkEnd::Lives(began) => {
+            *lock(&primary.superseded_replica) = Some(began);
             "it is a superseded primary; set it up again as a replica: gateway second follow".into()
         }
         LinkEnd::HoldOn => "it started a failover and has not reported the result".into(),

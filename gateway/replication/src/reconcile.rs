@@ -3,22 +3,23 @@
 //! The superseded primary connects and authenticates as for replication. The new primary announces [`PROTOCOL`] in the
 //! payload of `FromReplica::Lives`, which older versions ignore. Each [`Request`] then gets one [`Response`]. Both are
 //! JSON, split into frames whose head states whether another frame follows.
+//!
+//! The original primary always opens the connection. If it has taken over again, it sends [`Request::Reverse`], and the
+//! servers swap roles.
 
 use std::{sync::Arc, time::Duration};
 
-use gateway_model::{
-    exit::failed,
-    journal::{JournalEvent, ReconciliationStep},
-};
+use gateway_model::exit::failed;
 use gateway_store::{
     mirror::{HistoryPosition, Replica},
     partners::Role,
+    reconciliation::Fork,
 };
 use gateway_ward::{
     Ward,
     reconciliation::{SamplePage, Summary},
 };
-use host::{exit::ExitError, text::truncate_to_width};
+use host::{exit::ExitError, lock, text::truncate_to_width};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::{runtime::Handle, task::spawn_blocking, time::sleep};
 
@@ -42,6 +43,8 @@ enum Request {
     Summary(Summary),
     Samples(SamplePage),
     End,
+    /// Asks a promoted replica that the sender has superseded for its data.
+    Reverse,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -54,6 +57,8 @@ enum Response {
     },
     Stored,
     Failed(String),
+    /// Answers `Reverse` with the record of the failover. The sender's requests follow.
+    Reversed(Fork),
 }
 
 /// Fuzzing entry point: decodes the bytes as a request and as a response, and re-encodes the results.
@@ -82,31 +87,41 @@ fn receive<T: DeserializeOwned>(wire: &mut Wire) -> Result<T, LinkEnd> {
     serde_json::from_slice(&json).map_err(|_| LinkEnd::invalid_message())
 }
 
-/// Merges what the authenticated superseded primary sends, until it disconnects.
-pub(crate) fn serve(
-    wire: &mut Wire,
-    ward: &Ward,
-    primary: &Primary,
-    runtime: &Handle,
-) -> Result<(), LinkEnd> {
+/// Executes the authenticated `peer`'s requests until one server has all of the other's data.
+pub(crate) fn serve(wire: &mut Wire, ward: &Ward, primary: &Primary, peer: Role) -> Result<(), LinkEnd> {
     wire.set_timeout(STORE_TIMEOUT);
     loop {
-        let response = runtime.block_on(execute(ward, primary, receive(wire)?));
-        send(wire, &response.unwrap_or_else(|error| Response::Failed(error.to_string())))?;
+        let request = receive(wire)?;
+        let is_last = matches!(request, Request::End);
+        let response = Handle::current().block_on(execute(ward, primary, peer, request));
+        let response = response.unwrap_or_else(|error| Response::Failed(error.to_string()));
+        send(wire, &response)?;
+        match response {
+            Response::Reversed(_) => return transfer(wire, ward),
+            Response::Stored if is_last => return Ok(()),
+            _ => {}
+        }
     }
 }
 
-async fn execute(ward: &Ward, primary: &Primary, request: Request) -> Result<Response, ExitError> {
+async fn execute(
+    ward: &Ward,
+    primary: &Primary,
+    peer: Role,
+    request: Request,
+) -> Result<Response, ExitError> {
     // A retry may arrive while an abandoned request is still running.
     let _alone = primary.changing.lock().await;
     let failover = ward.failover();
-    let (fork, former) = ward.store().read(|view| Ok((view.fork()?, view.partner(Role::Former)?))).await?;
+    let (fork, partner) = ward.store().read(move |view| Ok((view.fork()?, view.partner(peer)?))).await?;
     let fork = fork.ok_or_else(|| failed("the failover was made by an older version"))?;
-    if former.is_none() || failover.replaced_since().is_some() {
+    // Data only flows from a superseded primary to a current one.
+    if partner.is_none() || failover.replaced_since().is_some() != matches!(request, Request::Reverse) {
         return Err(failed("it is no longer this gateway's successor"));
     }
     match request {
         Request::Begin => return Ok(Response::Fork { position: fork.position, cursor: fork.cursor }),
+        Request::Reverse => return Ok(Response::Reversed(fork)),
         Request::Summary(summary) => Box::pin(failover.merge_summary(summary)).await?,
         Request::Samples(page) => failover.merge_samples(page).await?,
         Request::End => failover.complete_reconciliation().await?,
@@ -114,73 +129,91 @@ async fn execute(ward: &Ward, primary: &Primary, request: Request) -> Result<Res
     Ok(Response::Stored)
 }
 
-/// Whenever this gateway is superseded, sends its data to its former replica, retrying until that succeeds. The new
-/// primary records the progress, so a restart simply begins again. Never returns.
-pub(crate) async fn send_when_superseded(ward: &Arc<Ward>, own: &Arc<Setup>) {
-    let report = |unsent| ward.report_health(|health| health.set_unreconciled(unsent));
-    let mut finished = None;
+/// Whenever the replica has been promoted, reconciles whichever server is superseded with the other one, and retries
+/// until that succeeds. The receiver records the progress, so a restart simply begins again. Never returns.
+pub(crate) async fn reconcile_with_replica(
+    ward: &Arc<Ward>,
+    primary: &Arc<Primary>,
+    own: &Arc<Setup>,
+    has_former: bool,
+) {
+    let (failover, mut finished) = (ward.failover(), None);
     loop {
-        let successor = ward.failover().replaced_since();
-        if successor.is_none() {
-            report(None);
-        } else if successor != finished {
-            match attempt(ward, own).await {
-                Ok(is_sent) => {
-                    finished = successor;
-                    report(None);
-                    if is_sent {
-                        ward.log_event(JournalEvent::Reconciliation {
-                            step: ReconciliationStep::Completed {},
-                        });
-                    }
-                }
-                Err(LinkEnd::Trouble(why)) => report(Some(why)),
-                Err(_) => report(Some("it is not ready".into())),
+        let successor = failover.replaced_since();
+        let pair = successor.or_else(|| *lock(&primary.superseded_replica));
+        let pair = pair.map(|other| (failover.own_incarnation(), other));
+        let mut unsent = None;
+        if pair.is_some() && pair != finished {
+            match attempt(ward, primary, own).await {
+                Ok(()) => finished = pair,
+                Err(LinkEnd::Trouble(why)) => unsent = Some(why),
+                Err(_) => unsent = Some("it is not ready".into()),
             }
         }
+        if has_former && !failover.has_handed_over() {
+            unsent.get_or_insert_with(|| "it has not collected them yet".into());
+        }
+        ward.report_health(|health| health.set_unreconciled(successor.and(unsent)));
         sleep(RETRY_DELAY).await;
     }
 }
 
-/// Returns false if there is no promoted replica, because a restored backup superseded this gateway.
-async fn attempt(ward: &Arc<Ward>, own: &Setup) -> Result<bool, LinkEnd> {
-    let Some(partner) = ward.store().read(|view| view.partner(Role::Second)).await? else { return Ok(false) };
+/// Does nothing if there is no promoted replica, for example because a restored backup superseded this gateway.
+async fn attempt(ward: &Arc<Ward>, primary: &Arc<Primary>, own: &Setup) -> Result<(), LinkEnd> {
+    let Some(partner) = ward.store().read(|view| view.partner(Role::Second)).await? else { return Ok(()) };
     let socket = dial(&partner.address).await?;
     let _hang_up = SocketGuard(socket.try_clone()?, Arc::clone(ward.store().mirror()));
-    let (ward, (settings, has)) = (Arc::clone(ward), own.clone());
-    let sent = spawn_blocking(move || {
+    let (ward, primary, (settings, has)) = (Arc::clone(ward), Arc::clone(primary), own.clone());
+    let done = spawn_blocking(move || {
         let mut wire = Wire::connect(socket, &ward.identity().doctor, partner.secret.expose(), false)?.wire;
         let (life, schema) =
             (ward.failover().own_incarnation(), Replica::SCHEMA.try_into().unwrap_or(u32::MAX));
         wire.send(&FromPrimary::Hello { life, schema, settings, has }, &[])?;
         match wire.receive()? {
-            (FromReplica::Lives(_), protocol) if protocol == PROTOCOL => {
-                transfer(&mut wire, &ward).map(|()| true)
+            (FromReplica::Lives(theirs), protocol) if protocol == PROTOCOL && theirs < life => {
+                collect(&mut wire, &ward, &primary)
             }
-            (FromReplica::Welcome { .. }, _) => Ok(false),
+            (FromReplica::Lives(_), protocol) if protocol == PROTOCOL => transfer(&mut wire, &ward),
+            (FromReplica::Welcome { .. }, _) => Ok(()),
             _ => Err(LinkEnd::failure("it is still starting, or runs another version")),
         }
     });
-    sent.await.map_err(|error| LinkEnd::failure(error.to_string()))?
+    done.await.map_err(|error| LinkEnd::failure(error.to_string()))?
 }
 
-fn transfer(wire: &mut Wire, ward: &Ward) -> Result<(), LinkEnd> {
-    let (runtime, failover) = (Handle::current(), ward.failover());
-    ward.report_health(|health| health.set_unreconciled(Some("the transfer is in progress".into())));
+fn request(wire: &mut Wire, request: &Request) -> Result<Response, LinkEnd> {
     wire.set_timeout(STORE_TIMEOUT);
-    let mut request = |request: Request| match send(wire, &request).and_then(|()| receive(wire))? {
+    match send(wire, request).and_then(|()| receive(wire))? {
         Response::Failed(why) => {
             Err(LinkEnd::failure(format!("it reports: {}", truncate_to_width(&why, 200))))
         }
         response => Ok(response),
-    };
-    let Response::Fork { position, mut cursor } = request(Request::Begin)? else {
+    }
+}
+
+/// Merges the data of a promoted replica that this gateway has superseded in turn.
+fn collect(wire: &mut Wire, ward: &Ward, primary: &Primary) -> Result<(), LinkEnd> {
+    let Response::Reversed(fork) = request(wire, &Request::Reverse)? else {
         return Err(LinkEnd::invalid_message());
     };
-    request(Request::Summary(runtime.block_on(failover.export_summary(position))?))?;
+    Handle::current().block_on(ward.store().write(|ledger| ledger.adopt_fork(fork)))?;
+    serve(wire, ward, primary, Role::Second)
+}
+
+/// Sends this superseded primary's data.
+fn transfer(wire: &mut Wire, ward: &Ward) -> Result<(), LinkEnd> {
+    let (runtime, failover) = (Handle::current(), ward.failover());
+    ward.report_health(|health| health.set_unreconciled(Some("the transfer is in progress".into())));
+    let Response::Fork { position, mut cursor } = request(wire, &Request::Begin)? else {
+        return Err(LinkEnd::invalid_message());
+    };
+    request(wire, &Request::Summary(runtime.block_on(failover.export_summary(position))?))?;
     while let Some(page) = runtime.block_on(failover.export_samples(cursor))? {
         cursor = page.cursor;
-        request(Request::Samples(page))?;
+        request(wire, &Request::Samples(page))?;
     }
-    request(Request::End).map(drop)
+    request(wire, &Request::End)?;
+    ward.report_health(|health| health.set_unreconciled(None));
+    runtime.block_on(failover.complete_handover());
+    Ok(())
 }

@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use gateway_store::partners::Partner;
+use gateway_store::partners::{Partner, Role};
 use gateway_ward::Ward;
 use tokio::{net::TcpListener, runtime::Handle, time::sleep};
 
@@ -20,13 +20,14 @@ pub(crate) async fn refuse_former(ward: &Arc<Ward>, primary: &Arc<Primary>, form
     if let Some(Partner { address, secret }) = former {
         let (answering, link, runtime) = (Arc::clone(ward), Arc::clone(primary), Handle::current());
         let answer = move |socket| {
+            let _runtime = runtime.enter();
             let known = |by_code: bool| (!by_code).then(|| (secret.expose().to_vec().into(), 0));
             let Authenticated { mut wire, .. } = Wire::accept(socket, &answering.identity().doctor, &known)?;
             if let FromPrimary::Hello { life, .. } = wire.receive()?.0 {
                 runtime.block_on(answering.failover().yield_to(life));
             }
             wire.send(&FromReplica::Lives(answering.failover().own_incarnation()), reconcile::PROTOCOL)?;
-            reconcile::serve(&mut wire, &answering, &link, &runtime)
+            reconcile::serve(&mut wire, &answering, &link, Role::Former)
         };
         let listening = async {
             // A busy port must not stop the ward. The old primary also finds out from clients that it is superseded.

@@ -227,7 +227,7 @@ impl Clinic {
         self.ward.personnel().set_hours(name, kind, Some(hours.parse().unwrap()), &by()).await.unwrap();
     }
 
-    pub(crate) fn wait_without_disk(&self, seconds: u64) {
+    pub fn wait_without_disk(&self, seconds: u64) {
         self.time.0.fetch_add(seconds, Ordering::Relaxed);
         self.ward.with_alarms(State::change_shifts);
     }

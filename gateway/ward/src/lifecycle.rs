@@ -34,6 +34,7 @@ impl Ward {
         self.messaging().load_conversations(None).await?;
         self.legacy().load_legacy().await?;
         self.failover().count_pending_erasures().await?;
+        self.failover().load_handover().await;
         self.mqtt().load_monitors().await?;
         self.broadcasts().load_paired().await;
         // Load device assignments first: which observations still count depends on the patient's devices.

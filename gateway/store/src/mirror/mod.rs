@@ -48,7 +48,7 @@ const CHECKPOINT: i32 = 1_000;
 pub type PageHash = [u8; 16];
 
 /// A database's position in its history, used to detect a rollback or divergence.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistoryPosition {
     gateway: String,
     /// Number and hash of the newest journal row.

@@ -21,10 +21,12 @@ use crate::{
     column::{Text, damaged, json, text, to_json},
     grants::{Grant, RESTRICTED_MARKER},
     mirror::HistoryPosition,
+    partners::Role,
 };
 
 /// The state that both servers shared at the last failover, and the progress of reconciliation.
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Fork {
     pub position: Option<HistoryPosition>,
     /// The shared rights whose removal the superseded primary has not reported.
@@ -36,6 +38,8 @@ pub struct Fork {
     /// Whether the journal reports that the rights could not be compared.
     pub has_diverged: bool,
     pub is_reconciled: bool,
+    /// The last of this gateway's incarnations that was superseded and has sent all of its data.
+    pub handed_over: Option<UnixMillis>,
 }
 
 /// A patient as another copy of the gateway knows them.
@@ -115,6 +119,29 @@ impl WriteTx<'_> {
             cursor: self.last_cursor()?,
             ..Fork::default()
         })
+    }
+
+    /// Adopts a promoted replica's record of its failover, in order to merge its data after superseding it. A repeated
+    /// call keeps the progress. The record of any earlier failover is replaced, so its former primary is forgotten.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn adopt_fork(&self, Fork { position, rights, cursor, .. }: Fork) -> Result<()> {
+        if position.is_some() && self.fork()?.is_some_and(|own| own.position == position) {
+            return Ok(());
+        }
+        self.delete_partner(Role::Former)?;
+        self.save_fork(&Fork { position, rights, cursor, ..Fork::default() })
+    }
+
+    /// Records that the new primary has all the data of one of this gateway's incarnations. If this gateway takes over
+    /// again, reconciliation starts again in the other direction.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn record_handover(&self, incarnation: UnixMillis) -> Result<()> {
+        let fork = self.fork()?.unwrap_or_default();
+        self.save_fork(&Fork { handed_over: Some(incarnation), is_reconciled: false, ..fork })
     }
 
     /// Updates the record of the last failover.

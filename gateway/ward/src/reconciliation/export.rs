@@ -1,7 +1,8 @@
-//! The superseded primary's side of reconciliation. It only reads, so it also works on a full disk.
+//! The superseded primary's side of reconciliation. Sending needs no write, so it also works on a full disk.
 
 use std::collections::BTreeMap;
 
+use gateway_model::journal::{JournalEvent, ReconciliationStep};
 use gateway_store::{
     StoreError,
     clients::EnrolledClient,
@@ -87,5 +88,29 @@ impl FailoverService<'_> {
             Ok(Some(SamplePage { cursor, groups }))
         });
         page.await
+    }
+
+    /// Records that the new primary has all of this gateway's data.
+    pub async fn complete_handover(self) {
+        let own = self.own_incarnation();
+        self.ward.state().health.set_handed_over(Some(own));
+        if let Err(error) = self.ward.store.write(move |ledger| ledger.record_handover(own)).await {
+            tracing::warn!(%error, "cannot store that reconciliation is complete; it is repeated after a restart");
+        }
+        self.ward.log_event(JournalEvent::Reconciliation { step: ReconciliationStep::Completed {} });
+    }
+
+    /// Whether this gateway is superseded, and the new primary has all of its data.
+    pub fn has_handed_over(self) -> bool {
+        let state = self.ward.state();
+        state.health.handed_over() == Some(state.sessions.incarnations().own)
+    }
+
+    pub(crate) async fn load_handover(self) {
+        match self.ward.store.read(|view| view.fork()).await {
+            Ok(fork) => self.ward.state().health.set_handed_over(fork.and_then(|fork| fork.handed_over)),
+            // A damaged record must not prevent monitoring.
+            Err(error) => tracing::warn!(%error, "cannot read the record of the last failover"),
+        }
     }
 }

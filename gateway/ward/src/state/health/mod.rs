@@ -9,6 +9,7 @@ use gateway_model::{
     view::{CentralStatus, ChannelKind, MqttStatus, ReconciliationStatus},
 };
 use gateway_store::maintenance::StorageStats;
+use protocol::time::UnixMillis;
 
 use self::channels::ChannelHealth;
 pub use self::channels::personal_channel_name;
@@ -25,6 +26,8 @@ pub struct Health {
     channels: BTreeMap<String, ChannelHealth>,
     storage: StorageStats,
     reconciliation: ReconciliationStatus,
+    /// The last of this gateway's incarnations that was superseded and has sent all of its data.
+    handed_over: Option<UnixMillis>,
     /// The number of samples stored since start-up.
     samples_stored: u64,
     events: Vec<JournalEvent>,
@@ -68,6 +71,14 @@ impl Health {
     /// Sets or clears the reason why this superseded primary has not sent all of its data.
     pub fn set_unreconciled(&mut self, reason: Option<String>) {
         self.reconciliation.unsent = reason;
+    }
+
+    pub(crate) const fn set_handed_over(&mut self, incarnation: Option<UnixMillis>) {
+        self.handed_over = incarnation;
+    }
+
+    pub(crate) const fn handed_over(&self) -> Option<UnixMillis> {
+        self.handed_over
     }
 
     pub(crate) const fn set_pending_erasures(&mut self, count: usize) {
