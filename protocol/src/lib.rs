@@ -7,6 +7,7 @@
 //! - Session traffic: [`session`] (records), [`vitals`] and their [`reading`]s, [`alert`] (alerts and receipts),
 //!   [`group`] (broadcast key)
 //! - Messaging between patient and clinic: [`consult`]
+//! - A phone's statements outside a session: [`portal`]
 //! - Flow control for bulk data: [`pacing`]
 //! - Negotiating optional messages: [`ability`]
 //! - Other wearable messages: [`status`], [`cadence`], [`rhythm`], [`waveform`], [`firmware`]
@@ -45,6 +46,7 @@ mod open_set;
 pub mod pacing;
 pub mod pairing;
 pub mod patient_info;
+pub mod portal;
 pub mod reading;
 pub mod replay;
 pub mod rhythm;

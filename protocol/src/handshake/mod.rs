@@ -54,20 +54,33 @@ pub enum Channel {
     },
     /// A plain byte stream (wearables).
     Plain,
+    /// A WebSocket to the patient portal. Browsers do not expose the TLS exporter, so the login is bound to the portal's
+    /// origin instead.
+    Web {
+        /// The hash of the origin; see [`Channel::web`].
+        origin: [u8; 32],
+    },
 }
 
 impl Channel {
+    /// The channel to the portal at `origin`, written as in an `Origin` header, such as `https://app.clinic.example`.
+    #[must_use]
+    pub fn web(origin: &str) -> Self {
+        Self::Web { origin: sha256("web origin", &[origin.as_bytes()]) }
+    }
+
     const fn number(&self) -> u8 {
         match self {
             Self::Plain => 0,
             Self::Tls { .. } => 1,
+            Self::Web { .. } => 2,
         }
     }
 
     const fn exporter(&self) -> [u8; 32] {
         match self {
             Self::Plain => [0; 32],
-            Self::Tls { exporter } => *exporter,
+            Self::Tls { exporter: value } | Self::Web { origin: value } => *value,
         }
     }
 
@@ -76,9 +89,9 @@ impl Channel {
         (self.number(), self.exporter())
     }
 
-    /// Whether clients of `kind` may use this channel. Patients must use TLS, and wearables must not.
+    /// Whether clients of `kind` may use this channel. Only wearables use a plain stream, and they use nothing else.
     pub(crate) const fn admits(&self, kind: ClientKind) -> bool {
-        matches!((self, kind), (Self::Tls { .. }, ClientKind::Patient) | (Self::Plain, ClientKind::Wearable))
+        matches!(self, Self::Plain) == matches!(kind, ClientKind::Wearable)
     }
 }
 
