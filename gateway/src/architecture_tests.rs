@@ -14,6 +14,7 @@ const FORBIDDEN_NAMES: &[(&[&str], &[&str])] = &[
             "protocol/hospital/src",
             "protocol/pico/src",
             "gateway/alarms/src",
+            "patient/core/src",
         ],
         &["tokio", "host", "net", "fs", "Instant", "SystemTime", "SysRng", "getrandom"],
     ),
@@ -89,7 +90,7 @@ fn no_code_compares_display_text() {
         ["== ", "!= ", ".contains(", ".starts_with(", ".ends_with(", ".strip_prefix(", ".strip_suffix("];
     let is_words = |text: &&str| text.contains(' ') && text.contains(char::is_alphabetic);
     let mut found = Vec::new();
-    for (path, code) in ["gateway", "patient/src"].into_iter().flat_map(sources) {
+    for (path, code) in ["gateway", "patient/src", "patient/core/src"].into_iter().flat_map(sources) {
         for way in COMPARISONS.map(|way| format!("{way}\"")) {
             let texts = code.split(&way).skip(1).filter_map(|rest| rest.split('"').next());
             let texts = texts.filter(is_words).filter(|text| !ALLOWED_COMPARISONS.contains(text));

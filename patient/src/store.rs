@@ -9,7 +9,6 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use crypto::identity;
@@ -18,14 +17,13 @@ use host::{
     datadir::{self, DataDir, DataDirError},
     text::sanitise_line,
 };
+pub use patient_core::{ALERT_RETENTION, StoredAlert};
+use patient_core::{Credentials, created};
 use protocol::{
-    ability::Abilities,
-    alert::{Alert, Stage},
-    credential::{ClientIdentity, ClientKind, PinnedGateway},
+    credential::{ClientIdentity, PinnedGateway},
     handshake::resume::Ticket,
     id::{AlertId, PatientId},
     incarnation::SignedIncarnation,
-    opcode::Opcode,
     patient_info::{MAX_NAME, Names},
     time::UnixMillis,
 };
@@ -50,9 +48,6 @@ pub use self::{
     StoredAlert as KeptAlert,
 };
 
-/// How long alerts are retained to detect duplicates. Older alerts are rejected.
-pub const ALERT_RETENTION: Duration = Duration::from_secs(30 * 24 * 3_600);
-
 pub(crate) const PROGRAM: &str = "patient";
 const VERSION: u32 = 1;
 const IDENTITY: &str = "identity.json";
@@ -63,12 +58,6 @@ const ADDRESS: &str = "address.json";
 const CALL: &str = "call.json";
 /// An empty file that exists while the patient wears a device.
 const WORN: &str = "worn";
-
-/// Returns the message types that this client announces. A session ticket is valid only with the list it was issued
-/// for.
-pub(crate) fn abilities() -> Abilities {
-    Abilities::of(ClientKind::Patient).and(Opcode::Provision)
-}
 
 /// An error accessing the patient's data directory.
 #[derive(Debug, Error)]
@@ -252,22 +241,16 @@ pub struct Binding {
 }
 
 impl Binding {
+    /// The part that the client core works with.
+    pub(crate) fn credentials(&self) -> Credentials {
+        let Self { patient, identity, gateway, former, life, .. } = self.clone();
+        Credentials { patient, identity, gateway, former, life }
+    }
+
     /// The gateway's alert keys since pairing, the oldest first.
     pub(crate) fn alert_keys(&self) -> impl Iterator<Item = &identity::VerifyingKey> {
         self.former.iter().chain([&self.gateway.alerts])
     }
-}
-
-/// A stored alert and its acknowledgement status.
-#[derive(Debug, Clone)]
-pub struct StoredAlert {
-    /// The alert exactly as the gateway signed it.
-    pub alert: Alert,
-    /// When the alert first arrived.
-    pub seen: UnixMillis,
-    pub stage: Stage,
-    /// When the patient read the alert, by this computer's clock. Unknown for alerts stored by earlier releases.
-    pub read: Option<UnixMillis>,
 }
 
 /// A patient's data directory, locked for this process.
@@ -521,11 +504,6 @@ impl Store {
     fn damaged(&self, name: &str, what: impl Into<String>) -> StoreError {
         StoreError::Damaged { path: self.path().join(name), what: what.into() }
     }
-}
-
-/// Extracts the creation time from an alert ID: the first 48 bits of a version 7 UUID.
-pub(crate) fn created(id: AlertId) -> UnixMillis {
-    UnixMillis(id.as_bytes().iter().take(6).fold(0, |time, byte| time << 8 | u64::from(*byte)))
 }
 
 #[derive(Deserialize)]

@@ -10,8 +10,6 @@ use protocol::{
     time::{Readable, UnixMillis},
 };
 
-use crate::trust::Rejection;
-
 #[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::{short_time as shortly, superseded_gateway as old_copy, wrong_gateway as not_the_gateway};
 
@@ -23,16 +21,24 @@ pub(crate) const NO_CONVERSATION: &str =
     "This clinic cannot get messages from you yet: its program is too old. Please telephone.";
 
 /// Explains why the gateway rejected this computer's certificate.
-pub(crate) fn rejected(why: Rejection) -> String {
-    let why = match why {
-        Rejection::Expired => {
-            "This computer was offline for too long, and its permission to reach the clinic has expired"
-        }
-        Rejection::Void => "The clinic has withdrawn this computer's permission to connect",
+pub(crate) fn rejected(is_expired: bool) -> String {
+    let why = if is_expired {
+        "This computer was offline for too long, and its permission to reach the clinic has expired"
+    } else {
+        "The clinic has withdrawn this computer's permission to connect"
     };
     format!(
         "{why}. Ask the clinic to set it up again (patient ctl provision start). Trying again every minute."
     )
+}
+
+/// Describes the failure of an open connection.
+pub(crate) fn connection_lost(error: &std::io::Error) -> String {
+    if error.kind() == std::io::ErrorKind::UnexpectedEof {
+        "The connection was closed.".to_owned()
+    } else {
+        format!("The connection was lost: {error}.")
+    }
 }
 
 /// Returns instructions for obtaining and using a pairing code.

@@ -5,6 +5,7 @@
 use std::{mem, sync::Arc, time::Duration};
 
 use host::Clock;
+use patient_core::LATE_LOGIN_WINDOW;
 use protocol::{
     endpoint::client::Event,
     error::{Fault, Refusal},
@@ -23,7 +24,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{LATE_LOGIN_WINDOW, Login, off_thread};
+use super::{Login, off_thread};
 use crate::{
     link::{self, LinkSettings},
     store::{Binding, ClientCertificate, Store, StoreError, StoreLocation},
@@ -233,7 +234,7 @@ async fn test(pending: PendingCredentials, clock: Clock) -> Outcome {
 async fn log_in(binding: &Binding, clock: Clock) -> Result<Login, LoginFailure> {
     let settings = LinkSettings::to(binding.address().unwrap_or_default());
     let connection = link::dial_as(&settings, binding).await.map_err(unanswered)?;
-    let mut login = Login::begin(binding, connection, None, clock).map_err(unanswered)?;
+    let mut login = Login::begin(binding, connection, clock).map_err(unanswered)?;
     while !matches!(login.heard.back(), Some(Event::Established { .. })) {
         match login.link.next_event().await {
             Ok(Event::Closed(Fault::Refused(Refusal::NotPaired))) => {

@@ -7,14 +7,11 @@ use host::discovery::{self, SEARCH, SEARCH_AGAIN};
 use protocol::{credential::ClientKind, time::Monotonic};
 use tokio::time::timeout;
 
-use super::{Agent, Halt, Interruptible, PairedClient};
+use super::{Agent, Halt, PairedClient};
 use crate::link::{self, Connection, LinkSettings};
 
 /// Total timeout for discovering and trying gateway addresses on the local network.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum retry delay after reaching a superseded gateway. It is short because, during a failover, the same address
-/// soon reaches the new primary.
-const FAILOVER: Duration = Duration::from_secs(5);
 
 /// The state of gateway discovery on the local network.
 #[derive(Debug, Default)]
@@ -28,8 +25,6 @@ pub(super) struct DiscoveryState {
     asked_for_any: Option<Monotonic>,
     /// Discovered addresses at which the pairing code has not been tried yet.
     untried: Vec<String>,
-    /// Whether the last server reached was a superseded gateway, so the next attempt starts with discovery.
-    pub(super) met_old_copy: bool,
 }
 
 impl DiscoveryState {
@@ -40,27 +35,19 @@ impl DiscoveryState {
 }
 
 impl Agent {
-    /// Returns the retry delay after a persistent refusal. It is shorter after reaching a superseded gateway, whose
-    /// successor may soon be found.
-    pub(super) fn refusal_delay(&self) -> Duration {
-        let configured = self.places.usual_address(&self.link);
-        if !self.places.met_old_copy {
-            return self.link.patience;
-        }
-        let longest = self.link.patience.min(FAILOVER);
-        if discovery::is_this_machine(configured) || !discovery::is_allowed() {
-            return longest;
-        }
-        let since = |asked| SEARCH_AGAIN.saturating_sub(self.clock.now().mono.since(asked));
-        self.places.asked.map_or(Duration::ZERO, since).min(longest)
+    /// When [`Self::discover_gateway`] will next search the network, or `None` if it never does.
+    pub(super) fn next_search(&self) -> Option<Monotonic> {
+        let searches =
+            !discovery::is_this_machine(self.places.usual_address(&self.link)) && discovery::is_allowed();
+        searches.then(|| self.places.asked.map_or(Monotonic(0), |asked| asked + SEARCH_AGAIN))
     }
 
     /// Searches the local network for the pinned gateway and connects to it. Skipped if the gateway runs on this
-    /// machine.
+    /// machine. The outer `None` means that the client interrupted the search.
     pub(super) async fn discover_gateway(
         &mut self,
         member: &mut PairedClient,
-    ) -> Result<Interruptible<Option<Connection>>, Halt> {
+    ) -> Result<Option<Option<Connection>>, Halt> {
         // The discovered address failed, so revert to the usual gateway address.
         if let Some(usual) = self.places.usual.take() {
             self.link.gateway = usual;
@@ -68,11 +55,11 @@ impl Agent {
         let now = self.clock.now().mono;
         let was_asked = self.places.asked.is_some_and(|asked| now.since(asked) < SEARCH_AGAIN);
         if was_asked || discovery::is_this_machine(&self.link.gateway) {
-            return Ok(Interruptible::Done(None));
+            return Ok(Some(None));
         }
         self.places.asked = Some(now);
-        let (gateway, binding) = (member.binding.gateway.gateway, member.binding.clone());
-        let settings = self.link.clone();
+        let (settings, binding) = (self.link.clone(), member.binding());
+        let gateway = binding.gateway.gateway;
         let search = async {
             for address in discovery::search(ClientKind::Patient, Some(gateway), SEARCH).await {
                 let settings = LinkSettings { gateway: address.to_string(), ..settings.clone() };
@@ -83,15 +70,11 @@ impl Agent {
             None
         };
         let search = async { timeout(DISCOVERY_TIMEOUT, search).await.ok().flatten() };
-        Ok(match self.run_interruptible(member, Box::pin(search), false).await? {
-            Interruptible::Done(Some((address, connection))) => {
-                self.places.usual = Some(std::mem::replace(&mut self.link.gateway, address));
-                Interruptible::Done(Some(connection))
-            }
-            Interruptible::Done(None) => Interruptible::Done(None),
-            Interruptible::Return => Interruptible::Return,
-            Interruptible::Left => Interruptible::Left,
-        })
+        let Some(found) = self.serve_during(member, Box::pin(search)).await? else { return Ok(None) };
+        Ok(Some(found.map(|(address, connection)| {
+            self.places.usual = Some(std::mem::replace(&mut self.link.gateway, address));
+            connection
+        })))
     }
 
     /// Whether pairing is being attempted at an unverified address found by network discovery.

@@ -6,14 +6,14 @@ use host::{
     datadir::DataDirError,
     exit::{Exit, ExitError},
 };
+use patient_core::{AlertNotice, HelpCallStatus};
 use protocol::{
-    alert::{Priority, Stage},
+    alert::Stage,
     error::Refusal,
     group::Epoch,
     id::{AlertId, DoctorId, GatewayId, PatientId, SessionId},
     pairing::code::PairingCode,
     patient_info::{Names, OwnVitals},
-    time::UnixMillis,
 };
 use thiserror::Error;
 
@@ -131,32 +131,6 @@ pub enum AgentEvent {
     Worn(bool),
 }
 
-/// The status of a patient's call for help.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum HelpCallStatus {
-    /// The call for help is being sent to the clinic.
-    Sent,
-    /// The gateway has not confirmed the call for help. The client resends it until confirmed.
-    NotReached {
-        /// The clinic's telephone number; empty if it is not known.
-        phone: String,
-    },
-    /// The gateway received the call for help and is notifying staff.
-    Heard,
-    /// The call for help was escalated to all staff, and none has accepted it.
-    Unanswered {
-        /// The clinic's telephone number; empty if unknown.
-        phone: String,
-    },
-    /// A staff member accepted the call for help.
-    Coming {
-        /// The staff member's name; empty if unknown.
-        by: String,
-    },
-    /// The call for help was resolved or cancelled.
-    Over,
-}
-
 /// Why the agent stopped, in the categories that are explained to the patient.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopReason {
@@ -172,32 +146,6 @@ pub enum StopReason {
     Unreadable,
     /// The command-line arguments or configuration are invalid.
     Misused,
-}
-
-/// An alert with the details that the user interface displays.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AlertNotice {
-    pub id: AlertId,
-    pub text: String,
-    pub priority: Priority,
-    /// When the alert was raised, by the gateway's clock.
-    pub created: UnixMillis,
-    /// The alert's age on arrival.
-    pub age: Duration,
-    /// The group key epoch of the broadcast, or `None` if the alert was sent directly in this patient's session.
-    pub epoch: Option<Epoch>,
-    /// Whether the alert's delivery was noticeably delayed.
-    pub late: bool,
-    /// Whether the alert is a duplicate, which must not be shown again.
-    pub repeated: bool,
-    /// Whether the patient has acknowledged the alert.
-    pub acknowledged: bool,
-    /// When the patient acknowledged the alert, by this computer's clock, if known.
-    pub read: Option<UnixMillis>,
-    /// Whether a later alert cancelled this one.
-    pub cancelled: bool,
-    /// The earlier alert that this one cancels, if any.
-    pub cancels: Option<AlertId>,
 }
 
 /// A command from the user interface to the agent.

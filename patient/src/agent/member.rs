@@ -1,55 +1,133 @@
-//! The runtime state of a paired client, and its time-limited disk access.
+//! A paired client's core, together with the disk and the connection that it works on.
 
 use std::sync::Arc;
 
-use protocol::{alert::Stage, group::Epoch, patient_info::Names, time::UnixMillis};
+use patient_core::{Client, Credentials, Input, Options, RequestId, STORAGE_TIMEOUT, Saved, StorageRequest};
+use protocol::{
+    credential::PinnedGateway,
+    endpoint::client::Event,
+    handshake::resume::Ticket,
+    message::FromClient,
+    time::{Now, UnixMillis},
+};
+use tokio::task::{JoinError, JoinSet};
 
-use super::{AlertNotice, DISK_TIMEOUT, inbox::Inbox};
-use crate::store::{Binding, Store, StoreError, StoredAlert};
+use super::{AgentEvent, AlertNotice, Login, provisioned::Renewal};
+use crate::{
+    link::Connection,
+    store::{Binding, ClientCertificate, Store, StoreError},
+};
 
-/// A paired client's credentials, storage and received alerts.
-#[derive(Debug)]
-pub(super) struct PairedClient {
+/// A paired client as loaded from its data directory.
+pub(super) struct LoadedClient {
     pub(super) store: Arc<Store>,
     pub(super) binding: Binding,
-    pub(super) names: Names,
-    /// Whether a device was sending the patient's vital signs when the gateway last reported.
-    pub(super) is_worn: bool,
-    pub(super) inbox: Inbox,
-    /// Whether alert storage worked at the last attempt.
-    pub(super) stores: bool,
+    saved: Saved,
+}
+
+impl LoadedClient {
+    pub(super) fn open(store: Arc<Store>, binding: Binding, now: UnixMillis) -> Result<Self, StoreError> {
+        let saved = Saved {
+            credentials: binding.credentials(),
+            alerts: store.alerts(&binding.alert_keys().cloned().collect::<Vec<_>>(), now)?,
+            names: store.names(),
+            is_worn: store.is_worn(),
+            called: store.call(),
+        };
+        Ok(Self { store, binding, saved })
+    }
+
+    pub(super) fn start(self, options: Options, predecessor: Option<Client>, now: Now) -> PairedClient {
+        PairedClient {
+            client: Client::new(self.saved, options, predecessor, now),
+            store: self.store,
+            paired: self.binding.paired,
+            certified: self.binding.certified,
+            renewal: Renewal::None,
+            errand: None,
+            opened: None,
+            login: None,
+            requests: JoinSet::new(),
+            uses: Arc::default(),
+        }
+    }
+}
+
+/// A running paired client.
+pub(super) struct PairedClient {
+    pub(super) client: Client,
+    pub(super) store: Arc<Store>,
+    paired: UnixMillis,
+    pub(super) certified: Option<ClientCertificate>,
+    pub(super) renewal: Renewal,
+    /// What the core wants next. Setting it interrupts the current errand.
+    pub(super) errand: Option<Errand>,
+    /// A connection on which the core has yet to log in.
+    pub(super) opened: Option<Connection>,
+    pub(super) login: Option<Login>,
+    /// The core's storage requests in progress, each of which yields its answer.
+    pub(super) requests: JoinSet<Input>,
     /// Counts disk operations in progress: each holds a clone until it finishes.
     uses: Arc<()>,
 }
 
+/// An effect that takes a while, during which the agent keeps serving the core.
+pub(super) enum Errand {
+    Dial,
+    Search,
+    TryPendingKeys,
+    Rest,
+}
+
 impl PairedClient {
-    /// Loads a paired client's stored alerts and names.
-    pub(super) fn open(store: Arc<Store>, binding: Binding, now: UnixMillis) -> Result<Self, StoreError> {
-        let kept = store.alerts(&binding.alert_keys().cloned().collect::<Vec<_>>(), now)?;
-        let (names, is_worn) = (store.names(), store.is_worn());
-        Ok(Self {
-            store,
-            binding,
-            names,
-            is_worn,
-            inbox: Inbox::new(kept, now),
-            stores: true,
-            uses: Arc::default(),
-        })
+    pub(super) fn binding(&self) -> Binding {
+        let Credentials { patient, identity, gateway, former, life } = self.client.credentials().clone();
+        let (paired, certified) = (self.paired, self.certified.clone());
+        Binding { patient, identity, gateway, former, life, paired, certified }
     }
 
-    /// Runs a disk operation on a blocking thread, with a timeout so that it cannot hold up an emergency alert.
+    pub(super) const fn gateway(&self) -> &PinnedGateway {
+        &self.client.credentials().gateway
+    }
+
+    pub(super) fn identified(&self, kept: Vec<AlertNotice>) -> AgentEvent {
+        let Credentials { patient, gateway, .. } = self.client.credentials();
+        AgentEvent::Identified { patient: patient.clone(), doctor: gateway.doctor.clone(), kept }
+    }
+
+    /// Keeps a new connection for the login, and returns the input that announces it.
+    pub(super) fn open(&mut self, connection: Connection) -> Input {
+        Input::Opened(self.opened.insert(connection).secured.channel)
+    }
+
+    /// Queues a message if there is a connection. A failure ends the session.
+    pub(super) fn send(&mut self, message: &FromClient<'_>) {
+        if let Some(Err(fault)) = self.login.as_mut().map(|login| login.link.say(message)) {
+            self.login = None;
+            self.client.handle(Input::Gateway(Event::Closed(fault)));
+        }
+    }
+
+    /// Starts one of the core's storage requests on a blocking thread.
+    pub(super) fn begin_request(&mut self, id: RequestId, request: StorageRequest) {
+        let (store, binding, one) = (Arc::clone(&self.store), self.binding(), Arc::clone(&self.uses));
+        self.requests.spawn_blocking(move || {
+            let _until_over = one;
+            Input::Stored(id, carry_out(request, &store, binding).map_err(|error| error.to_string()))
+        });
+    }
+
+    /// Runs one of the agent's own disk operations.
     pub(super) async fn with_store<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
-        let (store, one) = (Arc::clone(&self.store), Arc::clone(&self.uses));
-        let work = move || {
+        let one = Arc::clone(&self.uses);
+        with_store(&self.store, move |store| {
             let _until_over = one;
-            work(&store)
-        };
-        let done = tokio::time::timeout(DISK_TIMEOUT, off_thread(work)).await;
-        done.unwrap_or(Err(StoreError::Stalled))
+            work(store)
+        })
+        .await
     }
 
     /// Whether an earlier disk operation is still blocked. Callers skip retries meanwhile, so that blocked threads do
@@ -57,44 +135,52 @@ impl PairedClient {
     pub(super) fn is_stalled(&self) -> bool {
         Arc::strong_count(&self.uses) > 1
     }
+}
 
-    /// Deletes the session ticket. A failure is only logged, because the ticket is single-use and readable only from
-    /// this data directory.
-    pub(super) async fn drop_ticket(&self) {
-        if let Err(error) = self.with_store(Store::drop_ticket).await {
-            tracing::warn!(%error, "cannot delete the stored session ticket");
+/// Carries out a storage request, and logs those failures that the core does not report.
+fn carry_out(request: StorageRequest, store: &Store, binding: Binding) -> Result<Option<Ticket>, StoreError> {
+    let (done, failure) = match request {
+        StorageRequest::TakeTicket(now) => return Ok(store.take_ticket(now)),
+        StorageRequest::Check => return store.writable().map(|()| None),
+        StorageRequest::Alert(kept) => return store.keep_alert(&kept).map(|()| None),
+        StorageRequest::Call(called) => {
+            (store.keep_call(called), "store the state of the call for help; it will be lost on restart")
         }
-    }
+        StorageRequest::Credentials(Credentials { patient, identity, gateway, former, life }) => (
+            store.update_binding(&Binding { patient, identity, gateway, former, life, ..binding }),
+            "store the gateway's new keys or incarnation record",
+        ),
+        StorageRequest::Names(names) => (store.keep_names(&names), "store the clinic and patient names"),
+        StorageRequest::Worn(is_worn) => {
+            (store.save_worn(is_worn), "store whether the patient is wearing a device")
+        }
+        StorageRequest::Ticket(ticket, expires) => {
+            let keep =
+                if binding.certified.is_some() { Store::save_sealed_ticket } else { Store::keep_ticket };
+            (keep(store, &ticket, expires), "store the session ticket")
+        }
+        StorageRequest::DropTicket => (store.drop_ticket(), "delete the stored session ticket"),
+    };
+    done.inspect_err(|error| tracing::warn!(%error, "cannot {failure}")).map(|()| None)
+}
 
-    /// Stores the time of an unaccepted call for help, or deletes it if `called` is `None`.
-    pub(super) async fn save_call(&self, called: Option<UnixMillis>) {
-        if let Err(error) = self.with_store(move |store| store.keep_call(called)).await {
-            tracing::warn!(%error, "cannot store the state of the call for help; it will be lost on restart");
-        }
-    }
-
-    pub(super) fn notice(&self, kept: &StoredAlert, now: UnixMillis, epoch: Option<Epoch>) -> AlertNotice {
-        let alert = &kept.alert;
-        let age = now.since(alert.created());
-        AlertNotice {
-            id: alert.id(),
-            text: alert.text().to_owned(),
-            priority: alert.priority(),
-            created: alert.created(),
-            age,
-            epoch,
-            late: Inbox::is_late(age),
-            repeated: false,
-            acknowledged: kept.stage == Stage::Acknowledged,
-            read: kept.read,
-            cancelled: self.inbox.is_cancelled(alert.id()),
-            cancels: alert.cancels(),
-        }
-    }
+/// Runs a disk operation on a blocking thread, with a timeout so that it cannot hold up an emergency alert.
+pub(super) async fn with_store<T: Send + 'static>(
+    store: &Arc<Store>,
+    work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
+) -> Result<T, StoreError> {
+    let store = Arc::clone(store);
+    let done = tokio::time::timeout(STORAGE_TIMEOUT, off_thread(move || work(&store))).await;
+    done.unwrap_or(Err(StoreError::Stalled))
 }
 
 pub(super) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
+    joined(tokio::task::spawn_blocking(work).await).await
+}
+
+/// Unwraps the result of a blocking task.
+pub(super) async fn joined<T>(result: Result<T, JoinError>) -> T {
+    match result {
         Ok(done) => done,
         // The runtime is shutting down and will drop this task too.
         Err(error) if error.is_cancelled() => std::future::pending().await,

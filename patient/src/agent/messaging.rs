@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use protocol::{consult::Private, error::Fault, message::FromClient, opcode::Opcode};
+use protocol::{consult::Private, message::FromClient, opcode::Opcode};
 use tokio::sync::mpsc;
 
-use super::{Agent, AgentEvent, Link, PairedClient};
+use super::{Agent, AgentEvent, Login, PairedClient};
 use crate::{
     audit::auditor::{self, AuditorHandle},
     conversation::{
@@ -61,7 +61,7 @@ impl ConversationHandle {
     }
 
     pub(super) fn forward_audit(&self, body: Private, member: &PairedClient) {
-        self.audit.try_send(auditor::AuditorCommand::Heard(body, member.binding.gateway.alerts.clone()));
+        self.audit.try_send(auditor::AuditorCommand::Heard(body, member.gateway().alerts.clone()));
     }
 
     pub(super) fn lost(&mut self) {
@@ -87,14 +87,14 @@ impl Agent {
         let ((orders, taken), (output_sender, output)) = (mpsc::channel(COMMAND_CAPACITY), mpsc::channel(16));
         let audit = AuditorHandle::open(
             Arc::clone(&member.store),
-            member.binding.clone(),
+            member.binding(),
             self.clock,
             output_sender.clone(),
         );
         self.control.iter().for_each(|control| control.set_auditor(audit.shared()));
         let desk = WorkerContext {
             store: Arc::clone(&member.store),
-            binding: member.binding.clone(),
+            binding: member.binding(),
             clock: self.clock,
             reads_all: self.config.acknowledges,
             output: output_sender,
@@ -106,17 +106,13 @@ impl Agent {
 
     /// Starts synchronising messages once the gateway announces support for conversations. The announcement raises no
     /// event, so it is polled; it always precedes the first heartbeat.
-    pub(super) async fn begin_conversation_sync(
-        &mut self,
-        member: &PairedClient,
-        link: &Link,
-        is_heartbeat: bool,
-    ) {
+    pub(super) async fn begin_conversation_sync(&mut self, member: &PairedClient, is_heartbeat: bool) {
+        let Some(Login { link, .. }) = &member.login else { return };
         let (talk, takes) = (&mut self.talk, link.takes(Opcode::Consult));
         talk.audit.follow(link.takes(Opcode::Audit), is_heartbeat && link.is_established());
         if takes && !talk.is_begun {
             talk.session += 1;
-            let begin = WorkerCommand::Begin(talk.session, member.binding.gateway.alerts.clone());
+            let begin = WorkerCommand::Begin(talk.session, member.gateway().alerts.clone());
             talk.is_begun = talk.orders.try_send(begin).is_ok();
         }
         if is_heartbeat {
@@ -128,18 +124,15 @@ impl Agent {
         }
     }
 
-    pub(super) async fn relay_output(&self, output: Output, link: Option<&mut Link>) -> Result<(), Fault> {
-        match (output, link) {
-            (Output::Tell(event), _) => self.emit(event).await,
-            (Output::Ask(session, request), Some(link))
-                if self.talk.is_begun && session == self.talk.session =>
-            {
-                link.say(&FromClient::Consult(&request))?;
+    pub(super) async fn relay_output(&self, member: &mut PairedClient, output: Output) {
+        match output {
+            Output::Tell(event) => self.emit(event).await,
+            Output::Ask(session, request) if self.talk.is_begun && session == self.talk.session => {
+                member.send(&FromClient::Consult(&request));
             }
-            (Output::Audit(body), Some(link)) => link.say(&FromClient::Audit(&body))?,
-            (Output::Ask(..) | Output::Audit(_), _) => {}
+            Output::Ask(..) => {}
+            Output::Audit(body) => member.send(&FromClient::Audit(&body)),
         }
-        Ok(())
     }
 
     pub(super) async fn submit_conversation_action(&self, wish: ConversationAction) {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use host::{datadir::DataDirError, drive, entropy::system_rng};
+use host::{Backoff, datadir::DataDirError, drive, entropy::system_rng};
 use protocol::{
     credential::{ClientIdentity, ClientKind, LoginKey, PinnedGateway},
     endpoint::pairing::PairingEndpoint,
@@ -14,7 +14,7 @@ use protocol::{
 };
 use provision::device::Action;
 
-use super::{Agent, AgentCommand, AgentError, AgentEvent, Halt, PairedClient, off_thread};
+use super::{Agent, AgentCommand, AgentError, AgentEvent, Halt, LoadedClient, off_thread};
 use crate::{
     link::{self, Connection},
     store::{Binding, Store, StoreError, StoreLocation},
@@ -45,7 +45,7 @@ fn mismatched_doctor<'a>(wanted: Option<&'a DoctorId>, doctor: &DoctorId) -> Opt
 
 impl Agent {
     /// Loads the stored identity or pairs a new one. After pairing, also returns the connection on which to log in.
-    pub(super) async fn identify(&mut self) -> Result<(PairedClient, Option<Connection>), Halt> {
+    pub(super) async fn identify(&mut self) -> Result<(LoadedClient, Option<Connection>), Halt> {
         let (place, id, pairing) = (self.place.clone(), self.config.id.clone(), self.config.code.is_some());
         let found = off_thread(move || {
             let store = place.find(id.as_ref(), pairing)?;
@@ -76,7 +76,7 @@ impl Agent {
         match (store, binding) {
             (Some(store), Some(binding)) if self.config.code.is_none() => {
                 let now = self.clock.now().wall;
-                Ok((off_thread(move || PairedClient::open(store, binding, now)).await?, None))
+                Ok((off_thread(move || LoadedClient::open(store, binding, now)).await?, None))
             }
             (store, binding) => Box::pin(self.pair(store, binding.as_ref(), None)).await,
         }
@@ -113,7 +113,7 @@ impl Agent {
         mut store: Option<Arc<Store>>,
         earlier: Option<&Binding>,
         mut why: Option<String>,
-    ) -> Result<(PairedClient, Option<Connection>), Halt> {
+    ) -> Result<(LoadedClient, Option<Connection>), Halt> {
         let awaits_technician = self.shows_code;
         if self.config.code.is_some() || self.config.asks_for_code || awaits_technician {
             match &store {
@@ -131,7 +131,7 @@ impl Agent {
         if waits || (store.is_some() && self.config.code.is_none()) {
             self.enable_provisioning(store.as_ref()).await?;
         }
-        let mut code = self.config.code.take();
+        let (mut code, mut backoff) = (self.config.code.take(), Backoff::default());
         let (identity, gateway, connection) = loop {
             let given = match code.take() {
                 Some(code) => code,
@@ -154,7 +154,7 @@ impl Agent {
                 Err(_) if may_be_elsewhere && self.next_address().await? => code = Some(given),
                 Err(PairingFailure::Again(reason)) => {
                     code = Some(given);
-                    let retry = self.backoff.wait(&mut system_rng());
+                    let retry = backoff.wait(&mut system_rng());
                     self.emit(AgentEvent::Waiting { reason, retry }).await;
                     self.unless_stopped(tokio::time::sleep(retry)).await?;
                 }
@@ -165,7 +165,7 @@ impl Agent {
                     if let (Some(earlier), Some(store)) = (earlier, store.take_if(|_| is_spent)) {
                         let (binding, now) = (earlier.clone(), self.clock.now().wall);
                         return Ok((
-                            off_thread(move || PairedClient::open(store, binding, now)).await?,
+                            off_thread(move || LoadedClient::open(store, binding, now)).await?,
                             None,
                         ));
                     }
@@ -184,14 +184,13 @@ impl Agent {
                 }
             }
         };
-        self.backoff.reset();
         self.confirm_address();
         self.trial.give_up().await;
         self.provisioner.act(Action::Cancel).await.ok();
         let binding = self.binding_of(identity, gateway, &connection, store.as_deref(), earlier)?;
         let (place, now, held) = (self.place.clone(), self.clock.now().wall, store.take());
         let wanted = binding.gateway.doctor.clone();
-        let member = off_thread(move || {
+        let loaded = off_thread(move || {
             let store = place.take(&binding.patient, held)?;
             if let Some(other) = store.binding()?.filter(|kept| !same(kept.gateway.doctor.as_str(), wanted.as_str())) {
                 let message = format!(
@@ -201,20 +200,20 @@ impl Agent {
                 return Err(AgentError::Another(message));
             }
             store.keep_binding(&binding)?;
-            Ok(PairedClient::open(store, binding, now)?)
+            Ok(LoadedClient::open(store, binding, now)?)
         })
         .await?;
-        self.emit_paired(&member).await;
-        Ok((member, Some(connection)))
+        self.emit_paired(&loaded).await;
+        Ok((loaded, Some(connection)))
     }
 
-    pub(super) async fn emit_paired(&self, member: &PairedClient) {
-        let binding = &member.binding;
+    pub(super) async fn emit_paired(&self, loaded: &LoadedClient) {
+        let binding = &loaded.binding;
         self.emit(AgentEvent::Paired {
             patient: binding.patient.clone(),
             doctor: binding.gateway.doctor.clone(),
             gateway: binding.gateway.gateway,
-            folder: member.store.path().to_owned(),
+            folder: loaded.store.path().to_owned(),
         })
         .await;
     }
@@ -242,7 +241,7 @@ impl Agent {
         let clock = self.clock;
         let outcome = match self.unless_stopped(Box::pin(drive::pair(stream, endpoint, clock))).await? {
             Ok((stream, outcome)) => outcome.map(|granted| (stream, granted.identity, granted.gateway)),
-            Err(error) => return Ok(Err(PairingFailure::Again(super::connection_lost(&error)))),
+            Err(error) => return Ok(Err(PairingFailure::Again(wording::connection_lost(&error)))),
         };
         match outcome {
             Ok((stream, identity, gateway)) => match &identity.id {

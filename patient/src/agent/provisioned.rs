@@ -5,6 +5,7 @@ use std::{mem, sync::Arc, time::Duration};
 
 use crypto::identity::SigningKey;
 use host::entropy::system_rng;
+use patient_core::Input;
 use protocol::{
     credential::ClientKind, endpoint::client::Event, id::ClientId, message::FromClient, patient_info::Names,
     time::UnixMillis,
@@ -17,8 +18,8 @@ use provision::{
 };
 
 use super::{
-    Agent, AgentError, AgentEvent, DiscoveryState, Halt, Interruptible, Link, PairedClient,
-    credential_trial::PendingCredentials, off_thread,
+    Agent, AgentError, AgentEvent, DiscoveryState, Halt, LoadedClient, Login, PairedClient,
+    credential_trial::PendingCredentials, member::with_store, off_thread,
 };
 use crate::{
     provisioning,
@@ -80,49 +81,41 @@ impl Agent {
     pub(super) async fn activate_credentials(
         &mut self,
         PendingCredentials { store, binding }: PendingCredentials,
-    ) -> Result<PairedClient, Halt> {
+    ) -> Result<LoadedClient, Halt> {
         let now = self.clock.now().wall;
         self.trial.held = Some(Arc::clone(&store));
-        let member = off_thread(move || PairedClient::open(store, binding, now)).await?;
-        if let Err(error) = member.with_store(Store::promote).await {
+        let loaded = off_thread(move || LoadedClient::open(store, binding, now)).await?;
+        if let Err(error) = with_store(&loaded.store, Store::promote).await {
             tracing::warn!(%error, "cannot replace the stored keys; the old keys may remain until the next start");
         }
-        self.enable_provisioning(Some(&member.store)).await?;
-        if let Some(ClientCertificate { configuration, .. }) = &member.binding.certified {
+        self.enable_provisioning(Some(&loaded.store)).await?;
+        if let Some(ClientCertificate { configuration, .. }) = &loaded.binding.certified {
             (self.link.gateway, self.places) =
                 (configuration.address().to_owned(), DiscoveryState::default());
             self.provisioner.passed(configuration);
         }
-        self.emit_paired(&member).await;
+        self.emit_paired(&loaded).await;
         self.emit(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
-        Ok(member)
+        Ok(loaded)
     }
 
-    /// Tries any pending credentials before reporting that the old ones were rejected, because the gateway may already
-    /// have switched to them.
-    pub(super) async fn try_pending(&mut self, member: &mut PairedClient) -> Result<(), Halt> {
-        if self.trial.is_open() {
-            self.trial.retry();
-            self.mark_call_unconfirmed();
-            self.emit(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
-            if let Interruptible::Left = self.run_interruptible(member, self.trial.wait_idle(), false).await?
-            {
-                self.leave_without_session(member).await?;
-                self.stay_offline(member).await?;
-            }
+    /// Tests any pending credentials, and halts the client if they work. Returns `None` if interrupted.
+    pub(super) async fn try_pending(&mut self, member: &mut PairedClient) -> Result<Option<Input>, Halt> {
+        if !self.trial.is_open() {
+            return Ok(Some(Input::Proceed));
         }
-        Ok(())
+        self.trial.retry();
+        self.emit(AgentEvent::Connecting { gateway: self.link.gateway.clone() }).await;
+        Ok(self.serve_during(member, self.trial.wait_idle()).await?.map(|()| Input::Proceed))
     }
 
     pub(super) async fn handle_provision_command(
         &mut self,
         member: &mut PairedClient,
-        link: &mut Link,
-        renewal: &mut Renewal,
         order: &[u8],
     ) -> Result<(), Halt> {
-        match (decode(order), &member.binding.certified, &*renewal) {
-            (Some(ProvisionCommand::Show), ..) if !self.provisioner.view().provisioning_state.is_ready() => {
+        match (decode(order), &member.certified) {
+            (Some(ProvisionCommand::Show), _) if !self.provisioner.view().provisioning_state.is_ready() => {
                 if let Err(stop) = provisioning::act(&self.provisioner, Action::Start).await {
                     self.emit_refusal(
                         &format!("The clinic requested a set-up code, but it cannot be shown: {stop}."),
@@ -132,36 +125,37 @@ impl Agent {
                 }
             }
             // Ignore the error if no provisioning is in progress.
-            (Some(ProvisionCommand::Cancel), ..) => {
+            (Some(ProvisionCommand::Cancel), _) => {
                 drop(provisioning::act(&self.provisioner, Action::Cancel).await);
             }
-            (Some(ProvisionCommand::Erase), ..) => return Err(self.erase(member, link).await.into()),
-            (Some(ProvisionCommand::Renew), Some(_), _) => {
+            (Some(ProvisionCommand::Erase), _) => return Err(self.erase(member).await.into()),
+            (Some(ProvisionCommand::Renew), Some(_)) => {
                 // Reuse the key if renewal is requested twice, because the gateway may certify either signing request.
-                let key = match &*renewal {
+                let key = match &member.renewal {
                     Renewal::Requested(key) => Arc::clone(key),
                     _ => Arc::new(SigningKey::generate(&mut system_rng())),
                 };
                 if let Ok(request) = signing_request(&key) {
-                    send_reply(link, &ProvisionResponse::SigningRequest(request));
-                    *renewal = Renewal::Requested(key);
+                    send_reply(member, &ProvisionResponse::SigningRequest(request));
+                    member.renewal = Renewal::Requested(key);
                 }
             }
             (
                 Some(order @ (ProvisionCommand::Certificate(_) | ProvisionCommand::Authority(..))),
                 Some(old),
-                _,
             ) => {
-                let key = Arc::clone(if let Renewal::Requested(key) = &*renewal { key } else { &old.key });
+                let key =
+                    Arc::clone(if let Renewal::Requested(key) = &member.renewal { key } else { &old.key });
                 match old.configuration.renewed(order, &key.verifying_key()) {
                     Ok((configuration, issued)) => {
-                        *renewal = Renewal::Issued(ClientCertificate { configuration, key }, issued.serial);
+                        member.renewal =
+                            Renewal::Issued(ClientCertificate { configuration, key }, issued.serial);
                     }
                     Err(error) => {
                         tracing::warn!(%error, "certificate renewal failed; keeping the old certificate");
                     }
                 }
-                self.install(member, link, renewal).await;
+                self.install(member).await;
             }
             _ => {}
         }
@@ -170,21 +164,23 @@ impl Agent {
 
     /// Stores the renewed key and certificate atomically, and only then confirms them so that the gateway revokes the
     /// old ones.
-    pub(super) async fn install(&self, member: &mut PairedClient, link: &mut Link, renewal: &mut Renewal) {
-        let (Renewal::Issued(certified, serial), false) = (&*renewal, member.is_stalled()) else { return };
-        let renewed = Binding { certified: Some(certified.clone()), ..member.binding.clone() };
+    pub(super) async fn install(&self, member: &mut PairedClient) {
+        let (Renewal::Issued(certified, serial), false) = (&member.renewal, member.is_stalled()) else {
+            return;
+        };
+        let (renewed, serial) = (Binding { certified: Some(certified.clone()), ..member.binding() }, *serial);
         let kept = renewed.clone();
         if let Err(error) = member.with_store(move |store| store.update_binding(&kept)).await {
             return tracing::warn!(%error, "cannot store the new certificate; will retry");
         }
-        send_reply(link, &ProvisionResponse::Installed(*serial));
+        send_reply(member, &ProvisionResponse::Installed(serial));
         self.publish_configuration(&renewed);
-        (member.binding, *renewal) = (renewed, Renewal::None);
+        (member.certified, member.renewal) = (renewed.certified, Renewal::None);
     }
 
     /// Erases this client's data before confirming, so that a power cut cannot leave data that the clinic believes
     /// erased.
-    async fn erase(&mut self, member: &PairedClient, link: &mut Link) -> AgentError {
+    async fn erase(&mut self, member: &mut PairedClient) -> AgentError {
         self.trial.give_up().await;
         // Stop the conversation worker first, so that it writes nothing after the erase.
         self.talk.close().await;
@@ -192,23 +188,25 @@ impl Agent {
         if let Err(error) = off_thread(move || store.erase()).await {
             return error.into();
         }
-        send_reply(link, &ProvisionResponse::Erasing);
+        send_reply(member, &ProvisionResponse::Erasing);
         let heard = async {
+            let Some(Login { link, .. }) = &mut member.login else { return };
             while !matches!(link.next_event().await, Err(_) | Ok(Event::Disconnected(_) | Event::Closed(_))) {
             }
         };
         tokio::time::timeout(ERASE_CLOSE_TIMEOUT, heard).await.ok();
         self.provisioner.stand(None);
-        let (patient, doctor) = (member.binding.patient.clone(), member.binding.gateway.doctor.clone());
-        self.emit(AgentEvent::Identified { patient, doctor, kept: Vec::new() }).await;
-        self.emit(AgentEvent::Names(Names { patient: String::new(), ..member.names.clone() })).await;
+        self.emit(member.identified(Vec::new())).await;
+        self.emit(AgentEvent::Names(Names { patient: String::new(), ..member.client.names().clone() })).await;
         AgentError::Revoked(wording::ERASED.to_owned())
     }
 }
 
-fn send_reply(link: &mut Link, answer: &ProvisionResponse) {
+fn send_reply(member: &mut PairedClient, answer: &ProvisionResponse) {
     // Only log the failure: a session that cannot send closes automatically.
-    if let Err(fault) = link.say(&FromClient::Provision(&encode(answer))) {
+    if let Some(Login { link, .. }) = &mut member.login
+        && let Err(fault) = link.say(&FromClient::Provision(&encode(answer)))
+    {
         tracing::warn!(%fault, "cannot reply to the gateway's provisioning command");
     }
 }

@@ -167,7 +167,7 @@ async fn session(
     receiver: &mut mpsc::Receiver<Output>,
 ) -> Result<Report, String> {
     let connection = link::dial_as(settings, binding).await.map_err(|error| error.to_string())?;
-    let login = Login::begin(binding, connection, None, Clock::start());
+    let login = Login::begin(binding, connection, Clock::start());
     let mut link = login.map_err(|error| error.to_string())?.link;
     let (to, mut report) = oneshot::channel();
     let (mut to, mut has_alert) = (Some(to), false);

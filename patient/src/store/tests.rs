@@ -1,11 +1,11 @@
 //! Tests of the data directory: round trips, retention, invalid files and redaction of secrets.
 
-use std::os::unix::fs::PermissionsExt;
+use std::{os::unix::fs::PermissionsExt, time::Duration};
 
 use crypto::{Secret, identity};
 use host::entropy::system_rng;
 use protocol::{
-    alert::{Audience, Draft, Priority},
+    alert::{Alert, Audience, Draft, Priority, Stage},
     credential::{ClientKind, LoginKey, Suite},
     id::{ClientId, GatewayId},
 };

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use host::text::{truncate_to_width, wrap};
+use patient_core::created;
 use protocol::{
     alert::Priority,
     time::{Now, Readable},
@@ -18,7 +19,6 @@ use crate::{
         problems::clinic,
         state::{ConnectionState, Screen},
     },
-    store::created,
     wording::moment,
 };
 

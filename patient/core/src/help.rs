@@ -1,16 +1,15 @@
 //! The patient's call for help (nurse call). It is resent, across reconnections, until the gateway confirms it. Without
 //! confirmation, the patient is advised to telephone.
 
-use std::time::Duration;
+use alloc::string::String;
+use core::time::Duration;
 
 use protocol::{
-    error::Fault,
     help::{Help, HelpStage, HelpState},
-    message::FromClient,
     time::{Monotonic, Now, UnixMillis},
 };
 
-use super::{Agent, AgentEvent, HelpCallStatus, Link, PairedClient};
+use crate::{Client, Message, Report, StorageRequest, storage::Then};
 
 /// How long to wait, while connected, for the gateway to confirm a call for help.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,9 +27,35 @@ const RESEND_INTERVAL: Duration = Duration::from_secs(2);
 /// Presses of the help key within this interval count as one, because the key is probably held down.
 const KEY_REPEAT_WINDOW: Duration = Duration::from_secs(2);
 
+/// The status of a patient's call for help.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HelpCallStatus {
+    /// The call for help is being sent to the clinic.
+    Sent,
+    /// The gateway has not confirmed the call for help. The client resends it until confirmed.
+    NotReached {
+        /// The clinic's telephone number; empty if it is not known.
+        phone: String,
+    },
+    /// The gateway received the call for help and is notifying staff.
+    Heard,
+    /// The call for help was escalated to all staff, and none has accepted it.
+    Unanswered {
+        /// The clinic's telephone number; empty if unknown.
+        phone: String,
+    },
+    /// A staff member accepted the call for help.
+    Coming {
+        /// The staff member's name; empty if unknown.
+        by: String,
+    },
+    /// The call for help was resolved or cancelled.
+    Over,
+}
+
 /// The state of an active call for help.
 #[derive(Debug)]
-pub(super) struct ActiveCall {
+pub(crate) struct ActiveCall {
     /// False if the patient cancelled the call and the gateway has not confirmed that yet.
     is_needed: bool,
     /// When this process made the call for help or resumed it after a restart. `before` is the call's age when it was
@@ -47,22 +72,10 @@ pub(super) struct ActiveCall {
     status: HelpCallStatus,
 }
 
-impl Agent {
-    /// Returns a future that completes when the call for help is due to be resent or to time out.
-    pub(super) fn call_due(&self) -> impl Future<Output = ()> + use<> {
-        let now = self.clock.now().mono;
-        let due = self.call.as_ref().and_then(ActiveCall::due).map(|due| due.since(now));
-        async move {
-            match due {
-                Some(wait) => tokio::time::sleep(wait).await,
-                None => std::future::pending().await,
-            }
-        }
-    }
-
+impl Client {
     /// Starts or cancels a call for help.
-    pub(super) async fn want_help(&mut self, member: &PairedClient, is_needed: bool, in_session: bool) {
-        let now = self.clock.now().mono;
+    pub(crate) fn want_help(&mut self, is_needed: bool) {
+        let now = self.now.mono;
         let status = if is_needed { HelpCallStatus::Sent } else { HelpCallStatus::Over };
         let is_same = self.call.as_ref().is_some_and(|call| {
             // Calling again after the call was accepted, undelivered or unanswered means that help has not arrived, so
@@ -84,29 +97,28 @@ impl Agent {
             sent_at: now,
             before: Duration::ZERO,
             waits: Some(now),
-            next: in_session.then_some(now),
+            next: self.connection.is_online().then_some(now),
             is_denied: false,
             status: status.clone(),
         });
-        self.emit(AgentEvent::Help(status)).await;
-        self.store_call(member).await;
+        self.report_call(status);
     }
 
-    /// Keeps the call for help on disk until staff accept it, because until then the gateway could lose it in a power
-    /// cut.
-    async fn store_call(&self, member: &PairedClient) {
+    /// Shows the call's new status. The call stays stored until staff accept it, because until then the gateway could
+    /// lose it in a power cut.
+    fn report_call(&mut self, status: HelpCallStatus) {
+        self.show(Report::Help(status));
         let open = self
             .call
             .as_ref()
             .filter(|call| call.is_needed && !matches!(call.status, HelpCallStatus::Coming { .. }));
-        member.save_call(open.map(|call| call.made(self.clock.now()))).await;
+        self.store(StorageRequest::Call(open.map(|call| call.made(self.now))), Then::Continue);
     }
 
     /// Resumes a call for help that staff had not accepted when the client last exited.
-    pub(super) async fn resume_call(&mut self, member: &PairedClient) {
-        let now = self.clock.now();
-        let Some(called) = member.store.call().filter(|called| now.wall.since(*called) < MAX_RESUME_AGE)
-        else {
+    pub(crate) fn resume_call(&mut self, called: Option<UnixMillis>) {
+        let now = self.now;
+        let Some(called) = called.filter(|called| now.wall.since(*called) < MAX_RESUME_AGE) else {
             return;
         };
         self.call = Some(ActiveCall {
@@ -118,42 +130,35 @@ impl Agent {
             is_denied: false,
             status: HelpCallStatus::Sent,
         });
-        self.emit(AgentEvent::Help(HelpCallStatus::Sent)).await;
+        self.show(Report::Help(HelpCallStatus::Sent));
     }
 
     /// Whether a call for help is awaiting the gateway's confirmation.
-    pub(super) fn is_calling(&self) -> bool {
+    pub(crate) fn is_calling(&self) -> bool {
         self.call.as_ref().is_some_and(|call| call.is_needed && call.waits.is_some())
     }
 
     /// Resends an unconfirmed call for help, and warns the patient if confirmation times out.
-    pub(super) async fn resend_call(
-        &mut self,
-        member: &PairedClient,
-        link: Option<&mut Link>,
-    ) -> Result<(), Fault> {
-        let now = self.clock.now().mono;
-        let Some(call) = &mut self.call else { return Ok(()) };
-        if let Some(link) = link
-            && call.next.is_some_and(|next| now >= next)
-        {
-            let ms_ago = u64::try_from(call.ago(now).as_millis()).unwrap_or(u64::MAX);
-            // Nothing is sent to an older gateway that does not support calls for help, so the call times out.
-            link.say(&FromClient::Help(Help { is_needed: call.is_needed, ms_ago }))?;
+    pub(crate) fn resend_call(&mut self) {
+        let now = self.now.mono;
+        let is_due = |time: Option<Monotonic>| time.is_some_and(|time| now >= time);
+        if let Some(call) = self.call.as_mut().filter(|call| is_due(call.resend_at())) {
             call.next = Some(now + RESEND_INTERVAL);
+            let ms_ago = u64::try_from(call.ago(now).as_millis()).unwrap_or(u64::MAX);
+            let help = Help { is_needed: call.is_needed, ms_ago };
+            // Nothing is sent to an older gateway that does not support calls for help, so the call times out.
+            self.send(Message::Help(help));
         }
-        if call.warning_deadline().is_some_and(|due| now >= due) {
-            call.status = HelpCallStatus::NotReached { phone: member.names.phone.clone() };
-            let previous = call.status.clone();
-            self.emit(AgentEvent::Help(previous)).await;
-            self.store_call(member).await;
+        if let Some(call) = self.call.as_mut().filter(|call| is_due(call.warning_deadline())) {
+            let status = HelpCallStatus::NotReached { phone: self.names.phone.clone() };
+            call.status = status.clone();
+            self.report_call(status);
         }
-        Ok(())
     }
 
     /// Schedules an unaccepted call for help to be resent in a new session, in case the gateway lost it.
-    pub(super) fn call_again(&mut self) {
-        let now = self.clock.now().mono;
+    pub(crate) fn call_again(&mut self) {
+        let now = self.now.mono;
         if let Some(call) = &mut self.call {
             let waits = Some(now).filter(|_| !matches!(call.status, HelpCallStatus::Coming { .. }));
             (call.next, call.waits, call.is_denied) = (Some(now), waits, false);
@@ -161,8 +166,8 @@ impl Agent {
     }
 
     /// Marks the call for help as unconfirmed after the session is lost.
-    pub(super) fn mark_call_unconfirmed(&mut self) {
-        let now = self.clock.now().mono;
+    pub(crate) fn mark_call_unconfirmed(&mut self) {
+        let now = self.now.mono;
         if let Some(call) = &mut self.call {
             (call.next, call.is_denied) = (None, false);
             call.waits.get_or_insert(now);
@@ -170,11 +175,7 @@ impl Agent {
     }
 
     /// Applies the gateway's status update for a call for help, which may have been made from a wearable.
-    pub(super) async fn handle_help_state(
-        &mut self,
-        member: &PairedClient,
-        HelpState { stage, by }: HelpState,
-    ) {
+    pub(crate) fn handle_help_state(&mut self, HelpState { stage, by }: HelpState) {
         let is_over = stage == HelpStage::OVER;
         let status = match &mut self.call {
             None if is_over => return,
@@ -191,14 +192,14 @@ impl Agent {
             _ if is_over => HelpCallStatus::Over,
             _ if stage == HelpStage::COMING => HelpCallStatus::Coming { by },
             _ if stage == HelpStage::UNANSWERED => {
-                HelpCallStatus::Unanswered { phone: member.names.phone.clone() }
+                HelpCallStatus::Unanswered { phone: self.names.phone.clone() }
             }
             _ => HelpCallStatus::Heard,
         };
         let before = self.call.take();
         if !is_over {
             let known = before.as_ref().map(|call| (call.sent_at, call.before));
-            let (sent_at, before_then) = known.unwrap_or_else(|| (self.clock.now().mono, Duration::ZERO));
+            let (sent_at, before_then) = known.unwrap_or_else(|| (self.now.mono, Duration::ZERO));
             let next = before.as_ref().and_then(|call| call.next);
             self.call = Some(ActiveCall {
                 is_needed: true,
@@ -212,8 +213,7 @@ impl Agent {
         }
         let before = before.map(|call| call.status);
         if before.as_ref() != Some(&status) {
-            self.emit(AgentEvent::Help(status)).await;
-            self.store_call(member).await;
+            self.report_call(status);
         }
     }
 }
@@ -242,7 +242,12 @@ impl ActiveCall {
         Some(self.waits.filter(|_| self.is_needed)? + wait)
     }
 
-    fn due(&self) -> Option<Monotonic> {
-        self.warning_deadline().into_iter().chain(self.waits.and(self.next)).min()
+    fn resend_at(&self) -> Option<Monotonic> {
+        self.waits.and(self.next)
+    }
+
+    /// When the call is next due to be resent or to time out.
+    pub(crate) fn due(&self) -> Option<Monotonic> {
+        self.warning_deadline().into_iter().chain(self.resend_at()).min()
     }
 }
