@@ -173,7 +173,9 @@ impl Client {
 
     /// Retries failed alert writes if storage works again.
     pub(crate) fn retry_failed_writes(&mut self) {
-        if self.storage.is_failing && !self.storage.is_stalled() {
+        // A later write may have succeeded, which ends the fault but leaves the earlier alert unstored.
+        let has_failed = self.storage.is_failing || self.inbox.first_unstored().is_some();
+        if has_failed && !self.storage.is_stalled() {
             self.store(StorageRequest::Check, Then::Rewrite(None));
         }
     }

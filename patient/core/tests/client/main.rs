@@ -13,8 +13,9 @@ use protocol::{
     keys::NextKeys,
     message::{DisconnectReason, FromGateway},
 };
+use rand_core::Rng;
 
-use self::world::{OPTIONS, PHONE, World, patient};
+use self::world::{OPTIONS, PHONE, TICK, World, patient};
 
 fn storage(world: &World) -> Vec<Option<StorageFault>> {
     world.reported(|it| if let Report::Storage(fault) = it { Some(fault.clone()) } else { None })
@@ -228,4 +229,50 @@ fn rotated_keys_are_used_only_once_stored() {
     let id = world.broadcast().id();
     world.run(100);
     assert_eq!(world.receipts(id), [Stage::Decrypted]);
+}
+
+#[test]
+fn random_disconnections_never_lose_or_duplicate_an_alert() {
+    let mut duplicates = 0;
+    for seed in 0..20 {
+        let mut world = World::online(seed);
+        let (mut alerts, mut read) = (Vec::new(), Vec::new());
+        for round in 0..400 {
+            let is_calm = round >= 300;
+            let [action, delay, pause, _] = world.rng.next_u32().to_le_bytes().map(u64::from);
+            // One write in sixteen outlasts the timeout, and as many fail.
+            world.disk_delay = if is_calm { 0 } else { [delay, 1_200][usize::from(delay < 16)] };
+            world.is_disk_full = !is_calm && delay >= 240;
+            match action % 8 {
+                _ if is_calm => world.run(1_000),
+                0 => world.cut(),
+                1 => alerts.push(world.broadcast()),
+                2 => {
+                    let unread = alerts.iter().map(|alert| alert.id());
+                    read.extend(unread.filter(|id| world.shown(*id) > 0 && !read.contains(id)).next_back());
+                    read.last().into_iter().for_each(|id| world.client.handle(Input::Acknowledge(*id)));
+                }
+                _ => {}
+            }
+            // Like the ward, resend what lacks a receipt.
+            if let Some(alert) = alerts.iter().find(|alert| world.receipts(alert.id()).is_empty()) {
+                world.tell(&FromGateway::DirectMsg(alert));
+            }
+            world.run(TICK * (pause % 8).pow(2));
+            for receipt in &world.gateway.receipts {
+                assert!(world.stored(receipt.alert()) >= Some(receipt.stage()), "seed {seed}: receipt first");
+            }
+        }
+        for id in alerts.iter().map(|alert| alert.id()) {
+            let stage = if read.contains(&id) { Stage::Acknowledged } else { Stage::Decrypted };
+            assert_eq!(
+                (world.shown(id), world.receipts(id).into_iter().max()),
+                (1, Some(stage)),
+                "seed {seed}"
+            );
+        }
+        assert!(world.sessions().len() > 5 && !read.is_empty(), "seed {seed} tests too little");
+        duplicates += world.reported(|it| matches!(it, Report::Alert(it) if it.repeated).then_some(())).len();
+    }
+    assert!(duplicates > 0, "no alert arrived twice");
 }
