@@ -9,7 +9,10 @@ use crypto::{
     purpose::{MacKey, TrafficKey},
     verify_mac,
 };
-use protocol::credential::{ClientKind, LoginKey, LoginVerifyingKey};
+use protocol::{
+    credential::{ClientKind, LoginKey, LoginVerifyingKey},
+    portal::{Statement, Subscription, UnverifiedStatement},
+};
 
 use crate::{
     certificate::{certificate, genuine as genuine_certificate},
@@ -20,7 +23,7 @@ use crate::{
 /// key share gives a predictable secret.
 pub fn keys(data: &[u8]) {
     let (which, bytes) = select(data);
-    match which % 11 {
+    match which % 12 {
         0 => elgamal_key(bytes),
         1 => elgamal_signature(bytes),
         2 => kem_share(bytes),
@@ -31,7 +34,8 @@ pub fn keys(data: &[u8]) {
         7 => ciphertext(bytes),
         8 => tag(bytes),
         9 => login_key(bytes),
-        _ => certificate(bytes),
+        10 => certificate(bytes),
+        _ => statement(bytes),
     }
 }
 
@@ -78,6 +82,24 @@ fn ed25519_signature(bytes: &[u8]) {
 fn ed25519() -> (identity::VerifyingKey, identity::Signature) {
     let key = identity::SigningKey::from_secret(&Secret::new([4; 32]));
     (key.verifying_key(), key.sign("purpose", &[b"part"]))
+}
+
+fn statement(bytes: &[u8]) {
+    let Ok(read) = UnverifiedStatement::decode(bytes) else { return };
+    let patient = read.patient().clone();
+    if let Ok(statement) = read.verify(&ed25519().0) {
+        assert_eq!((patient.as_str(), statement), ("P001", genuine_statement().0));
+    }
+}
+
+fn genuine_statement() -> (Statement, Vec<u8>) {
+    let subscription =
+        Subscription { endpoint: "https://push.example/a".into(), public_key: vec![4; 65], auth: [1; 16] };
+    let statement =
+        Statement::Notifications { revision: 1, subscription: Some(subscription), language: *b"en" };
+    let signed =
+        statement.sign(&"P001".parse().unwrap(), &identity::SigningKey::from_secret(&Secret::new([4; 32])));
+    (statement, signed)
 }
 
 fn x25519_share(bytes: &[u8]) {
@@ -141,6 +163,7 @@ pub(crate) fn genuine() -> Vec<Vec<u8>> {
         mac(&Secret::<MacKey>::new([1; 32]), "purpose", &[b"part"]).to_vec(),
         [7; 32].to_vec(),
         genuine_certificate().to_vec(),
+        genuine_statement().1,
     ];
     (0_u8..).zip(values).map(|(which, value)| [&[which][..], &value].concat()).collect()
 }

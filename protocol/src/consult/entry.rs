@@ -20,6 +20,8 @@ use crate::{
 /// The maximum message length, in UTF-8 bytes. First-release clients receive messages as alerts, so this leaves room in
 /// an alert for the author's name and a note.
 pub const MAX_TEXT: usize = 3_500;
+const WRITTEN: &str = "consultation";
+const RESTORED: &str = "restored consultation";
 
 /// The author of a conversation entry.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +86,7 @@ impl Content {
     /// [`Fault::PeerLimit`] if the content is invalid or too long.
     pub fn sign(self, gateway: &VerifyingKey, patient: &PatientId, key: &SigningKey) -> Result<Entry, Fault> {
         self.check()?;
-        let signature = key.sign("consultation", &[&self.signed_bytes(gateway, patient)]).to_bytes();
+        let signature = key.sign(WRITTEN, &[&self.signed_bytes(gateway, patient)]).to_bytes();
         Ok(Entry { content: self, signature })
     }
 
@@ -150,6 +152,14 @@ impl Entry {
         &self.content
     }
 
+    /// Returns a copy that the gateway signs with its alert key for a replacement phone, which does not know the key of
+    /// the patient's former client. The signature is not valid for a new entry.
+    #[must_use]
+    pub fn restored(&self, patient: &PatientId, key: &SigningKey) -> Self {
+        let signature = key.sign(RESTORED, &[&self.content.signed_bytes(&key.verifying_key(), patient)]);
+        Self { content: self.content.clone(), signature: signature.to_bytes() }
+    }
+
     /// Encodes the content and signature for transmission or storage.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
@@ -188,13 +198,25 @@ impl UnverifiedEntry {
     /// # Errors
     /// [`Fault::DeniedProof`] for an invalid signature; [`Fault::PeerLimit`] for invalid content.
     pub fn verify(&self, parties: &Parties) -> Result<Entry, Fault> {
+        let key = if self.claims_the_patient() { &parties.computer } else { &parties.gateway };
+        self.verify_with(WRITTEN, key, parties)
+    }
+
+    /// Verifies that the gateway signed the entry with [`Entry::restored`].
+    ///
+    /// # Errors
+    /// As [`Self::verify`].
+    pub fn verify_restored(&self, parties: &Parties) -> Result<Entry, Fault> {
+        self.verify_with(RESTORED, &parties.gateway, parties)
+    }
+
+    fn verify_with(&self, purpose: &str, key: &VerifyingKey, parties: &Parties) -> Result<Entry, Fault> {
         const WRONG: Fault = Fault::DeniedProof("signature of a CONSULT entry");
         let entry = Entry::from_store(&self.0).map_err(|_| WRONG)?;
         entry.content.check()?;
-        let key = if entry.content.is_patients() { &parties.computer } else { &parties.gateway };
         let signed = entry.content.signed_bytes(&parties.gateway, &parties.patient);
         Signature::from_bytes(&entry.signature)
-            .and_then(|signature| key.verify("consultation", &[&signed], &signature))
+            .and_then(|signature| key.verify(purpose, &[&signed], &signature))
             .map_err(|_| WRONG)?;
         Ok(entry)
     }

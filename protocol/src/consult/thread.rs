@@ -352,7 +352,7 @@ impl Thread {
         let file = content.attachment().map(|file| match (self.held.get(id), self.lacks.get(id)) {
             _ if is_own && !is_there => FileState::Sending(0),
             (_, Some(there)) if is_own => FileState::Sending(*there),
-            (Some(held), _) if !is_own && *held < file.size() => FileState::Receiving(*held),
+            (Some(held), _) if *held < file.size() => FileState::Receiving(*held),
             _ => FileState::Whole,
         });
         Some(Line { body: Some(body), status, file, ..gone })
@@ -476,7 +476,9 @@ impl Thread {
             let of_then = |gateway: &VerifyingKey| {
                 entry.verify(&Parties { gateway: gateway.clone(), ..self.parties.clone() }).ok()
             };
-            let entry = match entry.verify(&self.parties) {
+            let mut is_restored = false;
+            let restored = |_| entry.verify_restored(&self.parties).inspect(|_| is_restored = true);
+            let entry = match entry.verify(&self.parties).or_else(restored) {
                 // The patient's entry may refer to a gateway key that this client lost in a restore. Skip it then, so
                 // that later entries still arrive.
                 Err(_) if entry.claims_the_patient() => self.former.iter().find_map(of_then),
@@ -486,6 +488,7 @@ impl Thread {
             let id = entry.content().id;
             changes.extend((!self.places.contains_key(&id)).then(|| Change::Kept(Private(entry.encode()))));
             changes.push(Change::Numbered(id, *number));
+            changes.extend(is_restored.then_some(Change::Read(id)));
         }
         changes
             .extend((page.is_rewound || page.cursor != self.cursor).then_some(Change::Reached(page.cursor)));

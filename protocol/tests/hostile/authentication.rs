@@ -7,6 +7,7 @@ use vitalward_protocol::{
     credential::ClientKind,
     endpoint::client::{ClientEndpoint, Event},
     error::{Fault, Refusal},
+    handshake::Channel,
     opcode::Opcode,
     time::{ClockFlag, UnixMillis},
 };
@@ -121,6 +122,24 @@ fn tls_interception_fails_login_resumption_and_pairing() {
     let outcome = clinic.pair_on(&other, code, conn, TLS, pass_through);
     assert!(matches!(outcome, Err(Fault::Refused(Refusal::CodeWrong { tries_left: 2 }))), "{outcome:?}");
     assert!(!clinic.gateway.clients.contains_key(&other));
+}
+
+#[test]
+fn web_login_is_bound_to_the_portals_origin() {
+    let portal = Channel::web("https://app.clinic.example");
+    // Computed from the protocol reference with Python's hashlib.
+    let expected = "1d3c840e841dffd63f244b07f7c352e3f6dee8d75694250772d3a8891640bae7";
+    assert!(matches!(portal, Channel::Web { origin } if hex::encode(origin) == expected));
+    let mut clinic = Clinic::new(7);
+    let identity = clinic.enrolled(patient("P001"));
+    let logs_in = [portal, Channel::web("https://other.example"), TLS].map(|channel| {
+        let conn = clinic.open_on(ClientKind::Patient, portal);
+        let (pinned, now) = (clinic.pinned(ClientKind::Patient), clinic.now);
+        let mut talk = clinic.connect_with(&identity, None, conn, pinned, channel, now);
+        clinic.run(&mut talk, pass_through);
+        talk.endpoint.is_established()
+    });
+    assert_eq!(logs_in, [true, false, false]);
 }
 
 #[test]
