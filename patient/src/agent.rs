@@ -195,6 +195,7 @@ impl Agent {
             (loaded, begun.transpose()?)
         };
         let options = Options {
+            is_provisionable: true,
             acknowledges: self.config.acknowledges,
             is_interactive: self.config.asks_for_code,
             patience: self.link.patience,

@@ -1,10 +1,10 @@
 //! Handles alerts and probes. Each alert is stored before it is shown and before its receipt is sent.
 
-use alloc::{borrow::ToOwned, string::String};
+use alloc::{borrow::ToOwned, string::String, vec::Vec};
 use core::time::Duration;
 
 use protocol::{
-    alert::{Alert, NoReceipt, Priority, Receipt, Stage},
+    alert::{Alert, Audience, NoReceipt, Priority, Receipt, Stage, UnverifiedAlert},
     group::Epoch,
     id::AlertId,
     time::UnixMillis,
@@ -43,6 +43,27 @@ pub struct AlertNotice {
     pub cancels: Option<AlertId>,
 }
 
+impl AlertNotice {
+    /// Whether the alert was sent as an emergency, even if since read or cancelled.
+    #[must_use]
+    pub fn is_emergency(&self) -> bool {
+        self.priority == Priority::High && self.cancels.is_none()
+    }
+
+    /// Whether the alert is unread and not cancelled. A cancelled alert is shown with its cancellation instead.
+    #[must_use]
+    pub const fn is_new(&self) -> bool {
+        !self.acknowledged && !self.cancelled
+    }
+
+    /// Whether the alert fills the screen until confirmed. Emergency alerts do, and so do their cancellations, because
+    /// the patient may be acting on the alert. `cancelled` is the alert that this one cancels.
+    #[must_use]
+    pub fn takes_screen(&self, cancelled: Option<&Self>) -> bool {
+        self.is_new() && (self.is_emergency() || cancelled.is_some_and(Self::is_emergency))
+    }
+}
+
 /// An accepted alert on its way to storage.
 #[derive(Debug)]
 pub(crate) struct Arrival {
@@ -51,6 +72,20 @@ pub(crate) struct Arrival {
 }
 
 impl Client {
+    /// The alerts within the retention period, oldest first.
+    #[must_use]
+    pub fn alerts(&self) -> Vec<AlertNotice> {
+        self.inbox.iter().map(|kept| self.notice(kept, kept.seen, None)).collect()
+    }
+
+    pub(crate) fn handle_pushed(&mut self, encoded: &[u8]) {
+        let key = &self.credentials.gateway.alerts;
+        let alert = UnverifiedAlert::decode(encoded).ok().and_then(|alert| alert.verify(key).ok());
+        if let Some(alert) = alert.filter(|alert| alert.audience() != Audience::Drill) {
+            self.handle_alert(alert, None);
+        }
+    }
+
     pub(crate) fn handle_alert(&mut self, alert: Alert, epoch: Option<Epoch>) {
         let (now, id) = (self.clock.at(self.now.mono), alert.id());
         let repeated = match self.inbox.classify(&alert, epoch, now) {

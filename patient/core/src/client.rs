@@ -82,8 +82,7 @@ impl Client {
             steps: VecDeque::new(),
             inputs: VecDeque::new(),
         };
-        let alerts = client.inbox.iter().map(|kept| client.notice(kept, kept.seen, None)).collect();
-        client.show(Report::Started(alerts));
+        client.show(Report::Started(client.alerts()));
         client.show(Report::Names(client.names.clone()));
         if is_worn {
             client.show(Report::Worn(true));
@@ -164,6 +163,7 @@ impl Client {
                     self.proceed();
                 }
             }
+            (Input::Pushed(alert), _) => self.handle_pushed(&alert),
             (Input::Leave, _) => self.leave(),
             (Input::Proceed, _) => self.proceed(),
             (Input::Opened(channel), Dialling | Searching) => {

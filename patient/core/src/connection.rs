@@ -90,7 +90,8 @@ impl Client {
 
     pub(crate) fn log_in(&mut self, channel: Channel, ticket: Option<Ticket>, rng: &mut impl CryptoRng) {
         self.connection.state = State::LoggingIn;
-        match self.credentials.log_in(channel, ticket, self.now, rng) {
+        let abilities = crate::abilities(self.options.is_provisionable);
+        match self.credentials.log_in(channel, ticket, abilities, self.now, rng) {
             Ok(endpoint) => self.effect(Effect::LogIn(endpoint)),
             Err(fault) => {
                 self.close(None);
@@ -136,7 +137,7 @@ impl Client {
             matches!(fault, Fault::Refused(Refusal::OldCopy { .. }) | Fault::DeniedOldCopy { .. });
         match fault {
             Fault::DeniedGateway | Fault::Refused(Refusal::OtherGateway) => {
-                self.end(Cause::WrongGateway, None)
+                self.end(Cause::WrongGateway, None);
             }
             Fault::Refused(refusal) => self.end(Cause::Refused(refusal), None),
             // Close cleanly to flush the queued message that informs the gateway that it has been superseded.

@@ -2,17 +2,19 @@
 
 use alloc::{sync::Arc, vec::Vec};
 
-use crypto::identity::VerifyingKey;
+use crypto::identity::{SigningKey, VerifyingKey};
 use protocol::{
     ability::Abilities,
-    credential::{ClientIdentity, ClientKind, PinnedGateway},
+    consult::Parties,
+    credential::{ClientIdentity, ClientKind, LoginKey, PinnedGateway},
     endpoint::client::ClientEndpoint,
     error::Fault,
     handshake::{Channel, ClientOptions, resume::Ticket},
-    id::PatientId,
+    id::{ClientId, PatientId},
     incarnation::SignedIncarnation,
     message::DisconnectReason,
     opcode::Opcode,
+    pairing::initiator::{Candidate, Granted},
     time::{ClockFlag, Now},
 };
 use rand_core::CryptoRng;
@@ -32,6 +34,25 @@ pub struct Credentials {
 }
 
 impl Credentials {
+    /// The credentials from a pairing, or `None` if the gateway did not pair a patient.
+    #[must_use]
+    pub fn granted(Granted { identity, gateway, .. }: Granted) -> Option<Self> {
+        let ClientId::Patient(patient) = identity.id.clone() else { return None };
+        let (former, life) = Default::default();
+        Some(Self { patient, identity: identity.into(), gateway, former, life })
+    }
+
+    /// The parties to the conversation as they were at pairing, so that key rotation does not change them. Returns `None`
+    /// without a receipt key.
+    #[must_use]
+    pub fn parties(&self) -> Option<Parties> {
+        Some(Parties {
+            gateway: self.former.first().unwrap_or(&self.gateway.alerts).clone(),
+            patient: self.patient.clone(),
+            computer: self.identity.receipts.as_ref()?.verifying_key(),
+        })
+    }
+
     /// Begins a login on `channel`: a resumption if there is a ticket, and otherwise a full login.
     ///
     /// # Errors
@@ -40,12 +61,13 @@ impl Credentials {
         &self,
         channel: Channel,
         ticket: Option<Ticket>,
+        abilities: Abilities,
         now: Now,
         rng: &mut impl CryptoRng,
     ) -> Result<ClientEndpoint, Fault> {
         let terms = ClientOptions {
             life: self.life.clone(),
-            abilities: abilities(),
+            abilities,
             ..ClientOptions::of(ClientKind::Patient, channel, ClockFlag::Unsynced)
         };
         ClientEndpoint::connect(Arc::clone(&self.identity), self.gateway.clone(), ticket, terms, now, rng)
@@ -55,8 +77,18 @@ impl Credentials {
 /// Returns the message types that this client announces. A session ticket is valid only with the list it was issued
 /// for.
 #[must_use]
-pub fn abilities() -> Abilities {
-    Abilities::of(ClientKind::Patient).and(Opcode::Provision)
+pub fn abilities(is_provisionable: bool) -> Abilities {
+    let common = Abilities::of(ClientKind::Patient);
+    if is_provisionable { common.and(Opcode::Provision) } else { common }
+}
+
+/// Generates the keys with which to pair. The gateway supplies the patient's ID.
+///
+/// # Errors
+/// As [`LoginKey::generate`].
+pub fn candidate(rng: &mut impl CryptoRng) -> Result<Candidate, Fault> {
+    let (kind, receipts) = (ClientKind::Patient, Some(SigningKey::generate(rng)));
+    Ok(Candidate { kind, wanted: None, name: None, login: LoginKey::generate(kind, rng)?, receipts })
 }
 
 impl Client {

@@ -73,6 +73,13 @@ pub(crate) struct ActiveCall {
 }
 
 impl Client {
+    /// Whether a call for help, its cancellation or a read receipt has yet to reach the gateway.
+    #[must_use]
+    pub fn has_unsent(&self) -> bool {
+        self.call.as_ref().is_some_and(|call| call.waits.is_some())
+            || !self.inbox.pending_receipts().is_empty()
+    }
+
     /// Starts or cancels a call for help.
     pub(crate) fn want_help(&mut self, is_needed: bool) {
         let now = self.now.mono;
@@ -199,7 +206,7 @@ impl Client {
         let before = self.call.take();
         if !is_over {
             let known = before.as_ref().map(|call| (call.sent_at, call.before));
-            let (sent_at, before_then) = known.unwrap_or_else(|| (self.now.mono, Duration::ZERO));
+            let (sent_at, before_then) = known.unwrap_or((self.now.mono, Duration::ZERO));
             let next = before.as_ref().and_then(|call| call.next);
             self.call = Some(ActiveCall {
                 is_needed: true,

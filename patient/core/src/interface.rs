@@ -26,6 +26,8 @@ pub struct Options {
     /// Whether a person uses the client. If so, it keeps retrying after reaching the wrong gateway: the patient would
     /// not know to restart it once the right one is back, for example after a restore.
     pub is_interactive: bool,
+    /// Whether the shell handles provisioning commands.
+    pub is_provisionable: bool,
     /// The retry delay after a refusal that only the clinic can fix.
     pub patience: Duration,
 }
@@ -57,6 +59,8 @@ pub enum Input {
     LoggingIn,
     /// An event from the endpoint. A failure of [`Effect::Send`] counts as [`Event::Closed`].
     Gateway(Event),
+    /// An encoded alert that arrived by push message, outside any session. It is ignored unless the gateway signed it.
+    Pushed(Vec<u8>),
     /// The transport could not be opened, or broke. The text returns in [`Cause::Transport`].
     TransportFailed(String),
     /// The transport reached a server that is not the pinned gateway.

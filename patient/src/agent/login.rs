@@ -25,7 +25,13 @@ impl Login {
     pub(crate) fn begin(binding: &Binding, connection: Connection, clock: Clock) -> Result<Self, AgentError> {
         let endpoint = binding
             .credentials()
-            .log_in(connection.secured.channel, None, clock.now(), &mut system_rng())
+            .log_in(
+                connection.secured.channel,
+                None,
+                patient_core::abilities(true),
+                clock.now(),
+                &mut system_rng(),
+            )
             .map_err(|fault| AgentError::Protocol(wording::sentence(&fault.to_string())))?;
         Ok(Self::new(connection, endpoint, clock))
     }

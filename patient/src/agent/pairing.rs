@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use host::{Backoff, datadir::DataDirError, drive, entropy::system_rng};
 use protocol::{
-    credential::{ClientIdentity, ClientKind, LoginKey, PinnedGateway},
+    credential::{ClientIdentity, PinnedGateway},
     endpoint::pairing::PairingEndpoint,
     error::{Fault, Refusal},
     id::{ClientId, DoctorId, PatientId},
     incarnation::SignedIncarnation,
-    pairing::{code::PairingCode, initiator::Candidate},
+    pairing::code::PairingCode,
 };
 use provision::device::Action;
 
@@ -229,14 +229,7 @@ impl Agent {
         };
         let mut rng = system_rng();
         let protocol = |fault: Fault| AgentError::Protocol(wording::sentence(&fault.to_string()));
-        let candidate = Candidate {
-            kind: ClientKind::Patient,
-            // Let the gateway supply the exact patient ID; the ID that the user typed is compared with it afterwards.
-            wanted: None,
-            name: None,
-            login: LoginKey::generate(ClientKind::Patient, &mut rng).map_err(protocol)?,
-            receipts: Some(crypto::identity::SigningKey::generate(&mut rng)),
-        };
+        let candidate = patient_core::candidate(&mut rng).map_err(protocol)?;
         let endpoint = PairingEndpoint::start(candidate, code, secured.channel, self.clock.now(), &mut rng);
         let clock = self.clock;
         let outcome = match self.unless_stopped(Box::pin(drive::pair(stream, endpoint, clock))).await? {

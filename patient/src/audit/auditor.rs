@@ -3,12 +3,9 @@
 
 use std::sync::Arc;
 
-use audit::{
-    wire::{self, Request},
-    witness::{ReplyOutcome, Witness},
-};
 use crypto::identity::VerifyingKey;
 use host::Clock;
+use patient_core::{AuditEffect, Auditor, Unchecked};
 use protocol::consult::Private;
 use tokio::sync::{mpsc, oneshot};
 
@@ -21,14 +18,6 @@ use crate::{
 
 /// Capacity of the audit task's queue. A dropped message is recovered by repeating the request.
 const COMMAND_CAPACITY: usize = 64;
-/// Gateway heartbeats without an audit response before the request is resent. After `TIMEOUT_HEARTBEATS` (one minute,
-/// counted across sessions), the proof is overdue.
-const RETRY_HEARTBEATS: u32 = 2;
-const TIMEOUT_HEARTBEATS: u32 = 12;
-
-const NO_SESSION: &str = "there is no connection to your clinic (the patient app shows why)";
-const TOO_OLD: &str = "your clinic's system does not support checking the access log";
-const SILENT: &str = "your clinic's computer does not answer";
 
 /// An input to the audit task.
 #[derive(Debug)]
@@ -72,14 +61,13 @@ impl AuditorHandle {
             let Ok(memory) = tokio::task::spawn_blocking(move || kept.audit(&own_binding)).await else {
                 return;
             };
-            let witness = Witness::new(binding.gateway.gateway, memory);
-            let (takes, waited, waiting) = (None, 0, Vec::new());
-            let mut auditor = Auditor { store, binding, clock, output, witness, takes, waited, waiting };
-            if auditor.status().verdict != Verdict::Proved {
-                auditor.emit_status().await;
+            let auditor = Auditor::new(binding.gateway.gateway, memory);
+            let mut task = AuditTask { store, binding, clock, output, auditor, waiting: Vec::new() };
+            if task.status().verdict != Verdict::Proved {
+                task.emit_status().await;
             }
             while let Some(order) = taken.recv().await {
-                auditor.handle_command(order).await;
+                task.handle_command(order).await;
             }
         });
         Self { orders, is_begun: false }
@@ -111,113 +99,60 @@ impl AuditorHandle {
     }
 }
 
-struct Auditor {
+struct AuditTask {
     store: Arc<Store>,
     binding: Binding,
     clock: Clock,
     output: mpsc::Sender<Output>,
-    witness: Witness,
-    /// Whether the gateway accepts AUDIT messages; `None` without a session.
-    takes: Option<bool>,
-    /// Heartbeats spent waiting for an audit reply. Set to the timeout if the gateway does not support audits.
-    waited: u32,
+    auditor: Auditor,
     waiting: Vec<oneshot::Sender<Report>>,
 }
 
-impl Auditor {
+impl AuditTask {
     async fn handle_command(&mut self, order: AuditorCommand) {
         match order {
-            AuditorCommand::Begin(true) => {
-                self.takes = Some(true);
-                self.witness.begin(!self.waiting.is_empty());
-                self.send_evidence().await;
-                self.request_proof().await;
-            }
-            AuditorCommand::Begin(false) => {
-                (self.takes, self.waited) = (Some(false), TIMEOUT_HEARTBEATS);
-                self.give_up(TOO_OLD).await;
-            }
-            AuditorCommand::Heard(body, key) => {
-                let now = self.clock.now().wall;
-                match wire::decode(&body)
-                    .map_or(ReplyOutcome::Nothing, |reply| self.witness.hear(reply, &key, now))
-                {
-                    ReplyOutcome::Nothing => return,
-                    ReplyOutcome::More => self.waited = 0,
-                    ReplyOutcome::Break => {
-                        self.waited = 0;
-                        self.save().await;
-                        self.send_evidence().await;
-                        self.emit_status().await;
-                    }
-                    ReplyOutcome::Done => {
-                        self.waited = 0;
-                        self.save().await;
-                        self.emit_status().await;
-                        self.report(None);
-                    }
-                }
-                self.request_proof().await;
-            }
-            AuditorCommand::Tick if self.takes == Some(true) && self.witness.question().is_some() => {
-                self.waited = self.waited.saturating_add(1);
-                if self.waited.is_multiple_of(TIMEOUT_HEARTBEATS) {
-                    self.give_up(SILENT).await;
-                }
-                if self.waited.is_multiple_of(RETRY_HEARTBEATS) {
-                    self.request_proof().await;
-                }
-            }
-            AuditorCommand::Tick => {}
-            AuditorCommand::Lost => {
-                self.takes = None;
-                self.report(Some(NO_SESSION));
-            }
+            AuditorCommand::Begin(takes) => self.auditor.begin(takes),
+            AuditorCommand::Heard(body, key) => self.auditor.hear(&body, &key, self.clock.now().wall),
+            AuditorCommand::Tick => self.auditor.tick(),
+            AuditorCommand::Lost => self.auditor.lost(),
             AuditorCommand::Report(to) => {
                 self.waiting.retain(|waiting| !waiting.is_closed());
                 self.waiting.push(to);
-                match self.takes {
-                    Some(true) => {
-                        self.witness.begin(true);
-                        self.request_proof().await;
-                    }
-                    Some(false) => self.report(Some(TOO_OLD)),
-                    None => self.report(Some(NO_SESSION)),
-                }
+                self.auditor.recheck();
+            }
+        }
+        while let Some(effect) = self.auditor.poll() {
+            match effect {
+                AuditEffect::Send(body) => drop(self.output.send(Output::Audit(body)).await),
+                AuditEffect::Save => self.save().await,
+                AuditEffect::Status => self.emit_status().await,
+                AuditEffect::Finished(unchecked) => self.report(unchecked),
             }
         }
     }
 
-    /// Whether a proof is overdue. None is expected from a gateway that has never sent a signed tree head.
-    fn is_unproved(&self) -> bool {
-        self.waited >= TIMEOUT_HEARTBEATS && self.witness.memory().head.is_some()
-    }
-
     fn status(&self) -> AuditStatus {
-        let memory = self.witness.memory();
+        let memory = self.auditor.memory();
         let mut named: Vec<u64> = memory.findings.iter().map(|finding| finding.n).collect();
         named.sort_unstable();
         named.dedup();
-        let verdict = Verdict::of(memory, self.is_unproved(), Some(self.clock.now().wall));
+        let verdict = self.auditor.verdict(Some(self.clock.now().wall));
         AuditStatus { verdict, size: memory.head.as_ref().map_or(0, |head| head.size), named }
     }
 
-    async fn give_up(&mut self, why: &str) {
-        if self.is_unproved() {
-            self.emit_status().await;
-        }
-        self.report(Some(why));
-    }
-
-    fn report(&mut self, unchecked: Option<&str>) {
+    fn report(&mut self, unchecked: Option<Unchecked>) {
+        let unchecked = unchecked.map(|why| match why {
+            Unchecked::NoSession => "there is no connection to your clinic (the patient app shows why)",
+            Unchecked::Unsupported => "your clinic's system does not support checking the access log",
+            Unchecked::Silent => "your clinic's computer does not answer",
+        });
         for to in std::mem::take(&mut self.waiting) {
-            let memory = self.witness.memory().clone();
             let report = Report {
                 patient: self.binding.patient.to_string(),
                 doctor: self.binding.gateway.doctor.to_string(),
-                verdict: Verdict::of(&memory, self.is_unproved(), None),
+                verdict: self.auditor.verdict(None),
                 unchecked: unchecked.map(str::to_owned),
-                memory,
+                memory: self.auditor.memory().clone(),
             };
             to.send(report).ok();
         }
@@ -225,27 +160,11 @@ impl Auditor {
 
     async fn save(&self) {
         let (store, binding, memory) =
-            (Arc::clone(&self.store), self.binding.clone(), self.witness.memory().clone());
+            (Arc::clone(&self.store), self.binding.clone(), self.auditor.memory().clone());
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.keep_audit(&binding, memory)).await
         {
             tracing::warn!(%error, "cannot store the progress of the access log check; it will be lost on restart");
         }
-    }
-
-    async fn send_evidence(&self) {
-        for request in self.witness.evidence().collect::<Vec<_>>() {
-            self.send_request(&request).await;
-        }
-    }
-
-    async fn request_proof(&self) {
-        if let Some(request) = self.witness.question() {
-            self.send_request(&request).await;
-        }
-    }
-
-    async fn send_request(&self, request: &Request) {
-        self.output.send(Output::Audit(wire::encode(request))).await.ok();
     }
 
     async fn emit_status(&self) {
@@ -255,12 +174,18 @@ impl Auditor {
 
 #[cfg(test)]
 mod tests {
-    use audit::{Head, wire::Reply};
+    use audit::{
+        Head,
+        wire::{self, Reply},
+    };
     use crypto::{Secret, identity::SigningKey};
     use protocol::time::UnixMillis;
 
     use super::*;
     use crate::store::tests::binding;
+
+    /// One minute of heartbeats.
+    const TIMEOUT_HEARTBEATS: u32 = 12;
 
     async fn next_verdict(heard: &mut mpsc::Receiver<Output>) -> Verdict {
         loop {

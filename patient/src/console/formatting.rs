@@ -3,21 +3,14 @@
 use std::time::Duration;
 
 use host::text::truncate_to_width;
+use patient_core::{Fit, LOW_BATTERY, MAX_REPORT_AGE, VitalSign};
 use protocol::{
     patient_info::OwnVitals,
-    reading::Reason,
     time::{Now, Readable},
-    vitals::KnownQuantity,
 };
 
 use super::state::Screen;
 use crate::wording::{before, moment};
-
-/// Battery percentage at or below which the patient is asked to charge the device.
-const LOW_BATTERY: u8 = 15;
-/// Age at which a device report is stale. The gateway reports every five seconds, and a once-per-second measurement may
-/// be displayed for at most twelve.
-const MAX_REPORT_AGE: Duration = Duration::from_secs(11);
 
 /// The prefix of the gateway's default cancellation text. An excerpt of the cancelled alert follows it.
 const CANCELLATION_PREFIX: &str = "Called off: \"";
@@ -92,24 +85,17 @@ pub(super) fn device(screen: &Screen, now: Now) -> Option<(String, String)> {
         Some(age) => (format!("no readings since {}", moment(before(now.wall, age), now.wall)), None),
     };
     let stands = [Some(state), battery, last].into_iter().flatten();
-    let value = |name: &str, known: &[KnownQuantity], digits: usize, unit: &str| {
-        let reading = |known: &KnownQuantity| {
-            let quantity = vitals.quantities.iter().find(|quantity| quantity.code == known.code)?;
-            Some(quantity.reading)
-        };
-        let mut readings = known.iter().filter_map(reading).peekable();
-        readings.peek()?;
-        Some(match readings.find_map(Result::ok) {
-            Some(measured) => format!("{name}\u{a0}{:.digits$}{unit}", measured.value.to_f64()),
+    let value = |name: &str, sign: VitalSign, digits: usize, unit: &str| {
+        Some(match sign.reading(vitals)? {
+            Some(value) => format!("{name}\u{a0}{value:.digits$}{unit}"),
             None => format!("{name}\u{a0}--"),
         })
     };
     let values = [
-        value("pulse", &[KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE], 0, ""),
-        value("oxygen", &[KnownQuantity::SPO2], 0, "\u{a0}%"),
-        value("temperature", &[KnownQuantity::BODY_TEMPERATURE], 1, ""),
-        // Label skin temperature separately: it is lower than body temperature and must not be mistaken for it.
-        value("skin", &[KnownQuantity::SKIN_TEMPERATURE], 1, "\u{a0}°C"),
+        value("pulse", VitalSign::Pulse, 0, ""),
+        value("oxygen", VitalSign::Oxygen, 0, "\u{a0}%"),
+        value("temperature", VitalSign::Temperature, 1, ""),
+        value("skin", VitalSign::SkinTemperature, 1, "\u{a0}°C"),
     ];
     let mut values: Vec<_> = values.into_iter().flatten().filter(|_| is_measuring).collect();
     let methods = vitals.quantities.iter().filter_map(|quantity| Some(quantity.reading.ok()?.method));
@@ -123,22 +109,11 @@ pub(super) fn device(screen: &Screen, now: Now) -> Option<(String, String)> {
 
 /// Describes whether the device is being worn, based on its sensor readings.
 fn worn(vitals: &OwnVitals) -> &'static str {
-    let of_the_body = [KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE, KnownQuantity::SPO2];
-    let mut readings = vitals
-        .quantities
-        .iter()
-        .filter(|quantity| of_the_body.iter().any(|known| quantity.code == known.code))
-        .map(|quantity| quantity.reading)
-        .peekable();
-    if readings.peek().is_none() {
-        return "switched on";
-    }
-    let is_off = |reason| matches!(reason, Reason::FINGER_OFF | Reason::LEAD_OFF | Reason::NO_SIGNAL);
-    let (off, on): (Vec<_>, Vec<_>) = readings.partition(|reading| reading.is_err_and(is_off));
-    match (off.is_empty(), on.is_empty()) {
-        (true, _) => "worn",
-        (false, true) => "not worn, or its sensor is off",
-        (false, false) => "one of its sensors is off: please put it on again",
+    match Fit::of(vitals) {
+        Fit::Unknown => "switched on",
+        Fit::Worn => "worn",
+        Fit::PartlyOff => "one of its sensors is off: please put it on again",
+        Fit::Off => "not worn, or its sensor is off",
     }
 }
 

@@ -1,7 +1,7 @@
 //! The list of alerts on screen: tracks unread emergencies and links alerts to their cancellations. The caller supplies
 //! the time.
 
-use protocol::{alert::Priority, id::AlertId, time::Now};
+use protocol::{id::AlertId, time::Now};
 
 use crate::{agent::AlertNotice, wording::before};
 
@@ -15,7 +15,7 @@ pub(super) struct Message {
 impl Message {
     /// Whether the alert was sent as an emergency, even if since read or cancelled.
     pub(super) fn is_emergency(&self) -> bool {
-        self.notice.priority == Priority::High && self.notice.cancels.is_none()
+        self.notice.is_emergency()
     }
 
     /// Whether this is an unread emergency alert, which sounds until the patient confirms it.
@@ -25,7 +25,7 @@ impl Message {
 
     /// Whether the alert is unread and not cancelled. A cancelled alert is shown with its cancellation instead.
     pub(super) const fn is_new(&self) -> bool {
-        !self.notice.acknowledged && !self.notice.cancelled
+        self.notice.is_new()
     }
 }
 
@@ -72,11 +72,10 @@ impl Messages {
         self.0.iter().filter(|message| message.is_unread_emergency())
     }
 
-    /// Whether a message fills the screen until confirmed. Emergency alerts do, and so do their cancellations, because
-    /// the patient may be acting on the alert.
+    /// Whether a message fills the screen until confirmed.
     pub(super) fn takes_screen(&self, message: &Message) -> bool {
         let called_off = message.notice.cancels.and_then(|id| self.get(id));
-        message.is_unread_emergency() || message.is_new() && called_off.is_some_and(Message::is_emergency)
+        message.notice.takes_screen(called_off.map(|called_off| &called_off.notice))
     }
 
     /// Returns the next message to show full-screen, with emergencies before cancellations.

@@ -2,7 +2,6 @@
 //! is applied completely or not at all. Batches are appended, and rewritten only to delete withdrawn messages.
 
 use std::{
-    collections::HashSet,
     fs::{self, File},
     io::{self, ErrorKind},
     os::unix::fs::FileExt,
@@ -10,10 +9,8 @@ use std::{
 };
 
 use crypto::sha256;
-use protocol::{
-    consult::{Body, Record},
-    id::MessageId,
-};
+use patient_core::Withdrawals;
+use protocol::consult::Record;
 
 use super::files::open_private;
 
@@ -21,39 +18,13 @@ const CHECKSUM: usize = 8;
 /// The file name prefix of the copies of a damaged log.
 const DAMAGED: &str = "log-damaged-";
 
-/// The messages in the log, each identified by its id and by whether the patient wrote it.
-#[derive(Default)]
-struct Index {
-    stored: HashSet<(MessageId, bool)>,
-    withdrawn: HashSet<(MessageId, bool)>,
-}
-
-impl Index {
-    fn add(&mut self, record: &Record) {
-        let Some(entry) = record.entry() else { return };
-        let content = entry.content();
-        match content.body {
-            Body::Text { .. } => self.stored.insert((content.id, content.is_patients())),
-            Body::Withdrawal(of) => self.withdrawn.insert((of, content.is_patients())),
-            Body::EmergencyAccess(_) => false,
-        };
-    }
-
-    fn is_withdrawn(&self, record: &[u8]) -> bool {
-        Record::decode(record).ok().and_then(|record| record.entry()).is_some_and(|entry| {
-            let message = (entry.content().id, entry.content().is_patients());
-            self.stored.contains(&message) && self.withdrawn.contains(&message)
-        })
-    }
-}
-
 pub(super) struct Log {
     path: PathBuf,
     /// File offset of the end of the last valid batch.
     end: u64,
     /// Where to back up the log before truncating it. Set if the damage after `end` is more than an interrupted write.
     copy: Option<PathBuf>,
-    index: Index,
+    index: Withdrawals,
 }
 
 impl Log {
@@ -64,7 +35,7 @@ impl Log {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             read => read?,
         };
-        let (mut rest, mut index) = (&*bytes, Index::default());
+        let (mut rest, mut index) = (&*bytes, Withdrawals::default());
         while let Some((mut batch, after)) = whole_batch(rest) {
             while let Some((record, more)) = part(batch) {
                 let unknown =
@@ -111,7 +82,7 @@ impl Log {
     /// Atomically rewrites the log without its withdrawn messages, if it has any. The withdrawals themselves remain.
     pub(super) fn delete_withdrawn(&mut self) -> io::Result<()> {
         // A damaged log must be backed up first, which the next append does.
-        if self.is_damaged() || self.index.stored.is_disjoint(&self.index.withdrawn) {
+        if self.is_damaged() || !self.index.is_due() {
             return Ok(());
         }
         let bytes = fs::read(&self.path)?;
@@ -119,7 +90,7 @@ impl Log {
         while let Some((mut batch, after)) = whole_batch(rest) {
             let mut body = Vec::new();
             while let Some((record, more)) = part(batch) {
-                if self.index.is_withdrawn(record) {
+                if Record::decode(record).is_ok_and(|record| self.index.covers(&record)) {
                     deleted.push(record);
                 } else {
                     body.extend(framed(record));
@@ -141,7 +112,7 @@ impl Log {
         fs::rename(&temporary, &self.path)?;
         self.end = rewritten.len() as u64;
         self.sync_folders()?;
-        self.index.stored.retain(|message| !self.index.withdrawn.contains(message));
+        self.index.mark_deleted();
         Ok(())
     }
 

@@ -5,10 +5,10 @@ use std::{collections::HashMap, io, path::Path, sync::Arc, time::Duration};
 
 use crypto::identity::{SigningKey, VerifyingKey};
 use host::{Clock, entropy::system_rng, exit::strip_os_error_codes};
+use patient_core::{DamagedDownloads, DraftError};
 use protocol::{
     consult::{
-        Author, Body, FileState, Line, MAX_TEXT, PAGE, Parties, Private, Record, ReplyAction, Request,
-        Status, Step, Thread,
+        Body, FileState, Line, PAGE, Parties, Private, Record, ReplyAction, Request, Status, Step, Thread,
     },
     id::MessageId,
     time::Monotonic,
@@ -29,8 +29,6 @@ use crate::{
 
 /// Minimum interval between progress updates while transferring a file or a long history.
 const PROGRESS: Duration = Duration::from_millis(250);
-/// The number of corrupt downloads of an attachment after which it is abandoned until the next start.
-const TRIES: u8 = 3;
 
 /// An input to the conversation worker.
 #[derive(Debug)]
@@ -68,13 +66,10 @@ pub(crate) struct WorkerContext {
 impl WorkerContext {
     /// Runs the conversation worker until its command channel closes.
     pub(crate) fn work(self, mut orders: mpsc::Receiver<WorkerCommand>) {
-        let Binding { patient, identity, gateway, former, .. } = &self.binding;
-        let Some(key) = &identity.receipts else { return };
-        let parties = Parties {
-            // Use the gateway's key from pairing time, so that key rotation does not change the directory name.
-            gateway: former.first().unwrap_or(&gateway.alerts).clone(),
-            patient: patient.clone(),
-            computer: key.verifying_key(),
+        let (Some(key), Some(parties)) =
+            (&self.binding.identity.receipts, self.binding.credentials().parties())
+        else {
+            return;
         };
         let (mut begun, mut is_faulty) = (Vec::new(), false);
         let mut scribe = loop {
@@ -141,8 +136,7 @@ struct ConversationWorker<'a> {
     has_unreported: bool,
     /// Whether a messaging fault has been reported to the patient and not yet cleared.
     is_faulty: bool,
-    /// The number of corrupt downloads of each message's attachment.
-    damaged: HashMap<MessageId, u8>,
+    damaged: DamagedDownloads,
 }
 
 impl<'a> ConversationWorker<'a> {
@@ -168,7 +162,7 @@ impl<'a> ConversationWorker<'a> {
             reported_at: desk.clock.now().mono,
             has_unreported: false,
             is_faulty: false,
-            damaged: HashMap::new(),
+            damaged: DamagedDownloads::default(),
         };
         with_file.into_iter().for_each(|id| scribe.refresh_attachment(id));
         scribe.reported = scribe.thread.lines().map(|line| (line.id, state(&line))).collect();
@@ -273,14 +267,9 @@ impl<'a> ConversationWorker<'a> {
     /// Handles a chunk that could not be stored or verified. Returns the error unless the download is now abandoned.
     fn handle_chunk_error(&mut self, id: MessageId, error: io::Error) -> io::Result<()> {
         self.refresh_attachment(id);
-        let tries = self.damaged.entry(id).or_default();
-        *tries += u8::from(error.kind() == io::ErrorKind::InvalidData);
-        if *tries < TRIES {
+        if error.kind() != io::ErrorKind::InvalidData || !self.damaged.record(id, &mut self.thread) {
             return Err(error);
         }
-        // Mark the file as complete so that synchronisation moves on to other files. The interface still shows it as
-        // not received.
-        self.thread.holds(id, u32::MAX);
         if std::mem::take(&mut self.is_faulty) {
             self.desk.publish(AgentEvent::ConversationFault(None));
         }
@@ -309,12 +298,10 @@ impl<'a> ConversationWorker<'a> {
     }
 
     fn send_message(&mut self, Draft { text, file }: Draft) -> Result<(), String> {
-        if text.len() > MAX_TEXT {
-            return Err("this is too long for one message; send it in parts".to_owned());
-        }
-        if text.trim().is_empty() && file.is_none() {
-            return Err("the message is empty; write something first".to_owned());
-        }
+        patient_core::check_draft(&text, file.is_some()).map_err(|error| match error {
+            DraftError::TooLong => "this is too long for one message; send it in parts",
+            DraftError::Empty => "the message is empty; write something first",
+        })?;
         let file =
             file.map(files::load).transpose().inspect_err(|_| self.desk.publish(AgentEvent::FileRefused))?;
         let id = new_id();
@@ -329,9 +316,9 @@ impl<'a> ConversationWorker<'a> {
     }
 
     fn withdraw(&mut self, id: MessageId) -> Result<(), String> {
-        let line = self.thread.lines().rfind(|line| line.id == id && *line.author == Author::Patient);
-        if line.ok_or("only a message that you wrote can be withdrawn")?.status != Status::Withdrawn {
-            self.write(new_id(), Body::Withdrawal(id)).map_err(|error| storage_error(&error))?;
+        let body = patient_core::withdrawal(&self.thread, id);
+        if let Some(body) = body.map_err(|_| "only a message that you wrote can be withdrawn")? {
+            self.write(new_id(), body).map_err(|error| storage_error(&error))?;
             self.publish();
         }
         Ok(())
@@ -407,7 +394,7 @@ impl<'a> ConversationWorker<'a> {
     }
 
     fn to_message(&self, line: &Line<'_>) -> ChatMessage {
-        let is_given_up = self.damaged.get(&line.id).is_some_and(|tries| *tries >= TRIES);
+        let is_given_up = self.damaged.is_abandoned(line.id);
         let file =
             self.thread.attachment(line.id).zip(line.file).map(|(attachment, state)| LocalAttachment {
                 attachment: attachment.clone(),

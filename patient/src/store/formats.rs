@@ -162,7 +162,7 @@ pub(super) struct TicketFile {
 }
 
 fn abilities() -> String {
-    hex::encode(patient_core::abilities().as_bytes())
+    hex::encode(patient_core::abilities(true).as_bytes())
 }
 
 impl TicketFile {

@@ -95,6 +95,20 @@ fn alert_read_on_a_full_disk_gets_its_receipt_after_recovery() {
 }
 
 #[test]
+fn failed_write_is_retried_although_a_later_write_succeeded() {
+    let mut world = World::online(1);
+    let id = world.broadcast().id();
+    world.run(100);
+    world.is_disk_full = true;
+    world.client.handle(Input::Acknowledge(id));
+    world.run(100);
+    world.is_disk_full = false;
+    world.broadcast();
+    world.run(5_100);
+    assert_eq!(world.receipts(id), [Stage::Decrypted, Stage::Acknowledged]);
+}
+
+#[test]
 fn probe_is_invisible_and_gets_a_receipt_only_if_storage_works() {
     for (is_disk_full, receipts) in [(false, vec![Stage::Decrypted]), (true, vec![])] {
         let mut world = World::online(1);
@@ -248,8 +262,8 @@ fn random_disconnections_never_lose_or_duplicate_an_alert() {
                 0 => world.cut(),
                 1 => alerts.push(world.broadcast()),
                 2 => {
-                    let unread = alerts.iter().map(|alert| alert.id());
-                    read.extend(unread.filter(|id| world.shown(*id) > 0 && !read.contains(id)).next_back());
+                    let mut unread = alerts.iter().map(|alert| alert.id());
+                    read.extend(unread.rfind(|id| world.shown(*id) > 0 && !read.contains(id)));
                     read.last().into_iter().for_each(|id| world.client.handle(Input::Acknowledge(*id)));
                 }
                 _ => {}

@@ -21,8 +21,12 @@ use protocol::{
 use rand_chacha::{ChaCha20Rng, rand_core::SeedableRng};
 
 pub(crate) const PHONE: &str = "112";
-pub(crate) const OPTIONS: Options =
-    Options { acknowledges: false, is_interactive: false, patience: Duration::from_secs(60) };
+pub(crate) const OPTIONS: Options = Options {
+    acknowledges: false,
+    is_interactive: false,
+    is_provisionable: true,
+    patience: Duration::from_secs(60),
+};
 const CHANNEL: Channel = Channel::Tls { exporter: [1; 32] };
 /// The resolution of simulated time, and the network's latency in each direction.
 pub(crate) const TICK: u64 = 10;
