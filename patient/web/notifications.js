@@ -1,0 +1,75 @@
+// Keeps the push subscription and the gateway's record of it in step, and finds out whether notifications arrive.
+
+import { listen, step } from "./client.js";
+import { refreshPortal, registration } from "./installation.js";
+import { post, pushes, subscribe } from "./push.js";
+import { state, update } from "./state.js";
+import * as storage from "./storage.js";
+import { language } from "./words.js";
+
+/** @import { Subscription } from "./types.js" */
+
+/** The shortest time between automatic replacements of a subscription. */
+const RENEWAL_INTERVAL_MS = 60_000;
+
+let renewedAt = -Infinity;
+/** @type {Subscription | null} */
+let subscription = null;
+/** Checks run one after another, so that an older result cannot replace a newer one. */
+let checked = Promise.resolve();
+
+/** @returns {Promise<typeof state.notifications>} */
+async function status() {
+  subscription = null;
+  if (!state.portal) return "unknown";
+  if (!state.portal.vapid) return "unavailable";
+  if (!("PushManager" in window && "Notification" in window)) return "unsupported";
+  if (Notification.permission !== "granted") return Notification.permission === "denied" ? "blocked" : "off";
+  const manager = (await registration())?.pushManager;
+  subscription = manager ? await subscribe(manager, state.portal.vapid).catch(() => null) : null;
+  if (!subscription) return "failed";
+  return await storage.setting("proved") === subscription.endpoint ? "on" : "testing";
+}
+
+/** Checks the browser's settings, and reports them to the gateway. */
+export function report() {
+  return checked = checked.then(async () => {
+    update({ notifications: await status() });
+    if (state.notifications !== "unknown") step({ notifications: { subscription, language } });
+  });
+}
+
+/** Asks for permission. Browsers allow that only in response to a press. */
+export async function turnOn() {
+  await Notification.requestPermission();
+  await report();
+}
+
+/** Replaces the subscription, which makes the gateway send a test notification. */
+export async function testAgain() {
+  const current = await (await registration())?.pushManager.getSubscription();
+  await current?.unsubscribe().catch(() => {});
+  await report();
+}
+
+export function begin() {
+  listen(async (effect) => {
+    if (effect.do === "logged_in") await refreshPortal().then(report);
+    if (effect.do !== "post") return;
+    const response = await post(effect.payload);
+    // 400: the gateway does not allow this push service. 410: the service has ended the subscription.
+    if (response === 400 || response === 410) update({ notifications: "failed" });
+    if (response === 410 && performance.now() - renewedAt > RENEWAL_INTERVAL_MS) {
+      renewedAt = performance.now();
+      await testAgain();
+    }
+  });
+  pushes.addEventListener("message", ({ data }) => {
+    if (data.length > 0) step({ pushed: { sent: 0 } }, data);
+    if (state.notifications === "testing") update({ notifications: "on" });
+  });
+  // The patient may have changed the permission in the phone's settings.
+  document.addEventListener("visibilitychange", () => {
+    if (!document.hidden && state.view.connection === "online") report();
+  });
+}

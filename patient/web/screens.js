@@ -1,0 +1,74 @@
+// Chooses the screen to show, and frames it with the way back and the ways to get help.
+
+import { mustTelephone } from "./attention.js";
+import { button, icon, paragraph, title } from "./components.js";
+import { h, patch } from "./dom.js";
+import { helpPanel } from "./help.js";
+import { restart } from "./lifecycle.js";
+import { back } from "./navigation.js";
+import { accessScreen } from "./screen-access.js";
+import { alertsScreen, urgentScreen } from "./screen-alerts.js";
+import { homeScreen } from "./screen-home.js";
+import { markVisibleAsRead, messagesScreen } from "./screen-messages.js";
+import { notificationsScreen } from "./screen-notifications.js";
+import { readingsScreen } from "./screen-readings.js";
+import { settingsScreen } from "./screen-settings.js";
+import { setupScreen } from "./screen-setup.js";
+import { writeScreen } from "./screen-write.js";
+import { state, watch } from "./state.js";
+import { t } from "./words.js";
+
+/** @import { Child } from "./dom.js" */
+
+const PLACES = {
+  home: homeScreen, setup: setupScreen, notifications: notificationsScreen, alerts: alertsScreen, messages: messagesScreen,
+  write: writeScreen, readings: readingsScreen, access: accessScreen, settings: settingsScreen,
+};
+
+let shown = "";
+
+/** @param {"elsewhere" | "unsupported" | "failed"} phase */
+function stoppedScreen(phase) {
+  return [
+    title(t(`${phase}.title`)),
+    paragraph(t(`${phase}.text`)),
+    phase === "elsewhere" && button(t("elsewhere.action"), restart, "primary"),
+    phase === "failed" && button(t("failed.action"), () => location.reload(), "primary"),
+  ];
+}
+
+/** @returns {{key: string, content: Child, hasBack?: boolean} | null} */
+function choose() {
+  const { phase, place, view } = state;
+  if (phase === "loading") return null;
+  if (phase !== "running") return { key: phase, content: stoppedScreen(phase) };
+  if (!view.paired) return { key: "setup", content: setupScreen() };
+  const urgent = view.alerts.filter((alert) => alert.takesScreen);
+  const first = urgent.find((alert) => alert.kind === "emergency") ?? urgent[0];
+  if (first) return { key: first.id, content: urgentScreen(first, urgent.length - 1) };
+  return { key: place, content: PLACES[place](), hasBack: place !== "home" };
+}
+
+function render() {
+  const [screen, root] = [choose(), document.getElementById("app")];
+  if (!screen || !root) return;
+  // The advice to telephone must be in view without scrolling. The first screen has its own help panel.
+  const helpAt = screen.key === "home" ? null : screen.hasBack && mustTelephone() ? "header" : "footer";
+  patch(root, h("div", { id: "app", class: "page stack loose", "data-key": screen.key },
+    helpAt === "header" && h("header", {}, helpPanel(false)),
+    h("main", { class: "stack" }, screen.hasBack && button([icon("back"), t("back")], back, "quiet"), screen.content),
+    helpAt === "footer" && h("footer", {}, helpPanel(false))));
+  const heading = document.querySelector("h1");
+  document.title = `${heading?.textContent} – Vitalward`;
+  if (screen.key !== shown) {
+    shown = screen.key;
+    scrollTo(0, 0);
+    heading?.focus({ preventScroll: true });
+  }
+  markVisibleAsRead();
+}
+
+export function begin() {
+  watch(render);
+  addEventListener("scroll", markVisibleAsRead, { passive: true });
+}
