@@ -103,11 +103,10 @@ pub(crate) fn client(id: ClientId, rng: &mut ChaCha20Rng) -> PinnedClient {
 }
 
 /// Records a client's pairing directly in the database.
-pub(crate) fn enrol(
-    ledger: &WriteTx<'_>,
-    client: &PinnedClient,
-    patient: &PatientId,
-) -> Result<(), StoreError> {
+///
+/// # Errors
+/// If the store fails.
+pub fn enrol(ledger: &WriteTx<'_>, client: &PinnedClient, patient: &PatientId) -> Result<(), StoreError> {
     let offer = Offer {
         code: "ABC-DEF-GH2".parse().unwrap(),
         kind: client.id.kind(),

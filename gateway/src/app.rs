@@ -29,6 +29,7 @@ use gateway_model::{
     limits::{Limits, raise_descriptor_limit},
     storage::Unrecorded,
 };
+use gateway_portal::Portal;
 use gateway_replication::backup::Backup;
 use gateway_store::{
     Store, keyfile,
@@ -82,6 +83,7 @@ pub struct Gateway {
     /// The URL of the web interface for browsers on this machine.
     web: Option<String>,
     legacy: Option<SocketAddr>,
+    portal: Option<SocketAddr>,
     bridges: Vec<Arc<Bridge>>,
     /// Events from integrations and replication during start-up, buffered for the first subscriber.
     first_events: Option<broadcast::Receiver<WardEvent>>,
@@ -161,12 +163,13 @@ impl Gateway {
             // down.
             let (mut tasks, dead, since_then) = (JoinSet::new(), watch::Sender::new(None), ward.subscribe());
             let primary = Arc::default();
-            let own = (replication::inherited(config), replication::enabled_features(config));
+            let own = (replication::inherited(config), replication::enabled_features(config, &extra));
             let second = Box::pin(gateway_replication::start_replication(&ward, &primary, own)).await?;
             spawn_essential(&mut tasks, &dead, "the replication task", second);
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
             let legacy = LegacyPort::open(&config.legacy, legacy_places, &ward).await?;
+            let portal = Box::pin(Portal::open(&extra.portal, &context)).await?;
             let backup = Backup::open(Arc::clone(&ward), data_dir.path()).await?;
             let metrics = MetricsPort::open(&config.metrics, &ward, &backup).await?;
             let facts = GatewayInfo {
@@ -213,6 +216,7 @@ impl Gateway {
                 stopping: api.stopping(),
                 web: api.web_listener().borrow().url(),
                 legacy: legacy.as_ref().map(|port| port.address),
+                portal: portal.as_ref().map(|portal| portal.address),
                 bridges: Vec::new(),
                 first_events,
                 data_dir,
@@ -221,6 +225,9 @@ impl Gateway {
                 "the patient listener",
                 patients.serve(Arc::clone(&context), closed.clone()),
             );
+            if let Some(portal) = portal {
+                gateway.spawn_essential("the patient portal", portal.serve(closed.clone()));
+            }
             gateway.spawn_essential("the wearable listener", serve_wearables(wearables, context, closed));
             if config.mdns && config.announced {
                 let announced = run_mdns(Arc::clone(&gateway.ward), patients_address, wearables_address);
@@ -298,6 +305,12 @@ impl Gateway {
     #[must_use]
     pub const fn legacy(&self) -> Option<SocketAddr> {
         self.legacy
+    }
+
+    /// The listening address of the patient portal, if enabled.
+    #[must_use]
+    pub const fn portal(&self) -> Option<SocketAddr> {
+        self.portal
     }
 
     /// The event that reports the gateway's listening addresses.

@@ -23,6 +23,7 @@ use gateway_model::{
     exit,
     settings::{address, length},
 };
+use gateway_portal::PortalSettings;
 use gateway_store::retention::RetentionPolicy;
 use gateway_web::HttpsSettings;
 pub use host::command_line::parse_duration;
@@ -209,16 +210,18 @@ pub struct ExtraConfig {
     pub dead_mans_switch: Option<DeadMansSwitchSettings>,
     /// The `[https]` section: use your own certificate or a reverse proxy for the web interface.
     pub https: HttpsSettings,
+    /// The `[portal]` section: serve the patient app to phones.
+    pub portal: PortalSettings,
 }
 
 impl ExtraConfig {
     /// The names of the fields.
-    const SECTIONS: &[&str] = &["dead_mans_switch", "https"];
+    const SECTIONS: &[&str] = &["dead_mans_switch", "https", "portal"];
 
     /// The file paths in these sections.
     fn files(&mut self) -> Vec<&mut PathBuf> {
         let mut files = Vec::new();
-        files.extend(self.https.files());
+        files.extend(self.https.files().chain(self.portal.files()));
         files.extend(self.dead_mans_switch.iter_mut().flat_map(|switch| &mut switch.ca));
         files
     }

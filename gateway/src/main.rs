@@ -93,7 +93,7 @@ async fn run(args: RunArgs) -> anyhow::Result<ExitCode> {
     let mut gateway = Gateway::start_with(&config, start.extra_config()?, Clock::start()).await?;
     config.secret = None;
     let facts = gateway.facts();
-    start.keep(gateway.data_dir(), facts.patients, facts.wearables);
+    start.with_portal_at(gateway.portal()).keep(gateway.data_dir(), facts.patients, facts.wearables);
     let mut events = gateway.events();
     let nothing = Sender::new(1);
     if is_discarded(stdout()) {

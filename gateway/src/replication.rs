@@ -49,7 +49,7 @@ impl ReplicaRunner {
                 id: &config.id,
                 data_dir: &config.data_dir,
                 secret: config.secret.as_ref(),
-                equipment: &|| enabled_features(config),
+                equipment: &|| enabled_features(config, &extra),
             };
             let Some(server) = ReplicaServer::start(replica, clock).await? else { return Ok(None) };
             let notifier = [integrations.watch_primary(server.primary_watch())].into_iter().collect();
@@ -105,7 +105,7 @@ pub(crate) fn inherit(config: &mut Config) -> Result<(), ExitError> {
     Ok(())
 }
 
-pub(crate) fn enabled_features(config: &Config) -> Vec<LocalFeature> {
+pub(crate) fn enabled_features(config: &Config, extra: &ExtraConfig) -> Vec<LocalFeature> {
     let all = [
         (LocalFeature::Channels, !config.channels.is_empty()),
         (LocalFeature::Brokers, !config.mqtt.is_empty()),
@@ -113,6 +113,7 @@ pub(crate) fn enabled_features(config: &Config) -> Vec<LocalFeature> {
         (LocalFeature::Metrics, config.metrics.listen.is_some()),
         (LocalFeature::Scores, config.score.is_some()),
         (LocalFeature::KeyProtection, keyfile::takes_secret(&config.data_dir)),
+        (LocalFeature::Portal, extra.portal.listen.is_some()),
     ];
     all.into_iter().filter_map(|(one, is_there)| is_there.then_some(one)).collect()
 }

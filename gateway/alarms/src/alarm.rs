@@ -240,6 +240,12 @@ impl Alarm {
         }
     }
 
+    /// When the alarm was last accepted, if its history records that.
+    pub fn accepted_at(&self) -> Option<UnixMillis> {
+        let is_taken = |step: &Step| matches!(step, Step::Call { standing: EscalationStage::Taken { .. } });
+        self.history.iter().rfind(|(_, step)| is_taken(step)).map(|(at, _)| *at)
+    }
+
     /// Whether the alarm was escalated to all staff and is still unanswered.
     pub fn is_unanswered(&self) -> bool {
         self.told == Some(EscalationStage::Unanswered {})

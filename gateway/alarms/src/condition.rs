@@ -87,6 +87,8 @@ pub enum Condition {
     CannotAnalyse,
     /// The electrodes are on, but neither a beat nor a pulse is recognised. Noise may hide a cardiac arrest.
     HeartbeatUnconfirmed,
+    /// Patients have not confirmed reading an emergency broadcast. The value is their number.
+    UnreadEmergency,
 }
 
 /// The time windows that merge recurrences of a condition into one alarm.
@@ -228,6 +230,7 @@ impl Condition {
             Self::Rhythm(kind) => kind.names().1.into(),
             Self::CannotAnalyse => "cannot analyse ECG: check the electrodes".into(),
             Self::HeartbeatUnconfirmed => "heartbeat unconfirmed (ECG unreadable)".into(),
+            Self::UnreadEmergency => "emergency broadcast not read".into(),
         }
     }
 
@@ -311,6 +314,7 @@ impl fmt::Display for Condition {
             Self::Rhythm(kind) => kind.names().0,
             Self::CannotAnalyse => "cannot_analyse_ecg",
             Self::HeartbeatUnconfirmed => "heartbeat_unconfirmed",
+            Self::UnreadEmergency => "unread_emergency",
         })
     }
 }

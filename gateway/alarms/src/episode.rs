@@ -244,6 +244,9 @@ impl Alarms {
 
     /// Remembers a closed alarm. After a restart, call it for the most recent ones, oldest first.
     pub fn remember(&mut self, mut alarm: Alarm, now: Now) {
+        if alarm.condition == Condition::UnreadEmergency {
+            self.overdue_broadcasts.insert(alarm.began.wall);
+        }
         if alarm.condition.recurrence().is_some() || alarm.condition == Condition::NoHeartbeat {
             alarm.resume(now);
             self.ended.insert(Key::of(&alarm), alarm);

@@ -27,6 +27,7 @@ mod signs;
 #[cfg(test)]
 mod traces;
 mod track;
+mod unread;
 mod watch;
 
 use std::{
@@ -37,7 +38,7 @@ use std::{
 
 use protocol::{
     id::PatientId,
-    time::{Monotonic, Now},
+    time::{Monotonic, Now, UnixMillis},
 };
 use thiserror::Error;
 
@@ -53,6 +54,7 @@ pub use self::{
     rhythm::Arrhythmia,
     signs::{ReceivedSample, UNMEASURED_AFTER, is_evaluated},
     track::RECOVERY_DELAY,
+    unread::UNREAD_AFTER,
     watch::{IMPLAUSIBLE, SignEvaluator, has_body_contact, is_replayed},
 };
 
@@ -95,7 +97,7 @@ struct Silence {
 struct Key {
     patient: Option<PatientId>,
     condition: Condition,
-    /// The number of a latched alarm; `None` for the live alarm.
+    /// The number of a latched alarm, or of a broadcast's alarm; `None` for the live alarm.
     latched: Option<u64>,
 }
 
@@ -106,7 +108,8 @@ impl Key {
 
     fn of(alarm: &Alarm) -> Self {
         Self {
-            latched: alarm.latch.map(|_| alarm.number),
+            latched: (alarm.latch.is_some() || alarm.condition == Condition::UnreadEmergency)
+                .then_some(alarm.number),
             ..Self::live(alarm.patient.as_ref(), alarm.condition)
         }
     }
@@ -126,6 +129,8 @@ pub struct Alarms {
     pending: BTreeMap<Key, [Timer; 3]>,
     /// Conditions whose next finding needs no delay.
     confirmed: BTreeSet<Key>,
+    /// The sending times of the emergency broadcasts that need no further alarm.
+    overdue_broadcasts: BTreeSet<UnixMillis>,
     /// The age of the sample being evaluated. Arrival times cannot measure durations, because the samples of one upload
     /// arrive together.
     sample_age: Duration,

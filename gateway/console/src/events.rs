@@ -115,6 +115,9 @@ impl Entry {
             H::Disconnected { client, on_purpose: true, .. } => {
                 (Tone::Plain, format!("{} closed", who(client)))
             }
+            H::Disconnected { client, asleep: true, .. } => {
+                (Tone::Plain, format!("{} closed the app", who(client)))
+            }
             H::Disconnected { client, .. } => (Tone::Warning, format!("{} offline", who(client))),
             H::Receipt { patient, alert, .. } => {
                 let message = state.message(&alert.to_string());

@@ -14,7 +14,10 @@ use demo::{
 };
 use gateway::console;
 use gateway_console::client::{Client, Target};
-use gateway_model::{request::Request, view::WebInterfaceView};
+use gateway_model::{
+    request::Request,
+    view::{Status, WebInterfaceView},
+};
 use host::{
     command_line::{parse_args, start_log},
     exit::Exit,
@@ -25,6 +28,8 @@ use tracing::level_filters::LevelFilter;
 
 /// Extra time beyond the requested length that a slow machine gets to finish the script.
 const OVERTIME: Duration = Duration::from_secs(30);
+/// How long the link for a browser patient is valid: a day.
+const INVITATION_MS: u64 = 86_400_000;
 /// Maximum alerts included in the summary.
 const ALERTS: u32 = 10_000;
 
@@ -55,7 +60,9 @@ async fn run(args: &Args, form: OutputMode) -> anyhow::Result<Exit> {
         tokio::spawn(Narrator::new(voice.clone(), patients).listen(board.subscribe(), vitals_every));
     let mut ward = Ward::open(board.clone(), &settings).await?;
     let link = link(&ward).await?;
+    let invitation = if form == OutputMode::Json { String::new() } else { invitation(&ward).await? };
     if form == OutputMode::Plain {
+        voice.print(&format!("Be a patient of this ward in a browser on this machine: {invitation}"));
         voice.print(&format!("Open the ward in a browser on this machine: {link}\nThe link works once, within 10 minutes; afterwards sign in as Nurse A, PIN {PIN}.\n"));
     }
     let script = DemoScript { patients, length: None, phone: args.phone.is_some() };
@@ -68,7 +75,7 @@ async fn run(args: &Args, form: OutputMode) -> anyhow::Result<Exit> {
         }
     }
     let outcome = match form {
-        OutputMode::Screen => run_with_console(&mut ward, script, &link).await?,
+        OutputMode::Screen => run_with_console(&mut ward, script, [&link, &invitation]).await?,
         OutputMode::Plain | OutputMode::Json => {
             run_with_line_output(&mut ward, script, args.length()).await?
         }
@@ -96,6 +103,17 @@ async fn link(ward: &Ward) -> anyhow::Result<String> {
     let mut gateway = Client::connect(ward.data_dir()).await?;
     let pages: WebInterfaceView = gateway.ask(&Request::Web { link: true, network: None }).await?;
     pages.link.context("the gateway returned no sign-in link")
+}
+
+/// Returns a link that pairs a browser as one more patient, who is admitted only when the link is used.
+async fn invitation(ward: &Ward) -> anyhow::Result<String> {
+    let mut gateway = Client::connect(ward.data_dir()).await?;
+    let (kind, patient, valid_ms) = ("patient".into(), "P000".into(), Some(INVITATION_MS));
+    let offer = gateway
+        .ask(&Request::Pair { kind, patient, replace: false, code: None, network: None, valid_ms })
+        .await?;
+    let status: Status = gateway.ask(&Request::Status {}).await?;
+    status.invitation_url(&offer).context("the gateway has no patient portal")
 }
 
 /// The outcome of the demo script.
@@ -128,11 +146,16 @@ async fn run_with_line_output(
 }
 
 /// Shows the console while the demo script runs in the background.
-async fn run_with_console(ward: &mut Ward, script: DemoScript, link: &str) -> anyhow::Result<ScriptOutcome> {
+async fn run_with_console(
+    ward: &mut Ward,
+    script: DemoScript,
+    [link, invitation]: [&str; 2],
+) -> anyhow::Result<ScriptOutcome> {
     let target = Target { id: None, data_dir: Some(ward.data_dir().to_owned()) };
     let about = vec![
         format!("A SIMULATED ward: try any key; q quits. The nurses' PIN is {PIN}."),
         format!("Browser link (one use, 10 min; then sign in as Nurse A): {link}"),
+        format!("Be a patient in your browser: {invitation}"),
     ];
     let mut console = pin!(console::run_with(OutputMode::Screen, &target, None, about));
     let mut failed = pin!(ward.failed());

@@ -265,7 +265,9 @@ impl Narrator {
                 self.latencies.push(*after_ms);
                 None
             }
-            JournalEvent::Disconnected { client, reason, on_purpose: false } if !self.is_over => {
+            JournalEvent::Disconnected { client, reason, on_purpose: false, asleep: false }
+                if !self.is_over =>
+            {
                 let should_report = self.absent.contains(client.patient.as_str());
                 should_report.then(|| format!("The gateway detects that {} is offline ({reason})", client.id))
             }

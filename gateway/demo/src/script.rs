@@ -246,7 +246,7 @@ async fn wait_for_vitals(ward: &Ward) -> anyhow::Result<()> {
 }
 
 async fn show_broadcast(ward: &Ward) -> anyhow::Result<()> {
-    let sent = ward.broadcast("Fire drill: please go to exit B.", STEP_TIMEOUT).await?;
+    let sent = ward.broadcast("SIMULATED fire drill: go to exit B.", STEP_TIMEOUT).await?;
     is_complete(&ward.count(&sent.alert, STEP_TIMEOUT).await?)
 }
 

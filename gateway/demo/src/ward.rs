@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, ensure};
 use gateway::{
     app::Gateway,
-    config::{Config, ConfigFile},
+    config::{Config, ConfigFile, ExtraConfig},
 };
 use gateway_model::{
     actor::Actor,
@@ -87,7 +87,9 @@ impl Ward {
         config.is_temporary = true;
         config.listen.set_port(0);
         config.wearable_listen.set_port(0);
-        let gateway = Gateway::start(&config, board.clock()).await?;
+        let mut extra = ExtraConfig::default();
+        extra.portal.listen = Some(config.listen);
+        let gateway = Gateway::start_with(&config, extra, board.clock()).await?;
         board.post(DemoEventKind::Gateway(gateway.listening()));
         let by = Actor::program("the demo");
         gateway

@@ -9,7 +9,7 @@ pub mod context;
 pub mod legacy;
 pub mod listener;
 mod login;
-mod meter;
+pub mod meter;
 pub mod station;
 #[cfg(test)]
 mod tests;

@@ -114,6 +114,9 @@ pub(crate) async fn step(
         }
         Work::Pair(pairing) => {
             context.limits.code(source).await;
+            if arrival.is_phone {
+                ward.sessions().require_patient_offer(pairing.selector()).await?;
+            }
             let offer = ward.sessions().spend_guess(pairing.selector()).await?;
             if offer.kind != pairing.kind() {
                 return Err(Fault::DeniedCodeForAnother.into());

@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A shared count of received bytes.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Meter(Arc<AtomicUsize>);
+pub struct Meter(Arc<AtomicUsize>);
 
 impl Meter {
     /// Returns the number of bytes received since the last call.
@@ -26,9 +26,9 @@ impl Meter {
 
 /// A stream that adds the bytes read from it to a [`Meter`].
 #[derive(Debug)]
-pub(crate) struct Metered<S> {
-    pub(crate) stream: S,
-    pub(crate) meter: Meter,
+pub struct Metered<S> {
+    pub stream: S,
+    pub meter: Meter,
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {

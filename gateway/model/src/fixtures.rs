@@ -117,6 +117,7 @@ pub fn fibrillating() -> PatientView {
 pub fn patient(id: &str) -> PatientView {
     PatientView {
         id: id.into(),
+        phone_app: None,
         name: None,
         room: None,
         needs: Vec::new(),

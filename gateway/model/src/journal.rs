@@ -79,6 +79,9 @@ pub enum JournalEvent {
         /// Whether the patient signed out deliberately.
         #[serde(default)]
         on_purpose: bool,
+        /// Whether the client is a phone whose app was closed or hidden, which is normal.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        asleep: bool,
     },
     /// A connection or message was refused.
     Refused {

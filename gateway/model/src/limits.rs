@@ -39,6 +39,9 @@ const LOGINS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(6).expect("6 is not zero")
 /// limit, an attacker could find an open code's first three characters by trial and use up its few allowed attempts.
 const CODES_PER_MINUTE: NonZeroU32 = NonZeroU32::new(30).expect("30 is not zero");
 const CODES_AT_ONCE: NonZeroU32 = NonZeroU32::new(1_200).expect("1200 is not zero");
+/// The same for the portal, which anyone on the internet can reach. There, a whole IPv6 /48 counts as one source.
+const PORTAL_CODES_PER_MINUTE: NonZeroU32 = NonZeroU32::new(1).expect("1 is not zero");
+const PORTAL_CODES_AT_ONCE: NonZeroU32 = NonZeroU32::new(60).expect("60 is not zero");
 
 /// Raises the open-file limit to the system's hard limit and returns it. The usual soft limit of 1,024 is too low for a
 /// large ward.
@@ -76,6 +79,8 @@ pub struct Limits {
     attempts: Arc<Mutex<HashMap<IpAddr, Arc<Semaphore>>>>,
     logins: Arc<DefaultKeyedRateLimiter<ClientId>>,
     codes: Arc<DefaultKeyedRateLimiter<IpAddr>>,
+    /// The length of the IPv6 prefix by which `codes` are counted.
+    code_prefix: u32,
 }
 
 /// A slot for one connection, released on drop.
@@ -86,6 +91,8 @@ pub struct ConnectionSlot {
     source: Option<SourceShare>,
     /// The task that holds the connection's login attempt for a second, even if the connection closes sooner.
     attempt: Option<AbortHandle>,
+    /// The portal's record of an unauthenticated connection.
+    visitor: Option<Box<dyn std::fmt::Debug + Send + Sync>>,
 }
 
 /// One of a source's slots for unauthenticated connections, released on drop.
@@ -127,6 +134,7 @@ impl Limits {
             codes: Arc::new(RateLimiter::keyed(
                 Quota::per_minute(CODES_PER_MINUTE).allow_burst(CODES_AT_ONCE),
             )),
+            code_prefix: 64,
         }
     }
 
@@ -149,6 +157,35 @@ impl Limits {
             stranger: Some(stranger),
             source: None,
             attempt: None,
+            visitor: None,
+        })
+    }
+
+    /// Creates the limiters for the patient portal. They share only the total number of connections with these, so
+    /// that a flood from the internet cannot use up the other ports' allowances.
+    #[must_use]
+    pub fn for_portal(&self) -> Self {
+        Self {
+            max_connections: self.max_connections,
+            connections: Arc::clone(&self.connections),
+            codes: Arc::new(RateLimiter::keyed(
+                Quota::per_minute(PORTAL_CODES_PER_MINUTE).allow_burst(PORTAL_CODES_AT_ONCE),
+            )),
+            code_prefix: 48,
+            ..Self::new(0)
+        }
+    }
+
+    /// Takes a connection slot if one is free. `visitor` is dropped when the client logs in or disconnects.
+    pub fn try_place(&self, visitor: impl std::fmt::Debug + Send + Sync + 'static) -> Option<ConnectionSlot> {
+        let connection = Arc::clone(&self.connections).try_acquire_owned().ok()?;
+        let visitor: Box<dyn std::fmt::Debug + Send + Sync> = Box::new(visitor);
+        Some(ConnectionSlot {
+            _connection: connection,
+            stranger: None,
+            source: None,
+            attempt: None,
+            visitor: Some(visitor),
         })
     }
 
@@ -181,7 +218,7 @@ impl Limits {
 
     /// Marks a connection as authenticated, which frees its unauthenticated slot and refunds its login attempt.
     pub fn known(&self, place: &mut ConnectionSlot, client: &ClientId) {
-        (place.stranger, place.source) = (None, None);
+        (place.stranger, place.source, place.visitor) = (None, None, None);
         if let Some(attempt) = place.attempt.take()
             && self.logins.check_key(client).is_ok()
         {
@@ -191,7 +228,7 @@ impl Limits {
 
     /// Waits until the source may try another pairing code.
     pub async fn code(&self, source: IpAddr) {
-        self.codes.until_key_ready(&network_of(source)).await;
+        self.codes.until_key_ready(&prefix_of(source, self.code_prefix)).await;
     }
 
     /// Runs the expensive part of a full login on a thread of its own, at most as many at once as there are cores
@@ -222,8 +259,12 @@ impl Limits {
 
 /// The unit of rate limiting: an IPv4 address, or an IPv6 /64, since one host can own a whole /64.
 pub fn network_of(source: IpAddr) -> IpAddr {
+    prefix_of(source, 64)
+}
+
+fn prefix_of(source: IpAddr, bits: u32) -> IpAddr {
     match source.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & !(u128::MAX >> bits)).into(),
         address => address,
     }
 }

@@ -16,6 +16,7 @@ mod mqtt;
 mod news2;
 mod pages;
 mod patients;
+mod phones;
 mod provisioning;
 pub mod reach;
 mod reconciliation;
@@ -55,6 +56,7 @@ pub use self::{
         ClinicView, MonitoringView, NoVitalsReason, OwnLimit, PatientView, PersonView, Reading, SignTrend,
         SpotView, Tile, TrendView,
     },
+    phones::{PhoneState, PhoneView},
     provisioning::{CertificateView, DeviceView, JobView, ManifestView, ProvisioningAction, ResetView},
     reach::{DrillView, LastDrillView, ReachView},
     reconciliation::{PendingErasure, ReconciliationStatus},
@@ -270,6 +272,12 @@ pub struct Status {
     /// The local URL of the web interface; null if it is not running.
     #[serde(default)]
     pub web: Option<String>,
+    /// The URL of the patient portal; absent if it is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub portal: Option<String>,
+    /// Warnings about the patient portal, and about phones that an emergency would not reach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub portal_warnings: Vec<String>,
     /// Why the web interface is not available at its configured address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_trouble: Option<String>,
@@ -397,6 +405,13 @@ impl Status {
             self.worries.iter().filter(|text| unassigned.as_ref() != Some(text)).map(warning).collect();
     }
 
+    /// The link that opens the phone app with an offer's code, if the portal is on. A browser does not send the part
+    /// after `#` to any server.
+    #[must_use]
+    pub fn invitation_url(&self, offer: &OfferView) -> Option<String> {
+        self.portal.as_ref().map(|portal| format!("{portal}/#{}", offer.code))
+    }
+
     /// The command that starts this gateway again.
     #[must_use]
     pub fn start_command(&self) -> String {
@@ -449,6 +464,7 @@ impl Status {
             .chain(damage::warning(&self.damaged_files))
             .chain(self.keys_withheld.then(|| KEYS_WITHHELD.to_owned()))
             .chain(backup)
+            .chain(self.portal_warnings.iter().cloned())
             .chain(self.web_trouble.clone())
             .chain(self.web_certificate_warnings.iter().cloned())
             .chain(certificates)

@@ -78,6 +78,7 @@ pub enum LocalFeature {
     Metrics,
     Scores,
     KeyProtection,
+    Portal,
 }
 
 impl LocalFeature {
@@ -90,6 +91,7 @@ impl LocalFeature {
             Self::Metrics => "a port for metrics",
             Self::Scores => "settings for [score]",
             Self::KeyProtection => "protection of its database key",
+            Self::Portal => "a patient portal",
         };
         let lacking: BTreeSet<_> = first.iter().filter(|one| !second.contains(one)).collect();
         lacking.into_iter().map(words).map(Into::into).collect()

@@ -7,7 +7,8 @@ use gateway_model::{
     view::{OfferView, Status},
 };
 use host::{exit::ExitError, invitation::Invitation};
-use maud::{DOCTYPE, html};
+use maud::{DOCTYPE, Markup, html};
+use provision::qr::Qr;
 
 use crate::handover::Style;
 
@@ -19,7 +20,9 @@ const TO_FILL_IN: &str = "____________________";
 /// # Errors
 /// If the gateway's address is unusable.
 pub fn address<'a>(status: &'a Status, patient: &str) -> Result<&'a str, ExitError> {
-    status.patients_address.as_deref().ok_or_else(|| {
+    // With a portal, an invitation is useful even if the terminal program only works on this machine.
+    let local = status.portal.as_ref().map(|_| status.patients_listen.as_str());
+    status.patients_address.as_deref().or(local).ok_or_else(|| {
         let message = format!(
             "no other computer can reach this gateway: it accepts only local connections. Run once: gateway --id {} --lan. \
              For a patient app on this machine: gateway pair {patient}",
@@ -39,6 +42,40 @@ pub fn line(status: &Status, offer: &OfferView) -> Result<String, ExitError> {
     Ok(Invitation { place: Some((doctor, address(status, &offer.patient)?.to_owned())), code }.to_string())
 }
 
+fn phone_steps(portal: &str, url: &str, code: &str) -> Markup {
+    html! {
+        p { "To get messages and emergency alerts from us on your phone:" }
+        ol {
+            li { "Point your phone's camera at this square, and tap the link that appears." }
+            li { "Follow the steps on the screen." }
+        }
+        @if let Some(qr) = Qr::for_paper(url) {
+            svg class="qr" role="img" aria-label="QR code of the invitation" viewBox={ "0 0 " (qr.side()) " " (qr.side()) } shape-rendering="crispEdges" {
+                rect width="100%" height="100%" fill="#fff" {}
+                path d=(qr.svg_path()) fill="#000" {}
+            }
+        }
+        p { "Or open " code { (portal) } " in the phone's browser. If the app asks for a code, type:" }
+        p class="code" { (code) }
+    }
+}
+
+fn computer_steps(line: &str, code: &str) -> Markup {
+    html! {
+        p { "To get messages and emergency alerts from us on your computer:" }
+        ol {
+            li {
+                "Open a terminal window, type this line, and press Enter:"
+                p { code { "patient --invite \"" (line) "\"" } }
+                "If the program " b { "patient" } " is not installed, ask us for it."
+            }
+            li { "Leave the window open. Next time, " b { "patient" } " is all you need to type." }
+        }
+        p { "While you are at the clinic, you can simply start " b { "patient" } " and type this code:" }
+        p class="code" { (code) }
+    }
+}
+
 pub fn sheet(name: &str, status: &Status, offer: &OfferView, line: &str, style: Style) -> String {
     let Status { clinic, doctor, .. } = status;
     let page = html! {
@@ -49,18 +86,15 @@ pub fn sheet(name: &str, status: &Status, offer: &OfferView, line: &str, style: 
                 main {
                     h1 { @match &clinic.name { Some(name) => (name), None => { "The clinic of " (doctor) } } }
                     p { "For " b { (name) } }
-                    p { "To get messages and emergency alerts from us on your computer:" }
-                    ol {
-                        li {
-                            "Open a terminal window, type this line, and press Enter:"
-                            p { code { "patient --invite \"" (line) "\"" } }
-                            "If the program " b { "patient" } " is not installed, ask us for it."
+                    @if let Some((portal, url)) = status.portal.as_ref().zip(status.invitation_url(offer)) {
+                        (phone_steps(portal, &url, &offer.code))
+                        @if status.patients_address.is_some() {
+                            p { small { "On a computer with our program instead: " code { "patient --invite \"" (line) "\"" } } }
                         }
-                        li { "Leave the window open. Next time, " b { "patient" } " is all you need to type." }
+                    } @else {
+                        (computer_steps(line, &offer.code))
                     }
-                    p { "While you are at the clinic, you can simply start " b { "patient" } " and type this code:" }
-                    p class="code" { (offer.code) }
-                    p { "The command and the code are valid until " (time::exactly(&offer.expires)) ", for one computer and " (offer.tries_left) " tries." }
+                    p { "This invitation is valid until " (time::exactly(&offer.expires)) ", for one device and " (offer.tries_left) " tries." }
                     p { "If anything does not work, call us: " b class="large" { (clinic.phone.as_deref().unwrap_or(TO_FILL_IN)) } }
                 }
             }

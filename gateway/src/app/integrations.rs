@@ -32,6 +32,7 @@ impl Integrations {
     /// Validates the integrations' configuration, without touching the data directory.
     pub(crate) fn validate(config: &Config, extra: &ExtraConfig) -> Result<Self, ExitError> {
         extra.https.validate()?;
+        extra.portal.validate(config.require_post_quantum)?;
         let brokers = Brokers::of(&config.mqtt)?;
         #[cfg(not(feature = "central"))]
         if config.central.is_some() {

@@ -304,6 +304,9 @@ pub enum CliCommand {
         /// Replace the patient's currently paired app.
         #[arg(long)]
         replace: bool,
+        /// Send the patient's earlier conversation to the phone that uses this invitation.
+        #[arg(long)]
+        restore_conversation: bool,
         /// Write a printable invitation to this HTML file.
         #[arg(long = "out", alias = "print", value_name = "FILE")]
         print: Option<PathBuf>,

@@ -133,8 +133,9 @@ impl CliCommand {
             Self::Broker(command) => command.execute(),
             Self::Legacy(command) => command.execute().await,
             Self::Cert(command) => provision::cert(command).await,
-            Self::Invite { common, patient, replace, print, valid } => {
-                invite::invite(&common, patient, replace, valid, print.as_deref()).await
+            Self::Invite { common, patient, replace, restore_conversation, print, valid } => {
+                invite::invite(&common, patient, (replace, restore_conversation), valid, print.as_deref())
+                    .await
             }
             Self::Settings { common, which, wearable, sample, upload, yes, .. } => {
                 let wearable = selectors::resolve_wearables(&common, which, wearable).await?;

@@ -61,6 +61,12 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
     message.extend(legacy.map(|listen| format!("\nold devices port {listen}, insecure link")));
     message.extend(status.hospital.iter().map(|hospital| format!("\nhospital    {}", hospital.said())));
     message.extend(status.web.iter().map(|web| format!("\nbrowsers    {web}   to sign in: gateway web")));
+    message.extend(
+        status
+            .portal
+            .iter()
+            .map(|portal| format!("\nphones      {portal}   to invite a patient: gateway invite PATIENT")),
+    );
     message.extend(status.metrics.iter().map(|at| format!("\nmetrics     http://{at}/metrics")));
 
     let (samples, size) = (pluralise(status.samples, "sample"), bytes(status.store_bytes));

@@ -27,6 +27,8 @@ use crate::config::{Config, ConfigFile, ExtraConfig, PATIENTS_PORT, WEARABLES_PO
 
 /// The file in the data directory that stores the flags of the last start.
 const LAST_START: &str = "started.toml";
+/// The file that stores `--portal` of the last start. Released gateways reject unknown keys in [`LAST_START`].
+const LAST_PORTAL: &str = "started-portal.txt";
 
 /// Options for starting a gateway.
 #[derive(Debug, Clone, Default, Args)]
@@ -72,6 +74,10 @@ pub struct SettingArgs {
     /// The address of the web interface, or off [default: 127.0.0.1:8443, or a free port].
     #[arg(long, value_name = "ADDRESS|off")]
     pub web: Option<WebListen>,
+    /// Serve the patient app to phones at this address, or off. Outside this machine it needs `[portal]` in the
+    /// configuration file [default: off].
+    #[arg(long, value_name = "ADDRESS|off", value_parser = parse_portal)]
+    pub portal: Option<WebListen>,
     /// The host name or address that clients use to reach this machine [default: its network address].
     #[arg(long, value_name = "HOST[:PORT]", value_parser = parse_public_address)]
     pub address: Option<String>,
@@ -109,6 +115,13 @@ pub struct SettingArgs {
     /// The configuration file (TOML); flags override it.
     #[arg(long)]
     pub config: Option<PathBuf>,
+}
+
+fn parse_portal(text: &str) -> Result<WebListen, String> {
+    text.parse()
+        .ok()
+        .filter(|listen| *listen == WebListen::Off)
+        .map_or_else(|| parse_listen(text, gateway_portal::PORT).map(WebListen::At), Ok)
 }
 
 impl SettingArgs {
@@ -248,6 +261,8 @@ pub struct StartPlan {
     pub is_changed: bool,
     /// Whether to save the settings for the next start.
     pub(super) keeps: bool,
+    /// The value of `--portal`, which the released [`Settings`] cannot hold.
+    pub(super) portal: Option<WebListen>,
 }
 
 impl RunArgs {
@@ -265,11 +280,22 @@ impl RunArgs {
         if self.headless && self.id.is_some() {
             // A one-off scripted start must not overwrite the saved settings.
             let keeps = self.remember || !data_dir.join(LAST_START).exists();
-            return Ok(StartPlan { id, data_dir, settings: typed, is_changed: false, keeps });
+            return Ok(StartPlan {
+                id,
+                data_dir,
+                settings: typed,
+                is_changed: false,
+                keeps,
+                portal: self.settings.portal,
+            });
         }
         let last = Settings::last(&data_dir)?.unwrap_or_default();
         let settings = typed.with_fallback(last.clone());
-        Ok(StartPlan { id, data_dir, is_changed: settings != last, settings, keeps: true })
+        let last_portal =
+            fs::read_to_string(data_dir.join(LAST_PORTAL)).ok().and_then(|text| parse_portal(&text).ok());
+        let portal = self.settings.portal.or(last_portal);
+        let is_changed = settings != last || portal != last_portal;
+        Ok(StartPlan { id, data_dir, is_changed, settings, keeps: true, portal })
     }
 
     /// Infers the gateway's id from the data directory's name, or from the only existing gateway.
@@ -302,9 +328,18 @@ impl StartPlan {
             *listen = listen.map(|typed| if typed.port() == 0 { taken } else { typed });
         }
         let text = toml::to_string(&kept).unwrap_or_default();
-        if let Err(error) = data_dir.write(LAST_START, text.as_bytes()) {
+        let portal =
+            self.portal.map_or(Ok(()), |portal| data_dir.write(LAST_PORTAL, String::from(portal).as_bytes()));
+        if let Err(error) = data_dir.write(LAST_START, text.as_bytes()).and(portal) {
             tracing::warn!(%error, "cannot save the flags for the next start");
         }
+    }
+
+    /// Replaces port 0 of `--portal` with the port that was chosen, because phones are paired with one address.
+    #[must_use]
+    pub fn with_portal_at(mut self, actual: Option<SocketAddr>) -> Self {
+        self.portal = self.portal.map(|typed| actual.map_or(typed, WebListen::At));
+        self
     }
 
     pub(super) fn target(&self) -> Target {
@@ -352,8 +387,14 @@ impl StartPlan {
     /// # Errors
     /// An [`ExitError`] if the configuration file is missing or invalid.
     pub fn extra_config(&self) -> Result<ExtraConfig, ExitError> {
-        let Some(path) = &self.settings.config else { return Ok(ExtraConfig::default()) };
-        Ok(ConfigFile::read_with_extra(path)?.1)
+        let read = self.settings.config.as_deref().map(ConfigFile::read_with_extra).transpose()?;
+        let mut extra = read.unwrap_or_default().1;
+        match self.portal {
+            Some(WebListen::At(address)) => extra.portal.listen = Some(address),
+            Some(WebListen::Off) => extra.portal.listen = None,
+            None => {}
+        }
+        Ok(extra)
     }
 
     /// The arguments that start this gateway headless with the same settings.
@@ -362,7 +403,9 @@ impl StartPlan {
         let arguments =
             ["--headless", "--remember", "--id", self.id.as_str(), "--data-dir"].map(OsString::from);
         let folder = self.data_dir.clone().into_os_string();
-        arguments.into_iter().chain([folder]).chain(self.settings.flags()).collect()
+        let portal =
+            self.portal.into_iter().flat_map(|portal| ["--portal".into(), String::from(portal).into()]);
+        arguments.into_iter().chain([folder]).chain(self.settings.flags()).chain(portal).collect()
     }
 }
 

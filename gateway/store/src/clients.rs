@@ -60,6 +60,8 @@ pub struct EnrolledClient {
     pub standing: BindingState,
     /// The gateway keys that the client has pinned.
     pub pins: Pins,
+    /// Whether the client paired through the patient portal.
+    pub is_phone: bool,
 }
 
 /// A patient's current or former computer.
@@ -290,10 +292,16 @@ impl WriteTx<'_> {
         let sql = "UPDATE bindings SET state = 'active', paired_at = ?2, last_seen = ?2 WHERE binding = ?1";
         self.execute(sql, params![binding, Millis(now)])?;
         self.delete_tokens(id)?;
+        self.forget_phone(id)?;
         self.revoke_certificates(id, Some(key))?;
         let sql = "SELECT patient FROM bindings WHERE binding = ?1";
         if let Some(patient) = self.first(sql, [binding], |row| text(row, "patient"))? {
             self.admit(&patient, now)?;
+        }
+        if let ClientId::Patient(patient) = id
+            && self.restores_conversation(patient)?
+        {
+            self.redeliver_unread(patient)?;
         }
         self.use_up_offer(offer, now)
     }
@@ -317,6 +325,7 @@ impl WriteTx<'_> {
                    WHERE doctor = ?1 AND kind = ?2 AND client = ?3 AND state = 'active'";
         let active = self.execute(sql, params![Text(self.doctor), Text(id.kind()), Text(id), Millis(now)])?;
         self.delete_tokens(id)?;
+        self.forget_phone(id)?;
         if let ClientId::Patient(patient) = id {
             self.cancel_offers_for(patient, now)?;
         }
@@ -353,6 +362,7 @@ fn enrolled_client(row: &Row<'_>) -> rusqlite::Result<EnrolledClient> {
             tls: unsigned(row, "pins_tls")?,
             takes_keys: row.get("takes_keys")?,
         },
+        is_phone: row.get("is_phone")?,
         standing: match row.get_ref("state")?.as_str()? {
             "pending" => BindingState::Pending,
             "active" => BindingState::Active,

@@ -18,7 +18,7 @@ use crate::{
 
 /// Each table with patient data, and the condition selecting the rows of patient `?1`. Order matters, because some
 /// conditions read other tables.
-const ROWS: [(&str, &str); 20] = [
+const ROWS: [(&str, &str); 21] = [
     ("sample_keys", "patient = ?1"),
     ("blocks", "patient = ?1"),
     ("hours", "patient = ?1"),
@@ -35,6 +35,7 @@ const ROWS: [(&str, &str); 20] = [
     ("duty", "patient = ?1"),
     ("reconciled_devices", "patient = ?1"),
     ("proposed_erasures", "patient = ?1"),
+    ("phones", "patient = ?1"),
     ("tokens", "client = ?1"),
     ("certificates", "client = ?1"),
     // Retain past pairings, so that samples still on a device are not attributed to its next wearer, and so that
@@ -255,7 +256,7 @@ mod tests {
         ),
         (
             "gateway data",
-            "identity own_keys segments restores readers files in_files backup copied_files staff access channels timetables partners fork sqlite_sequence",
+            "identity own_keys segments restores readers files in_files backup copied_files staff access channels timetables partners fork portal_secrets sqlite_sequence",
         ),
     ];
 

@@ -16,6 +16,7 @@
 //! | reclaiming free pages | `holes` |
 //! | gateway identity and incarnations | [`identity`], [`incarnations`] |
 //! | pairing and client credentials | [`clients`], [`offers`], [`tokens`], [`certificates`] |
+//! | phones' notification settings; the portal's secrets | [`phones`] |
 //! | legacy devices | [`legacy`] |
 //! | MQTT monitors and replay protection | [`hospital`] |
 //! | staff, duties and API tokens | [`staff`] |
@@ -79,6 +80,7 @@ pub mod offers;
 pub mod partners;
 mod patient_identity;
 mod patients;
+pub mod phones;
 mod piece;
 pub mod reconciliation;
 pub mod record;

@@ -75,7 +75,7 @@ impl ReadTx<'_> {
     }
 
     /// Returns the next messages for a patient client. Messages delivered to another client are excluded, so that
-    /// pairing a new one does not expose the history.
+    /// pairing a new one does not expose the history, unless staff have allowed that.
     ///
     /// # Errors
     /// If the store fails.
@@ -86,9 +86,10 @@ impl ReadTx<'_> {
         after: u64,
         most: u32,
     ) -> Result<Vec<Message>> {
-        let sql = "SELECT * FROM messages WHERE patient = ?1 AND number > ?2 AND withdrawn IS NULL AND coalesce(computer, ?3) = ?3
+        let sql = "SELECT * FROM messages WHERE patient = ?1 AND number > ?2 AND withdrawn IS NULL AND (?5 OR coalesce(computer, ?3) = ?3)
                    ORDER BY number LIMIT ?4";
-        self.all(sql, params![Text(patient), integer(after), computer, most], message)
+        let restores = self.restores_conversation(patient)?;
+        self.all(sql, params![Text(patient), integer(after), computer, most, restores], message)
     }
 
     /// Returns the oldest message from `since` onwards that has not reached any of the patient's clients.
@@ -267,6 +268,13 @@ impl WriteTx<'_> {
         let saw = "UPDATE messages INDEXED BY unread_messages SET read = ?5, version = (SELECT max(version) + 1 FROM messages)
                    WHERE patient = ?1 AND from_patient = 0 AND number BETWEEN ?2 AND ?3 AND computer = ?4 AND read IS NULL AND withdrawn IS NULL";
         Ok([has_changed(has, delivered)?, has_changed(saw, read)?])
+    }
+
+    /// Marks the clinic's unread messages as undelivered, so that a replacement phone receives them as new.
+    pub(crate) fn redeliver_unread(&self, patient: &PatientId) -> Result<()> {
+        let sql = "UPDATE messages INDEXED BY unread_messages SET computer = NULL, delivered = NULL, version = (SELECT max(version) + 1 FROM messages)
+                   WHERE patient = ?1 AND from_patient = 0 AND read IS NULL AND withdrawn IS NULL";
+        self.run(sql, [Text(patient)])
     }
 
     /// Marks a range of the patient's messages as read by a staff member. Returns false if all were already read.

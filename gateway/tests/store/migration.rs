@@ -132,6 +132,8 @@ pub(crate) fn downgrade_to_first_schema(folder: &Folder, batches: &[VitalsBatch]
     let db = folder.raw_connection();
     db.execute_batch(
         &[
+            "DROP TABLE phones; DROP TABLE portal_secrets; ALTER TABLE bindings DROP COLUMN is_phone;",
+            "ALTER TABLE offers DROP COLUMN restores;",
             WITHOUT_RECONCILIATION,
             "ALTER TABLE patients DROP COLUMN monitoring; ALTER TABLE identity DROP COLUMN alarm_reminders;",
             "DROP TABLE sign_in_records;",

@@ -9,7 +9,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use crypto::identity::VerifyingKey;
 use gateway_model::{actor::Actor, errors::ErrorCode, journal::JournalEvent, time::millis, view::AlertKind};
-use gateway_store::{StoreError, WriteTx, alerts::ReceiptOutcome};
+use gateway_store::{
+    StoreError, WriteTx,
+    alerts::{AlertProgress, ReceiptOutcome},
+};
 use host::entropy::random_bytes;
 use protocol::{
     alert::{Alert, Audience, Draft, NoReceipt, Priority, UnverifiedReceipt},
@@ -24,7 +27,10 @@ use crate::{
     services::BroadcastService,
     state::{
         State,
-        broadcasts::pending::{RaisedAlert, ReceivedReceipt},
+        broadcasts::{
+            delivery::is_emergency,
+            pending::{RaisedAlert, ReceivedReceipt},
+        },
     },
 };
 
@@ -237,6 +243,39 @@ impl BroadcastService<'_> {
     pub(crate) async fn load_paired(self) {
         if let Ok(paired) = self.ward.store.read(|view| view.paired_patients()).await {
             self.ward.state().directory.load_paired(paired);
+        }
+    }
+
+    /// Resumes tracking the valid alerts after a restart, for their push messages and alarms. Announcements matter only
+    /// to phones.
+    pub(crate) async fn load_outstanding(self) {
+        let (now, has_phones) = (self.ward.now(), self.ward.state().phones.iter().next().is_some());
+        let read = self.ward.store.list(move |view| {
+            let mut outstanding = Vec::new();
+            for alert in
+                view.valid_alerts(now.wall)?.into_iter().filter(|alert| has_phones || is_emergency(alert))
+            {
+                if view.cancelled_by(alert.id())?.is_none()
+                    && let Some(AlertProgress { recipients }) = view.progress(alert.id())?
+                {
+                    let unread =
+                        recipients.into_iter().filter(|one| one.had_computer && one.acknowledged.is_none());
+                    outstanding
+                        .push((alert, unread.map(|one| (one.patient, one.decrypted.is_some())).collect()));
+                }
+            }
+            Ok(outstanding)
+        });
+        match read.await {
+            Ok(outstanding) => {
+                for (alert, unread) in outstanding {
+                    self.ward.state().broadcasts.resume(&Arc::new(alert), unread, now);
+                }
+            }
+            // A damaged alert must not prevent monitoring.
+            Err(error) => {
+                tracing::error!(%error, "cannot read the valid alerts, so unread ones raise no alarm");
+            }
         }
     }
 

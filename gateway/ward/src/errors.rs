@@ -16,7 +16,9 @@ impl From<ConsultError> for ExitError {
             ConsultError::Text | ConsultError::File(_) | ConsultError::Id | ConsultError::Reason => {
                 ErrorCode::Usage
             }
-            ConsultError::NoMessage(..) | ConsultError::NoFile(..) => ErrorCode::Unknown,
+            ConsultError::NoMessage(..) | ConsultError::NoFile(..) | ConsultError::NoInvitation(_) => {
+                ErrorCode::Unknown
+            }
             ConsultError::Upload => ErrorCode::FileIncomplete,
             ConsultError::NoRoom => ErrorCode::Storage,
             ConsultError::NotOwn(_) => ErrorCode::NotOwn,

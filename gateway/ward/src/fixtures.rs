@@ -133,6 +133,7 @@ pub(crate) fn connection_at(connected: u64) -> LoginConnection {
         connected: Monotonic(connected),
         token: None,
         is_first: false,
+        is_phone: false,
         certificate: None,
         login_key: None,
         tls_key: None,

@@ -203,6 +203,11 @@ impl Keyring {
         Some((asked.or_else(|| self.tls.last())?, name.is_some()))
     }
 
+    /// The number of the newest TLS key.
+    pub fn newest_tls(&self) -> Option<u64> {
+        self.tls.last().map(|tls| tls.n)
+    }
+
     /// Returns the keys for a newly paired client to pin. `tls` is the number of the certificate used for pairing, and
     /// defaults to the newest.
     pub(crate) fn to_grant(&self, tls: Option<u64>) -> Result<(GatewayIdentity, Pins), StoreError> {

@@ -42,6 +42,7 @@ pub mod observations;
 pub mod pairing;
 pub mod pending;
 pub mod people;
+pub mod phones;
 mod presence;
 pub mod provisioning;
 pub mod reconciliation;

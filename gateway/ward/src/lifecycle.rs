@@ -37,6 +37,8 @@ impl Ward {
         self.failover().load_handover().await;
         self.mqtt().load_monitors().await?;
         self.broadcasts().load_paired().await;
+        self.phones().load(|key| left.revoked.contains(key)).await?;
+        self.broadcasts().load_outstanding().await;
         // Load device assignments first: which observations still count depends on the patient's devices.
         self.overview().paired().await?;
         self.observations().load_observations().await?;
@@ -106,6 +108,7 @@ impl Ward {
                 _ = tick.tick() => self.updates().publish_updates(self.now().mono).await,
                 _ = second.tick() => {
                     self.broadcasts().write_pending().await;
+                    self.phones().save().await;
                     self.grants().write_emergencies().await;
                     self.personnel().follow_rotas().await;
                     self.keys().follow_replica().await;

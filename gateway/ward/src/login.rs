@@ -10,6 +10,7 @@ use gateway_store::{
     clients::{BindingState, EnrolledClient},
     keys::Pins,
     offers::Offer,
+    phones::Notifications,
     tokens::TokenRecord,
     wearers::Wearers,
 };
@@ -18,7 +19,7 @@ use protocol::{
     alert::Priority,
     cadence::{Cadence, Settings},
     client_error::ClientProtocolError,
-    credential::GatewayIdentity,
+    credential::{ClientKind, GatewayIdentity},
     error::Fault,
     handshake::{
         Established,
@@ -40,9 +41,12 @@ use tokio::{
 use crate::{
     Ward, provisioning,
     services::SessionService,
-    state::sessions::{
-        LeavingSession, SessionEnd,
-        roster::{CloseReason, OUTBOUND_CAPACITY, Outbound, SessionHandle},
+    state::{
+        phones::Phone,
+        sessions::{
+            LeavingSession, SessionEnd,
+            roster::{CloseReason, OUTBOUND_CAPACITY, Outbound, SessionHandle},
+        },
     },
 };
 
@@ -64,6 +68,8 @@ pub struct LoginConnection {
     pub token: Option<[u8; 32]>,
     /// Whether this is the client's first login after pairing.
     pub is_first: bool,
+    /// Whether the connection came through the patient portal. A pairing is valid only on its own kind of connection.
+    pub is_phone: bool,
     /// The client certificate presented in the TLS handshake.
     pub certificate: Option<Box<Certificate>>,
     /// The number of the gateway login key that the client requested. `None` for a resumed session.
@@ -73,6 +79,11 @@ pub struct LoginConnection {
 }
 
 impl LoginConnection {
+    /// Whether a login with `key` on this connection matches the pairing.
+    fn is_of(&self, client: &EnrolledClient, key: KeyId) -> bool {
+        client.key_id == key && client.is_phone == self.is_phone
+    }
+
     /// Returns the gateway keys that the client has pinned, using `before` for any that this login does not reveal.
     fn pins(&self, before: Pins, takes_keys: bool) -> Pins {
         Pins {
@@ -118,7 +129,7 @@ impl Drop for SessionGuard {
         let was_left_behind = self.ward.state().sessions.release(&self.of.client, self.of.session, now);
         if was_left_behind {
             let end = SessionEnd::Lost("the login was abandoned".into());
-            self.ward.log_event(disconnected(&self.of, &end));
+            self.ward.log_event(disconnected(&self.of, &end, false));
         }
     }
 }
@@ -165,6 +176,18 @@ impl SessionService<'_> {
         }))
     }
 
+    /// Checks that a code is for a patient's app, so that the portal cannot use up the attempts of a wearable's code.
+    ///
+    /// # Errors
+    /// [`Fault::DeniedCodeUnknown`], [`Fault::LocalStorage`].
+    pub async fn require_patient_offer(self, selector: Selector) -> Result<(), Fault> {
+        let now = self.ward.now().wall;
+        let offers = self.ward.store.read(move |view| view.open_offers(now)).await?;
+        let is_open =
+            offers.iter().any(|offer| (offer.code.selector, offer.kind) == (selector, ClientKind::Patient));
+        is_open.then_some(()).ok_or(Fault::DeniedCodeUnknown)
+    }
+
     /// Uses up one attempt of a pairing code, and commits the new count before returning.
     ///
     /// # Errors
@@ -199,7 +222,7 @@ impl SessionService<'_> {
         let (granted, pins) = self.ward.keyring().to_grant(arrival.tls_key.map(|(n, _)| n))?;
         let pins = arrival.pins(pins, true);
         let (name, selector, now) = (enrolment.name().cloned(), enrolment.selector(), self.ward.now().wall);
-        let (replaces, wanted) = (offer.replaces, id.clone());
+        let (replaces, wanted, is_phone) = (offer.replaces, id.clone(), arrival.is_phone);
         let kept = self.ward.store.write(move |ledger| {
             if let Some(active) = ledger.client(&wanted)?
                 && active.standing == BindingState::Active
@@ -212,6 +235,9 @@ impl SessionService<'_> {
                 });
             }
             ledger.enrol_pending(&pinned, name.as_ref(), selector, now)?;
+            if is_phone {
+                ledger.mark_phone(&wanted)?;
+            }
             ledger.pin(&wanted, pinned.login.key_id(), pins)
         });
         match kept.await {
@@ -283,9 +309,10 @@ impl SessionService<'_> {
         let (enrolled, first_login) =
             self.save_login(record, token, &arrival, now.wall, came.clone()).await?;
         let receipt_key = enrolled.receipt_key()?;
-        let trusts =
-            self.ward.keyring().trusted(arrival.pins(enrolled.pins, session.peer().takes(Opcode::Keys)));
+        let pins = arrival.pins(enrolled.pins, session.peer().takes(Opcode::Keys));
+        let trusts = self.ward.keyring().trusted(pins);
         let gateway = Arc::clone(&trusts.identity);
+        let phone = Phone::of(&enrolled, Notifications::default());
         let paired = enrolled.paired_at;
         let name = enrolled.name.as_ref().map(ToString::to_string);
         let patient = enrolled.patient;
@@ -326,6 +353,10 @@ impl SessionService<'_> {
                 state.expel(&client);
             }
             state.sessions.open(&client, key, handle, Some(wrap), now.mono)?;
+            if let Some(mut phone) = phone.filter(|_| !state.sessions.is_revoked(&client, key)) {
+                phone.pins = pins;
+                state.phones.pair(&patient, phone);
+            }
             state.refusals.clear_unpaired(&client);
             state.sessions.link_mut(&client).takes_orders = session.peer().takes(Opcode::Provision);
             state.sessions.link_mut(&client).converses = session.peer().takes(Opcode::Consult);
@@ -427,7 +458,7 @@ impl SessionService<'_> {
         if resumes {
             return Err(Fault::DeniedToken);
         }
-        let known = self.enrolled(&client, key).await?.filter(|known| known.key_id == key);
+        let known = self.enrolled(&client, key).await?.filter(|known| arrival.is_of(known, key));
         let known = known.ok_or(Fault::DeniedUnknown)?;
         if known.standing != BindingState::Active {
             return Err(Fault::LocalStorage);
@@ -463,7 +494,7 @@ impl SessionService<'_> {
                 }
             }
             // The client may have been replaced or revoked while its login was being verified.
-            let enrolled = ledger.client(id)?.filter(|client| client.key_id == key);
+            let enrolled = ledger.client(id)?.filter(|client| arrival.is_of(client, key));
             let enrolled = enrolled.ok_or(StoreError::UnknownClient)?;
             let pins = arrival.pins(enrolled.pins, record.abilities.takes(Opcode::Keys));
             // Force a full login: only that reveals whether the client has switched to the newer gateway keys.
@@ -495,18 +526,22 @@ impl SessionService<'_> {
     pub async fn leave(self, admitted: &LeavingSession, reason: &SessionEnd) {
         let now = self.ward.now();
         let deliberate = !matches!(reason, SessionEnd::Lost(_));
-        let (was_current, is_back) = {
+        let (was_current, is_back, is_asleep) = {
             let mut state = self.ward.state();
             let current = state.sessions.close(admitted, reason, now.mono);
             let restarts = matches!(&admitted.client, ClientId::Wearable(id)
                 if state.devices.get(id).is_some_and(|device| device.update.restarts()));
-            state.sessions.link_mut(&admitted.client).errors += u64::from(!deliberate && !restarts);
-            (current, state.sessions.get(&admitted.client).is_some())
+            // A phone drops its connection whenever the app is hidden.
+            let is_asleep = !deliberate
+                && matches!(&admitted.client, ClientId::Patient(patient) if state.phones.get(patient).is_some());
+            state.sessions.link_mut(&admitted.client).errors +=
+                u64::from(!deliberate && !restarts && !is_asleep);
+            (current, state.sessions.get(&admitted.client).is_some(), is_asleep)
         };
         self.ward.monitoring().check_patients(std::slice::from_ref(&admitted.patient));
         // A client displaced by its own newer session is still connected, so report no disconnection.
         let should_report = was_current || !matches!(reason, SessionEnd::ByWard(DisconnectReason::Displaced));
-        let end = should_report.then(|| disconnected(admitted, reason));
+        let end = should_report.then(|| disconnected(admitted, reason, is_asleep));
         end.iter().for_each(|end| self.ward.publish(end.clone()));
         let (id, noted_end) = (admitted.client.clone(), end.clone());
         // If the client has already reconnected, the stored token belongs to the new session and must stay.
@@ -551,10 +586,15 @@ fn reset_intervals(ledger: &WriteTx<'_>, client: &ClientId, now: UnixMillis) -> 
     ledger.note(&JournalEvent::Settings { device: *device, sample_ms, upload_ms, by: None }, now)
 }
 
-fn disconnected(LeavingSession { client, patient, .. }: &LeavingSession, end: &SessionEnd) -> JournalEvent {
+fn disconnected(
+    LeavingSession { client, patient, .. }: &LeavingSession,
+    end: &SessionEnd,
+    asleep: bool,
+) -> JournalEvent {
     JournalEvent::Disconnected {
         client: Client { id: client.clone(), patient: patient.clone() },
         reason: end.to_string(),
         on_purpose: matches!(end, SessionEnd::ByClient(DisconnectReason::EndedByPatient)),
+        asleep,
     }
 }

@@ -49,14 +49,16 @@ impl MonitoringService<'_> {
         self.check_ward();
     }
 
-    /// Runs reminders and expiry, and checks the gateway's own storage and clock.
+    /// Runs reminders and expiry, and checks unread emergencies and the gateway's own storage and clock.
     fn check_ward(self) {
         let is_stuck = *self.ward.store.health().borrow() != StoreHealth::Ok;
         self.ward.with_alarms(|state, now| {
             if state.sessions.is_inactive() {
                 return;
             }
+            let unread = state.broadcasts.unread_emergencies(&state.directory, now);
             let (monitor, cx) = state.split();
+            monitor.check_broadcasts(&unread, now);
             monitor.tick(cx, is_stuck, now);
             state.devices.collect_ecgs(&state.sessions, &mut state.journal, now);
         });

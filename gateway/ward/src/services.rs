@@ -54,6 +54,8 @@ services! {
     observations: ObservationService,
     /// Alerts to patients, receipts and drills.
     broadcasts: BroadcastService,
+    /// Patients' phones and their notifications.
+    phones: PhoneService,
     /// Conversations with patients.
     messaging: MessagingService,
     /// The current beds, wearables, status and statistics.

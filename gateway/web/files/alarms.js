@@ -121,7 +121,9 @@ export function alarmLine() {
     setText(text, next ? `${place(next)}: ${said(next)}` : "");
     const age = next && isOngoing(next) ? t("for", { age: duration(next.for_ms + live.now() - live.alarmsUpdatedAt) }) : "";
     const unanswered = open.filter((alarm) => alarm !== next && alarm.call?.with === "unanswered").length;
-    const others = [open.length > 1 && t("alarm.more", { count: open.length - 1 }), unanswered && `${t("call.unanswered")} (${unanswered})`];
+    // A less urgent call must not hide an accepted high-priority alarm.
+    const hidden = next?.priority === "high" ? undefined : open.find((alarm) => alarm.priority === "high");
+    const others = [open.length > 1 && t("alarm.more", { count: open.length - 1 }), hidden && `${place(hidden)}: ${said(hidden)}`, unanswered && `${t("call.unanswered")} (${unanswered})`];
     setText(more, next ? [term(next), age, escalationText(next), telephone(next), ...others].filter(Boolean).join(" · ") : "");
     take.hold(next?.owner ? undefined : next);
     pass.hold(next?.call ? next : undefined);

@@ -229,3 +229,9 @@ export function score({ news2 }) {
 
 /** A NEWS2 score as text, stating explicitly if it is incomplete. @param {import("./types.js").News2} news2 */
 export const scoreInWords = ({ total, shown }) => (total === null && shown === 0 ? `NEWS2: ${t("risk.incomplete")}` : total === null ? t("score.partial", { points: shown }) : `NEWS2: ${total}`);
+
+/** How a patient's app can be reached. @param {boolean} isPaired @param {Patient | undefined} bed */
+export function appState(isPaired, bed) {
+  if (bed?.phone_app) return t(`phone_app.${bed.phone_app.state}`);
+  return t(!isPaired ? "computer.none" : bed?.connected ? "computer.on" : "computer.off");
+}

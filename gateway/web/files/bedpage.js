@@ -1,7 +1,7 @@
 // The bed page: large vital signs, live waveforms, trends and patient details.
 
 import { ask, Refused } from "./api.js";
-import { alarmOf, current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, scoreInWords, sign as signName, SIGNS, pastAlarmText, originSuffix, escalationText, formatReading } from "./bed.js";
+import { alarmOf, appState, current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, scoreInWords, sign as signName, SIGNS, pastAlarmText, originSuffix, escalationText, formatReading } from "./bed.js";
 import { chart, table } from "./chart.js";
 import { may, needsList, withAlarm } from "./alarms.js";
 import { conversation } from "./conversation.js";
@@ -224,7 +224,7 @@ export function bedPage(main, id) {
     if (!person) return;
     const lines = ["room", "phone", "born", "notes"].filter((key) => known[key]).map((key) => [t(`person.${key}`), known[key]]);
     fill(person, h("h2", {}, t("person")), h("dl", { class: "facts" }, lines.flatMap(([key, value]) => [h("dt", {}, key), h("dd", {}, value)]),
-      h("dt", {}, t("computer")), h("dd", {}, t(!known.has_computer ? "computer.none" : bed?.connected ? "computer.on" : "computer.off")),
+      h("dt", {}, t("computer")), h("dd", {}, appState(known.has_computer, bed)),
       h("dt", {}, t("part.devices")), h("dd", {}, known.wearables.join(", ") || t("nothing"))),
     unread.length > 0 && h("p", {}, `${t("not_read")}: `, unread.map((/** @type {import("./messages.js").Report} */ { text, created }) => `${moment(created)} "${text}"`).join("; ")),
     h("div", { class: "buttons" },

@@ -110,7 +110,7 @@ function header() {
     phones.hidden = !status?.channels?.some((/** @type {{ kind: string, trouble: ?string }} */ one) => one.trouble && one.kind !== "webhook");
     const reached = status?.reach;
     // Hide the count of online patient apps while the gateway is unreachable, as it may be stale.
-    setText(reach, reached?.patients && silence === null ? t("reached", { proved: reached.proved, patients: reached.patients }) : "");
+    setText(reach, reached?.patients && silence === null ? t(reached.asleep ? "reached.asleep" : "reached", { proved: reached.proved, patients: reached.patients, asleep: reached.asleep }) : "");
     setText(clock, new Date().toLocaleTimeString(language, { hourCycle: "h23" }));
     setText(sound, label());
     sound.classList.toggle("off", !isOn());

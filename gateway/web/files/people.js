@@ -2,7 +2,7 @@
 
 import { may, withAlarm } from "./alarms.js";
 import { ask } from "./api.js";
-import { said } from "./bed.js";
+import { appState, said } from "./bed.js";
 import { table } from "./chart.js";
 import { attempt, notice, request, show } from "./dialog.js";
 import { fill, h, setText } from "./dom.js";
@@ -55,6 +55,21 @@ const DAY_MS = 86_400_000;
 /** @param {string} patient @param {string} look */
 const invitation = (patient, look) => h("a", { class: look, href: `/invitation?patient=${encodeURIComponent(patient)}`, target: "_blank" }, t("pair.sheet"));
 
+/** The ways to pass a code to a patient's app. @param {string} patient @param {string} code @param {boolean} isAtHome */
+function appSetup(patient, code, isAtHome) {
+  const { doctor, portal, clinic, patients_address: address } = live.status ?? {};
+  const restore = h("p", {}, h("button", { onclick: () => attempt(async () => {
+    await ask("restore_conversation", { patient, code });
+    restore.replaceWith(h("p", { role: "status" }, t("pair.restore.done")));
+  }) }, t("pair.restore")), h("small", {}, t("pair.restore.hint")));
+  return [
+    isAtHome && !clinic?.phone && h("p", { class: "warning" }, t("pair.no_phone")),
+    (isAtHome || portal) && h("p", {}, invitation(patient, "button main")),
+    !isAtHome && (address || !portal) && h("p", {}, address ? h("code", {}, `patient --invite "${doctor}@${address} ${code}"`) : t("pair.only_here", { doctor })),
+    portal && may("consult") && restore,
+  ];
+}
+
 /**
  * Creates a pairing code for a patient's app or device, and shows it in a dialog.
  * @param {string} patient
@@ -66,7 +81,7 @@ export async function pairing(patient, kind) {
   const [who, address] = [live.nameAndRoom(patient), live.status?.patients_address];
   /** An extended code lifetime for pairing at home; null uses the default. @type {number | null} */
   let valid_ms = null;
-  if (kind === "patient" && address) {
+  if (kind === "patient" && (address || live.status?.portal)) {
     const where = { name: "where", label: t("pair.where"), type: "select", options: /** @type {[string, string][]} */ ([["here", t("pair.here")], ["home", t("pair.home")]]) };
     if (!(await request(t("pair.patient.of", { who }), [where], t("pair.go"), async (values) => { valid_ms = values["where"] === "home" ? DAY_MS : null; }))) return;
   }
@@ -91,9 +106,7 @@ export async function pairing(patient, kind) {
     const how = code ? "pair.wearable.waits" : valid_ms ? "pair.home.how" : `pair.${kind}.how`;
     const [state, cancel] = [h("p", { role: "status" }), h("button", {}, t("pair.cancel"))];
     const open = h("div", { class: "steps" }, h("p", { class: "code" }, offer.code), h("p", {}, t(how)),
-      valid_ms && !live.status?.clinic?.phone && h("p", { class: "warning" }, t("pair.no_phone")),
-      valid_ms && h("p", {}, invitation(patient, "button main")),
-      kind === "patient" && !valid_ms && h("p", {}, address ? h("code", {}, `patient --invite "${live.status.doctor}@${address} ${offer.code}"`) : t("pair.only_here", { doctor: live.status?.doctor })),
+      kind === "patient" && appSetup(patient, offer.code, valid_ms !== null),
       h("p", {}, t("pair.until", { time: moment(offer.expires), tries: offer.tries_left })));
     const end = live.subscribe((happened) => {
       if (happened.event !== "pairing" || happened.step !== "enrolled" || happened.kind !== kind || happened.patient !== patient) return;
@@ -137,7 +150,7 @@ export function people(main) {
   let computers = new Map();
   const showComputers = () => computers.forEach((cell, id) => {
     const bed = live.silence() === null ? live.patients.get(id) : undefined;
-    setText(cell, bed ? t(!bed.has_computer ? "computer.none" : bed.connected ? "computer.on" : "computer.off") : "--");
+    setText(cell, bed ? appState(bed.has_computer ?? false, bed) : "--");
   });
 
   async function draw() {
@@ -162,7 +175,7 @@ export function people(main) {
     const open = await ask("offers", {});
     fill(offers, open.length > 0 && h("h2", {}, t("offers")), open.length > 0 && table([t("code"), t("patient"), t("what"), t("until"), ""], open.map(({ code, kind, patient, expires }) =>
       [code, live.nameOf(patient), t(kind === "patient" ? "computer" : "network.device"), moment(expires), h("div", { class: "buttons" },
-        kind === "patient" && live.status?.patients_address && invitation(patient, "button"),
+        kind === "patient" && (live.status?.patients_address || live.status?.portal) && invitation(patient, "button"),
         h("button", { onclick: () => attempt(() => ask("cancel_offer", { code }).then(drawOffers)) }, t("pair.cancel")))])));
   };
   attempt(draw);

@@ -6,14 +6,14 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use gateway_model::{
     actor::Actor,
     arguments::ATTACHMENT_CHUNK_BYTES,
-    errors::usage,
+    errors::{invalid_code_error, usage},
     exit,
     request::{Handle, operations as op},
     view,
 };
 use gateway_ward::alerts::AlertRequest;
 use host::exit::ExitError;
-use protocol::id::MessageId;
+use protocol::{id::MessageId, pairing::code::PairingCode};
 
 use super::Reply;
 use crate::{Api, LONGEST_WAIT};
@@ -125,6 +125,17 @@ impl Handle<op::Attachment> for Api {
 impl Handle<op::Withdraw> for Api {
     async fn handle(&self, op: op::Withdraw, by: &Actor) -> Reply<view::MessageView> {
         Ok(self.ward.messaging().withdraw(&self.resolve_patient(&op.patient).await?, op.message, by).await?)
+    }
+}
+
+impl Handle<op::RestoreConversation> for Api {
+    async fn handle(&self, op: op::RestoreConversation, by: &Actor) -> Reply<bool> {
+        let code: PairingCode = op.code.parse().map_err(invalid_code_error)?;
+        self.ward
+            .messaging()
+            .allow_restore(&self.resolve_patient(&op.patient).await?, code.selector, by)
+            .await?;
+        Ok(true)
     }
 }
 

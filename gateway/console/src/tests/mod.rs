@@ -153,7 +153,8 @@ fn beds_stay_sorted_by_room_during_alarms() {
 fn event_log_includes_past_events_with_names() {
     let mut state = three_patients();
     let client = Client { id: ClientId::Wearable(WORN), patient: "P001".parse().unwrap() };
-    let lost = JournalEvent::Disconnected { client, reason: "link lost".into(), on_purpose: false };
+    let lost =
+        JournalEvent::Disconnected { client, reason: "link lost".into(), on_purpose: false, asleep: false };
     let beats = JournalEvent::Heartbeat { patient: "P002".parse().unwrap(), heart: Heart::Stopped };
     let refused =
         JournalEvent::Refused { source: "10.0.0.9:1".into(), client: None, reason: "unknown".into() };

@@ -253,6 +253,7 @@ pub(super) fn equipment(state: &State, patient: &PatientView, now: Now, width: u
     }
     let since = since(&patient.since, now);
     let computer = match (patient.connected, patient.has_computer) {
+        _ if let Some(phone) = &patient.phone_app => phone.state.label().into(),
         (true, _) => format!("on{since}"),
         (false, true) if patient.away => format!("signed out{since}: gets no messages now"),
         (false, true) => format!("OFF{since}: gets no messages now"),

@@ -107,6 +107,7 @@ pub(super) fn computers(
     let row = |patient: &PatientView| {
         let since = super::bed::since(&patient.since, now);
         let text = match (patient.connected, patient.has_computer) {
+            _ if let Some(phone) = &patient.phone_app => phone.state.label().into(),
             (true, _) => format!("on{since}"),
             (false, true) => format!("OFF{since}"),
             (false, false) => "none".into(),

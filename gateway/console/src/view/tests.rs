@@ -150,7 +150,7 @@ fn news2_column_appears_only_with_a_score() {
 #[test]
 fn header_shortens_broadcast_reach_to_fit() {
     let mut beds = beds(12);
-    let reach = ReachView { patients: 12, proved: 12, proved_ago_ms: Some(4_000), unproved: 0 };
+    let reach = ReachView { patients: 12, proved: 12, proved_ago_ms: Some(4_000), ..ReachView::default() };
     beds.status.as_mut().unwrap().reach = Some(reach);
     let mut head = |size, now| drawn(&mut beds, size, now).lines().next().unwrap().to_owned();
     assert_shows(&head((120, 40), START), &["12 of 12 reachable, verified 4 s ago"]);

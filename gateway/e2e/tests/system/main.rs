@@ -52,6 +52,7 @@ mod openapi;
 mod pairing;
 mod pico;
 mod plain;
+mod portal;
 mod predict;
 mod profiles;
 mod proof;

@@ -68,7 +68,7 @@ pub fn serve<S: AsyncRead + AsyncWrite>(
 }
 
 /// Like [`serve`], for a stream with a meter on its underlying transport.
-pub(crate) fn serve_metered<S: AsyncRead + AsyncWrite>(
+pub fn serve_metered<S: AsyncRead + AsyncWrite>(
     (stream, meter): (S, Option<Meter>),
     source: SocketAddr,
     place: ConnectionSlot,
@@ -80,6 +80,13 @@ pub(crate) fn serve_metered<S: AsyncRead + AsyncWrite>(
     let now = context.ward.now();
     let keyring = context.ward.keyring();
     let shown = keyring.tls_for(tls.name.as_deref()).filter(|_| kind == ClientKind::Patient);
+    let is_phone = matches!(channel, Channel::Web { .. });
+    // A phone never sees the patient port's certificate, so it must not keep an old one in service.
+    let tls_key = if is_phone {
+        keyring.newest_tls().map(|n| (n, true))
+    } else {
+        shown.map(|(key, by_name)| (key.n, by_name))
+    };
     let mut connection = Connection {
         endpoint: GatewayEndpoint::new(kind, channel, now),
         arrival: LoginConnection {
@@ -87,10 +94,11 @@ pub(crate) fn serve_metered<S: AsyncRead + AsyncWrite>(
             post_quantum: tls.post_quantum,
             certificate: tls.certificate,
             login_key: None,
-            tls_key: shown.map(|(key, by_name)| (key.n, by_name)),
+            tls_key,
             connected: now.mono,
             token: None,
             is_first: false,
+            is_phone,
         },
         context,
         source: source.ip(),

@@ -17,6 +17,9 @@ use crate::channel_settings::Url;
 /// Maximum response size in bytes, many times the largest page of Telegram updates.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
+/// How long an idle connection is reused. Firewalls keep one for longer.
+const POOL_TIMEOUT: Duration = Duration::from_secs(15);
+
 pub(super) struct Server {
     path: String,
     /// The URL for display, without its path, which may be a secret.
@@ -50,7 +53,7 @@ impl HttpResponse {
 
 /// Parses `Retry-After` into seconds. A date is compared with the server's own `Date` header, so the two clocks need
 /// not agree.
-fn retry_after(headers: &HeaderMap) -> Option<u64> {
+pub fn retry_after(headers: &HeaderMap) -> Option<u64> {
     let text = |name| headers.get(name)?.to_str().ok();
     let second = |name| Some(DateTimeParser::new().parse_timestamp(text(name)?).ok()?.as_second());
     text(RETRY_AFTER)?.parse().ok().or_else(|| (second(RETRY_AFTER)? - second(DATE)?).try_into().ok())
@@ -81,6 +84,25 @@ fn client_builder(roots: RootCertStore) -> Result<ClientBuilder, String> {
         // Do not reuse connections: a firewall can silently drop an idle one, which would delay the next alarm.
         .pool_max_idle_per_host(0)
         .no_proxy())
+}
+
+/// Builds a client that reuses connections, for many requests to servers whose URLs are only known later.
+///
+/// # Errors
+/// If `ca` cannot be read or `proxy` is invalid.
+pub fn pooled_client(ca: Option<&Path>, proxy: Option<&str>) -> Result<Client, String> {
+    let mut roots = RootCertStore::empty();
+    // A system without CA certificates must still start. Its requests fail, which is reported.
+    roots.add_parsable_certificates(
+        ca_certificates(ca).or_else(|why| ca.map_or(Ok(Vec::new()), |_| Err(why)))?,
+    );
+    let mut client =
+        client_builder(roots)?.pool_max_idle_per_host(usize::MAX).pool_idle_timeout(POOL_TIMEOUT);
+    if let Some(proxy) = proxy {
+        let parsed = Proxy::https(proxy).ok().filter(|_| proxy.starts_with("http://"));
+        client = client.proxy(parsed.ok_or("proxy: must have the form http://HOST:PORT")?);
+    }
+    client.build().map_err(|error| error.to_string())
 }
 
 impl Server {

@@ -23,6 +23,8 @@ mod telegram;
 mod throttle;
 mod webhook;
 
+pub use self::http::{pooled_client, retry_after};
+
 use std::{
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,

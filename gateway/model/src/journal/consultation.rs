@@ -53,6 +53,8 @@ pub enum ConsultationStep {
     },
     /// The patient's messages were marked as needing no reply.
     NeedsNoAnswer {},
+    /// A staff member allowed an invited phone to receive the earlier conversation.
+    RestoreAllowed {},
 }
 
 /// A change or denial of access to a patient.

@@ -81,6 +81,7 @@ impl JournalEvent {
                 ConsultationStep::FileCame { .. }
                 | ConsultationStep::Withdrawn { .. }
                 | ConsultationStep::Recovered { .. }
+                | ConsultationStep::RestoreAllowed {}
                 | ConsultationStep::Notified { .. } => (Patient(patient), Console, Periodic),
             },
             Self::Renumbered { patient, .. }

@@ -99,7 +99,7 @@ fn all() -> Vec<JournalEvent> {
             configured: false,
         },
         JournalEvent::Pages { on_network: true, by: by.clone() },
-        JournalEvent::Disconnected { client, reason: "gone".into(), on_purpose: true },
+        JournalEvent::Disconnected { client, reason: "gone".into(), on_purpose: true, asleep: true },
         JournalEvent::Refused {
             source: "x".into(),
             client: Some(ClientId::Patient(patient.clone())),

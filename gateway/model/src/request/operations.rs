@@ -767,6 +767,15 @@ operations! {
         permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001", "message": 1 },
     }
+    /// Lets the phone that pairs with an open invitation receive the patient's earlier conversation.
+    RestoreConversation {
+        patient: String,
+        /// The invitation's pairing code.
+        code: String,
+    } -> bool {
+        permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,
+        example: { "patient": "P001", "code": "JKM-NPQ-RST" },
+    }
     /// Marks a patient's read messages as needing no answer, and returns their count.
     NeedsNoAnswer { patient: String } -> usize {
         permission: Permission::Consult, scope: Patient(patient), audit: Handler, exposure: Browser,

@@ -54,7 +54,10 @@ impl JournalEvent {
                 let quantum = if *post_quantum { "" } else { " (NOT post-quantum)" };
                 (Good, format!("{} {how}{quantum}", who(client)))
             }
-            Self::Disconnected { client, reason, on_purpose } => {
+            Self::Disconnected { client, asleep: true, .. } => {
+                (Plain, format!("{} closed the app", who(client)))
+            }
+            Self::Disconnected { client, reason, on_purpose, .. } => {
                 let tone = if *on_purpose { Plain } else { Warning };
                 // Display the same wording as the alarm. The stored reason is unchanged.
                 let is_out = *on_purpose && matches!(client.id, ClientId::Patient(_));
@@ -553,6 +556,9 @@ impl ConsultationStep {
                 );
             }
             Self::FileOpened { message } => format!("{who} opened the attachment of message {message}{of}"),
+            Self::RestoreAllowed {} => {
+                format!("{who} allowed {patient}'s new phone to receive the earlier conversation")
+            }
             Self::NeedsNoAnswer {} => format!("{who} marked {patient}'s messages as needing no reply"),
         };
         (Plain, text)

@@ -499,6 +499,7 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<NoVitalsReason>) ->
             _ => "no data".into(),
         },
         Condition::Battery => format!("{prefix}battery {value} %"),
+        Condition::UnreadEmergency => format!("emergency broadcast not read by {value}: telephone them"),
         Condition::Score => format!("NEWS2 {}", format_level(alarm.worst, alarm)),
         Condition::DeviceOff if device.is_some() => format!("device {} offline", device.unwrap_or_default()),
         Condition::Rhythm(_) => alarm.condition.said() + &per_minute(alarm.value.map(Level::to_f64)),

@@ -85,6 +85,9 @@ pub struct PatientView {
     /// The heart rhythm, or why it is not known; absent if no device has sent data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rhythm: Option<RhythmView>,
+    /// The state of the patient's phone; absent unless the patient paired through the portal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phone_app: Option<super::PhoneView>,
     /// Spot readings, and where monitoring differs from the defaults.
     #[serde(flatten)]
     pub monitoring: MonitoringView,

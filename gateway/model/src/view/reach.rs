@@ -20,12 +20,15 @@ pub struct ReachView {
     /// The number of connected apps without a recent probe receipt: older versions, new connections, or apps that
     /// cannot store.
     pub unproved: usize,
+    /// The number of phones whose app is closed, and which have confirmed a notification within 8 days.
+    #[serde(default)]
+    pub asleep: usize,
 }
 
 impl ReachView {
     /// Display texts for reachability, from longest to shortest. `since` is the age of this view.
     pub fn said(&self, since: Duration) -> Vec<String> {
-        let Self { patients, mut proved, proved_ago_ms, mut unproved } = *self;
+        let Self { patients, mut proved, proved_ago_ms, mut unproved, asleep } = *self;
         let ago = Duration::from_millis(proved_ago_ms.unwrap_or_default()) + since;
         // Once the probe receipts have expired, those apps count as unverified.
         if ago >= PROBE_VALIDITY {
@@ -37,7 +40,10 @@ impl ReachView {
         let can = format!("{proved} of {patients} reachable");
         let connected = format!("{unproved} connected, unverified");
         let least = format!("{proved}/{patients} reached");
-        if proved == patients {
+        if asleep > 0 {
+            let both = format!("{proved}+{asleep} of {patients} reachable");
+            vec![format!("{can}; {asleep} more by notification"), both, least]
+        } else if proved == patients {
             vec![format!("{can}, verified {} s ago", ago.as_secs()), can, least]
         } else if proved == 0 && unproved == patients {
             vec![connected, least]
@@ -108,13 +114,15 @@ mod tests {
 
     #[test]
     fn reachability_expires_after_two_probe_intervals() {
-        let all = ReachView { patients: 12, proved: 12, proved_ago_ms: Some(4_000), unproved: 0 };
+        let all = ReachView { patients: 12, proved: 12, proved_ago_ms: Some(4_000), ..ReachView::default() };
         let describe = |view: &ReachView, seconds| view.said(Duration::from_secs(seconds)).swap_remove(0);
         assert_eq!(describe(&all, 0), "12 of 12 reachable, verified 4 s ago");
         assert_eq!(describe(&all, 15), "12 of 12 reachable, verified 19 s ago");
         assert_eq!(describe(&all, 16), "12 connected, unverified");
         let missing = ReachView { proved: 8, unproved: 3, ..all };
         assert_eq!(describe(&missing, 0), "8 of 12 reachable; 3 connected, unverified");
+        let phones = ReachView { proved: 2, asleep: 9, ..all };
+        assert_eq!(describe(&phones, 0), "2 of 12 reachable; 9 more by notification");
         assert_eq!(describe(&ReachView { proved: 11, ..all }, 0), "11 of 12 reachable");
     }
 }

@@ -134,6 +134,7 @@ fn footnotes(patients: &[PatientView]) -> String {
 
 fn computer(patient: &PatientView) -> &'static str {
     match patient {
+        PatientView { phone_app: Some(phone), .. } => phone.state.label(),
         PatientView { connected: true, .. } => "connected",
         PatientView { has_computer: false, .. } => "NONE",
         PatientView { away: true, .. } => "signed out",

@@ -104,6 +104,8 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         small_table("channels", "member, kind"),
         small_table("timetables", "member, kind"),
         small_table("certificates", "n"),
+        small_table("phones", "key_id"),
+        small_table("portal_secrets", "name"),
         small_table("manifests", "serial"),
         small_table("legacy_devices", "device"),
         small_table("hospital_devices", "device"),

@@ -71,6 +71,9 @@ pub enum ConsultError {
     /// The caller already has access and does not need emergency access.
     #[error("{0} has access to {1} already")]
     HasAccess(String, PatientId),
+    /// The code is not that of an open invitation for this patient.
+    #[error("{0} has no open invitation with this code; create one: gateway invite {0} --replace")]
+    NoInvitation(PatientId),
 }
 
 impl From<StoreError> for ConsultError {

@@ -3,7 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use crypto::identity::{SigningKey, VerifyingKey};
-use gateway_model::journal::{ConsultationStep, JournalEvent};
+use gateway_model::{
+    actor::Actor,
+    journal::{ConsultationStep, JournalEvent},
+};
 use gateway_store::{
     ReadTx, StoreError, WriteTx,
     attachments::Upload,
@@ -17,10 +20,11 @@ use protocol::{
     error::Fault,
     id::{MessageId, PatientId},
     pacing::SLOW_WINDOW,
+    pairing::code::Selector,
     time::UnixMillis,
 };
 
-use super::consultation_event;
+use super::{ConsultError, consultation_event};
 use crate::services::MessagingService;
 
 /// The period of the per-patient quotas below, which stop a client from filling the gateway's disk.
@@ -48,7 +52,8 @@ impl MessagingService<'_> {
             Request::Sync { cursor, read } => self.sync(patient, computer, gateway, cursor, read).await,
             Request::Post(entry) => {
                 let verify = |gateway| {
-                    entry.verify(&Parties { gateway, patient: patient.clone(), computer: key.clone() })
+                    let parties = Parties { gateway, patient: patient.clone(), computer: key.clone() };
+                    entry.verify(&parties).or_else(|_| entry.verify_restored(&parties))
                 };
                 // Try older gateway keys too: the entry may have been signed before a key rotation.
                 let entry = verify(gateway.alerts.verifying_key()).or_else(|fault| {
@@ -65,6 +70,24 @@ impl MessagingService<'_> {
             }
         };
         reply.or_else(|error| if error.is_of_the_disk() { Ok(Reply::Busy) } else { Err(error.into()) })
+    }
+
+    /// Lets a phone that pairs with an open offer receive the patient's earlier conversation.
+    ///
+    /// # Errors
+    /// [`ConsultError::NoInvitation`] unless the offer is open and for this patient's app.
+    pub async fn allow_restore(
+        self,
+        patient: &PatientId,
+        offer: Selector,
+        by: &Actor,
+    ) -> Result<(), ConsultError> {
+        let event = consultation_event(patient, ConsultationStep::RestoreAllowed {}, Some(by));
+        let (id, now) = (patient.clone(), self.ward.now().wall);
+        let allowed = self.ward.commit_if_changed(now, move |ledger| {
+            Ok(ledger.allow_restore(&id, offer, now)?.then_some(event))
+        });
+        allowed.await?.then_some(()).ok_or_else(|| ConsultError::NoInvitation(patient.clone()))
     }
 
     async fn sync(
@@ -174,8 +197,11 @@ fn page(
     let last = filled.unwrap_or(PAGE as usize - 1);
     messages.truncate(last + 1);
     let cursor = messages.get(last).map_or(end, |last| last.cursor);
-    // Re-sign the clinic's messages with the key that this computer has pinned.
-    let signed = |Message { entry, cursor, .. }: &Message| {
+    // Re-sign the clinic's messages, and those of former clients, with the key that this computer has pinned.
+    let signed = |Message { entry, cursor, computer: had, .. }: &Message| {
+        if had.as_ref().is_some_and(|had| had != computer) {
+            return (cursor.number, (&entry.restored(patient, key)).into());
+        }
         let content = Some(entry.content()).filter(|content| !content.is_patients());
         let again = content.and_then(|content| content.clone().sign(&key.verifying_key(), patient, key).ok());
         (cursor.number, again.as_ref().unwrap_or(entry).into())
@@ -253,8 +279,9 @@ fn get(
     id: MessageId,
     offset: u32,
 ) -> Result<Reply, StoreError> {
+    let restores = view.restores_conversation(patient)?;
     let is_theirs = view.message_of_id(patient, id)?.is_some_and(|message| {
-        message.withdrawn.is_none() && message.computer.is_none_or(|had| had == computer)
+        message.withdrawn.is_none() && (restores || message.computer.is_none_or(|had| had == computer))
     });
     Ok(match active_upload(view, patient, id)?.filter(|upload| is_theirs && upload.is_complete()) {
         Some(upload) => {

@@ -7,13 +7,15 @@ use protocol::{
 };
 
 use super::{
-    clocks::Clocks, devices::Devices, directory::Directory, messaging::Messaging, sessions::Sessions,
+    clocks::Clocks, devices::Devices, directory::Directory, messaging::Messaging, phones::Phones,
+    sessions::Sessions,
 };
 
 #[derive(Clone, Copy)]
 pub(crate) struct Context<'a> {
     pub(crate) directory: &'a Directory,
     pub(crate) sessions: &'a Sessions,
+    pub(crate) phones: &'a Phones,
     pub(crate) clocks: &'a Clocks,
     pub(crate) devices: &'a Devices,
     pub(crate) messaging: &'a Messaging,

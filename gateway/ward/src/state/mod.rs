@@ -13,6 +13,7 @@ pub(crate) mod journal;
 pub(crate) mod liveness;
 pub(crate) mod messaging;
 pub(crate) mod monitor;
+pub(crate) mod phones;
 pub(crate) mod refusals;
 pub(crate) mod sessions;
 pub(crate) mod trials;
@@ -44,6 +45,7 @@ use self::{
     liveness::Liveness,
     messaging::Messaging,
     monitor::{Incoming, Monitor},
+    phones::Phones,
     refusals::Refusals,
     sessions::{
         Absence, Sessions,
@@ -57,6 +59,7 @@ use crate::state::{monitor::StoredAlarms, sessions::Revoked};
 pub(crate) struct State {
     pub(crate) directory: Directory,
     pub(crate) sessions: Sessions,
+    pub(crate) phones: Phones,
     pub(crate) clocks: Clocks,
     pub(crate) refusals: Refusals,
     pub(crate) devices: Devices,
@@ -75,6 +78,7 @@ impl State {
         Self {
             directory: Directory::default(),
             sessions: Sessions::new(roster),
+            phones: Phones::default(),
             clocks: Clocks::default(),
             refusals: Refusals::default(),
             devices: Devices::default(),
@@ -90,14 +94,14 @@ impl State {
     }
 
     pub(crate) const fn context(&self) -> Context<'_> {
-        let Self { directory, sessions, clocks, devices, messaging, .. } = self;
-        Context { directory, sessions, clocks, devices, messaging }
+        let Self { directory, sessions, phones, clocks, devices, messaging, .. } = self;
+        Context { directory, sessions, phones, clocks, devices, messaging }
     }
 
     /// Borrows the monitor mutably, together with a read-only view of the state that it depends on.
     pub(crate) const fn split(&mut self) -> (&mut Monitor, Context<'_>) {
-        let Self { monitor, directory, sessions, clocks, devices, messaging, .. } = self;
-        (monitor, Context { directory, sessions, clocks, devices, messaging })
+        let Self { monitor, directory, sessions, phones, clocks, devices, messaging, .. } = self;
+        (monitor, Context { directory, sessions, phones, clocks, devices, messaging })
     }
 
     /// Displays and evaluates samples. `worn` is when the patient began wearing the device. `is_live` marks samples
@@ -208,6 +212,9 @@ impl State {
     pub(crate) fn expel(&mut self, client: &ClientId) {
         self.sessions.roster_mut().expel(client, DisconnectReason::Revoked);
         self.monitor.remove_readings(client);
+        if let ClientId::Patient(patient) = client {
+            self.phones.remove(patient);
+        }
     }
 
     /// Assigns a device to a patient, and removes it from any other.

@@ -42,6 +42,15 @@ async fn a_login_overtaken_by_its_revocation_is_refused() {
 }
 
 #[tokio::test]
+async fn key_paired_outside_the_portal_is_refused_at_the_portal() {
+    let folder = tempfile::tempdir().unwrap();
+    let ward = ward(folder.path());
+    let login = verified_login(&ward, pair(&ward, "ABC-DEF-GH2").await).await;
+    let portal = LoginConnection { is_phone: true, ..connection_at(1) };
+    assert_eq!(ward.sessions().admit(login, portal).await.err(), Some(Fault::DeniedUnknown));
+}
+
+#[tokio::test]
 async fn dropped_connection_leaks_no_session() {
     let folder = tempfile::tempdir().unwrap();
     let ward = ward(folder.path());

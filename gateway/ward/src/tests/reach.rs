@@ -65,7 +65,7 @@ impl Computer {
 
 fn counts(ward: &Ward, now: Monotonic) -> (usize, usize, usize) {
     let ReachView { patients, proved, unproved, .. } =
-        state::broadcasts::Broadcasts::reach(ward.state().context(), now);
+        state::broadcasts::Broadcasts::reach(ward.state().context(), Now { mono: now, ..ward.now() });
     (patients, proved, unproved)
 }
 

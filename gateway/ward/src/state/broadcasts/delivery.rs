@@ -22,7 +22,7 @@ const UNSTORED_RESEND_AFTER: Duration = Duration::from_secs(60);
 /// Maximum time that a resend is postponed while other patients' receipts are still arriving.
 const MAX_RESEND_DELAY: Duration = Duration::from_secs(30);
 
-/// Maximum number of tracked alerts. Fully delivered alerts are evicted first.
+/// Maximum number of tracked alerts. Expired alerts are evicted first, and unread emergencies last.
 const MAX_TRACKED_ALERTS: usize = 1_024;
 
 /// An alert's delivery state for a recipient who has not sent a receipt.
@@ -37,7 +37,7 @@ enum DeliveryState {
 }
 
 #[derive(Debug)]
-struct InFlight {
+pub(crate) struct InFlight {
     alert: Arc<Alert>,
     epoch: Option<Epoch>,
     /// The alert's age when tracking began, which is non-zero if it was reloaded from the store.
@@ -55,7 +55,45 @@ struct InFlight {
     latencies: Vec<u64>,
 }
 
-/// The delivery state of alerts raised since start-up, and of older alerts that a patient has yet to receive.
+impl InFlight {
+    fn stored(alert: &Arc<Alert>, now: Now) -> Self {
+        Self {
+            alert: Arc::clone(alert),
+            epoch: None,
+            age: now.wall.since(alert.created()),
+            since: now.mono,
+            heard: now.mono,
+            waiting: BTreeMap::new(),
+            unread: BTreeSet::new(),
+            no_receipts: BTreeMap::new(),
+            latencies: Vec::new(),
+        }
+    }
+
+    pub(crate) const fn alert(&self) -> &Arc<Alert> {
+        &self.alert
+    }
+
+    pub(crate) fn age(&self, now: Monotonic) -> Duration {
+        self.age + now.since(self.since)
+    }
+
+    pub(crate) const fn unread(&self) -> &BTreeSet<PatientId> {
+        &self.unread
+    }
+
+    /// Whether the patient has yet to read this emergency, or to receive any other alert.
+    pub(crate) fn is_awaited_from(&self, patient: &PatientId) -> bool {
+        self.unread.contains(patient) && (is_emergency(&self.alert) || self.waiting.contains_key(patient))
+    }
+}
+
+/// Whether an alert fills the patient's screen. A cancellation does not; it waits like an announcement.
+pub(crate) fn is_emergency(alert: &Alert) -> bool {
+    alert.priority() == Priority::High && alert.cancels().is_none()
+}
+
+/// The delivery state of alerts raised since start-up, and of older alerts that a patient has yet to receive or read.
 #[derive(Debug, Default)]
 pub(crate) struct Deliveries {
     alerts: BTreeMap<AlertId, InFlight>,
@@ -89,11 +127,12 @@ impl Deliveries {
         now: Monotonic,
     ) {
         while self.alerts.len() >= MAX_TRACKED_ALERTS {
-            let complete = self.alerts.iter().find(|(_, on)| on.waiting.is_empty()).map(|(id, _)| *id);
-            match complete {
-                Some(id) => drop(self.alerts.remove(&id)),
-                None => drop(self.alerts.pop_first()),
-            }
+            let importance = |tracked: &InFlight| {
+                let is_unread = is_emergency(&tracked.alert) && !tracked.unread.is_empty();
+                (tracked.alert.expires() > alert.created(), is_unread, !tracked.waiting.is_empty())
+            };
+            let least = self.alerts.iter().min_by_key(|(_, tracked)| importance(tracked)).map(|(id, _)| *id);
+            self.alerts.retain(|id, _| Some(*id) != least);
         }
         let waits =
             |patient| if sent.contains(patient) { DeliveryState::Sent(now) } else { DeliveryState::Absent };
@@ -112,21 +151,25 @@ impl Deliveries {
     /// Tracks a stored alert for a patient who has reconnected. If it was not `sent` just now, [`Self::send_due`] sends
     /// it.
     pub(crate) fn catch_up(&mut self, alert: &Arc<Alert>, patient: &PatientId, sent: bool, now: Now) {
-        let Now { wall, mono: now } = now;
-        let on_its_way = self.alerts.entry(alert.id()).or_insert_with(|| InFlight {
-            alert: Arc::clone(alert),
-            epoch: None,
-            age: wall.since(alert.created()),
-            since: now,
-            heard: now,
-            waiting: BTreeMap::new(),
-            unread: BTreeSet::new(),
-            no_receipts: BTreeMap::new(),
-            latencies: Vec::new(),
-        });
-        let waiting = if sent { DeliveryState::Sent(now) } else { DeliveryState::NoRoom };
+        let on_its_way = self.alerts.entry(alert.id()).or_insert_with(|| InFlight::stored(alert, now));
+        let waiting = if sent { DeliveryState::Sent(now.mono) } else { DeliveryState::NoRoom };
         on_its_way.unread.insert(patient.clone());
         on_its_way.waiting.insert(patient.clone(), waiting);
+    }
+
+    /// Tracks an alert from before a restart. `unread` gives each patient who has not read it, and whether it has
+    /// arrived.
+    pub(crate) fn resume(&mut self, alert: &Arc<Alert>, unread: Vec<(PatientId, bool)>, now: Now) {
+        let tracked = self.alerts.entry(alert.id()).or_insert_with(|| InFlight::stored(alert, now));
+        for (patient, has_arrived) in unread {
+            tracked.waiting.extend((!has_arrived).then(|| (patient.clone(), DeliveryState::Absent)));
+            tracked.unread.insert(patient);
+        }
+    }
+
+    /// The tracked alerts that have not expired.
+    pub(crate) fn valid(&self, now: UnixMillis) -> impl Iterator<Item = &InFlight> {
+        self.alerts.values().filter(move |tracked| tracked.alert.expires() > now)
     }
 
     /// Records a receipt's arrival, before it is stored. Returns the alert's age if the alert is tracked.
@@ -141,7 +184,7 @@ impl Deliveries {
         if on_its_way.waiting.contains_key(patient) {
             on_its_way.heard = now;
         }
-        Some(on_its_way.age + now.since(on_its_way.since))
+        Some(on_its_way.age(now))
     }
 
     /// Records a patient client's reason for sending no receipt.
@@ -160,7 +203,7 @@ impl Deliveries {
     /// Updates an alert's delivery state after a receipt has been stored.
     pub(crate) fn confirm(&mut self, alert: AlertId, patient: &PatientId, stage: Stage, now: Monotonic) {
         let Some(on_its_way) = self.alerts.get_mut(&alert) else { return };
-        let after = on_its_way.age + now.since(on_its_way.since);
+        let after = on_its_way.age(now);
         if stage == Stage::Acknowledged {
             on_its_way.unread.remove(patient);
         }
@@ -199,19 +242,16 @@ impl Deliveries {
         }
     }
 
-    /// Whether an earlier unread emergency alert still occupies the patient's screen. Only alerts tracked since
-    /// start-up are considered.
+    /// Whether an earlier unread emergency alert still occupies the patient's screen.
     pub(crate) fn is_behind(&self, alert: AlertId, patient: &PatientId) -> bool {
         let now = self.alerts.get(&alert).map(|on| on.alert.created());
         let mut earlier = self.alerts.range(..alert).map(|(_, on)| on);
         earlier.any(|on| {
-            let takes_the_screen = on.alert.priority() == Priority::High && on.alert.cancels().is_none();
-            takes_the_screen && Some(on.alert.expires()) > now && on.unread.contains(patient)
+            is_emergency(&on.alert) && Some(on.alert.expires()) > now && on.unread.contains(patient)
         })
     }
 
-    /// Whether every recipient has decrypted the alert. An untracked alert, such as one from a previous run, counts as
-    /// complete.
+    /// Whether every recipient has decrypted the alert. An untracked alert counts as complete.
     pub(crate) fn is_complete(&self, alert: AlertId) -> bool {
         self.alerts.get(&alert).is_none_or(|on_its_way| on_its_way.waiting.is_empty())
     }

@@ -17,15 +17,15 @@ use protocol::{
     error::Fault,
     group::Epoch,
     id::{AlertId, PatientId},
-    time::{Monotonic, Now},
+    time::{Monotonic, Now, UnixMillis},
 };
 
 use self::{
-    delivery::Deliveries,
+    delivery::{Deliveries, InFlight, is_emergency},
     pending::{PendingAlerts, RaisedAlert},
     reachability::{Drill, Probe},
 };
-use super::sessions::roster::Roster;
+use super::{directory::Directory, sessions::roster::Roster};
 
 #[derive(Debug, Default)]
 pub(crate) struct Broadcasts {
@@ -78,6 +78,32 @@ impl Broadcasts {
             let sent = roster.direct_if_room(patient, &alert);
             self.deliveries.catch_up(&alert, patient, sent, now);
         }
+    }
+
+    /// See [`Deliveries::resume`].
+    pub(crate) fn resume(&mut self, alert: &Arc<Alert>, unread: Vec<(PatientId, bool)>, now: Now) {
+        self.deliveries.resume(alert, unread, now);
+    }
+
+    /// The valid alerts that a recipient has not read.
+    pub(crate) fn outstanding(&self, now: Now) -> impl Iterator<Item = &InFlight> {
+        self.deliveries.valid(now.wall).filter(|tracked| !tracked.unread().is_empty())
+    }
+
+    /// Each valid emergency's age and the number of admitted recipients who have not read it, by its sending time.
+    pub(crate) fn unread_emergencies(
+        &self,
+        directory: &Directory,
+        now: Now,
+    ) -> BTreeMap<UnixMillis, (Duration, u32)> {
+        let mut all = BTreeMap::new();
+        for tracked in self.deliveries.valid(now.wall).filter(|tracked| is_emergency(tracked.alert())) {
+            let unread = tracked.unread().iter().filter(|patient| directory.contains(patient)).count();
+            let (_, count) =
+                all.entry(tracked.alert().created()).or_insert_with(|| (tracked.age(now.mono), 0));
+            *count = u32::try_from(unread).unwrap_or(u32::MAX).max(*count);
+        }
+        all
     }
 
     pub(crate) fn resend_due(&mut self, roster: &Roster, now: Now) {

@@ -166,9 +166,16 @@ impl Broadcasts {
     }
 
     /// Counts the patients that an emergency alert would reach.
-    pub(crate) fn reach(cx: Context<'_>, now: Monotonic) -> ReachView {
+    pub(crate) fn reach(cx: Context<'_>, Now { wall, mono: now }: Now) -> ReachView {
         let is_fresh = |at: &Monotonic| now.since(*at) < PROBE_VALIDITY;
-        let mut view = ReachView { patients: cx.directory.people().len(), ..ReachView::default() };
+        let asleep = cx.phones.iter().filter(|(patient, phone)| {
+            cx.phones.is_reachable(phone, wall) && cx.sessions.roster().patient(patient).is_none()
+        });
+        let mut view = ReachView {
+            patients: cx.directory.people().len(),
+            asleep: asleep.count(),
+            ..ReachView::default()
+        };
         for (_, handle) in cx.sessions.roster().patients() {
             let asked = handle.asked.as_ref();
             // A later report that the client cannot store alerts invalidates its successful probe.

@@ -5,14 +5,10 @@ use gateway_model::{
     view::{AlertKind, AlertReport, Missing, UnreadCause},
 };
 use gateway_store::alerts::{AlertProgress, RecipientProgress};
-use protocol::{
-    alert::{Alert, Priority},
-    id::AlertId,
-    time::Now,
-};
+use protocol::{alert::Alert, id::AlertId, time::Now};
 
-use super::Broadcasts;
-use crate::state::{context::Context, sessions::Absence};
+use super::{Broadcasts, delivery::is_emergency};
+use crate::state::{context::Context, phones::Topic, sessions::Absence};
 
 /// A stored alert with its delivery progress and any cancellation.
 pub(crate) struct History {
@@ -55,6 +51,8 @@ impl Broadcasts {
                 why.to_string()
             } else if cx.sessions.roster().patient(&recipient.patient).is_some() {
                 "connected, no receipt yet".into()
+            } else if cx.phones.get(&recipient.patient).is_some() {
+                self.why_unread(cx, &alert, recipient)
             } else {
                 recipient.last_seen.map_or_else(
                     || if is_recorded { "never connected".into() } else { "not connected".into() },
@@ -70,6 +68,7 @@ impl Broadcasts {
             };
             let is_off = cancelled_by.is_none()
                 && recipient.is_paired
+                && cx.phones.get(&recipient.patient).is_none()
                 && cx.sessions.roster().patient(&recipient.patient).is_none();
             let since = recipient.last_seen.filter(|_| is_off).map(rfc3339);
             let reason = since.as_ref().map_or_else(|| code.clone(), |since| format!("{code} since {since}"));
@@ -115,8 +114,22 @@ impl Broadcasts {
             return "has no computer any more".into();
         }
         let is_on = cx.sessions.roster().patient(patient).is_some();
-        // A cancellation does not take over the patient's screen; it waits like an announcement.
-        let takes_the_screen = alert.priority() == Priority::High && alert.cancels().is_none();
+        // A connected phone app may be hidden, so its receipt does not mean that the alert is on the screen.
+        if let Some(phone) = cx.phones.get(patient).filter(|_| !is_on || decrypted.is_some()) {
+            return if decrypted.is_some() {
+                "on the phone, not read"
+            } else if phone.was_pushed(Topic::Alert(alert.id())) {
+                "sent, not on the phone yet"
+            } else if phone.is_failing() {
+                "NOT SENT: notification failed"
+            } else if cx.phones.can_push && phone.notifications().subscription.is_some() {
+                "on its way"
+            } else {
+                "phone app closed, notifications off"
+            }
+            .into();
+        }
+        let takes_the_screen = is_emergency(alert);
         let is_out = cx.sessions.absence(patient) > Some(Absence::LinkLost);
         match (is_on, decrypted) {
             (true, Some(_)) if takes_the_screen && self.deliveries.is_behind(alert.id(), patient) => {

@@ -39,9 +39,7 @@ impl Answered {
     /// Reconstructs when a call for help was accepted, if it still has an owner.
     pub(crate) fn of(alarm: &Alarm, now: Now) -> Option<Self> {
         alarm.call.owner()?;
-        let is_taken = |step: &Step| matches!(step, Step::Call { standing: EscalationStage::Taken { .. } });
-        let taken = alarm.history.iter().rev().find(|(_, step)| is_taken(step));
-        let taken = taken.map_or(now.wall, |(taken, _)| *taken);
+        let taken = alarm.accepted_at().unwrap_or(now.wall);
         Some(Self {
             at: Moment::ago(now, now.wall.since(taken)),
             covers: if alarm.gone.is_none() { ARRIVAL_TIME } else { Duration::ZERO },
@@ -142,21 +140,24 @@ impl Monitor {
 
     /// The status of a patient's call for help, as shown on their screen.
     pub(crate) fn help_state(&self, cx: Context<'_>, patient: &PatientId) -> HelpState {
+        let (stage, owner) = self.help_stage(patient);
+        // Show only clinicians' names. Without registered staff the owner is a system account, which would mean nothing
+        // to a patient.
+        let by = owner.and_then(|owner| cx.directory.clinicians().into_iter().find(|name| name == owner));
+        HelpState { stage, by: by.unwrap_or_default() }
+    }
+
+    /// The stage of a patient's call for help, and who has accepted it.
+    pub(crate) fn help_stage(&self, patient: &PatientId) -> (HelpStage, Option<&str>) {
         let call = self.alarms.get(Some(patient), Condition::Help);
         // During a staff reminder, the patient still sees the call as accepted, unless the reminder goes unanswered.
         let reminded = call.filter(|call| !call.is_unanswered()).and_then(|call| call.call.reminded());
-        let (stage, by) =
-            match call.filter(|call| call.gone.is_none()).map(|call| call.call.owner().or(reminded)) {
-                None => (HelpStage::OVER, None),
-                Some(None) if call.is_some_and(Alarm::is_unanswered) => (HelpStage::UNANSWERED, None),
-                Some(None) => (HelpStage::HEARD, None),
-                // Show only clinicians' names. Without registered staff the owner is a system account, which would
-                // mean nothing to a patient.
-                Some(Some(by)) => {
-                    (HelpStage::COMING, cx.directory.clinicians().into_iter().find(|name| name == by))
-                }
-            };
-        HelpState { stage, by: by.unwrap_or_default() }
+        match call.filter(|call| call.gone.is_none()).map(|call| call.call.owner().or(reminded)) {
+            None => (HelpStage::OVER, None),
+            Some(None) if call.is_some_and(Alarm::is_unanswered) => (HelpStage::UNANSWERED, None),
+            Some(None) => (HelpStage::HEARD, None),
+            Some(owner) => (HelpStage::COMING, owner),
+        }
     }
 
     /// Closes the calls for help that were accepted at least 15 minutes ago.

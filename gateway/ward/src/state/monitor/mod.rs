@@ -27,7 +27,7 @@ use gateway_model::person::Person;
 use gateway_store::reconciliation::Fingerprint;
 use protocol::{
     id::{ClientId, DeviceId, PatientId},
-    time::{Monotonic, Now},
+    time::{Monotonic, Now, UnixMillis},
 };
 
 use self::{beds::Beds, chart::Chart, help::Answered};
@@ -173,6 +173,11 @@ impl Monitor {
         let is_wrong = cx.clocks.own_error(now).is_some();
         self.alarms.find(None, Condition::Storage, low(is_stuck), now);
         self.alarms.find(None, Condition::Clock, low(is_wrong), now);
+    }
+
+    /// See [`Alarms::find_unread`].
+    pub(crate) fn check_broadcasts(&mut self, unread: &BTreeMap<UnixMillis, (Duration, u32)>, now: Now) {
+        self.alarms.find_unread(unread, now);
     }
 
     /// Escalates the alarms of one patient or of all, and returns the changes since the last call.

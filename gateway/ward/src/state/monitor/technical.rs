@@ -259,7 +259,10 @@ impl Monitor {
         found.extend(dead);
 
         let computer = ClientId::Patient(patient.clone());
-        let is_out = cx.directory.paired().contains(patient) && cx.sessions.get(&computer).is_none();
+        // A phone is normally disconnected.
+        let is_out = cx.directory.paired().contains(patient)
+            && cx.sessions.get(&computer).is_none()
+            && cx.phones.get(patient).is_none();
         let signed_out = is_out && cx.sessions.absence(patient) > Some(Absence::LinkLost);
         let is_lost = is_out && cx.sessions.absence(patient) == Some(Absence::LinkLost);
         let has_gap = self.last.gaps.get(patient).is_some_and(|at| now.since(*at) < GAP_ALARM_DURATION);

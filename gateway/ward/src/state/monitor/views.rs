@@ -105,6 +105,7 @@ impl Monitor {
             news2: self.score_view(cx, patient, time).map(Box::new),
             question_since: cx.messaging.waits_since(patient).map(rfc3339),
             last_unread: cx.messaging.last_unread(patient).map(rfc3339),
+            phone_app: cx.phone_view(patient, time.wall),
             monitoring: person.map(|person| self.monitoring_view(cx, person, time)).unwrap_or_default(),
         }
     }
