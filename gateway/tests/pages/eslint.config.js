@@ -5,7 +5,8 @@ const browser = ["document", "window", "location", "history", "navigator", "loca
   "requestAnimationFrame", "matchMedia", "getComputedStyle", "addEventListener", "removeEventListener", "scrollTo", "scrollY", "innerHeight", "innerWidth",
   "devicePixelRatio", "EventSource", "WebSocket", "AudioContext", "OscillatorNode", "GainNode", "FormData", "URLSearchParams", "Element", "Node", "process",
   "AbortSignal", "clearInterval", "postMessage", "Worker", "ResizeObserver", "HTMLElement", "URL", "dispatchEvent", "PopStateEvent", "Intl", "Blob",
-  "crypto", "clearTimeout", "FileReader", "IntersectionObserver", "TextEncoder", "Notification"];
+  "crypto", "clearTimeout", "FileReader", "IntersectionObserver", "TextEncoder", "Notification", "TextDecoder", "WebAssembly", "indexedDB", "atob",
+  "BroadcastChannel", "AbortController", "queueMicrotask", "Comment", "self", "caches", "Request"];
 
 export default [
   js.configs.recommended,

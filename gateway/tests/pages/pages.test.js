@@ -219,7 +219,7 @@ test("home pairing prints an invitation and hides the code once used", async (t)
   await page.goto(JSON.parse(clinic.ask("web", "--json")).link);
   await page.getByRole("link", { name: "Patients" }).click();
   await page.getByRole("button", { name: "Pair patient app" }).click();
-  await page.getByLabel("Where is the patient's computer?").selectOption("home");
+  await page.getByLabel("Where will the patient set up the app?").selectOption("home");
   await page.getByRole("button", { name: "Continue" }).click();
   const code = await page.locator("dialog .code").textContent();
   await page.screenshot({ path: join(pictures, "invite.png") });

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { chromium } from "playwright-core";
 
-const programs = process.env.VITALWARD_PROGRAMS ?? join(import.meta.dirname ?? ".", "../../../target/debug");
+export const programs = process.env.VITALWARD_PROGRAMS ?? join(import.meta.dirname ?? ".", "../../../target/debug");
 /** The directory for screenshots, which are saved for manual review. */
 export const pictures = process.env.VITALWARD_PICTURES ?? join(programs, "../pages");
 mkdirSync(pictures, { recursive: true });
@@ -104,10 +104,12 @@ export class Ward {
   }
 }
 
-export const browser = (flags = []) => chromium.launch({
+export const launchOptions = (flags = []) => ({
   executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
   args: [...(process.getuid?.() === 0 ? ["--no-sandbox"] : []), "--disable-background-networking", "--disable-component-update", "--disable-sync", "--autoplay-policy=no-user-gesture-required", ...flags],
 });
+
+export const browser = (flags = []) => chromium.launch(launchOptions(flags));
 
 /** Opens a page that records its script and console errors in `pageErrors`. */
 export async function openPage(opened, options, pageErrors) {

@@ -1,0 +1,67 @@
+// Fixtures for the patient's web app: a ward with a portal, and a mock push service.
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { join } from "node:path";
+import { programs, Ward } from "./support.js";
+
+/** A ward whose gateway serves the portal, and sends push messages only to its own mock service. */
+export class PortalWard extends Ward {
+  /** Receives the path and encrypted body of each push message. */
+  onPush = () => {};
+  pushServer = createServer(async (request, response) => {
+    const body = Buffer.concat(await request.toArray());
+    response.writeHead(201).end();
+    this.onPush(request.url, body);
+  });
+
+  async begin(patients) {
+    await once(this.pushServer.listen(0, "127.0.0.1"), "listening");
+    this.pushService = `http://127.0.0.1:${this.pushServer.address().port}`;
+    this.config = join(this.home, "gateway.toml");
+    writeFileSync(this.config, `[portal]\nemergency_number = "112"\npush_services = ["${this.pushService}"]\n`);
+    await super.begin(patients, "off", ["--config", this.config, "--portal", "127.0.0.1:0"]);
+    this.origin = this.json("status").portal;
+    return this;
+  }
+
+  json(...args) {
+    return JSON.parse(this.ask(...args, "--json"));
+  }
+
+  /** Starts the stopped gateway again, on the same ports. */
+  async restart() {
+    const addresses = ["--listen", this.at.patients, "--wearable-listen", this.at.wearables, "--web", "off", "--portal", new URL(this.origin).host];
+    this.gateway = this.run("gateway", ["--id", "D001", "--data-dir", this.data, "--config", this.config, "--headless", ...addresses]);
+    await this.gateway.line('"listening"');
+  }
+
+  /** Runs `gateway alert` or `gateway message` without blocking the mock service, and returns the alert's ID. */
+  async broadcast(...args) {
+    await this.run("gateway", [...args, "--yes", "--wait", "1s", "--data-dir", this.data]).ended;
+    return this.json("alerts")[0].alert;
+  }
+
+  /** Exports the alert's proof of delivery, and returns the furthest stage that `gateway alerts verify` accepts. */
+  provedStage(id) {
+    const file = join(this.home, "proof.json");
+    writeFileSync(file, this.ask("alerts", "export", id));
+    const { received, wrong } = JSON.parse(execFileSync(join(programs, "gateway"), ["alerts", "verify", file, "--json"]));
+    assert.deepEqual(wrong, []);
+    return received.at(-1)?.stage;
+  }
+
+  /** Registers a nurse, who accepts the alarm. */
+  acceptAs(name, alarm) {
+    const { pin } = this.json("staff", "add", name, "--role", "nurse");
+    execFileSync(join(programs, "gateway"), ["--as", name, "alarm", "accept", String(alarm), "--data-dir", this.data], { input: `${pin}\n` });
+  }
+
+  async close() {
+    this.pushServer.close();
+    await super.close();
+  }
+}
