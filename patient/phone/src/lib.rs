@@ -1,7 +1,7 @@
 //! The patient's client for the web app. It runs [`patient_core`], pairing and the conversation as one state machine,
 //! and leaves transport, storage, notifications and rendering to the scripts in `patient/web`.
 //!
-//! A script passes in one [`Command`] at a time and carries out the resulting [`Effect`]s in order. [`abi`] describes
+//! A script passes in one `Command` at a time and carries out the resulting `Effect`s in order. `abi` describes
 //! how they cross the WebAssembly boundary.
 
 mod abi;
