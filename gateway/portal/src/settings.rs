@@ -24,7 +24,6 @@ const MAX_ENDPOINT_BYTES: usize = 2_048;
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
-#[cfg_attr(not(feature = "outbound"), expect(dead_code, reason = "this build makes no requests"))]
 pub struct PortalSettings {
     /// The address to listen on, such as `"0.0.0.0:443"`. The flag `--portal` overrides it. Default: no portal.
     #[serde(deserialize_with = "address::<_, PORT>")]
