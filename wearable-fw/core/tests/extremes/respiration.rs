@@ -169,6 +169,16 @@ fn dangerous_breathing_in_af_always_notifies_staff() {
 }
 
 #[test]
+fn fast_breathing_in_af_stays_measured_once_it_is_known() {
+    for seed in [7_000_009, 7_000_021, 7_000_024] {
+        let mut patient = fibrillating(seed);
+        let truth = dangerous_rate(&mut patient, seed);
+        let seen = run_dangerous_breathing(&mut patient, seed, truth, &mut Failures::default());
+        assert!(seen.iter().flatten().filter(|rate| near(truth).contains(rate)).count() >= 30, "seed {seed}");
+    }
+}
+
+#[test]
 fn normal_breathing_in_af_is_mostly_measured_within_30_s() {
     let mut measured = 0;
     for seed in 0..150 {
@@ -217,7 +227,9 @@ fn any_measurable_rate_returns_within_30_s_after_a_gap() {
     let gaps = [Gap::Arrest, Gap::SensorsOff, Gap::Shaking, Gap::Rocking];
     let (mut failures, mut count) = (Failures::default(), 0);
     // The extra seeds give patients with a rapid pulse, or with breathing close to a harmonic of their pulse.
-    for seed in (0..PATIENTS).chain([1547, 1599, 2007, 50_235, 50_332, 50_364, 840_675, 840_910, 910_725]) {
+    for seed in
+        (0..PATIENTS).chain([1547, 1599, 2007, 50_235, 50_332, 50_364, 840_675, 840_910, 910_725, 7_000_614])
+    {
         let gap = *gaps.get(seed as usize % gaps.len()).unwrap();
         let mut patient = patient(seed);
         patient.respiration = patient.between(5.0, if seed % 3 == 0 { 100.0 } else { 40.0 });

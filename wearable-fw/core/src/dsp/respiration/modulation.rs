@@ -16,6 +16,7 @@
 mod decision;
 mod votes;
 
+use self::decision::RESTING;
 use super::super::filter::{Ring, octile};
 use super::super::optics::Light;
 use super::super::{Measurement, Method, Quality, Rate, Reading, Reason};
@@ -210,12 +211,9 @@ impl Window {
             self.baseline.forget_lines();
             reading = self.rate(amplitude);
         }
-        // Until the window has filled again after a gap or an artefact, a rate that is already known needs less evidence.
-        if reading.is_none()
-            && self.len < LONGEST
-            && self.dominant > 0
-            && agree(self.dominant, self.published)
-        {
+        // A known rate needs less evidence. A slow line may be vasomotion, so it counts only after a gap or an artefact.
+        let slowest = if self.len < LONGEST { 1 } else { *RESTING.start() };
+        if reading.is_none() && self.dominant >= slowest && agree(self.dominant, self.published) {
             reading = Some((self.dominant, UNCONFIRMED));
         }
         self.published = reading.map_or(self.published, |(tenths, _)| tenths);

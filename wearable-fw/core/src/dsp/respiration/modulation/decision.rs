@@ -38,7 +38,7 @@ const ABOVE_TIMING_NOISE: i32 = 80;
 const ESTABLISHED_FOR: i32 = 9;
 /// The range of resting respiratory rates, in tenths per minute. Rates outside it may be artefacts of vasomotion or
 /// ectopic beats.
-const RESTING: core::ops::RangeInclusive<i32> = 100..=250;
+pub(super) const RESTING: core::ops::RangeInclusive<i32> = 100..=250;
 /// A respiratory rate above this percentage of the pulse rate may be an artefact of trigeminy.
 const TRIGEMINY: i32 = 28;
 /// The window length in samples (32 s) that covers about three breaths at the slowest measurable rate.
@@ -171,11 +171,8 @@ impl Window {
                 if is_alias && self.fast >= LASTING { DOMINANT / 3 } else { DOMINANT >> u8::from(is_alias) };
             let dominant = beyond_timing && line.lead >= least && !agree(2 * line.rate, pulse);
             // Very slow breathing also distorts the beats, but moves their baseline more than their height.
-            let gain = if (is_hidden || line.lead >= 2 * DOMINANT) && self.steps[1] > self.steps[0] {
-                LASTING
-            } else {
-                1
-            };
+            let is_credible = is_hidden || line.lead >= 2 * DOMINANT || agree(line.rate, self.published);
+            let gain = if is_credible && self.steps[1] > self.steps[0] { LASTING } else { 1 };
             self.fast = if dominant { (self.fast + gain).min(2 * LASTING) } else { self.fast / 2 };
             return (self.fast >= LASTING && dominant).then_some((line.rate, UNCONFIRMED));
         }
