@@ -348,7 +348,7 @@ impl Ecg {
             quality,
             method: Method::EcgBeats,
             calibration: 0,
-            delay_ms: (since + sum / 2) * 1000 / UNITS_PER_SECOND,
+            delay_ms: (since + sum / 2) * 1000 / UNITS_PER_SECOND + spikes::DELAY_MS,
         })
     }
 

@@ -4,6 +4,8 @@
 //! steep slopes on both sides.
 #![expect(clippy::indexing_slicing, reason = "indices wrap at the buffer length, so they are in bounds")]
 
+/// The filter's delay, which is the longest spike.
+pub(super) const DELAY_MS: u32 = 20;
 /// The buffer length: 20 ms at 500 Hz plus a sample on each side, rounded up to a power of two to avoid divisions.
 const LENGTH: usize = 16;
 /// The smallest pacing spike removed, in microvolts. The low-pass filter makes smaller ones harmless.
@@ -22,7 +24,7 @@ pub(super) struct Spikes {
     steep_for: u32,
     /// Remaining samples of the 20 ms after a spike, in which the pacemaker recharges.
     tail: u32,
-    /// The spike filter's delay of 20 ms, in samples.
+    /// [`DELAY_MS`] in samples.
     pub(super) delay: u32,
 }
 
@@ -34,7 +36,7 @@ impl Spikes {
             noise: 0,
             steep_for: 0,
             tail: 0,
-            delay: (u32::from(rate_hz) + 25) / 50,
+            delay: (u32::from(rate_hz) + 500 / DELAY_MS) / (1000 / DELAY_MS),
         }
     }
 
