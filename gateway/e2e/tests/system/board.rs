@@ -6,6 +6,7 @@
 mod update;
 
 use std::{
+    f64::consts::TAU,
     ffi::OsString,
     io::{BufRead, BufReader, Write},
     os::unix::net::UnixStream,
@@ -22,8 +23,9 @@ use crate::{
 
 const QEMU: &str = "VITALWARD_QEMU";
 const IMAGE: &str = "VITALWARD_BOARD_ELF";
-/// Budget for static data (including the heap arena) plus peak stack use, out of 64 KiB of RAM.
-const RAM_BUDGET: usize = 48 * 1024;
+/// Budget for static data (including the heap arena) plus peak stack use, out of 64 KiB of RAM: the use of release
+/// 870ad3f, and 2 KiB for rhythm analysis.
+const RAM_BUDGET: usize = 44_588 + 2 * 1024;
 /// Capacity of an AT24C512 EEPROM.
 const EEPROM_BYTES: usize = 64 * 1024;
 const CARD_BYTES: usize = 1024 * 1024;
@@ -78,6 +80,28 @@ impl Bench {
         command.arg("-kernel").arg(image);
         command.args(["-drive", &format!("if=sd,format=raw,file={}", self.card().display())]);
         command
+    }
+
+    /// Copies the image with other SIMULATED signals: a 5 Hz flutter wave of 1 mV in the ECG, and no pulse.
+    fn image_in_flutter(&self) -> PathBuf {
+        let mut image = std::fs::read(&self.image).unwrap();
+        for (table, height) in [("ecg.i8", 200.0), ("infrared.i8", 0.0)] {
+            let builds = std::fs::read_dir(self.image.with_file_name("build")).unwrap();
+            let mut tables =
+                builds.filter_map(|build| std::fs::read(build.ok()?.path().join("out").join(table)).ok());
+            let find =
+                |bytes: Vec<u8>| Some((image.windows(bytes.len()).position(|it| it == bytes)?, bytes.len()));
+            let (start, length) = tables.find_map(find).unwrap();
+            // The table holds differences at 360 Hz, and must loop after a whole number of waves.
+            let phase = |at: usize| TAU * (at * (length / 72)) as f64 / length as f64;
+            let level = |at| (height * phase(at).sin()).round() as i32;
+            for at in 0..length {
+                image[start + at] = (level(at + 1) - level(at)).to_le_bytes()[0];
+            }
+        }
+        let path = self.place.path().join("flutter.elf");
+        std::fs::write(&path, image).unwrap();
+        path
     }
 
     /// Boots `image`, with the board's serial link connected to `gateway`.
@@ -242,5 +266,19 @@ fn board_pairs_measures_and_keeps_samples_over_power_loss() {
     let stored = ward.cli_json(&["vitals", "--patient", "P001", "--last", "100000"]);
     has_no_gap(&stored);
     assert!(numbers(&stored).len() as u64 > kept + 8, "{stored}");
+    board.power_off();
+}
+
+#[test]
+fn board_detects_ventricular_flutter() {
+    let Some(bench) = Bench::new("the board's rhythm test") else { return };
+    let ward = Ward::open();
+    ward.cli_json(&["patient", "add", "Patient A"]);
+    let mut board = bench.power_on(&bench.image_in_flutter(), &ward.wearables);
+    board.wait_for_line("start 1, ");
+    board.pair(&ward);
+    ward.gateway()
+        .wait(&json!({"event": "alarm", "condition": "ventricular_fibrillation", "priority": "high"}));
+    board.wait_for_acks(20);
     board.power_off();
 }

@@ -11,7 +11,7 @@ use cortex_m_rt::STACK_PAINT_VALUE;
 use embedded_alloc::LlffHeap;
 
 /// Heap size in bytes. The `suite4` measurement build shrinks it to leave room for the stack.
-pub(crate) const ARENA_BYTES: usize = if cfg!(feature = "suite4") { 1_024 } else { 18 * 1_024 };
+pub(crate) const ARENA_BYTES: usize = if cfg!(feature = "suite4") { 1_024 } else { 18_176 };
 
 #[global_allocator]
 static ARENA: Arena = Arena { heap: LlffHeap::empty(), most: AtomicUsize::new(0) };
