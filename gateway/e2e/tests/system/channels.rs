@@ -298,6 +298,10 @@ fn alarm_email_uses_starttls_and_a_password() {
     );
     ward.cli_json(&["alarm", "accept", &alarm, "--as", "Ann"]);
     println!("{mail}\n{}", server.wait(&json!({"in-reply-to": mail["message-id"]})));
+    ward.spot.run("wearable", &["ctl", "--name", "W1", "heart", "vf"]).assert_exit(0, &[]);
+    let is_rhythm =
+        |subject: &str| subject.starts_with("!!!") && subject.contains("VENTRICULAR FIBRILLATION");
+    server.wait_for("the rhythm alarm", |mail| mail["subject"].as_str().is_some_and(is_rhythm));
     fs::write(ward.spot.path().join("secret"), "another").unwrap();
     ward.crash_and_restart();
     let down = ward.gateway().wait(&json!({"event": "channel", "channel": "mail", "step": "down"}));
