@@ -5,7 +5,12 @@ use std::time::Duration;
 use alarms::Latch;
 use protocol::{id::DeviceId, time::UnixMillis, waveform::Waveform};
 
-use crate::{Result, WriteTx, column::damaged, wearers::attribute};
+use crate::{
+    Result, WriteTx,
+    alarms::Episode,
+    column::damaged,
+    wearers::{attribute, present},
+};
 
 /// Limit on the ECG samples stored per alarm: about six strips and their continuations.
 const MAX_SAMPLES: usize = 30_000;
@@ -39,20 +44,25 @@ impl WriteTx<'_> {
     /// part recorded before that patient received the device is omitted.
     fn add_strip(&self, device: DeviceId, strip: &[Waveform], now: UnixMillis) -> Result<()> {
         let wearers = self.wearers(device)?;
-        let wearer = |taken| attribute(&wearers, taken, now, None).ok();
         let end = strip.last().and_then(end_of);
+        // A damaged old alarm must not block the journal, which is written in the same transaction.
+        let episodes_of = |patient| self.past_alarms(Some(patient), CANDIDATES).unwrap_or_default();
+        // An alarm can predate its patient's pairing only if the device's clock stepped back. Its strip has the same
+        // wrong time.
+        let backdated = present(&wearers).filter(|worn| {
+            end.is_some_and(|end| end < worn.since)
+                && episodes_of(&worn.patient).iter().any(|Episode { alarm, .. }| {
+                    let began = alarm.began.wall;
+                    alarm.device == Some(device)
+                        && began + MATCH_TOLERANCE < worn.since
+                        && overlaps(strip, began, alarm.gone.map_or(began, |gone| gone.wall))
+                })
+        });
+        let wearer = |taken| attribute(&wearers, taken, now, backdated).ok();
         let Some(patient) = wearer(end) else { return Ok(()) };
         let own: Vec<_> =
             strip.iter().filter(|batch| wearer(batch.taken.wall) == Some(patient)).cloned().collect();
-        let Some(first) = own.first() else { return Ok(()) };
-        let overlaps =
-            |from: UnixMillis, until: UnixMillis| {
-                first.taken.wall.zip(end).is_some_and(|(start, end)| {
-                    from <= end + MATCH_TOLERANCE && start <= until + MATCH_TOLERANCE
-                })
-            };
-        // A damaged old alarm must not block the journal, which is written in the same transaction.
-        let episodes = self.past_alarms(Some(patient), CANDIDATES).unwrap_or_default();
+        let episodes = episodes_of(patient);
         for episode in episodes.iter().filter(|episode| episode.alarm.condition.is_of_body()) {
             let alarm = &episode.alarm;
             let (began, until) =
@@ -60,13 +70,13 @@ impl WriteTx<'_> {
             let is_undated = alarm.latch == Some(Latch::Undated)
                 && alarm.device == Some(device)
                 && now.since(until) < BACKLOG;
-            if [began, alarm.raised()].into_iter().any(|time| overlaps(time, time)) {
+            if [began, alarm.raised()].into_iter().any(|time| overlaps(&own, time, time)) {
                 // Double the sample limit for a strip that covers the alarm's onset or escalation, because other
                 // strips may have used up the normal limit.
                 self.extend_ecg(alarm.number, &own, 2 * MAX_SAMPLES)?;
             } else if alarm.condition.is_cardiac()
                 && alarm.is_called()
-                && (is_undated || overlaps(began, until))
+                && (is_undated || overlaps(&own, began, until))
             {
                 self.extend_ecg(alarm.number, &own, MAX_SAMPLES)?;
             }
@@ -84,6 +94,11 @@ impl WriteTx<'_> {
         all.extend_from_slice(batches);
         self.keep_ecg(alarm, &postcard::to_allocvec(&all).map_err(damaged)?)
     }
+}
+
+fn overlaps(strip: &[Waveform], from: UnixMillis, until: UnixMillis) -> bool {
+    let span = strip.first().and_then(|first| first.taken.wall).zip(strip.last().and_then(end_of));
+    span.is_some_and(|(start, end)| from <= end + MATCH_TOLERANCE && start <= until + MATCH_TOLERANCE)
 }
 
 fn end_of(batch: &Waveform) -> Option<UnixMillis> {

@@ -16,7 +16,7 @@ use crate::{
 /// A period in which a device was assigned to a patient.
 #[derive(Debug)]
 pub(crate) struct WearPeriod {
-    since: UnixMillis,
+    pub(crate) since: UnixMillis,
     until: Option<UnixMillis>,
     pub(crate) patient: PatientId,
     pub(crate) is_now: bool,
@@ -31,6 +31,11 @@ pub(crate) enum Unattributed {
     Undated,
     /// It was taken between two patients, or while the device was lost.
     Unworn,
+}
+
+/// The period in which the current wearer first received the device, ignoring later re-pairings.
+pub(crate) fn present(wearers: &[WearPeriod]) -> Option<&WearPeriod> {
+    wearers.chunk_by(|one, next| one.patient == next.patient).next_back()?.first()
 }
 
 /// Returns the patient to whom a measurement belongs. `preceding` is the period of a measurement with a lower sequence
@@ -101,11 +106,7 @@ pub struct Wearers {
 impl Wearers {
     /// When the current wearer first received the device, ignoring later re-pairings.
     pub fn since(&self) -> Option<UnixMillis> {
-        self.present().map(|worn| worn.since)
-    }
-
-    fn present(&self) -> Option<&WearPeriod> {
-        self.pairings.chunk_by(|one, next| one.patient == next.patient).next_back()?.first()
+        present(&self.pairings).map(|worn| worn.since)
     }
 
     /// Records that the sample with this sequence number belongs to the current wearer.
@@ -115,7 +116,7 @@ impl Wearers {
 
     /// The patient from whom a sample was taken, if that is certain.
     pub fn of(&self, seq: Seq, taken: Option<UnixMillis>, received: UnixMillis) -> Option<&PatientId> {
-        let preceding = self.present().filter(|_| self.present_from.is_some_and(|from| from < seq));
+        let preceding = present(&self.pairings).filter(|_| self.present_from.is_some_and(|from| from < seq));
         attribute(&self.pairings, taken, received, preceding).ok()
     }
 }

@@ -120,6 +120,21 @@ async fn a_strip_is_never_attached_to_the_alarm_of_another_wearer() {
 }
 
 #[tokio::test]
+async fn backdated_strip_of_a_reassigned_device_reaches_the_current_wearers_alarm() {
+    let mut bed = Bed::new().await;
+    admit_patient(&bed.ward, "B").await;
+    bed.wait(10_000);
+    let established = verified_login(&bed.ward, pair_for(&bed.ward, "BBC-DEF-GH2", "P002").await).await;
+    bed.session = bed.ward.sessions().admit(established, connection_at(2)).await.unwrap().0;
+    bed.wait(30);
+    let sample = bed.sample(0, &[(HEART, Ok(70)), ANALYSED]);
+    bed.ward.show_vitals(BODY, &id("P002"), UnixMillis(0), &[sample], false);
+    let (alarm, strip) = (episode(&mut bed, "P002", 3_600), strip(&bed, 3_645));
+    deliver(&mut bed, &strip).await;
+    assert_eq!(ecg(&bed, alarm).await.unwrap().samples.len(), 3_000);
+}
+
+#[tokio::test]
 async fn an_alarm_gets_the_strip_of_its_escalation() {
     let mut bed = Bed::new().await;
     for (seconds, spo2) in [(120, 87), (7, 70)] {
