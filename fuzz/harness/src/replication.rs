@@ -53,7 +53,7 @@ fn examples(codec: &str) -> Value {
         "reconciliation request" => reconciliation_requests(),
         "reconciliation response" => {
             json!([
-                {"fork": {"position": position, "cursor": 1}}, "stored", {"failed": "the disk is full"},
+                {"fork": {"position": position, "cursor": 1, "observations": {"number": 1, "time": now}}}, "stored", {"failed": "the disk is full"},
                 {"reversed": {"position": position, "rights": [1], "cursor": 1}},
             ])
         }
@@ -82,6 +82,7 @@ fn reconciliation_requests() -> Value {
             "patients": [{"record": patient, "alarms": [alarm], "devices": [[record.device, 1]]}],
             "rights": {"held": [1], "lost": [], "restricted": ["P001"]}, "erased": ["P002"],
         }},
+        {"observations": {"cursor": 1, "groups": [[patient, [{"at": now, "by": "D001", "observation": {"pulse": 80}}]]]}},
         {"samples": {"cursor": 1, "groups": [[patient, record.device, [sample]]]}},
         "end",
         "reverse",

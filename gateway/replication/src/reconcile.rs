@@ -13,11 +13,11 @@ use gateway_model::exit::failed;
 use gateway_store::{
     mirror::{HistoryPosition, Replica},
     partners::Role,
-    reconciliation::Fork,
+    reconciliation::{Fork, ObservationMark},
 };
 use gateway_ward::{
     Ward,
-    reconciliation::{SamplePage, Summary},
+    reconciliation::{ObservationPage, SamplePage, Summary},
 };
 use host::{exit::ExitError, lock, text::truncate_to_width};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -41,6 +41,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 enum Request {
     Begin,
     Summary(Summary),
+    Observations(ObservationPage),
     Samples(SamplePage),
     End,
     /// Asks a promoted replica that the sender has superseded for its data.
@@ -50,10 +51,11 @@ enum Request {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Response {
-    /// Answers `Begin` with the position at the failover, and the cursor after which samples are missing.
+    /// Answers `Begin` with the position at the failover, and the points after which samples and observations are missing.
     Fork {
         position: Option<HistoryPosition>,
         cursor: u64,
+        observations: ObservationMark,
     },
     Stored,
     Failed(String),
@@ -120,9 +122,13 @@ async fn execute(
         return Err(failed("it is no longer this gateway's successor"));
     }
     match request {
-        Request::Begin => return Ok(Response::Fork { position: fork.position, cursor: fork.cursor }),
+        Request::Begin => {
+            let Fork { position, cursor, observations, .. } = fork;
+            return Ok(Response::Fork { position, cursor, observations });
+        }
         Request::Reverse => return Ok(Response::Reversed(fork)),
         Request::Summary(summary) => Box::pin(failover.merge_summary(summary)).await?,
+        Request::Observations(page) => Box::pin(failover.merge_observations(page)).await?,
         Request::Samples(page) => failover.merge_samples(page).await?,
         Request::End => failover.complete_reconciliation().await?,
     }
@@ -204,10 +210,15 @@ fn collect(wire: &mut Wire, ward: &Ward, primary: &Primary) -> Result<(), LinkEn
 fn transfer(wire: &mut Wire, ward: &Ward) -> Result<(), LinkEnd> {
     let (runtime, failover) = (Handle::current(), ward.failover());
     ward.report_health(|health| health.set_unreconciled(Some("the transfer is in progress".into())));
-    let Response::Fork { position, mut cursor } = request(wire, &Request::Begin)? else {
+    let Response::Fork { position, mut cursor, observations } = request(wire, &Request::Begin)? else {
         return Err(LinkEnd::invalid_message());
     };
     request(wire, &Request::Summary(runtime.block_on(failover.export_summary(position))?))?;
+    let mut sent = 0;
+    while let Some(page) = runtime.block_on(failover.export_observations(observations, sent))? {
+        sent = page.cursor;
+        request(wire, &Request::Observations(page))?;
+    }
     while let Some(page) = runtime.block_on(failover.export_samples(cursor))? {
         cursor = page.cursor;
         request(wire, &Request::Samples(page))?;

@@ -77,6 +77,11 @@ impl WriteTx<'_> {
     /// # Errors
     /// If the write fails.
     pub fn keep_observed(&self, observed: &ObservationRecord) -> Result<()> {
+        self.insert_observed(observed).map(drop)
+    }
+
+    /// Returns the new row's number.
+    pub(crate) fn insert_observed(&self, observed: &ObservationRecord) -> Result<u64> {
         let ObservationRecord { patient, at, by, observation, score, .. } = observed;
         self.insert(
             "INSERT INTO observations (patient, time, who, observed, score) VALUES (?1, ?2, ?3, ?4, ?5)",
@@ -87,8 +92,8 @@ impl WriteTx<'_> {
                 to_json(observation)?,
                 score.as_ref().map(to_json).transpose()?,
             ],
-        )?;
-        Ok(())
+        )
+        .map(i64::unsigned_abs)
     }
 
     /// Marks a patient's observation as entered in error.

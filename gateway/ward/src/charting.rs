@@ -26,7 +26,7 @@ impl ObservationService<'_> {
             here.into_iter().map(of).collect::<Result<Vec<_>, StoreError>>()
         });
         for (observed, patient) in all.await? {
-            self.ward.change_monitor(|monitor, cx| monitor.load_chart(cx, patient, &observed, now));
+            self.ward.change_monitor(|monitor, cx| monitor.load_chart(cx, &patient, &observed, now));
         }
         Ok(())
     }

@@ -17,6 +17,13 @@ pub enum ReconciliationStep {
         /// The patient's id on the superseded primary.
         former_id: PatientId,
     },
+    /// Observations that staff recorded or withdrew on the superseded primary were stored.
+    ObservationsMerged {
+        /// The patient's id.
+        patient: PatientId,
+        /// The number of sets of observations.
+        count: usize,
+    },
     /// A patient was restricted to a care team, whose members were not added.
     PatientRestricted {
         /// The patient's id.
@@ -49,6 +56,7 @@ impl ReconciliationStep {
     pub(super) const fn patient(&self) -> Option<&PatientId> {
         match self {
             Self::PatientImported { patient, .. }
+            | Self::ObservationsMerged { patient, .. }
             | Self::PatientRestricted { patient }
             | Self::ErasureProposed { patient }
             | Self::ErasureRejected { patient, .. } => Some(patient),

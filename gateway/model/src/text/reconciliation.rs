@@ -13,6 +13,10 @@ impl ReconciliationStep {
                     format!("{patient} was admitted on the former primary{id}; pair their devices again"),
                 )
             }
+            Self::ObservationsMerged { patient, count } => {
+                let observations = super::pluralise(*count, "observation");
+                (Plain, format!("merged {observations} of {patient} from the former primary"))
+            }
             Self::PatientRestricted { patient } => (
                 Warning,
                 format!("{patient} was given a care team on the former primary; grant access again"),

@@ -1,6 +1,7 @@
 //! Stores what a new primary needs to merge its superseded primary's data: the state at the failover, imported patients
 //! and proposed erasures.
 
+mod observations;
 mod rights;
 mod samples;
 
@@ -12,6 +13,7 @@ use protocol::{id::PatientId, time::UnixMillis};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    observations::{ForeignObservation, ObservationMark},
     rights::{Fingerprint, Right},
     samples::ForeignSample,
 };
@@ -33,6 +35,7 @@ pub struct Fork {
     pub rights: BTreeSet<Fingerprint>,
     /// The superseded primary's sample cursor, up to which this gateway has its samples.
     pub cursor: u64,
+    pub observations: ObservationMark,
     /// The superseded primary's alarms that have been processed.
     pub alarms: BTreeSet<Fingerprint>,
     /// Whether the journal reports that the rights could not be compared.
@@ -117,6 +120,7 @@ impl WriteTx<'_> {
             position: self.history_position()?.filter(|_| rights.is_ok()),
             rights: rights.unwrap_or_default().into_keys().collect(),
             cursor: self.last_cursor()?,
+            observations: self.observation_mark().unwrap_or_default(),
             ..Fork::default()
         })
     }
@@ -126,12 +130,12 @@ impl WriteTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn adopt_fork(&self, Fork { position, rights, cursor, .. }: Fork) -> Result<()> {
+    pub fn adopt_fork(&self, Fork { position, rights, cursor, observations, .. }: Fork) -> Result<()> {
         if position.is_some() && self.fork()?.is_some_and(|own| own.position == position) {
             return Ok(());
         }
         self.delete_partner(Role::Former)?;
-        self.save_fork(&Fork { position, rights, cursor, ..Fork::default() })
+        self.save_fork(&Fork { position, rights, cursor, observations, ..Fork::default() })
     }
 
     /// Records that the new primary has all the data of one of this gateway's incarnations. If this gateway takes over

@@ -87,7 +87,7 @@ impl FailoverService<'_> {
         Ok(self.propose_erasures(erased).await?)
     }
 
-    async fn import_patients(self, records: Vec<ForeignPatient>) -> Result<(), PeopleError> {
+    pub(super) async fn import_patients(self, records: Vec<ForeignPatient>) -> Result<(), PeopleError> {
         let now = self.ward.now().wall;
         let imported = self.ward.store.write(move |ledger| {
             let mut events = Vec::new();

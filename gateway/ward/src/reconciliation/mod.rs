@@ -1,22 +1,26 @@
 //! Reconciliation after a failover: the superseded primary describes its state (`export`), and the new primary merges it
-//! (`merge`, `rights`, `erasures`). Every step can be repeated safely, and none grants access or deletes a record.
+//! (`merge`, `observations`, `rights`, `erasures`). Every step can be repeated safely, and none grants access or deletes a
+//! record.
 
 mod erasures;
 mod export;
 mod merge;
+mod observations;
 mod rights;
 
 use std::collections::BTreeSet;
 
 use alarms::ForeignAlarm;
 use gateway_model::{actor::Actor, view::ReconciliationStatus};
-use gateway_store::reconciliation::{Fingerprint, ForeignPatient, ForeignSample, PatientIdentity};
+use gateway_store::reconciliation::{
+    Fingerprint, ForeignObservation, ForeignPatient, ForeignSample, PatientIdentity,
+};
 use protocol::id::{DeviceId, KeyId, PatientId};
 use serde::{Deserialize, Serialize};
 
 use crate::{sign_outs::SignOuts, state::State};
 
-/// A superseded primary's state, apart from its samples.
+/// A superseded primary's state, apart from its observations and samples.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Summary {
     /// The patients who are admitted or have an open alarm.
@@ -51,6 +55,14 @@ pub struct SamplePage {
     /// The sender's cursor of the last sample.
     pub cursor: u64,
     groups: Vec<(ForeignPatient, DeviceId, Vec<ForeignSample>)>,
+}
+
+/// Consecutive observations of a superseded primary, by patient.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ObservationPage {
+    /// The sender's row number of the last observation.
+    pub cursor: u64,
+    groups: Vec<(ForeignPatient, Vec<ForeignObservation>)>,
 }
 
 /// The author of merged changes in the journal.

@@ -28,6 +28,7 @@ fn superseded_primary_sends_alarms_revocations_and_samples() {
     ward.cli(&["staff", "remove", "Ann", "--yes"]).assert_exit(0, &["does not have this change"]);
     ward.cli(&["erase", "P002", "--yes"]).assert_exit(3, &[]);
     ward.cli_json(&["patient", "add", "Patient C"]);
+    ward.cli_json(&["observe", "P001", "--temp", "37.4"]);
     ward.spot.run("wearable", &["ctl", "--name", "W1", "button", "twice"]).assert_exit(0, &[]);
     ward.wait_for_journal(&json!({"event": "alarm", "condition": "help"}));
     more_acknowledgements(&wearable, 1);
@@ -44,6 +45,7 @@ fn superseded_primary_sends_alarms_revocations_and_samples() {
     let alarms = ask(&new.spot, &["alarms"]);
     assert_eq!(alarms.as_array().unwrap().iter().filter(|alarm| alarm["condition"] == "help").count(), 1);
     assert_eq!(ask(&new.spot, &["staff"]), json!([]));
+    assert!(ask(&new.spot, &["news2", "P001"]).to_string().contains("37.4"));
     assert_eq!(ask(&new.spot, &["second", "erasures"])[0]["name"], "Patient B");
     ask(&new.spot, &["second", "erasures", "--reject", "P002"]);
     new.spot

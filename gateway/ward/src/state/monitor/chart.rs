@@ -100,6 +100,16 @@ impl Chart {
         self.found.extend(observation.limited().map(|(sign, tenths)| (sign, known(tenths))));
     }
 
+    /// Takes each sign that `other` has a more recent value for.
+    pub(crate) fn adopt_newer(&mut self, other: Self) {
+        fn adopt<K: Ord>(own: &mut BTreeMap<K, ChartValue>, mut other: BTreeMap<K, ChartValue>) {
+            other.retain(|sign, value| own.get(sign).is_none_or(|own| own.at.wall < value.at.wall));
+            own.append(&mut other);
+        }
+        adopt(&mut self.known, other.known);
+        adopt(&mut self.found, other.found);
+    }
+
     /// Removes the signs observed at `then`. `without` is the chart built from the other observations. Earlier due
     /// times are restored only if the withdrawn observation was the latest and scored points; otherwise another cause
     /// may have shortened them.

@@ -268,14 +268,19 @@ impl Monitor {
         self.charts.contains_key(patient)
     }
 
+    /// Charts an admitted patient's stored observations. An existing chart keeps its newer values.
     pub(crate) fn load_chart(
         &mut self,
         cx: Context<'_>,
-        patient: PatientId,
+        patient: &PatientId,
         observed: &[(u64, ObservationRecord)],
         now: Now,
     ) {
-        self.charts.extend(self.chart_of(cx, &patient, observed, now).map(|chart| (patient, chart)));
+        let loaded = self.chart_of(cx, patient, observed, now).filter(|_| cx.directory.contains(patient));
+        match (loaded, self.charts.get_mut(patient)) {
+            (Some(loaded), Some(chart)) => chart.adopt_newer(loaded),
+            (loaded, _) => self.charts.extend(loaded.map(|chart| (patient.clone(), chart))),
+        }
     }
 
     fn chart_with(&self, cx: Context<'_>, observed: &ObservationRecord, now: Now) -> Chart {

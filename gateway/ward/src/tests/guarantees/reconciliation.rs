@@ -5,6 +5,7 @@ use protocol::help::Help;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 use serde::{Serialize, de::DeserializeOwned};
+use serde_json::json;
 
 use super::*;
 use crate::{
@@ -37,10 +38,14 @@ async fn reconcile(old: &Ward, new: &Ward) {
     let fork = new.store.read(|view| view.fork()).await.unwrap().unwrap();
     let summary = old.failover().export_summary(fork.position).await.unwrap();
     let page = old.failover().export_samples(fork.cursor).await.unwrap();
+    let observations = old.failover().export_observations(fork.observations, 0).await.unwrap();
     // A revocation reports an error if a busy machine delays its write, and the retry completes it.
     Box::pin(new.failover().merge_summary(transmitted(&summary))).await.ok();
     for _ in 0..2 {
         Box::pin(new.failover().merge_summary(transmitted(&summary))).await.unwrap();
+        if let Some(page) = &observations {
+            Box::pin(new.failover().merge_observations(transmitted(page))).await.unwrap();
+        }
         if let Some(page) = &page {
             new.failover().merge_samples(transmitted(page)).await.unwrap();
         }
@@ -323,6 +328,29 @@ async fn each_sample_is_stored_once_whatever_the_device_resends() {
         store_samples(&new, &samples[resent..]).await;
         assert_eq!(stored_numbers(&new, id("P001")).await, Vec::from_iter(1..=60), "seed {seed}");
     }
+}
+
+#[tokio::test]
+async fn observations_and_withdrawals_are_merged_once_and_the_newest_value_counts() {
+    let mut scene = Scene::new().await;
+    scene.observe(json!({"consciousness": "V"})).await;
+    let new = promote_copy(&scene).await;
+    scene.run(60, &normal());
+    scene.ward.observations().withdraw_observation(&id("P001"), 1, &by()).await.unwrap();
+    scene.observe(json!({"temperature": 39.5, "oxygen": true})).await;
+    let old = std::mem::replace(&mut scene.ward, new);
+    scene.run(60, &normal());
+    scene.observe(json!({"temperature": 37})).await;
+    reconcile(&old, &scene.ward).await;
+
+    let listed = scene.ward.observations().observed(&id("P001")).await.unwrap();
+    let entries = listed.iter().map(|entry| (entry.observation.temperature, entry.withdrawn_by.is_some()));
+    assert_eq!(Vec::from_iter(entries), [(Some(37.0), false), (Some(39.5), false), (None, true)]);
+    let points =
+        |ward: &Ward| json!(ward.observations().news2(Some(&id("P001"))).unwrap()[0])["shown"].clone();
+    assert_eq!(points(&scene.ward), 2, "only the oxygen scores");
+    scene.restart().await;
+    assert_eq!(points(&scene.ward), 2);
 }
 
 #[tokio::test]
