@@ -20,6 +20,9 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
 const CONFIRMED_OFFLINE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a call that staff have accepted waits for reconnection before the patient is warned.
 const ACCEPTED_OFFLINE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a call may go unaccepted before the patient is advised to telephone. The gateway reports it as unanswered
+/// only after its whole escalation, which is too long to wait at home.
+const LONGEST_WAIT: Duration = Duration::from_secs(120);
 /// Maximum age of an unaccepted call for help that is resumed after a restart.
 const MAX_RESUME_AGE: Duration = Duration::from_secs(86_400);
 /// Interval at which an unconfirmed call for help is resent.
@@ -39,7 +42,7 @@ pub enum HelpCallStatus {
     },
     /// The gateway received the call for help and is notifying staff.
     Heard,
-    /// The call for help was escalated to all staff, and none has accepted it.
+    /// No staff member has accepted the call for help within two minutes, or after its whole escalation.
     Unanswered {
         /// The clinic's telephone number; empty if unknown.
         phone: String,
@@ -69,6 +72,8 @@ pub(crate) struct ActiveCall {
     /// Whether the gateway has already reported once that no call is active. The first such report is ignored, because
     /// it may predate this call.
     is_denied: bool,
+    /// When the call counts as unanswered; `None` while it is accepted.
+    overdue_at: Option<Monotonic>,
     status: HelpCallStatus,
 }
 
@@ -106,6 +111,7 @@ impl Client {
             waits: Some(now),
             next: self.connection.is_online().then_some(now),
             is_denied: false,
+            overdue_at: Some(now + LONGEST_WAIT),
             status: status.clone(),
         });
         self.report_call(status);
@@ -135,6 +141,7 @@ impl Client {
             waits: Some(now.mono),
             next: None,
             is_denied: false,
+            overdue_at: Some(now.mono + LONGEST_WAIT.saturating_sub(now.wall.since(called))),
             status: HelpCallStatus::Sent,
         });
         self.show(Report::Help(HelpCallStatus::Sent));
@@ -145,7 +152,7 @@ impl Client {
         self.call.as_ref().is_some_and(|call| call.is_needed && call.waits.is_some())
     }
 
-    /// Resends an unconfirmed call for help, and warns the patient if confirmation times out.
+    /// Resends an unconfirmed call for help, and warns the patient if confirmation or acceptance times out.
     pub(crate) fn resend_call(&mut self) {
         let now = self.now.mono;
         let is_due = |time: Option<Monotonic>| time.is_some_and(|time| now >= time);
@@ -158,6 +165,11 @@ impl Client {
         }
         if let Some(call) = self.call.as_mut().filter(|call| is_due(call.warning_deadline())) {
             let status = HelpCallStatus::NotReached { phone: self.names.phone.clone() };
+            call.status = status.clone();
+            self.report_call(status);
+        }
+        if let Some(call) = self.call.as_mut().filter(|call| is_due(call.answer_deadline())) {
+            let status = HelpCallStatus::Unanswered { phone: self.names.phone.clone() };
             call.status = status.clone();
             self.report_call(status);
         }
@@ -183,7 +195,8 @@ impl Client {
 
     /// Applies the gateway's status update for a call for help, which may have been made from a wearable.
     pub(crate) fn handle_help_state(&mut self, HelpState { stage, by }: HelpState) {
-        let is_over = stage == HelpStage::OVER;
+        let (is_over, now) = (stage == HelpStage::OVER, self.now.mono);
+        let overdue_at = self.call.as_ref().and_then(|call| call.overdue_at).unwrap_or(now + LONGEST_WAIT);
         let status = match &mut self.call {
             None if is_over => return,
             Some(call) if !call.is_needed => {
@@ -198,7 +211,7 @@ impl Client {
             }
             _ if is_over => HelpCallStatus::Over,
             _ if stage == HelpStage::COMING => HelpCallStatus::Coming { by },
-            _ if stage == HelpStage::UNANSWERED => {
+            _ if stage == HelpStage::UNANSWERED || now >= overdue_at => {
                 HelpCallStatus::Unanswered { phone: self.names.phone.clone() }
             }
             _ => HelpCallStatus::Heard,
@@ -206,7 +219,7 @@ impl Client {
         let before = self.call.take();
         if !is_over {
             let known = before.as_ref().map(|call| (call.sent_at, call.before));
-            let (sent_at, before_then) = known.unwrap_or((self.now.mono, Duration::ZERO));
+            let (sent_at, before_then) = known.unwrap_or((now, Duration::ZERO));
             let next = before.as_ref().and_then(|call| call.next);
             self.call = Some(ActiveCall {
                 is_needed: true,
@@ -215,6 +228,7 @@ impl Client {
                 waits: None,
                 next,
                 is_denied: false,
+                overdue_at: (stage != HelpStage::COMING).then_some(overdue_at),
                 status: status.clone(),
             });
         }
@@ -249,12 +263,16 @@ impl ActiveCall {
         Some(self.waits.filter(|_| self.is_needed)? + wait)
     }
 
+    fn answer_deadline(&self) -> Option<Monotonic> {
+        self.overdue_at.filter(|_| self.status == HelpCallStatus::Heard)
+    }
+
     fn resend_at(&self) -> Option<Monotonic> {
         self.waits.and(self.next)
     }
 
     /// When the call is next due to be resent or to time out.
     pub(crate) fn due(&self) -> Option<Monotonic> {
-        self.warning_deadline().into_iter().chain(self.resend_at()).min()
+        [self.warning_deadline(), self.answer_deadline(), self.resend_at()].into_iter().flatten().min()
     }
 }

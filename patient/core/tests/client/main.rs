@@ -153,6 +153,25 @@ fn unconfirmed_call_is_resent_and_reported_after_five_seconds() {
 }
 
 #[test]
+fn call_is_unanswered_after_two_minutes_without_acceptance() {
+    let mut world = World::online(1);
+    world.client.handle(Input::Help(true));
+    world.run(100);
+    let status = |world: &World| call(world).pop().unwrap().1;
+    for _ in 0..2 {
+        answer_call(&mut world, HelpStage::HEARD);
+        world.run(119_000);
+        assert_eq!(status(&world), HelpCallStatus::Heard);
+        world.run(2_000);
+        answer_call(&mut world, HelpStage::HEARD);
+        assert!(matches!(status(&world), HelpCallStatus::Unanswered { .. }));
+        answer_call(&mut world, HelpStage::COMING);
+        world.run(130_000);
+        assert!(matches!(status(&world), HelpCallStatus::Coming { .. }));
+    }
+}
+
+#[test]
 fn call_survives_restarts_until_staff_accept_it() {
     let mut world = World::online(1);
     world.client.handle(Input::Help(true));
