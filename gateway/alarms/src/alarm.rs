@@ -246,6 +246,10 @@ impl Alarm {
         self.history.iter().rfind(|(_, step)| is_taken(step)).map(|(at, _)| *at)
     }
 
+    pub(crate) fn was_reminded(&self) -> bool {
+        self.history.iter().any(|(_, step)| *step == Step::Reminder {})
+    }
+
     /// Whether the alarm was escalated to all staff and is still unanswered.
     pub fn is_unanswered(&self) -> bool {
         self.told == Some(EscalationStage::Unanswered {})

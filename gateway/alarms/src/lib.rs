@@ -215,11 +215,14 @@ impl Alarms {
     /// alarm escalates.
     pub fn remind(&mut self, reminders: &Reminders, now: Now) {
         let is_due = |alarm: &&mut Alarm| {
-            let after = reminders.after(alarm.current.unwrap_or(alarm.priority));
-            // Remind only once about a call for help: no measurement ends it, so its reminders would never stop.
+            let mut after = reminders.after(alarm.current.unwrap_or(alarm.priority));
+            if alarm.condition == Condition::UnreadEmergency {
+                after = after.min(unread::TIME_TO_TELEPHONE);
+            }
+            // Remind only once about a condition that no measurement ends, because its reminders would never stop.
             let is_done = || {
-                alarm.condition == Condition::Help
-                    && alarm.history.iter().any(|(_, step)| *step == Step::Reminder {})
+                matches!(alarm.condition, Condition::Help | Condition::UnreadEmergency)
+                    && alarm.was_reminded()
             };
             alarm.call.accepted.is_some_and(|accepted| accepted.elapsed(now.mono) >= after)
                 && alarm.is_ongoing()
