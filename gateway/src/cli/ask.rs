@@ -140,7 +140,10 @@ async fn quick_lookup<O: Operation>(common: &CommonArgs, operation: O) -> Option
 
 /// Patient names by id.
 #[derive(Debug, Default)]
-pub(super) struct PatientNames(BTreeMap<String, String>);
+pub(super) struct PatientNames {
+    names: BTreeMap<String, String>,
+    phones: BTreeMap<String, String>,
+}
 
 impl PatientNames {
     /// Fetches the patient names. The result is empty for an older gateway that stores none.
@@ -150,12 +153,13 @@ impl PatientNames {
 
     pub(super) fn of_people(people: &[PersonView]) -> Self {
         let named = people.iter().filter_map(|person| Some((person.id.clone(), person.name.clone()?)));
-        Self(named.collect())
+        let phones = people.iter().filter_map(|person| Some((person.id.clone(), person.phone.clone()?)));
+        Self { names: named.collect(), phones: phones.collect() }
     }
 
     pub(super) fn of_beds(patients: &[PatientView]) -> Self {
         let named = patients.iter().filter_map(|patient| Some((patient.id.clone(), patient.name.clone()?)));
-        Self(named.collect())
+        Self { names: named.collect(), phones: BTreeMap::new() }
     }
 
     /// Formats a patient as `Patient C (P003)`, or as the id if the name is unknown.
@@ -172,8 +176,12 @@ impl PatientNames {
         sentence.split(' ').map(named).collect::<Vec<_>>().join(" ")
     }
 
+    pub(super) fn phone(&self, id: &str) -> Option<&str> {
+        self.phones.get(id).map(String::as_str)
+    }
+
     /// Like [`Self::of`], but returns `None` if the patient's name is unknown.
     pub(super) fn find(&self, id: &str) -> Option<String> {
-        self.0.get(id).map(|name| format!("{name} ({id})"))
+        self.names.get(id).map(|name| format!("{name} ({id})"))
     }
 }

@@ -73,6 +73,8 @@ pub struct Computer {
     pub paired: UnixMillis,
     /// When the computer was last connected.
     pub last_seen: Option<UnixMillis>,
+    /// Whether it is the phone app.
+    pub is_phone: bool,
 }
 
 impl EnrolledClient {
@@ -140,14 +142,19 @@ impl ReadTx<'_> {
         let patients: Vec<&str> = patients.map(PatientId::as_str).collect();
         let mut computers: BTreeMap<PatientId, Vec<Computer>> = BTreeMap::new();
         let sql =
-            "SELECT client, receipt_key, paired_at, last_seen FROM bindings INDEXED BY bindings_of_client
+            "SELECT client, receipt_key, paired_at, last_seen, is_phone FROM bindings INDEXED BY bindings_of_client
              WHERE doctor = ?1 AND kind = 'patient' AND client IN (SELECT value FROM json_each(?2))
                AND state != 'pending' AND receipt_key IS NOT NULL
              ORDER BY client, binding DESC";
         self.each(sql, params![Text(self.doctor), to_json(&patients)?], |row| {
             let key = VerifyingKey::from_bytes(&row.get::<_, [u8; 32]>("receipt_key")?);
             let (paired, last_seen) = (time(row, "paired_at")?, optional_time(row, "last_seen")?);
-            let computer = Computer { receipts: key.map_err(damaged)?, paired, last_seen };
+            let computer = Computer {
+                receipts: key.map_err(damaged)?,
+                paired,
+                last_seen,
+                is_phone: row.get("is_phone")?,
+            };
             computers.entry(text(row, "client")?).or_default().push(computer);
             Ok(true)
         })?;

@@ -12,7 +12,7 @@ use gateway_model::{
     actor::Actor,
     event::rfc3339,
     journal::JournalEvent,
-    view::{DrillView, Missing, reach::PROBE_VALIDITY},
+    view::{DrillView, Missing, PhoneState, reach::PROBE_VALIDITY},
 };
 use gateway_reports::{
     proof,
@@ -104,7 +104,9 @@ impl BroadcastService<'_> {
                 Entry { receipts: receipts.collect(), missing, patient }
             };
             let entries: Vec<Entry> = recipients.map(entry).collect();
-            Some(proof::write(&alert, &entries, now, key))
+            let phones = computers.values().flatten().filter(|computer| computer.is_phone);
+            let phones = phones.map(|phone| phone.receipts.to_bytes()).collect();
+            Some(proof::write_with_phones(&alert, &entries, &phones, now, key))
         });
         written.await.ok().flatten().ok_or(AlertError::Seal)
     }
@@ -128,6 +130,7 @@ impl BroadcastService<'_> {
             let state = self.ward.state();
             let own = computers.iter().filter_map(|all| all.get(patient)).flatten();
             let seen = own.filter_map(|computer| computer.last_seen).max();
+            let phone = state.context().phone_view(patient, probe.created()).map(|phone| phone.state);
             let reason = match (state.sessions.roster().patient(patient), seen) {
                 _ if without.contains(patient) => "has no computer".into(),
                 _ if drill.cannot_keep.contains(patient) => {
@@ -138,6 +141,10 @@ impl BroadcastService<'_> {
                 }
                 (Some(_), _) if !drill.waiting.contains(patient) => "connected after the drill began".into(),
                 (Some(_), _) => "connected, no answer".into(),
+                (None, _) if phone == Some(PhoneState::Asleep) => {
+                    "phone app closed, not tested: an emergency would be sent by notification".into()
+                }
+                (None, _) if phone.is_some() => "phone app closed, and notifications do not arrive".into(),
                 (None, None) => "never connected".into(),
                 (None, Some(seen)) => format!("not connected since {}", rfc3339(seen)),
             };

@@ -95,7 +95,7 @@ export function messages(main) {
     const places = [...live.patients.keys()];
     const byPlace = (/** @type {{id: string, reason: string}[]} */ some) => some.sort((a, b) => places.indexOf(a.id) - places.indexOf(b.id));
     const all = [...byPlace(unread.map(({ patient, cause }) => ({ id: patient, reason: why(cause) }))), ...byPlace(none.map((id) => ({ id, reason: t("computer.none") })))];
-    const names = all.map(({ id, reason }) => `${live.nameAndRoom(id)} (${[reason, phones.get(id)].filter(Boolean).join(", ")})`);
+    const names = all.map(({ id, reason }) => `${live.nameAndRoom(id)} (${[reason, phones.get(id) ?? (kind === "emergency" && t("unread.hidden"))].filter(Boolean).join(", ")})`);
     if (names.length === 0) return null;
     // Staff work through an emergency's list by telephone, so it has one line per patient.
     return kind === "emergency" ? h("div", {}, t("not_yet", { names: "" }), names.map((name) => h("p", { class: "to-call" }, name))) : h("small", {}, t("not_yet", { names: names.join("; ") }));

@@ -2,7 +2,11 @@
 
 use crossterm::event::{KeyCode, KeyEvent};
 use gateway_model::{
-    bed::alarm_warnings, discharge, request::operations as op, text, time, view::PatientView,
+    bed::alarm_warnings,
+    discharge,
+    request::operations as op,
+    text, time,
+    view::{PatientView, PhoneState},
 };
 use protocol::time::Now;
 
@@ -260,13 +264,21 @@ fn sending(draft: &Draft, state: &State, now: Now) -> (String, Vec<String>) {
         lines.push(format!("For {}", named(&meant, name)));
     }
     let (now_there, absent): (Vec<_>, Vec<_>) = meant.iter().copied().partition(|patient| patient.connected);
+    let is_asleep = |patient: &&PatientView| {
+        patient.phone_app.as_ref().is_some_and(|phone| phone.state == PhoneState::Asleep)
+    };
+    let (asleep, absent): (Vec<_>, Vec<_>) = absent.into_iter().partition(is_asleep);
     lines.push(match (now_there.len(), meant.len()) {
+        (0, _) if !asleep.is_empty() => "No recipient has the app open.".into(),
         (0, _) => "NO PATIENT can receive this message now.".into(),
         (1, 1) => "The message will be delivered immediately.".into(),
         (there, all) if there == all => "All recipients get the message now.".into(),
         (1, all) => format!("1 of {all} recipients gets it now."),
         (there, all) => format!("{there} of {all} recipients get it now."),
     });
+    if !asleep.is_empty() {
+        lines.push(format!("Sent now as a phone notification: {}", named(&asleep, name)));
+    }
     let (off, without): (Vec<_>, Vec<_>) = absent.into_iter().partition(|patient| patient.has_computer);
     if !off.is_empty() {
         let since = |patient: &PatientView| match &patient.since {

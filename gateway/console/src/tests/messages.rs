@@ -74,6 +74,17 @@ fn send_confirmation_names_unreachable_patients() {
 }
 
 #[test]
+fn send_confirmation_counts_on_sleeping_phones() {
+    let mut state = three_patients();
+    let phone_app = serde_json::from_str(r#"{"state": "asleep"}"#).unwrap();
+    let asleep = PatientView { connected: false, phone_app, ..named("P002", "Ben Carr", "2") };
+    state.apply_event(snapshot_event(vec![asleep], Vec::new()), START);
+    keys(&mut state, "eFire\n");
+    let (_, text) = question(&state);
+    assert!(text.contains("phone notification: Ben Carr") && !text.contains("NO PATIENT"), "{text}");
+}
+
+#[test]
 fn broadcast_is_cancelled_once_after_confirmation() {
     let mut state = three_patients();
     state.messages = vec![report(2, &["P002"])];

@@ -24,7 +24,7 @@ use thiserror::Error;
 
 pub use self::{
     verify::{Discrepancy, NotProved, Received, Verdict, verify},
-    write::{Entry, KeyedReceipt, write},
+    write::{Entry, KeyedReceipt, write, write_with_phones},
 };
 
 /// Maximum size of a receipts file in bytes, enough for 50 000 recipients.
@@ -92,6 +92,9 @@ struct SignedReceipt {
     /// The patient's public key, and when it was enrolled.
     key: String,
     enrolled: String,
+    /// `phone` for the web app, whose keys the clinic's server could read. Absent for the native client.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    client: Option<String>,
     /// The gateway key named in the receipt, if it differs from the key in the header.
     #[serde(skip_serializing_if = "Option::is_none")]
     gateway_key: Option<String>,

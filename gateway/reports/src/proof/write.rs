@@ -1,5 +1,7 @@
 //! Writes the signed receipts file of an alert.
 
+use std::collections::BTreeSet;
+
 use crypto::identity::{SigningKey, VerifyingKey};
 use gateway_model::event::rfc3339;
 use protocol::{
@@ -40,6 +42,18 @@ pub struct Entry {
 /// Returns the complete receipts file as JSON lines.
 #[must_use]
 pub fn write(alert: &Alert, entries: &[Entry], exported: UnixMillis, key: &SigningKey) -> String {
+    write_with_phones(alert, entries, &BTreeSet::new(), exported, key)
+}
+
+/// Like [`write()`], and marks the receipts whose key is one of `phones`.
+#[must_use]
+pub fn write_with_phones(
+    alert: &Alert,
+    entries: &[Entry],
+    phones: &BTreeSet<[u8; 32]>,
+    exported: UnixMillis,
+    key: &SigningKey,
+) -> String {
     let place = |line| LinePosition {
         alert: alert.id().to_string(),
         exported: rfc3339(exported),
@@ -66,6 +80,7 @@ pub fn write(alert: &Alert, entries: &[Entry], exported: UnixMillis, key: &Signi
                 signed: hex::encode(receipt.encode()),
                 key: hex::encode(key.to_bytes()),
                 enrolled: rfc3339(*enrolled),
+                client: phones.contains(&key.to_bytes()).then(|| "phone".into()),
                 gateway_key: gateway.as_ref().map(|key| hex::encode(key.to_bytes())),
             });
         let recipient = Recipient {

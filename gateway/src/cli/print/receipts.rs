@@ -61,6 +61,13 @@ pub(in crate::cli) fn receipts(report: &AlertReport, called: &PatientNames) -> S
     for patient in &report.no_computer {
         text += &format!("  NO APP: {}; contact them directly\n", called.of(patient));
     }
+    if report.kind == AlertKind::Emergency && report.cancels.is_none() && report.cancelled_by.is_none() {
+        for patient in unread.iter().map(|unread| &unread.patient).chain(&report.no_computer) {
+            text += &or_empty(called.phone(patient), |phone| {
+                format!("  telephone: {}  {phone}\n", called.of(patient))
+            });
+        }
+    }
     if let Some(ahead) = report.gateway_clock_ahead_ms {
         text += &format!("  NOTE: {}\n", gateway_clock_warning(ahead));
     }

@@ -63,6 +63,11 @@ impl Broadcasts {
         let unread = |recipient: &RecipientProgress| {
             let code = if cancelled_by.is_some() {
                 "called off".into()
+            } else if !is_valid
+                && recipient.decrypted.is_none()
+                && cx.phones.get(&recipient.patient).is_some()
+            {
+                "expired before it was delivered".into()
             } else {
                 self.why_unread(cx, &alert, recipient)
             };
