@@ -43,7 +43,7 @@ export function step(command, payload) {
 /** @param {Effect} effect */
 function carryOut(effect) {
   switch (effect.do) {
-    case "dial": return socket.dial(step);
+    case "dial": return socket.dial(effect.payload, step);
     case "transmit": return socket.transmit(effect.payload);
     case "close": return socket.close();
     case "show": return update({ view: { ...state.view, ...effect.view } });

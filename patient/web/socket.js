@@ -9,14 +9,18 @@ const MAX_MESSAGE = 65_536;
 let socket = null;
 let timeout = 0;
 
-/** @param {(event: "opened" | "received" | "closed", bytes?: Uint8Array) => void} report */
-export function dial(report) {
+/**
+ * @param {Bytes} statement Empty while pairing. It travels as the subprotocol, the only header that a page can set.
+ * @param {(event: "opened" | "received" | "closed", bytes?: Uint8Array) => void} report
+ */
+export function dial(statement, report) {
   close();
   const fail = () => {
     close();
     report("closed");
   };
-  socket = new WebSocket(`${location.origin.replace(/^http/, "ws")}/socket`);
+  const hex = Array.from(statement, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  socket = new WebSocket(`${location.origin.replace(/^http/, "ws")}/socket`, hex ? [hex] : []);
   socket.binaryType = "arraybuffer";
   socket.onopen = () => {
     clearTimeout(timeout);

@@ -53,6 +53,8 @@ pub enum Statement {
         /// The encoded [`Receipt`](crate::alert::Receipt), if the message contained an alert that is now stored.
         receipt: Option<Vec<u8>>,
     },
+    /// The phone is opening a connection, which a flood must not displace. This does not replace the login.
+    Connecting,
 }
 
 impl Statement {

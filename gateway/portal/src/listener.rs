@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use axum::{Router, extract::ws::WebSocket};
+use axum::Router;
 use gateway_ingest::{
     connection::serve_metered,
     meter::{Meter, Metered},
@@ -24,7 +24,7 @@ use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt;
 
 use crate::{
-    routes::{Caller, READ_TIMEOUT, Site, router},
+    routes::{Caller, Opened, READ_TIMEOUT, Site, router},
     socket::ByteStream,
     tls::ACME_PROTOCOL,
     visitors::Visitors,
@@ -91,8 +91,11 @@ impl Shared {
             opened = Box::pin(timeout(HTTP_LIFETIME, self.open(stream, peer, number))) => opened,
             () = evicted.notified() => return,
         };
-        let Ok(Some((socket, source, post_quantum))) = opened else { return };
-        let session = Box::pin(self.run_session(socket, meter, source, slot, post_quantum));
+        let Ok(Some((opened, post_quantum))) = opened else { return };
+        if opened.is_paired {
+            self.visitors.exempt(number);
+        }
+        let session = Box::pin(self.run_session(opened, meter, slot, post_quantum));
         tokio::select! {
             biased;
             () = session => {}
@@ -100,18 +103,15 @@ impl Shared {
         }
     }
 
-    /// Serves requests. Returns the WebSocket if one was opened, the phone's address, and whether TLS is post-quantum.
+    /// Serves requests. Returns the WebSocket if one was opened, and whether TLS is post-quantum.
     async fn open(
         &self,
         stream: Metered<TcpStream>,
         peer: SocketAddr,
         number: u64,
-    ) -> Option<(WebSocket, SocketAddr, bool)> {
+    ) -> Option<(Opened, bool)> {
         let Some(tls) = &self.tls else {
-            return self
-                .serve_requests(stream, peer, number)
-                .await
-                .map(|(socket, source)| (socket, source, false));
+            return self.serve_requests(stream, peer, number).await.map(|opened| (opened, false));
         };
         self.site.allows_handshake(peer.ip()).then_some(())?;
         let stream = timeout(READ_TIMEOUT, tls.accept(stream)).await.ok()?.ok()?;
@@ -120,8 +120,8 @@ impl Shared {
             return None;
         }
         let group = session.negotiated_key_exchange_group().map(|group| group.name());
-        let (socket, source) = self.serve_requests(stream, peer, number).await?;
-        Some((socket, source, group == Some(NamedGroup::X25519MLKEM768)))
+        let opened = self.serve_requests(stream, peer, number).await?;
+        Some((opened, group == Some(NamedGroup::X25519MLKEM768)))
     }
 
     async fn serve_requests(
@@ -129,7 +129,7 @@ impl Shared {
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         peer: SocketAddr,
         number: u64,
-    ) -> Option<(WebSocket, SocketAddr)> {
+    ) -> Option<Opened> {
         let (upgraded, mut socket) = mpsc::channel(1);
         let service = service_fn(move |mut request: hyper::Request<Incoming>| {
             let source = self.site.source(request.headers(), peer);
@@ -145,14 +145,15 @@ impl Shared {
 
     async fn run_session(
         &self,
-        socket: WebSocket,
+        Opened { socket, source, is_paired }: Opened,
         meter: Meter,
-        source: SocketAddr,
         mut slot: ConnectionSlot,
         post_quantum: bool,
     ) {
         let context = Arc::clone(&self.site.context);
-        context.limits.attempt(&mut slot, source.ip()).await;
+        if !is_paired {
+            context.limits.attempt(&mut slot, source.ip()).await;
+        }
         let (stream, channel) = ((ByteStream::new(socket), Some(meter)), Channel::web(&self.site.url));
         let tls = HandshakeInfo { post_quantum, ..HandshakeInfo::default() };
         serve_metered(stream, source, slot, ClientKind::Patient, channel, tls, context).await;

@@ -46,6 +46,8 @@ const MAX_MESSAGE_BYTES: usize = 64 << 10;
 const SOURCE_QUOTA: Quota = Quota::per_second(count(50)).allow_burst(count(1_000));
 /// Signed statements per patient. A flood cannot use these up, even from the patient's own address.
 const PATIENT_QUOTA: Quota = Quota::per_minute(count(60));
+/// Connections per patient that are exempt from their source's limits.
+const CONNECTION_QUOTA: Quota = Quota::per_minute(count(12));
 const HEADERS: [(&str, &str); 5] = [
     (
         "content-security-policy",
@@ -76,6 +78,7 @@ pub(crate) struct Site {
     sources: DefaultKeyedRateLimiter<IpAddr>,
     handshakes: DefaultKeyedRateLimiter<IpAddr>,
     patients: DefaultKeyedRateLimiter<PatientId>,
+    connections: DefaultKeyedRateLimiter<PatientId>,
 }
 
 /// The connection that a request came on.
@@ -83,7 +86,16 @@ pub(crate) struct Site {
 pub(crate) struct Caller {
     pub(crate) source: SocketAddr,
     /// Returns an opened WebSocket to the connection's task.
-    pub(crate) upgraded: mpsc::Sender<(WebSocket, SocketAddr)>,
+    pub(crate) upgraded: mpsc::Sender<Opened>,
+}
+
+/// A WebSocket whose login has yet to begin.
+#[derive(Debug)]
+pub(crate) struct Opened {
+    pub(crate) socket: WebSocket,
+    pub(crate) source: SocketAddr,
+    /// Whether a paired phone signed the request, within its own allowance.
+    pub(crate) is_paired: bool,
 }
 
 impl Site {
@@ -106,6 +118,7 @@ impl Site {
             sources: RateLimiter::keyed(SOURCE_QUOTA),
             handshakes: RateLimiter::keyed(SOURCE_QUOTA),
             patients: RateLimiter::keyed(PATIENT_QUOTA),
+            connections: RateLimiter::keyed(CONNECTION_QUOTA),
         }
     }
 
@@ -121,11 +134,22 @@ impl Site {
         self.sources.retain_recent();
         self.handshakes.retain_recent();
         self.patients.retain_recent();
+        self.connections.retain_recent();
     }
 
     /// Counts a TLS handshake, and returns whether its source is within the limit.
     pub(crate) fn allows_handshake(&self, source: IpAddr) -> bool {
         self.handshakes.check_key(&network_of(source)).is_ok()
+    }
+
+    /// Counts the statement in a socket request, and returns whether it is valid and within its patient's limit.
+    fn is_paired(&self, signed: &str) -> Option<bool> {
+        let statement = UnverifiedStatement::decode(&hex::decode(signed).ok()?).ok()?;
+        let verified = self.context.ward.phones().verify(statement).ok()?;
+        Some(
+            verified.statement == Statement::Connecting
+                && self.connections.check_key(&verified.patient).is_ok(),
+        )
     }
 
     /// Counts an unauthenticated request, and returns the refusal if its source is over the limit.
@@ -212,7 +236,12 @@ async fn socket(
     let upgrade =
         upgrade.read_buffer_size(1 << 10).write_buffer_size(0).max_write_buffer_size(MAX_MESSAGE_BYTES);
     let upgrade = upgrade.max_message_size(MAX_MESSAGE_BYTES).max_frame_size(MAX_MESSAGE_BYTES);
-    upgrade.on_upgrade(async move |socket| drop(caller.upgraded.send((socket, caller.source)).await))
+    let signed = headers.get(header::SEC_WEBSOCKET_PROTOCOL).and_then(|signed| signed.to_str().ok());
+    let is_paired = signed.and_then(|signed| site.is_paired(signed)).unwrap_or(false);
+    // A browser needs its subprotocol echoed. A revoked phone must connect too, in order to learn of its revocation.
+    upgrade.protocols(signed.map(str::to_owned)).on_upgrade(async move |socket| {
+        caller.upgraded.send(Opened { socket, source: caller.source, is_paired }).await.ok();
+    })
 }
 
 async fn statement(

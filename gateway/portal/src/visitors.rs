@@ -1,5 +1,5 @@
 //! Limits the connections that have not logged in. At a limit, the oldest one is closed instead of the newest being
-//! refused. A phone needs only moments to log in, so idle connections cannot keep it out, even from its own address.
+//! refused. A paired phone identifies itself in its first request, so a flood cannot keep it out, even from its own address.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -69,6 +69,11 @@ impl Visitors {
         Visitor { visitors: self.clone(), number, evicted }
     }
 
+    /// Stops counting a connection, so that it is never closed for another one.
+    pub(crate) fn exempt(&self, number: u64) {
+        lock(&self.open).remove(number);
+    }
+
     /// Counts a connection against its source. Behind a proxy, only a request reveals that.
     pub(crate) fn set_source(&self, number: u64, source: IpAddr) {
         let (mut open, source) = (lock(&self.open), network_of(source));
@@ -86,7 +91,7 @@ impl Visitors {
 
 impl Drop for Visitor {
     fn drop(&mut self) {
-        lock(&self.visitors.open).remove(self.number);
+        self.visitors.exempt(self.number);
     }
 }
 

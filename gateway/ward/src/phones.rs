@@ -170,6 +170,7 @@ impl PhoneService<'_> {
                 let report = Notifications { revision, subscription, language, proved: None };
                 self.ward.state().phones.subscribe(&patient, key, report)?;
             }
+            Statement::Connecting => {}
             Statement::Pushed { sent, receipt } => {
                 let now = self.ward.now().wall;
                 self.ward.state().phones.prove(&patient, key, sent.min(now));
@@ -208,6 +209,11 @@ impl PhoneService<'_> {
             }
             tokio::task::yield_now().await;
         }
+    }
+
+    /// Whether a queued message must still be sent. A late emergency would replace its own cancellation on the phone.
+    pub fn is_still_due(self, push: &Push) -> bool {
+        self.ward.state().phones.get(&push.patient).is_some_and(|phone| phone.is_in_flight(push.topic))
     }
 
     /// Records a push service's response.

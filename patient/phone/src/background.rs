@@ -93,6 +93,13 @@ impl Notifications {
     }
 }
 
-fn post(statement: &Statement, Credentials { patient, identity, .. }: &Credentials, turn: &mut Turn) {
-    turn.effects.extend(identity.receipts.as_ref().map(|key| (Effect::Post, statement.sign(patient, key))));
+fn post(statement: &Statement, credentials: &Credentials, turn: &mut Turn) {
+    turn.effects.extend(sign(statement, credentials).map(|signed| (Effect::Post, signed)));
+}
+
+pub(crate) fn sign(
+    statement: &Statement,
+    Credentials { patient, identity, .. }: &Credentials,
+) -> Option<Vec<u8>> {
+    identity.receipts.as_ref().map(|key| statement.sign(patient, key))
 }

@@ -11,11 +11,12 @@ use protocol::{
     handshake::Channel,
     message::{DisconnectReason, FromClient},
     opcode::Opcode,
+    portal::Statement,
 };
 use serde_json::json;
 
 use crate::{
-    background::Notifications,
+    background::{Notifications, sign},
     conversation::{Conversation, Job},
     interface::{Command, Effect, Turn},
     readings::Readings,
@@ -174,7 +175,10 @@ impl Foreground {
         match effect {
             CoreEffect::Dial => match mem::replace(&mut self.socket, Socket::Settled) {
                 Socket::Inherited => self.client.handle(Input::Opened(self.channel)),
-                Socket::Settled | Socket::Broken => turn.emit(Effect::Dial),
+                Socket::Settled | Socket::Broken => {
+                    let signed = sign(&Statement::Connecting, self.client.credentials());
+                    turn.effects.push((Effect::Dial, signed.unwrap_or_default()));
+                }
             },
             // A phone has neither discovery nor provisioning.
             CoreEffect::Search | CoreEffect::TryPendingKeys => self.client.handle(Input::Proceed),

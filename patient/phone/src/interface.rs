@@ -81,7 +81,7 @@ pub(crate) type Request = u32;
 #[derive(Serialize)]
 #[serde(tag = "do", rename_all = "snake_case")]
 pub(crate) enum Effect {
-    /// Open the socket.
+    /// Open the socket. A paired phone's payload is its signed statement.
     Dial,
     /// Send the payload on the socket.
     Transmit,

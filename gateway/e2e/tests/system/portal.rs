@@ -16,6 +16,7 @@ use protocol::{
         client::{ClientEndpoint, Event},
         pairing::PairingEndpoint,
     },
+    error::{Fault, Refusal},
     handshake::{Channel, ClientOptions},
     pairing::initiator::Candidate,
     portal::{Statement, Subscription},
@@ -55,8 +56,13 @@ fn request(url: &str, line: &str, body: &[u8]) -> String {
 }
 
 fn socket(address: &str, origin: &str) -> Option<WebSocket<TcpStream>> {
+    signed_socket(address, origin, "unsigned")
+}
+
+fn signed_socket(address: &str, origin: &str, signed: &str) -> Option<WebSocket<TcpStream>> {
     let uri = format!("{}/socket", address.replace("http", "ws")).parse().unwrap();
     let request = ClientRequestBuilder::new(uri)
+        .with_sub_protocol(signed)
         .with_header("Origin", origin)
         .with_header("X-Forwarded-For", "192.0.2.9, 192.0.2.1");
     tungstenite::client(request, connect(address)).ok().map(|(socket, _)| socket)
@@ -69,6 +75,10 @@ struct Phone {
 
 impl Phone {
     fn pair(address: &str, origin: &str, code: &str) -> Self {
+        Self::try_pair(address, origin, code).unwrap()
+    }
+
+    fn try_pair(address: &str, origin: &str, code: &str) -> Result<Self, Fault> {
         let (mut socket, clock, rng) = (socket(address, origin).unwrap(), Clock::start(), &mut system_rng());
         let (kind, receipts) = (ClientKind::Patient, Some(SigningKey::generate(rng)));
         let candidate = Candidate {
@@ -86,15 +96,27 @@ impl Phone {
             }
             pairing.handle_bytes(&socket.read().unwrap().into_data(), clock.now(), rng);
             if let Some(granted) = pairing.poll_outcome() {
-                let granted = granted.unwrap();
-                return Self { identity: Arc::new(granted.identity), gateway: granted.gateway };
+                return granted
+                    .map(|granted| Self { identity: Arc::new(granted.identity), gateway: granted.gateway });
             }
         }
     }
 
     /// Returns the open session's socket, or `None` if the login is refused.
     fn log_in(&self, address: &str, origin: &str, bound_to: &str) -> Option<WebSocket<TcpStream>> {
-        let (mut socket, clock, rng) = (socket(address, origin)?, Clock::start(), &mut system_rng());
+        self.log_in_on(self.dial(address, origin)?, bound_to)
+    }
+
+    fn dial(&self, address: &str, origin: &str) -> Option<WebSocket<TcpStream>> {
+        signed_socket(address, origin, &hex::encode(self.sign(&Statement::Connecting)))
+    }
+
+    fn sign(&self, statement: &Statement) -> Vec<u8> {
+        statement.sign(&"P001".parse().unwrap(), self.identity.receipts.as_ref().unwrap())
+    }
+
+    fn log_in_on(&self, mut socket: WebSocket<TcpStream>, bound_to: &str) -> Option<WebSocket<TcpStream>> {
+        let (clock, rng) = (Clock::start(), &mut system_rng());
         let options = ClientOptions::of(ClientKind::Patient, Channel::web(bound_to), ClockFlag::Synced);
         let (identity, gateway) = (Arc::clone(&self.identity), self.gateway.clone());
         let mut endpoint =
@@ -117,8 +139,7 @@ impl Phone {
         let subscription =
             endpoint.map(|it| Subscription { endpoint: it.into(), public_key: vec![4], auth: [1; 16] });
         let statement = Statement::Notifications { revision: 1, subscription, language: *b"en" };
-        let signed = statement.sign(&"P001".parse().unwrap(), self.identity.receipts.as_ref().unwrap());
-        request(url, "POST /statement", &signed)
+        request(url, "POST /statement", &self.sign(&statement))
     }
 }
 
@@ -179,10 +200,22 @@ fn flood_from_a_phones_own_address_does_not_lock_it_out() {
     let _first_login = phone.log_in(&url, &url, &url).unwrap();
     let is_refused = |_| request(&url, "POST /statement", b"forged").starts_with("HTTP/1.1 429");
     assert!((0..20_000).any(is_refused));
-    let mut idle: Vec<_> = (0..300).map(|_| connect(&url)).collect();
     assert!(phone.subscribe(&url, None).starts_with("HTTP/1.1 204"));
-    assert!(phone.log_in(&url, &url, &url).is_some());
+    let during_login = phone.dial(&url, &url).unwrap();
+    let mut idle: Vec<_> = (0..300).map(|_| connect(&url)).collect();
     assert_eq!(idle[0].read(&mut [0]).unwrap(), 0, "the oldest idle connection is closed");
+    assert!(phone.log_in_on(during_login, &url).is_some());
+    assert!(phone.log_in(&url, &url, &url).is_some());
+}
+
+#[test]
+fn portal_cannot_use_up_the_attempts_of_a_wearables_code() {
+    let (ward, url) = open(TestHost::new(), LOCAL);
+    ward.cli_json(&["patient", "add", "Patient A"]);
+    let code = ward.cli_json(&["pair", "--wearable", "P001"])["code"].as_str().unwrap().to_owned();
+    let wrong = format!("{}{}", &code[..code.len() - 1], if code.ends_with('2') { '3' } else { '2' });
+    let refusal = Phone::try_pair(&url, &url, &wrong).err();
+    assert_eq!(refusal, Some(Fault::Refused(Refusal::CodeUnknown)));
 }
 
 #[test]

@@ -94,8 +94,9 @@ impl Sender {
             for push in ward.phones().due_pushes().await {
                 let sender = Arc::clone(&sender);
                 requests.spawn(async move {
-                    let outcome = sender.send(&push).await;
-                    sender.ward.phones().finish_push(&push, &outcome);
+                    if let Some(outcome) = sender.send_in_turn(&push).await {
+                        sender.ward.phones().finish_push(&push, &outcome);
+                    }
                 });
             }
             while requests.try_join_next().is_some() {}
@@ -109,17 +110,26 @@ impl Sender {
         }
     }
 
-    async fn send(&self, push: &Push) -> PushOutcome {
+    /// Returns `None` if the message is no longer due when its turn comes.
+    async fn send_in_turn(&self, push: &Push) -> Option<PushOutcome> {
         // The list of services may have changed since the phone subscribed.
         let Some((service, origin)) = self.services.find(&push.subscription.endpoint) else {
-            return PushOutcome::Gone;
+            return Some(PushOutcome::Gone);
         };
         let lane = (service.to_owned(), push.is_urgent());
         let lane = Arc::clone(
             lock(&self.lanes).entry(lane).or_insert_with(|| Arc::new(Semaphore::new(CONCURRENCY))),
         );
         let _turn = lane.acquire().await;
-        let Some(request) = self.request(push, &origin) else { return PushOutcome::Gone };
+        if self.ward.phones().is_still_due(push) {
+            Some(self.send(push, service, &origin).await)
+        } else {
+            None
+        }
+    }
+
+    async fn send(&self, push: &Push, service: &str, origin: &str) -> PushOutcome {
+        let Some(request) = self.request(push, origin) else { return PushOutcome::Gone };
         let (why, retry_after) = match Box::pin(request.send()).await {
             Ok(response) if matches!(response.status(), StatusCode::NOT_FOUND | StatusCode::GONE) => {
                 return PushOutcome::Gone;

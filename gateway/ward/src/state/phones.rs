@@ -98,6 +98,10 @@ impl Phone {
         self.attempts.get(&topic).is_some_and(|attempts| attempts.accepted_round.is_some())
     }
 
+    pub(crate) fn is_in_flight(&self, topic: Topic) -> bool {
+        self.attempts.get(&topic).is_some_and(|attempts| attempts.is_in_flight)
+    }
+
     /// Whether a message is waiting to be retried.
     pub(crate) fn is_failing(&self) -> bool {
         self.attempts.values().any(|attempts| attempts.failures > 0)

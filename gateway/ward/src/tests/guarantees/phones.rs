@@ -227,6 +227,27 @@ async fn cancellation_replaces_the_emergency_and_ends_its_alarm() {
 }
 
 #[tokio::test]
+async fn queued_push_is_withdrawn_when_its_alert_is_cancelled() {
+    let phone = WithPhone::subscribed().await;
+    let (alert, phones) = (phone.broadcast(AlertKind::Emergency, None).await, phone.scene.ward.phones());
+    let queued = phones.due_pushes().await.remove(0);
+    assert!(phones.is_still_due(&queued));
+    phone.broadcast(AlertKind::Emergency, Some(alert.id())).await;
+    assert_eq!(phones.due_pushes().await[0].cancels(), Some(alert.id()));
+    assert!(!phones.is_still_due(&queued));
+}
+
+#[tokio::test]
+async fn reports_do_not_promise_what_a_sleeping_phone_will_not_get() {
+    let phone = WithPhone::subscribed().await;
+    let drill = phone.scene.ward.broadcasts().drill(Duration::ZERO, &by()).await.unwrap();
+    assert!(drill.missing[0].reason.contains("an emergency would be sent by notification"), "{drill:?}");
+    let alert = phone.broadcast(AlertKind::Emergency, None).await;
+    phone.scene.time.0.fetch_add(DAY, Ordering::Relaxed);
+    assert_eq!(phone.why_unread(&alert).await.unwrap(), "expired before it was delivered");
+}
+
+#[tokio::test]
 async fn each_unread_emergency_calls_staff_once_across_restarts() {
     let mut phone = WithPhone::new().await;
     let first = phone.broadcast(AlertKind::Emergency, None).await;
@@ -247,7 +268,11 @@ async fn each_unread_emergency_calls_staff_once_across_restarts() {
     phone.restart().await;
     phone.scene.run(890, &normal());
     assert_eq!((phone.scene.alarms().len(), phone.scene.calls().len()), (1, 0), "it stays on the screens");
-    phone.scene.run(140, &normal());
+    phone.scene.run(20, &normal());
+    assert_eq!(phone.scene.call()["condition"], "unread_emergency", "its owner may not have telephoned");
+    phone.scene.accept("A");
+    phone.restart().await;
+    phone.scene.run(901, &normal());
     assert!(phone.scene.alarms().is_empty(), "{:?}", phone.scene.alarms());
 }
 
