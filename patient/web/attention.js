@@ -4,12 +4,10 @@ import { registration } from "./installation.js";
 import { goHome } from "./navigation.js";
 import { notify } from "./push.js";
 import * as sound from "./sound.js";
-import { state, update, watch } from "./state.js";
+import { state, watch } from "./state.js";
 import { language, t } from "./words.js";
 
 const RING_INTERVAL_MS = 10_000;
-/** The gateway reports a call as unanswered only after its whole escalation, which is too long to wait at home. */
-const LONGEST_WAIT_MS = 120_000;
 
 /** The IDs of the alerts and messages that have been announced. @type {Set<string>} */
 const announced = new Set();
@@ -20,15 +18,15 @@ let wasAttended = false;
 /** @type {Promise<WakeLockSentinel | null> | null} */
 let screenLock = null;
 
-let waitTimer = 0;
-let isOverdue = false;
-
-/** The call for help as the patient must see it. A revoked phone can neither follow nor cancel its call. */
+/** The call for help as the patient must see it. A revoked phone can neither send nor follow its call. */
 export function currentCall() {
   const { call, connection } = state.view;
-  if (!call || connection === "revoked") return null;
-  return call.stage === "heard" && isOverdue ? { ...call, stage: /** @type {const} */ ("unanswered") } : call;
+  if (!call || connection !== "revoked") return call;
+  return call.stage === "accepted" ? null : { ...call, stage: /** @type {const} */ ("unsent") };
 }
+
+/** Whether a notification has announced an emergency whose text this phone lacks. */
+export const awaitsEmergency = () => state.notified !== null && !state.view.alerts.some(({ id }) => id === state.notified);
 
 /** Whether a call for help still waits for a staff member. Only a running app notices if the gateway fails meanwhile. */
 export const isCalling = () => ![undefined, "accepted"].includes(currentCall()?.stage);
@@ -60,18 +58,6 @@ function ring() {
   if (isDue) sound.play("urgent");
 }
 
-function timeCall() {
-  if (isCalling()) {
-    waitTimer ||= setTimeout(() => {
-      isOverdue = true;
-      update();
-    }, LONGEST_WAIT_MS);
-  } else {
-    clearTimeout(waitTimer);
-    [waitTimer, isOverdue] = [0, false];
-  }
-}
-
 function announceCall() {
   const stage = currentCall()?.stage;
   if (stage === callStage) return;
@@ -94,12 +80,12 @@ function keepScreenOn() {
 
 /** Removes the notifications once the patient is looking at the app and has read every emergency. */
 async function clearNotifications() {
-  const isAttended = state.phase === "running" && !document.hidden && !state.view.alerts.some((alert) => alert.takesScreen);
+  const isAttended = state.phase === "running" && !document.hidden && !awaitsEmergency() && !state.view.alerts.some((alert) => alert.takesScreen);
   if (isAttended === wasAttended) return;
   wasAttended = isAttended;
   if (isAttended) (await (await registration())?.getNotifications?.())?.forEach((notification) => notification.close());
 }
 
 export function begin() {
-  [announceNews, ring, timeCall, announceCall, keepScreenOn, clearNotifications].forEach((watcher) => watch(watcher));
+  [announceNews, ring, announceCall, keepScreenOn, clearNotifications].forEach((watcher) => watch(watcher));
 }

@@ -60,6 +60,7 @@ export const de = {
   "home.newMessage": "Neue Nachricht lesen",
   "home.newAlert": "Neue Mitteilung lesen",
   "home.keepOpen": "Notfallmeldungen erreichen Sie nur, solange diese App geöffnet ist.",
+  "home.awaited": "Ihre Klinik hat eine Notfallmeldung gesendet. Der Text erscheint, sobald die App verbunden ist. Falls nicht, rufen Sie jetzt an.",
   "home.setUp": "Hinweise einrichten",
   "home.clock": "Die Uhr dieses Telefons weicht von der Uhr Ihrer Klinik ab. Bis das behoben ist, erreichen Sie nur Notfallmeldungen.",
   "home.storage": "Dieses Telefon kann nichts speichern. Nachrichten verzögern sich, und Ihre Klinik sieht nicht, was Sie gelesen haben. Bitte schaffen Sie Speicherplatz.",

@@ -59,6 +59,7 @@ export const en = {
   "home.newMessage": "Read new message",
   "home.newAlert": "Read announcement",
   "home.keepOpen": "Emergency alerts reach you only while this app is open.",
+  "home.awaited": "Your clinic has sent an emergency alert. Its text appears when the app connects. If it does not, telephone now.",
   "home.setUp": "Set up notifications",
   "home.clock": "This phone's clock differs from your clinic's. Until that is corrected, only emergency alerts reach you.",
   "home.storage": "This phone cannot save anything, so messages are delayed and your clinic cannot see what you have read. Please free some space.",

@@ -1,9 +1,9 @@
 // The call for help and its status. The telephone numbers always stand beside it, because they need no connection.
 
-import { currentCall, mustTelephone } from "./attention.js";
+import { awaitsEmergency, currentCall, mustTelephone } from "./attention.js";
 import { aside, button, icon, notice, paragraph } from "./components.js";
 import { h } from "./dom.js";
-import { act } from "./lifecycle.js";
+import { act, callForHelp } from "./lifecycle.js";
 import { goHome } from "./navigation.js";
 import { state } from "./state.js";
 import { phrase, t } from "./words.js";
@@ -18,7 +18,7 @@ let calledAt = -Infinity;
 
 function call() {
   calledAt = performance.now();
-  act({ help: true });
+  callForHelp();
   goHome();
 }
 
@@ -61,7 +61,7 @@ export function helpPanel(isMainAction) {
   return h("section", { class: "stack", "aria-label": t("help.region") },
     h("div", { role: "alert" }, current && status(current, canCall)),
     canCall && !current && button([icon("bell"), t("help.call")], call, isMainAction ? "danger large" : "danger"),
-    telephones(mustTelephone()),
+    telephones(mustTelephone() || awaitsEmergency()),
     canCall && current?.stage === "accepted" && button(t("help.again"), call),
     current && button(t("help.cancel"), cancel));
 }

@@ -9,6 +9,8 @@ import * as storage from "./storage.js";
 /** @import { Command } from "./types.js" */
 
 const LOCK = "client";
+/** If the client takes longer to wake, the app stops and advises telephoning. */
+const WAKE_TIMEOUT_MS = 10_000;
 
 let hasLock = false;
 /** This tab's latest request for the lock. */
@@ -46,8 +48,9 @@ function standBy() {
 /** Starts from storage, which the service worker or another tab may have changed. */
 async function start() {
   if (!hasLock) await lock(true);
-  const stored = await storage.entries();
+  const [stored, notified = null] = await Promise.all([storage.entries(), storage.setting("notified")]);
   if (!awake) return;
+  update({ notified });
   if (state.phase !== "failed") update({ phase: "running" });
   step({ start: { origin: location.origin, stored } });
 }
@@ -71,8 +74,16 @@ export function restart() {
 
 /** Passes on an action of the patient, and wakes the client first if necessary. @param {Command} command @param {Uint8Array} [payload] */
 export async function act(command, payload) {
+  const stalled = setTimeout(fail, WAKE_TIMEOUT_MS, new Error("the client did not wake"));
   await wake();
+  clearTimeout(stalled);
   step(command, payload);
+}
+
+/** Calls for help. That takes precedence over an attempt to pair again, during which the client cannot call. */
+export function callForHelp() {
+  if (state.setup.isBusy) sleep();
+  return act({ help: true });
 }
 
 function resume() {

@@ -11,12 +11,20 @@ import { language } from "./words.js";
 
 /** The shortest time between automatic replacements of a subscription. */
 const RENEWAL_INTERVAL_MS = 60_000;
+/** The gateway counts a phone as reachable for this long after a notification arrived. */
+const PROOF_VALIDITY_MS = 8 * 86_400_000;
 
 let renewedAt = -Infinity;
 /** @type {Subscription | null} */
 let subscription = null;
 /** Checks run one after another, so that an older result cannot replace a newer one. */
 let checked = Promise.resolve();
+
+/** Ends the subscription. The gateway tests the next one. */
+async function unsubscribe() {
+  await storage.saveSetting("proof", null);
+  await (await registration())?.pushManager?.getSubscription().then((current) => current?.unsubscribe()).catch(() => {});
+}
 
 /** @returns {Promise<typeof state.notifications>} */
 async function status() {
@@ -25,10 +33,13 @@ async function status() {
   if (!state.portal.vapid) return "unavailable";
   if (!("PushManager" in window && "Notification" in window)) return "unsupported";
   if (Notification.permission !== "granted") return Notification.permission === "denied" ? "blocked" : "off";
+  const proof = await storage.setting("proof");
+  const isStale = proof && Date.now() - proof.time > PROOF_VALIDITY_MS;
+  if (isStale) await unsubscribe();
   const manager = (await registration())?.pushManager;
   subscription = manager ? await subscribe(manager, state.portal.vapid).catch(() => null) : null;
   if (!subscription) return "failed";
-  return await storage.setting("proved") === subscription.endpoint ? "on" : "testing";
+  return !isStale && proof?.endpoint === subscription.endpoint ? "on" : "testing";
 }
 
 /** Checks the browser's settings, and reports them to the gateway. */
@@ -47,14 +58,18 @@ export async function turnOn() {
 
 /** Replaces the subscription, which makes the gateway send a test notification. */
 export async function testAgain() {
-  const current = await (await registration())?.pushManager.getSubscription();
-  await current?.unsubscribe().catch(() => {});
+  await unsubscribe();
   await report();
 }
 
 export function begin() {
   listen(async (effect) => {
-    if (effect.do === "logged_in") await refreshPortal().then(report);
+    if (effect.do === "logged_in") {
+      // The session brings every unread emergency.
+      update({ notified: null });
+      storage.saveSetting("notified", null);
+      await refreshPortal().then(report);
+    }
     if (effect.do !== "post") return;
     const response = await post(effect.payload);
     // 400: the gateway does not allow this push service. 410: the service has ended the subscription.
@@ -64,9 +79,10 @@ export function begin() {
       await testAgain();
     }
   });
-  pushes.addEventListener("message", ({ data }) => {
+  pushes.addEventListener("message", async ({ data }) => {
     if (data.length > 0) step({ pushed: { sent: 0 } }, data);
     if (state.notifications === "testing") update({ notifications: "on" });
+    update({ notified: await storage.setting("notified") ?? null });
   });
   // The patient may have changed the permission in the phone's settings.
   document.addEventListener("visibilitychange", () => {

@@ -1,6 +1,6 @@
 // The home screen: the connection, the call for help, anything that needs attention, and the menu.
 
-import { unreadAlerts, unreadMessages } from "./attention.js";
+import { awaitsEmergency, unreadAlerts, unreadMessages } from "./attention.js";
 import { badge, button, icon, notice, paragraph, title } from "./components.js";
 import { h } from "./dom.js";
 import { helpPanel } from "./help.js";
@@ -61,6 +61,7 @@ export function homeScreen() {
       names.patient && h("p", { class: "muted" }, h("bdi", {}, names.patient)),
       // During a call for help, its own status says what matters, and must not be pushed off the screen.
       h("div", { role: "status" }, (!call || state.view.connection !== "offline") && connection())),
+    h("div", { role: "alert" }, awaitsEmergency() && notice("danger", h("h2", {}, t("alerts.emergency")), paragraph(t("home.awaited")))),
     helpPanel(true),
     h("div", { role: "status", class: "stack tight" },
       messages > 0 && button([icon("message"), t("home.newMessage")], () => go("messages"), "primary"),

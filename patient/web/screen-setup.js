@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { mustInstall, persist } from "./installation.js";
 import { act, restart } from "./lifecycle.js";
 import { go, goHome } from "./navigation.js";
-import { report } from "./notifications.js";
+import { testAgain } from "./notifications.js";
 import { languageButtons } from "./screen-settings.js";
 import { state, update } from "./state.js";
 import * as storage from "./storage.js";
@@ -48,12 +48,13 @@ async function finish(problem) {
     return;
   }
   storage.saveSetting("invitation", plain(state.setup.code.replace(/^.*#/, "")));
-  storage.saveSetting("proved", null);
+  storage.saveSetting("draft", "");
   update({ setup: { code: "", isFromLink: false, isBusy: false, problem: null }, draft: { text: "", file: null, isBusy: false, problem: null } });
   goHome();
   if (state.portal?.vapid) go("notifications");
   persist();
-  await report();
+  // The phone may have been another patient's, whose notifications must stop.
+  await testAgain();
 }
 
 function installScreen() {

@@ -6,6 +6,7 @@ import { h } from "./dom.js";
 import { act } from "./lifecycle.js";
 import { back } from "./navigation.js";
 import { state, update } from "./state.js";
+import * as storage from "./storage.js";
 import { phrase, t } from "./words.js";
 
 /** The address of the chosen photo's preview. */
@@ -39,8 +40,13 @@ listen((effect) => {
   if (effect.problem) return;
   choose(null);
   change({ text: "" });
+  storage.saveSetting("draft", "");
   if (state.place === "write") back();
 });
+
+// A phone may discard the hidden page, for example while the camera is open.
+document.addEventListener("visibilitychange", () => document.hidden && state.phase === "running" && storage.saveSetting("draft", state.draft.text));
+storage.setting("draft").then((text = "") => change({ text: state.draft.text || text }));
 
 export function writeScreen() {
   const { text, file, isBusy, problem } = state.draft;

@@ -8,7 +8,9 @@
  * @property {Portal} portal The last copy of /portal.json.
  * @property {string} language
  * @property {string} invitation The code with which this phone was paired. It is used up.
- * @property {string | null} proved The push endpoint through which a message last arrived.
+ * @property {{endpoint: string, time: number} | null} proof Through which push endpoint a message last arrived, and when.
+ * @property {string | null} notified The ID of the last emergency that was notified since the last login.
+ * @property {string} draft The text of an unsent message.
  */
 
 const STORES = ["entries", "files", "settings"];

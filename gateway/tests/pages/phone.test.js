@@ -44,7 +44,9 @@ const setHidden = (hidden) => page.evaluate((value) => {
 
 /** Replaces the browser's own subscription, which would contact a public push service. */
 function subscribeAtMock({ endpoint, keys }) {
-  const subscription = { endpoint, options: {}, getKey: (name) => Uint8Array.from(keys[name]).buffer };
+  self.unsubscribed = 0;
+  const unsubscribe = async () => { self.unsubscribed += 1; };
+  const subscription = { endpoint, options: {}, getKey: (name) => Uint8Array.from(keys[name]).buffer, unsubscribe };
   self.PushManager.prototype.subscribe = self.PushManager.prototype.getSubscription = async () => subscription;
 }
 
@@ -61,6 +63,12 @@ function decrypt(body) {
 async function deliverPush(kind) {
   const data = await until(`the gateway pushes "${kind}"`, () => pushes.splice(0).find((json) => JSON.parse(json).notification.data.kind === kind));
   await devtools.send("ServiceWorker.deliverPushMessage", { origin: ward.origin, registrationId, data });
+}
+
+/** Delivers a push message that carries no alert. */
+function pushKind(kind, tag = kind) {
+  const data = JSON.stringify({ notification: { title: kind, tag, data: { kind, sent: Date.now() } } });
+  return devtools.send("ServiceWorker.deliverPushMessage", { origin: ward.origin, registrationId, data });
 }
 
 /** Checks the current screen in every appearance, and saves a picture of each. */
@@ -175,6 +183,7 @@ test("an emergency rings, fills the screen, and returns both receipts", async ()
   assert.equal(ward.provedStage(id), "decrypted", "it is unread until the press");
   await press("I have read this");
   await proved(id, "acknowledged");
+  assert.match(ward.ask("alerts", "export", id), /"client":"phone"/);
   await ward.broadcast("alert", "--cancel", id);
   await heading("Emergency cancelled");
   await checkScreen("cancellation");
@@ -209,29 +218,30 @@ test("an announcement does not interrupt, and keeps its writing direction", asyn
 });
 
 test("a call for help shows who accepted it, and can be cancelled", async () => {
+  await page.evaluate(() => {
+    window.locks = 0;
+    navigator.wakeLock.request = async () => {
+      window.locks += 1;
+      return { release: () => { window.locks -= 1; } };
+    };
+  });
   await press("I need help");
   await see("Your clinic has your call");
+  assert.equal(await page.evaluate(() => window.locks), 1, "the screen stays on");
   await checkScreen("help");
   ward.acceptAs("Nurse A", helpAlarm().alarm);
   await see("Nurse A has your call");
   await checkScreen("help-accepted");
+  assert.equal(await page.evaluate(() => window.locks), 0);
   await press("I no longer need help");
   await until("the call is over", () => !helpAlarm());
 });
 
 test("a call that is unanswered for two minutes advises telephoning, at the top of every screen", async () => {
-  await page.evaluate(() => {
-    const original = window.setTimeout;
-    window.setTimeout = (action, delay, ...more) => {
-      if (delay !== 120_000) return original(action, delay, ...more);
-      window.setTimeout = original;
-      window.endWait = action;
-      return original(() => {}, delay);
-    };
-  });
   await press("I need help");
   await see(en["help.heard"]);
-  await page.evaluate(() => window.endWait());
+  await page.evaluate(async () => (await import("/storage.js")).apply([{ op: "put", key: "called", value: String(Date.now() - 120_000) }]));
+  await page.reload();
   await see(en["help.unanswered"]);
   await press("My readings");
   await page.locator("header").getByText(en["help.unanswered"]).waitFor();
@@ -260,6 +270,18 @@ test("a hidden app sleeps, receipts a pushed emergency, and wakes without old re
   await press("I have read this");
   await proved(id, "acknowledged");
   await page.locator(".reading").first().waitFor();
+});
+
+test("notifications count as working only for 8 days after one arrived", async () => {
+  await page.evaluate(async () => {
+    const storage = await import("/storage.js");
+    await storage.saveSetting("proof", { ...await storage.setting("proof"), time: Date.now() - 9 * 86_400_000 });
+  });
+  await page.reload();
+  await see(en["home.keepOpen"]);
+  assert.equal(await page.evaluate(() => self.unsubscribed), 1, "a new subscription makes the gateway send a test");
+  await pushKind("test");
+  await page.getByText(en["home.keepOpen"]).waitFor({ state: "detached" });
 });
 
 test("the trend shows what this phone has received", async () => {
@@ -345,9 +367,18 @@ test("without the gateway, the app starts, says to telephone, and later sends ev
   await page.reload();
   await see("No connection");
   await checkScreen("offline");
+  await pushKind("emergency", "without its text");
+  await see(en["home.awaited"]);
   await press("Messages");
   await press("Write a message");
   await page.getByLabel("Your message").fill("Written offline");
+  await setHidden(true);
+  await until("the draft is stored", () => page.evaluate(async () => (await import("/storage.js")).setting("draft")));
+  await page.reload();
+  await see(en["home.awaited"]);
+  await checkScreen("emergency-awaited");
+  await press("Messages");
+  await press("Write a message");
   await press("Send");
   await see(en["messages.waiting"]);
   await press("I need help");
@@ -356,7 +387,8 @@ test("without the gateway, the app starts, says to telephone, and later sends ev
   assert.deepEqual(await page.getByRole("link").evaluateAll((links) => links.map((link) => link.href)), ["tel:0301234", "tel:112"]);
   await ward.restart();
   await page.reload();
-  await see("Your clinic has your call");
+  await page.getByText(/Your clinic has your call|No one has answered/).waitFor();
+  await page.getByText(en["home.awaited"]).waitFor({ state: "detached" });
   await press("I no longer need help");
   await until("the cancelled call only awaits acceptance", () => helpAlarm().state === "latched");
   const copies = () => conversation().filter(({ text }) => text === "Written offline").length;
@@ -368,17 +400,35 @@ test("without the gateway, the app starts, says to telephone, and later sends ev
   await press("Back");
 });
 
+test("a call for help interrupts an attempt to pair again", async () => {
+  await page.goto(`${ward.origin}/#BCD-EFG-HJK`);
+  await page.evaluate(() => {
+    const { WebSocket } = window;
+    window.WebSocket = class {
+      close() { window.WebSocket = WebSocket; }
+    };
+  });
+  await press("Connect this phone");
+  await press("I need help");
+  await see(en["help.heard"]);
+});
+
 test("a revoked phone says so, and offers only the telephone", async () => {
   ward.ask("revoke", "P001", "--yes");
   await see(en["connection.revoked.title"]);
+  await see(en["help.unsent"]);
   await page.reload();
   await see(en["connection.revoked.title"]);
+  await checkScreen("revoked-call");
+  await press("I no longer need help");
+  await page.getByText(en["help.unsent"]).waitFor({ state: "detached" });
   assert.equal(await page.getByRole("button", { name: "I need help" }).count(), 0);
   await checkScreen("revoked");
   await press("Enter a new code");
   await page.getByLabel("Code from your invitation").fill(ward.json("invite", "P001").url);
   await press("Connect this phone");
   await heading("Notifications");
+  await until("the former pairing's subscription ends", () => page.evaluate(() => self.unsubscribed));
   await press("Back");
   await see("Connected");
 });
