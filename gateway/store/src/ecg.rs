@@ -47,17 +47,25 @@ impl WriteTx<'_> {
         let end = strip.last().and_then(end_of);
         // A damaged old alarm must not block the journal, which is written in the same transaction.
         let episodes_of = |patient| self.past_alarms(Some(patient), CANDIDATES).unwrap_or_default();
+        let has_alarm = |patient, began_before| {
+            episodes_of(patient).iter().any(|Episode { alarm, .. }| {
+                let began = alarm.began.wall;
+                alarm.device == Some(device)
+                    && began + MATCH_TOLERANCE < began_before
+                    && overlaps(strip, began, alarm.gone.map_or(began, |gone| gone.wall))
+            })
+        };
         // An alarm can predate its patient's pairing only if the device's clock stepped back. Its strip has the same
         // wrong time.
-        let backdated = present(&wearers).filter(|worn| {
-            end.is_some_and(|end| end < worn.since)
-                && episodes_of(&worn.patient).iter().any(|Episode { alarm, .. }| {
-                    let began = alarm.began.wall;
-                    alarm.device == Some(device)
-                        && began + MATCH_TOLERANCE < worn.since
-                        && overlaps(strip, began, alarm.gone.map_or(began, |gone| gone.wall))
-                })
-        });
+        let backdated = present(&wearers)
+            .filter(|worn| end.is_some_and(|end| end < worn.since) && has_alarm(&worn.patient, worn.since));
+        // If the wearer at that time had an alarm too, the strip could be either patient's.
+        if let (Some(worn), Ok(former)) = (backdated, attribute(&wearers, end, now, None))
+            && *former != worn.patient
+            && has_alarm(former, now)
+        {
+            return Ok(());
+        }
         let wearer = |taken| attribute(&wearers, taken, now, backdated).ok();
         let Some(patient) = wearer(end) else { return Ok(()) };
         let own: Vec<_> =

@@ -124,14 +124,19 @@ async fn backdated_strip_of_a_reassigned_device_reaches_the_current_wearers_alar
     let mut bed = Bed::new().await;
     admit_patient(&bed.ward, "B").await;
     bed.wait(10_000);
+    episode(&mut bed, "P001", 7_200);
     let established = verified_login(&bed.ward, pair_for(&bed.ward, "BBC-DEF-GH2", "P002").await).await;
     bed.session = bed.ward.sessions().admit(established, connection_at(2)).await.unwrap().0;
     bed.wait(30);
     let sample = bed.sample(0, &[(HEART, Ok(70)), ANALYSED]);
     bed.ward.show_vitals(BODY, &id("P002"), UnixMillis(0), &[sample], false);
-    let (alarm, strip) = (episode(&mut bed, "P002", 3_600), strip(&bed, 3_645));
-    deliver(&mut bed, &strip).await;
-    assert_eq!(ecg(&bed, alarm).await.unwrap().samples.len(), 3_000);
+    let (alarm, [own, ambiguous]) =
+        (episode(&mut bed, "P002", 3_600), [3_645, 7_260].map(|ago| strip(&bed, ago)));
+    deliver(&mut bed, &own).await;
+    episode(&mut bed, "P002", 7_230);
+    deliver(&mut bed, &ambiguous).await;
+    let ecg = ecg(&bed, alarm).await.unwrap();
+    assert_eq!((ecg.samples.len(), ecg.later.len()), (3_000, 0));
 }
 
 #[tokio::test]
