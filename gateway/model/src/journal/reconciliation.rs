@@ -24,6 +24,11 @@ pub enum ReconciliationStep {
         /// The number of sets of observations.
         count: usize,
     },
+    /// A patient's alarm limits or SpO2 scale differ on the superseded primary. They were not changed here.
+    LimitsDiffer {
+        /// The patient's id.
+        patient: PatientId,
+    },
     /// A patient was restricted to a care team, whose members were not added.
     PatientRestricted {
         /// The patient's id.
@@ -57,6 +62,7 @@ impl ReconciliationStep {
         match self {
             Self::PatientImported { patient, .. }
             | Self::ObservationsMerged { patient, .. }
+            | Self::LimitsDiffer { patient }
             | Self::PatientRestricted { patient }
             | Self::ErasureProposed { patient }
             | Self::ErasureRejected { patient, .. } => Some(patient),

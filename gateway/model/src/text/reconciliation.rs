@@ -17,6 +17,12 @@ impl ReconciliationStep {
                 let observations = super::pluralise(*count, "observation");
                 (Plain, format!("merged {observations} of {patient} from the former primary"))
             }
+            Self::LimitsDiffer { patient } => (
+                Warning,
+                format!(
+                    "{patient} had other alarm limits or another SpO2 scale on the former primary; check them"
+                ),
+            ),
             Self::PatientRestricted { patient } => (
                 Warning,
                 format!("{patient} was given a care team on the former primary; grant access again"),

@@ -36,7 +36,7 @@ pub struct Fork {
     /// The superseded primary's sample cursor, up to which this gateway has its samples.
     pub cursor: u64,
     pub observations: ObservationMark,
-    /// The superseded primary's alarms that have been processed.
+    /// The superseded primary's alarms and differing limits that have been processed.
     pub alarms: BTreeSet<Fingerprint>,
     /// Whether the journal reports that the rights could not be compared.
     pub has_diverged: bool,
@@ -195,6 +195,22 @@ impl WriteTx<'_> {
             self.restrict(&patient, by, now)?;
         }
         Ok(Some(patient))
+    }
+
+    /// Returns the id of an admitted patient whose alarm limits or oxygen scale differ on the other copy. Each
+    /// difference is returned once.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn find_differing_limits(&self, foreign: &ForeignPatient) -> Result<Option<PatientId>> {
+        let Some(patient) = self.patient_with(&foreign.identity)? else { return Ok(None) };
+        let theirs = (&foreign.limits, foreign.low_oxygen.is_some());
+        let differs =
+            |own: Person| own.discharged.is_none() && (&own.limits, own.low_oxygen.is_some()) != theirs;
+        let key = Fingerprint::of("limits", &(&foreign.identity, theirs));
+        let is_new = self.person(&patient)?.is_some_and(differs)
+            && self.update_fork(|fork| fork.alarms.insert(key))?;
+        Ok(is_new.then_some(patient))
     }
 
     /// Restricts a patient to their care team without adding a member to it.

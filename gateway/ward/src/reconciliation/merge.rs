@@ -92,6 +92,10 @@ impl FailoverService<'_> {
         let imported = self.ward.store.write(move |ledger| {
             let mut events = Vec::new();
             for record in records {
+                let differing = ledger.find_differing_limits(&record)?;
+                events.extend(differing.map(|patient| JournalEvent::Reconciliation {
+                    step: ReconciliationStep::LimitsDiffer { patient },
+                }));
                 let former_id = record.id.clone();
                 if let Some(patient) = ledger.import_patient(record, &former_primary().to_string(), now)? {
                     let step = ReconciliationStep::PatientImported { patient, former_id };

@@ -101,6 +101,9 @@ impl FailoverService<'_> {
                 );
             }
             monitor.load_chart(cx, &patient, &all, now);
+            for record in changed.iter().filter(|_| cx.directory.contains(&patient)) {
+                monitor.expect_merged(record, now);
+            }
         });
         self.ward.publish(event);
         self.ward.monitoring().check_patients(&[patient]);

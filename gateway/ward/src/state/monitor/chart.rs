@@ -100,14 +100,20 @@ impl Chart {
         self.found.extend(observation.limited().map(|(sign, tenths)| (sign, known(tenths))));
     }
 
-    /// Takes each sign that `other` has a more recent value for.
-    pub(crate) fn adopt_newer(&mut self, other: Self) {
-        fn adopt<K: Ord>(own: &mut BTreeMap<K, ChartValue>, mut other: BTreeMap<K, ChartValue>) {
-            other.retain(|sign, value| own.get(sign).is_none_or(|own| own.at.wall < value.at.wall));
-            own.append(&mut other);
-        }
-        adopt(&mut self.known, other.known);
-        adopt(&mut self.found, other.found);
+    /// Merges a chart built from all stored observations. An observation replaces an older value, and while it is valid,
+    /// a device reading that scores better.
+    pub(crate) fn merge(&mut self, mut stored: Self, scale: Scale, now: Monotonic) {
+        stored.known.retain(|part, value| {
+            let points = |value| Signs::default().with(*part, Some(value)).score(scale).points(*part);
+            self.known.get(part).is_none_or(|own| {
+                own.at.wall < value.at.wall
+                    || own.by.is_none() && !value.is_due(now) && points(value.value) > points(own.value)
+            })
+        });
+        stored.found.retain(|sign, value| self.found.get(sign).is_none_or(|own| own.at.wall < value.at.wall));
+        self.known.append(&mut stored.known);
+        self.found.append(&mut stored.found);
+        self.replaced.append(&mut stored.replaced);
     }
 
     /// Removes the signs observed at `then`. `without` is the chart built from the other observations. Earlier due

@@ -268,7 +268,7 @@ impl Monitor {
         self.charts.contains_key(patient)
     }
 
-    /// Charts an admitted patient's stored observations. An existing chart keeps its newer values.
+    /// Charts an admitted patient's stored observations, or merges them into the existing chart.
     pub(crate) fn load_chart(
         &mut self,
         cx: Context<'_>,
@@ -278,8 +278,20 @@ impl Monitor {
     ) {
         let loaded = self.chart_of(cx, patient, observed, now).filter(|_| cx.directory.contains(patient));
         match (loaded, self.charts.get_mut(patient)) {
-            (Some(loaded), Some(chart)) => chart.adopt_newer(loaded),
+            (Some(loaded), Some(chart)) => chart.merge(loaded, cx.directory.scale(patient), now.mono),
             (loaded, _) => self.charts.extend(loaded.map(|chart| (patient.clone(), chart))),
+        }
+    }
+
+    /// Lets a merged observation raise its alarms without the delay for device readings.
+    pub(crate) fn expect_merged(
+        &mut self,
+        ObservationRecord { patient, observation, .. }: &ObservationRecord,
+        now: Now,
+    ) {
+        let signs = observation.limited().map(|(sign, _)| Condition::Observed(sign));
+        for condition in signs.chain([Condition::Score]) {
+            self.alarms.expect(patient, condition, now);
         }
     }
 

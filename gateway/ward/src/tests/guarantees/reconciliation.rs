@@ -354,6 +354,48 @@ async fn observations_and_withdrawals_are_merged_once_and_the_newest_value_count
 }
 
 #[tokio::test]
+async fn merged_observation_outweighs_a_device_reading_and_survives_a_withdrawal() {
+    let mut scene = Scene::new().await;
+    let new = promote_copy(&scene).await;
+    let old = std::mem::replace(&mut scene.ward, Arc::clone(&new));
+    for _ in 0..2 {
+        scene.observe(json!({"consciousness": "A"})).await;
+        scene.run(60, &normal());
+    }
+    let observation = serde_json::from_value(json!({"consciousness": "V", "pulse": 135})).unwrap();
+    old.observations().observe(&id("P001"), observation, &by()).await.unwrap();
+    scene.run(60, &normal());
+    reconcile(&old, &new).await;
+    scene.run(5, &normal());
+    assert_eq!(new.observations().news2(Some(&id("P001"))).unwrap()[0].shown, 6);
+    assert_eq!(new.observations().withdraw_observation(&id("P001"), 2, &by()).await.unwrap().shown, 6);
+}
+
+#[tokio::test]
+async fn merged_score_alarm_stays_open_after_acceptance() {
+    let mut scene = Scene::silent().await;
+    let new = promote_copy(&scene).await;
+    scene.observe(news2_of_7()).await;
+    let old = std::mem::replace(&mut scene.ward, new);
+    reconcile(&old, &scene.ward).await;
+    assert_eq!(scene.call()["state"], "on", "it is live, and not latched");
+    scene.accept("A");
+    assert_eq!(scene.alarms().len(), 1);
+}
+
+#[tokio::test]
+async fn differing_oxygen_scale_is_reported_once() {
+    let scene = Scene::new().await;
+    let new = promote_copy(&scene).await;
+    let mut events = new.subscribe_to_journal();
+    reconcile(&scene.ward, &new).await;
+    scene.ward.observations().order_scale(&id("P001"), true, &by()).await.unwrap();
+    reconcile(&scene.ward, &new).await;
+    let all = std::iter::from_fn(|| events.try_recv().ok()).map(|event| format!("{event:?}"));
+    assert_eq!(all.filter(|event| event.contains("LimitsDiffer")).count(), 1);
+}
+
+#[tokio::test]
 async fn copies_of_one_database_issue_different_patient_ids() {
     let mut scene = Scene::new().await;
     let mut issued = std::collections::BTreeSet::new();
