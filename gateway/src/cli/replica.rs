@@ -262,8 +262,15 @@ pub(super) async fn take_over(common: &CommonArgs, yes: bool) -> Result<(), Exit
     let mut client = match common.connect().await {
         Ok(client) => client,
         Err(stop) => {
-            let start =
-                common.run_args().start().ok().filter(|start| is_replica_dir(&start.data_dir)).ok_or(stop)?;
+            let start = common.run_args().start().ok();
+            if start.is_none()
+                && common.id.is_none()
+                && common.data_dir.as_deref().is_some_and(is_replica_dir)
+            {
+                let message = "this replica is not running; to fail over, add the gateway's id: gateway failover --id ID --data-dir DIR";
+                return Err(exit::unavailable(message).coded("is_second"));
+            }
+            let start = start.filter(|start| is_replica_dir(&start.data_dir)).ok_or(stop)?;
             start_gateway(&start, None, common.json).await?;
             start.target().connect().await?
         }
@@ -354,7 +361,8 @@ fn format_failover(took: &Failover, status: &Status) -> String {
          gateway               shows the ward\n    \
          gateway backup DIR    this machine has no backup yet\n\n\
          If the former primary still works, reconnect it to this machine. It then stops serving clients, and sends\n\
-         its open alarms, revocations, new patients and samples. If it continued alone, check what is still missing:\n\n{}",
+         its open alarms, revocations, new patients, observations and samples. Until then, the following applies.\n\
+         Afterwards, check what is still missing:\n\n{}",
         status.doctor,
         numbered(lost_changes("the last sync")).trim_end()
     )

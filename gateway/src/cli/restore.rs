@@ -226,7 +226,7 @@ pub(super) fn lost_changes(copy: &str) -> Vec<String> {
         format!("Emergencies and announcements sent after {copy} are unknown here and cannot be cancelled, but patients still see them. Resend those that still apply, and announce which have ended: gateway alert, gateway message"),
         format!("Repeat the admissions and discharges made after {copy}. Give each patient their original id: gateway patient add \"NAME\" --patient ID"),
         format!("Clients paired after {copy} are refused and must pair again; gateway status lists them."),
-        format!("Staff accounts, PINs, tokens and access revoked after {copy} work again; alarms, observations, limits, rotas, notification channels and journal rows since then are lost. Check: gateway staff, gateway channel, gateway rota, gateway token list. An audit export may show what was lost: gateway audit list FILE"),
+        format!("Staff accounts, PINs, tokens and access revoked after {copy} work again; alarms, observations, limits, SpO2 scales, rotas, notification channels and journal rows since then are lost. Check: gateway staff, gateway channel, gateway rota, gateway token list. An audit export may show what was lost: gateway audit list FILE"),
         format!("Patients who were erased after {copy} are back: erase them again."),
         "If you use legacy devices or MQTT monitors, check their assigned patients and revoked keys: gateway keys list".into(),
         format!("Clients revoked after {copy} may log in again. To revoke one: gateway revoke PATIENT (the app), gateway revoke WEARABLE"),

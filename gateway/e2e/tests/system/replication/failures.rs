@@ -43,6 +43,12 @@ fn killing_either_server_loses_no_acknowledged_samples() {
         .spot
         .run("gateway", &["status"])
         .assert_exit(69, &["this replica is not running", "gateway take-over"]);
+    let link = second.spot.path().join("standby");
+    std::os::unix::fs::symlink("gateway-D001", &link).unwrap();
+    second
+        .spot
+        .run("gateway", &["failover", "--data-dir", link.to_str().unwrap()])
+        .assert_exit(69, &["--id ID"]);
     let second = Replica::start(second.spot);
     ask(&second.spot, &["take-over"]);
     assert!(fs::read_dir(second.spot.path().join("gateway-D001/samples")).unwrap().count() >= 2);
