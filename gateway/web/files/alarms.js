@@ -123,7 +123,7 @@ export function alarmLine() {
     const unanswered = open.filter((alarm) => alarm !== next && alarm.call?.with === "unanswered").length;
     // A less urgent call must not hide an accepted high-priority alarm.
     const hidden = next?.priority === "high" ? undefined : open.find((alarm) => alarm.priority === "high");
-    const others = [open.length > 1 && t("alarm.more", { count: open.length - 1 }), hidden && `${place(hidden)}: ${said(hidden)}`, unanswered && `${t("call.unanswered")} (${unanswered})`];
+    const others = [open.length > 1 && t("alarm.more", { count: open.length - 1 }), hidden && `${place(hidden)}: ${said(hidden)} (${escalationText(hidden)})`, unanswered && `${t("call.unanswered")} (${unanswered})`];
     setText(more, next ? [term(next), age, escalationText(next), telephone(next), ...others].filter(Boolean).join(" · ") : "");
     take.hold(next?.owner ? undefined : next);
     pass.hold(next?.call ? next : undefined);

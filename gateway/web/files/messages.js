@@ -65,7 +65,8 @@ export function messages(main) {
   async function drill() {
     await attempt(async () => {
       const { reached, recipients, missing } = await ask("drill", { wait_ms: 10_000 });
-      const names = missing.map((/** @type {{patient: string}} */ { patient }) => live.nameOf(patient)).join(", ");
+      const isAsleep = (/** @type {string} */ id) => live.patients.get(id)?.phone_app?.state === "asleep";
+      const names = missing.map((/** @type {{patient: string}} */ { patient }) => live.nameOf(patient) + (isAsleep(patient) ? ` (${t("drill.asleep")})` : "")).join(", ");
       fill(said, t("drill.done", { reached, recipients }), names && ` ${t("drill.missing", { names })}`);
     });
   }
