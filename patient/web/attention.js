@@ -4,10 +4,13 @@ import { registration } from "./installation.js";
 import { goHome } from "./navigation.js";
 import { notify } from "./push.js";
 import * as sound from "./sound.js";
-import { state, watch } from "./state.js";
+import { state, update, watch } from "./state.js";
+import * as storage from "./storage.js";
 import { language, t } from "./words.js";
 
 const RING_INTERVAL_MS = 10_000;
+/** A session brings every unread emergency within this time, even on a slow link. */
+const CATCH_UP_MS = 30_000;
 
 /** The IDs of the alerts and messages that have been announced. @type {Set<string>} */
 const announced = new Set();
@@ -15,6 +18,8 @@ const announced = new Set();
 let callStage;
 let ringing = 0;
 let wasAttended = false;
+let wasAwaiting = false;
+let catchingUp = 0;
 /** @type {Promise<WakeLockSentinel | null> | null} */
 let screenLock = null;
 
@@ -58,6 +63,25 @@ function ring() {
   if (isDue) sound.play("urgent");
 }
 
+/** Shows a notified emergency until its text arrives, or a session shows that it is over. A revoked phone never gets it. */
+function followNotified() {
+  const isAwaiting = state.phase === "running" && awaitsEmergency();
+  if (isAwaiting && !wasAwaiting) {
+    sound.play("urgent");
+    goHome();
+  }
+  wasAwaiting = isAwaiting;
+  if (state.notified !== null && ["online", "revoked"].includes(state.view.connection)) {
+    catchingUp ||= setTimeout(() => {
+      storage.saveSetting("notified", null);
+      update({ notified: null });
+    }, CATCH_UP_MS);
+  } else {
+    clearTimeout(catchingUp);
+    catchingUp = 0;
+  }
+}
+
 function announceCall() {
   const stage = currentCall()?.stage;
   if (stage === callStage) return;
@@ -87,5 +111,5 @@ async function clearNotifications() {
 }
 
 export function begin() {
-  [announceNews, ring, announceCall, keepScreenOn, clearNotifications].forEach((watcher) => watch(watcher));
+  [announceNews, ring, followNotified, announceCall, keepScreenOn, clearNotifications].forEach((watcher) => watch(watcher));
 }

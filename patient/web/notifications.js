@@ -64,12 +64,7 @@ export async function testAgain() {
 
 export function begin() {
   listen(async (effect) => {
-    if (effect.do === "logged_in") {
-      // The session brings every unread emergency.
-      update({ notified: null });
-      storage.saveSetting("notified", null);
-      await refreshPortal().then(report);
-    }
+    if (effect.do === "logged_in") await refreshPortal().then(report);
     if (effect.do !== "post") return;
     const response = await post(effect.payload);
     // 400: the gateway does not allow this push service. 410: the service has ended the subscription.

@@ -16,7 +16,7 @@ export function clinicName() {
   return state.view.names.clinic || state.portal?.clinic || t("clinic");
 }
 
-function connection() {
+export function connection() {
   const { connection: name } = state.view;
   if (name === "online" || name === "connecting") {
     return h("p", { class: `row toned ${name === "online" ? "success" : "primary"}` }, icon(name === "online" ? "tick" : "waiting"), t(`connection.${name}`));

@@ -8,7 +8,7 @@ import { restart } from "./lifecycle.js";
 import { back } from "./navigation.js";
 import { accessScreen } from "./screen-access.js";
 import { alertsScreen, urgentScreen } from "./screen-alerts.js";
-import { homeScreen } from "./screen-home.js";
+import { connection, homeScreen } from "./screen-home.js";
 import { markVisibleAsRead, messagesScreen } from "./screen-messages.js";
 import { notificationsScreen } from "./screen-notifications.js";
 import { readingsScreen } from "./screen-readings.js";
@@ -54,9 +54,11 @@ function render() {
   if (!screen || !root) return;
   // The advice to telephone must be in view without scrolling. The first screen has its own help panel.
   const helpAt = screen.key === "home" ? null : screen.hasBack && mustTelephone() ? "header" : "footer";
+  const hasTrouble = state.phase === "running" && !["home", "setup"].includes(screen.key) && !["online", "connecting"].includes(state.view.connection);
   patch(root, h("div", { id: "app", class: "page stack loose", "data-key": screen.key },
     helpAt === "header" && h("header", {}, helpPanel(false)),
     h("main", { class: "stack" }, screen.hasBack && button([icon("back"), t("back")], back, "quiet"), screen.content),
+    hasTrouble && h("div", { role: "status" }, connection()),
     helpAt === "footer" && h("footer", {}, helpPanel(false))));
   const heading = document.querySelector("h1");
   document.title = `${heading?.textContent} – Vitalward`;

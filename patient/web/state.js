@@ -22,7 +22,7 @@ export const state = {
   draft: { text: "", file: null, isBusy: false, problem: null },
   /** `unavailable` means that the clinic sends none. @type {"unknown" | "unavailable" | "unsupported" | "off" | "blocked" | "failed" | "testing" | "on"} */
   notifications: "unknown",
-  /** The ID of the last emergency that was notified since the last login. @type {string | null} */
+  /** The ID of the last emergency that was notified without its text, until a session has caught up. @type {string | null} */
   notified: null,
   /** Whether the browser has promised not to evict the app's data. */
   isPersistent: false,

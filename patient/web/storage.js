@@ -9,7 +9,7 @@
  * @property {string} language
  * @property {string} invitation The code with which this phone was paired. It is used up.
  * @property {{endpoint: string, time: number} | null} proof Through which push endpoint a message last arrived, and when.
- * @property {string | null} notified The ID of the last emergency that was notified since the last login.
+ * @property {string | null} notified The ID of the last emergency that was notified without its text, until a session has caught up.
  * @property {string} draft The text of an unsent message.
  */
 

@@ -56,13 +56,13 @@ function contentOf(event) {
 async function receive(pushed) {
   await notify(worker.registration, pushed, ["emergency", "unanswered"].includes(pushed.data?.kind ?? ""));
   if (!pushed.data) return;
-  const { tag = null, data: { kind } } = pushed;
-  if (kind === "emergency" || (kind === "cancellation" && await storage.setting("notified") === tag)) {
+  const { tag = null, data: { kind, alert = "" } } = pushed;
+  if ((kind === "emergency" && !alert) || (kind === "cancellation" && await storage.setting("notified") === tag)) {
     await storage.saveSetting("notified", kind === "emergency" ? tag : null);
   }
   const subscription = await worker.registration.pushManager.getSubscription().catch(() => null);
   if (subscription) await storage.saveSetting("proof", { endpoint: subscription.endpoint, time: Date.now() });
-  await run({ pushed: { sent: pushed.data.sent } }, fromBase64Url(pushed.data.alert ?? ""));
+  await run({ pushed: { sent: pushed.data.sent } }, fromBase64Url(alert));
 }
 
 async function resubscribe() {

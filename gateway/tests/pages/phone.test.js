@@ -367,6 +367,9 @@ test("without the gateway, the app starts, says to telephone, and later sends ev
   await page.reload();
   await see("No connection");
   await checkScreen("offline");
+  await press("Settings");
+  await heading("Settings");
+  await see("No connection");
   await pushKind("emergency", "without its text");
   await see(en["home.awaited"]);
   await press("Messages");
@@ -388,7 +391,7 @@ test("without the gateway, the app starts, says to telephone, and later sends ev
   await ward.restart();
   await page.reload();
   await page.getByText(/Your clinic has your call|No one has answered/).waitFor();
-  await page.getByText(en["home.awaited"]).waitFor({ state: "detached" });
+  await page.getByText(en["home.awaited"]).waitFor({ state: "detached", timeout: 60_000 });
   await press("I no longer need help");
   await until("the cancelled call only awaits acceptance", () => helpAlarm().state === "latched");
   const copies = () => conversation().filter(({ text }) => text === "Written offline").length;
