@@ -14,7 +14,7 @@ use crate::{
 
 const PAGE: u32 = 1_000;
 
-/// The highest row number and time among the observations at a failover. Neither identifies later rows on its own: an
+/// The row number and time of the last observation before a failover. Neither identifies later rows on its own: an
 /// erasure frees row numbers, and a clock can step back.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct ObservationMark {
@@ -40,7 +40,7 @@ impl From<ObservationRecord> for ForeignObservation {
 
 impl ReadTx<'_> {
     pub(super) fn observation_mark(&self) -> Result<ObservationMark> {
-        let sql = "SELECT coalesce(max(n), 0) AS n, max(time) AS time FROM observations";
+        let sql = "SELECT n, time FROM observations WHERE n = (SELECT max(n) FROM observations)";
         let mark = |row: &rusqlite::Row<'_>| {
             Ok(ObservationMark { number: unsigned(row, "n")?, time: optional_time(row, "time")? })
         };
