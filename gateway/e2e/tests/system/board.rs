@@ -83,6 +83,7 @@ impl Bench {
     }
 
     /// Copies the image with other SIMULATED signals: a 5 Hz flutter wave of 1 mV in the ECG, and no pulse.
+    #[expect(clippy::cast_possible_truncation, reason = "the levels are within 200")]
     fn image_in_flutter(&self) -> PathBuf {
         let mut image = std::fs::read(&self.image).unwrap();
         for (table, height) in [("ecg.i8", 200.0), ("infrared.i8", 0.0)] {
