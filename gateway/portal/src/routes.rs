@@ -143,13 +143,13 @@ impl Site {
     }
 
     /// Counts the statement in a socket request, and returns whether it is valid and within its patient's limit.
-    fn is_paired(&self, signed: &str) -> Option<bool> {
-        let statement = UnverifiedStatement::decode(&hex::decode(signed).ok()?).ok()?;
-        let verified = self.context.ward.phones().verify(statement).ok()?;
-        Some(
+    fn is_paired(&self, signed: &str) -> bool {
+        let statement = hex::decode(signed).ok().and_then(|bytes| UnverifiedStatement::decode(&bytes).ok());
+        let verified = statement.and_then(|statement| self.context.ward.phones().verify(statement).ok());
+        verified.is_some_and(|verified| {
             verified.statement == Statement::Connecting
-                && self.connections.check_key(&verified.patient).is_ok(),
-        )
+                && self.connections.check_key(&verified.patient).is_ok()
+        })
     }
 
     /// Counts an unauthenticated request, and returns the refusal if its source is over the limit.
@@ -237,7 +237,7 @@ async fn socket(
         upgrade.read_buffer_size(1 << 10).write_buffer_size(0).max_write_buffer_size(MAX_MESSAGE_BYTES);
     let upgrade = upgrade.max_message_size(MAX_MESSAGE_BYTES).max_frame_size(MAX_MESSAGE_BYTES);
     let signed = headers.get(header::SEC_WEBSOCKET_PROTOCOL).and_then(|signed| signed.to_str().ok());
-    let is_paired = signed.and_then(|signed| site.is_paired(signed)).unwrap_or(false);
+    let is_paired = signed.is_some_and(|signed| site.is_paired(signed));
     // A browser needs its subprotocol echoed. A revoked phone must connect too, in order to learn of its revocation.
     upgrade.protocols(signed.map(str::to_owned)).on_upgrade(async move |socket| {
         caller.upgraded.send(Opened { socket, source: caller.source, is_paired }).await.ok();

@@ -1,5 +1,5 @@
 //! Limits the connections that have not logged in. At a limit, the oldest one is closed instead of the newest being
-//! refused. A paired phone identifies itself in its first request, so a flood cannot keep it out, even from its own address.
+//! refused. A paired phone is exempt from its first request onwards.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -91,7 +91,7 @@ impl Visitors {
 
 impl Drop for Visitor {
     fn drop(&mut self) {
-        self.visitors.exempt(self.number);
+        lock(&self.visitors.open).remove(self.number);
     }
 }
 
