@@ -31,7 +31,7 @@ export function currentCall() {
 }
 
 /** Whether a notification has announced an emergency whose text this phone lacks. */
-export const awaitsEmergency = () => state.notified !== null && !state.view.alerts.some(({ id }) => id === state.notified);
+export const awaitsEmergency = () => state.awaited.some((awaited) => !state.view.alerts.some(({ id }) => id === awaited));
 
 /** Whether a call for help still waits for a staff member. Only a running app notices if the gateway fails meanwhile. */
 export const isCalling = () => ![undefined, "accepted"].includes(currentCall()?.stage);
@@ -71,10 +71,10 @@ function followNotified() {
     goHome();
   }
   wasAwaiting = isAwaiting;
-  if (state.notified !== null && ["online", "revoked"].includes(state.view.connection)) {
+  if (state.awaited.length > 0 && ["online", "revoked"].includes(state.view.connection)) {
     catchingUp ||= setTimeout(() => {
-      storage.saveSetting("notified", null);
-      update({ notified: null });
+      storage.saveSetting("awaited", []);
+      update({ awaited: [] });
     }, CATCH_UP_MS);
   } else {
     clearTimeout(catchingUp);

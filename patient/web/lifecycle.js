@@ -48,9 +48,9 @@ function standBy() {
 /** Starts from storage, which the service worker or another tab may have changed. */
 async function start() {
   if (!hasLock) await lock(true);
-  const [stored, notified = null] = await Promise.all([storage.entries(), storage.setting("notified")]);
+  const [stored, awaited = []] = await Promise.all([storage.entries(), storage.setting("awaited")]);
   if (!awake) return;
-  update({ notified });
+  update({ awaited });
   if (state.phase !== "failed") update({ phase: "running" });
   step({ start: { origin: location.origin, stored } });
 }

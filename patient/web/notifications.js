@@ -77,7 +77,7 @@ export function begin() {
   pushes.addEventListener("message", async ({ data }) => {
     if (data.length > 0) step({ pushed: { sent: 0 } }, data);
     if (state.notifications === "testing") update({ notifications: "on" });
-    update({ notified: await storage.setting("notified") ?? null });
+    update({ awaited: await storage.setting("awaited") ?? [] });
   });
   // The patient may have changed the permission in the phone's settings.
   document.addEventListener("visibilitychange", () => {

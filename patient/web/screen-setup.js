@@ -49,8 +49,8 @@ async function finish(problem) {
   }
   storage.saveSetting("invitation", plain(state.setup.code.replace(/^.*#/, "")));
   storage.saveSetting("draft", "");
-  storage.saveSetting("notified", null);
-  update({ notified: null, setup: { code: "", isFromLink: false, isBusy: false, problem: null }, draft: { text: "", file: null, isBusy: false, problem: null } });
+  storage.saveSetting("awaited", []);
+  update({ awaited: [], setup: { code: "", isFromLink: false, isBusy: false, problem: null }, draft: { text: "", file: null, isBusy: false, problem: null } });
   goHome();
   if (state.portal?.vapid) go("notifications");
   persist();

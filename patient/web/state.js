@@ -22,8 +22,8 @@ export const state = {
   draft: { text: "", file: null, isBusy: false, problem: null },
   /** `unavailable` means that the clinic sends none. @type {"unknown" | "unavailable" | "unsupported" | "off" | "blocked" | "failed" | "testing" | "on"} */
   notifications: "unknown",
-  /** The ID of the last emergency that was notified without its text, until a session has caught up. @type {string | null} */
-  notified: null,
+  /** The IDs of the emergencies that were notified without their text, until a session has caught up. @type {string[]} */
+  awaited: [],
   /** Whether the browser has promised not to evict the app's data. */
   isPersistent: false,
   /** Opens the browser's installation dialogue, if it has offered one. @type {(() => void) | null} */

@@ -9,7 +9,7 @@
  * @property {string} language
  * @property {string} invitation The code with which this phone was paired. It is used up.
  * @property {{endpoint: string, time: number} | null} proof Through which push endpoint a message last arrived, and when.
- * @property {string | null} notified The ID of the last emergency that was notified without its text, until a session has caught up.
+ * @property {string[]} awaited The IDs of the emergencies that were notified without their text, until a session has caught up.
  * @property {string} draft The text of an unsent message.
  */
 
@@ -83,4 +83,12 @@ export const setting = (key) => read("settings", key);
  */
 export async function saveSetting(key, value) {
   await transact("readwrite", (store) => store("settings").put(value, key)).catch(() => {});
+}
+
+/** Adds or removes an awaited emergency, in one transaction because pushes may overlap. @param {string} id @param {boolean} isAwaited */
+export async function setAwaited(id, isAwaited) {
+  await transact("readwrite", (store) => {
+    const known = /** @type {IDBRequest<string[] | undefined>} */ (store("settings").get("awaited"));
+    known.onsuccess = () => store("settings").put([...(known.result ?? []).filter((other) => other !== id), ...isAwaited ? [id] : []], "awaited");
+  }).catch(() => {});
 }

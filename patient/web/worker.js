@@ -57,9 +57,7 @@ async function receive(pushed) {
   await notify(worker.registration, pushed, ["emergency", "unanswered"].includes(pushed.data?.kind ?? ""));
   if (!pushed.data) return;
   const { tag = null, data: { kind, alert = "" } } = pushed;
-  if ((kind === "emergency" && !alert) || (kind === "cancellation" && await storage.setting("notified") === tag)) {
-    await storage.saveSetting("notified", kind === "emergency" ? tag : null);
-  }
+  if (tag && ((kind === "emergency" && !alert) || kind === "cancellation")) await storage.setAwaited(tag, kind === "emergency");
   const subscription = await worker.registration.pushManager.getSubscription().catch(() => null);
   if (subscription) await storage.saveSetting("proof", { endpoint: subscription.endpoint, time: Date.now() });
   await run({ pushed: { sent: pushed.data.sent } }, fromBase64Url(alert));

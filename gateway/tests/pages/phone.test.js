@@ -371,6 +371,8 @@ test("without the gateway, the app starts, says to telephone, and later sends ev
   await heading("Settings");
   await see("No connection");
   await pushKind("emergency", "without its text");
+  await pushKind("emergency", "a later one");
+  await pushKind("cancellation", "a later one");
   await see(en["home.awaited"]);
   await press("Messages");
   await press("Write a message");
