@@ -24,7 +24,7 @@ use tokio::{
     time::sleep,
 };
 
-use crate::clinic::Clinic;
+use crate::{clinic::Clinic, flood::Flood};
 
 /// The scale of the alarm benchmark.
 #[derive(Debug, Clone, Copy)]
@@ -35,6 +35,14 @@ pub struct Size {
     pub hearts: usize,
     /// Duration of the measurement without alarms, in seconds.
     pub seconds: u32,
+}
+
+/// What else burdens the gateway while alarms are timed.
+#[derive(PartialEq, Eq)]
+enum Stress {
+    None,
+    FullDisk,
+    Flood,
 }
 
 /// How far samples are backdated. Asystole must last several seconds to raise an alarm; backdating makes the alarm
@@ -52,17 +60,25 @@ const SIGXFSZ: i32 = 25;
 pub fn measure(size: Size) -> String {
     let mut table =
         String::from("| asystole alarm latency | median | p99 | worst | goal |\n|---|---:|---:|---:|---|\n");
-    for disk in ["", ", disk full"] {
+    for (stress, name) in
+        [(Stress::None, ""), (Stress::FullDisk, ", disk full"), (Stress::Flood, ", portal flooded")]
+    {
         let clinic = Clinic::open(size.patients, SAMPLE_BACKDATE);
-        let is_full = !disk.is_empty();
-        let [state, screen, echo] = measure_asystole_latency(&clinic, size.hearts, is_full);
+        let flood = clinic.gateway().portal().filter(|_| stress == Stress::Flood).map(Flood::start);
+        let begin = clinic.clock.elapsed();
+        let [state, screen, echo] =
+            measure_asystole_latency(&clinic, size.hearts, stress == Stress::FullDisk);
         for (what, times, goal) in [
             ("from sample to alarm", state, "median 1 ms"),
             ("from sample to alarm on a screen", screen, "p99 50 ms"),
             ("TCP echo of the same size", echo, ""),
         ] {
             let [median, p99, worst] = [50, 99, 100].map(|percent| format_ms(percentile(&times, percent)));
-            writeln!(table, "| {what}{disk} | {median} | {p99} | {worst} | {goal} |").unwrap();
+            writeln!(table, "| {what}{name} | {median} | {p99} | {worst} | {goal} |").unwrap();
+        }
+        if let Some(flood) = flood {
+            let rate = f64::from(*flood.answered.borrow()) / (clinic.clock.elapsed() - begin).as_secs_f64();
+            writeln!(table, "| the flood: {rate:.0} answered requests a second | | | | |").unwrap();
         }
     }
     table += "\n| gateway CPU time | per second | of which evaluating patients |\n|---|---:|---:|\n";

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use gateway::{
     app::{DATABASE, Gateway},
-    config::Config,
+    config::{Config, ConfigFile},
     keyfile,
 };
 use gateway_store::Store;
@@ -65,8 +65,12 @@ impl Clinic {
         let mut config = Config::new("D001".parse().unwrap(), home);
         config.listen = "127.0.0.1:0".parse().unwrap();
         config.wearable_listen = config.listen;
-        let clock = Clock::start();
-        let gateway = runtime.block_on(Gateway::start(&config, clock)).unwrap();
+        let file = folder.path().join("gateway.toml");
+        let portal =
+            "[portal]\nlisten = '127.0.0.1:0'\nurl = 'https://app.clinic.example'\npush_services = []";
+        std::fs::write(&file, portal).unwrap();
+        let (clock, (_, extra)) = (Clock::start(), ConfigFile::read_with_extra(&file).unwrap());
+        let gateway = runtime.block_on(Gateway::start_with(&config, extra, clock)).unwrap();
 
         let wearables = Builder::new_current_thread().enable_all().build().unwrap();
         let (address, pinned) =

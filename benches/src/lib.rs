@@ -14,6 +14,7 @@ pub mod check;
 pub mod clinic;
 pub mod consultation;
 pub mod export;
+mod flood;
 pub mod history_cost;
 pub mod hospital;
 pub mod legacy;

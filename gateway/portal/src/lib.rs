@@ -108,7 +108,7 @@ impl Portal {
             _ => Some(certificates.acceptor(native.require_post_quantum).map_err(exit::failed)?),
         };
         let site = Site::new(settings, origin, security == Security::Proxy, vapid, context);
-        Ok(Some(Self { address, listener: Listener::new(socket, tls, site), upkeep }))
+        Ok(Some(Self { address, listener: Listener::new(socket, tls, site).map_err(refused)?, upkeep }))
     }
 
     /// Serves phones until the future is dropped. No connection is accepted once `closing` is true. Returns only if

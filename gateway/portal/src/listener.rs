@@ -1,6 +1,8 @@
 //! Accepts connections. Each serves HTTP/1.1 requests, and may end by becoming a phone's session.
+//!
+//! Anonymous connections run on one thread of their own, so that a flood does not queue ahead of monitoring.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::Router;
 use gateway_ingest::{
@@ -16,6 +18,7 @@ use rustls::NamedGroup;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
+    runtime::{Builder, Handle, Runtime},
     sync::{mpsc, watch},
     task::JoinSet,
     time::timeout,
@@ -37,6 +40,16 @@ const MAX_HEADER_BYTES: usize = 16 << 10;
 pub(crate) struct Listener {
     socket: TcpListener,
     shared: Arc<Shared>,
+    runtime: PortalRuntime,
+}
+
+/// Stops without blocking, which a plain runtime cannot do inside an asynchronous task.
+struct PortalRuntime(Option<Runtime>);
+
+impl Drop for PortalRuntime {
+    fn drop(&mut self) {
+        self.0.take().into_iter().for_each(Runtime::shutdown_background);
+    }
 }
 
 struct Shared {
@@ -44,16 +57,30 @@ struct Shared {
     site: Arc<Site>,
     router: Router,
     visitors: Visitors,
+    /// The gateway's main runtime, which runs the sessions of paired phones.
+    main: Handle,
 }
 
 impl Listener {
-    pub(crate) fn new(socket: TcpListener, tls: Option<TlsAcceptor>, site: Site) -> Self {
+    pub(crate) fn new(socket: TcpListener, tls: Option<TlsAcceptor>, site: Site) -> io::Result<Self> {
         let (visitors, site) = (Visitors::new(site.context.limits.max_connections), Arc::new(site));
-        Self { socket, shared: Arc::new(Shared { tls, router: router(Arc::clone(&site)), site, visitors }) }
+        let shared =
+            Shared { tls, router: router(Arc::clone(&site)), site, visitors, main: Handle::current() };
+        let runtime =
+            Builder::new_multi_thread().worker_threads(1).thread_name("portal").enable_all().build()?;
+        let (handle, runtime) = (runtime.handle().clone(), PortalRuntime(Some(runtime)));
+        let _entered = handle.enter();
+        Ok(Self { socket: TcpListener::from_std(socket.into_std()?)?, shared: Arc::new(shared), runtime })
     }
 
-    pub(crate) async fn serve(self, mut closing: watch::Receiver<bool>) {
-        let Self { socket, shared } = self;
+    pub(crate) async fn serve(self, closing: watch::Receiver<bool>) {
+        let Self { socket, shared, runtime } = self;
+        if let Some(runtime) = &runtime.0 {
+            runtime.spawn(Self::accept(socket, shared, closing)).await.ok();
+        }
+    }
+
+    async fn accept(socket: TcpListener, shared: Arc<Shared>, mut closing: watch::Receiver<bool>) {
         let (mut connections, mut sweep) = (JoinSet::new(), tokio::time::interval(Duration::from_secs(60)));
         loop {
             tokio::select! {
@@ -94,6 +121,10 @@ impl Shared {
         let Ok(Some((opened, post_quantum))) = opened else { return };
         if opened.is_paired {
             self.visitors.exempt(number);
+            let (main, mut session) = (self.main.clone(), JoinSet::new());
+            session.spawn_on(async move { self.run_session(opened, meter, slot, post_quantum).await }, &main);
+            session.join_next().await;
+            return;
         }
         let session = Box::pin(self.run_session(opened, meter, slot, post_quantum));
         tokio::select! {

@@ -208,6 +208,22 @@ fn flood_from_a_phones_own_address_does_not_lock_it_out() {
     assert!(phone.log_in(&url, &url, &url).is_some());
 }
 
+/// `cargo bench -p benches --bench alarms` measures the effect on alarm latency.
+#[test]
+fn anonymous_requests_are_served_by_the_portals_own_thread() {
+    let (ward, url) = open(TestHost::new(), LOCAL);
+    let switches = || -> u64 {
+        let threads = fs::read_dir(format!("/proc/{}/task", ward.gateway().id())).unwrap();
+        let status = threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("status")).ok());
+        let status: String = status.filter(|status| status.starts_with("Name:\tportal\n")).collect();
+        let counts = status.lines().filter_map(|line| line.split_once("ctxt_switches:\t"));
+        counts.map(|(_, count)| count.parse::<u64>().unwrap()).sum()
+    };
+    let before = switches();
+    (0..200).for_each(|_| assert!(request(&url, "POST /statement", b"forged").starts_with("HTTP/1.1 400")));
+    assert!(switches() >= before + 20);
+}
+
 #[test]
 fn portal_cannot_use_up_the_attempts_of_a_wearables_code() {
     let (ward, url) = open(TestHost::new(), LOCAL);
