@@ -17,6 +17,7 @@ pub mod export;
 mod flood;
 pub mod history_cost;
 pub mod hospital;
+pub mod latest_value;
 pub mod legacy;
 pub mod limit_preview;
 pub mod load;

@@ -26,7 +26,7 @@ use crate::{
     table,
 };
 
-const HOUR: u64 = 3_600;
+pub(crate) const HOUR: u64 = 3_600;
 /// Commits per second for live samples, which wait up to 250 ms to share a commit.
 const COMMITS_PER_SECOND: usize = 4;
 /// Samples per batch while generating long history.
@@ -180,7 +180,7 @@ impl Ward {
         (*id, batch)
     }
 
-    fn append(&self, batches: Vec<(DeviceId, VitalsBatch)>, second: u64) {
+    pub(crate) fn append(&self, batches: Vec<(DeviceId, VitalsBatch)>, second: u64) {
         let received = UnixMillis(START + second * 1_000 + 6_000);
         let append = self.store().write(move |ledger| {
             let mut batches = batches.iter();

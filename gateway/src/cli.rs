@@ -17,6 +17,7 @@ mod dispatch;
 mod erase;
 mod export;
 mod help;
+mod import;
 mod invite;
 mod journal;
 mod keys;
@@ -26,6 +27,7 @@ mod login;
 mod message;
 mod messages;
 mod news2;
+mod news2_table;
 mod open;
 mod own_keys;
 mod pairing;
@@ -33,6 +35,7 @@ mod patient;
 mod print;
 mod proof;
 mod provision;
+mod record;
 mod replica;
 mod restore;
 mod revoke;
@@ -77,6 +80,7 @@ use host::{
 use protocol::{id::DoctorId, time::UnixMillis};
 use serde::{Serialize, de::DeserializeOwned};
 
+pub use self::import::ImportArgs;
 pub use self::{
     access::AccessCommand,
     alarms::{AlarmCommand, LimitArgs},

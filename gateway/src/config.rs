@@ -150,6 +150,7 @@ pub struct ConfigFile {
     /// The address of the web interface, or `"off"`. Default: `"127.0.0.1:8443"`, or a free port if that is in use.
     pub web: Option<WebListen>,
     /// Run as an appliance, whose button opens a hotspot for Wi-Fi setup. Default: `false`.
+    #[serde(default, deserialize_with = "yes_or_no")]
     pub appliance: Option<bool>,
     /// The program that controls an appliance's Wi-Fi radio, such as `"/usr/local/sbin/radio"`. Default: a SIMULATED
     /// radio.
@@ -162,17 +163,19 @@ pub struct ConfigFile {
     pub clock_tolerance: Option<String>,
     /// Reject patient apps without post-quantum TLS key exchange, and wearables without suite 4. Cannot be combined
     /// with a port for legacy devices. Default: `false`.
+    #[serde(default, deserialize_with = "yes_or_no")]
     pub require_post_quantum: Option<bool>,
     /// The age at which vitals are reduced to one sample per minute for each wearable. Default: `"366d"`.
     #[serde(default, deserialize_with = "length")]
     pub thin_vitals_after: Option<String>,
-    /// The retention period, after which vitals are deleted. Default: `"2928d"` (eight years).
+    /// The retention period, after which vitals are deleted. Write days, months or years: `"90d"`, `"6mo"`. Default: `"8y"`.
     #[serde(default, deserialize_with = "length")]
     pub keep_vitals: Option<String>,
     /// The host name or address that clients use to reach this machine, with an optional port, such as
     /// `"clinic.example"`. Default: the machine's network address.
     pub address: Option<String>,
     /// Advertise the gateway over mDNS, so that local clients find it after its address changes. Default: `true`.
+    #[serde(default, deserialize_with = "yes_or_no")]
     pub mdns: Option<bool>,
     /// How long a device's provisioning code is valid. Default: `"10m"`.
     #[serde(default, deserialize_with = "length")]
@@ -212,11 +215,15 @@ pub struct ExtraConfig {
     pub https: HttpsSettings,
     /// The `[portal]` section: serve the patient app to phones.
     pub portal: PortalSettings,
+    /// Accept patient apps and wearables from the network on the default ports, like `--lan`. `listen` and
+    /// `wearable_listen` override it.
+    #[serde(deserialize_with = "yes_or_no")]
+    pub lan: Option<bool>,
 }
 
 impl ExtraConfig {
     /// The names of the fields.
-    const SECTIONS: &[&str] = &["dead_mans_switch", "https", "portal"];
+    const SECTIONS: &[&str] = &["dead_mans_switch", "https", "portal", "lan"];
 
     /// The file paths in these sections.
     fn files(&mut self) -> Vec<&mut PathBuf> {
@@ -224,6 +231,34 @@ impl ExtraConfig {
         files.extend(self.https.files().chain(self.portal.files()));
         files.extend(self.dead_mans_switch.iter_mut().flat_map(|switch| &mut switch.ca));
         files
+    }
+}
+
+/// Parses a retention period. Months and years are rounded up to 31 and 366 days, so that nothing is deleted early.
+pub(crate) fn parse_retention(text: &str) -> Result<Duration, String> {
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    let days = match unit.trim() {
+        "day" | "days" => 1,
+        "mo" | "month" | "months" => 31,
+        "y" | "year" | "years" => 366,
+        _ => {
+            return parse_duration(text)
+                .map_err(|_| format!("{text:?} is not a period; write 90d, 6mo or 8y"));
+        }
+    };
+    let days = number
+        .parse::<u32>()
+        .map_err(|_| format!("{text:?} does not start with a valid number"))?
+        .saturating_mul(days);
+    Ok(Duration::from_secs(u64::from(days) * 86_400))
+}
+
+/// Accepts a flag's `yes` and `no` as well as `true` and `false`.
+fn yes_or_no<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<bool>, D::Error> {
+    match toml::Value::deserialize(deserializer)? {
+        toml::Value::Boolean(wanted) => Ok(Some(wanted)),
+        toml::Value::String(word) if ["yes", "no"].contains(&word.as_str()) => Ok(Some(word == "yes")),
+        _ => Err(serde::de::Error::custom("write true or false, or \"yes\" or \"no\"")),
     }
 }
 
@@ -238,10 +273,19 @@ fn parse(text: &str) -> Result<(ConfigFile, ExtraConfig), toml::de::Error> {
             table.into_deserializer()
         })
     };
-    Ok((ConfigFile::deserialize(part(false)?)?, ExtraConfig::deserialize(part(true)?)?))
+    let (file, extra) = (ConfigFile::deserialize(part(false)?)?, ExtraConfig::deserialize(part(true)?)?);
+    Ok((file.with_lan(extra.lan), extra))
 }
 
 impl ConfigFile {
+    /// Fills in the listening addresses that `lan` stands for, unless they are set.
+    pub(crate) fn with_lan(self, lan: Option<bool>) -> Self {
+        let on_lan =
+            |port| lan.map(|lan| SocketAddr::from((if lan { [0; 4] } else { [127, 0, 0, 1] }, port)));
+        let listen = self.listen.or_else(|| on_lan(PATIENTS_PORT));
+        Self { listen, wearable_listen: self.wearable_listen.or_else(|| on_lan(WEARABLES_PORT)), ..self }
+    }
+
     /// Reads and parses a configuration file.
     ///
     /// # Errors
@@ -308,8 +352,13 @@ impl ConfigFile {
             parsed.map_err(|why| exit::configuration(format!("{name}: {why}")))
         };
         config.clock_tolerance = duration("clock_tolerance", &self.clock_tolerance, config.clock_tolerance)?;
-        config.keep.all = duration("thin_vitals_after", &self.thin_vitals_after, config.keep.all)?;
-        config.keep.some = duration("keep_vitals", &self.keep_vitals, config.keep.some)?;
+        let retention = |name: &str, text: &Option<String>, default: Duration| {
+            text.as_deref()
+                .map_or(Ok(default), parse_retention)
+                .map_err(|why| exit::configuration(format!("{name}: {why}")))
+        };
+        config.keep.all = retention("thin_vitals_after", &self.thin_vitals_after, config.keep.all)?;
+        config.keep.some = retention("keep_vitals", &self.keep_vitals, config.keep.some)?;
         config.listen = self.listen.unwrap_or(config.listen);
         config.wearable_listen = self.wearable_listen.unwrap_or(config.wearable_listen);
         config.web = self.web.or(config.web);
@@ -396,6 +445,21 @@ mod tests {
         for bad in ["mdns = false\n[https]\nurl = 1", "mdns = false\n\n[htps]"] {
             assert!(read(bad).unwrap_err().contains("line 3"), "{bad}");
         }
+    }
+
+    #[test]
+    fn file_accepts_the_names_and_values_of_flags() {
+        let (file, _) = parse(
+            "lan = true\nlisten = '127.0.0.1:9'\nmdns = 'no'\nkeep_vitals = '8y'\nthin_vitals_after = '6mo'",
+        )
+        .unwrap();
+        let mut config = Config::new("D001".parse().unwrap(), PathBuf::new());
+        file.apply(&mut config).unwrap();
+        assert_eq!(
+            (config.listen.port(), config.wearable_listen.ip().is_unspecified(), config.mdns),
+            (9, true, false)
+        );
+        assert_eq!([config.keep.all, config.keep.some].map(|time| time.as_secs() / 86_400), [186, 2_928]);
     }
 
     #[test]

@@ -1,9 +1,14 @@
 //! Interrupts alarms after administrative changes, such as a standby, a discharge or new limits. The condition is no
 //! longer evaluated, but an alarm that still needs a response is latched instead of closed.
 
-use protocol::{id::PatientId, time::Now};
+use std::ops::RangeInclusive;
 
-use super::{Alarms, Condition, Key, Latch, Moment, Step};
+use protocol::{
+    id::{DeviceId, PatientId},
+    time::{Now, UnixMillis},
+};
+
+use super::{Alarm, Alarms, Condition, Key, Latch, Moment, Step};
 
 impl Alarms {
     /// Sets the administrative change in progress and its author; `None` ends it. While it is set, an alarm whose
@@ -20,6 +25,55 @@ impl Alarms {
     /// Interrupts a patient's alarms for a standby or discharge. Calls for help and questions continue.
     pub fn dismiss(&mut self, patient: &PatientId, now: Now) {
         self.interrupt_all(patient, |condition| !condition.is_said_by_patient(), Latch::Standby, now);
+    }
+
+    /// Latches the open alarms that came from a device which was on another person during `period`. They call staff
+    /// again even if they were accepted, because the wearer is still unknown. `is_source` says whether the device caused
+    /// an alarm that names no device, such as asystole or NEWS2.
+    pub fn disown(
+        &mut self,
+        patient: &PatientId,
+        device: DeviceId,
+        period: &RangeInclusive<UnixMillis>,
+        is_source: impl Fn(Condition) -> bool,
+        now: Now,
+    ) {
+        let is_affected = |alarm: &&Alarm| {
+            alarm.device.map_or_else(
+                || is_source(alarm.condition) && alarm.began.wall <= *period.end(),
+                |own| own == device,
+            ) && alarm.condition.is_physiological()
+                && alarm.is_called()
+                && alarm.latch != Some(Latch::WrongPatient)
+                && alarm.gone.is_none_or(|gone| gone.wall >= *period.start())
+        };
+        let by = self.administration.clone().and_then(|(_, by)| by);
+        for key in self.of(patient).filter(is_affected).map(Key::of).collect::<Vec<_>>() {
+            let Some(mut alarm) = self.active.remove(&key) else { continue };
+            self.pending.remove(&key);
+            (alarm.better, alarm.latch) = (None, Some(Latch::WrongPatient));
+            alarm.gone.get_or_insert(Moment::of(now));
+            if alarm.call.owner().is_some() {
+                alarm.call.renew(now);
+                self.break_silence(alarm.priority);
+            }
+            let step = Step::Interrupted { reason: Latch::WrongPatient, by: by.clone() };
+            self.changes.push(alarm.change(Some(step), now));
+            self.active.insert(Key::of(&alarm), alarm);
+        }
+    }
+
+    /// Makes the alarms that [`Self::disown`] latched the patient's own again, except those that are `still_wrong`.
+    pub fn reclaim(&mut self, patient: &PatientId, still_wrong: &[u64], now: Now) {
+        let is_own =
+            |alarm: &&Alarm| alarm.latch == Some(Latch::WrongPatient) && !still_wrong.contains(&alarm.number);
+        for key in self.of(patient).filter(is_own).map(Key::of).collect::<Vec<_>>() {
+            let Some(mut alarm) = self.active.remove(&key) else { continue };
+            alarm.latch = Some(Latch::DeviceRemoved);
+            self.changes
+                .push(alarm.change(Some(Step::Interrupted { reason: Latch::DeviceRemoved, by: None }), now));
+            self.active.insert(Key::of(&alarm), alarm);
+        }
     }
 
     fn interrupt_all(

@@ -125,6 +125,8 @@ pub enum Latch {
     Unmonitored,
     /// The alarm was ongoing on a superseded primary.
     Failover,
+    /// The device was on another person, who has not been identified.
+    WrongPatient,
 }
 
 impl std::fmt::Display for Latch {
@@ -139,6 +141,7 @@ impl std::fmt::Display for Latch {
             Self::Edit => "record changed",
             Self::Correction => "observation withdrawn",
             Self::Unmonitored => "monitoring stopped",
+            Self::WrongPatient => "WRONG PATIENT, find the device's wearer",
             Self::Failover => "from the former primary",
         })
     }

@@ -83,6 +83,18 @@ impl Alarms {
         }
     }
 
+    /// Reports an abnormal observation that staff entered late.
+    pub fn report_observed(
+        &mut self,
+        patient: &PatientId,
+        condition: Condition,
+        found: Finding,
+        at: Moment,
+        now: Now,
+    ) {
+        self.report_late(patient, condition, found, [at, at], Latch::Late, now);
+    }
+
     /// The open alarm that summarises a condition's late episodes, if any.
     fn summary(&self, live: &Key) -> Option<&Alarm> {
         let mut all = self.active.range(live.with_latched()).map(|(_, alarm)| alarm);

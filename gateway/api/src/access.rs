@@ -7,7 +7,7 @@ use gateway_model::{
     journal::{AccessStep, JournalEvent},
     permission::Permission,
     request::Request,
-    view::{AccessView, AlertReport},
+    view::{AccessView, AlertReport, PersonView},
 };
 use gateway_ward::AccessBasis;
 use host::exit::ExitError;
@@ -44,7 +44,20 @@ impl PatientAccess {
     }
 }
 
+/// Whether the caller may read notes, allergies and resuscitation status. Looking after devices needs none of them.
+pub(crate) fn reads_notes(by: &Actor) -> bool {
+    by.role() != Role::Technician
+}
+
 impl Api {
+    /// Removes the patients whom the caller may not see, and the details that their role may not read.
+    pub(crate) fn visible_people(&self, by: &Actor, all: Vec<PersonView>) -> Vec<PersonView> {
+        let visible = self.filter_visible(by, all, |person| Some(&person.id)).into_iter();
+        visible
+            .map(|person| if reads_notes(by) { person } else { person.without_clinical_details() })
+            .collect()
+    }
+
     pub(crate) fn patient_access(&self, by: &Actor, patient: &PatientId) -> PatientAccess {
         let role = if self.is_withheld_from(by) { Role::Stranger } else { by.role() };
         PatientAccess::of(role, by.is_member(), self.ward.grants().tie(by, patient))
@@ -56,11 +69,12 @@ impl Api {
         by.role() != Role::Owner && self.ward.failover().has_handed_over()
     }
 
-    /// Whether the caller may export the patient's record. Temporary access through an alarm is only for responding to
-    /// it, so it does not allow exports.
+    /// Whether the caller may export the patient's record. Temporary access through an alarm or a duty is only for
+    /// monitoring, so it does not allow exports.
     pub(crate) fn may_export(&self, by: &Actor, patient: &PatientId) -> bool {
         self.patient_access(by, patient).bed
-            && (by.role() == Role::Owner || self.ward.grants().tie(by, patient) != AccessBasis::Alarm)
+            && (by.role() == Role::Owner
+                || !matches!(self.ward.grants().tie(by, patient), AccessBasis::Alarm | AccessBasis::Duty))
     }
 
     /// Whether the caller may see every patient, so that results need no filtering.

@@ -289,9 +289,34 @@ impl Api {
         session: &mut Session,
         source: IpAddr,
     ) -> Result<Value, ExitError> {
+        self.execute_if(request.is_for_browsers(), request, session, source).await
+    }
+
+    /// Like [`Self::execute_for_session`], but also reads the parts of a record without its files. The web server turns
+    /// them into a table.
+    ///
+    /// # Errors
+    /// As [`Self::execute_for_session`].
+    pub async fn execute_for_download(
+        &self,
+        request: Request,
+        session: &mut Session,
+        source: IpAddr,
+    ) -> Result<Value, ExitError> {
+        let is_part = matches!(request, Request::Export { files: false, .. } | Request::ExportMore { .. });
+        self.execute_if(is_part || request.is_for_browsers(), request, session, source).await
+    }
+
+    async fn execute_if(
+        &self,
+        is_exposed: bool,
+        request: Request,
+        session: &mut Session,
+        source: IpAddr,
+    ) -> Result<Value, ExitError> {
         let by = self.session_actor(session, source);
         let by = by.ok_or_else(|| ErrorCode::SignedOut.error("your session has ended; sign in again"))?;
-        if !request.is_for_browsers() {
+        if !is_exposed {
             return Err(
                 ErrorCode::NotHere.error("this operation is only available on the gateway's own machine")
             );
@@ -347,7 +372,15 @@ impl Api {
         let sees = |patient: &str| {
             self.check_and_audit_read(patient, gateway_model::journal::ViewedData::Handover, &by)
         };
-        Ok(handover::page(&self.ward, sees, since, Language::german_if(german), Style::Linked).await?)
+        Ok(handover::page(
+            &self.ward,
+            sees,
+            crate::access::reads_notes(&by),
+            since,
+            Language::german_if(german),
+            Style::Linked,
+        )
+        .await?)
     }
 
     /// The id of the gateway's doctor, such as D001.

@@ -214,6 +214,9 @@ fn parse_manufacturer_key(text: &str) -> Result<VerifyingKey, ExitError> {
 }
 
 #[cfg(test)]
+mod record_tests;
+
+#[cfg(test)]
 mod snapshot_tests;
 
 #[cfg(test)]

@@ -3,7 +3,11 @@
 use std::str::FromStr;
 
 use clap::Args;
-use gateway_model::{news2::Consciousness, observation::Observation};
+use gateway_model::{
+    news2::Consciousness,
+    observation::{MAX_FLOW, Observation},
+    request::Request,
+};
 use host::table::number;
 
 /// Bedside observations as entered by staff.
@@ -15,8 +19,8 @@ pub struct ObservationArgs {
     /// Consciousness: Alert, new Confusion, responds to Voice, to Pain, or Unresponsive.
     #[arg(long, value_name = "A|C|V|P|U")]
     acvpu: Option<Consciousness>,
-    /// Supplemental oxygen: yes, no, or the flow in litres per minute.
-    #[arg(long, value_name = "yes|no")]
+    /// Supplemental oxygen: yes, no, or the flow in litres per minute, such as 2 or 1L.
+    #[arg(long, value_name = "yes|no|L/min")]
     oxygen: Option<OnOxygen>,
     /// Body temperature in °C.
     #[arg(long, value_name = "°C")]
@@ -64,20 +68,30 @@ impl FromStr for Pressure {
 
 /// Whether the patient is on supplemental oxygen.
 #[derive(Debug, Clone, Copy)]
-pub struct OnOxygen(pub bool);
+pub struct OnOxygen {
+    pub is_given: bool,
+    /// The flow in litres per minute, if it was entered.
+    flow: Option<f64>,
+}
 
 impl FromStr for OnOxygen {
     type Err = &'static str;
     fn from_str(typed: &str) -> Result<Self, Self::Err> {
         let typed = typed.trim().to_lowercase();
-        let litres = typed.trim_end_matches("/min").trim_end_matches('l').trim();
-        match typed.as_str() {
-            "yes" | "y" | "true" | "on" | "oxygen" => Ok(Self(true)),
-            "no" | "n" | "false" | "off" | "air" => Ok(Self(false)),
+        let litres = typed.trim_end_matches("/min").trim_end_matches("pm").trim_end_matches('l').trim();
+        let (is_given, flow) = match typed.as_str() {
+            "yes" | "y" | "true" | "on" | "oxygen" | "o2" | "ja" | "wahr" => (true, None),
+            "no" | "n" | "false" | "off" | "air" | "ra" | "room air" | "nein" | "falsch" => (false, None),
             _ => {
-                decimal(litres).map(|litres| Self(litres > 0.0)).ok_or("type yes or no, or the flow in L/min")
+                let litres = decimal(litres).ok_or("type yes or no, or the flow in L/min")?;
+                // Released scripts pass 1 for yes, so it is a flow only with its unit.
+                (
+                    litres > 0.0,
+                    Some(litres).filter(|litres| *litres > 0.0 && *litres <= MAX_FLOW && typed != "1"),
+                )
             }
-        }
+        };
+        Ok(Self { is_given, flow })
     }
 }
 
@@ -86,7 +100,9 @@ impl FromStr for OnOxygen {
 ///
 /// # Errors
 /// Returns a message that describes the invalid value.
-pub(crate) fn typed([bp, acvpu, oxygen, temp, resp, spo2, hr]: &[String; 7]) -> Result<Observation, String> {
+pub(crate) fn typed(
+    [bp, acvpu, oxygen, temp, resp, spo2, hr]: &[String; 7],
+) -> Result<ObservationArgs, String> {
     fn of<T: FromStr<Err: ToString>>(text: &str) -> Result<Option<T>, String> {
         let text = Some(text.trim()).filter(|text| !text.is_empty());
         text.map(|text| text.parse().map_err(|error: T::Err| error.to_string())).transpose()
@@ -100,18 +116,27 @@ pub(crate) fn typed([bp, acvpu, oxygen, temp, resp, spo2, hr]: &[String; 7]) -> 
         spo2: of(spo2)?,
         hr: of(hr)?,
     };
-    let observation = typed.observation();
-    observation.signs().map_err(|why| why.to_string())?;
-    Ok(observation)
+    typed.observation().signs().map_err(|why| why.to_string())?;
+    Ok(typed)
 }
 
 impl ObservationArgs {
+    /// The request that records these observations. It is the released one unless it needs a time or an oxygen flow.
+    pub fn request(&self, patient: String, at_ms: Option<u64>) -> Request {
+        match (self.observation(), at_ms, self.oxygen.and_then(|oxygen| oxygen.flow)) {
+            (observation, None, None) => Request::Observe { patient, observation },
+            (observation, at_ms, oxygen_flow) => {
+                Request::RecordObservation { patient, observation, at_ms, oxygen_flow }
+            }
+        }
+    }
+
     pub fn observation(&self) -> Observation {
         let number = |typed: Option<Number>| typed.map(|Number(number)| number);
         Observation {
             respiration: number(self.resp),
             spo2: number(self.spo2),
-            oxygen: self.oxygen.map(|OnOxygen(given)| given),
+            oxygen: self.oxygen.map(|oxygen| oxygen.is_given),
             systolic: self.bp.map(|Pressure(upper, _)| upper),
             diastolic: self.bp.and_then(|Pressure(_, lower)| lower),
             pulse: number(self.hr),
@@ -130,7 +155,7 @@ mod tests {
         for (typed, given) in
             [("yes", true), ("No", false), ("2", true), ("2 l/min", true), ("0", false), ("air", false)]
         {
-            assert_eq!(typed.parse::<OnOxygen>().unwrap().0, given, "{typed}");
+            assert_eq!(typed.parse::<OnOxygen>().unwrap().is_given, given, "{typed}");
         }
         let Pressure(upper, lower) = "120 / 80".parse().unwrap();
         assert_eq!((upper, lower), (120.0, Some(80.0)));

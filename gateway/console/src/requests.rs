@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gateway_model::{
-    request::{Operation, Request, operations as op},
+    request::{Request, operations as op},
     time::millis,
     view::{
         AlarmView, AlertReport, EntryView, LegacyDeviceView, News2View, ObservedView, OfferView, PersonView,
@@ -56,7 +56,7 @@ impl PartialEq for Call {
 }
 
 impl ConsoleRequest {
-    pub(crate) fn call(operation: impl Operation) -> Self {
+    pub(crate) fn call(operation: impl Into<Request>) -> Self {
         Self::Call(Call(operation.into()))
     }
 
@@ -98,6 +98,7 @@ impl ConsoleRequest {
                 | Request::Discharge { .. }
                 | Request::Standby { until_ms: Some(_), .. }
                 | Request::Observe { .. }
+                | Request::RecordObservation { .. }
                 | Request::WithdrawObservation { .. }
                 | Request::LegacyAssign { .. }
                 | Request::Revoke { .. }
@@ -183,6 +184,8 @@ pub(crate) enum ConsoleResponse {
     },
     TakenOff,
     Admitted(PersonView),
+    /// A patient was admitted as new, although the record with this id may be theirs.
+    MayBeReturning(PersonView, String),
     Changed(PersonView),
     Observed(Box<News2View>),
     LastObserved {
@@ -281,11 +284,21 @@ async fn execute(client: &mut Client, request: &Request) -> Result<ConsoleRespon
         Request::Revoke { .. } => {
             client.request::<String>(request).await.map(|_| ConsoleResponse::TakenOff)?
         }
-        Request::Admit { .. } => ConsoleResponse::Admitted(client.request(request).await?),
-        Request::EditPatient { .. } | Request::Standby { .. } | Request::Discharge { .. } => {
+        Request::Admit { person, .. } => {
+            let admitted: PersonView = client.request(request).await?;
+            let similar = Request::SimilarPatients { fields: person.clone().into_fields() };
+            let similar: Vec<PersonView> = client.request(&similar).await.unwrap_or_default();
+            match similar.into_iter().find(|known| known.discharged.is_some()) {
+                Some(known) => ConsoleResponse::MayBeReturning(admitted, known.id),
+                None => ConsoleResponse::Admitted(admitted),
+            }
+        }
+        Request::EditRecord { .. } | Request::Standby { .. } | Request::Discharge { .. } => {
             ConsoleResponse::Changed(client.request(request).await?)
         }
-        Request::Observe { .. } => ConsoleResponse::Observed(client.request(request).await?),
+        Request::Observe { .. } | Request::RecordObservation { .. } => {
+            ConsoleResponse::Observed(client.request(request).await?)
+        }
         Request::WithdrawObservation { .. } => {
             client.request::<News2View>(request).await.map(|_| ConsoleResponse::Withdrawn)?
         }

@@ -45,14 +45,50 @@ impl Kind {
     pub const fn parameters(self) -> &'static [(&'static str, &'static str)] {
         const PATIENT: (&str, &str) = ("patient", "reference");
         const SUBJECT: (&str, &str) = ("subject", "reference");
+        const STATUS: (&str, &str) = ("status", "token");
+        const UPDATED: (&str, &str) = ("_lastUpdated", "date");
         match self {
-            Self::Patient => &[("identifier", "token")],
-            Self::Device => &[PATIENT],
-            Self::Observation => {
-                &[PATIENT, SUBJECT, ("code", "token"), ("category", "token"), ("date", "date")]
+            Self::Patient => &[("identifier", "token"), ("active", "token"), UPDATED],
+            Self::Device => &[PATIENT, STATUS],
+            Self::Observation => &[
+                PATIENT,
+                SUBJECT,
+                ("code", "token"),
+                ("combo-code", "token"),
+                ("component-code", "token"),
+                ("category", "token"),
+                STATUS,
+                ("_tag", "token"),
+                ("date", "date"),
+                UPDATED,
+            ],
+            Self::Communication => {
+                &[PATIENT, SUBJECT, ("category", "token"), STATUS, ("sent", "date"), UPDATED]
             }
-            Self::Communication => &[PATIENT, SUBJECT, ("category", "token"), ("sent", "date")],
-            Self::AuditEvent => &[PATIENT, ("type", "token"), ("date", "date")],
+            Self::AuditEvent => &[PATIENT, ("type", "token"), ("date", "date"), UPDATED],
+        }
+    }
+}
+
+/// What an imported table lists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema, clap::ValueEnum)]
+#[serde(rename_all = "snake_case")]
+pub enum ImportKind {
+    /// Columns: name, and optionally born, room, phone, hospital number, issuer, allergies, notes, patient.
+    Patients,
+    /// Columns: name, role.
+    Staff,
+    /// Columns: name; date or days; start and end, or hours.
+    Rota,
+}
+
+impl ImportKind {
+    pub const fn permission(self) -> crate::permission::Permission {
+        use crate::permission::Permission;
+        match self {
+            Self::Patients => Permission::Admit,
+            Self::Staff => Permission::Staff,
+            Self::Rota => Permission::Duty,
         }
     }
 }

@@ -61,9 +61,9 @@ codes! {
         NotConnected = "not_connected", NotDevelopment = "not_development", NotDischarged = "not_discharged",
         NotNow = "not_now", NotOwn = "not_own", NotReachable = "not_reachable", NotReplaced = "not_replaced",
         NotSetUp = "not_set_up", NotStarted = "not_started", NotSupported = "not_supported",
-        NotYet = "not_yet", OnHold = "on_hold", OtherDevice = "other_device", Over = "over",
+        NotYet = "not_yet", OnHold = "on_hold", OtherDevice = "other_device", OtherPerson = "other_person", Over = "over",
         OwnClock = "own_clock", PairingCodeExpired = "pairing_code_expired", PinNeeded = "pin_needed",
-        Revoked = "revoked", SecondRefused = "second_refused", Taken = "taken", TooMany = "too_many",
+        Revoked = "revoked", SecondRefused = "second_refused", Stale = "stale", Taken = "taken", TooMany = "too_many",
         TooOld = "too_old", Unconfirmed = "unconfirmed", Unread = "unread", WebAddress = "web_address",
         WebOff = "web_off";
 }

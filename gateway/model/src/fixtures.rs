@@ -208,8 +208,13 @@ pub fn ecg(device: &str) -> WardEvent {
 pub fn trend() -> TrendView {
     let points = (0..60_u8)
         .map(|minute| (minute < 50).then(|| (95.0 + f32::from(minute % 10), 95.0 + f32::from(minute % 10))));
-    let sign =
-        SignTrend { name: "heart rate".into(), unit: "/min".into(), origin: None, points: points.collect() };
+    let sign = SignTrend {
+        name: "heart rate".into(),
+        unit: "/min".into(),
+        origin: None,
+        points: points.collect(),
+        typed: Vec::new(),
+    };
     TrendView { since_ms: START.wall.0 - 3_600_000, step_ms: 60_000, damaged: false, signs: vec![sign] }
 }
 

@@ -1,17 +1,21 @@
-//! Weekly schedules in local time, such as `Mon-Fri 06:00-14:00, Sat 22:00-06:00`.
+//! Schedules in local time, such as `Mon-Fri 06:00-14:00, Sat 22:00-06:00, 2027-01-11 06:00-14:00`.
 
 use std::{fmt, str::FromStr};
 
-use jiff::civil::DateTime;
+use jiff::{
+    civil::{Date, DateTime},
+    fmt::strtime,
+};
 use thiserror::Error;
 
-const DAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
-/// The maximum number of spans in a schedule: three per day.
-const MAX_SPANS: usize = 21;
+const DAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
+/// The maximum number of weekly spans in a schedule (three per day), and of all spans.
+const MAX_WEEKLY: usize = 21;
+const MAX_SPANS: usize = 400;
 /// The length of a day in minutes.
 const DAY: i16 = 24 * 60;
 
-/// A schedule that repeats every week.
+/// A schedule of weekly and dated spans.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hours(Vec<Span>);
 
@@ -19,6 +23,8 @@ pub struct Hours(Vec<Span>);
 struct Span {
     /// The first and last weekday on which the span starts; Monday is 0.
     days: (usize, usize),
+    /// The only day on which the span starts, unless it repeats every week.
+    date: Option<Date>,
     /// The start in minutes since midnight. If `until` is not later, the span ends on the next day.
     from: i16,
     until: i16,
@@ -42,17 +48,27 @@ impl Hours {
                 (now.date().yesterday().ok()?, minute + DAY)
             };
             let weekday = usize::try_from(day.weekday().to_monday_zero_offset()).ok()?;
-            let is_in = minute < span.end() && span.begins_on(weekday);
+            let is_in =
+                minute < span.end() && span.begins_on(weekday) && span.date.is_none_or(|date| date == day);
             let (hour, minute) = (i8::try_from(span.from / 60).ok()?, i8::try_from(span.from % 60).ok()?);
             is_in.then(|| day.at(hour, minute, 0, 0))
         };
         self.0.iter().filter_map(began).max()
     }
 
-    /// The hours of the week that none of `all` includes, if there are any. `None` also if `all` is empty.
+    /// A warning if a shift such as `9:00-5:00` probably means an afternoon, but runs through the night.
+    pub fn doubt(&self) -> Option<String> {
+        let span = self.0.iter().find(|span| span.from < 13 * 60 && (1..=span.from).contains(&span.until))?;
+        let hours = (span.end() - span.from) / 60;
+        Some(format!("{} is a shift of {hours} hours; write an afternoon as 17:00 or 5pm", Self(vec![*span])))
+    }
+
+    /// The hours of the week that none of `all` includes, if there are any. `None` also if `all` is empty or has dated
+    /// spans, because their weeks differ.
     pub fn uncovered<'a>(all: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
         let mut covered = Vec::new();
         for span in all.into_iter().flat_map(|hours| &hours.0) {
+            span.date.is_none().then_some(())?;
             let midnights =
                 (0..7).zip(0_i16..).filter(|(day, _)| span.begins_on(*day)).map(|(_, day)| day * DAY);
             covered.extend(midnights.map(|midnight| (midnight + span.from, midnight + span.end())));
@@ -67,7 +83,12 @@ impl Hours {
                 let day = usize::try_from(reached.div_euclid(DAY).rem_euclid(7)).ok()?;
                 let from = reached.rem_euclid(DAY);
                 reached = if is_long { start.min(reached - from + DAY) } else { start };
-                gaps.push(Span { days: (day, day), from, until: (reached - 1).rem_euclid(DAY) + 1 });
+                gaps.push(Span {
+                    days: (day, day),
+                    date: None,
+                    from,
+                    until: (reached - 1).rem_euclid(DAY) + 1,
+                });
             }
             reached = reached.max(end);
         }
@@ -98,8 +119,10 @@ impl FromStr for Hours {
     type Err = ParseHoursError;
 
     fn from_str(typed: &str) -> Result<Self, ParseHoursError> {
-        let typed = typed.replace('–', "-").replace(" -", "-").replace("- ", "-");
-        let parts: Vec<&str> = typed.split(',').take(MAX_SPANS + 1).collect();
+        let typed = typed.trim().to_lowercase().replace(['–', '—'], "-").replace(" to ", "-");
+        let typed = typed.replace(" -", "-").replace("- ", "-").replace(" am", "am").replace(" pm", "pm");
+        let lines = typed.split([';', '\n']).filter(|line| !line.trim().is_empty());
+        let parts: Vec<&str> = lines.flat_map(|line| line.split(',')).take(MAX_SPANS + 1).collect();
         // A day without times uses those of the next entry, as Monday does in `Mon, Wed 6-14`.
         let with_times = |at: usize| {
             let (days, times) = (parts.get(at)?, parts.get(at..)?.iter().find(|part| span(part).is_some())?);
@@ -108,35 +131,59 @@ impl FromStr for Hours {
         };
         let spans: Option<Vec<Span>> =
             parts.iter().enumerate().map(|(at, part)| span(part).or_else(|| with_times(at))).collect();
-        spans.filter(|spans| spans.len() <= MAX_SPANS).map(Self).ok_or(ParseHoursError)
+        let is_bounded = |spans: &Vec<Span>| {
+            (1..=MAX_SPANS).contains(&spans.len())
+                && spans.iter().filter(|span| span.date.is_none()).count() <= MAX_WEEKLY
+        };
+        spans.filter(is_bounded).map(Self).ok_or(ParseHoursError)
     }
 }
 
 fn span(typed: &str) -> Option<Span> {
-    let day = |typed: &str| DAYS.iter().position(|day| day.eq_ignore_ascii_case(typed));
-    let (days, times) = match typed.split_whitespace().collect::<Vec<_>>()[..] {
-        [times] => ((0, 6), times),
+    let day =
+        |typed: &str| DAYS.iter().position(|day| typed.len() >= 3 && day.to_lowercase().starts_with(typed));
+    let date = |typed: &str| {
+        let date =
+            ["%Y-%m-%d", "%d.%m.%Y"].iter().find_map(|form| strtime::parse(form, typed).ok()?.to_date().ok());
+        date.filter(|date| date.year() >= 2_000)
+    };
+    let (days, date, times) = match typed.split_whitespace().collect::<Vec<_>>()[..] {
+        [times] => ((0, 6), None, times),
+        [days, times] if date(days).is_some() => ((0, 6), date(days), times),
         [days, times] => {
             let (first, last) = days.split_once('-').unwrap_or((days, days));
-            ((day(first)?, day(last)?), times)
+            ((day(first)?, day(last)?), None, times)
         }
         _ => return None,
     };
-    let minutes = |typed: &str| {
-        let (hour, minute) = typed.split_once(':').unwrap_or((typed, "0"));
-        let (hour, minute) = (i16::from(hour.parse::<u8>().ok()?), i16::from(minute.parse::<u8>().ok()?));
-        Some(hour * 60 + minute).filter(|all| minute < 60 && *all <= DAY)
-    };
     let (from, until) = times.split_once('-')?;
-    Some(Span { days, from: minutes(from).filter(|from| *from < DAY)?, until: minutes(until)? })
+    // In `1-9pm`, the start could be either half of the day.
+    (from.ends_with('m') == until.ends_with('m')).then_some(())?;
+    Some(Span { days, date, from: minutes(from).filter(|from| *from < DAY)?, until: minutes(until)? })
+}
+
+/// Parses `7`, `07:30`, `07:30:00`, `07.30`, `0730` or `7:30pm` as minutes since midnight.
+fn minutes(typed: &str) -> Option<i16> {
+    let half = [("am", 0), ("pm", 12)].into_iter().find(|(suffix, _)| typed.ends_with(suffix));
+    let clock = half.map_or(Some(typed), |(suffix, _)| typed.strip_suffix(suffix))?;
+    let clock = clock.strip_suffix(":00").filter(|rest| rest.contains(':')).unwrap_or(clock);
+    // `7.5` could mean half past seven.
+    let dotted = clock.split_once('.').filter(|(_, minute)| minute.len() == 2);
+    let joined =
+        clock.len().checked_sub(2).filter(|hour| *hour > 0).and_then(|hour| clock.split_at_checked(hour));
+    let (hour, minute) = clock.split_once(':').or(dotted).or(joined).unwrap_or((clock, "0"));
+    let (hour, minute) = (i16::from(hour.parse::<u8>().ok()?), i16::from(minute.parse::<u8>().ok()?));
+    let hour =
+        half.map_or(Some(hour), |(_, offset)| (1..=12).contains(&hour).then_some(hour % 12 + offset))?;
+    Some(hour * 60 + minute).filter(|all| minute < 60 && *all <= DAY)
 }
 
 impl fmt::Display for Hours {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let day = |day: usize| DAYS.get(day).copied().unwrap_or_default();
-        let describe = |Span { days, from, until }: &Span| {
+        let day = |day: usize| DAYS.get(day).and_then(|name| name.get(..3)).unwrap_or_default();
+        let describe = |Span { days, date, from, until }: &Span| {
             let days = match *days {
-                (0, 6) => String::new(),
+                (0, 6) => date.map_or_else(String::new, |date| format!("{date} ")),
                 (first, last) if first == last => format!("{} ", day(first)),
                 (first, last) => format!("{}-{} ", day(first), day(last)),
             };
@@ -169,6 +216,23 @@ mod tests {
             let time = |time: &str| format!("2026-{time}").parse::<DateTime>().unwrap();
             assert_eq!(hours.began(time(now)), began.map(time), "{now}");
         }
+    }
+
+    #[test]
+    fn ordinary_spellings_and_dated_shifts_are_accepted() {
+        let read = |typed: &str| typed.parse::<Hours>().unwrap();
+        for typed in ["Monday-Friday 0700-1930", "mon to fri 7am - 7:30 PM", "Mon-Fri 07.00-19.30;\n"] {
+            assert_eq!(read(typed).to_string(), "Mon-Fri 07:00-19:30", "{typed}");
+        }
+        let dated = read("11.01.2027 22-6\n2027-01-13 12am-12pm");
+        assert_eq!(dated.to_string(), "2027-01-11 22:00-06:00, 2027-01-13 00:00-12:00");
+        let is_on = |time: &str| dated.began(time.parse().unwrap()).is_some();
+        assert_eq!(["2027-01-12T05:00", "2027-01-19T05:00"].map(is_on), [true, false]);
+        assert_eq!(
+            ["9:00-5:00", "7-3", "22-6", "9-17"].map(|typed| read(typed).doubt().is_some()),
+            [true, true, false, false]
+        );
+        assert!(["1-9pm", "7.5-15", "13pm-2pm"].iter().all(|typed| typed.parse::<Hours>().is_err()));
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod consultation;
 mod policy;
 mod provisioning;
 mod reconciliation;
+mod record;
 mod replication;
 mod steps;
 mod text;
@@ -20,6 +21,7 @@ use protocol::{
 };
 use serde::{Deserialize, Serialize};
 
+pub use self::record::RecordStep;
 pub use self::{
     audit::{AuditStep, ViewedData},
     channels::ChannelStep,
@@ -222,6 +224,24 @@ pub enum JournalEvent {
         /// The resulting NEWS2 score; null if it was incomplete.
         news2: Option<u8>,
         /// Who recorded the observations.
+        by: Actor,
+        /// When the observations were made, in RFC 3339; absent unless they were entered later.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        at: Option<String>,
+        /// The oxygen flow in litres per minute.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        oxygen_flow: Option<f64>,
+    },
+    /// An entry was added to a patient's record, or withdrawn.
+    RecordEntry {
+        /// The patient's id.
+        patient: PatientId,
+        /// The entry's number.
+        number: u64,
+        /// What was added.
+        #[serde(flatten)]
+        step: RecordStep,
+        /// Who made or withdrew the entry.
         by: Actor,
     },
     /// An observation was withdrawn because it was entered in error.

@@ -22,11 +22,13 @@ pub mod observation;
 pub mod permission;
 pub mod person;
 pub mod pin;
+pub mod record;
 #[cfg(any(test, feature = "test-support"))]
 pub mod released;
 pub mod request;
 pub mod settings;
 pub mod storage;
+pub mod table;
 pub mod text;
 pub mod time;
 pub mod view;

@@ -1,13 +1,18 @@
 //! Vital signs that staff observe and type in.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
 use alarms::Sign;
-use protocol::id::PatientId;
+use protocol::{id::PatientId, vitals::KnownQuantity};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::news2::{ADULT, Consciousness, ImplausibleValue, Part, Signs};
+
+/// How long after it was made an observation can be entered.
+pub const LATEST_ENTRY: Duration = Duration::from_secs(7 * 86_400);
+/// The highest oxygen flow in litres per minute, that of high-flow therapy.
+pub const MAX_FLOW: f64 = 80.0;
 
 /// The observed signs that are also checked against alarm limits.
 const LIMITED: [Sign; 7] = [
@@ -52,8 +57,15 @@ pub struct Observation {
 }
 
 impl fmt::Display for Observation {
-    /// Lists the observed values, such as `blood pressure 120/80, alert, on air`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.describe(None))
+    }
+}
+
+impl Observation {
+    /// Lists the observed values, such as `blood pressure 120/80, alert, on oxygen 2 L/min`.
+    pub fn describe(&self, oxygen_flow: Option<f64>) -> String {
+        let flow = oxygen_flow.map_or_else(String::new, |flow| format!(" {flow} L/min"));
         let Self { respiration, spo2, oxygen, systolic, diastolic, pulse, consciousness, temperature } = self;
         let lower = diastolic.map_or_else(String::new, |lower| format!("/{lower}"));
         let awake =
@@ -61,13 +73,13 @@ impl fmt::Display for Observation {
         let parts = [
             systolic.map(|upper| format!("blood pressure {upper}{lower}")),
             awake.map(|(.., word)| (*word).to_owned()),
-            oxygen.map(|given| if given { "on oxygen" } else { "on air" }.into()),
+            oxygen.map(|given| if given { format!("on oxygen{flow}") } else { "on air".into() }),
             respiration.map(|breaths| format!("{breaths} breaths")),
             spo2.map(|percent| format!("SpO2 {percent} %")),
             pulse.map(|beats| format!("pulse {beats}")),
             temperature.map(|degrees| format!("{degrees} °C")),
         ];
-        f.write_str(&parts.into_iter().flatten().collect::<Vec<_>>().join(", "))
+        parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
     }
 }
 
@@ -90,12 +102,31 @@ pub enum BadObservation {
     /// The patient is too young for NEWS2.
     #[error("{0} is under {ADULT}: NEWS2 does not apply to children")]
     Child(PatientId),
-    /// The observation is already withdrawn, belongs to an earlier stay or does not exist.
+    /// The observation is already withdrawn or does not exist.
     #[error("there is no such observation to withdraw; gateway news2 {0} lists them")]
     NoneToWithdraw(PatientId),
+    /// The time of the observation is in the future, or too long ago.
+    #[error("the time of an observation must be within the last 7 days")]
+    Time,
+    /// The oxygen flow is impossible, or contradicts the observation.
+    #[error("the oxygen flow must be above 0 and at most {MAX_FLOW} L/min, for a patient on oxygen")]
+    Flow,
 }
 
 impl Observation {
+    /// The observed numbers, as the quantities under which devices report them.
+    pub fn quantities(&self) -> impl Iterator<Item = (KnownQuantity, f64)> + use<> {
+        let all = [
+            (KnownQuantity::RESPIRATION, self.respiration),
+            (KnownQuantity::SPO2, self.spo2),
+            (KnownQuantity::SYSTOLIC, self.systolic),
+            (KnownQuantity::DIASTOLIC, self.diastolic),
+            (KnownQuantity::PULSE_RATE, self.pulse),
+            (KnownQuantity::BODY_TEMPERATURE, self.temperature),
+        ];
+        all.into_iter().filter_map(|(known, value)| Some((known, value?)))
+    }
+
     /// The values to check against alarm limits, in tenths.
     #[expect(
         clippy::cast_possible_truncation,

@@ -57,13 +57,29 @@ pub enum InvalidDetails {
     /// The date of birth is not a valid past date.
     #[error("the date of birth must be a past date, such as 1950-02-01")]
     Born,
+    /// The date of birth is in the future.
+    #[error("the date of birth is in the future; write it as in 1950-02-01")]
+    Future,
+    /// The resuscitation status is unknown.
+    #[error("the resuscitation status must be for-cpr, dnacpr or not-recorded")]
+    Resuscitation,
 }
 
 /// Normalises text to one trimmed line without control characters, and checks its length.
-fn line(text: &str, what: &'static str, most: usize) -> Result<String, InvalidDetails> {
+pub(crate) fn line(text: &str, what: &'static str, most: usize) -> Result<String, InvalidDetails> {
     let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
     let line = words.collect::<Vec<_>>().join(" ");
     if line.len() > most { Err(InvalidDetails::Long { what, most }) } else { Ok(line) }
+}
+
+/// Normalises free text, which may have several lines.
+///
+/// # Errors
+/// If the text is too long.
+pub fn paragraphs(text: &str, what: &'static str) -> Result<String, InvalidDetails> {
+    let text: String = text.replace('\t', " ").chars().filter(|c| *c == '\n' || !c.is_control()).collect();
+    let text = text.trim();
+    if text.len() > MAX_NOTES { Err(InvalidDetails::Long { what, most: MAX_NOTES }) } else { Ok(text.into()) }
 }
 
 /// Normalises a name or telephone number of the clinic or a patient.
@@ -81,13 +97,7 @@ impl Details {
     /// [`InvalidDetails`] if a field is too long or the date of birth is invalid.
     pub fn tidied(self, now: UnixMillis) -> Result<Self, InvalidDetails> {
         let Self { name: called, room, phone, born, notes } = self;
-        let notes = notes.map(|notes| {
-            let notes: String = notes.chars().filter(|c| *c == '\n' || !c.is_control()).collect();
-            notes.trim().to_owned()
-        });
-        if notes.as_ref().is_some_and(|notes| notes.len() > MAX_NOTES) {
-            return Err(InvalidDetails::Long { what: "note", most: MAX_NOTES });
-        }
+        let notes = notes.map(|notes| paragraphs(&notes, "note")).transpose()?;
         Ok(Self {
             name: called.map(|text| name(&text, "name")).transpose()?,
             room: room.map(|text| line(&text, "room", MAX_ROOM)).transpose()?,
@@ -123,8 +133,10 @@ fn birthday(text: &str, now: UnixMillis) -> Result<String, InvalidDetails> {
     let today = i64::try_from(now.0).ok().and_then(|now| Timestamp::from_millisecond(now).ok());
     // Allow one day beyond UTC, because some time zones are already on the next date.
     let today = today.and_then(|now| now.to_zoned(TimeZone::UTC).date().tomorrow().ok());
-    let is_past = |day: &Date| day.year() >= 1880 && today.is_none_or(|today| *day <= today);
-    typed.filter(is_past).map(|day| day.to_string()).ok_or(InvalidDetails::Born)
+    match typed.filter(|day| day.year() >= 1880).ok_or(InvalidDetails::Born)? {
+        day if today.is_some_and(|today| day > today) => Err(InvalidDetails::Future),
+        day => Ok(day.to_string()),
+    }
 }
 
 /// A patient's details, admission status and prescribed settings.

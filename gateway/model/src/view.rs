@@ -25,12 +25,18 @@ mod replication;
 mod rhythm;
 mod shifts;
 mod staff;
+mod stays;
 pub mod wearables;
 
 use std::{fmt, path::Path};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::records::RetentionView;
+pub use self::stays::{
+    FactsView, ImportOutcome, ImportRowView, RecordEntryView, RecordView, StayView, TableImportView,
+    WRONG_PATIENT,
+};
 pub use self::{
     alarms::{
         Advice, AlarmCourse, AlarmList, AlarmView, EcgView, EpisodeView, LimitsView, RuleView, StepView,
@@ -278,6 +284,9 @@ pub struct Status {
     /// Warnings about the patient portal, and about phones that an emergency would not reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub portal_warnings: Vec<String>,
+    /// How long vitals are retained.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: Option<RetentionView>,
     /// Why the web interface is not available at its configured address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_trouble: Option<String>,
@@ -464,6 +473,7 @@ impl Status {
             .chain(damage::warning(&self.damaged_files))
             .chain(self.keys_withheld.then(|| KEYS_WITHHELD.to_owned()))
             .chain(backup)
+            .chain(self.retention.and_then(RetentionView::warning))
             .chain(self.portal_warnings.iter().cloned())
             .chain(self.web_trouble.clone())
             .chain(self.web_certificate_warnings.iter().cloned())

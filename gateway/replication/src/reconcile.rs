@@ -17,7 +17,7 @@ use gateway_store::{
 };
 use gateway_ward::{
     Ward,
-    reconciliation::{ObservationPage, SamplePage, Summary},
+    reconciliation::{EntryPage, ObservationPage, SamplePage, Summary},
 };
 use host::{exit::ExitError, lock, text::truncate_to_width};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -42,6 +42,7 @@ enum Request {
     Begin,
     Summary(Summary),
     Observations(ObservationPage),
+    Entries(EntryPage),
     Samples(SamplePage),
     End,
     /// Asks a promoted replica that the sender has superseded for its data.
@@ -129,6 +130,7 @@ async fn execute(
         Request::Reverse => return Ok(Response::Reversed(fork)),
         Request::Summary(summary) => Box::pin(failover.merge_summary(summary)).await?,
         Request::Observations(page) => Box::pin(failover.merge_observations(page)).await?,
+        Request::Entries(page) => Box::pin(failover.merge_entries(page)).await?,
         Request::Samples(page) => failover.merge_samples(page).await?,
         Request::End => failover.complete_reconciliation().await?,
     }
@@ -218,6 +220,11 @@ fn transfer(wire: &mut Wire, ward: &Ward) -> Result<(), LinkEnd> {
     while let Some(page) = runtime.block_on(failover.export_observations(observations, sent))? {
         sent = page.cursor;
         request(wire, &Request::Observations(page))?;
+    }
+    sent = 0;
+    while let Some(page) = runtime.block_on(failover.export_entries(sent))? {
+        sent = page.cursor;
+        request(wire, &Request::Entries(page))?;
     }
     while let Some(page) = runtime.block_on(failover.export_samples(cursor))? {
         cursor = page.cursor;

@@ -16,7 +16,7 @@ use plotters::{
         ranged1d::{KeyPointHint, NoDefaultFormatting, Ranged, ValueFormatter},
     },
     prelude::{
-        ChartBuilder, Color, DrawingArea, IntoDrawingArea, IntoFont, PathElement, Polygon, RGBAColor,
+        ChartBuilder, Circle, Color, DrawingArea, IntoDrawingArea, IntoFont, PathElement, Polygon, RGBAColor,
         RGBColor, Rectangle, SVGBackend, TRANSPARENT,
     },
 };
@@ -48,15 +48,16 @@ impl SignStyle {
     }
 }
 
-const SIGN_STYLES: [SignStyle; 5] = [
+const SIGN_STYLES: [SignStyle; 6] = [
     SignStyle::new("heart rate", "HR /min", 40.0, [RGBColor(76, 217, 100), RGBColor(21, 115, 43)]),
     SignStyle::new("SpO2", "SpO2 %", 10.0, [RGBColor(90, 200, 250), RGBColor(0, 98, 148)]),
     SignStyle::new("respiration", "RESP /min", 15.0, [RGBColor(255, 214, 10), RGBColor(128, 92, 0)]),
     SignStyle::new("body temperature", "TEMP °C", 2.0, [RGBColor(230, 230, 235), RGBColor(70, 70, 80)]),
     SignStyle::new("systolic pressure", "SYS mmHg", 40.0, [RGBColor(255, 255, 255), RGBColor(28, 33, 40)]),
+    SignStyle::new(crate::signs::NEWS2, "NEWS2", 6.0, [RGBColor(200, 170, 255), RGBColor(95, 60, 170)]),
 ];
 
-/// Draws one panel per measured vital sign, leaving gaps where there is no data.
+/// Draws one panel per measured vital sign, leaving gaps where there is no data. Dots mark typed values.
 ///
 /// # Errors
 /// A message if drawing fails.
@@ -110,6 +111,9 @@ impl Chart<'_> {
         let (low, high) = values
             .fold((f32::MAX, f32::MIN), |(low, high), (least, most)| (low.min(*least), high.max(*most)));
         let spare = ((span - (high - low)) / 2.0).max((high - low) * 0.05);
+        // A score is never negative.
+        let lift = if sign.name == crate::signs::NEWS2 { (spare - low - 0.4).max(0.0) } else { 0.0 };
+        let (low, high) = (low + lift, high + lift);
         #[expect(clippy::cast_precision_loss, reason = "Unix milliseconds are exact in an f64")]
         let (from, to) = (time.start as f64, time.end as f64);
         let mut chart = ChartBuilder::on(panel)
@@ -144,6 +148,10 @@ impl Chart<'_> {
             chart.draw_series([Polygon::new(band, colour.mix(0.35))])?;
             chart.draw_series([PathElement::new(middle.collect::<Vec<_>>(), colour.stroke_width(1))])?;
         }
+        #[expect(clippy::cast_precision_loss, reason = "Unix milliseconds are exact in an f64")]
+        let typed =
+            sign.typed.iter().map(|(at, value)| Circle::new((*at as f64, *value), 3, colour.filled()));
+        chart.draw_series(typed)?;
         let name = sign.origin.as_ref().map_or_else(|| name.into(), |origin| format!("{name} ({origin})"));
         panel.draw_text(&name, &label, (LABEL, 2))?;
         Ok(())
@@ -254,7 +262,13 @@ mod tests {
         const DAY: u64 = 86_400_000;
         let since_ms = time::parsed("2026-12-10T12:00:00Z").unwrap().0;
         let points = vec![Some((70.0, 80.0)); 7];
-        let sign = SignTrend { name: "heart rate".into(), unit: "/min".into(), origin: None, points };
+        let sign = SignTrend {
+            name: "heart rate".into(),
+            unit: "/min".into(),
+            origin: None,
+            points,
+            typed: Vec::new(),
+        };
         let trend = TrendView { since_ms, step_ms: DAY, damaged: false, signs: vec![sign] };
         let drawn = |german| {
             draw(&trend, &[], since_ms..since_ms + 7 * DAY, (900, 300), true, Language::german_if(german))

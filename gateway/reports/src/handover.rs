@@ -1,5 +1,6 @@
 //! The printable shift report for a shift handover (handoff).
 
+mod summary;
 mod text;
 
 use std::{collections::BTreeMap, ops::Range, time::Duration};
@@ -10,7 +11,7 @@ use gateway_model::{
     time,
     view::{
         AlarmView, AlertReport, Downtime, EpisodeView, LimitsView, ObservedView, PatientView, PersonView,
-        StepView, TrendView,
+        RecordEntryView, StepView, TrendView,
     },
 };
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -36,8 +37,11 @@ pub fn translated(mut trend: TrendView, language: Language) -> TrendView {
 #[expect(missing_debug_implementations, reason = "this type's content must not be logged")]
 pub struct Bed {
     pub patient: PatientView,
-    pub notes: Option<String>,
-    pub phone: Option<String>,
+    pub person: PersonView,
+    /// Whether SpO2 scale 2 is ordered.
+    pub has_scale_2: bool,
+    /// The clinical notes of the period, newest first.
+    pub notes: Vec<RecordEntryView>,
     pub limits: Option<LimitsView>,
     /// Manual observations, newest first, or the error from loading them.
     pub observed: Result<Vec<ObservedView>, String>,
@@ -66,6 +70,8 @@ pub struct Shift {
     pub period: Range<UnixMillis>,
     /// The unmonitored periods, or the error from loading them.
     pub downtime: Result<Vec<Downtime>, String>,
+    /// The number of admitted patients whom the reader may not see.
+    pub hidden: usize,
 }
 
 /// How a printable page includes its stylesheet.
@@ -104,7 +110,7 @@ pub fn write(
     left: &[DischargedPatient],
     emergencies: &[AlertReport],
     clinic: &str,
-    Shift { period: shift, downtime }: Shift,
+    Shift { period: shift, downtime, hidden }: Shift,
     language: Language,
     style: Style,
 ) -> String {
@@ -128,13 +134,14 @@ pub fn write(
                         @let text = translator.with_time("handover.downtime", &period.until, until);
                         p class="urgent" { (text.replace("{from}", &translator.moment(&period.from, until))) }
                     }
+                    (summary::summary(&beds, hidden, translator, until))
                     @for report in emergencies { (emergency(report, &beds, translator, until)) }
                     @for bed in &beds { (section(bed, translator, until)) }
                     @if !left.is_empty() {
                         section {
                             h2 { (translator.t("handover.left")) }
-                            @for DischargedPatient { person: PersonView { id, name, room, discharged, .. }, alarms, .. } in left {
-                                p { (translator.patient_label(id, name.as_deref(), room.as_deref())) ": " (translator.moment(discharged.as_deref().unwrap_or_default(), until)) }
+                            @for DischargedPatient { person, alarms, .. } in left {
+                                p { (translator.patient_label(person)) ": " (translator.moment(person.discharged.as_deref().unwrap_or_default(), until)) }
                                 (table(alarms, "handover.dismissed", translator, until))
                             }
                         }
@@ -155,7 +162,19 @@ fn room_order(patient: &PatientView) -> (bool, u32, String, String) {
 }
 
 fn section(bed: &Bed, translator: Translator, until: UnixMillis) -> Markup {
-    let Bed { patient, notes, phone, limits, observed, is_observed_cut, since, trend, alarms, unread } = bed;
+    let Bed {
+        patient,
+        person,
+        has_scale_2,
+        notes,
+        limits,
+        observed,
+        is_observed_cut,
+        since,
+        trend,
+        alarms,
+        unread,
+    } = bed;
     let now = gateway_model::bed::Bed::new(patient, Duration::ZERO);
     let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
     let limits = limits.iter().flat_map(|limits| translator.limits(limits)).collect::<Vec<_>>().join("; ");
@@ -176,8 +195,12 @@ fn section(bed: &Bed, translator: Translator, until: UnixMillis) -> Markup {
     };
     html! {
         section {
-            h2 { (translator.patient_label(&patient.id, patient.name.as_deref(), patient.room.as_deref())) }
-            @if let (None, Some(phone)) = (&patient.room, phone) { p { (translator.t("person.phone")) " " (phone) } }
+            h2 { (translator.patient_label(person)) }
+            @if let Some([resuscitation, allergies]) = translator.clinical_facts(person) {
+                p { (translator.t("person.resuscitation")) ": " b { (resuscitation) } " · " (translator.t("person.allergies")) ": " b { bdi { (allergies) } } }
+            }
+            @if *has_scale_2 { p { (translator.t("handover.scale.ordered")) } }
+            @if let (None, Some(phone)) = (&patient.room, &person.phone) { p { (translator.t("person.phone")) " " (phone) } }
             @if now.wants_name() { p { (translator.t("nameless")) } }
             @if let Some(origin) = now.origin() {
                 p { (translator.t(if now.has_mqtt_monitor() { "device" } else { "old.device" })) ": " (translator.origin(origin)) ". " @if now.has_only_temperature() { (translator.t("only_temperature")) } }
@@ -194,7 +217,8 @@ fn section(bed: &Bed, translator: Translator, until: UnixMillis) -> Markup {
             @if let Some(score) = now.anomaly() { p { (translator.t("anomaly")) " " (score) ". " (translator.t("anomaly.about")) } }
             @if let Some(back) = &patient.standby_until { p { (translator.with_time("away_until", back, until)) } }
             @if !limits.is_empty() { p { (translator.t("limits.changed")) ": " (limits) } }
-            @if let Some(notes) = notes { p { (translator.t("notes")) ": " (notes) } }
+            @if let Some(notes) = &person.notes { p { (translator.t("notes")) ": " (notes) } }
+            @for note in notes { p { (translator.moment(&note.time, until)) ", " bdi { (note.by) } ": " bdi { (note.content) } } }
             @match observed {
                 Ok(observed) => {
                     (observations(observed, translator, until))
@@ -213,15 +237,15 @@ fn section(bed: &Bed, translator: Translator, until: UnixMillis) -> Markup {
 /// Renders an emergency broadcast with the patients who have not confirmed it, in bed order. Empty if all have.
 fn emergency(report: &AlertReport, beds: &[Bed], translator: Translator, until: UnixMillis) -> Markup {
     let awaited: BTreeMap<&str, &str> = report.awaited(until).collect();
-    let describe = |Bed { patient, phone, .. }: &Bed| {
+    let describe = |Bed { patient, person, .. }: &Bed| {
         let reason = awaited.get(patient.id.as_str())?;
         let unread = report.unread.iter().find(|missing| missing.patient == patient.id);
         let why = match unread.and_then(|missing| missing.cause.as_ref()) {
             Some(cause) => translator.unread_reason(&cause.code, cause.since.as_deref(), until),
             None => translator.unread_reason(reason, None, until),
         };
-        let phone = phone.as_ref().map(|phone| format!("; {} {phone}", translator.t("person.phone")));
-        let who = translator.patient_label(&patient.id, patient.name.as_deref(), patient.room.as_deref());
+        let phone = person.phone.as_ref().map(|phone| format!("; {} {phone}", translator.t("person.phone")));
+        let who = translator.patient_label(person);
         Some(format!("{who}: {why}{}", phone.unwrap_or_default()))
     };
     let missing: Vec<String> = beds.iter().filter_map(describe).collect();
@@ -242,8 +266,8 @@ fn observations(observed: &[ObservedView], translator: Translator, until: UnixMi
         @if !observed.is_empty() {
             table {
                 thead { tr { th { (translator.t("observed")) } th { "NEWS2" } th { (translator.t("what")) } th { (translator.t("who")) } } }
-                tbody { @for ObservedView { time, total, observation, by, withdrawn_by, .. } in observed { tr {
-                    td { (translator.moment(time, until)) }
+                tbody { @for observation @ ObservedView { time, entered, total, by, withdrawn_by, .. } in observed { tr {
+                    td { (translator.moment(time, until)) @if let Some(entered) = entered { " (" (translator.with_time("observed.entered", entered, until)) ")" } }
                     @if let Some(name) = withdrawn_by {
                         td { "--" }
                         td { s { (translator.observation(observation)) } " " b { (translator.fill("observed.withdrawn", "{name}", name)) } }

@@ -11,4 +11,6 @@ mod json;
 pub mod proof;
 pub mod record;
 pub mod search;
+pub mod sheet;
 pub mod signs;
+pub mod waveform;

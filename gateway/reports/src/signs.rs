@@ -1,5 +1,6 @@
 //! The vital signs in trends and summaries.
 
+use gateway_model::observation::Observation;
 use protocol::{
     reading::Measurement,
     vitals::{KnownQuantity, Sample},
@@ -27,4 +28,13 @@ pub fn value(
         found?.reading.ok()
     };
     of(sign).or_else(|| stand_in.as_ref().and_then(of))
+}
+
+/// The name of the score's trend.
+pub const NEWS2: &str = "NEWS2";
+
+/// An observation's values in the order of [`SIGNS`].
+pub const fn typed_values(observation: &Observation) -> [Option<f64>; SIGNS.len()] {
+    let Observation { pulse, spo2, respiration, temperature, systolic, .. } = *observation;
+    [pulse, spo2, respiration, temperature, systolic]
 }

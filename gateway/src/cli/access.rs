@@ -22,7 +22,7 @@ pub enum AccessCommand {
         #[command(flatten)]
         common: CommonArgs,
     },
-    /// Grant access to a patient. After the first grant, other ward staff no longer see the patient.
+    /// Grant access to a patient. After the first grant, other staff see the patient only while on duty.
     Grant {
         /// Gateway selection, login and output options.
         #[command(flatten)]
@@ -56,11 +56,21 @@ pub enum AccessCommand {
         /// Gateway selection, login and output options.
         #[command(flatten)]
         common: CommonArgs,
-        /// The patient id, such as P001.
+        /// The patient's id, full name or room.
         patient: String,
         /// The reason for emergency access, in one line; shown to the patient.
         #[arg(long, value_name = "WHY")]
         reason: String,
+    },
+    /// Set whether the staff on duty can monitor a patient who has a care team. They never read the conversation.
+    Duty {
+        /// Gateway selection, login and output options.
+        #[command(flatten)]
+        common: CommonArgs,
+        /// The patient id, such as P001.
+        patient: String,
+        /// Whether they can.
+        switch: super::Switch,
     },
 }
 
@@ -77,7 +87,22 @@ impl AccessCommand {
                         "you have EMERGENCY ACCESS to {patient} for an hour\nYour name and reason are shown to the patient and recorded in the journal."
                     )
                 };
-                return common.print(op::EmergencyAccess { patient, reason }, render).await;
+                let known = common.call(op::Access {}).await?;
+                if known.iter().any(|one| one.patient.eq_ignore_ascii_case(&patient)) {
+                    return common.print(op::EmergencyAccess { patient, reason }, render).await;
+                }
+                // The errors for an id are more specific, so prefer them if the text could be one.
+                let by_name = common
+                    .call(op::EmergencyAccessByName { name: patient.clone(), reason: reason.clone() })
+                    .await;
+                return match by_name {
+                    Ok(access) => common.output(&access, &render(&access)),
+                    Err(error) if patient.parse::<protocol::id::PatientId>().is_err() => Err(error),
+                    Err(_) => common.print(op::EmergencyAccess { patient, reason }, render).await,
+                };
+            }
+            Self::Duty { common, patient, switch } => {
+                (common, Request::DutyAccess { patient, allowed: matches!(switch, super::Switch::On) })
             }
         };
         change(&common, &request).await
@@ -119,7 +144,7 @@ fn warnings(after: &AccessView, was_of_all: bool, staff: &[MemberView]) -> Vec<S
     let mut warnings = Vec::new();
     if was_of_all {
         warnings.push(format!(
-            "{patient} is now restricted to their care team: other staff see the bed only while an alarm is calling, and cannot read messages.\nTo undo that: gateway access open {patient}"
+            "{patient} is now restricted to their care team: other staff see the bed only while they are on duty or an alarm is calling, and cannot read messages.\nTo undo that: gateway access open {patient}"
         ));
     }
     if !after.grants.iter().any(reads) {
@@ -136,11 +161,12 @@ fn holders(access: &AccessView) -> String {
         Some(until) => format!("{name} (EMERGENCY, until {})", time::shortly(until, now)),
         None => name.clone(),
     };
-    match access.grants.as_slice() {
+    let team: String = match access.grants.as_slice() {
         _ if access.whole_ward => "the whole ward".into(),
         [] => "ONLY the owner".into(),
         grants => grants.iter().map(describe).collect::<Vec<_>>().join(", "),
-    }
+    };
+    team + if access.on_duty { "; monitoring: also the staff on duty" } else { "" }
 }
 
 fn list(all: &[AccessView]) -> String {
@@ -207,7 +233,8 @@ mod tests {
                 emergency_until: None,
             };
             let grants = names.iter().map(grant).collect();
-            let after = AccessView { patient: "P001".into(), name: None, whole_ward: false, grants };
+            let after =
+                AccessView { patient: "P001".into(), name: None, whole_ward: false, on_duty: true, grants };
             warnings(&after, was_of_all, &staff).concat()
         };
         assert!(describe(&["Doctor A"], true).contains("P001 is now restricted to their care team"));

@@ -6,14 +6,17 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
-use super::time_args::time_of_day;
+use gateway_reports::sheet::SheetFormat;
+use protocol::time::UnixMillis;
+
+use super::time_args::{parse_moment, time_of_day};
 
 pub(super) const ERASED: &str = "erased";
 const COMPROMISED: &str = "compromised";
 pub(super) const REMIND_HIGH: &str = "remind-high";
 pub(super) const REMIND_MEDIUM: &str = "remind-medium";
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) struct AddedFlags {
     pub(super) yes: bool,
     pub(super) compromised: bool,
@@ -21,6 +24,32 @@ pub(super) struct AddedFlags {
     pub(super) is_time_of_day: bool,
     pub(super) remind_high: Option<Duration>,
     pub(super) remind_medium: Option<Duration>,
+    pub(super) at: Option<UnixMillis>,
+    pub(super) format: Option<SheetFormat>,
+    /// Why the patient is discharged.
+    pub(super) discharge_reason: Option<String>,
+}
+
+pub(super) fn at() -> Arg {
+    let help = "When the observations were made, if not now: 2h (ago), 06:00, \"2026-12-20 06:00\"; at most 7 days ago";
+    let parse = |text: &str| parse_moment(text).map(|moment| moment.at);
+    Arg::new("at").long("at").value_name("T").value_parser(parse).conflicts_with("withdraw").help(help)
+}
+
+pub(super) fn format(help: &'static str) -> Arg {
+    Arg::new("sheet-format")
+        .long("format")
+        .value_name("FORMAT")
+        .value_parser(clap::value_parser!(SheetFormat))
+        .conflicts_with_all(["csv", "json"])
+        .help(help)
+}
+
+pub(super) fn discharge_reason() -> Arg {
+    Arg::new("discharge-reason")
+        .long("reason")
+        .value_name("TEXT")
+        .help("The reason or destination, such as \"home\"")
 }
 
 pub(super) fn yes(help: &'static str) -> Arg {
@@ -59,6 +88,9 @@ impl FromArgMatches for AddedFlags {
             is_time_of_day: until.map(str::trim).and_then(time_of_day).is_some(),
             remind_high: duration(REMIND_HIGH),
             remind_medium: duration(REMIND_MEDIUM),
+            at: matches.try_get_one("at").ok().flatten().copied(),
+            format: matches.try_get_one("sheet-format").ok().flatten().copied(),
+            discharge_reason: matches.try_get_one("discharge-reason").ok().flatten().cloned(),
         })
     }
 

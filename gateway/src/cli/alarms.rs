@@ -49,6 +49,7 @@ pub enum AlarmCommand {
         alarm: u64,
     },
     /// Show the history of a current or past alarm.
+    #[command(arg = super::added_flags::format("Print that ECG as a table with one header row, the patient and each sample's time"))]
     Show {
         /// Gateway selection, login and output options.
         #[command(flatten)]
@@ -224,6 +225,9 @@ pub(super) async fn alarm(command: AlarmCommand) -> Result<(), ExitError> {
             let episode = common.call(op::Alarm { alarm }).await?;
             if common.json {
                 return json(&episode);
+            }
+            if let Some(format) = common.added.format {
+                return super::waveform::print_strip(&episode, format);
             }
             line(if csv { ecg_table(episode.ecg.as_ref())? } else { format_episode(&episode) }.trim_end())
         }

@@ -8,13 +8,13 @@ use gateway_model::{
     arguments::Assignment,
     exit,
     request::Request,
+    table::{self, Column, UserTable},
     text::pluralise,
     view::{DeviceView, JobView, PersonView, WearableView},
 };
 use host::{
     exit::{Exit, ExitError},
     file,
-    table::{StringRecord, Table},
 };
 use maud::{DOCTYPE, PreEscaped, html};
 use protocol::{id::PatientId, pairing::code::PairingCode};
@@ -120,7 +120,7 @@ pub(super) async fn batch(
     yes: bool,
 ) -> Result<(), ExitError> {
     let saved = file::read(table, MAX_CSV_BYTES).map_err(|error| refused(table, &error.to_string()))?;
-    let rows = text(&saved).and_then(|text| rows(&text)).map_err(|why| refused(table, &why))?;
+    let rows = rows(&saved).map_err(|why| refused(table, &why))?;
     labels.map(refuse_other_file).transpose()?;
     let network = network.read(common)?;
     let mut client = common.connect().await?;
@@ -250,34 +250,29 @@ async fn simulated(client: &mut Client, devices: &[&DeviceView]) -> Result<Vec<S
     }
 }
 
-/// Decodes a CSV file. Excel saves plain CSV in a local code page; lossy decoding is safe because the columns used here
-/// are ASCII.
-fn text(saved: &[u8]) -> Result<String, String> {
-    // The magic bytes of ZIP (.xlsx, .ods) and of .xls files.
-    if saved.starts_with(b"PK\x03\x04") || saved.starts_with(b"\xd0\xcf\x11\xe0") {
-        return Err("is a spreadsheet workbook; save it as CSV".into());
-    }
-    file::text(saved)
-        .or_else(|_| file::text(String::from_utf8_lossy(saved).as_bytes()))
-        .map_err(|error| error.to_string())
-}
-
 /// Parses all rows, or returns the errors of all invalid ones.
-fn rows(text: &str) -> Result<Vec<Row>, String> {
-    let table = Table::parse(text).map_err(|error| error.to_string())?;
-    let (head, _) = table
-        .head(&["patient", "code"])
-        .map_err(|error| format!("{error}; the first line must name the columns patient and code"))?;
-    let mut lines = table.rows().iter().skip(head);
-    let names = lines.next().map(|(_, names)| names.clone()).unwrap_or_default();
+fn rows(bytes: &[u8]) -> Result<Vec<Row>, String> {
+    const COLUMNS: [Column; 4] = [
+        Column::required("patient", "patientid id"),
+        Column::required("code", "pairingcode qr qrcode"),
+        Column::optional("serial", "serialnumber serialno sn"),
+        Column::optional("address", "ipaddress"),
+    ];
+    let table = UserTable::read(bytes, &COLUMNS).map_err(|error| match error {
+        host::table::TableError::Columns(why) => {
+            format!("{why}; the first line must name the columns patient and code")
+        }
+        other => other.to_string(),
+    })?;
+    table.notices.iter().for_each(|notice| super::ask::warn(notice));
     let (mut rows, mut wrong, mut spares) = (Vec::<Row>::new(), Vec::new(), Vec::new());
-    for (line, cells) in lines {
-        match row(*line, &names, cells) {
+    for cells @ table::Row { line, .. } in table.rows() {
+        match row(&cells) {
             Ok(row) => match rows.iter().find(|earlier| earlier.code == row.code) {
                 Some(twin) => wrong.push(format!("line {line} repeats the code of line {}", twin.line)),
                 None => rows.push(row),
             },
-            Err(_) if cell(&names, cells, "patient").is_none() => spares.push(line),
+            Err(_) if cells.get("patient").is_none() => spares.push(line),
             Err(why) => wrong.push(format!("line {line}: {why}")),
         }
     }
@@ -294,13 +289,8 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
     if rows.is_empty() { Err("the file lists no devices below its header".into()) } else { Ok(rows) }
 }
 
-fn cell<'a>(names: &StringRecord, cells: &'a StringRecord, wanted: &str) -> Option<&'a str> {
-    let (_, cell) = names.iter().zip(cells).find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
-    Some(cell.trim()).filter(|cell| !cell.is_empty())
-}
-
-fn row(line: usize, names: &StringRecord, cells: &StringRecord) -> Result<Row, Box<dyn std::error::Error>> {
-    let cell = |wanted: &str| cell(names, cells, wanted);
+fn row(cells: &table::Row<'_>) -> Result<Row, Box<dyn std::error::Error>> {
+    let (line, cell) = (cells.line, |wanted: &str| cells.get(wanted));
     let patient = cell("patient").ok_or(NOBODYS)?.parse()?;
     let (code, serial) = (cell("code").ok_or("the code column is empty")?, cell("serial").map(str::to_owned));
     // A barcode scanner enters the QR code's whole JSON payload into the cell.
@@ -356,6 +346,15 @@ fn sheet(devices: &[&DeviceView], simulated: &[String], people: &[PersonView]) -
 mod tests {
     use super::*;
 
+    fn rows(text: &str) -> Result<Vec<Row>, String> {
+        super::rows(text.as_bytes())
+    }
+
+    #[test]
+    fn bed_with_a_hash_sign_is_a_row() {
+        assert_eq!(rows("bed,patient,code\n11,P001,ABC-DEF-GH2\n#12,P002,JKM-NPQ-RS3\n").unwrap().len(), 2);
+    }
+
     #[test]
     fn duplicate_patient_requires_confirmation() {
         let asked = |last: &str| {
@@ -382,12 +381,12 @@ mod tests {
             "\u{feff}Serial;Note;CODE;Patient\r\nW1;\"a; b\";abc def gh2;P001\r\n;;\"ABCDEFGH3\"; P002 \r\n;;;\r\n",
             "patient\tcode\tserial\nP001\tABC-DEF-GH2\tW1\nP002\tABC-DEF-GH3",
         ] {
-            assert_eq!(rows(&text(saved.as_bytes()).unwrap()).unwrap(), clean, "{saved}");
+            assert_eq!(rows(saved).unwrap(), clean, "{saved}");
         }
         let western =
             b"patient;code;serial;Pfleger\r\nP001;ABC-DEF-GH2;W1;\xe4\r\nP002;ABC-DEF-GH3;;\xdf\r\n";
-        assert_eq!(rows(&text(western).unwrap()).unwrap(), clean);
-        assert!(text(b"PK\x03\x04\x14\0").unwrap_err().contains("save it as CSV"));
+        assert_eq!(super::rows(western).unwrap(), clean);
+        assert!(super::rows(b"PK\x03\x04\x14\0").unwrap_err().contains("save it as CSV"));
     }
 
     #[test]

@@ -183,6 +183,7 @@ pub enum CliCommand {
         limits: LimitArgs,
     },
     /// Record observations of a patient. NEWS2 needs them for the values that no device measures.
+    #[command(arg = super::added_flags::at())]
     Observe {
         /// Selects the gateway, and the staff member who made the observations.
         #[command(flatten)]
@@ -355,6 +356,7 @@ pub enum CliCommand {
         wearable: Option<String>,
     },
     /// Stream a wearable's live waveform, without storing it. Exits with status 3 if samples are missing.
+    #[command(arg = super::added_flags::format("Print a table with one header row, the patient and each sample's time"))]
     Waveform {
         /// Gateway selection, login and output options.
         #[command(flatten)]
@@ -425,6 +427,7 @@ pub enum CliCommand {
         common: CommonArgs,
     },
     /// Show a patient's stored vitals, newest first. Lists the last samples received, or those taken in a time range.
+    #[command(arg = super::added_flags::format("Print measured and typed values as one table"))]
     Vitals {
         /// Gateway selection, login and output options.
         #[command(flatten)]
@@ -448,7 +451,9 @@ pub enum CliCommand {
         #[arg(long, conflicts_with = "json")]
         csv: bool,
     },
-    /// Export a patient's record as HTML, CSV, JSON or FHIR. Exits with status 3 if part of it is damaged.
+    /// Import patients, staff or a rota from a CSV file, after a preview.
+    Import(super::ImportArgs),
+    /// Export a patient's record as HTML, CSV, XLSX, JSON or FHIR. Exits with status 3 if part of it is damaged.
     Export(ExportArgs),
     /// Permanently erase a discharged patient's record. Exits with status 3 if data remains on the disk, in the backup
     /// or on the replica.

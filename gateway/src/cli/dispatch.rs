@@ -172,6 +172,7 @@ impl CliCommand {
                 let asked = vitals::VitalsQuery { patient: whose.id()?, last, since, until, form };
                 vitals(&common, &asked).await
             }
+            Self::Import(typed) => typed.execute().await,
             Self::Export(typed) => return typed.execute().await,
             Self::Erase(typed) => return typed.execute().await,
             Self::Compact { common } => store::compact(&common).await,

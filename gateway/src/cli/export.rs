@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     fs::{DirBuilder, File},
-    io::{self, BufWriter, ErrorKind},
+    io::{self, BufWriter, ErrorKind, Write},
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
@@ -12,13 +12,14 @@ use clap::{Args, ValueEnum};
 use gateway_console::client::Client;
 use gateway_model::{
     exit,
-    request::Request,
+    request::{Request, operations as op},
     text::{bytes, pluralise},
     view::PersonView,
 };
 use gateway_reports::{
-    fhir::Resources,
-    record::{Decimals, Entry, HtmlWriter, Lines, Part, Table, Writer},
+    fhir::{ByType, Resources},
+    record::{Decimals, Entry, HtmlWriter, Lines, Part, Table, Timeline, Writer},
+    sheet::SheetFormat,
 };
 use host::{
     exit::{Exit, ExitError},
@@ -26,6 +27,7 @@ use host::{
 };
 use protocol::id::PatientId;
 use serde::Serialize;
+use tempfile::NamedTempFile;
 
 use super::{
     CommonArgs, progress,
@@ -58,7 +60,10 @@ pub struct ExportArgs {
     /// Export data before this time; a date without a time includes that whole day.
     #[arg(long, value_name = "T", value_parser = parse_moment)]
     until: Option<Moment>,
-    /// The decimal separator in CSV output.
+    /// Export only this stay of one patient, as numbered by `gateway patient show`.
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["since", "until", "all"])]
+    stay: Option<usize>,
+    /// The decimal separator for --format csv.
     #[arg(long, value_enum, default_value_t)]
     decimals: Decimals,
     /// Overwrite an existing file.
@@ -69,8 +74,13 @@ pub struct ExportArgs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Format {
-    /// A table, for spreadsheets.
+    /// A table in UTF-16 with tabs. Prefer xlsx or csv-utf8.
     Csv,
+    /// A table for programs such as pandas and R: UTF-8, commas and ISO 8601 times.
+    #[serde(rename = "csv-utf8")]
+    CsvUtf8,
+    /// A workbook for Excel or LibreOffice.
+    Xlsx,
     /// The complete record as JSON lines, for programs.
     Jsonl,
     /// A web page for reading and printing.
@@ -78,12 +88,17 @@ enum Format {
     Html,
     /// FHIR R4 resources, one per line, for hospital systems.
     Fhir,
+    /// FHIR bulk data: a directory with one file per resource type, for all exported patients.
+    #[serde(rename = "fhir-bulk")]
+    FhirBulk,
 }
 
 impl Format {
     const fn extension(self) -> &'static str {
         match self {
-            Self::Csv => "csv",
+            Self::Csv | Self::CsvUtf8 => "csv",
+            Self::Xlsx => "xlsx",
+            Self::FhirBulk => "ndjson",
             Self::Jsonl => "jsonl",
             Self::Html => "html",
             Self::Fhir => "fhir.ndjson",
@@ -113,16 +128,17 @@ struct ExportSummary {
 
 impl ExportSummary {
     fn count(&mut self, entry: &Entry) {
+        let is_fhir = matches!(self.format, Some(Format::Fhir | Format::FhirBulk));
         self.entries += 1;
         match entry {
             Entry::Record(head) => self.patient.clone_from(&head.patient),
-            Entry::Limits(_) if self.format == Some(Format::Fhir) => {
+            Entry::Limits(_) if is_fhir => {
                 self.left_out.push(
-                    "limits, stays, alarms (except their ECG), and the conversation: html and jsonl include them"
+                    "limits, stays, notes, allergies, alarms (except their ECG), and the conversation: html and jsonl include them"
                         .into(),
                 );
             }
-            Entry::LeftOut { damaged: false, .. } if self.format == Some(Format::Fhir) => {}
+            Entry::LeftOut { damaged: false, .. } if is_fhir => {}
             Entry::Sample(_) => self.samples += 1,
             Entry::LeftOut { what, why, damaged } => {
                 let message = format!("{what}: {why}");
@@ -139,7 +155,7 @@ impl ExportSummary {
         let mut message =
             format!("the record of {patient} is in {file} ({samples}, {size}). It is NOT ENCRYPTED");
         message.extend(self.left_out.iter().map(|what| format!("\nleft out: {what}")));
-        if self.format == Some(Format::Csv) && self.entries >= SPREADSHEET_ROWS {
+        if matches!(self.format, Some(Format::Csv | Format::CsvUtf8)) && self.entries >= SPREADSHEET_ROWS {
             message += "\nNOTE: a spreadsheet shows only the first million rows; narrow the export with --since and --until";
         }
         message
@@ -148,12 +164,14 @@ impl ExportSummary {
 
 impl ExportArgs {
     pub(super) async fn execute(self) -> Result<Exit, ExitError> {
-        let is_folder = self.all || self.patients.len() > 1 || self.out.to_string_lossy().ends_with('/');
+        let is_bulk = self.format == Some(Format::FhirBulk);
+        let is_folder =
+            is_bulk || self.all || self.patients.len() > 1 || self.out.to_string_lossy().ends_with('/');
         let Some(format) = self.format.or_else(|| Format::of(&self.out).filter(|_| !is_folder)) else {
             return Err(exit::usage(if is_folder {
-                "--out is a directory, so add --format csv, jsonl, html or fhir"
+                "--out is a directory, so add --format xlsx, csv-utf8, csv, jsonl, html or fhir"
             } else {
-                "use a file name that ends with .csv, .jsonl, .html or .fhir.ndjson, or add --format. For a PDF, print the .html in a browser"
+                "use a file name that ends with .xlsx, .csv, .jsonl, .html or .fhir.ndjson, or add --format. For a PDF, print the .html in a browser"
             }));
         };
         if self.out == Path::new("-") || is_folder && self.out.is_file() {
@@ -182,6 +200,12 @@ impl ExportArgs {
             made.map_err(|error| not_written(&self.out, &error))?;
         }
         let mut signals = Signals::listen(true).map_err(|error| not_written(&self.out, &error))?;
+        if is_bulk {
+            return tokio::select! {
+                exit = Box::pin(self.write_bulk(&mut gateway, &patients)) => exit,
+                () = signals.next() => Err(exit::failed("interrupted; no file was written")),
+            };
+        }
         let mut exit = Exit::Done;
         for patient in &patients {
             let file = file(patient);
@@ -221,28 +245,88 @@ impl ExportArgs {
         let failed = |error: io::Error| not_written(out, &error);
         let path = std::path::absolute(out).map_err(failed)?;
         let folder = path.parent().unwrap_or(&path);
-        let draft =
-            tempfile::Builder::new().prefix("unfinished-export-").tempfile_in(folder).map_err(failed)?;
+        let draft = draft_in(folder).map_err(failed)?;
         let mut to = BufWriter::with_capacity(1 << 18, draft.as_file());
         let mut writer: Box<dyn Writer> = match format {
             Format::Csv => Box::new(Table::new(&mut to, self.decimals).map_err(failed)?),
-            Format::Fhir => Box::new(Resources::new(&mut to)),
+            Format::CsvUtf8 | Format::Xlsx => {
+                let format = if format == Format::Xlsx { SheetFormat::Xlsx } else { SheetFormat::CsvUtf8 };
+                Box::new(Timeline::new(&mut to, format, patient.as_str(), Some(folder)).map_err(failed)?)
+            }
+            Format::Fhir | Format::FhirBulk => Box::new(Resources::new(&mut to)),
             Format::Jsonl => Box::new(Lines(&mut to)),
             Format::Html => {
                 Box::new(HtmlWriter::new(&mut to, tempfile::tempfile_in(folder).map_err(failed)?))
             }
         };
+        let exported = self.fetch(gateway, patient, (&path, format), &mut *writer).await?;
+        drop(writer);
+        to.into_inner().map_err(|error| failed(error.into_error()))?;
+        Ok(ExportSummary { bytes: self.persist(draft, &path).map_err(failed)?, ..exported })
+    }
+
+    /// Writes all patients' resources into one file per type.
+    async fn write_bulk(
+        &self,
+        gateway: &mut Client,
+        patients: &BTreeSet<PatientId>,
+    ) -> Result<Exit, ExitError> {
+        let failed = |error: io::Error| not_written(&self.out, &error);
+        let (mut files, mut all) = (ByType::new(|| draft_in(&self.out).map(BufWriter::new)), Vec::new());
+        for patient in patients {
+            all.push(
+                self.fetch(gateway, patient, (&self.out, Format::FhirBulk), &mut Resources::new(&mut files))
+                    .await?,
+            );
+        }
+        files.flush().map_err(failed)?;
+        let path = |kind: &String| self.out.join(format!("{kind}.ndjson"));
+        files.outputs.keys().try_for_each(|kind| self.check_output_path(&path(kind)))?;
+        let mut bytes = 0;
+        for (kind, draft) in files.outputs {
+            bytes += self
+                .persist(draft.into_inner().map_err(|error| failed(error.into_error()))?, &path(&kind))
+                .map_err(failed)?;
+        }
+        progress("");
+        let is_damaged = all.iter().any(|exported| exported.damaged);
+        for exported in all.into_iter().map(|exported| ExportSummary { bytes, ..exported }) {
+            self.common.output(&exported, &exported.describe())?;
+        }
+        Ok(if is_damaged { Exit::InPart } else { Exit::Done })
+    }
+
+    /// The bounds of the export, in Unix milliseconds.
+    async fn period(&self, patient: &PatientId) -> Result<(Option<u64>, Option<u64>), ExitError> {
+        let Some(number) = self.stay else {
+            return Ok((
+                self.since.map(|since| since.at.0),
+                self.until.map(|until| until.after(self.since).0),
+            ));
+        };
+        let stays = self.common.call(op::Record { patient: patient.to_string(), before: None }).await?.stays;
+        let stay = stays.iter().find(|stay| stay.number == number);
+        let stay =
+            stay.ok_or_else(|| exit::usage(format!("{patient} has {}", pluralise(stays.len(), "stay"))))?;
+        Ok((stay.since_ms, stay.until_ms))
+    }
+
+    /// Passes a patient's record to `writer`.
+    async fn fetch(
+        &self,
+        gateway: &mut Client,
+        patient: &PatientId,
+        (out, format): (&Path, Format),
+        writer: &mut dyn Writer,
+    ) -> Result<ExportSummary, ExitError> {
         let mut exported = ExportSummary {
-            file: path.display().to_string(),
+            file: out.display().to_string(),
             format: Some(format),
             ..ExportSummary::default()
         };
-        let first = Request::Export {
-            patient: patient.to_string(),
-            since_ms: self.since.map(|since| since.at.0),
-            until_ms: self.until.map(|until| until.after(self.since).0),
-            files: matches!(format, Format::Jsonl | Format::Html),
-        };
+        let ((since_ms, until_ms), files) =
+            (self.period(patient).await?, matches!(format, Format::Jsonl | Format::Html));
+        let first = Request::Export { patient: patient.to_string(), since_ms, until_ms, files };
         let mut next: Option<Part> = Some(gateway.ask(&first).await?);
         while let Some(part) = next {
             let more = part.export.map(|export| Request::ExportMore { patient: patient.to_string(), export });
@@ -256,20 +340,27 @@ impl ExportArgs {
             };
             // Send the request first, so that the gateway reads the next part while this one is written.
             let (asked, written) = tokio::join!(biased; asked, async { part.unpack(patient, each) });
-            written.map_err(failed)?;
+            written.map_err(|error| not_written(out, &error))?;
             next = asked?;
             progress(&format!("exporting {patient}: {}", pluralise(exported.samples, "sample")));
         }
-        drop(writer);
-        let file = to.into_inner().map_err(|error| failed(error.into_error()))?;
-        exported.bytes = file.sync_all().and_then(|()| file.metadata()).map_err(failed)?.len();
-        let named = if self.overwrite { draft.persist(&path) } else { draft.persist_noclobber(&path) };
-        named.map_err(|error| failed(error.error))?;
-        // Some file systems cannot sync a directory. The file's contents are already durable, even if the rename is
-        // lost.
-        File::open(folder).and_then(|folder| folder.sync_all()).ok();
         Ok(exported)
     }
+
+    /// Makes a finished file durable under its name, and returns its size.
+    fn persist(&self, draft: NamedTempFile, path: &Path) -> io::Result<u64> {
+        let bytes = draft.as_file().sync_all().and_then(|()| draft.as_file().metadata())?.len();
+        let named = if self.overwrite { draft.persist(path) } else { draft.persist_noclobber(path) };
+        named.map_err(|error| error.error)?;
+        // Some file systems cannot sync a directory. The file's contents are already durable, even if the rename is
+        // lost.
+        path.parent().and_then(|folder| File::open(folder).and_then(|folder| folder.sync_all()).ok());
+        Ok(bytes)
+    }
+}
+
+fn draft_in(folder: &Path) -> io::Result<NamedTempFile> {
+    tempfile::Builder::new().prefix("unfinished-export-").tempfile_in(folder)
 }
 
 fn not_written(file: &Path, error: &io::Error) -> ExitError {

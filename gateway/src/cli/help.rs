@@ -37,7 +37,7 @@ const GROUPS: [(&str, &[&str], &str); 11] = [
     ),
     (
         "Patients and their records",
-        &["patient", "export", "hold", "erase"],
+        &["patient", "import", "export", "hold", "erase"],
         "gateway admit \"NAME\" --room 12",
     ),
     (

@@ -8,6 +8,7 @@ use gateway_console::table::table;
 use gateway_model::{
     discharge, exit,
     person::Details,
+    record::{Field, Fields},
     request::{Request, operations as op},
     time,
     view::{ClinicView, PersonView},
@@ -21,7 +22,7 @@ use super::{
     ask::{last_alerts, open_alarms, people, require_confirmation, warn},
     line, now,
     print::{name_and_id, or_dash, or_empty},
-    standby,
+    record, standby,
     time_args::parse_end,
 };
 
@@ -87,6 +88,7 @@ pub enum PatientCommand {
         end: bool,
     },
     /// Discharge a patient. Frees the bed and revokes their patient app and wearables; their record is retained.
+    #[command(arg = super::added_flags::discharge_reason())]
     Discharge {
         /// Gateway selection, login and output options.
         #[command(flatten)]
@@ -97,7 +99,7 @@ pub enum PatientCommand {
         #[arg(long)]
         yes: bool,
     },
-    /// Show a patient's details.
+    /// Show a patient's details, stays, notes and corrections.
     Show {
         /// Gateway selection, login and output options.
         #[command(flatten)]
@@ -122,6 +124,54 @@ pub enum PatientCommand {
         #[arg(value_parser = parse_sign)]
         sign: Sign,
     },
+    /// Find current and former patients.
+    Find {
+        /// Gateway selection, login and output options.
+        #[command(flatten)]
+        common: CommonArgs,
+        /// A name, id, date of birth or hospital number.
+        text: String,
+    },
+    /// Add a clinical note, with your name and the time.
+    Note {
+        /// Gateway selection, login and output options.
+        #[command(flatten)]
+        common: CommonArgs,
+        /// The patient id, such as P001.
+        patient: String,
+        /// The note.
+        text: String,
+    },
+    /// Link two records of the same person. Each then shows the other's allergies.
+    Link {
+        /// Gateway selection, login and output options.
+        #[command(flatten)]
+        common: CommonArgs,
+        /// The patient id, such as P001.
+        patient: String,
+        /// The id of the other record.
+        other: String,
+    },
+    /// Remove the link between two records.
+    Unlink {
+        /// Gateway selection, login and output options.
+        #[command(flatten)]
+        common: CommonArgs,
+        /// The patient id, such as P001.
+        patient: String,
+        /// The id of the other record.
+        other: String,
+    },
+    /// Withdraw a note, or undo `revoke --wrong-patient`. The entry stays in the record.
+    Withdraw {
+        /// Gateway selection, login and output options.
+        #[command(flatten)]
+        common: CommonArgs,
+        /// The patient id, such as P001.
+        patient: String,
+        /// The entry's number, as listed by `gateway patient show`.
+        number: u64,
+    },
 }
 
 fn parse_sign(text: &str) -> Result<Sign, &'static str> {
@@ -142,29 +192,103 @@ pub struct DetailArgs {
     /// The patient's date of birth.
     #[arg(long, value_name = "1950-02-01")]
     born: Option<String>,
-    /// Free-text notes about the patient.
+    /// General notes, which are kept between stays. For progress notes, use `gateway patient note`.
     #[arg(long)]
     notes: Option<String>,
+    /// The family name, for systems that need it separately.
+    #[arg(long, value_name = "NAME")]
+    family_name: Option<String>,
+    /// The hospital number (medical record number).
+    #[arg(long, alias = "mrn", value_name = "NUMBER")]
+    hospital_number: Option<String>,
+    /// The organisation that issued the hospital number: a name or a URI.
+    #[arg(long)]
+    issuer: Option<String>,
+    /// The patient's allergies, or "none known".
+    #[arg(long)]
+    allergies: Option<String>,
+    /// The resuscitation status for this stay.
+    #[arg(long, value_name = "for-cpr|dnacpr|not-recorded")]
+    resuscitation: Option<String>,
 }
 
 impl DetailArgs {
-    fn into_details(self, name: Option<String>) -> Details {
-        let Self { room, phone, born, notes } = self;
-        Details { name, room, phone, born, notes }
+    /// Splits the flags into the released details and the other fields.
+    fn into_details(self, name: Option<String>) -> (Details, Fields) {
+        let Self { room, phone, born, notes, family_name, hospital_number, issuer, allergies, resuscitation } =
+            self;
+        let more = [
+            (Field::FamilyName, family_name),
+            (Field::HospitalNumber, hospital_number),
+            (Field::Issuer, issuer),
+            (Field::Allergies, allergies),
+            (Field::Resuscitation, resuscitation),
+        ];
+        (
+            Details { name, room, phone, born, notes },
+            more.into_iter().filter_map(|(field, value)| Some((field, value?))).collect(),
+        )
     }
+}
+
+fn all_fields((details, more): &(Details, Fields)) -> Fields {
+    details.clone().into_fields().into_iter().chain(more.clone()).collect()
 }
 
 pub(super) async fn patient(command: PatientCommand) -> Result<(), ExitError> {
     let (common, request) = match command {
         PatientCommand::Add { common, called, patient, known } => {
-            (common, Request::Admit { patient, person: known.into_details(Some(called)) })
+            let (mut typed, mut patient) = (known.into_details(Some(called)), patient);
+            if patient.is_none()
+                && let Some(returning) = record::returning_patient(&common, &all_fields(&typed)).await?
+            {
+                (patient, typed.0.name) = (Some(returning.id), returning.name.or(typed.0.name));
+            }
+            let fields = all_fields(&typed);
+            // Use the released operations where they suffice, because the running gateway may be older.
+            (
+                common,
+                if typed.1.is_empty() {
+                    Request::Admit { patient, person: typed.0 }
+                } else {
+                    Request::AdmitPatient { patient, fields }
+                },
+            )
         }
         PatientCommand::Edit { common, patient, name, known } => {
-            let person = known.into_details(name);
-            if person == Details::default() {
+            let typed = known.into_details(name);
+            let changes = all_fields(&typed);
+            if changes.is_empty() {
                 return Err(exit::usage("specify what to change, for example --room 12"));
             }
-            (common, Request::EditPatient { patient, person })
+            let expected = Fields::new();
+            (
+                common,
+                if typed.1.is_empty() {
+                    Request::EditPatient { patient, person: typed.0 }
+                } else {
+                    Request::EditRecord { patient, changes, expected }
+                },
+            )
+        }
+        PatientCommand::Find { common, text } => {
+            let render = |found: &Vec<PersonView>| match &found[..] {
+                [] => "no patient was found".into(),
+                found => found.iter().map(record::identify).collect::<Vec<_>>().join("\n"),
+            };
+            return common.print(op::FindPatients { text }, render).await;
+        }
+        PatientCommand::Note { common, patient, text } => {
+            return common.print(op::AddNote { patient, text }, record::describe_entry).await;
+        }
+        PatientCommand::Link { common, patient, other } => {
+            return common.print(op::LinkPatients { patient, other }, record::describe_entry).await;
+        }
+        PatientCommand::Unlink { common, patient, other } => {
+            return record::unlink(&common, patient, &other).await;
+        }
+        PatientCommand::Withdraw { common, patient, number } => {
+            return common.print(op::WithdrawEntry { patient, number }, record::describe_entry).await;
         }
         PatientCommand::Move { common, patient, room, to } => {
             let person = Details { room: room.or(to), ..Details::default() };
@@ -192,14 +316,22 @@ pub(super) async fn patient(command: PatientCommand) -> Result<(), ExitError> {
             if !yes {
                 require_confirmation(false, &consequences(&common, &person?).await?)?;
             }
+            if let Some(reason) = &common.added.discharge_reason {
+                let changes = [(Field::DischargeReason, reason.clone())].into();
+                common
+                    .call(op::EditRecord { patient: patient.clone(), changes, expected: Fields::new() })
+                    .await?;
+            }
             (common, Request::Discharge { patient })
         }
-        PatientCommand::Show { common, patient } => return show(&common, &patient).await,
+        PatientCommand::Show { common, patient } => return record::show(&common, patient).await,
         PatientCommand::List { common } => return common.print_visible(op::People { all: true }, list).await,
     };
-    let is_new = matches!(request, Request::Admit { .. });
+    let is_new = matches!(request, Request::Admit { .. } | Request::AdmitPatient { .. });
     let person = common.print_response(&request, format_status).await?;
-    let sets_age = is_new || matches!(&request, Request::EditPatient { person, .. } if person.born.is_some());
+    let sets_age = is_new
+        || matches!(&request, Request::EditPatient { person, .. } if person.born.is_some())
+        || matches!(&request, Request::EditRecord { changes, .. } if changes.contains_key(&Field::Born));
     if sets_age && is_child(person.born.as_deref(), now()) {
         warn(&format!(
             "this patient is a child, and the default alarm limits are for adults. Set their own: gateway limits {} --hr LOW..HIGH --resp LOW..HIGH --map LOW..HIGH",
@@ -231,26 +363,6 @@ async fn consequences(common: &CommonArgs, person: &PersonView) -> Result<String
     let effects = lines.split_off(all.iter().take_while(|message| message.code != "discharge.hint").count());
     lines.push(format!("Discharge {}? {}", patient_label(person), effects.join(" ")));
     Ok(lines.join("\n"))
-}
-
-async fn show(common: &CommonArgs, patient: &str) -> Result<(), ExitError> {
-    let person = common.call(op::Person { patient: patient.into() }).await?;
-    let computer = if person.has_computer { "yes" } else { "none: messages do not reach this patient" };
-    let devices =
-        if person.wearables.is_empty() { "none: nothing is measured" } else { &person.wearables.join(", ") };
-    let lines = [
-        ("room", person.room.clone()),
-        ("phone", person.phone.clone()),
-        ("born", person.born.clone()),
-        ("admitted", Some(time::exactly(&person.admitted))),
-        ("standby until", person.standby_until.as_deref().map(time::exactly)),
-        ("discharged", person.discharged.as_deref().map(time::exactly)),
-        ("app", Some(computer.into())),
-        ("devices", Some(devices.into())),
-        ("notes", person.notes.as_ref().map(|notes| notes.replace('\n', "\n              "))),
-    ];
-    let known = lines.into_iter().filter_map(|(what, text)| Some(format!("\n{what:<13} {}", text?)));
-    common.output(&person, &(patient_label(&person) + &known.collect::<String>()))
 }
 
 /// Formats a patient as `Patient C (P003)`.

@@ -13,7 +13,9 @@ use gateway_console::table::table;
 use gateway_model::{
     text::{bytes, duration, pluralise, refusal},
     time,
-    view::{BackupView, ImageView, LastDrillView, NotPaired, RefusalView, ReplicaState, Status},
+    view::{
+        BackupView, ImageView, LastDrillView, NotPaired, RefusalView, ReplicaState, RetentionView, Status,
+    },
 };
 use host::{
     plain,
@@ -74,6 +76,12 @@ pub(super) fn status(status: &Status, called: &dyn Fn(&str) -> String) -> String
     let days_left = status.days_left.filter(|days| *days < 10_000);
     message.extend(days_left.map(|days| format!(", room for {}", pluralise(days, "more day"))));
     message += &format!("; {samples_stored} since start   {data_dir}\nkey         {}", status.key_protection);
+    if let Some(RetentionView { thin_after_ms, keep_ms, ambiguous: false }) = status.retention {
+        let [thin, keep] = [thin_after_ms, keep_ms].map(duration);
+        message += &format!(
+            "\nretention   vitals are reduced to one a minute after {thin} and deleted after {keep}"
+        );
+    }
     if !status.alert_key.is_empty() {
         message += &format!("\nalert key   {}", status.alert_key);
     }

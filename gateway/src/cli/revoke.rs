@@ -3,14 +3,16 @@
 
 use clap::Args;
 use gateway_console::client::is_unknown_field;
-use gateway_model::{exit, request::operations as op};
+use gateway_model::{exit, request::operations as op, view::RecordEntryView};
 use host::exit::ExitError;
 use protocol::{credential::ClientKind, id::PatientId};
 
 use super::{
     CommonArgs,
     ask::{PatientNames, can_ask, confirm_if_interactive, device_names, warn_of_wearers},
+    record::describe_entry,
     selectors,
+    time_args::{Moment, parse_moment},
     wearables::find_wearable,
 };
 
@@ -33,6 +35,13 @@ pub struct RevokeArgs {
     /// worn it. This also works for a device that is already revoked.
     #[arg(long)]
     lost: bool,
+    /// The device was on another person: mark its readings as entered in error. Its open alarms stay latched. This also
+    /// works for a device that is already revoked.
+    #[arg(long, conflicts_with_all = ["lost", "patient"])]
+    wrong_patient: bool,
+    /// With --wrong-patient, mark only the readings from this time on: 2h (ago), 14:00 [default: the whole assignment].
+    #[arg(long, value_name = "T", value_parser = parse_moment, requires = "wrong_patient")]
+    since: Option<Moment>,
     /// Skip the confirmation prompt. Scripts are never prompted.
     #[arg(long)]
     yes: bool,
@@ -40,7 +49,30 @@ pub struct RevokeArgs {
 
 impl RevokeArgs {
     pub(super) async fn execute(self) -> Result<(), ExitError> {
-        let Self { common, whom, patient, wearable, lost, yes } = self;
+        let Self { common, whom, patient, wearable, lost, wrong_patient, since, yes } = self;
+        if wrong_patient {
+            let name = whom.or(wearable).unwrap_or_default();
+            warn_of_wearers(&common, std::slice::from_ref(&name)).await;
+            let (worn, people) = (common.call(op::Wearables {}).await?, PatientNames::fetch(&common).await);
+            let whose = find_wearable(&worn, &name)
+                .map_or_else(|| "its last patient".into(), |one| people.of(&one.patient));
+            confirm_if_interactive(
+                yes,
+                &format!(
+                    "Revoke {name}, and mark its readings in the record of {whose} as entered in error?"
+                ),
+            )?;
+            let render = |entry: &RecordEntryView| {
+                let patient = &entry.patient;
+                format!(
+                    "{}\nFind and check the person who wore it. This device no longer monitors {patient}.",
+                    describe_entry(entry)
+                )
+            };
+            return common
+                .print(op::RevokeWrongPatient { name, since_ms: since.map(|since| since.at.0) }, render)
+                .await;
+        }
         let (kind, name) = match (whom, patient, wearable) {
             (Some(target), ..) => selectors::client(&common, target, lost).await?,
             (None, Some(patient), _) => (ClientKind::Patient, patient.to_string()),

@@ -107,10 +107,10 @@ pub struct SettingArgs {
     #[arg(long, value_name = "yes|no", num_args = 0..=1, require_equals = true, default_missing_value = "yes", hide_possible_values = true, value_parser = BoolishValueParser::new())]
     pub require_post_quantum: Option<bool>,
     /// The age at which vitals are reduced to one sample per minute for each wearable [default: 366d].
-    #[arg(long, value_parser = parse_duration)]
+    #[arg(long, value_parser = crate::config::parse_retention)]
     pub thin_vitals_after: Option<Duration>,
-    /// The retention period, after which vitals are deleted [default: 2928d, eight years].
-    #[arg(long, value_parser = parse_duration)]
+    /// The retention period, after which vitals are deleted: 90d, 6mo or 8y [default: 8y].
+    #[arg(long, value_parser = crate::config::parse_retention)]
     pub keep_vitals: Option<Duration>,
     /// The configuration file (TOML); flags override it.
     #[arg(long)]
@@ -126,16 +126,14 @@ fn parse_portal(text: &str) -> Result<WebListen, String> {
 
 impl SettingArgs {
     fn to_settings(&self) -> Settings {
-        let on_lan =
-            |port| self.lan.map(|lan| SocketAddr::from((if lan { [0; 4] } else { [127, 0, 0, 1] }, port)));
         let typed =
             |duration: Option<Duration>| duration.map(|duration| format!("{}ms", duration.as_millis()));
         Settings {
             // Save an absolute path, because the next start may have another working directory.
             config: self.config.clone().map(|path| std::path::absolute(&path).unwrap_or(path)),
             flags: ConfigFile {
-                listen: self.listen.or_else(|| on_lan(PATIENTS_PORT)),
-                wearable_listen: self.wearable_listen.or_else(|| on_lan(WEARABLES_PORT)),
+                listen: self.listen,
+                wearable_listen: self.wearable_listen,
                 web: self.web,
                 appliance: self.appliance,
                 radio: self.radio.clone(),
@@ -149,7 +147,8 @@ impl SettingArgs {
                 thin_vitals_after: typed(self.thin_vitals_after),
                 keep_vitals: typed(self.keep_vitals),
                 ..ConfigFile::default()
-            },
+            }
+            .with_lan(self.lan),
         }
     }
 }
@@ -261,6 +260,8 @@ pub struct StartPlan {
     pub is_changed: bool,
     /// Whether to save the settings for the next start.
     pub(super) keeps: bool,
+    /// Whether `--config` was given now, rather than at the last start.
+    pub(super) is_config_given: bool,
     /// The value of `--portal`, which the released [`Settings`] cannot hold.
     pub(super) portal: Option<WebListen>,
 }
@@ -285,6 +286,7 @@ impl RunArgs {
                 data_dir,
                 settings: typed,
                 is_changed: false,
+                is_config_given: true,
                 keeps,
                 portal: self.settings.portal,
             });
@@ -295,7 +297,15 @@ impl RunArgs {
             fs::read_to_string(data_dir.join(LAST_PORTAL)).ok().and_then(|text| parse_portal(&text).ok());
         let portal = self.settings.portal.or(last_portal);
         let is_changed = settings != last || portal != last_portal;
-        Ok(StartPlan { id, data_dir, is_changed, settings, keeps: true, portal })
+        Ok(StartPlan {
+            id,
+            data_dir,
+            is_changed,
+            is_config_given: self.settings.config.is_some(),
+            settings,
+            keeps: true,
+            portal,
+        })
     }
 
     /// Infers the gateway's id from the data directory's name, or from the only existing gateway.
@@ -360,7 +370,7 @@ impl StartPlan {
         crate::replication::inherit(&mut config)?;
         if let Some(path) = &self.settings.config {
             let read = ConfigFile::read(path).and_then(|file| file.apply(&mut config));
-            read.map_err(|error| match self.is_changed || !self.data_dir.join(LAST_START).exists() {
+            read.map_err(|error| match self.is_config_given || !self.data_dir.join(LAST_START).exists() {
                 true => error,
                 false => exit::reworded(
                     &error,

@@ -4,6 +4,7 @@
 use std::{
     collections::BTreeSet,
     io::{self, BufWriter, IsTerminal, Write},
+    path::PathBuf,
 };
 
 use gateway_model::{
@@ -15,7 +16,10 @@ use gateway_model::{
     time,
     view::{IntactVitals, WearableView, incomplete_notice},
 };
-use gateway_reports::record::samples::csv;
+use gateway_reports::{
+    record::{Timeline, samples::csv},
+    sheet::SheetFormat,
+};
 use host::{
     exit::{ExitError, written},
     plain,
@@ -53,16 +57,34 @@ pub(super) struct VitalsQuery {
     pub(super) form: VitalsFormat,
 }
 
+/// The directory for a workbook's rows, or an error if the workbook would be printed on a terminal.
+pub(super) fn scratch(format: SheetFormat) -> Result<PathBuf, ExitError> {
+    if format == SheetFormat::Xlsx && io::stdout().is_terminal() {
+        return Err(exit::usage("redirect the workbook to a file, for example: > vitals.xlsx"));
+    }
+    Ok(std::env::temp_dir())
+}
+
 pub(super) async fn vitals(common: &CommonArgs, asked: &VitalsQuery) -> Result<(), ExitError> {
     let has_time = asked.since.is_some() || asked.until.is_some();
     let last = asked.last.unwrap_or(if has_time { u32::MAX } else { 10 });
     let (since_ms, mut until_ms) = time_range(asked.since, asked.until)?;
     let mut gateway = common.connect().await?;
+    let mut table = None;
+    if let Some(format) = common.added.format {
+        let patient = asked.patient.to_string();
+        let mut typed =
+            common.call(op::Observations { patient: patient.clone(), since_ms, until_ms }).await?;
+        typed.truncate(last as usize);
+        let new = Timeline::new(BufWriter::new(io::stdout()), format, &patient, Some(&scratch(format)?));
+        table = Some(new.map_err(exit::failed)?.newest_first(typed));
+    }
     let mut out = BufWriter::new(io::stdout());
     // Show progress only if the output is redirected; on a terminal, the scrolling samples already indicate progress.
     let is_unseen = !io::stdout().is_terminal();
     let (mut printed, mut before, mut number_width, mut shows_skin) = (0, None, None, None);
-    let is_judged = !has_time && matches!(asked.form, VitalsFormat::Short | VitalsFormat::All);
+    let is_judged =
+        !has_time && table.is_none() && matches!(asked.form, VitalsFormat::Short | VitalsFormat::All);
     let worn: Vec<WearableView> =
         if is_judged { gateway.ask(&Request::Wearables {}).await? } else { Vec::new() };
     let upload_ms =
@@ -84,6 +106,9 @@ pub(super) async fn vitals(common: &CommonArgs, asked: &VitalsQuery) -> Result<(
         };
         let is_first = printed == 0;
         let put = match asked.form {
+            _ if let Some(table) = &mut table => {
+                samples.iter().try_for_each(|sample| table.add_sample(sample))
+            }
             VitalsFormat::Json => write_json(&mut out, &samples, is_first),
             VitalsFormat::Csv => out.write_all(csv(&samples, is_first).as_bytes()),
             _ if wanted > 0 && is_first && samples.is_empty() && damaged.is_empty() => {
@@ -105,6 +130,7 @@ pub(super) async fn vitals(common: &CommonArgs, asked: &VitalsQuery) -> Result<(
         }
         has_late |= is_judged && samples.iter().any(|sample| came_late(sample, upload_ms(&sample.device)));
         let ended = put.and_then(|()| match asked.form {
+            _ if is_last && let Some(table) = &mut table => table.finish(),
             VitalsFormat::Json if is_last => writeln!(out, "]"),
             _ if is_last && has_late => {
                 writeln!(out, "{LATE_ONES} {} --since 1h", asked.patient)

@@ -8,16 +8,20 @@ use gateway_model::{
     journal::JournalEvent,
     request::{Request, operations as op},
     time,
-    view::WaveformAsked,
+    view::{EpisodeView, WaveformAsked},
+};
+use gateway_reports::{
+    sheet::SheetFormat,
+    waveform::{Strip, WaveformTable},
 };
 use host::{
-    exit::{Exit, ExitError},
+    exit::{Exit, ExitError, written},
     signals::Signals,
 };
 use protocol::waveform::{MAX_SECONDS, Signal};
 use serde_json::{Value, json};
 
-use super::{CommonArgs, line, notice, print::or_empty, wearables::find_wearable};
+use super::{CommonArgs, line, notice, print::or_empty, vitals::scratch, wearables::find_wearable};
 
 /// Extra time to wait for the last samples after the requested duration.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
@@ -103,10 +107,16 @@ pub(super) async fn waveform(
     let mut signals = Signals::listen(false).map_err(exit::unavailable)?;
     let asks = |seconds| Request::Waveform { name: wearable.clone(), signal: signal.to_string(), seconds };
     let (request, mut received) = (asks(seconds), Received::default());
+    let mut table = None;
+    if let Some(format) = common.added.format {
+        let all = common.call(op::Wearables {}).await?;
+        table = Some(open_table(find_wearable(&all, &wearable).map(|worn| worn.patient.clone()), format)?);
+    }
     let interrupted = tokio::select! {
-        shown = show(common, &request, seconds, csv, &mut received) => shown.map(|()| false)?,
+        shown = show(common, &request, seconds, (csv, table.as_mut()), &mut received) => shown.map(|()| false)?,
         () = signals.next() => true,
     };
+    table.map_or(Ok(()), |mut table| written(table.sheet.finish()))?;
     if interrupted {
         let stop = asks(0);
         tokio::select! {
@@ -125,11 +135,40 @@ pub(super) async fn waveform(
     Ok(if missing.is_empty() { Exit::Done } else { Exit::InPart })
 }
 
+fn open_table(patient: Option<String>, format: SheetFormat) -> Result<WaveformTable<io::Stdout>, ExitError> {
+    WaveformTable::new(io::stdout(), format, patient.unwrap_or_default(), &scratch(format)?)
+        .map_err(exit::failed)
+}
+
+/// Prints the ECG at an alarm's onset.
+pub(super) fn print_strip(
+    EpisodeView { alarm, ecg, .. }: &EpisodeView,
+    format: SheetFormat,
+) -> Result<(), ExitError> {
+    let ecg = ecg.as_ref().ok_or_else(|| exit::failed("no ECG was recorded for this alarm"))?;
+    if alarm.origin.as_deref() == Some(gateway_model::view::WRONG_PATIENT) {
+        super::ask::warn("this ECG was entered in error: the device was on another person");
+    }
+    let strip = Strip {
+        signal: "ecg",
+        unit: &ecg.unit,
+        time: ecg.time.as_deref(),
+        first: 0,
+        rate_hz: ecg.rate_hz,
+        is_simulated: ecg.simulated,
+    };
+    let (mut table, values) = (
+        open_table(alarm.patient.clone(), format)?,
+        ecg.samples.iter().map(|sample| Some(f64::from((*sample)?) * ecg.scale)),
+    );
+    written(table.add(strip, values).and_then(|()| table.sheet.finish()))
+}
+
 async fn show(
     common: &CommonArgs,
     request: &Request,
     seconds: u16,
-    csv: bool,
+    (csv, mut table): (bool, Option<&mut WaveformTable<io::Stdout>>),
     received: &mut Received,
 ) -> Result<(), ExitError> {
     let went_away =
@@ -146,9 +185,20 @@ async fn show(
     while let Ok(event) = tokio::time::timeout_at(end, watch.next()).await {
         let event = event.ok_or_else(|| exit::unavailable("lost the connection to the gateway"))?;
         match &event {
-            WardEvent::Waveform { device, signal, boot, first, rate_hz, origin, samples, .. }
-                if *device == asked.device && *signal == asked.signal =>
-            {
+            WardEvent::Waveform {
+                device,
+                signal,
+                boot,
+                first,
+                rate_hz,
+                origin,
+                samples,
+                time,
+                scale,
+                unit,
+                simulated,
+                ..
+            } if *device == asked.device && *signal == asked.signal => {
                 if samples.is_empty() {
                     let why =
                         if origin.is_some() { ": a legacy device has only --signal pulse" } else { " now" };
@@ -160,6 +210,18 @@ async fn show(
                 }
                 if common.json {
                     super::json(&event)?;
+                } else if let Some(table) = &mut table {
+                    let first = u32::try_from(received.samples.saturating_sub(samples.len() as u64))
+                        .unwrap_or(u32::MAX);
+                    let strip = Strip {
+                        signal,
+                        unit,
+                        time: time.as_deref(),
+                        first,
+                        rate_hz: *rate_hz,
+                        is_simulated: *simulated,
+                    };
+                    written(table.add(strip, samples.iter().map(|sample| Some(f64::from(*sample) * scale))))?;
                 } else {
                     line(batch(&event, is_first, csv).trim_end())?;
                 }

@@ -119,7 +119,7 @@ impl WriteTx<'_> {
     /// If the write fails.
     pub fn keep_alarm(&self, Episode { alarm, ended }: &Episode) -> Result<()> {
         self.run(
-            "INSERT INTO alarms VALUES (?1, ?2, ?3, ?4, ?5, NULL, (SELECT coalesce(max(version), 0) + 1 FROM alarms))
+            "INSERT INTO alarms VALUES (?1, ?2, ?3, ?4, ?5, NULL, (SELECT coalesce(max(version), 0) + 1 FROM alarms), NULL)
              ON CONFLICT (alarm) DO UPDATE SET began = excluded.began, ended = excluded.ended, episode = excluded.episode, version = excluded.version",
             params![
                 integer(alarm.number),

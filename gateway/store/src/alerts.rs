@@ -118,7 +118,23 @@ impl ReadTx<'_> {
             let had_computer = |alert: &Alert| first <= Some(alert.created()) || first > Some(now);
             due.retain(|alert| alert.cancels().is_none() || had_computer(alert));
         }
-        Ok(due)
+        self.of_this_stay(patient, due)
+    }
+
+    /// Removes the alerts that were addressed to the patient during an earlier stay.
+    fn of_this_stay(&self, patient: &PatientId, mut alerts: Vec<Alert>) -> Result<Vec<Alert>> {
+        if !alerts.is_empty()
+            && let Some(ended) = self.previous_discharge(patient)?
+        {
+            // If the clock was set back since the discharge, the times prove nothing, so every alert is delivered.
+            let is_in_order = self.person(patient)?.is_some_and(|person| person.admitted >= ended);
+            alerts.retain(|alert| {
+                !is_in_order
+                    || alert.audience() == protocol::alert::Audience::Ward
+                    || alert.created() >= ended
+            });
+        }
+        Ok(alerts)
     }
 
     /// Returns the latest valid alerts that were delivered to a patient but not read, oldest first.
@@ -134,7 +150,7 @@ impl ReadTx<'_> {
             params![Text(self.doctor), Text(patient), Millis(now), most],
         )?;
         unread.reverse();
-        Ok(unread)
+        self.of_this_stay(patient, unread)
     }
 
     /// Returns an alert's delivery status per recipient, or `None` for an unknown alert.

@@ -26,6 +26,7 @@ use crate::{
     ReadTx, Result, StoreError, WriteTx, cipher,
     column::{Millis, Text, damaged, integer, text, unsigned},
     error::unavailable,
+    measured::Measured,
     piece::{Piece, taken},
     sample_files::DamagedFiles,
     vitals::in_series,
@@ -121,6 +122,7 @@ struct Group {
     samples: u64,
     numbers: Option<(i64, i64)>,
     hours: BTreeSet<u64>,
+    measured: Measured,
     place: (u64, u64),
 }
 
@@ -141,7 +143,9 @@ impl Packer {
             let number = in_series(piece.series, sample.seq)?;
             let (first, last) = group.numbers.get_or_insert((number, number));
             (*first, *last) = ((*first).min(number), (*last).max(number));
-            let is_new = group.hours.insert(taken(sample, piece.switched_on, piece.received).0 / HOUR);
+            let hour = taken(sample, piece.switched_on, piece.received).0 / HOUR;
+            let is_new = group.hours.insert(hour);
+            group.measured.add(hour, sample);
             self.weight += usize::from(is_new) * ROW;
         }
         let hash = piece.batch().map(|batch| batch.hash());
@@ -325,6 +329,7 @@ impl WriteTx<'_> {
                 let sql = "INSERT OR IGNORE INTO hours VALUES (?1, ?2, ?3)";
                 self.execute(sql, params![Text(patient), integer(*hour), run])?;
             }
+            self.index_quantities(packed.run, patient, &group.measured)?;
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use protocol::{id::DeviceId, time::UnixMillis, waveform::Waveform};
 use crate::{
     Result, WriteTx,
     alarms::Episode,
-    column::damaged,
+    column::{Millis, damaged, integer},
     wearers::{attribute, present},
 };
 
@@ -35,7 +35,7 @@ impl WriteTx<'_> {
     /// If the store fails.
     pub fn add_ecg(&self, source: Source, batches: &[Waveform], now: UnixMillis) -> Result<()> {
         match source {
-            Source::Live(alarm) => self.extend_ecg(alarm, batches, MAX_SAMPLES),
+            Source::Live(alarm) => self.extend_ecg(alarm, batches, MAX_SAMPLES, now),
             Source::Strip(device) => self.add_strip(device, batches, now),
         }
     }
@@ -64,6 +64,7 @@ impl WriteTx<'_> {
             && *former != worn.patient
             && has_alarm(former, now)
         {
+            tracing::warn!(%device, "an ECG strip was not stored: its device's clock leaves the patient ambiguous");
             return Ok(());
         }
         let wearer = |taken| attribute(&wearers, taken, now, backdated).ok();
@@ -81,18 +82,18 @@ impl WriteTx<'_> {
             if [began, alarm.raised()].into_iter().any(|time| overlaps(&own, time, time)) {
                 // Double the sample limit for a strip that covers the alarm's onset or escalation, because other
                 // strips may have used up the normal limit.
-                self.extend_ecg(alarm.number, &own, 2 * MAX_SAMPLES)?;
+                self.extend_ecg(alarm.number, &own, 2 * MAX_SAMPLES, now)?;
             } else if alarm.condition.is_cardiac()
                 && alarm.is_called()
                 && (is_undated || overlaps(&own, began, until))
             {
-                self.extend_ecg(alarm.number, &own, MAX_SAMPLES)?;
+                self.extend_ecg(alarm.number, &own, MAX_SAMPLES, now)?;
             }
         }
         Ok(())
     }
 
-    fn extend_ecg(&self, alarm: u64, batches: &[Waveform], most: usize) -> Result<()> {
+    fn extend_ecg(&self, alarm: u64, batches: &[Waveform], most: usize, now: UnixMillis) -> Result<()> {
         let mut all: Vec<Waveform> =
             self.ecg(alarm)?.and_then(|stored| postcard::from_bytes(&stored).ok()).unwrap_or_default();
         let is_repeated = batches.iter().all(|batch| all.contains(batch));
@@ -100,6 +101,7 @@ impl WriteTx<'_> {
             return Ok(());
         }
         all.extend_from_slice(batches);
+        self.run("UPDATE alarms SET ecg_stored = ?2 WHERE alarm = ?1", (integer(alarm), Millis(now)))?;
         self.keep_ecg(alarm, &postcard::to_allocvec(&all).map_err(damaged)?)
     }
 }

@@ -18,12 +18,14 @@ use crate::{
 
 /// Each table with patient data, and the condition selecting the rows of patient `?1`. Order matters, because some
 /// conditions read other tables.
-const ROWS: [(&str, &str); 21] = [
+const ROWS: [(&str, &str); 23] = [
     ("sample_keys", "patient = ?1"),
     ("blocks", "patient = ?1"),
     ("hours", "patient = ?1"),
     ("drawn", "patient = ?1"),
     ("undrawn", "patient = ?1"),
+    ("measured", "patient = ?1"),
+    ("record_entries", "patient = ?1"),
     ("observations", "patient = ?1"),
     ("withdrawals", "patient = ?1"),
     ("alarms", "patient = ?1"),
@@ -241,7 +243,10 @@ mod tests {
 
     /// Tables that `ROWS` does not erase. For a new table, state here what patient data remains in it and why.
     const OTHERS: [(&str, &str); 8] = [
-        ("erased separately, unless shared with other patients", "recent alerts recipients receipts"),
+        (
+            "erased separately, unless shared with other patients",
+            "recent alerts recipients receipts unindexed",
+        ),
         ("erasure waits until the table has no rows for the patient", "samples holds"),
         (
             "signed or chained: they keep the id, and docs/guides/administration/patient-records.md says so",

@@ -12,6 +12,9 @@ use crate::{
 /// revoking one never opens access to the whole ward.
 pub const RESTRICTED_MARKER: &str = "";
 
+/// Placeholder grant holder that lets the staff on duty monitor a restricted patient. No staff key starts with a space.
+pub const ON_DUTY_MARKER: &str = " on duty";
+
 /// A staff member's or API token's access to one patient.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {

@@ -13,7 +13,8 @@ use rusqlite::params;
 use crate::{
     ReadTx, Result,
     blocks::{Block, HOUR, Pieces, Sealed, block},
-    column::{Text, integer, text, unsigned},
+    column::{Text, integer, text},
+    exclusions::Exclusions,
     piece::{BarePiece, Head, Piece},
     vitals::StoredSample,
 };
@@ -29,6 +30,7 @@ pub struct SampleSegment {
     pub until: Option<u64>,
     blocks: Vec<Sealed>,
     recent: Vec<Vec<u8>>,
+    pub exclusions: Exclusions,
 }
 
 /// A sample with its source and arrival time.
@@ -46,7 +48,7 @@ pub struct ArrivedSample<'a> {
 
 impl SampleSegment {
     /// Passes the samples measured from `since` onwards to `each`, in arrival order and with only the wanted
-    /// quantities.
+    /// quantities. Samples that were entered in error are skipped.
     ///
     /// # Errors
     /// [`crate::StoreError::Corrupt`], [`crate::StoreError::Damaged`].
@@ -63,7 +65,8 @@ impl SampleSegment {
             for sample in piece.new_samples(&is_wanted) {
                 let dated = switched_on.and_then(|switched_on| switched_on.date(&sample));
                 let taken = sample.taken.wall.or(dated);
-                if taken.unwrap_or(received) >= since {
+                let time = taken.unwrap_or(received);
+                if time >= since && !self.exclusions.cover(device, time, received) {
                     each(&ArrivedSample { device, received, taken, sample: &sample });
                 }
             }
@@ -247,19 +250,20 @@ impl ReadTx<'_> {
         self.vitals_before(patient, u64::MAX, n)
     }
 
-    /// The last `n` samples of a patient that were stored before `cursor`, the newest first.
+    /// The last `n` samples of a patient that were stored before `cursor`, the newest first. Samples that were entered
+    /// in error are skipped.
     ///
     /// # Errors
     /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] for a corrupt sample file.
     pub fn vitals_before(&self, patient: &PatientId, cursor: u64, n: u32) -> Result<Vec<StoredSample>> {
-        let n = n as usize;
-        let mut found = Vec::new();
+        let (n, exclusions, mut found) = (n as usize, self.exclusions(patient)?, Vec::new());
+        let is_wanted = |stored: &StoredSample| stored.cursor < cursor && !exclusions.is_in_error(stored);
         for device in self.wearables_of(patient)? {
             let mut of_device = 0;
             self.recent_of(self.sender(device)?.piece, |_, piece| {
                 let (before, piece) = (found.len(), Piece::decode(piece)?);
                 if piece.patient == *patient {
-                    found.extend(piece.into_stored().filter(|stored| stored.cursor < cursor));
+                    found.extend(piece.into_stored().filter(is_wanted));
                 }
                 of_device += found.len() - before;
                 Ok(of_device < n)
@@ -275,25 +279,27 @@ impl ReadTx<'_> {
                 break;
             };
             let mut of_run = self.samples_in_file(patient, next)?;
-            of_run.retain(|stored| stored.cursor < cursor);
+            of_run.retain(is_wanted);
             newest_first(&mut of_run, n - found.len());
             found.append(&mut of_run);
             run = Some(next - 1);
         }
         if found.len() < n {
-            found.extend(self.unmigrated_before(patient, cursor, n - found.len())?);
+            found.extend(
+                self.unmigrated_before(patient, cursor, n - found.len())?.into_iter().filter(is_wanted),
+            );
         }
         Ok(found)
     }
 
     /// Returns a patient's blocks in the sample file identified by `run`.
-    fn blocks_of(&self, patient: &PatientId, run: u64) -> Result<Vec<Block>> {
+    pub(crate) fn blocks_of(&self, patient: &PatientId, run: u64) -> Result<Vec<Block>> {
         let sql = "SELECT * FROM places WHERE patient = ?1 AND run = ?2";
         self.all(sql, params![Text(patient), integer(run)], block)
     }
 
     /// Decodes a patient's samples from the file identified by `run`.
-    fn samples_in_file(&self, patient: &PatientId, run: u64) -> Result<Vec<StoredSample>> {
+    pub(crate) fn samples_in_file(&self, patient: &PatientId, run: u64) -> Result<Vec<StoredSample>> {
         let mut found = Vec::new();
         for block in self.blocks_of(patient, run)? {
             for piece in self.open_block(&block)?.encoded() {
@@ -301,40 +307,6 @@ impl ReadTx<'_> {
             }
         }
         Ok(found)
-    }
-
-    /// Returns up to `limit` of a patient's samples, newest first, from `since` up to but excluding the (time, cursor)
-    /// pair `until`.
-    ///
-    /// # Errors
-    /// [`crate::StoreError::BeingMoved`] if samples in the range await migration;
-    /// [`crate::StoreError::Damaged`]; [`crate::StoreError::Corrupt`] for a corrupt sample file.
-    pub fn vitals_between(
-        &self,
-        patient: &PatientId,
-        since: UnixMillis,
-        until: (UnixMillis, u64),
-        limit: u32,
-    ) -> Result<Vec<StoredSample>> {
-        self.require_migrated(since)?;
-        let mut page = Page { patient, since, until, limit: limit as usize, found: Vec::new() };
-        self.recent_of_wearables(patient, |piece| page.take(piece, 0..u64::MAX))?;
-        let mut before = until.0.0 / HOUR + 1;
-        loop {
-            page.trim();
-            let sql = "SELECT hour FROM hours WHERE patient = ?1 AND hour < ?2 ORDER BY hour DESC LIMIT 1";
-            let hour = self.number(sql, params![Text(patient), integer(before)])?;
-            let Some(hour) = hour.filter(|hour| *hour >= page.since.0 / HOUR) else { return Ok(page.found) };
-            let sql = "SELECT run FROM hours WHERE patient = ?1 AND hour = ?2 ORDER BY run DESC";
-            for run in self.all(sql, params![Text(patient), integer(hour)], |row| unsigned(row, "run"))? {
-                for block in self.blocks_of(patient, run)? {
-                    for piece in self.open_block(&block)?.encoded().collect::<Vec<_>>().into_iter().rev() {
-                        page.take(piece, hour * HOUR..(hour + 1).saturating_mul(HOUR))?;
-                    }
-                }
-            }
-            before = hour;
-        }
     }
 
     /// Returns a cursor that precedes all of a patient's samples measured from `since` onwards.
@@ -359,17 +331,18 @@ impl ReadTx<'_> {
     /// # Errors
     /// [`crate::StoreError::Damaged`].
     pub fn stretch(&self, patient: &PatientId, after: u64) -> Result<SampleSegment> {
+        let exclusions = self.exclusions(patient)?;
         if let Some(run) = self.next_run_of(patient, after)? {
             let blocks = self.blocks_of(patient, run)?;
             let blocks = blocks.iter().map(|block| self.sealed(block)).collect::<Result<_, _>>()?;
-            return Ok(SampleSegment { until: Some(run), blocks, recent: Vec::new() });
+            return Ok(SampleSegment { until: Some(run), blocks, recent: Vec::new(), exclusions });
         }
         let mut recent = Vec::new();
         self.recent_of_wearables(patient, |piece| {
             recent.extend((Piece::decode(piece)?.patient == *patient).then(|| piece.to_vec()));
             Ok(())
         })?;
-        Ok(SampleSegment { until: None, blocks: Vec::new(), recent })
+        Ok(SampleSegment { until: None, blocks: Vec::new(), recent, exclusions })
     }
 
     /// Up to `limit` samples of all patients that were stored after `cursor` (0: from the first), in order.
@@ -404,42 +377,6 @@ impl ReadTx<'_> {
         }
         found.truncate(limit);
         Ok(found)
-    }
-}
-
-/// Collects one page of the newest samples in a time range. Once the page is full, older batches are skipped without
-/// decoding: an hour of a legacy device's samples is 140 pages' worth.
-struct Page<'a> {
-    patient: &'a PatientId,
-    since: UnixMillis,
-    until: (UnixMillis, u64),
-    limit: usize,
-    found: Vec<StoredSample>,
-}
-
-impl Page<'_> {
-    /// Adds the samples of a stored batch that were measured `within` this range of Unix milliseconds.
-    fn take(&mut self, piece: &[u8], within: Range<u64>) -> Result<()> {
-        let within = within.start.max(self.since.0)..within.end.min(self.until.0.0.saturating_add(1));
-        if Head::of(piece)?.overlaps(UnixMillis(within.start), UnixMillis(within.end)) {
-            self.found.extend(Piece::decode(piece)?.into_stored().filter(|stored| {
-                stored.patient == *self.patient
-                    && within.contains(&stored.taken().0)
-                    && (stored.taken(), stored.cursor) < self.until
-            }));
-            if self.found.len() / 2 >= self.limit {
-                self.trim();
-            }
-        }
-        Ok(())
-    }
-
-    fn trim(&mut self) {
-        self.found.sort_unstable_by_key(|stored| std::cmp::Reverse((stored.taken(), stored.cursor)));
-        self.found.truncate(self.limit);
-        if self.found.len() == self.limit {
-            self.since = self.found.last().map_or(self.until.0, StoredSample::taken);
-        }
     }
 }
 

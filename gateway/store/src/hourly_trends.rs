@@ -20,6 +20,7 @@ pub struct PendingTrendHour {
     pub patient: PatientId,
     pub hour: u64,
     run: u64,
+    exclusions: u64,
 }
 
 impl ReadTx<'_> {
@@ -62,8 +63,14 @@ impl ReadTx<'_> {
 
     fn query_pending_trends(&self, sql: &str, asked: impl Params) -> Result<Vec<PendingTrendHour>> {
         let found = self.all(sql, asked, |row| Ok((text(row, "patient")?, unsigned(row, "hour")?)))?;
-        let run =
-            |(patient, hour)| Ok(PendingTrendHour { run: self.last_run(&patient, hour)?, patient, hour });
+        let run = |(patient, hour)| {
+            Ok(PendingTrendHour {
+                run: self.last_run(&patient, hour)?,
+                exclusions: self.exclusion_version(&patient)?,
+                patient,
+                hour,
+            })
+        };
         found.into_iter().map(run).collect()
     }
 
@@ -90,16 +97,16 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Stores an hour's trend points. If more samples arrived in the meantime, the hour stays pending instead.
+    /// Stores an hour's trend points. If its samples changed in the meantime, the hour stays pending instead.
     ///
     /// # Errors
     /// If the write fails.
     pub fn draw(
         &self,
-        PendingTrendHour { patient, hour, run }: &PendingTrendHour,
+        PendingTrendHour { patient, hour, run, exclusions }: &PendingTrendHour,
         points: &[u8],
     ) -> Result<()> {
-        if self.last_run(patient, *hour)? != *run {
+        if self.last_run(patient, *hour)? != *run || self.exclusion_version(patient)? != *exclusions {
             return Ok(());
         }
         let sql = "INSERT OR REPLACE INTO drawn VALUES (?1, ?2, ?3)";

@@ -59,8 +59,10 @@ pub mod copy;
 pub mod downtime;
 pub mod drills;
 pub mod ecg;
+pub mod entries;
 pub mod erasure;
 mod error;
+pub mod exclusions;
 pub mod grants;
 pub mod history;
 mod holes;
@@ -73,6 +75,7 @@ pub mod keyfile;
 pub mod keys;
 pub mod legacy;
 pub mod maintenance;
+pub mod measured;
 pub mod messages;
 pub mod mirror;
 pub mod observations;
@@ -90,7 +93,7 @@ mod reserve;
 pub mod retention;
 pub mod sample_files;
 mod sample_migration;
-mod search;
+pub mod search;
 pub mod staff;
 pub mod tokens;
 mod transaction;
@@ -255,6 +258,10 @@ impl Store {
     #[must_use]
     pub fn keeping(self, keep: RetentionPolicy) -> Self {
         Self { keep, ..self }
+    }
+
+    pub const fn retention(&self) -> RetentionPolicy {
+        self.keep
     }
 
     /// Runs `job` in the next transaction, and returns its result **after** the commit is durable locally and on an

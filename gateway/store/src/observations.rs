@@ -1,13 +1,20 @@
 //! Stores manual observations of patients, with their author and time. The table is append-only.
 
 use alarms::{Alarm, Condition, ENTERED_WITHIN};
-use gateway_model::{news2::Total, observation::Observation};
+use gateway_model::{
+    event::rfc3339,
+    news2::{Risk, Total},
+    observation::{LATEST_ENTRY, Observation},
+    time::millis,
+    view::ObservedView,
+};
 use protocol::{id::PatientId, time::UnixMillis};
 use rusqlite::params;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     ReadTx, Result, WriteTx,
-    column::{Millis, Text, integer, optional_time, to_json},
+    column::{Millis, Text, integer, lenient_json, optional_time, time, to_json},
     record::observed,
 };
 
@@ -19,7 +26,7 @@ pub const RECENT_LIMIT: u32 = 100;
 pub struct ObservationRecord {
     /// The observed patient.
     pub patient: PatientId,
-    /// When the observations were recorded.
+    /// When the observations were made.
     pub at: UnixMillis,
     /// The staff member who recorded the observations.
     pub by: String,
@@ -31,8 +38,60 @@ pub struct ObservationRecord {
     pub withdrawn_by: Option<String>,
 }
 
+/// What is stored with an [`ObservationRecord`], whose released fields cannot change.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct ObservationDetails {
+    /// When the observations were entered, if that was later than they were made.
+    pub entered: Option<UnixMillis>,
+    /// The oxygen flow in litres per minute.
+    pub oxygen_flow: Option<f64>,
+    /// The score of these values alone. It replaces a score that a wrong value went into.
+    pub typed_score: Option<Total>,
+}
+
 impl ReadTx<'_> {
-    /// Returns a patient's latest observations from `since` onwards, oldest first, with their numbers. Rows that this
+    /// # Errors
+    /// If the store fails.
+    pub fn observation(&self, patient: &PatientId, number: u64) -> Result<Option<ObservationRecord>> {
+        let sql = "SELECT * FROM observed WHERE n = ?2 AND patient = ?1";
+        self.first(sql, params![Text(patient), integer(number)], |row| Ok(observed(patient, row)?.1))
+    }
+
+    /// # Errors
+    /// If the store fails.
+    pub fn observation_details(&self, number: u64) -> Result<ObservationDetails> {
+        let details = self.first("SELECT * FROM observations WHERE n = ?1", [integer(number)], |row| {
+            let (entered, oxygen_flow) = (optional_time(row, "entered")?, row.get("oxygen_flow")?);
+            Ok(ObservationDetails { entered, oxygen_flow, typed_score: lenient_json(row, "typed_score")? })
+        });
+        Ok(details?.unwrap_or_default())
+    }
+
+    /// # Errors
+    /// If the store fails.
+    pub fn observed_view(&self, (number, record): (u64, ObservationRecord)) -> Result<ObservedView> {
+        let ObservationRecord { at, by, observation, score, withdrawn_by, .. } = record;
+        let ObservationDetails { entered, oxygen_flow, .. } = self.observation_details(number)?;
+        let (total, risk) = (score.map(|total| total.points), score.map_or(Risk::Incomplete, Total::risk));
+        let (time, entered) = (rfc3339(at), entered.map(rfc3339));
+        Ok(ObservedView { number, time, entered, oxygen_flow, by, observation, total, risk, withdrawn_by })
+    }
+
+    /// When an observation was stored or withdrawn, and when the withdrawal of an earlier one last may have changed its
+    /// score.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub fn observation_updated(&self, number: u64) -> Result<[UnixMillis; 2]> {
+        let sql = "SELECT max(coalesce(stored, time), coalesce((SELECT time FROM withdrawals WHERE observation = one.n), 0)) AS own,
+                       (SELECT coalesce(max(withdrawals.time), 0) FROM observations AS wrong CROSS JOIN withdrawals ON observation = wrong.n
+                        WHERE wrong.patient = one.patient AND wrong.time BETWEEN one.time - 12 * 3600000 AND one.time) AS score
+                   FROM observations AS one WHERE n = ?1";
+        let times = self.first(sql, [integer(number)], |row| Ok([time(row, "own")?, time(row, "score")?]))?;
+        Ok(times.unwrap_or([UnixMillis(0); 2]))
+    }
+
+    /// Returns the latest observations of the stay that began at `since`, oldest first, with their numbers. Rows that this
     /// version cannot parse are skipped.
     ///
     /// # Errors
@@ -42,11 +101,16 @@ impl ReadTx<'_> {
         patient: &PatientId,
         since: UnixMillis,
     ) -> Result<Vec<(u64, ObservationRecord)>> {
-        let sql =
-            "SELECT * FROM observed WHERE patient = ?1 AND time >= ?2 ORDER BY time DESC, n DESC LIMIT ?3";
-        let rows = self.all(sql, params![Text(patient), Millis(since), RECENT_LIMIT], |row| {
-            Ok(observed(patient, row).ok())
-        })?;
+        // An observation that was entered late may have been made before the admission.
+        let earliest = UnixMillis(since.0.saturating_sub(millis(LATEST_ENTRY)));
+        let earliest =
+            self.previous_discharge(patient)?.map_or(earliest, |ended| ended.max(earliest).min(since));
+        let sql = "SELECT * FROM observed WHERE patient = ?1 AND time >= ?4 AND coalesce(entered, time) >= ?2
+                   ORDER BY time DESC, n DESC LIMIT ?3";
+        let rows =
+            self.all(sql, params![Text(patient), Millis(since), RECENT_LIMIT, Millis(earliest)], |row| {
+                Ok(observed(patient, row).ok())
+            })?;
         Ok(rows.into_iter().rev().flatten().collect())
     }
 
@@ -77,20 +141,33 @@ impl WriteTx<'_> {
     /// # Errors
     /// If the write fails.
     pub fn keep_observed(&self, observed: &ObservationRecord) -> Result<()> {
-        self.insert_observed(observed).map(drop)
+        self.add_observation(observed, ObservationDetails::default(), observed.at).map(drop)
     }
 
-    /// Returns the new row's number.
-    pub(crate) fn insert_observed(&self, observed: &ObservationRecord) -> Result<u64> {
+    /// Stores a set of manual observations, and returns its number.
+    ///
+    /// # Errors
+    /// If the write fails.
+    pub fn add_observation(
+        &self,
+        observed: &ObservationRecord,
+        details: ObservationDetails,
+        now: UnixMillis,
+    ) -> Result<u64> {
         let ObservationRecord { patient, at, by, observation, score, .. } = observed;
         self.insert(
-            "INSERT INTO observations (patient, time, who, observed, score) VALUES (?1, ?2, ?3, ?4, ?5)",
+            "INSERT INTO observations (patient, time, who, observed, score, entered, stored, oxygen_flow, typed_score)
+             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
             params![
                 Text(patient),
                 Millis(*at),
                 by,
                 to_json(observation)?,
                 score.as_ref().map(to_json).transpose()?,
+                details.entered.map(Millis),
+                Millis(now),
+                details.oxygen_flow,
+                details.typed_score.as_ref().map(to_json).transpose()?,
             ],
         )
         .map(i64::unsigned_abs)

@@ -4,7 +4,10 @@
 use std::collections::BTreeMap;
 
 use alarms::Limits;
-use gateway_model::person::{Details, Person};
+use gateway_model::{
+    person::{Details, Person},
+    record::RecordItem,
+};
 use protocol::{
     alert::Audience,
     id::{AlertId, ClientId, PatientId},
@@ -174,7 +177,7 @@ impl WriteTx<'_> {
     }
 
     /// Admits a patient unless already admitted, and adds them as a recipient of the ward-wide alerts that are still
-    /// valid.
+    /// valid. A returning patient starts a new stay, without the last one's room, limits and orders.
     ///
     /// # Errors
     /// [`StoreError::Damaged`].
@@ -182,7 +185,14 @@ impl WriteTx<'_> {
         self.refuse_if_erased(patient)?;
         let person = match self.person(patient)? {
             Some(person) if person.discharged.is_none() => return Ok(person),
-            Some(known) => Person { details: known.details, ..Person::new(patient.clone(), now) },
+            Some(mut known) => {
+                let (limits, low_oxygen) = (Some(known.limits.clone()), known.low_oxygen.clone());
+                let stay = RecordItem::Stay { room: known.details.room.take(), limits, low_oxygen };
+                self.add_entry(&known, stay, "", known.discharged.unwrap_or(now))?;
+                // The admission time identifies a stay, so it must differ from the last one's.
+                let admitted = if now == known.admitted { UnixMillis(now.0 + 1) } else { now };
+                Person { details: known.details, ..Person::new(patient.clone(), admitted) }
+            }
             None => Person::new(patient.clone(), now),
         };
         self.keep_person(&person)?;

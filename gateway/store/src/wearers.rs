@@ -17,7 +17,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct WearPeriod {
     pub(crate) since: UnixMillis,
-    until: Option<UnixMillis>,
+    pub(crate) until: Option<UnixMillis>,
     pub(crate) patient: PatientId,
     pub(crate) is_now: bool,
     pub(crate) is_erased: bool,

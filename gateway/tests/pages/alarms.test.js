@@ -72,7 +72,7 @@ test("ordering scale 2 offers matching limits", async () => {
 test("a child is admitted with a warning and observed without a score", async () => {
   await open("/patients");
   await press("Admit a patient");
-  await page.getByLabel("Name").fill("Patient D");
+  await page.getByLabel("Name", { exact: true }).fill("Patient D");
   await page.locator("[name=born]").fill(`${new Date().getFullYear() - 3}-01-01`);
   await press("OK");
   await shows("#notice", /default alarm limits are for adults/);

@@ -54,7 +54,7 @@ test("MQTT monitor beds show only current values and supported actions", { skip 
   await page.locator(".waves").first().waitFor({ state: "hidden" });
   await checkAccessibility(page, "wall");
   await page.getByRole("button", { name: "No name yet" }).first().click();
-  await page.getByLabel("Name").fill("Patient A");
+  await page.getByLabel("Name", { exact: true }).fill("Patient A");
   await page.getByRole("button", { name: "OK", exact: true }).click();
   await shows(/Patient A/);
   assert.equal(await page.getByRole("button", { name: "No name yet" }).count(), 1);

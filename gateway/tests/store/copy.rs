@@ -16,8 +16,10 @@ use rusqlite::{Connection, types::Value};
 
 use crate::{alerts::receipt, support::*};
 
-/// Tables excluded from the comparison, because the backup omits them or has its own contents.
-const UNCOMPARED_TABLES: [&str; 6] = ["tokens", "samples", "batches", "backup", "copied_files", "erased"];
+/// Tables excluded from the comparison, because the backup omits them or has its own contents. A restored gateway
+/// rebuilds `measured` from `unindexed`.
+const UNCOMPARED_TABLES: [&str; 8] =
+    ["measured", "unindexed", "tokens", "samples", "batches", "backup", "copied_files", "erased"];
 
 fn copy_key() -> Secret<purpose::DatabaseKey> {
     Secret::new([9; 32])

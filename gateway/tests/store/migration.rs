@@ -15,6 +15,14 @@ const WITHOUT_OBSERVATIONS: &str = "
     DROP TABLE withdrawals;
     DROP TABLE observations;";
 
+/// Undoes the record's migration, except that the view `observed` becomes a placeholder.
+pub(crate) const WITHOUT_RECORD: &str = "
+    DROP VIEW observed; CREATE VIEW observed AS SELECT 1;
+    DROP TRIGGER hour_added; DROP TRIGGER hour_deleted;
+    DROP TABLE record_entries; DROP TABLE measured; DROP TABLE unindexed;
+    ALTER TABLE alarms DROP COLUMN ecg_stored;
+    ALTER TABLE observations DROP COLUMN entered; ALTER TABLE observations DROP COLUMN stored;
+    ALTER TABLE observations DROP COLUMN oxygen_flow; ALTER TABLE observations DROP COLUMN typed_score;";
 const WITHOUT_RECONCILIATION: &str = "
     DROP TABLE patient_identities; DROP TABLE fork; DROP TABLE reconciled_devices; DROP TABLE proposed_erasures;
     ALTER TABLE identity DROP COLUMN patient_series;";
@@ -132,6 +140,7 @@ pub(crate) fn downgrade_to_first_schema(folder: &Folder, batches: &[VitalsBatch]
     let db = folder.raw_connection();
     db.execute_batch(
         &[
+            WITHOUT_RECORD,
             "DROP TABLE phones; DROP TABLE portal_secrets; ALTER TABLE bindings DROP COLUMN is_phone;",
             "ALTER TABLE offers DROP COLUMN restores;",
             WITHOUT_RECONCILIATION,
@@ -255,4 +264,34 @@ async fn binding_lookups_use_an_index_for_every_state() {
             plan.raw_query().mapped(|row| row.get::<_, String>(3)).collect::<Result<Vec<_>, _>>().unwrap();
         assert!(steps[0].starts_with("SEARCH bindings USING INDEX bindings_of_client"), "{steps:?}");
     }
+}
+
+#[tokio::test]
+async fn earlier_stays_are_recovered_from_the_journal() {
+    use gateway_model::{
+        actor::Actor,
+        event::rfc3339,
+        journal::{JournalEvent, Stay},
+        person::Person,
+    };
+    let folder = Folder::new();
+    let store = folder.open();
+    let times = [1, 2, 3].map(|day| UnixMillis(NOW.0 + day * 86_400_000));
+    let written = store.write(move |ledger| {
+        let first = ledger.admit(&patient("P007"), times[0])?;
+        ledger.keep_person(&Person { admitted: times[2], ..first })?;
+        let steps = [Stay::Admitted {}, Stay::Discharged {}, Stay::Admitted {}].into_iter().zip(times);
+        steps
+            .map(|(step, time)| {
+                (JournalEvent::Patient { step, patient: patient("P007"), by: Actor::program("a test") }, time)
+            })
+            .try_for_each(|(event, time)| ledger.note(&event, time))
+    });
+    written.await.unwrap();
+    store.close().await;
+    folder.raw_connection().execute_batch(&format!("{WITHOUT_RECORD} PRAGMA user_version = 36")).unwrap();
+    let stays =
+        folder.open().read(|view| view.stays(&view.person(&patient("P007"))?.unwrap())).await.unwrap();
+    let stays: Vec<_> = stays.into_iter().map(|(stay, _)| (stay.admitted, stay.discharged)).collect();
+    assert_eq!(stays, [(rfc3339(times[0]), Some(rfc3339(times[1]))), (rfc3339(times[2]), None)]);
 }

@@ -11,7 +11,10 @@ use rusqlite::Connection;
 use crate::support::*;
 
 /// Tables that grow with every sample, login, pairing or alert.
-const GROWING: [&str; 29] = [
+const GROWING: [&str; 32] = [
+    "measured",
+    "record_entries",
+    "unindexed",
     "alarms",
     "alerts",
     "attachments",

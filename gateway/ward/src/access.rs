@@ -9,11 +9,12 @@ use gateway_model::{
     event::rfc3339,
     journal::{AccessStep, ConsultationStep, JournalEvent},
     person,
+    record::name_key,
     view::AccessView,
 };
 use gateway_store::{
     StoreError, WriteTx,
-    grants::{Grant, RESTRICTED_MARKER},
+    grants::{Grant, ON_DUTY_MARKER, RESTRICTED_MARKER},
     staff::{key, token_name},
 };
 use host::entropy::random_bytes;
@@ -33,7 +34,7 @@ use crate::{
 /// How long emergency access to a patient lasts.
 const EMERGENCY_ACCESS_DURATION: Duration = Duration::from_secs(3_600);
 /// Minimum length of an emergency access reason, in characters, so that a single keystroke is not accepted.
-const MIN_REASON_CHARS: usize = 8;
+pub const MIN_REASON_CHARS: usize = 8;
 
 impl AccessService<'_> {
     pub fn tie(self, by: &Actor, patient: &PatientId) -> AccessBasis {
@@ -72,7 +73,7 @@ impl AccessService<'_> {
         self.ward.state().directory.access_view(patient, self.ward.now().wall)
     }
 
-    /// Grants or revokes access to a patient. The first grant excludes the rest of the ward, so a doctor who makes it
+    /// Grants or revokes access to a patient. The first grant excludes the staff who are not on duty, so a doctor who makes it
     /// is granted access in the same transaction.
     ///
     /// # Errors
@@ -96,7 +97,9 @@ impl AccessService<'_> {
             let mut events = Vec::new();
             for who in [who].into_iter().chain(sharer) {
                 let step = if is_given {
-                    ledger.save_grant(&grant(RESTRICTED_MARKER.into()))?;
+                    if ledger.save_grant(&grant(RESTRICTED_MARKER.into()))? {
+                        ledger.save_grant(&grant(ON_DUTY_MARKER.into()))?;
+                    }
                     ledger.save_grant(&grant(key(&who)))?.then_some(AccessStep::Granted { who })
                 } else {
                     ledger.delete_grant(&id, Some(&key(&who)))?.then_some(AccessStep::Revoked { who })
@@ -108,6 +111,58 @@ impl AccessService<'_> {
         });
         changed.await?;
         Ok(self.access_view(patient))
+    }
+
+    /// Sets whether the staff on duty can monitor a patient who has a care team.
+    ///
+    /// # Errors
+    /// See [`StaffError`] for the possible causes.
+    pub async fn allow_duty(
+        self,
+        patient: &PatientId,
+        is_allowed: bool,
+        by: &Actor,
+    ) -> Result<AccessView, StaffError> {
+        let (id, by) = (patient.clone(), by.clone());
+        let changed = self.ward.personnel().change_staff(move |ledger, since| {
+            ledger.person(&id)?.ok_or_else(|| PeopleError::NoPatient(id.clone()))?;
+            let who = "the staff on duty".into();
+            let grant = Grant {
+                patient: id.clone(),
+                holder: ON_DUTY_MARKER.into(),
+                since,
+                by: by.to_string(),
+                until: None,
+            };
+            let step = if !ledger.has_care_team(&id)? {
+                None
+            } else if is_allowed {
+                ledger.save_grant(&grant)?.then_some(AccessStep::Granted { who })
+            } else {
+                ledger.delete_grant(&id, Some(ON_DUTY_MARKER))?.then_some(AccessStep::Revoked { who })
+            };
+            Ok(((), step.map(|step| JournalEvent::Access { patient: id, step, by })))
+        });
+        changed.await?;
+        Ok(self.access_view(patient))
+    }
+
+    /// The admitted patients who have this name or room.
+    pub fn by_name_or_room(self, typed: &str) -> Vec<PatientId> {
+        let (name, room) = (name_key(typed), typed.trim().to_lowercase());
+        let is_match = |person: &&person::Person| {
+            let person::Details { name: own, room: own_room, .. } = &person.details;
+            own.as_deref().is_some_and(|own| name_key(own) == name)
+                || own_room.as_ref().is_some_and(|own| own.to_lowercase() == room.trim_start_matches("room "))
+        };
+        self.ward
+            .state()
+            .directory
+            .people()
+            .values()
+            .filter(is_match)
+            .map(|person| person.patient.clone())
+            .collect()
     }
 
     /// Removes a patient's access restriction, so that all ward staff have access again.

@@ -75,18 +75,26 @@ impl AlarmError {
 /// A stored alarm with its ECG strip, and whether it came from an observation entered in error.
 pub(crate) struct AlarmRecord {
     episode: Episode,
-    is_mistake: bool,
+    mistake: Option<&'static str>,
     ecg: Option<Vec<u8>>,
 }
 
 impl AlarmRecord {
     pub(crate) fn read(view: &ReadTx<'_>, episode: Episode) -> Result<Self, StoreError> {
         Ok(Self {
-            is_mistake: view.follows_mistake(&episode.alarm)?,
+            mistake: mistake_behind(view, &episode.alarm)?,
             ecg: view.ecg(episode.alarm.number)?,
             episode,
         })
     }
+}
+
+/// The wrong data that an alarm came from, if any.
+fn mistake_behind(view: &ReadTx<'_>, alarm: &alarms::Alarm) -> Result<Option<&'static str>, StoreError> {
+    if view.is_of_wrong_patient(alarm)? {
+        return Ok(Some(gateway_model::view::WRONG_PATIENT));
+    }
+    Ok(view.follows_mistake(alarm)?.then_some("after a mistaken observation"))
 }
 
 impl MonitoringService<'_> {
@@ -135,11 +143,11 @@ impl MonitoringService<'_> {
         select: impl FnOnce(&ReadTx<'_>) -> Result<Vec<Episode>, StoreError> + Send + 'static,
     ) -> Result<Vec<AlarmView>, StoreError> {
         let read = self.ward.store.list(move |view| {
-            select(view)?.into_iter().map(|one| Ok((view.follows_mistake(&one.alarm)?, one))).collect()
+            select(view)?.into_iter().map(|one| Ok((mistake_behind(view, &one.alarm)?, one))).collect()
         });
-        let episodes: Vec<(bool, Episode)> = read.await?;
+        let episodes: Vec<(Option<&str>, Episode)> = read.await?;
         let (now, state) = (self.ward.now(), self.ward.state());
-        let view = |(is_mistake, one)| state.monitor.episode_view(state.context(), &one, is_mistake, now);
+        let view = |(mistake, one)| state.monitor.episode_view(state.context(), &one, mistake, now);
         Ok(episodes.into_iter().map(view).collect())
     }
 
@@ -155,13 +163,10 @@ impl MonitoringService<'_> {
         Ok(self.alarm_record_view(whole.ok_or(AcceptError::Over(number))?))
     }
 
-    pub(crate) fn alarm_record_view(
-        self,
-        AlarmRecord { episode, is_mistake, ecg }: AlarmRecord,
-    ) -> EpisodeView {
+    pub(crate) fn alarm_record_view(self, AlarmRecord { episode, mistake, ecg }: AlarmRecord) -> EpisodeView {
         let alarm = self
             .ward
-            .read_monitor(|monitor, cx| monitor.episode_view(cx, &episode, is_mistake, self.ward.now()));
+            .read_monitor(|monitor, cx| monitor.episode_view(cx, &episode, mistake, self.ward.now()));
         let history =
             episode.alarm.history.into_iter().map(|(at, step)| StepView { time: rfc3339(at), step });
         EpisodeView {

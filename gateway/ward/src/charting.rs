@@ -1,19 +1,23 @@
 //! Stored observations: listing them, rebuilding the charts at start-up, and withdrawing entries made in error.
 
+use std::ops::Range;
+
 use alarms::Latch;
 use gateway_model::{
     actor::Actor,
-    event::rfc3339,
     journal::JournalEvent,
-    news2::{Risk, Total},
     observation::BadObservation,
     person::Person,
     view::{News2View, ObservedView},
 };
-use gateway_store::{StoreError, observations::ObservationRecord};
+use gateway_store::StoreError;
 use protocol::{id::PatientId, time::UnixMillis};
 
 use crate::{pairing::PeopleError, services::ObservationService};
+
+/// The most observations that one request returns.
+const MAX_LISTED: usize = 20_000;
+const PAGE: u32 = 500;
 
 impl ObservationService<'_> {
     /// Loads the latest observations of all admitted patients.
@@ -37,18 +41,50 @@ impl ObservationService<'_> {
     /// [`PeopleError::Store`].
     pub async fn observed(self, patient: &PatientId) -> Result<Vec<ObservedView>, PeopleError> {
         let (id, since) = (patient.clone(), self.admitted(patient));
-        let observed = self.ward.store.list(move |view| view.observed_since(&id, since)).await?;
-        let view =
-            |(number, ObservationRecord { at, by, observation, score, withdrawn_by, .. })| ObservedView {
-                number,
-                time: rfc3339(at),
-                by,
-                observation,
-                total: score.map(|total| total.points),
-                risk: score.map_or(Risk::Incomplete, Total::risk),
-                withdrawn_by,
-            };
-        Ok(observed.into_iter().rev().map(view).collect())
+        let observed = self.ward.store.list(move |view| {
+            view.observed_since(&id, since)?.into_iter().rev().map(|row| view.observed_view(row)).collect()
+        });
+        Ok(observed.await?)
+    }
+
+    /// Returns the observations of any stay that were made in a period, newest first.
+    ///
+    /// # Errors
+    /// [`PeopleError::TooMany`], [`PeopleError::Store`].
+    pub async fn observed_between(
+        self,
+        patient: &PatientId,
+        period: Range<UnixMillis>,
+    ) -> Result<Vec<ObservedView>, PeopleError> {
+        let (mut all, mut next) = (Vec::new(), Some((period.end, 0)));
+        while let Some(up_to) = next {
+            let id = patient.clone();
+            let page = self.ward.store.list(move |view| {
+                let rows = view.observed_up_to(&id, period.start, up_to, PAGE)?;
+                let next = rows.get(PAGE as usize - 1).map(|(number, last)| (last.at, number - 1));
+                Ok((
+                    rows.into_iter().map(|row| view.observed_view(row)).collect::<Result<Vec<_>, _>>()?,
+                    next,
+                ))
+            });
+            let more;
+            (more, next) = page.await?;
+            all.extend(more);
+            if all.len() > MAX_LISTED {
+                return Err(PeopleError::TooMany);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Merges a patient's stored observations into their chart again.
+    pub(crate) async fn reload_chart(self, patient: &PatientId) -> Result<(), StoreError> {
+        let (id, since) = (patient.clone(), self.admitted(patient));
+        let (all, now) =
+            (self.ward.store.list(move |view| view.observed_since(&id, since)).await?, self.ward.now());
+        self.ward.change_monitor(|monitor, cx| monitor.load_chart(cx, patient, &all, now));
+        self.ward.monitoring().check_patients(std::slice::from_ref(patient));
+        Ok(())
     }
 
     fn admitted(self, patient: &PatientId) -> UnixMillis {
@@ -56,7 +92,7 @@ impl ObservationService<'_> {
     }
 
     /// Withdraws an observation that was entered in error. It stays in the record, marked as withdrawn, and no longer
-    /// affects scores.
+    /// affects scores. It may belong to an earlier stay.
     ///
     /// # Errors
     /// [`PeopleError::NoPatient`], [`PeopleError::Observation`], [`PeopleError::Store`].
@@ -66,12 +102,12 @@ impl ObservationService<'_> {
         number: u64,
         by: &Actor,
     ) -> Result<News2View, PeopleError> {
-        self.news2(Some(patient))?;
+        self.ward.admissions().stored(patient).await?;
         let (id, author, since, now) =
             (patient.clone(), by.clone(), self.admitted(patient), self.ward.now().wall);
         let withdrawn = self.ward.store.write(move |ledger| {
-            let is_it = |(n, one): &(u64, ObservationRecord)| *n == number && one.withdrawn_by.is_none();
-            let Some((_, wrong)) = ledger.observed_since(&id, since)?.into_iter().find(is_it) else {
+            let Some(wrong) = ledger.observation(&id, number)?.filter(|one| one.withdrawn_by.is_none())
+            else {
                 return Ok(Err(BadObservation::NoneToWithdraw(id)));
             };
             ledger.withdraw_observed(&id, number, &author.to_string(), now)?;
@@ -86,11 +122,14 @@ impl ObservationService<'_> {
             Ok(Ok((event, wrong, left)))
         });
         let (event, wrong, left) = withdrawn.await??;
-        let now = self.ward.now();
+        let (now, is_of_this_stay) =
+            (self.ward.now(), wrong.at >= since || left.iter().any(|(known, _)| *known == number));
         self.ward.change_monitor(|monitor, cx| {
-            monitor.administer(cx, patient, Latch::Correction, Some(by), now, |monitor| {
-                monitor.forget_observed(cx, &wrong, &left, now);
-            });
+            if is_of_this_stay && cx.directory.contains(patient) {
+                monitor.administer(cx, patient, Latch::Correction, Some(by), now, |monitor| {
+                    monitor.forget_observed(cx, &wrong, &left, now);
+                });
+            }
         });
         self.ward.publish(event);
         self.ward.monitoring().check_patients(std::slice::from_ref(patient));

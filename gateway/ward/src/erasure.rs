@@ -27,6 +27,11 @@ pub enum EraseError {
         "the record of {0} is on hold and cannot be erased. If the record is no longer needed, release the hold: gateway hold {0} --release"
     )]
     OnHold(PatientId),
+    /// Another record shows this one's allergies.
+    #[error(
+        "{0} is linked to {1}, whose record shows its allergies. Copy what still applies, then: gateway patient unlink {0} {1}"
+    )]
+    Linked(PatientId, PatientId),
     /// An alarm, such as a call for help, is still open after the patient's discharge.
     #[error("an alarm about {0} is still open; resolve it first: gateway alarms")]
     Alarm(PatientId),
@@ -49,6 +54,14 @@ fn erasable(view: &ReadTx<'_>, patient: &PatientId) -> Result<Person, EraseError
     }
     if view.holds()?.contains_key(patient) {
         return Err(EraseError::OnHold(person.patient));
+    }
+    if let Some(other) = view
+        .entries_about(patient, "link", 1_000)?
+        .iter()
+        .find_map(gateway_store::entries::RecordEntry::linked)
+        && view.person(&other)?.is_some()
+    {
+        return Err(EraseError::Linked(person.patient, other));
     }
     view.refuse_if_being_moved()?;
     Ok(person)

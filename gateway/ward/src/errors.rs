@@ -34,7 +34,7 @@ impl From<EraseError> for ExitError {
         let code = match error {
             EraseError::People(error) => return error.into(),
             EraseError::Here(_) => ErrorCode::NotDischarged,
-            EraseError::OnHold(_) => ErrorCode::OnHold,
+            EraseError::OnHold(_) | EraseError::Linked(..) => ErrorCode::OnHold,
             EraseError::Alarm(_) => ErrorCode::AlarmOpen,
         };
         code.error(format!("not erased: {error}"))

@@ -6,8 +6,9 @@ use gateway_model::{
     actor::Actor,
     event::rfc3339,
     journal::JournalEvent,
+    record::RecordItem,
     time,
-    view::{Computer, LimitsView},
+    view::{Computer, FactsView, LimitsView, PersonView},
 };
 use gateway_reports::{
     record::{Entry, Head, Part},
@@ -15,6 +16,7 @@ use gateway_reports::{
 };
 use gateway_store::{
     ReadTx, Store, StoreError,
+    observations::ObservationDetails,
     record::{DeviceAssignment, SampleScan, Span},
 };
 use protocol::{
@@ -59,6 +61,7 @@ pub struct Export {
 /// The export's position: the section being read and the last item read from it.
 #[derive(Debug, Clone, Copy)]
 enum ExportCursor {
+    Entries(u64),
     Events(u64),
     Observations(UnixMillis, u64),
     Alarms(u64),
@@ -92,8 +95,31 @@ impl RecordService<'_> {
             Ok((view.walk(&id, of)?, view.device_assignments(&id)?, journal_since, view.lives()?.own))
         });
         let (walk, had, journal_since, restored) = read.await?;
-        let person = self.ward.admissions().refresh(&patient).await?;
-        let limits = self.ward.admissions().stored(&patient).await?.limits;
+        let mut person = self.ward.admissions().refresh(&patient).await?;
+        let stored = self.ward.admissions().stored(&patient).await?;
+        let mut limits = Some(stored.limits.clone());
+        // An export that ends before the latest stay shows the stay that it ends in.
+        let mut stays = self.ward.store.list(move |view| view.stays(&stored)).await?;
+        stays.retain(|(stay, _)| stay.since_ms.is_none_or(|since| since < span.end.0));
+        if let Some((stay, its_limits)) = stays.pop().filter(|(stay, _)| stay.until_ms.is_some()) {
+            let facts = FactsView {
+                resuscitation: Some(stay.resuscitation),
+                discharge_reason: stay.discharge_reason,
+                ..person.facts
+            };
+            let (admitted, discharged, room) = (stay.admitted, stay.discharged, stay.room);
+            person = PersonView {
+                admitted,
+                discharged,
+                room,
+                standby_until: None,
+                has_computer: false,
+                wearables: Vec::new(),
+                facts,
+                ..person
+            };
+            limits = its_limits;
+        }
         let since = (span.start.0 > 0).then(|| rfc3339(span.start));
         let until = (span.end.0 < u64::MAX).then(|| rfc3339(span.end));
         let head = Head {
@@ -109,8 +135,8 @@ impl RecordService<'_> {
         self.ward.commit_event(event).await?;
         let came = had.iter().map(|had| had.since).chain(time::parsed(&person.admitted)).min();
         let was_here = restored > span.start && came.is_some_and(|came| came < restored);
-        let mut entries =
-            vec![Entry::Record(head), Entry::Patient(person), Entry::Limits(LimitsView::new(&limits))];
+        let mut entries = vec![Entry::Record(head), Entry::Patient(person)];
+        entries.extend(limits.map(|limits| Entry::Limits(LimitsView::new(&limits))));
         let left_out = |what: &str, why| Entry::LeftOut { what: what.into(), why, damaged: false };
         if !conversation {
             entries.push(left_out("the conversation", format!("{by} may not read it")));
@@ -135,7 +161,7 @@ impl RecordService<'_> {
                 until: until.map(rfc3339),
             }
         }));
-        Ok((Export { wanted, next: ExportCursor::Events(0), walk }, Part::new(entries, &[])))
+        Ok((Export { wanted, next: ExportCursor::Entries(0), walk }, Part::new(entries, &[])))
     }
 
     /// Returns the next part of an export.
@@ -149,7 +175,10 @@ impl RecordService<'_> {
             ExportCursor::Alarms(after) => self.export_alarms(wanted, after).await?,
             _ => {
                 let (entries, next) = self.ward.store.list(move |view| entries(view, &wanted, next)).await?;
-                (Part::new(entries, &[]), next)
+                let is_addition =
+                    |entry: &Entry| matches!(entry, Entry::RecordEntry(_) | Entry::ObservationDetails { .. });
+                let (additions, entries) = entries.into_iter().partition(is_addition);
+                (Part::new(entries, &[]).with_additions(additions, &[]), next)
             }
         };
         export.next = next;
@@ -187,7 +216,7 @@ fn damaged(what: String, why: &str) -> Entry {
 /// Reads the next samples to export. Files are decoded off the store's threads, so that other queries do not wait. A
 /// corrupt file is reported as an entry in the export.
 async fn samples(store: &Store, walk: &mut SampleScan) -> Result<Part, StoreError> {
-    let (mut entries, mut packed, mut count) = (Vec::new(), Vec::new(), 0);
+    let (mut entries, mut packed, mut count) = (Vec::new(), [Vec::new(), Vec::new()], 0);
     for _ in 0..FILES {
         if walk.is_over() || count >= TARGET_SAMPLES_PER_PART {
             break;
@@ -196,7 +225,8 @@ async fn samples(store: &Store, walk: &mut SampleScan) -> Result<Part, StoreErro
         let (stretch, mut on) = store.list(move |view| Ok((from.stretch(view)?, from))).await?;
         let read = tokio::task::spawn_blocking(move || {
             let read = on.read(&stretch, SAMPLES - count, |stored| {
-                Part::pack(stored, &mut packed);
+                let [valid, in_error] = &mut packed;
+                Part::pack(stored, if stretch.exclusions.is_in_error(stored) { in_error } else { valid });
                 count += 1;
             });
             (read, on, packed, count)
@@ -210,7 +240,8 @@ async fn samples(store: &Store, walk: &mut SampleScan) -> Result<Part, StoreErro
             outcome => outcome?,
         }
     }
-    Ok(Part::new(entries, &packed))
+    let [valid, in_error] = packed;
+    Ok(Part::new(entries, &valid).with_additions(Vec::new(), &in_error))
 }
 
 /// Reads the next entries of an export section that needs only the store.
@@ -221,6 +252,21 @@ fn entries(
 ) -> Result<(Vec<Entry>, ExportCursor), StoreError> {
     let ExportScope { patient, span, .. } = wanted;
     Ok(match next {
+        ExportCursor::Entries(after) => {
+            let mut all = view.entries_after(patient, after)?;
+            let next = all.last().map_or(ExportCursor::Events(0), |last| ExportCursor::Entries(last.number));
+            // An entry that was made after a discharge belongs to the stay that it ended.
+            let stays = view.entries_about(patient, "stay", 10_000)?;
+            let end_of = |stay| stays.iter().find(|past| past.stay == stay).map(|past| past.time);
+            // A correction explains the period that it covers, whenever it was made.
+            all.retain(|entry| match entry.item {
+                RecordItem::WrongPatient { since_ms, until_ms, .. } => {
+                    since_ms < span.end.0 && until_ms >= span.start.0
+                }
+                _ => span.contains(&end_of(entry.stay).map_or(entry.time, |end| end.min(entry.time))),
+            });
+            (all.iter().map(|entry| Entry::RecordEntry(entry.view())).collect(), next)
+        }
         ExportCursor::Events(after) => {
             let events = view.events_of(patient, after)?;
             let next = events
@@ -236,6 +282,17 @@ fn entries(
             let next = observed
                 .last()
                 .map_or(ExportCursor::Alarms(0), |(n, last)| ExportCursor::Observations(last.at, *n));
+            let mut details = Vec::new();
+            for &(number, _) in &observed {
+                let ObservationDetails { entered, oxygen_flow, .. } = view.observation_details(number)?;
+                if entered.is_some() || oxygen_flow.is_some() {
+                    details.push(Entry::ObservationDetails {
+                        number,
+                        entered: entered.map(rfc3339),
+                        oxygen_flow,
+                    });
+                }
+            }
             let entries = observed.into_iter().map(|(number, one)| Entry::Observation {
                 number,
                 time: rfc3339(one.at),
@@ -244,7 +301,7 @@ fn entries(
                 news2: one.score.map(|score| score.points),
                 withdrawn_by: one.withdrawn_by,
             });
-            (entries.collect(), next)
+            (entries.chain(details).collect(), next)
         }
         ExportCursor::Alerts(after) => {
             let (sent, last) = view.alerts_of(patient, after, span.end)?;

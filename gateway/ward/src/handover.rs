@@ -1,29 +1,33 @@
 //! Collects the data for the shift handover report.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use gateway_model::{
     messages::Language,
     news2::Part,
     time,
-    view::{AlertKind, AlertReport, LimitsView, ObservedView},
+    view::{AlertKind, AlertReport, LimitsView, ObservedView, PersonView},
 };
 use gateway_reports::handover::{Bed, DischargedPatient, Shift, Style, translated, write};
-use gateway_store::{StoreError, observations::RECENT_LIMIT};
+use gateway_store::{StoreError, entries::RecordEntry, observations::RECENT_LIMIT};
 use protocol::time::UnixMillis;
 
 use crate::{Ward, pairing::PeopleError, snapshot::BEDS_PER_LOCK};
 
 /// Number of points in each trend chart.
 const POINTS: u64 = 400;
+/// The most clinical notes read per patient.
+const NOTES: u32 = 500;
 
-/// Renders the handover report for the patients that the caller may see.
+/// Renders the handover report for the patients that the caller may see. Notes, allergies and resuscitation status
+/// appear only if `is_clinical`.
 ///
 /// # Errors
 /// Fails if the store fails or the period is too long.
 pub async fn page(
     ward: &Ward,
     is_seen: impl Fn(&str) -> bool,
+    is_clinical: bool,
     since: UnixMillis,
     language: Language,
     style: Style,
@@ -36,7 +40,17 @@ pub async fn page(
     let mut beds = Vec::new();
     let paired = ward.overview().paired().await?;
     let mut all = ward.overview().all_beds(&paired);
+    let admitted = all.len();
     all.retain(|patient| is_seen(patient.as_str()));
+    let hidden = admitted - all.len();
+    let redacted = |person: PersonView| if is_clinical { person } else { person.without_clinical_details() };
+    let people = ward
+        .admissions()
+        .people(false)
+        .await?
+        .into_iter()
+        .map(|person| (person.id.clone(), redacted(person)));
+    let mut people: BTreeMap<_, _> = people.collect();
     for patient in all.chunks(BEDS_PER_LOCK).flat_map(|some| ward.overview().beds_of(&paired, some, false)) {
         let Ok(id) = patient.id.parse() else { continue };
         // A read error for one patient must not prevent the report for the others.
@@ -52,12 +66,19 @@ pub async fn page(
         let alarms = ward.records().called_since(&id, since).await?;
         let mut unread = unread(&alerts, &patient.id, until);
         unread.extend(unreadable.clone());
-        let (notes, phone) =
-            person.map(|person| (person.details.notes, person.details.phone)).unwrap_or_default();
+        let notes = ward.store.list(move |view| view.entries_about(&id, "note", NOTES)).await;
+        unread.extend(notes.as_ref().err().map(ToString::to_string));
+        let notes = notes
+            .iter()
+            .flatten()
+            .filter(|note| is_clinical && note.withdrawn.is_none() && note.time >= since.max(admitted));
         beds.push(Bed {
+            person: people
+                .remove(&patient.id)
+                .unwrap_or_else(|| PersonView { id: patient.id.clone(), ..PersonView::default() }),
+            has_scale_2: person.is_some_and(|person| person.low_oxygen.is_some()),
             patient,
-            notes,
-            phone,
+            notes: notes.map(RecordEntry::view).collect(),
             limits,
             observed: observed.map_err(|error| error.to_string()),
             is_observed_cut,
@@ -67,13 +88,11 @@ pub async fn page(
             unread,
         });
     }
-    let mut people = ward.admissions().people(true).await?;
-    people.retain(|person| {
-        person.discharged.as_deref().and_then(time::parsed) >= Some(since) && is_seen(&person.id)
-    });
-    people.sort_by(|a, b| a.discharged.cmp(&b.discharged));
+    let mut people = ward.admissions().all_people().await?;
+    people.retain(|person| person.discharged >= Some(since) && is_seen(person.patient.as_str()));
+    people.sort_by_key(|person| person.discharged);
     let mut left = Vec::new();
-    for person in people {
+    for person in ward.admissions().stored_views(people).await? {
         let Ok(id) = person.id.parse() else { continue };
         let last = ward.records().vitals(&id, None, 1).await.unwrap_or_default();
         let is_simulated = last.iter().any(|sample| sample.simulated);
@@ -91,7 +110,7 @@ pub async fn page(
     let emergencies: Vec<AlertReport> = alerts.iter().filter(is_emergency).cloned().collect();
     let clinic = ward.admissions().clinic().name.unwrap_or_else(|| ward.identity().doctor.to_string());
     let downtime = ward.store.list(move |view| view.downtime_since(since)).await;
-    let shift = Shift { period: since..until, downtime: downtime.map_err(|error| error.to_string()) };
+    let shift = Shift { period: since..until, downtime: downtime.map_err(|error| error.to_string()), hidden };
     let written = tokio::task::spawn_blocking(move || {
         write(beds, &left, &emergencies, &clinic, shift, language, style)
     });

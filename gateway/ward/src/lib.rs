@@ -46,6 +46,7 @@ pub mod phones;
 mod presence;
 pub mod provisioning;
 pub mod reconciliation;
+mod record;
 mod rota;
 mod sample_files;
 pub mod services;
@@ -58,6 +59,7 @@ pub mod statistics;
 mod trend;
 mod vitals;
 pub mod wearables;
+mod wrong_patient;
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, Weak},

@@ -6,7 +6,7 @@ use gateway_model::{
     actor::Actor,
     event::rfc3339,
     journal::JournalEvent,
-    view::{Compacted, HoldView},
+    view::{Compacted, HoldView, RetentionView},
 };
 use gateway_store::{StoreError, maintenance::StorageStats};
 use protocol::{id::PatientId, time::UnixMillis};
@@ -58,7 +58,33 @@ impl MaintenanceService<'_> {
             if let Err(error) = self.ward.records().summarise_hours().await {
                 tracing::warn!(%error, "cannot update the trend cache; long trends may be slow");
             }
+            if let Err(error) = self.index_quantities().await {
+                tracing::warn!(%error, "cannot index the sample files; searches may be slow");
+            }
         }
+    }
+
+    /// Indexes the quantities in the sample files of earlier releases and restored backups, for a few minutes at most.
+    pub(crate) async fn index_quantities(self) -> Result<(), StoreError> {
+        let (mut last, began) = (None, self.ward.now().mono);
+        while self.ward.now().mono.since(began) < 5 * MINUTE {
+            let step = self.ward.now().mono;
+            let read = self.ward.store.list(move |view| {
+                let next = view.next_unindexed(last.as_ref())?;
+                Ok(next.map(|(run, patient)| (view.measured_in(run, &patient), run, patient)))
+            });
+            let Some((measured, run, patient)) = read.await? else { break };
+            last = Some((run, patient.clone()));
+            // A damaged file stays unindexed, so that searches still report it.
+            if let Ok(measured) = measured {
+                self.ward
+                    .store
+                    .write(move |ledger| ledger.index_quantities(run, &patient, &measured))
+                    .await?;
+            }
+            tokio::time::sleep(self.ward.now().mono.since(step)).await;
+        }
+        Ok(())
     }
 
     async fn maintain_store(self) -> Result<(), StoreError> {
@@ -73,8 +99,24 @@ impl MaintenanceService<'_> {
         }
     }
 
+    /// The retention periods. One of up to 120 minutes probably means months, so only the development profile applies it.
+    pub(crate) fn retention(self) -> RetentionView {
+        let policy = self.ward.store.retention();
+        let [thin_after_ms, keep_ms] = [policy.all, policy.some].map(gateway_model::time::millis);
+        let is_minutes = |ms: u64| ms.is_multiple_of(60_000) && (1..=120).contains(&(ms / 60_000));
+        let is_trial = self.ward.profile() == Some(gateway_model::settings::Profile::Development);
+        RetentionView {
+            thin_after_ms,
+            keep_ms,
+            ambiguous: !is_trial && [thin_after_ms, keep_ms].into_iter().any(is_minutes),
+        }
+    }
+
     async fn prune_store(self, now: UnixMillis) -> Result<(), StoreError> {
         self.ward.store.sweep().await?;
+        if self.retention().ambiguous {
+            return Ok(());
+        }
         let mut samples = 0;
         let most =
             MAX_PRUNED_FILES_PER_DAY + MORE_FOR_LEGACY * self.ward.legacy().watch_legacy().borrow().len();

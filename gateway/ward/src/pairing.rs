@@ -167,8 +167,14 @@ impl PeopleError {
             | Self::Trend
             | Self::Observation(_)
             | Self::Rehearsal
-            | Self::Stay(StayError::Unfit(_) | StayError::Standby | StayError::Nameless) => ErrorCode::Usage,
+            | Self::Stay(
+                StayError::Unfit(_) | StayError::Standby | StayError::Nameless | StayError::Entry(_),
+            ) => ErrorCode::Usage,
             Self::Stay(StayError::Here { .. } | StayError::SomebodyElse { .. }) => ErrorCode::IdTaken,
+            Self::Stay(StayError::OtherIdentifier { .. } | StayError::NumberTaken { .. }) => {
+                ErrorCode::OtherPerson
+            }
+            Self::Stay(StayError::Stale(_)) => ErrorCode::Stale,
             Self::Stay(StayError::Gone { .. }) => ErrorCode::Discharged,
             Self::Ambiguous { .. } | Self::Capitals { .. } => ErrorCode::Ambiguous,
             Self::TooMany => ErrorCode::TooMany,
@@ -311,11 +317,26 @@ impl PairingService<'_> {
         is_lost: bool,
         by: &Actor,
     ) -> Result<ClientId, PeopleError> {
+        self.revoke_client_after(client, is_lost, by, |_| ()).await
+    }
+
+    /// Revokes a client directly after `prepare`, so that no sample arrives in between.
+    pub(crate) async fn revoke_client_after(
+        self,
+        client: EnrolledClient,
+        is_lost: bool,
+        by: &Actor,
+        prepare: impl FnOnce(&mut crate::state::State),
+    ) -> Result<ClientId, PeopleError> {
         let EnrolledClient { id, patient, key_id: key, .. } = client;
         let now = self.ward.now();
         let revoked =
             Revoked { client: id.clone(), patient, key, by: Some(by.clone()), at: now.wall, is_lost };
-        self.ward.state().revoke(&revoked, now);
+        {
+            let mut state = self.ward.state();
+            prepare(&mut state);
+            state.revoke(&revoked, now);
+        }
         self.ward.publish(revoked.journal_event());
         self.ward.publish_alarms(self.ward.state());
         match tokio::time::timeout(DISK_TIMEOUT, self.write_revocation(revoked.clone())).await {
@@ -358,7 +379,7 @@ impl PairingService<'_> {
         self.find_in(|state| matches!(state, BindingState::Active), kind, name).await
     }
 
-    async fn find_active_or_revoked(
+    pub(crate) async fn find_active_or_revoked(
         self,
         kind: ClientKind,
         name: &str,

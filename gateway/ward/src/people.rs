@@ -10,7 +10,8 @@ use gateway_model::{
     journal::{JournalEvent, Stay, Step},
     person,
     person::{Details, InvalidDetails, LONGEST_STANDBY, Person},
-    view::{ClinicView, PersonView},
+    record::{Field, Fields},
+    view::{ClinicView, FactsView, PersonView},
 };
 use gateway_store::{StoreError, WriteTx, clients::BindingState};
 use protocol::{
@@ -20,7 +21,12 @@ use protocol::{
 use thiserror::Error;
 use tokio::time::timeout;
 
-use crate::{journal::DISK_TIMEOUT, pairing::PeopleError, services::PatientService};
+use crate::{
+    journal::DISK_TIMEOUT,
+    pairing::PeopleError,
+    record::{check_current, check_number, check_returning, tidied},
+    services::PatientService,
+};
 
 /// Number of patients read per query.
 const PAGE: u32 = 1_000;
@@ -59,6 +65,30 @@ pub enum StayError {
     /// An entered value is invalid.
     #[error(transparent)]
     Unfit(#[from] InvalidDetails),
+    /// A record has a different date of birth or hospital number, so it may be a namesake's.
+    #[error(
+        "the {field} of {id} is {value}, so this may be a different person; if that is wrong, correct the record of {id} first"
+    )]
+    OtherIdentifier {
+        /// The id of that record.
+        id: PatientId,
+        /// The identifier that differs.
+        field: Field,
+        /// Its recorded value.
+        value: String,
+    },
+    /// Another record has this hospital number from the same issuer.
+    #[error("this hospital number belongs to {id}; check the number, or readmit or link that record")]
+    NumberTaken {
+        /// The id of that record.
+        id: PatientId,
+    },
+    /// Another user changed a field after the caller had read it.
+    #[error("not saved, because the record was changed meanwhile: {0}")]
+    Stale(String),
+    /// A note, link or correction cannot be added or withdrawn.
+    #[error("{0}")]
+    Entry(String),
 }
 
 /// Picks the patient from the case-insensitive matches for an id. Returns `None` for no match and an error for several.
@@ -114,10 +144,16 @@ impl PatientService<'_> {
 
     /// Loads the admitted patients and the clinic's name and telephone number.
     pub(crate) async fn load_people(self) -> Result<(), StoreError> {
-        let (people, (name, phone)) =
-            self.ward.store.read(|view| Ok((view.present_people()?, view.clinic()?))).await?;
+        let read = self.ward.store.read(|view| {
+            let people = view.present_people()?.into_iter().map(|person| (facts_of(view, &person), person));
+            Ok((people.collect::<Vec<_>>(), view.clinic()?))
+        });
+        let (people, (name, phone)) = read.await?;
         let directory = &mut self.ward.state().directory;
-        people.into_iter().for_each(|person| drop(directory.insert(person)));
+        for (facts, person) in people {
+            directory.set_facts(&person.patient, facts);
+            directory.insert(person);
+        }
         directory.set_clinic(ClinicView { name, phone });
         Ok(())
     }
@@ -140,15 +176,17 @@ impl PatientService<'_> {
         let id = patient.clone();
         let read = self.ward.store.read(move |view| {
             view.refuse_if_erased(&id)?;
-            Ok((view.person(&id)?, view.equipment(&id)?, view.last_unread(&id).ok().flatten()))
+            let person = view.person(&id)?.map(|person| (facts_of(view, &person), person));
+            Ok((person, view.equipment(&id)?, view.last_unread(&id).ok().flatten()))
         });
         let (person, equipment, unread) = read.await?;
-        let person = person.ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
-        let view = PersonView::new(&person, equipment, self.ward.now().wall);
+        let (facts, person) = person.ok_or_else(|| PeopleError::NoPatient(patient.clone()))?;
+        let view = self.view(&person, equipment, facts.clone());
         let mut state = self.ward.state();
         if person.discharged.is_none() {
             // A readmitted patient may have unread messages that were not loaded at start-up.
             state.messaging.set_unread(patient, unread);
+            state.directory.set_facts(patient, facts);
             state.update_person(&person, by, self.ward.now());
             state.send_names(patient);
         } else {
@@ -158,30 +196,79 @@ impl PatientService<'_> {
         Ok(view)
     }
 
+    /// Like [`Self::refresh_by`], and also reloads the linked records, which show this one's allergies.
+    pub(crate) async fn refresh_with_linked(
+        self,
+        patient: &PatientId,
+        by: Option<&Actor>,
+    ) -> Result<PersonView, PeopleError> {
+        let view = self.refresh_by(patient, by).await?;
+        for other in view.facts.linked.iter().filter_map(|id| id.parse().ok()) {
+            self.refresh(&other).await?;
+        }
+        Ok(view)
+    }
+
+    fn view(self, person: &Person, equipment: (bool, Vec<String>), facts: FactsView) -> PersonView {
+        let facts = FactsView { gateway: Some(self.ward.identity.gateway.to_string()), ..facts };
+        PersonView { facts, ..PersonView::new(person, equipment, self.ward.now().wall) }
+    }
+
     /// Lists the admitted patients, ordered by id. `all` includes discharged patients.
     ///
     /// # Errors
     /// Fails if the store returns an error.
     pub async fn people(self, all: bool) -> Result<Vec<PersonView>, StoreError> {
-        let (paired, now) = (self.ward.overview().paired().await?, self.ward.now().wall);
-        let equipment = self.ward.overview().equipment(&paired);
-        let view = |person: &Person| {
-            let equipment = equipment.get(&person.patient).cloned().unwrap_or_default();
-            PersonView::new(person, equipment, now)
-        };
-        if !all {
-            return Ok(self.ward.state().directory.people().values().map(view).collect());
+        if all {
+            return self.stored_views(self.all_people().await?).await;
         }
-        let (mut people, mut after) = (Vec::new(), String::new());
+        let people: Vec<_> = {
+            let directory = &self.ward.state().directory;
+            directory
+                .people()
+                .values()
+                .map(|person| (person.clone(), directory.facts(&person.patient)))
+                .collect()
+        };
+        self.views(people).await
+    }
+
+    /// Reads all current and former patients, a page at a time.
+    pub(crate) async fn all_people(self) -> Result<Vec<Person>, StoreError> {
+        let mut people = Vec::<Person>::new();
         loop {
+            let after = people.last().map(|last| last.patient.to_string()).unwrap_or_default();
             let more = self.ward.store.list(move |view| view.people_after(&after, PAGE)).await?;
-            let Some(newest) = more.last() else { return Ok(people) };
-            after = newest.patient.to_string();
-            people.extend(more.iter().map(view));
+            if more.is_empty() {
+                return Ok(people);
+            }
+            people.extend(more);
         }
     }
 
-    /// Admits a patient, under the next free id if none is given. A readmitted patient retains their earlier details.
+    pub(crate) async fn stored_views(self, people: Vec<Person>) -> Result<Vec<PersonView>, StoreError> {
+        let mut all = Vec::new();
+        for page in people.chunks(PAGE as usize).map(<[Person]>::to_vec) {
+            let read = self.ward.store.list(|view| {
+                Ok(Vec::from_iter(page.into_iter().map(|person| (facts_of(view, &person), person))))
+            });
+            all.extend(read.await?.into_iter().map(|(facts, person)| (person, facts)));
+        }
+        self.views(all).await
+    }
+
+    async fn views(self, people: Vec<(Person, FactsView)>) -> Result<Vec<PersonView>, StoreError> {
+        if people.is_empty() {
+            return Ok(Vec::new());
+        }
+        let equipment = self.ward.overview().equipment(&self.ward.overview().paired().await?);
+        let view = |(person, facts): (Person, _)| {
+            self.view(&person, equipment.get(&person.patient).cloned().unwrap_or_default(), facts)
+        };
+        Ok(people.into_iter().map(view).collect())
+    }
+
+    /// Admits a patient, under the next free id if none is given. A readmitted patient retains their personal details.
     ///
     /// # Errors
     /// [`PeopleError::Stay`], [`PeopleError::Store`].
@@ -191,34 +278,38 @@ impl PatientService<'_> {
         details: Details,
         by: &Actor,
     ) -> Result<PersonView, PeopleError> {
+        self.admit_with(patient, details.into_fields(), by).await
+    }
+
+    /// Like [`Self::admit_person`], with any fields of the record.
+    ///
+    /// # Errors
+    /// [`PeopleError::Stay`], [`PeopleError::Store`].
+    pub async fn admit_with(
+        self,
+        patient: Option<PatientId>,
+        fields: Fields,
+        by: &Actor,
+    ) -> Result<PersonView, PeopleError> {
         let now = self.ward.now().wall;
-        let (details, by) = (details.tidied(now).map_err(StayError::from)?, by.clone());
-        if details.name.as_ref().is_none_or(String::is_empty) {
-            return Err(StayError::Nameless.into());
-        }
+        let (mut fields, by) = (tidied(fields, now)?, by.clone());
+        fields.get(&Field::Name).filter(|name| !name.is_empty()).ok_or(StayError::Nameless)?;
         let admitted = self.ward.store.write(move |ledger| {
             let patient = patient.map_or_else(|| ledger.free_id(), Ok)?;
-            if let Some(known) = ledger.person(&patient)? {
-                let name = known.details.name;
-                let is_other = |name: &String| {
-                    details.name.as_ref().is_some_and(|new| new.to_lowercase() != name.to_lowercase())
-                };
-                if known.discharged.is_none() && name.is_some() {
-                    return Ok(Err(StayError::Here { id: patient, name }));
-                }
-                if let Some(name) = name.filter(is_other) {
-                    return Ok(Err(StayError::SomebodyElse { id: patient, name }));
-                }
+            let known = ledger.person(&patient)?.unwrap_or_else(|| Person::new(patient.clone(), now));
+            if known.discharged.is_none() && known.details.name.is_some() {
+                return Ok(Err(StayError::Here { id: patient, name: known.details.name }));
             }
-            let mut person = ledger.admit(&patient, now)?;
-            person.details.change(details);
-            ledger.keep_person(&person)?;
-            ledger.note(&stay_event(Stay::Admitted {}, &patient, &by), now)?;
-            Ok(Ok((person, by)))
+            if let Err(refusal) = check_returning(ledger, &known, &mut fields)? {
+                return Ok(Err(refusal));
+            }
+            ledger.change_fields(&mut ledger.admit(&patient, now)?, fields, &by.to_string(), now)?;
+            let event = stay_event(Stay::Admitted {}, &patient, &by);
+            ledger.note(&event, now).map(|()| Ok((patient, event)))
         });
-        let (person, by) = admitted.await??;
-        let view = self.refresh(&person.patient).await?;
-        self.ward.publish(JournalEvent::Patient { step: Stay::Admitted {}, patient: person.patient, by });
+        let (patient, event) = admitted.await??;
+        let view = self.refresh_with_linked(&patient, None).await?;
+        self.ward.publish(event);
         Ok(view)
     }
 
@@ -232,12 +323,38 @@ impl PatientService<'_> {
         details: Details,
         by: &Actor,
     ) -> Result<PersonView, PeopleError> {
-        let details = details.tidied(self.ward.now().wall).map_err(StayError::from)?;
-        let moves =
-            details.room.is_some() && (Details { room: None, ..details.clone() } == Details::default());
-        let step = if moves { Stay::Moved {} } else { Stay::Edited {} };
-        let event = stay_event(step, patient, by);
-        self.change(patient, event, by, true, move |person, _| person.details.change(details)).await
+        self.edit_record(patient, details.into_fields(), Fields::new(), by).await
+    }
+
+    /// Changes fields of a current or former patient's record, unless one of them no longer has its `expected` value.
+    ///
+    /// # Errors
+    /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
+    pub async fn edit_record(
+        self,
+        patient: &PatientId,
+        changes: Fields,
+        expected: Fields,
+        by: &Actor,
+    ) -> Result<PersonView, PeopleError> {
+        let (id, now, author) = (patient.clone(), self.ward.now().wall, by.to_string());
+        let step = if changes.keys().eq([&Field::Room]) { Stay::Moved {} } else { Stay::Edited {} };
+        let (changes, event) = (tidied(changes, now)?, stay_event(step, patient, by));
+        let noted = event.clone();
+        let changed = self.ward.store.write(move |ledger| {
+            let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
+            let checked = check_current(ledger, &person, &changes, &expected)?
+                .and(check_number(ledger, &person, &changes)?);
+            if checked.is_ok() {
+                ledger.change_fields(&mut person, changes, &author, now)?;
+                ledger.note(&noted, now)?;
+            }
+            Ok(checked)
+        });
+        changed.await.map_err(|error| PeopleError::of_patient(error, patient))??;
+        let view = self.refresh_with_linked(patient, Some(by)).await?;
+        self.ward.publish(event);
+        Ok(view)
     }
 
     /// Puts a patient on standby until the given time, or resumes monitoring if `until` is `None`.
@@ -256,22 +373,21 @@ impl PatientService<'_> {
         }
         let step = until.map_or(Stay::Watched {}, |until| Stay::Standby { until: rfc3339(until) });
         let event = stay_event(step, patient, by);
-        self.change(patient, event, by, false, move |person, _| person.standby = until).await
+        self.change(patient, event, by, move |person, _| person.standby = until).await
     }
 
-    /// Changes a patient's record and logs `event`. `also_gone` allows changes to a discharged patient.
+    /// Changes an admitted patient's settings and logs `event`.
     pub(crate) async fn change(
         self,
         patient: &PatientId,
         event: JournalEvent,
         by: &Actor,
-        also_gone: bool,
         change: impl FnOnce(&mut Person, UnixMillis) + Send + 'static,
     ) -> Result<PersonView, PeopleError> {
         let (id, now, noted) = (patient.clone(), self.ward.now().wall, event.clone());
         let changed = self.ward.store.write(move |ledger| {
             let mut person = ledger.person(&id)?.ok_or(StoreError::UnknownClient)?;
-            if person.discharged.is_some() && !also_gone {
+            if person.discharged.is_some() {
                 return Ok(Err(StayError::Gone { id }));
             }
             change(&mut person, now);
@@ -407,6 +523,13 @@ impl PatientService<'_> {
         kept.await?;
         Ok(())
     }
+}
+
+/// An unreadable entry must not stop monitoring. Without facts, screens show no resuscitation status or allergies at all.
+fn facts_of(view: &gateway_store::ReadTx<'_>, person: &Person) -> FactsView {
+    view.facts(person)
+        .inspect_err(|error| tracing::error!(%error, "a patient's record entries cannot be read"))
+        .unwrap_or_default()
 }
 
 /// Revokes all of a patient's clients and cancels their pairing codes.

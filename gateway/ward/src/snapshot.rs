@@ -225,6 +225,8 @@ impl OverviewService<'_> {
             unattended: state.directory.unattended(|patient| {
                 state.messaging.waits_since(patient).is_some()
                     || state.monitor.alarms().of(patient).next().is_some()
+                        && (!state.directory.is_open_to_duty(patient)
+                            || state.directory.on_duty(Some(patient)).is_empty())
             }),
             coverage: state.coverage(),
             liveness: state.liveness_view(now),
@@ -241,6 +243,7 @@ impl OverviewService<'_> {
             wearables_paired: count(ClientKind::Wearable),
             reach: Some(Broadcasts::reach(state.context(), now)),
             portal: state.phones.portal.clone(),
+            retention: Some(self.ward.maintenance().retention()),
             portal_warnings: state.phone_warnings(now.wall),
             last_drill: paired.last_drill.map(LastDrillView::from),
             alert_key: Fingerprint::of(&self.ward.keyring().alert_key().verifying_key()).to_string(),

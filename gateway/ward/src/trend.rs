@@ -4,10 +4,10 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use gateway_model::{
-    time::millis,
+    time::{millis, parsed},
     view::{SignTrend, TrendView},
 };
-use gateway_reports::signs::{SIGNS, value};
+use gateway_reports::signs::{NEWS2, SIGNS, typed_values, value};
 use gateway_store::{StoreError, hourly_trends::PendingTrendHour, vitals::StoredSample};
 use host::lock;
 use protocol::{
@@ -91,16 +91,35 @@ impl RecordService<'_> {
             });
             damaged |= read.await?;
         }
+        // The score follows the vital signs.
+        drawn.signs.push(vec![None; count]);
+        let mut typed = vec![Vec::new(); drawn.signs.len()];
+        let observed =
+            self.ward.observations().observed_between(patient, since..UnixMillis(until.0 + 1)).await?;
+        for one in observed.iter().rev().filter(|one| one.withdrawn_by.is_none()) {
+            let values = typed_values(&one.observation).into_iter().chain([one.total.map(f64::from)]);
+            for ((sign, value), typed) in values.enumerate().zip(&mut typed) {
+                #[expect(clippy::cast_possible_truncation, reason = "f32 is precise enough for a chart")]
+                let Some((UnixMillis(at), value)) = parsed(&one.time).zip(value.map(|value| value as f32))
+                else {
+                    continue;
+                };
+                drawn.take(at, sign, (value, value));
+                typed.push((at, value));
+            }
+        }
         let TrendPoints { signs, insecure, .. } = drawn;
+        let names = SIGNS.iter().map(|(sign, _)| (sign.name, sign.unit)).chain([(NEWS2, "{score}")]);
         let signs =
-            SIGNS.iter().enumerate().zip(signs).filter(|(_, points)| points.iter().any(Option::is_some));
-        let signs = signs.map(|((at, (sign, _)), points)| SignTrend {
-            name: sign.name.into(),
-            unit: sign.unit.into(),
-            origin: (insecure & (1 << at) != 0).then(|| Method::INSECURE_LINK.to_string()),
-            points,
-        });
-        Ok(TrendView { since_ms: since.0, step_ms, damaged, signs: signs.collect() })
+            names.zip(signs).zip(typed).enumerate().map(|(at, (((name, unit), points), typed))| SignTrend {
+                name: name.into(),
+                unit: unit.into(),
+                origin: (insecure & (1 << at) != 0).then(|| Method::INSECURE_LINK.to_string()),
+                points,
+                typed,
+            });
+        let signs = signs.filter(|sign| sign.points.iter().any(Option::is_some)).collect();
+        Ok(TrendView { since_ms: since.0, step_ms, damaged, signs })
     }
 
     /// Calls `take` with the time, sign index and value of each measurement between `from` and `to`. Returns whether

@@ -65,15 +65,16 @@ export function holders({ whole_ward, grants }) {
 /** @param {Grant} grant */
 const holder = ({ name, emergency_until: until }) => (until ? t("access.for_now", { name, time: moment(until) }) : name);
 
-/** The emergency access button, shown to a nurse or doctor who lacks access to the patient. @param {Access} one */
-function emergencyButton(one) {
-  const reason = { name: "reason", label: t("access.reason"), hint: t("access.reason.hint"), required: true };
-  const take = () => request(`${t("access.emergency")}: ${patientLabel(one)}`, [reason], t("access.emergency.take"), async (values) => {
-    await ask("emergency_access", { patient: one.patient, reason: values["reason"] });
-    notice(t("access.emergency.taken"));
-  }, t("access.emergency.hint"));
-  return may("consult") && !isMine(one) && h("button", { onclick: take }, t("access.emergency"));
-}
+/** Asks for the reason for emergency access. Without a patient, also asks for their name or room. @param {Access} [one] */
+const takeAccess = (one) => request(one ? `${t("access.emergency")}: ${patientLabel(one)}` : t("access.emergency"), [
+  ...(one ? [] : [{ name: "name", label: t("access.name"), required: true }]), { name: "reason", label: t("access.reason"), hint: t("access.reason.hint"), required: true },
+], t("access.emergency.take"), async (values) => {
+  await (one ? ask("emergency_access", { ...values, patient: one.patient }) : ask("emergency_access_by_name", values));
+  notice(t("access.emergency.taken"));
+}, t("access.emergency.hint"));
+
+/** The emergency access button, shown to a nurse or doctor who is not on the care team. @param {Access} one */
+const emergencyButton = (one) => may("consult") && !isMine(one) && h("button", { onclick: () => takeAccess(one) }, t("access.emergency"));
 
 /** The "no access" notice shown in place of a patient's bed or conversation. @param {Access} one */
 export function refusal(one, said = t("access.refused", { patient: one.patient })) {
@@ -108,19 +109,27 @@ const open = (one) => request(`${t("access.open")}: ${patientLabel(one)}`, [], t
   await ask("open_access", { patient: one.patient });
 }, t("access.open.hint"));
 
+/** Switches monitoring by the staff on duty on or off. @param {Access} one */
+function switchDuty(one) {
+  const key = one.on_duty ? "access.duty.end" : "access.duty.allow";
+  return h("button", { onclick: () => request(`${t(key)}: ${patientLabel(one)}`, [], t(key), () => ask("duty_access", { patient: one.patient, allowed: !one.on_duty }), t(`${key}.hint`)) }, t(key));
+}
+
 /** @param {Access} one */
 function row(one) {
   const lines = one.grants.map((given) => h("li", {}, h("span", {}, holder(given), h("small", {}, t("access.by", { by: given.by, time: moment(given.since) }))),
     mayGrant(one) && h("button", { "aria-label": `${t("revoke")}: ${given.name}`, onclick: () => revoke(one, given.name) }, t("revoke"))));
   return [h("a", { href: `/bed/${encodeURIComponent(one.patient)}` }, patientLabel(one)),
-    lines.length > 0 ? h("ul", { class: "grants" }, lines) : h("span", { class: one.whole_ward ? "" : "caution" }, holders(one)),
+    [lines.length > 0 ? h("ul", { class: "grants" }, lines) : h("span", { class: one.whole_ward ? "" : "caution" }, holders(one)),
+      !one.whole_ward && h("small", {}, t(one.on_duty ? "access.duty" : "access.duty.not"))],
     h("div", { class: "buttons" }, emergencyButton(one), mayGrant(one) && [h("button", { onclick: () => attempt(() => grant(one)) }, t("access.grant")),
-      !one.whole_ward && h("button", { onclick: () => open(one) }, t("access.open"))])];
+      !one.whole_ward && switchDuty(one), !one.whole_ward && h("button", { onclick: () => open(one) }, t("access.open"))])];
 }
 
 /** @param {HTMLElement} main */
 export function access(main) {
   const list = h("div");
-  fill(main, h("h1", {}, t("access.list")), h("p", { class: "quiet" }, t("access.about")), list);
+  fill(main, h("h1", {}, t("access.list")), h("p", { class: "quiet" }, t("access.about")),
+    may("consult") && me.role !== "owner" && h("div", { class: "buttons" }, h("button", { onclick: () => takeAccess() }, t("access.by_name"))), list);
   return watchAccess((all) => refill(list, all, () => [table([t("patient"), t("access.who"), ""], all.map(row))]));
 }

@@ -1,9 +1,11 @@
-// Shows a bed page to users who have access, and an explanation to others. Access changes with grants and alarms.
+// Shows a bed or a former patient to users who have access, and an explanation to others. Access changes with grants,
+// duties and alarms.
 
 import { isMine, refusal, watchAccess } from "./access.js";
 import { bedPage } from "./bedpage.js";
 import { fill, h } from "./dom.js";
 import * as live from "./live.js";
+import { pastPatientPage } from "./pastpatient.js";
 
 /** @param {HTMLElement} main @param {string} id */
 export function guardedBedPage(main, id) {
@@ -17,11 +19,11 @@ export function guardedBedPage(main, id) {
     // Discard the access list while the bed is visible: it would be stale by the time the bed disappears.
     if (isHere) all = null;
     const closed = all?.find((one) => one.patient === id && !isMine(one));
-    const now = isHere || (all && !closed) ? "bed" : JSON.stringify(closed ?? null);
+    const now = isHere ? "bed" : all && !closed ? "past" : JSON.stringify(closed ?? null);
     if (now === shown) return;
     shown = now;
     leave?.();
-    leave = now === "bed" ? bedPage(main, id) : null;
+    leave = now === "bed" ? bedPage(main, id) : now === "past" ? pastPatientPage(main, id) : null;
     if (!leave) fill(main, h("h1", {}, id), closed && h("section", { class: "card refusal" }, refusal(closed)));
     document.title = `${main.querySelector("h1")?.textContent} - Vitalward`;
   };

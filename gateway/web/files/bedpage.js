@@ -1,5 +1,6 @@
 // The bed page: large vital signs, live waveforms, trends and patient details.
 
+import { editPerson } from "./admission.js";
 import { ask, Refused } from "./api.js";
 import { alarmOf, appState, current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, scoreInWords, sign as signName, SIGNS, pastAlarmText, originSuffix, escalationText, formatReading } from "./bed.js";
 import { chart, table } from "./chart.js";
@@ -12,29 +13,13 @@ import { pulseSignal } from "./legacy.js";
 import { changeLimits, offerScale2Limits, previewLimits } from "./limits.js";
 import * as live from "./live.js";
 import { inWords, showMonitoring } from "./monitoring.js";
-import { discharge, editPerson, pairing } from "./people.js";
+import { observe, parseNumber, pastRow } from "./observations.js";
+import { discharge, pairing } from "./people.js";
+import { record } from "./record.js";
 import { sweep } from "./waves.js";
 import { duration, moment, t } from "./words.js";
 
-/** @import { Alarm, News2, Observed } from "./types.js" */
-
-/** The fields of the observations form. */
-const OBSERVED = /** @type {import("./dialog.js").Field[]} */ ([
-  { name: "pressure", label: "observe.pressure", hint: "observe.pressure.hint" },
-  { name: "consciousness", label: "observe.awake", type: "select", options: ["", "A", "C", "V", "P", "U"].map((key) => [key, key && `awake.${key}`]) },
-  { name: "oxygen", label: "observe.oxygen", type: "select", options: [["", ""], ["no", "no"], ["yes", "yes"]] },
-  { name: "temperature", label: "observe.temperature" },
-  { name: "respiration", label: "observe.respiration" },
-  { name: "spo2", label: "observe.spo2" },
-  { name: "pulse", label: "observe.pulse" },
-]);
-
-/** Formats a set of observations in one line. @param {Record<string, any>} observation */
-function observed(observation) {
-  const { systolic, diastolic, consciousness, oxygen, ...numbers } = observation;
-  return [systolic && t("observed.pressure", { value: `${systolic}${diastolic ? `/${diastolic}` : ""}` }), consciousness && t(`awake.${consciousness}`),
-    oxygen !== undefined && t(oxygen ? "given.oxygen" : "given.air"), ...Object.entries(numbers).map(([sign, value]) => t(`observed.${sign}`, { value }))].filter(Boolean).join(", ");
-}
+/** @import { Alarm, News2 } from "./types.js" */
 
 /** Translates the value of one NEWS2 parameter. @param {string} part @param {string | null | undefined} value */
 function ofScore(part, value) {
@@ -44,13 +29,6 @@ function ofScore(part, value) {
 
 /** Maximum number of past observations listed. */
 const SHOWN = 10;
-
-/** Parses a number with a decimal point or comma. @param {string | undefined} text @param {string} what */
-function parseNumber(text, what) {
-  if (!text?.trim()) return undefined;
-  if (!/^-?\d+([.,]\d+)?$/.test(text.trim())) throw new Error(t("no_number", { text: text.slice(0, 20), what }));
-  return Number(text.trim().replace(",", "."));
-}
 
 /** @param {HTMLElement} main @param {string} id */
 export function bedPage(main, id) {
@@ -66,13 +44,15 @@ export function bedPage(main, id) {
   const [score, limits, alarms, person, values] = ["news2", "limits", "alarms", "person", "values"].map((part) => h("section", { class: "card", "aria-label": t(part) }));
   const [both, unusual, nameless] = [h("span"), h("p", { class: "anomaly" }), naming(id)];
   const blood = h("div", { class: "pressure" }, h("dt", {}, `${t("pressure.short")} mmHg`), h("dd", {}, both));
-  const [trend, talk, notes] = [chart(id), conversation(id), h("p", { class: "monitoring" })];
-  fill(main, h("div", { class: "title" }, name, nameless, place, may("observe") && h("button", { class: "main", onclick: () => observe() }, t("observe"))), only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), notes, unusual, talk.element, strips, figure, trend.element,
-    h("div", { class: "cards" }, score ?? null, limits ?? null, alarms ?? null, person ?? null, values ?? null));
+  const [trend, talk, entries, notes] = [chart(id), conversation(id), record(id), h("p", { class: "monitoring" })];
+  fill(main, h("div", { class: "title" }, name, nameless, place, may("observe") && h("button", { class: "main", onclick: () => observe(id, live.nameAndRoom(id)).then(() => attempt(showScore)) }, t("observe"))), entries.banner, only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), notes, unusual, talk.element, strips, figure, trend.element,
+    h("div", { class: "cards" }, score ?? null, entries.element, limits ?? null, alarms ?? null, person ?? null, values ?? null));
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
   let points = "";
   let events = -1;
+  /** The same person's other records, whose allergies the banner shows. @type {string[]} */
+  let linked = [];
   const showNeeds = needsList(need);
 
   /** @param {import("./types.js").Patient} bed */
@@ -110,15 +90,15 @@ export function bedPage(main, id) {
     const [isFirst, fresh] = [events < 0, live.happened.slice(0, live.count - events)];
     events = live.count;
     // Another user may have changed the patient's limits or details.
-    if (!isFirst && fresh.some(({ patient }) => patient === id)) quietly([showLimits(), showPerson()]);
+    if (!isFirst && fresh.some(({ patient }) => patient === id || linked.includes(patient ?? ""))) quietly([showLimits(), showPerson()]);
   };
 
   const draw = () => {
     const bed = live.patients.get(id);
     setText(name, live.nameOf(id));
     const age = bed ? oldest(bed) : null;
-    setText(place, bed ? [bed.room && t("room", { room: bed.room }), id, age !== null && t("measured", { age: duration(age) }), bed.readings.some(({ simulated }) => simulated) && "SIMULATED"].filter(Boolean).join(" · ") : id);
-    showNeeds(bed ? needs(bed) : live.status ? [{ text: t("not_here"), priority: null }] : []);
+    setText(place, bed ? [bed.room && t("room", { room: bed.room }), age !== null && t("measured", { age: duration(age) }), bed.readings.some(({ simulated }) => simulated) && "SIMULATED"].filter(Boolean).join(" · ") : id);
+    showNeeds(bed ? needs(bed) : []);
     for (const { sign, value, why } of numbers) {
       const now = bed ? number(bed, sign) : { text: "--", mark: "", why: "", isSkin: false };
       setText(value, now.text + now.mark);
@@ -148,7 +128,7 @@ export function bedPage(main, id) {
       throw error;
     });
     if (!score || !news2) return;
-    const past = (news2.observed ?? []).slice(0, SHOWN).map(pastRow);
+    const past = (news2.observed ?? []).slice(0, SHOWN).map((one) => pastRow(id, live.nameAndRoom(id), one, showScore));
     if (news2.child) {
       fill(score, h("h2", {}, t("observed")), h("p", {}, t("score.child")), past.length > 0 && table([t("observed"), t("what")], past.map(([when, , what]) => [when, what])));
       return;
@@ -164,32 +144,6 @@ export function bedPage(main, id) {
       past.length > 0 && table([t("observed"), "NEWS2", t("what")], past),
       h("div", { class: "buttons" }, may("order") && h("button", { onclick: () => order(news2.scale === 2 ? 1 : 2) }, t(news2.scale === 2 ? "scale.end" : "scale.order"))));
   }
-
-  /** @param {Observed} past */
-  function pastRow({ number: which, time, risk, total, observation, by, withdrawn_by: name }) {
-    const [when, what] = [moment(time), observed(observation)];
-    if (name) return [when, "--", [h("s", {}, what), ` · ${by} `, h("strong", {}, t("observed.withdrawn", { name }))]];
-    const withdraw = () => request(t("observed.withdraw.sure", { who: live.nameAndRoom(id) }), [], t("observed.withdraw"), async () => {
-      await ask("withdraw_observation", { patient: id, number: which });
-      await showScore();
-    }, [h("b", {}, `${when}: ${what}.`), " ", t("observed.withdraw.hint")]);
-    return [when, h("span", { class: "score", "data-risk": risk }, total ?? "?"),
-      [`${what} · ${by}`, may("observe") && h("div", { class: "buttons" }, h("button", { "aria-label": `${t("observed.withdraw")}: ${when}`, onclick: withdraw }, t("observed.withdraw")))]];
-  }
-
-  const observe = () => request(`${t("observe")}: ${live.nameAndRoom(id)}`, OBSERVED.map((field) => ({
-    ...field, label: t(field.label), ...(field.hint ? { hint: t(field.hint) } : {}),
-    ...(field.options ? { options: field.options.map(([key, said]) => /** @type {[string, string]} */ ([key, said && t(said)])) } : {}),
-  })), t("ok"), async (values) => {
-    const [systolic, diastolic] = (values["pressure"] ?? "").split("/");
-    const observation = Object.fromEntries(Object.entries({
-      systolic: parseNumber(systolic, t("observe.pressure")), diastolic: parseNumber(diastolic, t("observe.pressure")),
-      consciousness: values["consciousness"] || undefined, oxygen: values["oxygen"] ? values["oxygen"] === "yes" : undefined,
-      ...Object.fromEntries(["temperature", "respiration", "spo2", "pulse"].map((sign) => [sign, parseNumber(values[sign], t(`observe.${sign}`))])),
-    }).filter(([, value]) => value !== undefined));
-    await ask("observe", { patient: id, observation });
-    attempt(showScore);
-  }, t("observe.hint"));
 
   /** @param {number} scale */
   const order = (scale) => attempt(async () => {
@@ -218,11 +172,12 @@ export function bedPage(main, id) {
   }
 
   async function showPerson() {
-    const [known, sent] = await Promise.all([ask("person", { patient: id }), ask("valid_alerts", {})]);
+    const [known, sent] = await Promise.all([entries.load(), ask("valid_alerts", {})]);
     const unread = sent.filter((/** @type {import("./messages.js").Report} */ one) => !one.cancelled_by && one.unread.some(({ patient }) => patient === id));
     const bed = live.patients.get(id);
+    linked = known.linked ?? [];
     if (!person) return;
-    const lines = ["room", "phone", "born", "notes"].filter((key) => known[key]).map((key) => [t(`person.${key}`), known[key]]);
+    const lines = /** @type {const} */ (["room", "phone", "notes"]).filter((key) => known[key]).map((key) => [t(`person.${key}`), known[key]]);
     fill(person, h("h2", {}, t("person")), h("dl", { class: "facts" }, lines.flatMap(([key, value]) => [h("dt", {}, key), h("dd", {}, value)]),
       h("dt", {}, t("computer")), h("dd", {}, appState(known.has_computer, bed)),
       h("dt", {}, t("part.devices")), h("dd", {}, known.wearables.join(", ") || t("nothing"))),
@@ -254,7 +209,7 @@ export function bedPage(main, id) {
   }
 
   const end = live.watch(draw);
-  attempt(() => Promise.all([trend.begin(), showLimits(), showPerson()]));
+  attempt(() => Promise.all([trend.show(Date.now() - 3_600_000, Date.now()), showLimits(), showPerson()]));
   // Refresh NEWS2 periodically, because it depends on live readings.
   const again = setInterval(() => live.patients.has(id) && showScore().catch(() => undefined), 30_000);
   return () => {

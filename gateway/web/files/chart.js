@@ -3,6 +3,7 @@
 import { ask } from "./api.js";
 import { originSuffix } from "./bed.js";
 import { fill, h, setText } from "./dom.js";
+import { downloads } from "./downloads.js";
 import * as live from "./live.js";
 import { language, moment, t } from "./words.js";
 
@@ -19,12 +20,12 @@ const LABELS = /** @type {Record<string, string>} */ ({ "heart rate": "HR", SpO2
 export function chart(patient) {
   const isLight = matchMedia("(prefers-color-scheme: light)").matches;
   const picture = h("img", { alt: t("chart.alt"), draggable: "false" });
-  const [line, part, said, csv] = [h("div", { class: "line" }), h("div", { class: "part" }), h("output"), h("a", { class: "button", download: "" }, "CSV")];
+  const [line, part, said, files] = [h("div", { class: "line" }), h("div", { class: "part" }), h("output"), h("span", { class: "buttons" })];
   const area = h("div", { class: "drawing" }, picture, line, part);
   const spans = SPANS.map((span) => h("button", { type: "button", onclick: () => show(Date.now() - span, Date.now()) }, t(`span.${span / HOUR}`)));
   const [earlier, later] = [-0.5, 0.5].map((by) => h("button", { type: "button", onclick: () => show(since + by * (until - since), until + by * (until - since)) }, t(by < 0 ? "earlier" : "later")));
   const element = h("section", { class: "card chart", "aria-label": t("chart") },
-    h("div", { class: "buttons" }, spans, earlier, later, csv), said, area);
+    h("div", { class: "buttons" }, spans, earlier, later, files), said, area);
   let [since, until] = [Date.now() - HOUR, Date.now()];
   /** Whether the chart ends at the current time and advances automatically. */
   let isLive = true;
@@ -49,7 +50,7 @@ export function chart(patient) {
     const query = new URLSearchParams(Object.entries({ ...wanted, light: isLight, german: language === "de" }).map(([key, value]) => [key, String(value)]));
     spans.forEach((button, at) => button.setAttribute("aria-pressed", String(Math.abs((SPANS[at] ?? 0) - (until - since)) < 1_000)));
     if (later) later.disabled = isLive;
-    csv.href = `/vitals.csv?${new URLSearchParams({ patient, since: String(since), until: String(until) })}`;
+    fill(files, downloads("/vitals.csv", { patient, since, until: isLive ? null : until }));
     if (!trend) setText(said, t("loading"));
     picture.src = `/chart.svg?${query}`;
     try {
@@ -113,7 +114,7 @@ export function chart(patient) {
     [again, turned].forEach(clearInterval);
     unsubscribe();
   }
-  return { element, begin: () => show(Date.now() - HOUR, Date.now()), end };
+  return { element, show, end };
 }
 
 /**

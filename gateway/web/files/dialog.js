@@ -17,6 +17,7 @@ import { t } from "./words.js";
  * @property {string} [step] the step of a number input
  * @property {boolean} [required]
  * @property {string} [autocomplete]
+ * @property {boolean} [isSecondary] an optional field of a confirmation, which does not take the focus
  */
 
 let number = 0;
@@ -49,7 +50,7 @@ export function show(title, content) {
     if (trouble && isTyped) fill(trouble, t("typed_is_lost"));
   });
   dialog.showModal();
-  const first = [...dialog.querySelectorAll("input, textarea, select, summary, button")].find((part) => !line?.contains(part));
+  const first = [...dialog.querySelectorAll("input, textarea, select, summary, button")].find((part) => !line?.contains(part) && !part.matches("[data-secondary]"));
   // Focus Cancel in a confirmation, so that the Enter press that opened it cannot also confirm it.
   const safe = (first?.matches("form button.main") && dialog.querySelector("button.cancel")) || first;
   if (safe instanceof HTMLElement) safe.focus();
@@ -65,9 +66,9 @@ export function show(title, content) {
 }
 
 /** @param {Field} field @param {string} id */
-function input({ name, type = "text", value = "", options = [], required, autocomplete, hint, step }, id) {
+function input({ name, type = "text", value = "", options = [], required, autocomplete, hint, step, isSecondary }, id) {
   const described = hint ? `${id}-hint` : null;
-  const common = { id, name, required: Boolean(required), "aria-describedby": described };
+  const common = { id, name, required: Boolean(required), "aria-describedby": described, "data-secondary": isSecondary };
   if (type === "select") {
     return h("select", common, options.map(([key, said]) => h("option", { value: key, selected: key === value }, said)));
   }

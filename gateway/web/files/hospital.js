@@ -1,9 +1,9 @@
 // Bed details for MQTT monitors: blood pressure, the anomaly score and unnamed patients.
 
+import { editPerson } from "./admission.js";
 import { may } from "./alarms.js";
 import { alarmOf, current, hasMqttMonitor } from "./bed.js";
 import { h } from "./dom.js";
-import { editPerson } from "./people.js";
 import { t } from "./words.js";
 
 /** @import { Patient } from "./types.js" */

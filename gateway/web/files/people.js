@@ -1,5 +1,6 @@
-// The Patients page: admission, editing, pairing and discharge.
+// The Patients page, with pairing and discharge.
 
+import { admit, editPerson, identifiers } from "./admission.js";
 import { may, withAlarm } from "./alarms.js";
 import { ask } from "./api.js";
 import { appState, said } from "./bed.js";
@@ -7,47 +8,12 @@ import { table } from "./chart.js";
 import { attempt, notice, request, show } from "./dialog.js";
 import { fill, h, setText } from "./dom.js";
 import { handovers } from "./events.js";
+import { importButton } from "./imports.js";
 import * as live from "./live.js";
+import { search } from "./pastpatient.js";
 import { moment, t } from "./words.js";
 
-/** @typedef {import("./types.js").Schemas["PersonView"]} Person */
-
-/** @param {Partial<Person>} [person] */
-const fields = (person = {}) => /** @type {import("./dialog.js").Field[]} */ ([
-  { name: "name", label: t("name"), value: person.name ?? "", required: true }, { name: "room", label: t("person.room"), value: person.room ?? "" },
-  { name: "phone", label: t("person.phone"), value: person.phone ?? "" }, { name: "born", label: t("person.born"), value: person.born ?? "", type: "date" },
-  { name: "notes", label: t("person.notes"), value: person.notes ?? "", type: "textarea" }]);
-
-/** Once a newly admitted patient's bed appears, warns if they are a child with adult alarm limits. @param {Person} person */
-function warnIfChild({ id }) {
-  const end = live.watch(() => {
-    const bed = live.patients.get(id);
-    if (bed?.adult_limits) notice(t("admit.child", { who: live.nameOf(id) }), true);
-    if (bed) setTimeout(() => end());
-  });
-}
-
-export const admit = () => request(t("admit"), fields(), t("ok"), async (values) => {
-  const person = Object.fromEntries(Object.entries(values).filter(([, value]) => value !== ""));
-  const same = [...live.patients.values()].find(({ name }) => name?.toLowerCase() === person["name"]?.trim().toLowerCase());
-  const send = () => ask("admit", { person }).then(warnIfChild);
-  if (!same) await send();
-  else if (!(await request(t("admit.same", { who: `${live.nameAndRoom(same.id)}, ${same.id}` }), [], t("admit.another"), async () => { await send(); }))) throw new Error(t("admit.not"));
-});
-
-/**
- * Edits a patient's details. Only changed fields are sent, so concurrent changes to the others are preserved.
- * @param {string} id
- */
-export async function editPerson(id) {
-  await attempt(async () => {
-    const person = await ask("person", { patient: id });
-    await request(`${t("edit")}: ${live.nameAndRoom(id)}`, fields(person), t("ok"), async (values) => {
-      const changed = Object.entries(values).filter(([key, value]) => value !== (person[key] ?? ""));
-      if (changed.length > 0) await ask("edit_patient", { patient: id, person: Object.fromEntries(changed) });
-    });
-  });
-}
+/** @import { Person } from "./types.js" */
 
 /** How long an invitation's pairing code is valid. */
 const DAY_MS = 86_400_000;
@@ -133,10 +99,12 @@ export async function discharge(id) {
     return t(code, { ...values, time: moment(values["time"]), ...(alarm && { text: said(alarm) }) });
   });
   const effects = lines.splice(messages.findIndex(({ code }) => code === "discharge.hint"));
-  return request(t("discharge.sure", { who: live.nameOf(id) }), [], t("discharge"), async () => {
+  const reason = { name: "reason", label: t("person.discharge_reason"), isSecondary: true };
+  return request(t("discharge.sure", { who: live.nameOf(id) }), may("admit") ? [reason] : [], t("discharge"), async (values) => {
     const who = live.nameOf(id);
     await ask("discharge", { patient: id });
     notice(t("discharge.done", { who }));
+    if (values["reason"]) await attempt(() => ask("edit_record", { patient: id, changes: { discharge_reason: values["reason"] } }));
   },
     withAlarm(id, effects.join(" "), lines));
 }
@@ -144,7 +112,8 @@ export async function discharge(id) {
 /** @param {HTMLElement} main */
 export function people(main) {
   const [list, offers] = [h("div"), h("div")];
-  fill(main, h("h1", {}, t("part.patients")), h("div", { class: "buttons" }, may("admit") && h("button", { class: "main", onclick: () => admit().then(draw) }, t("admit")), handovers()), list, offers);
+  fill(main, h("h1", {}, t("part.patients")), h("div", { class: "buttons" }, may("admit") && h("button", { class: "main", onclick: () => admit().then(draw) }, t("admit")),
+    may("admit") && importButton("patients", () => attempt(draw)), handovers()), list, offers, search());
 
   /** The table cell for each patient's app status. @type {Map<string, HTMLElement>} */
   let computers = new Map();
@@ -160,7 +129,7 @@ export function people(main) {
     computers = new Map(all.map(({ id }) => [id, h("span")]));
     showComputers();
     fill(list, table([t("name"), t("person.room"), t("person.phone"), t("computer"), t("part.devices"), ""], all.map((person) => [
-      [h("a", { href: `/bed/${encodeURIComponent(person.id)}` }, person.name ?? person.id), h("small", {}, person.id)], person.room ?? "", person.phone ?? "",
+      [h("a", { href: `/bed/${encodeURIComponent(person.id)}` }, person.name ?? person.id), h("small", {}, identifiers(person))], person.room ?? "", person.phone ?? "",
       computers.get(person.id), person.wearables.join(", "),
       h("div", { class: "buttons" }, may("admit") && h("button", { onclick: () => editPerson(person.id).then(draw) }, t("edit")),
         may("pair") && h("button", { onclick: () => pairing(person.id, "patient").then(draw) }, t("pair.computer")),

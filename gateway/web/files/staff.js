@@ -5,6 +5,7 @@ import { ask } from "./api.js";
 import { table } from "./chart.js";
 import { attempt, request, show } from "./dialog.js";
 import { fill, h } from "./dom.js";
+import { importButton } from "./imports.js";
 import { moment, t } from "./words.js";
 
 const ROLES = ["nurse", "doctor", "technician", "administrator"];
@@ -24,7 +25,8 @@ export function staff(main) {
     const made = await ask("create_token", { role: values["role"], label: values["label"], valid_ms: Number(values["days"]) * 86_400_000 });
     await showSecret(t("token"), made.token);
   }, t("token.hint")).then(drawTokens);
-  fill(main, h("h1", {}, t("part.staff")), may("staff") && h("div", { class: "buttons" }, h("button", { class: "main", onclick: add }, t("staff.add"))), list,
+  fill(main, h("h1", {}, t("part.staff")), h("div", { class: "buttons" }, may("staff") && [h("button", { class: "main", onclick: add }, t("staff.add")), importButton("staff", () => attempt(draw))],
+    may("duty") && importButton("rota", () => attempt(draw))), list,
     may("staff") && [h("h2", {}, t("tokens")), tokens, h("div", { class: "buttons" }, h("button", { onclick: token }, t("token.add")))]);
 
   async function draw() {

@@ -25,6 +25,7 @@
 /** @typedef {Schemas["MessageView"] & {attachment: Attachment | null}} Message */
 /** @typedef {Schemas["News2View"]} News2 */
 /** @typedef {Schemas["ObservedView"]} Observed */
+/** @typedef {Schemas["PersonView"]} Person */
 /** @typedef {Schemas["Priority"]} Priority */
 /** @typedef {Always<Schemas["Reading"], "limit_ms">} Reading */
 /** @typedef {Schemas["WearableView"]} Wearable */

@@ -106,8 +106,12 @@ export function devices(main) {
 
   /** @param {Wearable} device @param {string} key the catalogue key prefix of the dialog's texts */
   const revoke = ({ name, id, patient }, key) => request(t(`${key}.sure`, { name: name ?? id, who: live.nameOf(patient) }),
-    key === "revoke" ? [{ name: "lost", label: t("revoke.lost"), type: "checkbox", hint: t("revoke.lost.hint") }] : [], t(key), async (values) => {
-    await ask("revoke", { kind: "wearable", name: id, lost: values["lost"] === "yes" });
+    [...(key === "revoke" ? [{ name: "lost", label: t("revoke.lost"), type: "checkbox", hint: t("revoke.lost.hint"), isSecondary: true }] : []), ...(may("observe") ? [
+      { name: "wrong", label: t("revoke.wrong"), type: "checkbox", hint: t("revoke.wrong.hint"), isSecondary: true },
+      { name: "since", label: t("revoke.since"), type: "datetime-local", hint: t("revoke.since.hint"), isSecondary: true }] : [])], t(key), async ({ lost, wrong, since }) => {
+    if (since && !wrong) throw new Error(t("revoke.since.alone"));
+    if (lost || !wrong) await ask("revoke", { kind: "wearable", name: id, lost: lost === "yes" });
+    if (wrong) await ask("revoke_wrong_patient", { name: id, since_ms: since ? Date.parse(since) : null });
   }, withAlarm(patient, t(`${key}.hint`)));
 
   /** The published firmware images, as of the last poll. @type {Image[]} */

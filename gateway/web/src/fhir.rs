@@ -23,7 +23,7 @@ use gateway_model::{
 };
 use gateway_reports::fhir::{
     query::{Query, capabilities},
-    resources::{incomplete, outcome},
+    resources::{incomplete, outcome, warning},
 };
 use serde_json::{Value, json};
 
@@ -171,9 +171,20 @@ fn bundle(url: &str, query: &Query, FhirPage { resources, next, damaged_files }:
         let id = resource.get("id").and_then(Value::as_str).unwrap_or_default();
         json!({ "fullUrl": format!("{url}/{id}"), "resource": resource, "search": { "mode": "match" } })
     });
-    let warning = incomplete_notice(damaged_files)
-        .map(|notice| json!({ "resource": incomplete(&notice), "search": { "mode": "outcome" } }));
-    let entries: Vec<Value> = entries.chain(warning).collect();
+    // Names that start with `_` and are not refused only shape the result, so ignoring them changes no match.
+    let ignored = query
+        .ignored
+        .iter()
+        .filter(|name| !name.starts_with('_'))
+        .map(String::as_str)
+        .collect::<Vec<_>>()
+        .join(", ");
+    let ignored = (!ignored.is_empty())
+        .then(|| warning("not-supported", &format!("unknown parameters were IGNORED: {ignored}")));
+    let warnings =
+        incomplete_notice(damaged_files).map(|notice| incomplete(&notice)).into_iter().chain(ignored);
+    let warnings = warnings.map(|warning| json!({ "resource": warning, "search": { "mode": "outcome" } }));
+    let entries: Vec<Value> = entries.chain(warnings).collect();
     let entries = (!entries.is_empty()).then(|| ("entry", entries.into()));
     let head =
         [("resourceType", "Bundle".into()), ("type", "searchset".into()), ("link", Value::Array(links))];

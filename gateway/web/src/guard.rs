@@ -18,7 +18,7 @@ use gateway_api::Api;
 use host::command_line::parse_address;
 use tokio::{sync::Mutex, time::timeout};
 
-use crate::ConnectionInfo;
+use crate::{ConnectionInfo, MAX_BODY_BYTES};
 
 /// Security headers for every response. They allow only same-origin resources and forbid framing.
 const HEADERS: [(HeaderName, &str); 6] = [
@@ -41,6 +41,18 @@ pub(crate) async fn guard(State(api): State<Arc<Api>>, request: Request, next: N
     let mut response = match refusal(&api, &request) {
         Some((status, message)) if request.uri().path().starts_with("/fhir") => {
             crate::fhir::Failure(status, message, None).into_response()
+        }
+        Some(refusal @ (StatusCode::PAYLOAD_TOO_LARGE, _)) if request.version() == Version::HTTP_2 => {
+            // Dropping the body would reset the stream before a client that is still sending reads the response.
+            tokio::spawn(timeout(
+                LINGER,
+                request
+                    .into_body()
+                    .into_data_stream()
+                    .take_while(|piece| std::future::ready(piece.is_ok()))
+                    .count(),
+            ));
+            refusal.into_response()
         }
         Some(refusal) => refusal.into_response(),
         None if request.version() == Version::HTTP_2 && request.method() == Method::POST => {
@@ -94,6 +106,13 @@ fn refusal(api: &Api, request: &Request) -> Option<(StatusCode, String)> {
     let own = format!("https://{host}");
     if changes && text(headers, &ORIGIN).is_some_and(|origin| !origin.eq_ignore_ascii_case(&own)) {
         return Some((StatusCode::FORBIDDEN, "cross-origin requests are not allowed\n".into()));
+    }
+    let length = text(headers, &header::CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok());
+    if request.uri().path().starts_with("/api/") && length > Some(MAX_BODY_BYTES) {
+        return Some((
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("the request is larger than {} MB\n", MAX_BODY_BYTES >> 20),
+        ));
     }
     None
 }

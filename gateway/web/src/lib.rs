@@ -22,7 +22,7 @@ mod attachment;
 mod camera;
 mod certificate;
 mod chart;
-mod csv_export;
+mod download;
 mod fhir;
 mod guard;
 mod invitation;
@@ -409,7 +409,8 @@ fn routes(api: Arc<Api>) -> Router {
         .route("/handover", get(page::handover))
         .route("/invitation", get(invitation::invitation))
         .route("/attachment", get(attachment::attachment))
-        .route("/vitals.csv", get(csv_export::vitals))
+        .route("/vitals.csv", get(download::vitals))
+        .route("/record", get(download::record))
         .route("/authority.crt", get(page::authority))
         .route("/files/{*file}", get(page::file))
         .route("/favicon.ico", get(|| async { Redirect::to("/files/icon.svg") }))

@@ -73,6 +73,10 @@ impl WebCaller {
         self.api.execute_for_session(request, &mut self.session, self.ends.source).await
     }
 
+    pub(crate) async fn download(&mut self, request: Request) -> Result<Value, ExitError> {
+        self.api.execute_for_download(request, &mut self.session, self.ends.source).await
+    }
+
     /// A JSON response that renews the session cookie.
     fn respond(&self, body: Value) -> Response {
         let cookie =

@@ -29,7 +29,8 @@ pub fn read_from(input: impl Read, limit: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     input.take(limit as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > limit {
-        return Err(io::Error::new(ErrorKind::FileTooLarge, format!("longer than {limit} bytes")));
+        let size = if limit >= 1 << 20 { format!("{} MB", limit >> 20) } else { format!("{limit} bytes") };
+        return Err(io::Error::new(ErrorKind::FileTooLarge, format!("longer than {size}")));
     }
     Ok(bytes)
 }

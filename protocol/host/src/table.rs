@@ -3,14 +3,18 @@
 //! the columns.
 
 pub use csv::StringRecord;
-use csv::{ReaderBuilder, Trim, WriterBuilder};
+use csv::{ReaderBuilder, WriterBuilder};
 use thiserror::Error;
 
 #[doc(hidden)] // Former names, kept for backward compatibility.
 pub use self::TableError as BadTable;
 
-/// Maximum row length in bytes. It catches an unclosed quote, which would turn the rest of the file into one row.
+/// Maximum row length in bytes.
 const MAX_ROW: usize = 1024;
+/// Maximum row length in a table that staff import, which may have notes.
+const MAX_IMPORTED_ROW: usize = 16 << 10;
+/// A row appended to the text. Only a quote that is never closed can keep it from being read as a row.
+const END: &str = "\u{1}";
 /// Maximum number of rows: enough for five hours of samples at 100 Hz.
 const MAX_ROWS: usize = 2_000_000;
 /// The number of leading rows searched for the header.
@@ -33,6 +37,9 @@ pub enum TableError {
     /// The text cannot be parsed as a table.
     #[error("is not a valid table: {0}")]
     None(String),
+    /// The columns cannot be identified.
+    #[error("{0}")]
+    Columns(String),
 }
 
 /// A parsed CSV table. Lines starting with `#` are comments.
@@ -46,33 +53,51 @@ impl Table {
     /// Parses text as a table, detecting its separator.
     ///
     /// # Errors
-    /// [`TableError::Line`] for a row that is too long.
+    /// [`TableError::Line`] for a row that is too long, or a quote that is never closed.
     pub fn parse(text: &str) -> Result<Self, TableError> {
-        let separator = separator(text);
+        Self::read(text, Some(b'#'), MAX_ROW)
+    }
+
+    /// Like [`Self::parse`], but a line that starts with `#` is a row too.
+    ///
+    /// # Errors
+    /// As [`Self::parse`].
+    pub fn parse_all(text: &str) -> Result<Self, TableError> {
+        Self::read(text, None, MAX_IMPORTED_ROW)
+    }
+
+    fn read(text: &str, comment: Option<u8>, max_row: usize) -> Result<Self, TableError> {
+        let (separator, text) = (separator(text, comment.is_some()), format!("{text}\n{END}\n"));
         let mut reader = ReaderBuilder::new()
             .delimiter(separator)
-            .comment(Some(b'#'))
+            .comment(comment)
             .has_headers(false)
             .flexible(true)
-            .trim(Trim::All)
             .from_reader(text.as_bytes());
-        let (mut rows, mut row) = (Vec::new(), StringRecord::new());
+        let (mut rows, mut row) = (Vec::<(usize, StringRecord)>::new(), StringRecord::new());
         loop {
             let read = reader.read_record(&mut row).map_err(|error| TableError::None(error.to_string()))?;
-            if !read {
+            let end = usize::try_from(reader.position().byte()).unwrap_or(usize::MAX);
+            if !read || end >= text.len() && row.as_slice() == END {
                 return Ok(Self { rows });
             }
             // Derive the line number from the row's end, because its start position may include preceding comments.
             let within = row.iter().map(|cell| cell.matches('\n').count()).sum::<usize>();
             let next = usize::try_from(reader.position().line()).unwrap_or(usize::MAX);
-            // The last line may lack a trailing newline.
-            let read = usize::try_from(reader.position().byte()).ok().and_then(|end| text.get(..end));
-            let ended = usize::from(read.is_some_and(|read| read.ends_with('\n')));
+            let is_unclosed = end >= text.len();
+            let ended = usize::from(!is_unclosed && text.get(..end).is_some_and(|read| read.ends_with('\n')));
             let line = next.saturating_sub(ended + within).max(1);
-            if row.as_slice().len() > MAX_ROW {
-                let what = format!("is longer than {MAX_ROW} bytes; is there a quote that is never closed?");
+            // Two stray quotes would turn the rows between them into one cell.
+            let width = rows.last().map_or(0, |(_, previous)| previous.len());
+            let is_row = |line: &str| width > 1 && line.matches(char::from(separator)).count() + 1 == width;
+            if is_unclosed || row.iter().any(|cell| cell.lines().skip(1).any(is_row)) {
+                let what = "has a quote that is never closed, or that encloses other rows".into();
                 return Err(TableError::Line { line, what });
             }
+            if row.as_slice().len() > max_row {
+                return Err(TableError::Line { line, what: format!("is longer than {max_row} bytes") });
+            }
+            row.trim();
             if row.iter().all(str::is_empty) {
                 continue;
             }
@@ -185,14 +210,14 @@ pub fn number(cell: &str) -> Option<f64> {
 
 /// Detects the separator as the one found in the most lines, since titles and free text can mislead. On a tie the comma
 /// loses, because it may be a decimal comma.
-fn separator(text: &str) -> u8 {
-    let lines = text.lines().filter(|line| !line.starts_with('#')).take(HEAD);
+fn separator(text: &str, has_comments: bool) -> u8 {
+    let lines = text.lines().filter(|line| !(has_comments && line.starts_with('#'))).take(HEAD);
     let have = |separator: u8| {
         let outside_quotes =
             |line: &str| line.split('"').step_by(2).any(|part| part.contains(char::from(separator)));
         lines.clone().filter(|line| outside_quotes(line)).count()
     };
-    [b',', b';', b'\t'].into_iter().max_by_key(|separator| have(*separator)).unwrap_or(b',')
+    [b'|', b',', b';', b'\t'].into_iter().max_by_key(|separator| have(*separator)).unwrap_or(b',')
 }
 
 /// Converts a decimal comma to a point: `1,5` becomes `1.5`.

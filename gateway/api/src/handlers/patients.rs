@@ -17,7 +17,7 @@ use gateway_ward::handover;
 use protocol::time::UnixMillis;
 
 use super::Reply;
-use crate::Api;
+use crate::{Api, access::reads_notes};
 
 impl Handle<op::Patients> for Api {
     async fn handle(&self, _: op::Patients, by: &Actor) -> Reply<Vec<view::PatientView>> {
@@ -27,14 +27,14 @@ impl Handle<op::Patients> for Api {
 
 impl Handle<op::People> for Api {
     async fn handle(&self, op::People { all }: op::People, by: &Actor) -> Reply<Vec<view::PersonView>> {
-        Ok(self.filter_visible(by, self.ward.admissions().people(all).await?, |person| Some(&person.id)))
+        Ok(self.visible_people(by, self.ward.admissions().people(all).await?))
     }
 }
 
 impl Handle<op::Person> for Api {
-    async fn handle(&self, op::Person { patient }: op::Person, _: &Actor) -> Reply<view::PersonView> {
-        let patient = self.resolve_patient(&patient).await?;
-        Ok(self.ward.admissions().refresh(&patient).await?)
+    async fn handle(&self, op::Person { patient }: op::Person, by: &Actor) -> Reply<view::PersonView> {
+        let person = self.ward.admissions().refresh(&self.resolve_patient(&patient).await?).await?;
+        Ok(if reads_notes(by) { person } else { person.without_clinical_details() })
     }
 }
 
@@ -157,6 +157,7 @@ impl Handle<op::Handover> for Api {
     async fn handle(&self, op::Handover { since_ms, german }: op::Handover, by: &Actor) -> Reply<String> {
         let sees = |patient: &str| self.check_and_audit_read(patient, ViewedData::Handover, by);
         let language = Language::german_if(german);
-        Ok(handover::page(&self.ward, sees, UnixMillis(since_ms), language, Style::Within).await?)
+        Ok(handover::page(&self.ward, sees, reads_notes(by), UnixMillis(since_ms), language, Style::Within)
+            .await?)
     }
 }

@@ -124,6 +124,34 @@ impl Handle<op::EmergencyAccess> for Api {
     }
 }
 
+impl Handle<op::EmergencyAccessByName> for Api {
+    async fn handle(&self, op: op::EmergencyAccessByName, by: &Actor) -> Reply<view::AccessView> {
+        let mut found = self.ward.grants().by_name_or_room(&op.name);
+        found.retain(|patient| !self.patient_access(by, patient).conversation);
+        match &found[..] {
+            [patient]
+                if by.is_member()
+                    && op.reason.trim().chars().count() >= gateway_ward::access::MIN_REASON_CHARS =>
+            {
+                let request = op::EmergencyAccess { patient: patient.to_string(), reason: op.reason };
+                self.handle(request, by).await
+            }
+            // One message for all cases, so that a search without a reason reveals nothing.
+            _ => Err(usage(
+                "give a reason of at least 8 characters, and the full name or room of one patient to whom you lack access",
+            )),
+        }
+    }
+}
+
+impl Handle<op::DutyAccess> for Api {
+    async fn handle(&self, op: op::DutyAccess, by: &Actor) -> Reply<view::AccessView> {
+        let access =
+            self.ward.grants().allow_duty(&self.resolve_patient(&op.patient).await?, op.allowed, by).await?;
+        Ok(self.redact_patient_name(by, access))
+    }
+}
+
 /// Hashes the given PIN, or a random one if none is given. A generated PIN is returned too.
 async fn hash_or_generate_pin(typed: Option<String>) -> Result<(Hash, Option<String>), ExitError> {
     let pin = match &typed {

@@ -336,7 +336,18 @@ fn fill(state: &mut State, mut form: Form, key: KeyEvent, now: Now) -> KeyOutcom
                 let ask = match form.about.clone() {
                     FormKind::Newcomer => ConsoleRequest::call(op::Admit { patient: None, person }),
                     FormKind::Patient(patient) | FormKind::Observed(patient) => {
-                        ConsoleRequest::call(op::EditPatient { patient, person })
+                        let mut seen = form.lines.iter().map(|line| Some(line.was.clone()));
+                        let mut next = || seen.next().flatten();
+                        let seen = Details {
+                            name: next(),
+                            room: next(),
+                            phone: next(),
+                            born: next(),
+                            notes: next(),
+                        };
+                        let (changes, mut expected) = (person.into_fields(), seen.into_fields());
+                        expected.retain(|field, _| changes.contains_key(field));
+                        ConsoleRequest::call(op::EditRecord { patient, changes, expected })
                     }
                 };
                 state.screens.push(Screen::Form(form));
@@ -381,9 +392,7 @@ fn observed(state: &mut State, mut form: Form, now: Now) -> KeyOutcome {
         return hint(state, "Enter at least one observation, or press Esc to leave.", now);
     }
     match observed::typed(&typed) {
-        Ok(observation) => {
-            submit_request(state, ConsoleRequest::call(op::Observe { patient, observation }), now)
-        }
+        Ok(typed) => submit_request(state, ConsoleRequest::call(typed.request(patient, None)), now),
         Err(why) => warn(state, format!("{}.", text::capitalise_first(&why)), now),
     }
 }

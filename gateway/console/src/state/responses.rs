@@ -128,6 +128,14 @@ impl State {
                 self.show_notice(Tone::Good, text, now);
             }
             ConsoleResponse::TakenOff => self.show_notice(Tone::Good, "The device is now unassigned.", now),
+            ConsoleResponse::MayBeReturning(person, known) => {
+                let text = format!(
+                    "Admitted. If this is the former patient {known}: gateway patient link {} {known}",
+                    person.id
+                );
+                self.apply_response(ConsoleResponse::Admitted(person), now);
+                self.show_notice(Tone::Warning, text, now);
+            }
             ConsoleResponse::Admitted(person) => {
                 let name = person.name.clone().unwrap_or_else(|| person.id.clone());
                 let text = format!("{name} is admitted as {}.", person.id);

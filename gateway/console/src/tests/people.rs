@@ -65,7 +65,7 @@ fn observations_are_validated_before_sending() {
     // The cursor is on the invalid field.
     key(&mut state, KeyCode::Backspace);
     let typed = ["120/80", "a", "no", "", "", "", ""].map(str::to_owned);
-    let observation = crate::observed::typed(&typed).unwrap();
+    let observation = crate::observed::typed(&typed).unwrap().observation();
     assert_eq!(
         keys(&mut state, "a\nno\n\n\n\n\n"),
         KeyOutcome::Ask(ConsoleRequest::call(op::Observe { patient: "P002".into(), observation }))
@@ -86,9 +86,10 @@ fn unchanged_form_fields_are_not_sent() {
     let mut state = three_patients();
     assert_eq!(
         keys(&mut state, "\ni\n3\n\n\n\n"),
-        KeyOutcome::Ask(ConsoleRequest::call(op::EditPatient {
+        KeyOutcome::Ask(ConsoleRequest::call(op::EditRecord {
             patient: "P002".into(),
-            person: Details { room: Some("23".into()), ..Details::default() },
+            changes: [(gateway_model::record::Field::Room, "23".into())].into(),
+            expected: [(gateway_model::record::Field::Room, "2".into())].into(),
         }))
     );
 }

@@ -212,7 +212,15 @@ fn details(state: &State, patient: &PatientView, now: Now, width: usize) -> Vec<
     };
     let first = first.into_iter().flat_map(|(label, text)| labelled_lines(label, &text, width));
     let notes = person.notes.iter().flat_map(|notes| labelled_lines("notes", notes, width));
-    score.chain(first).chain(equipment(state, patient, now, width)).chain(notes).collect()
+    let status = person
+        .facts
+        .resuscitation
+        .filter(|status| *status != gateway_model::record::Resuscitation::NotRecorded)
+        .map(|status| status.to_string());
+    let warnings = [("allergy", person.facts.all_allergies()), ("CPR", status)];
+    let warnings =
+        warnings.into_iter().filter_map(|(label, text)| Some(labelled_lines(label, &text?, width))).flatten();
+    score.chain(warnings).chain(first).chain(equipment(state, patient, now, width)).chain(notes).collect()
 }
 
 /// Describes a NEWS2 score: its total, the clinical response, when observations are due and the contributing signs.

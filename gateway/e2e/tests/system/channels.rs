@@ -177,7 +177,7 @@ fn quiet_hours_suppress_ntfy_until_on_duty() {
     ward.cli_json(&["rota", "Ann", &format!("{hour}-{}", (hour + 2) % 24)]);
     let rung = phone.wait(&message);
     assert_eq!(rung["priority"], 4, "{rung}");
-    assert!(rung["title"].as_str().unwrap().starts_with("!! room 12, Jörg Müßig: HR"), "{rung}");
+    assert!(rung["title"].as_str().unwrap().starts_with("!! room 12, Jörg Müßig (P001): HR"), "{rung}");
     ward.cli_json(&["alarm", "accept", &held["alarm"].to_string(), "--as", "Bob"]);
     let settled = phone.wait(&json!({"priority": 2, "sequence_id": rung["sequence_id"].as_str().unwrap()}));
     assert!(settled["title"].as_str().unwrap().starts_with("Accepted by Bob"), "{settled}");
@@ -289,7 +289,7 @@ fn alarm_email_uses_starttls_and_a_password() {
     let (_wearable, alarm) = (admit_with_wearable(&ward), call_for_help(&ward));
     let mail = server.wait(&json!({"rcpt": ["ann@ward.invalid"]}));
     assert!(
-        mail["subject"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig: CALLS FOR HELP"),
+        mail["subject"].as_str().unwrap().starts_with("!!! room 12, Jörg Müßig (P001): CALLS FOR HELP"),
         "{mail}"
     );
     assert!(

@@ -96,7 +96,8 @@ fn demo_alarm_can_be_accepted_in_telegram() {
     let demo = spot.start("demo", &flags);
     let code = demo.wait(&json!({"event": "chat_invited"}))["code"].clone();
     phones.send_text("message", BOB, &format!("/start {}", code.as_str().unwrap()));
-    let alarm = phones.wait_for_message(BOB, "!!! room 1, P.1.: NO HEARTBEAT (SIMULATED)\nPlease respond");
+    let alarm =
+        phones.wait_for_message(BOB, "!!! room 1, P.1. (P001): NO HEARTBEAT (SIMULATED)\nPlease respond");
     let taken = json!({"from": "gateway", "event": "alarm", "with": "taken", "by": "Nurse B"});
     assert!(demo.all(&taken).is_empty());
     assert_eq!(phones.press_button(BOB, BOB, &alarm.buttons[0]), "Accepted by you.");
@@ -114,7 +115,8 @@ fn alarm_reaches_phone_in_5_s_and_is_accepted_on_a_full_disk() {
     fs::write(&stops, scenario).unwrap();
     let _wearable = ward.pair_wearable("W1", "P001", &["--scenario", stops.to_str().unwrap()]);
     fs::write(&full, "").unwrap();
-    let first = phones.wait_for_message(ANN, "!!! room 12, J.M.: NO HEARTBEAT (SIMULATED)\nPlease respond");
+    let first =
+        phones.wait_for_message(ANN, "!!! room 12, J.M. (P001): NO HEARTBEAT (SIMULATED)\nPlease respond");
     assert!(first.rang);
     assert_eq!(phones.press_button(ANN, ANN, &first.buttons[1]), "Escalated. Asking Bob.");
     let second = phones.wait_for_message(BOB, "NO HEARTBEAT");
@@ -125,7 +127,7 @@ fn alarm_reaches_phone_in_5_s_and_is_accepted_on_a_full_disk() {
     assert!(phones.press_button(BOB, BOB, "take:1").starts_with("Nothing was done"));
     assert_eq!([(); 2].map(|()| phones.press_button(BOB, BOB, &second.buttons[0])), ["Accepted by you."; 2]);
     assert_eq!(phones.press_button(ANN, ANN, &first.buttons[0]), "Accepted by Bob.");
-    let edited = phones.wait_for_message(ANN, "Accepted by Bob: room 12, J.M.: NO HEARTBEAT");
+    let edited = phones.wait_for_message(ANN, "Accepted by Bob: room 12, J.M. (P001): NO HEARTBEAT");
     assert_eq!((edited.id, edited.buttons.len()), (first.id, 0));
     fs::remove_file(full).unwrap();
     let alarm = &ward.cli_json(&["alarms"])[0];

@@ -49,18 +49,20 @@ impl Recipient {
         self.kind == ChannelKind::Telegram
     }
 
-    /// Formats a patient as `room 12, J.M.`, using the patient id if there is no room.
+    /// Formats a patient as `room 12, J.M. (P001)`, or as `P001, J.M.` if there is no room.
     fn patient(&self, id: &str, room: Option<&str>, name: Option<&str>) -> String {
         let initial =
             |word: &str| Some(format!("{}.", word.chars().find(|c| c.is_alphanumeric())?.to_uppercase()));
-        let place = room.map_or_else(|| id.into(), |room| format!("room {room}"));
-        sanitise_line(&match name {
-            None => place,
-            Some(name) if self.names => format!("{place}, {name}"),
-            Some(name) => {
-                format!("{place}, {}", name.split_whitespace().filter_map(initial).collect::<String>())
+        let name = name.map(|name| {
+            if self.names {
+                name.into()
+            } else {
+                name.split_whitespace().filter_map(initial).collect::<String>()
             }
-        })
+        });
+        let name = name.map(|name| format!(", {name}")).unwrap_or_default();
+        // The id tells apart namesakes who share a room.
+        sanitise_line(&room.map_or_else(|| format!("{id}{name}"), |room| format!("room {room}{name} ({id})")))
     }
 
     fn of_bed(&self, bed: &PatientView) -> String {

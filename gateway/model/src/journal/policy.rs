@@ -42,6 +42,7 @@ impl JournalEvent {
             | Self::Limits { patient, .. }
             | Self::Unmonitored { patient, .. }
             | Self::Observed { patient, .. }
+            | Self::RecordEntry { patient, .. }
             | Self::ObservationWithdrawn { patient, .. }
             | Self::OxygenScale { patient, .. }
             | Self::Pairing { patient, step: Step::Enrolled { .. } | Step::Revoked { .. }, .. }

@@ -67,6 +67,14 @@ fn all() -> Vec<JournalEvent> {
             observation: Observation { systolic: Some(120.0), oxygen: Some(false), ..Observation::default() },
             news2: Some(3),
             by: by.clone(),
+            at: None,
+            oxygen_flow: None,
+        },
+        JournalEvent::RecordEntry {
+            patient: patient.clone(),
+            number: 1,
+            step: RecordStep::Note {},
+            by: by.clone(),
         },
         JournalEvent::ObservationWithdrawn {
             patient: patient.clone(),

@@ -13,12 +13,13 @@ use super::{
     Scope::{self, Patient, Ward},
 };
 use crate::{
-    arguments::{Assignment, Filter, KeyName, Kind, Stream},
+    arguments::{Assignment, Filter, ImportKind, KeyName, Kind, Stream},
     event::SampleView,
     journal::ViewedData,
     observation::Observation,
     permission::Permission,
     person::Details,
+    record::Fields,
     view::{self, ChannelKind, HoursKind},
 };
 
@@ -785,7 +786,7 @@ operations! {
     Access {} -> Vec<view::AccessView> {
         permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: {},
     }
-    /// Grants access to a patient. After the first grant, only staff with a grant see that patient.
+    /// Grants access to a patient. After the first grant, only they and the staff on duty see that patient.
     GrantAccess {
         /// A staff member's name, or a token such as `token 3`.
         name: String,
@@ -1107,5 +1108,115 @@ operations! {
     RejectErasure { patient: String } -> () {
         permission: Permission::Forget, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001" },
+    }
+    /// Like `admit`, with any fields of the record.
+    AdmitPatient {
+        /// The id of a returning patient, or a new id. Defaults to the next free id.
+        patient: Option<String>,
+        #[schema(value_type = BTreeMap<String, String>)]
+        fields: Fields,
+    } -> view::PersonView {
+        permission: Permission::Admit, scope: Scope::of(patient.as_deref()), audit: Handler, exposure: Browser,
+        example: { "fields": { "name": "B" } },
+    }
+    /// Lists the current and former patients who may be the person with these fields, for staff to confirm.
+    SimilarPatients {
+        #[schema(value_type = BTreeMap<String, String>)]
+        fields: Fields,
+    } -> Vec<view::PersonView> {
+        permission: Permission::See, scope: Ward, audit: Read(ViewedData::Ward), exposure: Browser,
+        example: { "fields": { "name": "B" } },
+    }
+    /// Finds up to 100 current and former patients by name, id, date of birth or hospital number, latest stay first.
+    FindPatients { text: String } -> Vec<view::PersonView> {
+        permission: Permission::See, scope: Ward, audit: Read(ViewedData::Ward), exposure: Browser,
+        example: { "text": "" },
+    }
+    /// Changes fields of a patient's record. The replaced values stay in its history.
+    EditRecord {
+        patient: String,
+        /// The new values. An empty string clears a field.
+        #[schema(value_type = BTreeMap<String, String>)]
+        changes: Fields,
+        /// The values that the caller saw. If one has changed since, the error `stale` gives the newer text.
+        #[serde(default)]
+        #[schema(value_type = BTreeMap<String, String>)]
+        expected: Fields,
+    } -> view::PersonView {
+        permission: Permission::Admit, scope: Patient(patient), audit: Read(ViewedData::Details), exposure: Browser,
+        example: { "patient": "P001", "changes": {} },
+    }
+    /// Returns a current or former patient with their stays, notes and corrections.
+    Record {
+        patient: String,
+        /// Return only entries numbered below this.
+        before: Option<u64>,
+    } -> view::RecordView {
+        permission: Permission::See, scope: Patient(patient), audit: Read(ViewedData::Details), exposure: Browser,
+        example: { "patient": "P001" },
+    }
+    /// Appends a clinical note to a patient's record.
+    AddNote { patient: String, text: String } -> view::RecordEntryView {
+        permission: Permission::Observe, scope: Patient(patient), audit: Handler, exposure: Browser,
+        example: { "patient": "P001", "text": "x" },
+    }
+    /// Links two records of the same person. Each then shows the other's allergies; no data is moved.
+    LinkPatients { patient: String, other: String } -> view::RecordEntryView {
+        permission: Permission::Admit, scope: Patient(patient), audit: Handler, exposure: Browser,
+        example: { "patient": "P001", "other": "P001" },
+    }
+    /// Withdraws a note, a link or a wrong-patient mark. The entry stays in the record.
+    WithdrawEntry { patient: String, number: u64 } -> view::RecordEntryView {
+        permission: Permission::Observe, scope: Patient(patient), audit: Handler, exposure: Browser,
+        example: { "patient": "P001", "number": 9 },
+    }
+    /// Revokes a device that was on another person, and marks its readings as entered in error.
+    RevokeWrongPatient {
+        /// The device's name or UUID prefix. It may already be revoked.
+        name: String,
+        /// Mark only the readings from this time on, in milliseconds since 1970. Defaults to the whole assignment.
+        since_ms: Option<u64>,
+    } -> view::RecordEntryView {
+        permission: Permission::Observe, scope: Scope::Client { kind: "wearable", name }, audit: Handler,
+        exposure: Browser, example: { "name": "W" },
+    }
+    /// Like `observe`, with the time of the observation and the oxygen flow.
+    RecordObservation {
+        patient: String,
+        observation: Observation,
+        /// When the observation was made, in milliseconds since 1970; at most 7 days ago. Defaults to now.
+        at_ms: Option<u64>,
+        /// The oxygen flow in litres per minute.
+        oxygen_flow: Option<f64>,
+    } -> view::News2View {
+        permission: Permission::Observe, scope: Patient(patient), audit: Handler, exposure: Browser,
+        example: { "patient": "P001", "observation": {} },
+    }
+    /// Lists the observations of any stay that were made in a period, newest first; at most 20,000.
+    Observations { patient: String, since_ms: Option<u64>, until_ms: Option<u64> } -> Vec<view::ObservedView> {
+        permission: Permission::See, scope: Patient(patient), audit: Read(ViewedData::Score), exposure: Browser,
+        example: { "patient": "P001" },
+    }
+    /// Sets whether staff on duty can monitor a patient who has a care team. They never read the conversation.
+    DutyAccess { patient: String, allowed: bool } -> view::AccessView {
+        permission: Permission::Give, scope: Patient(patient), audit: Handler, exposure: Browser,
+        example: { "patient": "P001", "allowed": false },
+    }
+    /// Like `emergency_access`, for the one admitted patient with this name or room.
+    EmergencyAccessByName { name: String, reason: String } -> view::AccessView {
+        permission: Permission::Consult, scope: Ward, audit: Handler, exposure: Browser,
+        example: { "name": "nobody", "reason": "" },
+    }
+    /// Previews or imports a table of patients, staff or shifts.
+    Import {
+        kind: ImportKind,
+        /// The CSV file in base64; at most 1 MB.
+        data: String,
+        /// Import the rows, unless any has an error.
+        #[serde(default)]
+        apply: bool,
+    } -> view::TableImportView {
+        permission: kind.permission(), scope: Ward, audit: Handler, exposure: Browser, wait_ms: 10 * MINUTE,
+        example: { "kind": "patients", "data": "" },
     }
 }

@@ -108,6 +108,8 @@ impl Request {
                 | Self::RevokeAccess { .. }
                 // The first grant ends the access of all other staff.
                 | Self::GrantAccess { .. }
+                | Self::DutyAccess { allowed: false, .. }
+                | Self::RevokeWrongPatient { .. }
                 | Self::KeysRevoke { .. }
                 | Self::KeysRotate { .. }
                 | Self::KeysImport { .. }

@@ -192,9 +192,18 @@ impl JournalEvent {
                 let own = if own.is_empty() { String::new() } else { format!(" with {}", own.join(", ")) };
                 (Plain, format!("{by} set {patient}'s alarm limits to the {} profile{own}", limits.profile))
             }
-            Self::Observed { patient, observation, news2, by } => {
-                let score = prefixed(": NEWS2 ", *news2);
-                (Plain, format!("observations of {patient} ({observation}) recorded by {by}{score}"))
+            Self::Observed { patient, observation, news2, by, at, oxygen_flow } => {
+                let (values, at) = (observation.describe(*oxygen_flow), prefixed(" made at ", at.as_ref()));
+                (
+                    Plain,
+                    format!(
+                        "observations of {patient} ({values}){at} recorded by {by}{}",
+                        prefixed(": NEWS2 ", *news2)
+                    ),
+                )
+            }
+            Self::RecordEntry { patient, number, step, by } => {
+                (Plain, format!("{patient}: {by} {}", step.describe(*number)))
             }
             Self::ObservationWithdrawn { patient, observation, by, .. } => (
                 Plain,

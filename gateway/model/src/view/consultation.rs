@@ -143,6 +143,9 @@ pub struct AccessView {
     pub name: Option<String>,
     /// Whether all ward staff have access, because no care team is assigned.
     pub whole_ward: bool,
+    /// Whether staff on duty for the patient can monitor them without being on the care team.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub on_duty: bool,
     /// The care team, and staff with emergency access.
     pub grants: Vec<GrantView>,
 }

@@ -78,8 +78,14 @@ pub struct ObservedView {
     /// The entry's number, used to withdraw it.
     #[serde(default)]
     pub number: u64,
-    /// When the observations were recorded, in RFC 3339.
+    /// When the observations were made, in RFC 3339.
     pub time: String,
+    /// When they were entered, in RFC 3339; absent unless that was later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entered: Option<String>,
+    /// The oxygen flow in litres per minute.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oxygen_flow: Option<f64>,
     /// Who recorded the observations.
     pub by: String,
     /// The observed values.
@@ -91,6 +97,13 @@ pub struct ObservedView {
     /// Who withdrew the entry as an error. A withdrawn entry no longer counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub withdrawn_by: Option<String>,
+}
+
+impl ObservedView {
+    /// Lists the observed values, including the oxygen flow.
+    pub fn describe(&self) -> String {
+        self.observation.describe(self.oxygen_flow)
+    }
 }
 
 /// The value and points of one NEWS2 parameter.

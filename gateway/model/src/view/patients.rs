@@ -6,7 +6,7 @@ use alarms::{LimitRisk, Range, Sign};
 use protocol::time::{Readable, UnixMillis};
 use serde::{Deserialize, Serialize};
 
-use super::{AlarmView, News2View, RhythmView};
+use super::{AlarmView, FactsView, News2View, RhythmView};
 use crate::{
     event::{QuantityView, SampleView, rfc3339},
     person::{Details, Person},
@@ -245,6 +245,9 @@ pub struct PersonView {
     pub has_computer: bool,
     /// The patient's paired wearables, by name, or by UUID if unnamed.
     pub wearables: Vec<String>,
+    /// Identifiers, allergies and resuscitation status.
+    #[serde(flatten)]
+    pub facts: FactsView,
 }
 
 /// The clinic's contact details, as shown to patients.
@@ -266,8 +269,8 @@ pub struct TrendView {
     /// Whether data is missing because a sample file is damaged.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub damaged: bool,
-    /// The trends of heart rate (or else pulse), SpO2, respiration, body temperature and systolic pressure. Signs that
-    /// were not measured are omitted.
+    /// The trends of heart rate (or else pulse), SpO2, respiration, body temperature, systolic pressure and NEWS2,
+    /// from measured and typed values. Signs without a value are omitted.
     pub signs: Vec<SignTrend>,
 }
 
@@ -283,6 +286,9 @@ pub struct SignTrend {
     pub origin: Option<String>,
     /// The minimum and maximum in each interval; null where nothing was measured.
     pub points: Vec<Option<(f32, f32)>>,
+    /// The values that staff typed, as (milliseconds since 1970, value). `points` includes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub typed: Vec<(u64, f32)>,
 }
 
 impl PersonView {
@@ -300,6 +306,7 @@ impl PersonView {
             discharged: person.discharged.map(rfc3339),
             has_computer,
             wearables,
+            facts: FactsView::default(),
         }
     }
 }

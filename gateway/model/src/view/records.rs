@@ -129,6 +129,12 @@ pub struct ExportPart {
     pub entries: Vec<Value>,
     /// The samples that follow the entries, encoded with postcard and base64.
     pub samples: String,
+    /// Record entries and details of observations, which precede `entries`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub additions: Vec<Value>,
+    /// The samples that were entered in error, encoded like `samples`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub samples_in_error: String,
 }
 
 /// A page of FHIR resources.
@@ -141,4 +147,22 @@ pub struct FhirPage {
     pub damaged_files: Vec<u64>,
     /// The `_page` parameter for the next page.
     pub next: Option<String>,
+}
+
+/// The retention periods of vitals.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RetentionView {
+    /// The age in milliseconds at which samples are reduced to one per minute.
+    pub thin_after_ms: u64,
+    /// The age in milliseconds at which samples are deleted.
+    pub keep_ms: u64,
+    /// Whether a period is in minutes but may mean months. Nothing is then reduced or deleted.
+    pub ambiguous: bool,
+}
+
+impl RetentionView {
+    pub fn warning(self) -> Option<String> {
+        let text = "a retention period is only minutes long, so no vitals are deleted. \"6m\" means six minutes; for months, write 6mo";
+        self.ambiguous.then(|| text.into())
+    }
 }

@@ -1,13 +1,17 @@
 //! Exports a patient record as NDJSON, FHIR's bulk data format: one resource per line, after those it references.
 
-use std::{collections::BTreeMap, io, io::Write};
+use std::{
+    collections::{BTreeMap, BTreeSet, btree_map},
+    io::{self, Write},
+};
 
+use serde::Deserialize;
 use serde_json::Value;
 
-use super::{hours::HourlySeries, millis, observation, resources};
+use super::{hours::HourlySeries, in_error, millis, observation, resources};
 use crate::{
     json::write_line,
-    record::{Entry, Writer},
+    record::{Entry, Writer, entry_text::EntryFormatter},
 };
 
 /// Writes a patient record as FHIR resources.
@@ -18,17 +22,20 @@ pub struct Resources<W> {
     /// Device resources by id, so that a device paired twice is written once.
     devices: BTreeMap<String, Value>,
     hours: HourlySeries,
+    hours_in_error: HourlySeries,
+    observations: EntryFormatter,
 }
 
 impl<W> Resources<W> {
     pub fn new(to: W) -> Self {
-        Self { to, patient: String::new(), devices: BTreeMap::new(), hours: HourlySeries::default() }
+        let (patient, devices, hours, hours_in_error, observations) = Default::default();
+        Self { to, patient, devices, hours, hours_in_error, observations }
     }
 }
 
 impl<W: Write> Writer for Resources<W> {
     fn write(&mut self, entry: &Entry) -> io::Result<()> {
-        let Self { to, patient, devices, hours } = self;
+        let Self { to, patient, devices, hours, hours_in_error, observations } = self;
         let mut line = |resource: &Value| write_line(to, resource);
         if !matches!(entry, Entry::Device { .. }) {
             std::mem::take(devices).values().try_for_each(&mut line)?;
@@ -46,30 +53,78 @@ impl<W: Write> Writer for Resources<W> {
                 devices.insert(device.clone(), resources::device(device, name.as_deref(), is_theirs, wearer));
                 Ok(())
             }
-            Entry::Observation { number, time, by, observation, news2, withdrawn_by } => {
-                let typed = observation::manual_observations(
-                    patient,
-                    (ms(time), *number),
-                    by,
-                    observation,
-                    *news2,
-                    withdrawn_by.is_some(),
-                );
-                typed.iter().try_for_each(|(_, one)| line(one))
+            Entry::Observation { .. } | Entry::ObservationDetails { .. } => {
+                let typed =
+                    observations.observed(entry).map(|typed| observation::of_observed(patient, &typed));
+                typed.iter().flatten().try_for_each(|(_, one)| line(one))
             }
             Entry::Alarm(episode) => episode.ecg.iter().try_for_each(|ecg| {
                 let all = observation::ecg(patient, (ms(&episode.alarm.since), episode.alarm.alarm), ecg);
-                all.iter().try_for_each(|(_, one)| line(one))
+                let is_wrong = episode.alarm.origin.as_deref() == Some(gateway_model::view::WRONG_PATIENT);
+                all.into_iter().try_for_each(|(_, one)| line(&if is_wrong { in_error(one) } else { one }))
             }),
             Entry::Alert { .. } => {
                 resources::communication(patient, entry).iter().try_for_each(|(_, one)| line(one))
             }
             Entry::Sample(stored) => hours.push(stored, &mut line),
+            Entry::SampleInError(stored) => {
+                hours_in_error.push(stored, &mut |one| line(&in_error(one.clone())))
+            }
             Entry::LeftOut { what, why, damaged: true } => {
                 line(&resources::outcome("incomplete", &format!("left out: {what}: {why}"), None))
             }
-            Entry::End {} => hours.end(patient, &mut line),
+            Entry::End {} => {
+                hours.end(patient, &mut line)?;
+                hours_in_error.end(patient, &mut |one| line(&in_error(one.clone())))
+            }
             _ => Ok(()),
         }
+    }
+}
+
+/// Splits NDJSON into one output per resource type, as the Bulk Data guide requires. A device is written once.
+#[derive(Debug)]
+pub struct ByType<W, F> {
+    /// The outputs by resource type.
+    pub outputs: BTreeMap<String, W>,
+    open: F,
+    line: Vec<u8>,
+    devices: BTreeSet<String>,
+}
+
+impl<W: Write, F: FnMut() -> io::Result<W>> ByType<W, F> {
+    /// `open` creates an output for each type that occurs.
+    pub const fn new(open: F) -> Self {
+        Self { outputs: BTreeMap::new(), open, line: Vec::new(), devices: BTreeSet::new() }
+    }
+}
+
+impl<W: Write, F: FnMut() -> io::Result<W>> Write for ByType<W, F> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Head {
+            resource_type: String,
+            #[serde(default)]
+            id: String,
+        }
+        let piece = bytes.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
+        self.line.extend(piece);
+        if piece.ends_with(b"\n") {
+            let line = std::mem::take(&mut self.line);
+            let Head { resource_type, id } = serde_json::from_slice(&line)?;
+            if resource_type != "Device" || self.devices.insert(id) {
+                match self.outputs.entry(resource_type) {
+                    btree_map::Entry::Occupied(output) => output.into_mut(),
+                    btree_map::Entry::Vacant(place) => place.insert((self.open)()?),
+                }
+                .write_all(&line)?;
+            }
+        }
+        Ok(piece.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.outputs.values_mut().try_for_each(Write::flush)
     }
 }

@@ -20,7 +20,7 @@ use gateway_model::event::rfc3339;
 use protocol::time::UnixMillis;
 use serde_json::{Value, json};
 
-pub use self::file::Resources;
+pub use self::file::{ByType, Resources};
 
 /// URIs of the coding systems used in resources.
 const LOINC: &str = "http://loinc.org";
@@ -68,6 +68,18 @@ fn sanitise(mut resource: Value) -> Value {
     }
     is_kept(&mut resource);
     resource
+}
+
+/// Sets when a resource was last stored or changed, in Unix milliseconds.
+pub(crate) fn stamp(resource: &mut Value, updated: u64) {
+    let meta = resource.as_object_mut().map(|resource| resource.entry("meta").or_insert_with(|| json!({})));
+    meta.and_then(Value::as_object_mut)
+        .map(|meta| meta.insert("lastUpdated".into(), instant(updated).into()));
+}
+
+/// Marks an Observation as entered in error.
+pub(crate) fn in_error(observation: Value) -> Value {
+    joined(observation, json!({ "status": "entered-in-error" }))
 }
 
 /// Merges the fields of two JSON objects.

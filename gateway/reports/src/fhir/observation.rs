@@ -1,6 +1,10 @@
 //! FHIR Observations for device measurements, manually entered observations and alarm ECGs.
 
-use gateway_model::{news2::Consciousness, observation::Observation, view::EcgView};
+use gateway_model::{
+    news2::Consciousness,
+    observation::Observation,
+    view::{EcgView, ObservedView},
+};
 use gateway_store::vitals::StoredSample;
 use protocol::{
     reading::{Measurement, Reason},
@@ -35,6 +39,8 @@ const RHYTHM: &[&str] = &["8884-9"];
 const ECG: &str = "131328";
 /// LOINC: level of responsiveness.
 const RESPONSIVENESS: &str = "67775-7";
+/// LOINC: inhaled oxygen flow rate.
+const OXYGEN_FLOW: &str = "3151-8";
 /// Codes and categories that never occur in device samples, so a search for them can skip samples.
 pub(super) const NON_SAMPLE_CODES: [&str; 6] =
     [ECG, RESPONSIVENESS, "NEWS2", "on-oxygen", "survey", "procedure"];
@@ -122,6 +128,20 @@ pub(super) fn signs(quantities: &[Quantity]) -> Vec<(u64, Sign, Cells)> {
 }
 
 impl Sign {
+    /// The sign under which a quantity appears.
+    pub(crate) fn of(code: &Code, unit: &str) -> Self {
+        let is_pressure = PRESSURES.iter().any(|(known, _)| *code == known.code && unit == known.unit);
+        if is_pressure { Self::pressure() } else { Self { code: code.clone(), unit: unit.into() } }
+    }
+
+    /// Builds an Observation's `code`, `category` and components' codes, which a search can match without values.
+    pub(crate) fn codes(&self) -> Value {
+        let components = PRESSURES.iter().filter(|_| *self == Self::pressure());
+        let components = components
+            .map(|(_, loinc)| json!({ "code": { "coding": [{ "system": LOINC, "code": loinc }] } }));
+        joined(self.head(false), json!({ "component": components.collect::<Vec<_>>() }))
+    }
+
     fn pressure() -> Self {
         Self { code: PRESSURE, unit: KnownQuantity::SYSTOLIC.unit.into() }
     }
@@ -314,6 +334,35 @@ pub fn manual_observations(
     let status = if is_withdrawn { "entered-in-error" } else { "final" };
     let signed = |one| sanitise(joined(one, json!({ "status": status, "performer": [{ "display": by }] })));
     (0..).zip(all).filter_map(|(part, one)| Some((origin(part).place, signed(one?)))).collect()
+}
+
+/// Like [`manual_observations`], with the oxygen flow and the time of a late entry.
+pub(crate) fn of_observed(patient: &str, typed: &ObservedView) -> Vec<(ResourceKey, Value)> {
+    let (time, number) = (millis(&typed.time).unwrap_or_default(), typed.number);
+    let mut all = manual_observations(
+        patient,
+        (time, number),
+        &typed.by,
+        &typed.observation,
+        typed.total,
+        typed.withdrawn_by.is_some(),
+    );
+    // The flow is a variant of the Observation "on-oxygen", which accompanies it.
+    let oxygen = all.iter().find(|(place, _)| place.part == 6).cloned();
+    if let Some((flow, (place, mut one))) = typed.oxygen_flow.zip(oxygen) {
+        let place = ResourceKey { part: 8, ..place };
+        one.as_object_mut().map(|one| one.remove("valueBoolean"));
+        let code = json!({ "coding": [{ "system": LOINC, "code": OXYGEN_FLOW }], "text": "oxygen flow" });
+        all.push((
+            place,
+            joined(
+                one,
+                json!({ "id": place.id(patient), "code": code, "valueQuantity": quantity(flow, "L/min") }),
+            ),
+        ));
+    }
+    let issued = |(place, one)| (place, joined(one, sanitise(json!({ "issued": typed.entered }))));
+    all.into_iter().map(issued).collect()
 }
 
 /// Builds one FHIR Observation per ECG recording of the alarm with this start time and number.

@@ -7,7 +7,7 @@ use jiff::{Span, Timestamp, civil::DateTime, tz::TimeZone};
 use protocol::id::PatientId;
 use serde_json::{Value, json};
 
-use super::{id, id::ResourceKey, observation::NON_SAMPLE_CODES, resources::PATIENTS};
+use super::{id, id::ResourceKey, millis, observation::NON_SAMPLE_CODES, resources::PATIENTS};
 
 /// Default and maximum number of resources per page.
 const COUNT: usize = 100;
@@ -15,6 +15,41 @@ const MAX_COUNT: usize = 1_000;
 /// Maximum number of search parameters, and maximum bytes per parameter.
 const PARAMETERS: usize = 32;
 const MAX_PARAMETER_BYTES: usize = 1_000;
+
+/// FHIR's filters for these resource types that the gateway lacks, or offers only for another type. Ignoring one would
+/// return more than was requested.
+const OTHER_FILTERS: &str = "_content _filter _has _lastUpdated _list _profile _query _security _source _tag _text _type action \
+    address agent altid based-on category code combo component data-absent-reason date derived-from device encounter entity focus \
+    has-member identifier instantiates location manufacturer medium method model organization outcome part-of performer policy \
+    received recipient sender sent site source specimen status subject subtype type udi url value";
+
+/// A token filter: a resource must match one of the tokens, or none if the filter is negated.
+#[derive(Debug, Clone)]
+struct Filter {
+    name: String,
+    tokens: Vec<String>,
+    is_negated: bool,
+}
+
+impl Filter {
+    /// Whether the filter concerns an Observation's codes, which do not depend on its sample.
+    fn is_of_codes(&self) -> bool {
+        self.name == "category" || self.name.ends_with("code")
+    }
+
+    fn matches(&self, resource: &Value) -> bool {
+        let own = match self.name.as_str() {
+            "_tag" => resource.pointer("/meta/tag"),
+            "combo-code" => resource.get("code"),
+            name => resource.get(name),
+        };
+        let components =
+            resource.get("component").and_then(Value::as_array).filter(|_| self.name.ends_with("-code"));
+        let mut values =
+            own.into_iter().chain(components.into_iter().flatten().filter_map(|part| part.get("code")));
+        values.any(|value| self.tokens.iter().any(|token| has(value, token))) != self.is_negated
+    }
+}
 
 /// A parsed FHIR search.
 #[derive(Debug, Clone)]
@@ -24,8 +59,11 @@ pub struct Query {
     pub id: Option<String>,
     /// The time range to search, in Unix milliseconds. Empty if nothing can match.
     pub span: Range<u64>,
-    /// Token filters: each named field must match at least one of its tokens.
-    tokens: Vec<(String, Vec<String>)>,
+    /// The range of `_lastUpdated`, in Unix milliseconds.
+    pub updated: Range<u64>,
+    /// The value of an `identifier` that may be a hospital number.
+    pub identifier: Option<String>,
+    filters: Vec<Filter>,
     /// The `device:missing` filter: true selects resources without a device, false those with one.
     no_device: Option<bool>,
     pub count: usize,
@@ -53,7 +91,9 @@ impl Query {
             patient: None,
             id: None,
             span: 0..u64::MAX,
-            tokens: Vec::new(),
+            updated: 0..u64::MAX,
+            identifier: None,
+            filters: Vec::new(),
             no_device: None,
             count: COUNT,
             page: None,
@@ -67,6 +107,14 @@ impl Query {
                 query.ignored.push(name.clone());
             }
         }
+        // Without a system, an identifier may be a patient's id, for which access is checked first.
+        let is_bare = query
+            .filters
+            .iter()
+            .any(|filter| filter.name == "identifier" && !filter.tokens.concat().contains('|'));
+        if query.patient.is_none() && is_bare {
+            query.patient = query.identifier.clone().filter(|id| id.parse::<PatientId>().is_ok());
+        }
         Ok(query)
     }
 
@@ -76,13 +124,24 @@ impl Query {
         let one = || if value.contains(',') { Err(format!("{name} takes one value")) } else { Ok(value) };
         match (name, of_kind(name)) {
             ("_format", _) => {}
+            ("_summary" | "_totalMethod", _) if value == "count" => {
+                return Err("matches are not counted; page through them instead".into());
+            }
             ("_count", _) => {
                 let count: usize =
                     value.parse().map_err(|_| format!("_count must be a number up to {MAX_COUNT}"))?;
                 self.count = count.min(MAX_COUNT);
             }
             ("_page", _) => self.page = Some(value.into()),
-            ("_sort", _) => return Ok(value.strip_prefix('-').and_then(of_kind) == Some("date")),
+            ("_sort", _) => {
+                let date = kind.parameters().iter().find(|(_, is)| *is == "date").map(|(name, _)| *name);
+                let order = date
+                    .filter(|date| !date.starts_with('_'))
+                    .map_or_else(|| "_id".into(), |date| format!("-{date}"));
+                if value != order {
+                    return Err(format!("_sort={value} is not supported; the only order is _sort={order}"));
+                }
+            }
             ("_id", _) => {
                 let id = one()?;
                 if self.id.replace(id.into()).is_some_and(|other| other != id) {
@@ -100,17 +159,26 @@ impl Query {
                 self.no_device = Some(value.parse().map_err(|_| "device:missing must be true or false")?);
             }
             ("identifier", Some(_)) => {
-                let (system, id) = one()?.split_once('|').unwrap_or((PATIENTS, value));
-                self.restrict_to(id.parse().ok().filter(|_| system == PATIENTS));
+                let (system, id) = one()?.split_once('|').unwrap_or(("", value));
+                if system == PATIENTS {
+                    self.restrict_to(id.parse().ok());
+                } else {
+                    self.identifier = Some(id.to_owned()).filter(|id| !id.is_empty());
+                    self.filter(name, value, false);
+                }
             }
             (_, Some("reference")) => self.refer(one()?),
             ("subject:Patient" | "patient:Patient", _) if of_kind("subject").is_some() => self.refer(one()?),
-            (_, Some("token")) => self.tokens.push((name.into(), value.split(',').map(Into::into).collect())),
+            (_, Some("token")) => self.filter(name, value, false),
+            _ if name.strip_suffix(":not").and_then(of_kind) == Some("token") => {
+                self.filter(name.trim_end_matches(":not"), value, true)
+            }
             (_, Some(_)) => {
                 let span = span(value).ok_or_else(|| {
                     format!("{name} must be one date, such as ge2026-12-20 or lt2026-12-20T14:00:00Z; the supported prefixes are eq, ge, gt, le, lt, sa and eb")
                 })?;
-                self.span = self.span.start.max(span.start)..self.span.end.min(span.end);
+                let range = if name == "_lastUpdated" { &mut self.updated } else { &mut self.span };
+                *range = range.start.max(span.start)..range.end.min(span.end);
             }
             // Ignoring modifiers or chains would return more than was requested, which FHIR forbids.
             _ if name
@@ -123,9 +191,26 @@ impl Query {
             _ if kind == Kind::Patient && !name.starts_with('_') => {
                 return Err(format!("patients cannot be searched by {name}; search by identifier or _id"));
             }
+            _ if OTHER_FILTERS.split(' ').any(|known| {
+                name.strip_prefix(known)
+                    .is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', ':', '.']))
+            }) =>
+            {
+                return Err(format!(
+                    "{kind:?} cannot be filtered by {name}; /fhir/metadata lists the supported parameters"
+                ));
+            }
             _ => return Ok(false),
         }
         Ok(true)
+    }
+
+    fn filter(&mut self, name: &str, tokens: &str, is_negated: bool) {
+        self.filters.push(Filter {
+            name: name.into(),
+            tokens: tokens.split(',').map(Into::into).collect(),
+            is_negated,
+        });
     }
 
     fn refer(&mut self, reference: &str) {
@@ -143,41 +228,55 @@ impl Query {
         self.patient = self.patient.take().or(patient);
     }
 
-    /// Whether a resource matches all token filters.
+    /// Whether a resource's codes and category match.
     pub fn has_codes(&self, resource: &Value) -> bool {
-        self.tokens.iter().all(|(field, tokens)| {
-            resource.get(field).is_some_and(|coded| tokens.iter().any(|token| has(coded, token)))
-        })
+        self.filters.iter().filter(|filter| filter.is_of_codes()).all(|filter| filter.matches(resource))
+    }
+
+    /// Whether a resource matches the other token filters, such as its status and tags.
+    pub(crate) fn has_state(&self, resource: &Value) -> bool {
+        self.filters.iter().filter(|filter| !filter.is_of_codes()).all(|filter| filter.matches(resource))
     }
 
     pub fn matches(&self, resource: &Value) -> bool {
-        self.has_codes(resource)
+        let updated = || resource.pointer("/meta/lastUpdated").and_then(Value::as_str).and_then(millis);
+        self.filters.iter().all(|filter| filter.matches(resource))
+            && (!self.is_incremental() || updated().is_some_and(|time| self.updated.contains(&time)))
             && self.no_device.is_none_or(|wanted| resource.get("device").is_none() == wanted)
             && self.id.as_deref().is_none_or(|id| resource.get("id").is_some_and(|its| its == id))
     }
 
-    /// Whether the search filters by code or another token.
+    /// Whether the search filters by a token or by the time of the last update.
     pub const fn is_narrow(&self) -> bool {
-        !self.tokens.is_empty()
+        !self.filters.is_empty() || self.is_incremental()
+    }
+
+    const fn is_incremental(&self) -> bool {
+        self.updated.start > 0 || self.updated.end < u64::MAX
     }
 
     /// Whether device samples can match this search.
     pub fn wants_samples(&self) -> bool {
         let is_other =
             |token: &String| token.rsplit('|').next().is_some_and(|code| NON_SAMPLE_CODES.contains(&code));
-        self.no_device != Some(true) && !self.tokens.iter().any(|(_, tokens)| tokens.iter().all(is_other))
+        self.no_device != Some(true)
+            && !self.filters.iter().any(|it| !it.is_negated && it.tokens.iter().all(is_other))
     }
 }
 
-/// Whether any coding in `coded` matches a token of the form `code`, `system|code` or `system|`.
+/// Whether a code, flag, coding or identifier matches a token of the form `code`, `system|code`, `|code` or `system|`.
 fn has(coded: &Value, token: &str) -> bool {
-    if let Some(all) = coded.get("coding").unwrap_or(coded).as_array() {
-        return all.iter().any(|one| has(one, token));
-    }
-    let is = |field, wanted: &str| coded.get(field).is_some_and(|its| its == wanted);
-    match token.split_once('|') {
-        Some((system, code)) => is("system", system) && (code.is_empty() || is("code", code)),
-        None => is("code", token),
+    let (system, code) = token.split_once('|').map_or((None, token), |(system, code)| (Some(system), code));
+    match coded.get("coding").unwrap_or(coded) {
+        Value::Array(all) => all.iter().any(|one| has(one, token)),
+        Value::String(own) => own == code,
+        Value::Bool(own) => own.to_string() == code,
+        one => {
+            let text = |field| one.get(field).and_then(Value::as_str).unwrap_or_default();
+            let is_code = code.is_empty() && system.is_some()
+                || !code.is_empty() && (text("code") == code || text("value").eq_ignore_ascii_case(code));
+            is_code && system.is_none_or(|system| text("system") == system)
+        }
     }
 }
 

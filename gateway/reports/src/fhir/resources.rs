@@ -2,26 +2,54 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use gateway_model::view::PersonView;
+use gateway_model::view::{FactsView, PersonView};
 use protocol::id::AlertId;
 use serde_json::{Value, json};
 
-use super::{hl7, id, id::ResourceKey, instant, sanitise};
+use super::{hl7, id, id::ResourceKey, instant, millis, sanitise};
 use crate::record::Entry;
 
 /// The FHIR identifier system for the gateway's own patient ids.
 pub(super) const PATIENTS: &str = "urn:vitalward:patient";
 const URI: &str = "urn:ietf:rfc:3986";
 
+/// The identifier system of one gateway's patient ids. Unlike [`PATIENTS`], it is unique across gateways.
+fn gateway_system(gateway: &str) -> String {
+    format!("urn:uuid:{gateway}")
+}
+
+/// A hospital number. An issuer that is a URI is its system; any other is named as the assigner.
+fn hospital_number(FactsView { hospital_number, issuer, .. }: &FactsView) -> Option<Value> {
+    let is_uri = |issuer: &&String| {
+        ["urn:", "http://", "https://"].iter().any(|start| issuer.starts_with(start)) && !issuer.contains(' ')
+    };
+    Some(json!({
+        "type": { "coding": [hl7("v2-0203", "MR")] },
+        "system": issuer.as_ref().filter(is_uri),
+        "value": hospital_number.as_ref()?,
+        "assigner": { "display": issuer },
+    }))
+}
+
 pub fn patient(person: &PersonView) -> Value {
+    let PersonView { facts, .. } = person;
+    let unique = facts
+        .gateway
+        .as_deref()
+        .map(|gateway| json!({ "system": gateway_system(gateway), "value": person.id }));
+    let links = facts.linked.iter().map(|other| json!({ "other": id::reference(other), "type": "seealso" }));
+    let times = [Some(&person.admitted), person.discharged.as_ref(), facts.updated.as_ref()];
+    let updated = times.into_iter().flatten().filter_map(|time| millis(time)).max();
     sanitise(json!({
         "resourceType": "Patient",
         "id": id::of_patient(&person.id),
-        "identifier": [{ "system": PATIENTS, "value": person.id }],
+        "meta": { "lastUpdated": updated.map(instant) },
+        "identifier": [{ "system": PATIENTS, "value": person.id }, unique, hospital_number(facts)],
         "active": person.discharged.is_none(),
-        "name": [{ "text": person.name }],
+        "name": [{ "text": person.name, "family": facts.family_name }],
         "telecom": [person.phone.as_ref().map(|phone| json!({ "system": "phone", "value": phone }))],
         "birthDate": person.born,
+        "link": links.collect::<Vec<_>>(),
     }))
 }
 
@@ -54,6 +82,11 @@ pub fn communication(patient: &str, entry: &Entry) -> Option<(ResourceKey, Value
         })
     };
     let identifier = |alert| json!({ "system": URI, "value": format!("urn:uuid:{alert}") });
+    let updated = [Some(time), delivered.as_ref(), read.as_ref()]
+        .into_iter()
+        .flatten()
+        .filter_map(|time| millis(time))
+        .max();
     let read = read.as_ref().map(|read| json!({ "url": "urn:vitalward:read", "valueDateTime": read }));
     let cancels = cancels
         .as_ref()
@@ -62,6 +95,7 @@ pub fn communication(patient: &str, entry: &Entry) -> Option<(ResourceKey, Value
     let communication = json!({
         "resourceType": "Communication",
         "id": place.id(patient),
+        "meta": { "lastUpdated": updated.map(instant) },
         "extension": [read, cancels],
         "identifier": [identifier(alert)],
         "status": if delivered.is_some() { "completed" } else { "in-progress" },
@@ -118,6 +152,7 @@ pub fn audit_event(row: &gateway_model::journal::Entry, doctor: &str) -> Value {
     sanitise(json!({
         "resourceType": "AuditEvent",
         "id": row.n.to_string(),
+        "meta": { "lastUpdated": instant(row.time.0) },
         "type": { "system": "urn:vitalward:event", "code": event },
         "subtype": [step.map(|step| json!({ "system": "urn:vitalward:step", "code": step }))],
         "action": action,
@@ -140,6 +175,11 @@ pub fn outcome(issue: &str, message: &str, code: Option<&str>) -> Value {
 
 /// Builds the warning that a search Bundle lacks some matches.
 pub fn incomplete(message: &str) -> Value {
-    let issue = json!({ "severity": "warning", "code": "incomplete", "details": { "text": message } });
+    warning("incomplete", message)
+}
+
+/// Builds a warning for a search Bundle. `issue` is a FHIR issue type.
+pub fn warning(issue: &str, message: &str) -> Value {
+    let issue = json!({ "severity": "warning", "code": issue, "details": { "text": message } });
     json!({ "resourceType": "OperationOutcome", "issue": [issue] })
 }

@@ -10,7 +10,10 @@ use gateway_model::{
     observation::Observation,
     text::{duration, variant_name},
     time,
-    view::{AlarmCourse, AlarmView, LimitsView, News2View, RhythmView, RuleView, per_minute},
+    view::{
+        AlarmCourse, AlarmView, LimitsView, News2View, ObservedView, PersonView, RhythmView, RuleView,
+        per_minute,
+    },
 };
 use protocol::time::UnixMillis;
 
@@ -39,10 +42,19 @@ impl Translator {
         time::parsed(time).map_or_else(String::new, |time| time::moment_in(time, now, self.language))
     }
 
-    /// Formats a patient's name and room: `Anna Berg, room 12`.
-    pub(super) fn patient_label(self, id: &str, name: Option<&str>, room: Option<&str>) -> String {
-        let room = room.map(|room| format!(", {}", self.fill("room", "{room}", room)));
-        format!("{}{}", name.unwrap_or(id), room.unwrap_or_default())
+    /// Identifies a patient: `Patient A, room 12 (P001, born 1950-02-01)`.
+    pub(super) fn patient_label(self, PersonView { id, name, room, born, facts, .. }: &PersonView) -> String {
+        let room = room.as_ref().map(|room| format!(", {}", self.fill("room", "{room}", room)));
+        let born = born.as_ref().map(|born| self.fill("born", "{date}", born));
+        let identifiers: Vec<String> =
+            [Some(id.clone()), born, facts.full_number()].into_iter().flatten().collect();
+        format!("{}{} ({})", name.as_ref().unwrap_or(id), room.unwrap_or_default(), identifiers.join(", "))
+    }
+
+    /// The resuscitation status and the allergies, if the reader may see them.
+    pub(super) fn clinical_facts(self, PersonView { facts, .. }: &PersonView) -> Option<[String; 2]> {
+        let allergies = facts.all_allergies().unwrap_or_else(|| self.t("not_recorded").into());
+        Some([self.named("resuscitation", facts.resuscitation?), allergies])
     }
 
     /// Formats the latest vital signs, if any:
@@ -95,7 +107,8 @@ impl Translator {
     }
 
     /// Formats a manual observation: `blood pressure 95/60, A: alert, on oxygen, 38.4 °C`.
-    pub(super) fn observation(self, observation: &Observation) -> String {
+    pub(super) fn observation(self, ObservedView { observation, oxygen_flow, .. }: &ObservedView) -> String {
+        let flow = oxygen_flow.map_or_else(String::new, |flow| format!(" {flow} L/min"));
         let Observation { respiration, spo2, oxygen, systolic, diastolic, pulse, consciousness, temperature } =
             observation;
         let number = |sign: &str, value: &Option<f64>| {
@@ -106,7 +119,7 @@ impl Translator {
         let parts = [
             systolic.map(|upper| self.fill("observed.pressure", "{value}", format!("{upper}{lower}"))),
             awake.map(|(_, letter, _)| self.t(&format!("awake.{letter}")).to_owned()),
-            oxygen.map(|given| self.t(if given { "given.oxygen" } else { "given.air" }).to_owned()),
+            oxygen.map(|given| self.t(if given { "given.oxygen" } else { "given.air" }).to_owned() + &flow),
             number("respiration", respiration),
             number("spo2", spo2),
             number("pulse", pulse),

@@ -6,9 +6,11 @@ use std::collections::BTreeMap;
 
 use alarms::Range;
 use gateway_model::{
+    news2::Risk,
+    record::RecordItem,
     text::{bytes, duration, variant_name},
     time::{dated, exactly, parsed},
-    view::{EpisodeView, LimitsView, MessageKind, MessageState, MessageView},
+    view::{EpisodeView, LimitsView, MessageKind, MessageState, MessageView, ObservedView, RecordEntryView},
 };
 use host::plain::local;
 use protocol::time::Readable;
@@ -28,13 +30,41 @@ pub(super) struct Row {
     pub(super) outcome: String,
 }
 
-/// Formats record entries, remembering device names from earlier entries.
+/// Formats record entries, remembering device names and details from earlier entries.
 #[derive(Debug, Default)]
-pub(super) struct EntryFormatter(BTreeMap<String, String>);
+pub(crate) struct EntryFormatter {
+    devices: BTreeMap<String, String>,
+    /// The entry time and oxygen flow of the observations that follow.
+    details: BTreeMap<u64, (Option<String>, Option<f64>)>,
+}
 
 impl EntryFormatter {
+    /// Remembers an observation's details, or returns an observation together with them. Its risk band is not known.
+    pub(crate) fn observed(&mut self, entry: &Entry) -> Option<ObservedView> {
+        if let Entry::ObservationDetails { number, entered, oxygen_flow } = entry {
+            self.details.insert(*number, (entered.clone(), *oxygen_flow));
+        }
+        let Entry::Observation { number, time, by, observation, news2: total, withdrawn_by } =
+            matches!(entry, Entry::Observation { .. }).then(|| entry.clone())?
+        else {
+            return None;
+        };
+        let (entered, oxygen_flow) = self.details.remove(&number).unwrap_or_default();
+        Some(ObservedView {
+            number,
+            time,
+            entered,
+            oxygen_flow,
+            by,
+            observation,
+            total,
+            risk: Risk::Incomplete,
+            withdrawn_by,
+        })
+    }
+
     pub(super) fn device(&self, id: &str) -> String {
-        self.0.get(id).cloned().unwrap_or_else(|| id.to_owned())
+        self.devices.get(id).cloned().unwrap_or_else(|| id.to_owned())
     }
 
     /// Formats an entry as table rows. Samples and attachment chunks produce none.
@@ -57,6 +87,11 @@ impl EntryFormatter {
                     ("notes", &person.notes),
                     ("admitted", &admitted),
                     ("discharged", &discharged),
+                    ("discharge reason", &person.facts.discharge_reason),
+                    ("hospital number", &person.facts.full_number()),
+                    ("allergies", &person.facts.all_allergies()),
+                    ("resuscitation", &person.facts.resuscitation.map(|status| status.to_string())),
+                    ("linked records", &Some(person.facts.linked.join(", ")).filter(|ids| !ids.is_empty())),
                 ];
                 facts.into_iter().filter_map(|(kind, text)| Some(fact(kind, text.as_ref()?))).collect()
             }
@@ -66,7 +101,7 @@ impl EntryFormatter {
                 vec![fact("limits", &limits.collect::<Vec<_>>().join(", "))]
             }
             Entry::Device { device, name, since, until } => {
-                self.0.extend(device.clone().zip(name.clone()));
+                self.devices.extend(device.clone().zip(name.clone()));
                 let text = device.as_ref().map_or_else(|| "computer".into(), |id| format!("device {id}"));
                 let until = until.as_ref().map(|until| format!("until {}", exactly(until)));
                 row("device", since, name.as_deref().unwrap_or_default(), text, until.unwrap_or_default())
@@ -75,10 +110,28 @@ impl EntryFormatter {
                 let (_, sentence) = happening.sentence(|device| self.device(&device.to_string()));
                 row("event", time, "", dated(&sentence), String::new())
             }
-            Entry::Observation { time, by, observation, news2, withdrawn_by, .. } => {
-                let withdrawn = withdrawn_by.as_ref().map(|name| format!("A MISTAKE, withdrawn by {name}"));
-                let outcome = withdrawn.or_else(|| news2.map(|points| format!("NEWS2 {points}")));
-                row("observation", time, by, observation.to_string(), outcome.unwrap_or_default())
+            Entry::Observation { .. } | Entry::ObservationDetails { .. } => {
+                let Some(typed) = self.observed(entry) else { return Vec::new() };
+                let withdrawn =
+                    typed.withdrawn_by.as_ref().map(|name| format!("A MISTAKE, withdrawn by {name}"));
+                let outcome = withdrawn.or_else(|| typed.total.map(|points| format!("NEWS2 {points}")));
+                let late = typed.entered.as_ref().map(|time| format!(" (entered {})", exactly(time)));
+                row(
+                    "observation",
+                    &typed.time,
+                    &typed.by,
+                    typed.describe() + &late.unwrap_or_default(),
+                    outcome.unwrap_or_default(),
+                )
+            }
+            Entry::RecordEntry(RecordEntryView { time, by, content, withdrawn_by, .. }) => {
+                let kind = match content {
+                    RecordItem::Note { .. } => "note",
+                    RecordItem::Stay { .. } => "stay",
+                    _ => "change",
+                };
+                let outcome = withdrawn_by.as_ref().map(|name| format!("withdrawn by {name}"));
+                row(kind, time, by, content.to_string(), outcome.unwrap_or_default())
             }
             Entry::Alarm(episode @ EpisodeView { alarm, .. }) => {
                 let text = format!(
@@ -116,7 +169,7 @@ impl EntryFormatter {
             }
             Entry::LeftOut { what, why, .. } => vec![fact("left out", &format!("{what}: {why}"))],
             Entry::End {} => vec![fact("end", "end of the record")],
-            Entry::File { .. } | Entry::Sample(_) => Vec::new(),
+            Entry::File { .. } | Entry::Sample(_) | Entry::SampleInError(_) => Vec::new(),
         }
     }
 }

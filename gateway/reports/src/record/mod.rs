@@ -6,15 +6,17 @@
 //! | JSON lines | here |
 //! | FHIR | [`fhir`](crate::fhir) |
 //! | CSV | `table`, or `samples` for samples only |
+//! | `csv-utf8`, `xlsx` | `timeline` |
 //! | HTML | `printable` and `summary` |
 //!
 //! `entry_text` produces the text for both CSV and HTML.
 
-mod entry_text;
+pub(crate) mod entry_text;
 mod printable;
 pub mod samples;
 mod summary;
 mod table;
+mod timeline;
 
 use std::{fmt, io, io::Write};
 
@@ -23,7 +25,7 @@ use gateway_model::{
     event::SampleView,
     journal::JournalEvent,
     observation::Observation,
-    view::{EpisodeView, LimitsView, MessageView, PersonView},
+    view::{EpisodeView, LimitsView, MessageView, PersonView, RecordEntryView},
 };
 use gateway_store::vitals::StoredSample;
 use protocol::id::PatientId;
@@ -32,6 +34,7 @@ use serde::{Deserialize, Serialize, Serializer};
 pub use self::{
     printable::HtmlWriter,
     table::{Decimals, Table},
+    timeline::Timeline,
 };
 use crate::json::write_line;
 
@@ -88,6 +91,13 @@ pub enum Entry {
     LeftOut { what: String, why: String, damaged: bool },
     /// End marker showing that the export is not truncated.
     End {},
+    /// A note, a change or a correction. These precede the events.
+    RecordEntry(RecordEntryView),
+    /// The entry time or oxygen flow of a later [`Entry::Observation`].
+    ObservationDetails { number: u64, entered: Option<String>, oxygen_flow: Option<f64> },
+    /// A sample that was taken from another person.
+    #[serde(skip_deserializing, serialize_with = "sample")]
+    SampleInError(StoredSample),
 }
 
 /// The header of an exported patient record.
@@ -126,6 +136,11 @@ pub struct Part {
     entries: Vec<Entry>,
     /// Samples that follow the entries, encoded in postcard and base64. JSON would take ten times as long.
     samples: String,
+    /// The entries that released clients cannot parse. They precede `entries`.
+    #[serde(default)]
+    additions: Vec<Entry>,
+    #[serde(default)]
+    samples_in_error: String,
 }
 
 // `Debug` is implemented manually to keep patient data out of logs.
@@ -145,7 +160,13 @@ impl Part {
     /// Creates a part from entries and from `samples` encoded by [`Self::pack`].
     #[must_use]
     pub fn new(entries: Vec<Entry>, samples: &[u8]) -> Self {
-        Self { export: None, entries, samples: STANDARD.encode(samples) }
+        Self { export: None, entries, samples: STANDARD.encode(samples), ..Self::default() }
+    }
+
+    /// Adds the kinds of entries, and the samples in error, that released clients skip.
+    #[must_use]
+    pub fn with_additions(self, additions: Vec<Entry>, samples_in_error: &[u8]) -> Self {
+        Self { additions, samples_in_error: STANDARD.encode(samples_in_error), ..self }
     }
 
     /// Appends an encoded sample to a part's sample buffer.
@@ -167,15 +188,19 @@ impl Part {
         patient: &PatientId,
         mut each: impl FnMut(&Entry) -> io::Result<()>,
     ) -> io::Result<()> {
-        self.entries.iter().try_for_each(&mut each)?;
-        let samples = STANDARD.decode(self.samples).map_err(io::Error::other)?;
-        let mut rest = samples.as_slice();
-        while !rest.is_empty() {
-            let ((cursor, device, received, dated, sample), after) =
-                postcard::take_from_bytes(rest).map_err(io::Error::other)?;
-            let patient = patient.clone();
-            each(&Entry::Sample(StoredSample { cursor, patient, device, received, dated, sample }))?;
-            rest = after;
+        self.additions.iter().chain(&self.entries).try_for_each(&mut each)?;
+        let kinds: [(_, fn(StoredSample) -> Entry); 2] =
+            [(self.samples, Entry::Sample), (self.samples_in_error, Entry::SampleInError)];
+        for (samples, entry) in kinds {
+            let samples = STANDARD.decode(samples).map_err(io::Error::other)?;
+            let mut rest = samples.as_slice();
+            while !rest.is_empty() {
+                let ((cursor, device, received, dated, sample), after) =
+                    postcard::take_from_bytes(rest).map_err(io::Error::other)?;
+                let patient = patient.clone();
+                each(&entry(StoredSample { cursor, patient, device, received, dated, sample }))?;
+                rest = after;
+            }
         }
         if self.export.is_none() { each(&Entry::End {}) } else { Ok(()) }
     }

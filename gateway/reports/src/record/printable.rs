@@ -154,7 +154,7 @@ impl<W: Write> HtmlWriter<W> {
 
     fn vitals(&self) -> Markup {
         let Summary { all, undated, .. } = &self.summary;
-        if all.samples == 0 {
+        if all.samples == 0 && self.summary.typed.is_empty() {
             return html! { p { "Nothing was measured." } };
         }
         let (periods, (by, rows)) = (self.summary.periods(), self.summary.rows());
@@ -177,13 +177,13 @@ impl<W: Write> HtmlWriter<W> {
                 @if !trend.signs.is_empty() {
                     figure {
                         (PreEscaped(chart::draw(&trend, &self.alarms, period.clone(), (720, height), true, Language::English).unwrap_or_default()))
-                        figcaption { (format_time(period.start)) " to " (format_time(period.end)) ". Coloured bands span the lowest to the highest value. Full-height shading marks an alarm. Gaps mean no data. Manual observations are not shown." }
+                        figcaption { (format_time(period.start)) " to " (format_time(period.end)) ". Coloured bands span the lowest to the highest value. Full-height shading marks an alarm. Gaps mean no data. Dots mark typed observations." }
                     }
                 }
             }
             @if periods.len() > CHARTS { p { "Only the last " (CHARTS) " periods are drawn." } }
             p {
-                "Each cell shows the mean, followed by the lowest and highest values. Implausible values are excluded. "
+                "Each cell shows the mean of the measured and typed values, followed by the lowest and highest values. Implausible values are excluded. "
                 "Pulse rate is used where heart rate is missing, and skin temperature where body temperature is missing."
                 @if *undated > 0 { " The time of " (undated) " samples is unknown; they are counted only in the last row." }
             }
@@ -209,7 +209,13 @@ impl<W: Write> Writer for HtmlWriter<W> {
             Entry::Sample(stored) => self.summary.add_sample(stored),
             Entry::Device { .. } => self.list("Devices", rows)?,
             Entry::Event { .. } => self.list("Stays, limits and gaps", rows)?,
-            Entry::Observation { .. } => self.list("Observations", rows)?,
+            Entry::RecordEntry(_) => self.list("Notes, changes and corrections", rows)?,
+            Entry::Observation { time, observation, withdrawn_by, .. } => {
+                if withdrawn_by.is_none() {
+                    self.summary.add_observation(time, observation);
+                }
+                self.list("Observations", rows)?;
+            }
             Entry::Alert { .. } => self.list("Emergencies and announcements", rows)?,
             Entry::Alarm(episode) => {
                 if episode.alarm.priority > Priority::Low && self.alarms.len() < ALARMS {
@@ -221,7 +227,7 @@ impl<W: Write> Writer for HtmlWriter<W> {
                 self.file.clone_from(&message.attachment);
                 self.list("Conversation", rows)?;
             }
-            Entry::File { .. } => {}
+            Entry::File { .. } | Entry::ObservationDetails { .. } | Entry::SampleInError(_) => {}
             Entry::End {} => self.finish()?,
         }
         Ok(())

@@ -64,12 +64,14 @@ pub(super) struct Summary {
     pub(super) simulated: u64,
     /// For each vital sign, whether any value arrived over an insecure link.
     insecure: [bool; SIGNS.len()],
+    /// The observations' times and values.
+    pub(super) typed: Vec<(u64, [Option<f32>; SIGNS.len()])>,
 }
 
 impl Summary {
     pub(super) fn new() -> Self {
         let (stretches, all, insecure) = Default::default();
-        Self { step: 1_000, stretches, all, undated: 0, simulated: 0, insecure }
+        Self { step: 1_000, stretches, all, undated: 0, simulated: 0, insecure, typed: Vec::new() }
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "f32 is precise enough for a chart")]
@@ -89,7 +91,26 @@ impl Summary {
             self.undated += 1;
             return;
         };
-        self.stretches.entry(time - time % self.step).or_default().join(&one);
+        self.add(time, &one);
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "f32 is precise enough for a chart")]
+    pub(super) fn add_observation(
+        &mut self,
+        time: &str,
+        observation: &gateway_model::observation::Observation,
+    ) {
+        let Some(UnixMillis(time)) = gateway_model::time::parsed(time) else { return };
+        let typed = crate::signs::typed_values(observation);
+        let values = |sum: f64| Values { range: Some((sum as f32, sum as f32)), sum, count: 1 };
+        let one = Bucket { samples: 0, signs: typed.map(|value| value.map(values).unwrap_or_default()) };
+        self.typed.push((time, typed.map(|value| value.map(|value| value as f32))));
+        self.all.join(&one);
+        self.add(time, &one);
+    }
+
+    fn add(&mut self, time: u64, one: &Bucket) {
+        self.stretches.entry(time - time % self.step).or_default().join(one);
         while self.stretches.len() > MAX_BUCKETS {
             // Time zone offsets are multiples of 15 minutes, so buckets up to that width align with local hours.
             let longer = [15_000, 60_000, 300_000, 900_000, HOUR].into_iter().find(|step| *step > self.step);
@@ -126,6 +147,12 @@ impl Summary {
                 unit: sign.unit.into(),
                 origin: insecure.then(|| Method::INSECURE_LINK.to_string()),
                 points: points.iter().map(|point| point.signs.get(at)?.range).collect(),
+                typed: self
+                    .typed
+                    .iter()
+                    .filter(|(time, _)| period.contains(time))
+                    .filter_map(|(time, values)| Some((*time, (*values.get(at)?)?)))
+                    .collect(),
             });
         let signs = signs.filter(|sign| sign.points.iter().any(Option::is_some)).collect();
         TrendView { since_ms: period.start, step_ms, damaged: false, signs }

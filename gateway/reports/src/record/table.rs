@@ -9,6 +9,7 @@ use std::{fmt::Write as _, io, io::Write};
 use gateway_model::{
     event::{QuantityView, readable},
     observation::Observation,
+    record::Resuscitation,
     time::parsed,
 };
 use gateway_store::vitals::StoredSample;
@@ -182,9 +183,17 @@ impl<W: Write> Writer for Table<W> {
             _ => {}
         }
         for Row { kind, time, who, text, outcome } in self.words.rows(entry) {
+            // What a released command does must not add rows to the released format.
+            let is_implied = matches!(entry, Entry::RecordEntry(entry) if !entry.content.can_be_withdrawn());
+            if is_implied || kind == "resuscitation" && text == Resuscitation::NotRecorded.to_string() {
+                continue;
+            }
             let time = time.as_deref().and_then(parsed);
             self.time(time);
-            let is_typed = matches!(entry, Entry::Patient(_) | Entry::Alert { .. } | Entry::Message(_));
+            let is_typed = matches!(
+                entry,
+                Entry::Patient(_) | Entry::Alert { .. } | Entry::Message(_) | Entry::RecordEntry(_)
+            );
             let text = if is_typed { user_cell(&text) } else { generated_cell(&text) };
             write!(
                 self.line,
@@ -203,14 +212,6 @@ impl<W: Write> Writer for Table<W> {
 
 /// Maps a manual observation to the same columns as device measurements.
 fn observed(observation: &Observation) -> [Option<(Decimal, Option<u8>)>; KNOWN] {
-    let typed = [
-        (KnownQuantity::RESPIRATION, observation.respiration),
-        (KnownQuantity::SPO2, observation.spo2),
-        (KnownQuantity::SYSTOLIC, observation.systolic),
-        (KnownQuantity::DIASTOLIC, observation.diastolic),
-        (KnownQuantity::PULSE_RATE, observation.pulse),
-        (KnownQuantity::BODY_TEMPERATURE, observation.temperature),
-    ];
     let decimal = |value: f64| {
         let text = format!("{value:.3}");
         let (whole, part) = text.trim_end_matches('0').split_once('.')?;
@@ -221,7 +222,7 @@ fn observed(observation: &Observation) -> [Option<(Decimal, Option<u8>)>; KNOWN]
     };
     std::array::from_fn(|column| {
         let code = KnownQuantity::ALL.get(column)?.code;
-        Some((decimal(typed.iter().find(|(known, _)| known.code == code)?.1?)?, None))
+        Some((decimal(observation.quantities().find(|(known, _)| known.code == code)?.1)?, None))
     })
 }
 

@@ -112,6 +112,7 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         small_table("hospital_marks", "time, key, nonce"),
         // Patient rows from an earlier release have no version number in either database.
         versioned("patients", "patient"),
+        versioned("record_entries", "n"),
         versioned("alarms", "alarm"),
         immutable("drills", "n"),
         versioned("messages", "n"),
@@ -206,8 +207,10 @@ mod tests {
 
     #[test]
     fn every_table_is_backed_up_or_explicitly_excluded() {
-        // The backup fills its own `erased` table when it applies an erasure.
-        const LEFT_OUT: [&str; 9] = [
+        // The backup fills its own `erased` table when it applies an erasure. A restored gateway rebuilds `measured`.
+        const LEFT_OUT: [&str; 11] = [
+            "measured",
+            "unindexed",
             "tokens",
             "samples",
             "batches",

@@ -1,6 +1,7 @@
 //! Stores what a new primary needs to merge its superseded primary's data: the state at the failover, imported patients
 //! and proposed erasures.
 
+mod entries;
 mod observations;
 mod rights;
 mod samples;
@@ -80,7 +81,9 @@ impl ReadTx<'_> {
         }))
     }
 
-    fn has_care_team(&self, patient: &PatientId) -> Result<bool> {
+    /// # Errors
+    /// If the store fails.
+    pub fn has_care_team(&self, patient: &PatientId) -> Result<bool> {
         self.exists(
             "SELECT 1 FROM grants WHERE patient = ?1 AND holder = ?2",
             (Text(patient), RESTRICTED_MARKER),

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     ReadTx, Result, WriteTx,
     column::{Millis, Text, integer, optional_time, text, to_json, unsigned},
-    observations::ObservationRecord,
+    observations::{ObservationDetails, ObservationRecord},
     record::observed,
 };
 
@@ -30,12 +30,8 @@ pub struct ForeignObservation {
     pub observation: Observation,
     score: Option<Total>,
     withdrawn_by: Option<String>,
-}
-
-impl From<ObservationRecord> for ForeignObservation {
-    fn from(ObservationRecord { at, by, observation, score, withdrawn_by, .. }: ObservationRecord) -> Self {
-        Self { at, by, observation, score, withdrawn_by }
-    }
+    #[serde(default)]
+    details: ObservationDetails,
 }
 
 impl ReadTx<'_> {
@@ -56,12 +52,25 @@ impl ReadTx<'_> {
         &self,
         mark: ObservationMark,
         after: u64,
-    ) -> Result<Vec<(u64, Option<ObservationRecord>)>> {
-        let sql = "SELECT * FROM observed WHERE n > ?1 AND (n > ?2 OR time > ?3 OR withdrawn_by IS NOT NULL) ORDER BY n LIMIT ?4";
-        self.all(sql, params![integer(after), integer(mark.number), mark.time.map(Millis), PAGE], |row| {
-            let record = text(row, "patient").and_then(|patient| observed(&patient, row));
-            Ok((unsigned(row, "n")?, record.ok().map(|(_, record)| record)))
-        })
+    ) -> Result<Vec<(u64, Option<(PatientId, ForeignObservation)>)>> {
+        let sql = "SELECT * FROM observed WHERE n > ?1 AND (n > ?2 OR coalesce(entered, time) > ?3 OR withdrawn_by IS NOT NULL) ORDER BY n LIMIT ?4";
+        let rows = self.all(
+            sql,
+            params![integer(after), integer(mark.number), mark.time.map(Millis), PAGE],
+            |row| {
+                let record = text(row, "patient").and_then(|patient| observed(&patient, row));
+                Ok((unsigned(row, "n")?, record.ok().map(|(_, record)| record)))
+            },
+        )?;
+        let export = |(number, record): (u64, Option<ObservationRecord>)| {
+            let details = self.observation_details(number)?;
+            let foreign =
+                record.map(|ObservationRecord { patient, at, by, observation, score, withdrawn_by }| {
+                    (patient, ForeignObservation { at, by, observation, score, withdrawn_by, details })
+                });
+            Ok((number, foreign))
+        };
+        rows.into_iter().map(export).collect()
     }
 }
 
@@ -74,7 +83,7 @@ impl WriteTx<'_> {
     pub fn import_observation(
         &self,
         patient: &PatientId,
-        ForeignObservation { at, by, observation, score, withdrawn_by }: ForeignObservation,
+        ForeignObservation { at, by, observation, score, withdrawn_by, details }: ForeignObservation,
         now: UnixMillis,
     ) -> Result<Option<ObservationRecord>> {
         if !self.is_patient(patient)? {
@@ -89,7 +98,7 @@ impl WriteTx<'_> {
         let number = match known {
             Some((_, is_withdrawn)) if is_withdrawn || record.withdrawn_by.is_none() => return Ok(None),
             Some((number, _)) => number,
-            None => self.insert_observed(&record)?,
+            None => self.add_observation(&record, details, now)?,
         };
         if let Some(by) = &record.withdrawn_by {
             self.withdraw_observed(patient, number, by, now)?;

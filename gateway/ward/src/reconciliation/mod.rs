@@ -1,7 +1,8 @@
 //! Reconciliation after a failover: the superseded primary describes its state (`export`), and the new primary merges it
-//! (`merge`, `observations`, `rights`, `erasures`). Every step can be repeated safely, and none grants access or deletes a
+//! (`merge`, `entries`, `observations`, `rights`, `erasures`). Every step can be repeated safely, and none grants access or deletes a
 //! record.
 
+mod entries;
 mod erasures;
 mod export;
 mod merge;
@@ -63,6 +64,15 @@ pub struct ObservationPage {
     /// The sender's row number of the last observation.
     pub cursor: u64,
     groups: Vec<(ForeignPatient, Vec<ForeignObservation>)>,
+}
+
+/// Consecutive record entries of a superseded primary, with the patients whom they name.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct EntryPage {
+    /// The sender's number of the last entry.
+    pub cursor: u64,
+    patients: Vec<ForeignPatient>,
+    entries: Vec<gateway_store::entries::RecordEntry>,
 }
 
 /// The author of merged changes in the journal.

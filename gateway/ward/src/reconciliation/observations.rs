@@ -30,8 +30,13 @@ impl FailoverService<'_> {
             let stored = view.observations_since(mark, after)?;
             let Some(&(cursor, _)) = stored.last() else { return Ok(None) };
             let mut by_patient: BTreeMap<_, Vec<ForeignObservation>> = BTreeMap::new();
-            for record in stored.into_iter().filter_map(|(_, record)| record) {
-                by_patient.entry(record.patient.clone()).or_default().push(record.into());
+            for (number, record) in stored {
+                match record {
+                    Some((patient, observation)) => by_patient.entry(patient).or_default().push(observation),
+                    None => {
+                        tracing::error!(number, "an unreadable observation cannot be sent to the new primary")
+                    }
+                }
             }
             let mut groups = Vec::new();
             for (patient, observations) in by_patient {

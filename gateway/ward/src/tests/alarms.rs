@@ -577,11 +577,11 @@ async fn handover_lists_unread_emergencies_and_discharged_patients() {
     let page = async |sees: bool| {
         let since = UnixMillis(ward.now().wall.0 - 3_600_000);
         let style = gateway_reports::handover::Style::Linked;
-        handover::page(ward, |_| sees, since, Language::English, style).await.unwrap()
+        handover::page(ward, |_| sees, true, since, Language::English, style).await.unwrap()
     };
     let written = page(true).await;
     let (here, left) = written.split_once("Discharged during this time").unwrap();
-    assert!(here.contains(": Fire</h2>") && here.contains("<li>B: no patient app</li>"), "{here}");
+    assert!(here.contains(": Fire</h2>") && here.contains("<li>B (P002): no patient app</li>"), "{here}");
     assert!(here.contains("Custom limits: SpO₂ % below 82 (urgent below 77)"), "{here}");
     assert!(left.contains("<td>NO HEARTBEAT, discharged by a test</td>"), "{left}");
     assert!(!page(false).await.contains("<section>"), "hidden patients are omitted");

@@ -209,6 +209,8 @@ async fn patient_stays_restricted_when_all_grants_have_ended() {
     assert_eq!(ties(&bed), [AccessBasis::Given, AccessBasis::Emergency]);
     assert!(matches!(bed.ward.messaging().withdraw(&patient, 1, &bob).await, Err(ConsultError::NotOwn(1))));
     bed.wait(HOUR);
+    assert_eq!(ties(&bed), [AccessBasis::Given, AccessBasis::Duty]);
+    bed.ward.personnel().set_duty("Bob", false, None, &by()).await.unwrap();
     assert_eq!(ties(&bed), [AccessBasis::Given, AccessBasis::None]);
     bed.ward.personnel().remove_member("Ann", &by()).await.unwrap();
     assert_eq!(ties(&bed), [AccessBasis::None; 2]);

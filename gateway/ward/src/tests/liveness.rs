@@ -39,7 +39,8 @@ async fn stall_is_reported_in_status_journal_and_handover() {
     clinic.wait(3_600).await;
     assert_eq!(warnings(&clinic.ward).await, "");
     for (since, is_listed) in [(midnight, true), (midnight + Duration::from_secs(241), false)] {
-        let page = handover::page(&clinic.ward, |_| true, since, Language::English, Style::Linked).await;
+        let page =
+            handover::page(&clinic.ward, |_| true, true, since, Language::English, Style::Linked).await;
         assert_eq!(page.unwrap().contains(period), is_listed);
     }
 }

@@ -18,6 +18,7 @@ mod past;
 mod pending;
 mod people;
 mod reach;
+mod record;
 pub(crate) mod rota;
 mod staff;
 mod strips;

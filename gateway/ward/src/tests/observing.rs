@@ -236,7 +236,7 @@ async fn handover_shows_each_signs_latest_observation() {
     observe(&bed.ward, Observation { pulse: Some(80.0), ..Observation::default() }).await;
     let (since, style) =
         (UnixMillis(bed.ward.now().wall.0 - 3_600_000), gateway_reports::handover::Style::Linked);
-    let page = handover::page(&bed.ward, |_| true, since, Language::English, style).await.unwrap();
+    let page = handover::page(&bed.ward, |_| true, true, since, Language::English, style).await.unwrap();
     for expected in [
         "NEWS2 at least 4 (incomplete)",
         "OVERDUE, scored with the last recorded value: air or oxygen, systolic blood pressure, consciousness, body temperature.",
@@ -282,7 +282,7 @@ async fn high_news2_alarms_again_when_standby_ends() {
     assert_eq!(bed.send_readings(BODY, &ILL).await.needs[0].text, "NEWS2 7: critical care NOW");
     let (since, style) = (UnixMillis(until.0 - 3_600_000), gateway_reports::handover::Style::Linked);
     bed.ward.write_journal().await.unwrap();
-    let page = handover::page(&bed.ward, |_| true, since, Language::English, style).await.unwrap();
+    let page = handover::page(&bed.ward, |_| true, true, since, Language::English, style).await.unwrap();
     assert_eq!(page.matches(", ended by standby</td>").count(), 1, "{page}");
 }
 

@@ -34,7 +34,7 @@ async fn arrest_and(count: u64, patient: &str, priority: Priority) -> Clinic {
 async fn handover(ward: &Ward) -> String {
     let (since, style) =
         (UnixMillis(ward.now().wall.0 - 3_600_000), gateway_reports::handover::Style::Linked);
-    handover::page(ward, |_| true, since, Language::English, style).await.unwrap()
+    handover::page(ward, |_| true, true, since, Language::English, style).await.unwrap()
 }
 
 #[tokio::test]

@@ -48,6 +48,9 @@ async fn divided_ward(folder: &Path) -> (Arc<Api>, String) {
         if n > 1 {
             execute_as_owner(&api, json!({ "verb": "grant_access", "name": "other", "patient": patient }))
                 .await;
+            // The nurse sees P004 because she is on duty, and the doctor because of the alarm.
+            execute_as_owner(&api, json!({ "verb": "duty_access", "patient": patient, "allowed": n == 4 }))
+                .await;
         }
     }
     for name in ["doctor", "nurse", "technician", "administrator", "Token 1"] {
@@ -175,6 +178,12 @@ async fn every_interface_enforces_the_access_matrix() {
             if !bed && !["technician", "administrator"].contains(&who) {
                 assert_eq!(browser.text(&format!("/invitation?patient={patient}")).await, None, "{case}");
             }
+            let record = browser.text(&format!("/record?patient={patient}")).await;
+            assert!(
+                record.as_ref().is_none_or(|text| bed && text.contains("WORDS") == conversation),
+                "{case}: {record:?}"
+            );
+            assert_eq!(record.is_some(), fhir && !["technician", "token"].contains(&who), "{case}");
             let file = browser.text(&format!("/attachment?patient={patient}&message=1")).await;
             assert_eq!(file, conversation.then(|| format!("FILE{n}")), "{case}");
             let listed = at_socket(&api, &login, json!({ "verb": "conversations" })).await;
@@ -385,6 +394,7 @@ async fn handover_lists_scores_once_and_only_accessible_discharges() {
     let page = browser.text("/handover?hours=1").await.unwrap();
     assert!(page.contains("The patient has not read the clinic") && !page.contains("tablets"), "{page}");
     let (here, left) = page.split_once("Discharged during this time").unwrap();
+    let here = here.split_once("<section>").unwrap().1;
     assert_eq!(here.matches("NEWS2 3").count() + here.matches("NEWS2 at least 3").count(), 1, "{here}");
     assert!(left.contains("NAME2") && !left.contains("NAME1") && !page.contains("NAME5"), "{left}");
 }

@@ -209,7 +209,7 @@ async fn fhir_returns_standard_statuses_and_honours_etags() {
         (Method::GET, "Observation/P001.s3w5e11264sgsf-3w5e11264sgsf-3w5e11264sgsf", any, 404),
         (Method::GET, "Observation", any, 400),
         (Method::GET, "Observation?patient=P009", any, 200),
-        (Method::GET, "Observation?patient=P001&code:not=1", any, 400),
+        (Method::GET, "Observation?patient=P001&code:text=1", any, 400),
         (Method::GET, "Observation?patient=P001&_page=x", any, 400),
         (Method::GET, "Observation?patient=P001&_count=-1", any, 400),
         (Method::GET, "Communication?patient=P001&sent=ge9999", any, 200),

@@ -54,7 +54,7 @@ impl From<TableError> for Fault {
         match table {
             TableError::NoColumn(name) => Self::NoColumn(name),
             TableError::Line { line, what } => Self::Line { line, what },
-            TableError::None(why) => Self::Header(why),
+            TableError::None(why) | TableError::Columns(why) => Self::Header(why),
         }
     }
 }

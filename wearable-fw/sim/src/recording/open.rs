@@ -84,6 +84,15 @@ fn of_table(text: &str, title: String, hints: &Hints) -> Result<Recording, Fault
     }
     // Skip time columns that are not numeric, such as formatted dates.
     let times = about.iter().filter(|(_, name)| name.is_time()).find_map(|(place, _)| column(*place).ok());
+    let mut numeric = about.iter().filter(|(place, name)| {
+        name.is_time() && rows.iter().any(|(_, row)| row.get(*place).and_then(number).is_some())
+    });
+    if let (None, None, Some((place, _))) =
+        (&times, hints.rate_hz.or_else(|| remarks.rate_hz()), numeric.next())
+    {
+        // Name the line whose time is missing.
+        column(*place)?;
+    }
     let rate_hz = match (hints.rate_hz, times) {
         (None, Some(times)) => Some(rate_of(rows, &times)?),
         (given, _) => given.or_else(|| remarks.rate_hz()),

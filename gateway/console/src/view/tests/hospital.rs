@@ -73,10 +73,10 @@ fn unnamed_beds_are_distinguishable_and_can_be_named() {
     let screen = drawn(&mut state, (80, 24), START);
     assert_eq!(["h_1_p_11", "h_2_p_11", "patient_2", "patient_12"].map(|id| row(&screen, id)), [3, 4, 5, 6]);
     assert_eq!(screen.matches("no name yet").count(), 4, "{screen}");
-    let Request::EditPatient { patient, person } = sent(keys(&mut state, "iName A\n\n\n\n\n")) else {
+    let Request::EditRecord { patient, changes, .. } = sent(keys(&mut state, "iName A\n\n\n\n\n")) else {
         panic!("no edit")
     };
-    assert_eq!((patient.as_str(), person.name.as_deref()), (ids[3], Some("Name A")));
+    assert_eq!((patient.as_str(), changes[&gateway_model::record::Field::Name].as_str()), (ids[3], "Name A"));
 }
 
 #[test]

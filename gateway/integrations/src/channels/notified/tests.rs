@@ -69,7 +69,7 @@ fn recovered_channel_gets_current_alarm_and_missed_count() {
     let mut notified: Notified = serde_json::from_str(&kept).unwrap();
     let calls = [call(1_001, "high", &with("asked"))];
     let [alarm, missed] = &sent(&mut notified, &calls, &ann, false)[..] else { panic!() };
-    assert_eq!(alarm.title, "!!! room 12, J.M.: CALLS FOR HELP");
+    assert_eq!(alarm.title, "!!! room 12, J.M. (P001): CALLS FOR HELP");
     assert!(missed.title.contains("1000 alarms"), "{missed:?}");
     assert!(sent(&mut notified, &calls, &ann, false).is_empty());
 }

@@ -8,7 +8,7 @@ use gateway_model::{
     view::{AccessView, GrantView},
 };
 use gateway_store::{
-    grants::{Grant, RESTRICTED_MARKER},
+    grants::{Grant, ON_DUTY_MARKER, RESTRICTED_MARKER},
     staff::key,
 };
 use protocol::{
@@ -32,6 +32,8 @@ pub enum AccessBasis {
     Alarm,
     /// The user is not on the care team and has no access.
     None,
+    /// The user is not on the care team, but is on duty for the patient.
+    Duty,
 }
 
 /// An emergency access grant and its notice to the patient.
@@ -78,9 +80,21 @@ impl Directory {
             Some((_, None)) => AccessBasis::Given,
             // Check the start time too, so that setting the clock back cannot prolong emergency access.
             Some((since, Some(until))) if (since..until).contains(&now) => AccessBasis::Emergency,
+            _ if by.is_member()
+                && self.is_open_to_duty(patient)
+                && self.on_duty(Some(patient)).contains(&by.to_string()) =>
+            {
+                AccessBasis::Duty
+            }
             _ if is_called() => AccessBasis::Alarm,
             _ => AccessBasis::None,
         }
+    }
+
+    /// Whether the staff on duty can monitor a restricted patient.
+    pub(crate) fn is_open_to_duty(&self, patient: &PatientId) -> bool {
+        self.contains(patient)
+            && self.staff.grants.0.get(patient).is_some_and(|grants| grants.contains_key(ON_DUTY_MARKER))
     }
 
     /// The patients who are assigned to particular staff.
@@ -90,8 +104,10 @@ impl Directory {
 
     pub(crate) fn access_view(&self, patient: &PatientId, now: UnixMillis) -> AccessView {
         let grants = self.staff.grants.0.get(patient).cloned().unwrap_or_default();
-        let holds =
-            |grant: &&Grant| grant.holder != RESTRICTED_MARKER && grant.until.is_none_or(|until| now < until);
+        let holds = |grant: &&Grant| {
+            ![RESTRICTED_MARKER, ON_DUTY_MARKER].contains(&&*grant.holder)
+                && grant.until.is_none_or(|until| now < until)
+        };
         let view = |grant: &Grant| GrantView {
             name: self.name_of(&grant.holder).unwrap_or(&grant.holder).to_owned(),
             since: rfc3339(grant.since),
@@ -102,6 +118,7 @@ impl Directory {
             patient: patient.to_string(),
             name: self.get(patient).and_then(|person| person.details.name.clone()),
             whole_ward: !grants.contains_key(RESTRICTED_MARKER),
+            on_duty: grants.contains_key(ON_DUTY_MARKER),
             grants: grants.values().filter(holds).map(view).collect(),
         }
     }

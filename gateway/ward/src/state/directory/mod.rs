@@ -10,7 +10,7 @@ use alarms::Limits;
 use gateway_model::{
     news2::{ADULT, Scale},
     person::Person,
-    view::ClinicView,
+    view::{ClinicView, FactsView},
 };
 use host::plain::local;
 use jiff::civil::Date;
@@ -27,6 +27,7 @@ pub(crate) use self::{access::EmergencyAccess, rota::current_period_start, staff
 pub(crate) struct Directory {
     clinic: ClinicView,
     people: BTreeMap<PatientId, Person>,
+    facts: BTreeMap<PatientId, FactsView>,
     /// Patients with a paired computer.
     paired: BTreeSet<PatientId>,
     staff: StaffRecords,
@@ -65,7 +66,16 @@ impl Directory {
 
     pub(crate) fn remove(&mut self, patient: &PatientId) -> Option<Person> {
         self.paired.remove(patient);
+        self.facts.remove(patient);
         self.people.remove(patient)
+    }
+
+    pub(crate) fn facts(&self, patient: &PatientId) -> FactsView {
+        self.facts.get(patient).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn set_facts(&mut self, patient: &PatientId, facts: FactsView) {
+        self.facts.insert(patient.clone(), facts);
     }
 
     pub(crate) const fn paired(&self) -> &BTreeSet<PatientId> {

@@ -1,13 +1,18 @@
 //! The effect of administrative changes on a patient's alarms. Each goes through `Monitor::administer`, which keeps
 //! unaccepted alarms latched.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::RangeInclusive};
 
 use alarms::{Condition, Coverage, Latch, Sign};
-use gateway_model::{actor::Actor, person::Person};
+use gateway_model::{
+    actor::Actor,
+    news2::{Part, Total},
+    person::Person,
+};
 use protocol::{
-    id::{DeviceId, PatientId},
-    time::Now,
+    id::{ClientId, DeviceId, PatientId},
+    time::{Now, UnixMillis},
+    vitals::KnownQuantity,
 };
 
 use super::{
@@ -133,6 +138,56 @@ impl Monitor {
         });
     }
 
+    /// Discards what a device that was on another person during `period` has contributed, and latches its alarms.
+    pub(crate) fn disown(
+        &mut self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        device: DeviceId,
+        period: &RangeInclusive<UnixMillis>,
+        by: &Actor,
+        now: Now,
+    ) {
+        self.administer(cx, patient, Latch::WrongPatient, Some(by), now, |monitor| {
+            let Self { charts, watches, alarms, monitoring, beds, .. } = monitor;
+            beds.forget(&ClientId::Wearable(device));
+            // The chart does not record which device measured a value, so it keeps those that another one may have.
+            let others = beds.readings(patient, now.mono);
+            let is_shared = |part| {
+                others.iter().any(|other| sources(part).iter().any(|known| other.quantity.code == known.code))
+            };
+            let is_wrong = |part, at| period.contains(&at) && !is_shared(part);
+            let has_scored = charts.get_mut(patient).is_some_and(|chart| {
+                chart.forget_readings(cx.directory.scale(patient), is_wrong, others.is_empty())
+            });
+            let is_source = |condition: Condition| match condition {
+                Condition::Score => has_scored,
+                other => {
+                    (other.is_cardiac() || other == Condition::HeartbeatUnconfirmed)
+                        && !is_shared(Part::Pulse)
+                }
+            };
+            alarms.disown(patient, device, period, is_source, now);
+            alarms.expect(patient, Condition::Score, now);
+            watches
+                .get_mut(patient)
+                .into_iter()
+                .for_each(|watch| alarms.remove_device(patient, watch, device, now));
+            monitoring.get_mut(patient).into_iter().for_each(|monitoring| monitoring.spots.remove(device));
+        });
+    }
+
+    /// Undoes [`Self::disown`]. NEWS2 stays at its alarm's value until staff have observed every parameter again.
+    pub(crate) fn reclaim(&mut self, patient: &PatientId, still_wrong: &[u64], now: Now) {
+        let score = self.alarms.get(Some(patient), Condition::Score);
+        let score = score
+            .filter(|alarm| alarm.latch == Some(Latch::WrongPatient) && !still_wrong.contains(&alarm.number));
+        if let Some((chart, alarm)) = self.charts.get_mut(patient).zip(score) {
+            chart.floor = Total::of_alarm(alarm.value);
+        }
+        self.alarms.reclaim(patient, still_wrong, now);
+    }
+
     /// Drops what devices have reported about a patient.
     fn forget(&mut self, patient: &PatientId) {
         self.watches.remove(patient);
@@ -196,5 +251,17 @@ impl Monitor {
         let owners = self.alarms.iter().filter_map(|alarm| alarm.call.owner().map(str::to_owned));
         let strangers: BTreeSet<String> = owners.filter(|owner| !all.contains(owner)).collect();
         strangers.iter().for_each(|stranger| self.alarms.release(stranger, |_| false, now));
+    }
+}
+
+/// The quantities from which a NEWS2 parameter is measured.
+const fn sources(part: Part) -> &'static [KnownQuantity] {
+    match part {
+        Part::Respiration => &[KnownQuantity::RESPIRATION],
+        Part::SpO2 => &[KnownQuantity::SPO2],
+        Part::Pulse => &[KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE],
+        Part::Systolic => &[KnownQuantity::SYSTOLIC],
+        Part::Oxygen => &[KnownQuantity::FIO2],
+        Part::Consciousness | Part::Temperature => &[],
     }
 }

@@ -111,6 +111,10 @@ impl Chart {
             })
         });
         stored.found.retain(|sign, value| self.found.get(sign).is_none_or(|own| own.at.wall < value.at.wall));
+        if stored.found.contains_key(&Sign::Systolic) {
+            self.found.retain(|sign, _| !matches!(sign, Sign::Diastolic | Sign::MeanPressure));
+        }
+        stored.replaced.retain(|part, (at, _)| self.replaced.get(part).is_none_or(|(own, _)| own <= at));
         self.known.append(&mut stored.known);
         self.found.append(&mut stored.found);
         self.replaced.append(&mut stored.replaced);
@@ -164,6 +168,27 @@ impl Chart {
         for known in self.observed() {
             known.lasts = lasts.get(&known.at.wall).copied().unwrap_or(known.lasts);
         }
+    }
+
+    /// Removes the device readings that are wrong, and the scores that they went into. Returns whether any of them
+    /// scored points. The floor goes only if `is_sole_device`.
+    pub(crate) fn forget_readings(
+        &mut self,
+        scale: Scale,
+        is_wrong: impl Fn(Part, UnixMillis) -> bool,
+        is_sole_device: bool,
+    ) -> bool {
+        let is_wrong = |part: Part, known: &ChartValue| known.by.is_none() && is_wrong(part, known.at.wall);
+        let mut readings =
+            self.known.extract_if(.., |part, known| is_wrong(*part, known)).collect::<Vec<_>>().into_iter();
+        self.replaced
+            .iter_mut()
+            .for_each(|(part, (_, before))| drop(before.take_if(|known| is_wrong(*part, known))));
+        self.hours.clear();
+        let had_floor = is_sole_device && std::mem::take(&mut self.floor).points > 0;
+        readings.any(|(part, known)| {
+            Signs::default().with(part, Some(known.value)).score(scale).points(part) > Some(0)
+        }) || had_floor
     }
 
     /// Iterates over all manually observed values in the chart.

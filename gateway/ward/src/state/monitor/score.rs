@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use alarms::{Condition, Finding, Level, Moment, Priority, ReceivedSample, Sign};
+use alarms::{Condition, Finding, Level, Limits, Moment, Priority, ReceivedSample, Sign};
 use gateway_model::{
     event::rfc3339,
     news2::{Consciousness, Part, Risk, Signs, Total},
@@ -109,18 +109,10 @@ impl Monitor {
         let chart = self.charts.get(patient)?;
         let (known, found) = if let Some(sign) = condition.sign() {
             let known = chart.found.get(&sign)?;
-            let (value, rule) = (known.level(), cx.directory.get(patient)?.limits.rule(sign)?);
-            let priority = rule.priority(value)?;
-            (known, Finding { value: Some(value), limit: rule.passed_by(value), ..Finding::of(priority) })
+            (known, beyond(&cx.directory.get(patient)?.limits, sign, known.level())?)
         } else {
-            // Reduced consciousness needs its own alarm: NEWS2 gives an unresponsive adult only 3 points, and a child
-            // none.
             let known = chart.known.get(&Part::Consciousness)?;
-            match known.value {
-                value if value >= Consciousness::Pain.number() => (known, Finding::of(Priority::High)),
-                value if value >= Consciousness::Voice.number() => (known, Finding::of(Priority::Medium)),
-                _ => return None,
-            }
+            (known, unresponsive(known.value)?)
         };
         let alarm = self.alarms.get(Some(patient), condition);
         let is_unanswered = alarm.is_some_and(|alarm| alarm.is_called() && alarm.call.owner().is_none());
@@ -295,6 +287,75 @@ impl Monitor {
         }
     }
 
+    /// Charts an observation that was entered late. `all` includes it if it belongs to this stay. If later values have
+    /// superseded a dangerous one, its worst finding raises a latched alarm, because staff may not have acted on it.
+    pub(crate) fn observe_late(
+        &mut self,
+        cx: Context<'_>,
+        late: &ObservationRecord,
+        all: &[(u64, ObservationRecord)],
+        now: Now,
+    ) {
+        let ObservationRecord { patient, observation, at, .. } = late;
+        let is_of_stay = all.iter().any(|(_, one)| one.at == *at && one.observation == *observation);
+        let Some(person) = cx.directory.get(patient).filter(|_| is_of_stay) else { return };
+        self.load_chart(cx, patient, all, now);
+        // Loading drops the normal values that a device may have superseded. Without a floor from before a restart, the
+        // chart still has those readings, so the newer value can win.
+        if let Some(chart) = self.charts.get_mut(patient).filter(|chart| chart.floor.points == 0) {
+            let mut own = Chart::default();
+            own.observe(observation, Moment::ago(now, now.wall.since(*at)), &late.by);
+            own.shorten_validity(late.score.unwrap_or_default());
+            let is_superseded = |part: &Part| {
+                all.iter().any(|(_, one)| {
+                    one.at > *at
+                        && one.withdrawn_by.is_none()
+                        && one.observation.signs().is_ok_and(|signs| signs.get(*part).is_some())
+                })
+            };
+            own.known.retain(|part, _| !is_superseded(part));
+            chart.merge(own, cx.directory.scale(patient), now.mono);
+        }
+        self.expect_merged(late, now);
+        self.check_score(cx, patient, now);
+        let score = observation.signs().unwrap_or_default().score(cx.directory.scale(patient)).at_least();
+        let scored = priority(score).filter(|_| !cx.directory.is_child(patient, now));
+        let scored = scored.map(|priority| {
+            (
+                Condition::Score,
+                Finding { value: Some(Level::of(score.points.into())), ..Finding::of(priority) },
+            )
+        });
+        let signs = observation.limited().filter_map(|(sign, tenths)| {
+            Some((
+                Condition::Observed(sign),
+                beyond(&person.limits, sign, Level::of(f64::from(tenths) / 10.0))?,
+            ))
+        });
+        let drowsy = observation
+            .consciousness
+            .and_then(|level| unresponsive(level.number()))
+            .map(|found| (Condition::Consciousness, found));
+        let is_unreported = |(condition, found): &(Condition, Finding)| {
+            found.priority > Priority::Low
+                && self
+                    .alarms
+                    .get(Some(patient), *condition)
+                    .is_none_or(|alarm| alarm.priority < found.priority)
+        };
+        if let Some((condition, found)) =
+            signs.chain(drowsy).chain(scored).filter(is_unreported).max_by_key(|(_, found)| found.priority)
+        {
+            self.alarms.report_observed(
+                patient,
+                condition,
+                found,
+                Moment::ago(now, now.wall.since(*at)),
+                now,
+            );
+        }
+    }
+
     fn chart_with(&self, cx: Context<'_>, observed: &ObservationRecord, now: Now) -> Chart {
         let ObservationRecord { patient, observation, by, .. } = observed;
         let mut chart = self.charts.get(patient).cloned().unwrap_or_default();
@@ -326,6 +387,17 @@ impl Monitor {
             }
         }
     }
+}
+
+fn beyond(limits: &Limits, sign: Sign, value: Level) -> Option<Finding> {
+    let rule = limits.rule(sign)?;
+    Some(Finding { value: Some(value), limit: rule.passed_by(value), ..Finding::of(rule.priority(value)?) })
+}
+
+/// Reduced consciousness needs its own alarm: NEWS2 gives an unresponsive adult only 3 points, and a child none.
+fn unresponsive(level: i16) -> Option<Finding> {
+    let priority = if level >= Consciousness::Pain.number() { Priority::High } else { Priority::Medium };
+    (level >= Consciousness::Voice.number()).then(|| Finding::of(priority))
 }
 
 /// The signs that NEWS2 takes from measured quantities and from a cuff's systolic pressure.

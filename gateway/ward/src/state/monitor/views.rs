@@ -131,13 +131,12 @@ impl Monitor {
         alarms.into_iter().map(|alarm| self.alarm_view(cx, alarm, now)).collect()
     }
 
-    /// Builds the history view of an open or ended alarm. `is_mistake` means that its priority came from a withdrawn
-    /// observation.
+    /// Builds the history view of an open or ended alarm. `mistake` names the wrong data that it came from, if any.
     pub(crate) fn episode_view(
         &self,
         cx: Context<'_>,
         Episode { alarm, ended }: &Episode,
-        is_mistake: bool,
+        mistake: Option<&str>,
         now: Now,
     ) -> AlarmView {
         let live = self.alarm(alarm.number);
@@ -168,8 +167,8 @@ impl Monitor {
             view.origin
                 .get_or_insert_with(|| "perhaps shorter: the duration includes gateway downtime".into());
         }
-        if is_mistake {
-            view.origin = Some("after a mistaken observation".into());
+        if let Some(mistake) = mistake {
+            view.origin = Some(mistake.into());
         }
         view
     }

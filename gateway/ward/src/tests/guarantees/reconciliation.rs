@@ -253,6 +253,7 @@ async fn rights_are_removed_but_never_granted() {
     old.personnel().remove_member("A", &by()).await.unwrap();
     old.personnel().change_pin("B", Hash("changed".into()), &by()).await.unwrap();
     old.grants().grant("B", &id("P001"), false, &by()).await.unwrap();
+    old.grants().allow_duty(&id("P001"), false, &by()).await.unwrap();
     old.grants().grant("B", &id("P002"), true, &by()).await.unwrap();
     add_nurse_on_duty(old, "C").await;
     add_token(old, 2).await;

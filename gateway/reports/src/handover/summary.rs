@@ -1,0 +1,77 @@
+//! The handover's first page: one row per patient, sickest first.
+
+use std::cmp::Reverse;
+
+use gateway_model::view::{AlarmView, PatientView};
+use host::text::truncate_to_width;
+use maud::{Markup, html};
+use protocol::time::UnixMillis;
+
+use super::{Bed, text::Translator};
+
+/// The number of two-line rows that fit on an A4 or Letter page.
+const ROWS: usize = 30;
+/// The width of the text that fits into two lines of a cell.
+const CELL: usize = 46;
+
+/// Orders patients by their most urgent alarm, in which a clinical one precedes a technical one, and then by NEWS2.
+fn acuity(patient: &PatientView) -> impl Ord + use<> {
+    Reverse((patient.needs.iter().map(urgency).max(), patient.news2.as_ref().map(|score| score.shown)))
+}
+
+fn urgency(alarm: &AlarmView) -> impl Ord + use<> {
+    (alarm.priority, alarm.condition.is_arrest(), alarm.condition.is_physiological())
+}
+
+/// Renders the summary. `hidden` is the number of admitted patients whom the reader may not see.
+pub(super) fn summary(beds: &[Bed], hidden: usize, translator: Translator, until: UnixMillis) -> Markup {
+    let mut beds: Vec<&Bed> = beds.iter().collect();
+    beds.sort_by_cached_key(|bed| acuity(&bed.patient));
+    let more = beds.len().saturating_sub(ROWS);
+    let headings = [
+        "patient",
+        "person.born",
+        "person.room",
+        "news2",
+        "alarms",
+        "person.resuscitation",
+        "person.allergies",
+    ];
+    html! {
+        div class="summary" {
+            @if hidden > 0 { p class="urgent" { (translator.fill("handover.hidden", "{count}", hidden)) } }
+            table {
+                thead { tr { @for key in headings { th { (translator.t(key)) } } } }
+                tbody { @for bed in beds.iter().take(ROWS) { (row(bed, translator, until)) } }
+            }
+            @if more > 0 { p class="urgent" { (translator.fill("handover.more", "{count}", more)) } }
+            p { (translator.t("handover.omits")) }
+        }
+    }
+}
+
+fn row(Bed { patient, person, has_scale_2, .. }: &Bed, translator: Translator, until: UnixMillis) -> Markup {
+    let alarm = patient.needs.iter().rev().max_by_key(|alarm| urgency(alarm));
+    let alarm = alarm.map(|alarm| translator.alarm(alarm)).or_else(|| {
+        let standby = patient.standby_until.as_ref()?;
+        Some(translator.with_time("away_until", standby, until))
+    });
+    let [resuscitation, allergies] = translator.clinical_facts(person).unwrap_or_default();
+    html! {
+        tr {
+            td { bdi { b { (truncate_to_width(patient.name.as_deref().unwrap_or_default(), CELL / 2 + 6)) } } br; (patient.id) }
+            td { (person.born.as_deref().unwrap_or_else(|| translator.t("not_recorded"))) br; bdi { (person.facts.hospital_number.as_deref().unwrap_or_default()) } }
+            td { bdi { (truncate_to_width(patient.room.as_deref().unwrap_or_default(), CELL / 3)) } }
+            td {
+                (patient.news2.as_ref().map_or_else(|| "--".into(), |score| score.short()))
+                @if *has_scale_2 { br; (translator.t("handover.scale")) }
+            }
+            td.urgent[!patient.needs.is_empty()] {
+                (truncate_to_width(&alarm.unwrap_or_default(), CELL))
+                @if patient.needs.len() > 1 { " +" (patient.needs.len() - 1) }
+            }
+            td { (resuscitation) }
+            td { bdi { (truncate_to_width(&allergies.replace('\n', "; "), CELL)) } }
+        }
+    }
+}

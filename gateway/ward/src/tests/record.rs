@@ -1,0 +1,176 @@
+//! Tests of corrections to a patient's record: late rounds, devices on the wrong person, and entries on two copies.
+
+use ::alarms::{Condition, Latch, Sign};
+use gateway_model::{
+    news2::Consciousness,
+    observation::Observation,
+    record::{Field, Fields},
+    view::News2View,
+};
+use gateway_store::retention::RetentionPolicy;
+use protocol::reading::Reason;
+
+use super::{
+    alarms::{BODY, Bed, HEART},
+    people::{admit_patient, beds, id},
+    *,
+};
+use crate::fixtures::{by, restarted, started};
+
+fn round(respiration: f64, pulse: f64, systolic: f64) -> Observation {
+    Observation {
+        respiration: Some(respiration),
+        pulse: Some(pulse),
+        systolic: Some(systolic),
+        spo2: Some(97.0),
+        oxygen: Some(false),
+        consciousness: Some(Consciousness::Alert),
+        temperature: Some(37.0),
+        ..Observation::default()
+    }
+}
+
+async fn observe(ward: &Ward, observation: Observation, minutes_ago: u64) -> Result<News2View, PeopleError> {
+    let at = (minutes_ago > 0).then(|| UnixMillis(ward.now().wall.0 - minutes_ago * 60_000));
+    ward.observations().record_observation(&id("P001"), observation, at, None, &by()).await
+}
+
+async fn score_alarms(ward: &Ward) -> usize {
+    beds(ward).await[0].needs.iter().filter(|alarm| alarm.condition == Condition::Score).count()
+}
+
+#[tokio::test]
+async fn late_normal_round_neither_lowers_the_score_nor_ends_its_alarm() {
+    let mut bed = Bed::new().await;
+    bed.wait(3 * 3_600);
+    assert_eq!(observe(&bed.ward, round(26.0, 115.0, 95.0), 0).await.unwrap().total, Some(7));
+    let score = observe(&bed.ward, round(16.0, 70.0, 120.0), 120).await.unwrap();
+    assert_eq!((score.total, score_alarms(&bed.ward).await), (Some(7), 1));
+    let listed: Vec<_> = score.observed.iter().map(|one| (one.total, one.entered.is_some())).collect();
+    assert_eq!(listed, [(Some(7), false), (Some(0), true)]);
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    assert_eq!(bed.ward.observations().news2(Some(&id("P001"))).unwrap()[0].shown, 7);
+    assert_eq!(observe(&bed.ward, round(16.0, 70.0, 120.0), 8 * 24 * 60).await.unwrap_err().code(), "usage");
+}
+
+#[tokio::test]
+async fn late_dangerous_round_alarms_if_it_is_the_latest() {
+    let bed = Bed::new().await;
+    bed.wait(3 * 3_600);
+    observe(&bed.ward, round(26.0, 115.0, 95.0), 120).await.unwrap();
+    assert_eq!(score_alarms(&bed.ward).await, 1);
+}
+
+#[tokio::test]
+async fn wrong_patient_readings_leave_the_score_but_their_alarm_calls_again() {
+    let mut bed = Bed::new().await;
+    let patient = id("P001");
+    observe(&bed.ward, Observation { pulse: None, ..round(16.0, 0.0, 120.0) }, 0).await.unwrap();
+    for _ in 0..12 {
+        bed.wait(5);
+        bed.send_readings(BODY, &[(HEART, Ok(190))]).await;
+    }
+    assert_eq!(beds(&bed.ward).await[0].news2.as_ref().unwrap().shown, 3);
+    bed.accept_calls();
+    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, &by()).await.unwrap();
+    for _restart in 0..2 {
+        bed.wait(600);
+        let seen = beds(&bed.ward).await.remove(0);
+        let latched =
+            seen.needs.iter().find(|alarm| alarm.condition == Condition::TooHigh(Sign::HeartRate)).unwrap();
+        assert_eq!(
+            (latched.course.latch, &latched.owner, seen.news2.unwrap().shown),
+            (Some(Latch::WrongPatient), &None, 0)
+        );
+        bed.ward.write_journal().await.unwrap();
+        bed.ward = restarted(&bed.ward).await;
+    }
+    let marks = bed.ward.admissions().record(&patient, None).await.unwrap().entries;
+    assert!(
+        bed.ward
+            .admissions()
+            .withdraw_entry(&patient, marks[0].number, &by())
+            .await
+            .unwrap()
+            .withdrawn
+            .is_some()
+    );
+    let needs = beds(&bed.ward).await.remove(0).needs;
+    assert!(
+        !needs.is_empty() && needs.iter().all(|alarm| alarm.course.latch != Some(Latch::WrongPatient)),
+        "{needs:?}"
+    );
+}
+
+#[tokio::test]
+async fn accepted_asystole_of_the_wrong_patient_calls_again() {
+    let mut bed = Bed::new().await;
+    bed.send_readings(BODY, &[(HEART, Err(Reason::NO_BEAT))]).await;
+    bed.accept_calls();
+    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, &by()).await.unwrap();
+    let needs = beds(&bed.ward).await.remove(0).needs;
+    let alarm = needs.iter().find(|alarm| alarm.condition == Condition::NoHeartbeat).unwrap();
+    assert_eq!((alarm.course.latch, &alarm.owner), (Some(Latch::WrongPatient), &None));
+}
+
+#[tokio::test]
+async fn another_devices_last_reading_stays_in_the_score() {
+    let (mut bed, oximeter) = (Bed::new().await, DeviceId::from_bytes([2; 16]));
+    observe(&bed.ward, Observation { spo2: None, ..round(16.0, 70.0, 120.0) }, 0).await.unwrap();
+    for reading in [Ok(85), Err(Reason::FINGER_OFF)] {
+        bed.send_readings(oximeter, &[(KnownQuantity::SPO2, reading)]).await;
+        bed.wait(1);
+    }
+    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, &by()).await.unwrap();
+    assert_eq!(beds(&bed.ward).await[0].news2.as_ref().unwrap().shown, 3);
+}
+
+#[tokio::test]
+async fn late_round_counts_only_in_its_own_stay() {
+    let bed = Bed::new().await;
+    let (patient, name) = (id("P001"), Fields::from([(Field::Name, "A".to_owned())]));
+    observe(&bed.ward, round(26.0, 70.0, 120.0), 0).await.unwrap();
+    bed.wait(600);
+    assert_eq!(observe(&bed.ward, round(16.0, 70.0, 120.0), 5).await.unwrap().total, Some(0));
+    bed.accept_calls();
+    bed.ward.admissions().discharge(&patient, &by()).await.unwrap();
+    bed.wait(60);
+    bed.ward.admissions().admit_with(Some(patient), name, &by()).await.unwrap();
+    observe(&bed.ward, round(26.0, 115.0, 95.0), 3).await.unwrap();
+    assert_eq!(score_alarms(&bed.ward).await, 0);
+}
+
+#[tokio::test]
+async fn retention_in_minutes_is_reported_and_not_applied() {
+    let bed = Bed::new().await;
+    for (minutes, is_held) in [(6, true), (12 * 60, false)] {
+        let period = Duration::from_secs(minutes * 60);
+        let store = bed.ward.store.clone().keeping(RetentionPolicy { all: period, some: period });
+        let ward = Ward::new(Arc::clone(&bed.ward.identity), store, Clock::start());
+        assert_eq!(ward.maintenance().retention().warning().is_some(), is_held);
+    }
+}
+
+#[tokio::test]
+async fn entries_of_a_superseded_primary_are_merged_once() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (old, new) = (started(folders[0].path()).await, started(folders[1].path()).await);
+    let (patient, allergy) = (id("P001"), |text: &str| Fields::from([(Field::Allergies, text.to_owned())]));
+    admit_patient(&old, "A").await;
+    let note = old.admissions().add_note(&patient, "Nil by mouth", &by()).await.unwrap();
+    let merge = async || {
+        new.failover().merge_entries(old.failover().export_entries(0).await.unwrap().unwrap()).await.unwrap()
+    };
+    merge().await;
+    for (ward, text) in [(&old, "latex"), (&new, "iodine")] {
+        ward.admissions().edit_record(&patient, allergy(text), Fields::new(), &by()).await.unwrap();
+    }
+    old.admissions().withdraw_entry(&patient, note.number, &by()).await.unwrap();
+    for _ in 0..2 {
+        merge().await;
+        let record = new.admissions().record(&patient, None).await.unwrap();
+        assert_eq!(record.person.facts.allergies.as_deref(), Some("iodine; latex"));
+        assert_eq!((record.entries.len(), record.entries[3].withdrawn.is_some()), (4, true));
+    }
+}
