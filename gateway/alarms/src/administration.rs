@@ -52,7 +52,7 @@ impl Alarms {
             let Some(mut alarm) = self.active.remove(&key) else { continue };
             self.pending.remove(&key);
             (alarm.better, alarm.latch) = (None, Some(Latch::WrongPatient));
-            alarm.gone.get_or_insert(Moment::of(now));
+            alarm.gone.get_or_insert_with(|| Moment::of(now));
             if alarm.call.owner().is_some() {
                 alarm.call.renew(now);
                 self.break_silence(alarm.priority);

@@ -141,7 +141,7 @@ impl std::fmt::Display for Latch {
             Self::Edit => "record changed",
             Self::Correction => "observation withdrawn",
             Self::Unmonitored => "monitoring stopped",
-            Self::WrongPatient => "WRONG PATIENT, find the device's wearer",
+            Self::WrongPatient => "WRONG PATIENT (find and check the wearer), marked",
             Self::Failover => "from the former primary",
         })
     }

@@ -146,7 +146,12 @@ async fn linked_records_share_allergies_until_they_are_unlinked() {
     let indirect = clinic.refusal("link_patients", json!({"patient": "P002", "other": "P003"})).await;
     assert!(indirect.starts_with("other_person"), "{indirect}");
     clinic.ask("discharge", p001()).await;
-    assert!(clinic.refusal("erase", p001()).await.contains("linked to P002"));
+    assert!(
+        clinic
+            .refusal("erase", json!({"patient": "P001", "confirmed": true}))
+            .await
+            .contains("linked to P002")
+    );
     clinic.ask("withdraw_entry", json!({"patient": "P001", "number": link["number"]})).await;
     assert_eq!(json!([second().await["linked"], second().await["linked_allergies"]]), json!([null, null]));
 }
@@ -187,9 +192,18 @@ async fn nurse_on_duty_monitors_a_restricted_patient_without_the_conversation() 
     }
     clinic.ask("duty", json!({"name": "Ann", "on": true})).await;
     clinic.ask("grant_access", json!({"name": "Dr", "patient": "P001"})).await;
-    let may = async |name, verb| clinic.try_as(&member(name, Role::Nurse), verb, p001()).await.is_ok();
+    let may = async |name, verb: &str| {
+        clinic
+            .try_as(
+                &member(name, Role::Nurse),
+                verb,
+                if verb == "messages" { json!({"patient": "P001", "last": 1}) } else { p001() },
+            )
+            .await
+            .is_ok()
+    };
     assert_eq!(
-        [may("Ann", "record").await, may("Ann", "conversation").await, may("Bea", "record").await],
+        [may("Ann", "record").await, may("Ann", "messages").await, may("Bea", "record").await],
         [true, false, false]
     );
     // A restriction from an earlier release is in this state, and a further grant does not widen it.
@@ -199,7 +213,7 @@ async fn nurse_on_duty_monitors_a_restricted_patient_without_the_conversation() 
     assert!(!may("Ann", "record").await);
     let by_room = json!({"name": "room 12A", "reason": "collapsed in the corridor"});
     clinic.try_as(&member("Bea", Role::Nurse), "emergency_access_by_name", by_room).await.unwrap();
-    assert!(may("Bea", "conversation").await);
+    assert!(may("Bea", "messages").await);
 }
 
 #[tokio::test]
@@ -225,6 +239,18 @@ async fn patient_import_needs_a_decision_for_each_possible_match() {
     );
     let (_, again) = clinic.import("patients", &table("P001")).await;
     assert!(again.iter().all(|row| row.contains(" skip ")), "{again:?}");
+}
+
+#[tokio::test]
+async fn patient_import_refuses_totals_duplicates_and_unrecorded_allergies() {
+    let clinic = Clinic::new().await;
+    let table = "name,born,Patient ID,Drug allergies\nZoe R,1950-01-02,1,\nZoe R,1950-01-02,2,\nTotal: 2,,,\nErika Müller,1950-02-01,0042,morphine\n";
+    let (_, rows) = clinic.import("patients", table).await;
+    for (row, expected) in
+        rows.iter().zip(["hospital number 1", "line 2", "a total", "without these allergies"])
+    {
+        assert!(row.contains(expected), "{row}");
+    }
 }
 
 #[tokio::test]

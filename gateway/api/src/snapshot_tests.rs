@@ -9,7 +9,7 @@ use gateway_model::{
 };
 use protocol::time::UnixMillis;
 use serde_json::{Map, Value, json};
-use utoipa::{PartialSchema, ToSchema};
+use utoipa::ToSchema;
 
 fn properties(example: &str) -> String {
     let request: Request = serde_json::from_str(example).unwrap_or_else(|error| panic!("{error}: {example}"));
@@ -77,7 +77,7 @@ fn current() -> Vec<String> {
     Request::schemas(&mut named);
     let named: Value = named.into_iter().map(|(name, schema)| (name, json!(schema))).collect();
     let mut lines = Vec::new();
-    for request in json!(Request::schema())["oneOf"].as_array().unwrap() {
+    for request in gateway_model::request::describe().iter().map(|operation| &operation.request) {
         let mut seen = Vec::new();
         let examples = examples(request, &named).into_iter().map(|example| example.to_string());
         for example in examples.filter(|example| serde_json::from_str::<Request>(example).is_ok()) {

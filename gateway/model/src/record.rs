@@ -226,6 +226,17 @@ pub fn name_key(name: &str) -> Vec<String> {
     words
 }
 
+/// The items of a list of allergies that `known` lacks.
+pub fn further_allergies<'a>(list: &'a str, known: &str) -> Vec<&'a str> {
+    const SEPARATORS: [char; 3] = [';', ',', '\n'];
+    let known: Vec<String> = known.split(SEPARATORS).map(|item| item.trim().to_lowercase()).collect();
+    // An item may qualify the one before it, as in "penicillin, rash", so only whole entries are dropped.
+    let is_known = |entry: &str| {
+        entry.split(',').all(|item| item.trim().is_empty() || known.contains(&item.trim().to_lowercase()))
+    };
+    list.split([';', '\n']).map(str::trim).filter(|entry| !is_known(entry)).collect()
+}
+
 /// Whether two records may describe one person. Staff must confirm it: a name alone never identifies a person, and
 /// different birth dates rule a match out.
 pub fn may_be_same(one: &Details, other: &Details) -> bool {

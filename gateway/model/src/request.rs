@@ -121,10 +121,20 @@ pub struct Description {
     pub exposure: Exposure,
 }
 
+/// The schemas of all requests and of all responses. Without optimisation, the derived functions need more than a
+/// thread's default stack, so they run on a thread of their own.
+fn variant_schemas() -> [Vec<Value>; 2] {
+    let derive = || {
+        [Request::schema(), operations::Responses::schema()]
+            .map(|schema| json!(schema).get("oneOf").and_then(Value::as_array).cloned().unwrap_or_default())
+    };
+    let thread = std::thread::Builder::new().stack_size(32 << 20).spawn(derive);
+    thread.ok().and_then(|thread| thread.join().ok()).unwrap_or_default()
+}
+
 /// Describes every operation.
 pub fn describe() -> Vec<Description> {
-    let [requests, responses] = [Request::schema(), operations::Responses::schema()]
-        .map(|schema| json!(schema).get("oneOf").and_then(Value::as_array).cloned().unwrap_or_default());
+    let [requests, responses] = variant_schemas();
     let all = requests.into_iter().zip(responses).zip(Request::EXAMPLES);
     all.filter_map(|((request, response), example)| {
         let operation = request.pointer("/properties/verb/enum/0")?.as_str()?.to_owned();

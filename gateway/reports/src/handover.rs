@@ -178,8 +178,9 @@ fn section(bed: &Bed, translator: Translator, until: UnixMillis) -> Markup {
     let now = gateway_model::bed::Bed::new(patient, Duration::ZERO);
     let views: Vec<AlarmView> = alarms.iter().map(|episode| episode.alarm.clone()).collect();
     let limits = limits.iter().flat_map(|limits| translator.limits(limits)).collect::<Vec<_>>().join("; ");
-    // NEWS2 has its own line, so its alarm is not listed with the others.
-    let is_score = |need: &AlarmView| need.condition == Condition::Score;
+    // NEWS2 has its own line, so its alarm is listed with the others only if it is latched.
+    let is_score =
+        |need: &AlarmView| need.condition == Condition::Score && need.state != alarms::State::Latched;
     let drawn = match trend {
         Ok(trend) if trend.signs.is_empty() => html! { p { (translator.t("nothing_measured")) } },
         Ok(trend) => {

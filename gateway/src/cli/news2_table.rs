@@ -80,6 +80,9 @@ impl Scored {
     }
 }
 
+/// The headings, the scored rows and the notices.
+type ScoredTable = (Vec<String>, Vec<Scored>, Vec<String>);
+
 fn is_missing(text: &str) -> bool {
     MISSING_MARKERS.iter().any(|nothing| text.eq_ignore_ascii_case(nothing))
 }
@@ -164,7 +167,7 @@ fn score_row(row: &Row<'_>) -> Result<Score, Vec<String>> {
 }
 
 /// Returns the output's lines, each row's score, and the notices for the user.
-fn scored(bytes: &[u8]) -> Result<(Vec<String>, Vec<Scored>, Vec<String>), TableError> {
+fn scored(bytes: &[u8]) -> Result<ScoredTable, TableError> {
     let columns: Vec<Column> =
         INPUTS.iter().map(|(name, aliases, _)| Column::required(name, aliases)).chain([SCALE]).collect();
     let table = UserTable::read(bytes, &columns)?;

@@ -6,7 +6,7 @@ use alarms::Limits;
 use gateway_model::{
     event::rfc3339,
     person::Person,
-    record::{Field, Fields, RecordItem},
+    record::{Field, Fields, RecordItem, further_allergies},
     text::variant_name,
     view::{FactsView, RecordEntryView, StayView},
 };
@@ -159,8 +159,9 @@ impl ReadTx<'_> {
         let linked = if updated.is_some() { self.linked(patient)? } else { BTreeSet::new() };
         let (allergies, mut linked_allergies) = (field(Field::Allergies)?, Vec::new());
         for other in &linked {
-            let theirs = self.field(other, Field::Allergies, *admitted)?;
-            linked_allergies.extend(theirs.filter(|theirs| Some(theirs) != allergies.as_ref()));
+            let theirs = self.field(other, Field::Allergies, *admitted)?.unwrap_or_default();
+            let known = allergies.iter().chain(&linked_allergies).cloned().collect::<Vec<String>>().join(";");
+            linked_allergies.extend(further_allergies(&theirs, &known).into_iter().map(String::from));
         }
         Ok(FactsView {
             family_name: field(Field::FamilyName)?,

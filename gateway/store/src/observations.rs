@@ -53,7 +53,7 @@ impl ReadTx<'_> {
     /// # Errors
     /// If the store fails.
     pub fn observation(&self, patient: &PatientId, number: u64) -> Result<Option<ObservationRecord>> {
-        let sql = "SELECT * FROM observed WHERE n = ?2 AND patient = ?1";
+        let sql = "SELECT * FROM observed WHERE n = ?2 AND patient = ?1 LIMIT 1";
         self.first(sql, params![Text(patient), integer(number)], |row| Ok(observed(patient, row)?.1))
     }
 

@@ -30,9 +30,11 @@ pub struct SampleSearch<'a> {
     /// Skips the hours that have no sample file from this `run` on.
     pub first_run: u64,
     /// Skips the hours that have no quantity with a matching code and unit.
-    pub quantities: Option<&'a dyn Fn(&Code, &str) -> bool>,
+    pub quantities: Option<QuantityFilter<'a>>,
     pub is_wanted: &'a dyn Fn(&StoredSample) -> bool,
 }
+
+type QuantityFilter<'a> = &'a dyn Fn(&Code, &str) -> bool;
 
 /// The inclusive upper bound of a page: a time and a row number.
 type UpTo = (UnixMillis, u64);

@@ -286,7 +286,7 @@ test("trends, CSV, handover and event log show a patient's history", async () =>
   assert.match(table.headers()["content-disposition"], /vitals-P002\.csv/);
   assert.ok((await table.text()).trim().split("\n").length > 10);
   await page.goto(`${ward.at.web}/handover?hours=8&german=false`);
-  await page.getByRole("heading", { name: "Ben <b>Carr</b>, room 2" }).waitFor();
+  await page.getByRole("heading", { name: "Ben <b>Carr</b>, room 2 (P002)" }).waitFor();
   await page.locator("section", { hasText: "Cem Ak, room 3" }).getByRole("row", { name: /blood pressure 95\/\d+, .* Ann$/ }).waitFor();
   await page.getByRole("row", { name: /39\.6.* ENTERED IN ERROR, withdrawn by Ann/ }).waitFor();
   assert.ok(await page.locator("section svg").count() >= 3);

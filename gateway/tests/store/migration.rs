@@ -4,6 +4,7 @@ use protocol::{
     cadence::Settings,
     credential::ClientKind,
     id::{ClientId, Seq},
+    time::UnixMillis,
     vitals::VitalsBatch,
 };
 

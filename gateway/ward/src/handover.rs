@@ -71,7 +71,7 @@ pub async fn page(
         let notes = notes
             .iter()
             .flatten()
-            .filter(|note| is_clinical && note.withdrawn.is_none() && note.time >= since.max(admitted));
+            .filter(|note| is_clinical && note.withdrawn.is_none() && note.time >= since);
         beds.push(Bed {
             person: people
                 .remove(&patient.id)

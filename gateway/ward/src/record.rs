@@ -6,7 +6,7 @@ use gateway_model::{
     actor::Actor,
     journal::{JournalEvent, RecordStep},
     person::{Details, Person, paragraphs},
-    record::{Field, Fields, RecordItem, may_be_same, name_key},
+    record::{Field, Fields, RecordItem, further_allergies, may_be_same, name_key},
     view::{PersonView, RecordEntryView, RecordView},
 };
 use gateway_store::{
@@ -324,16 +324,10 @@ pub(crate) fn check_returning(
         }
     }
     if let Some(allergies) = typed.get_mut(&Field::Allergies) {
-        let mut all = view.value_of(known, Field::Allergies)?;
-        let items = |text: &str| {
-            text.split([';', ',', '\n']).map(|item| item.trim().to_lowercase()).collect::<Vec<_>>()
-        };
-        let is_within = |some: &str, all: &str| {
-            some.is_empty() || items(some).iter().all(|item| items(all).contains(item))
-        };
-        if !is_within(&all, allergies) {
-            all.extend((!is_within(allergies, &all)).then(|| format!("; {allergies}")));
-            *allergies = all;
+        let recorded = view.value_of(known, Field::Allergies)?;
+        if !recorded.is_empty() {
+            *allergies =
+                [vec![recorded.as_str()], further_allergies(allergies, &recorded)].concat().join("; ");
         }
     }
     check_number(view, known, typed)

@@ -51,19 +51,20 @@ const link = (person) => request(t("link"), [{ name: "other", label: t("link.oth
 export function record(id) {
   const [banner, element] = [h("p", { class: "banner" }), h("section", { class: "card record", "aria-label": t("record") })];
   let wanted = SHOWN;
+  const reload = async () => { await attempt(load); };
 
   /** @param {Entry} entry */
   function row({ number, time, by, content, withdrawn_by: name }) {
     const text = h("bdi", {}, describe(content));
     if (name) return [moment(time), [h("s", {}, text), " ", h("strong", {}, t("entry.withdrawn", { name }))], by];
     const action = t(`entry.withdraw.${content.kind}`);
-    const withdraw = () => request(`${action}?`, [], action, () => ask("withdraw_entry", { patient: id, number }).then(load), [h("b", {}, describe(content)), " ", t("entry.withdraw.hint")]);
+    const withdraw = () => request(`${action}?`, [], action, () => ask("withdraw_entry", { patient: id, number }).then(reload), [h("b", {}, describe(content)), " ", t("entry.withdraw.hint")]);
     return [moment(time), [text, content.kind !== "change" && may("observe") && h("div", { class: "buttons" }, h("button", { onclick: withdraw }, action))], by];
   }
 
   /** @param {Person} person */
   const addNote = (person) => request(`${t("note.add")}: ${person.name ?? id}`, [{ name: "text", label: t("note"), type: "textarea", required: true }], t("ok"),
-    ({ text }) => ask("add_note", { patient: id, text }).then(load), identifiers(person));
+    ({ text }) => ask("add_note", { patient: id, text }).then(reload), identifiers(person));
 
   /** @param {Schemas["StayView"]} stay */
   const stayRow = ({ admitted, discharged, room, discharge_reason: reason, since_ms: since, until_ms: until }) =>
@@ -79,12 +80,12 @@ export function record(id) {
     refill(banner, found, () => bannerParts(found));
     const more = () => {
       wanted *= 10;
-      attempt(load);
+      reload();
     };
     // A technician receives no stays and no entries.
     element.hidden = found.stays.length === 0;
     refill(element, [found, wanted], () => [h("h2", {}, t("record")),
-      h("div", { class: "buttons" }, may("observe") && h("button", { onclick: () => addNote(found) }, t("note.add")), may("admit") && h("button", { onclick: () => link(found).then(() => attempt(load)) }, t("link"))),
+      h("div", { class: "buttons" }, may("observe") && h("button", { onclick: () => addNote(found) }, t("note.add")), may("admit") && h("button", { onclick: () => link(found).then(reload) }, t("link"))),
       found.entries.length > 0 && table([t("entry.time"), t("what"), t("who")], found.entries.slice(0, wanted).map(row)),
       found.entries.length > wanted && h("button", { onclick: more }, t("entry.more")),
       h("h2", {}, t("stays")), table([t("stay.admitted"), t("stay.discharged"), t("person.room"), ""], found.stays.map(stayRow).reverse())]);

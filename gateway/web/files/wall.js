@@ -1,5 +1,6 @@
 // The ward overview: one tile per bed, each in a fixed position.
 
+import { admit } from "./admission.js";
 import { may, me, needsList, place as placeOf } from "./alarms.js";
 import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, hasMqttMonitor, needs, number, oldest, originOf, rank, said, score, scoreInWords, SIGNS } from "./bed.js";
 import { fill, h, refill, setText } from "./dom.js";
@@ -7,7 +8,6 @@ import { anomaly, naming, pressure, pressureAlarm, wantsName } from "./hospital.
 import { pulseSignal, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
 import { showMonitoring } from "./monitoring.js";
-import { admit } from "./people.js";
 import { sweep } from "./waves.js";
 import { duration, t } from "./words.js";
 

@@ -10,7 +10,7 @@ use gateway_model::{
     errors::{summary, usage},
     hours::Hours,
     person,
-    record::{Field, Fields, name_key},
+    record::{Field, Fields, further_allergies, name_key},
     request::{Handle, Request, operations as op},
     table::{Column, Row, UserTable},
     view::{HoursKind, ImportOutcome, ImportRowView, PersonView, TableImportView},
@@ -36,11 +36,14 @@ const PATIENTS: [Column; 11] = [
     Column::optional("born", "dob dateofbirth birthdate birthday geburtsdatum"),
     Column::optional("room", "bed roombed zimmer bett"),
     Column::optional("phone", "telephone tel mobile phonenumber telefon"),
-    Column::optional("hospital number", "mrn hospitalno medicalrecordnumber nhsnumber patientennummer"),
+    Column::optional(
+        "hospital number",
+        "mrn patientid id hospitalno medicalrecordnumber nhsnumber patientennummer",
+    ),
     Column::optional("issuer", "assigner hospital"),
-    Column::optional("allergies", "allergy allergien"),
+    Column::optional("allergies", "allergy drugallergies knownallergies allergien"),
     Column::optional("notes", "note remarks comments notizen"),
-    Column::optional("patient", "id patientid"),
+    Column::optional("patient", ""),
 ];
 const STAFF: [Column; 4] =
     [STAFF_NAME, GIVEN_NAME, FAMILY_NAME, Column::required("role", "job jobtitle position rolle")];
@@ -113,7 +116,7 @@ impl Handle<op::Import> for Api {
                 match self.carry_out(request, by).await {
                     Ok(done) => {
                         [row.patient, row.pin] =
-                            ["id", "pin"].map(|field| Some(done.get(field)?.as_str()?.into()))
+                            ["id", "pin"].map(|field| Some(done.get(field)?.as_str()?.into()));
                     }
                     Err(error) => (row.outcome, row.text) = (ImportOutcome::Error, summary(&error)),
                 }
@@ -130,7 +133,13 @@ fn name_of(row: &Row<'_>) -> Result<String, String> {
         ["given name", "family name"].iter().filter_map(|column| row.get(column)).collect();
     let name = person::name(&row.get("name").map_or_else(|| parts.join(" "), Into::into), "name")
         .map_err(|error| error.to_string())?;
-    if name.is_empty() { Err("the name is empty".into()) } else { Ok(name) }
+    match name_key(&name).iter().filter(|word| !word.chars().all(char::is_numeric)).collect::<Vec<_>>()[..] {
+        [only] if ["total", "sum", "summe", "gesamt"].contains(&only.as_str()) => {
+            Err("this is a total, not a person; delete the row".into())
+        }
+        _ if name.is_empty() => Err("the name is empty".into()),
+        _ => Ok(name),
+    }
 }
 
 fn fields_of(row: &Row<'_>, now: UnixMillis) -> Result<Fields, String> {
@@ -184,8 +193,17 @@ fn plan_admission(fields: Fields, id: Option<&str>, similar: &[PersonView]) -> P
     let text = fields
         .iter()
         .map(|(field, value)| if *field == Field::Name { value.clone() } else { format!("{field} {value}") });
-    let text = text.collect::<Vec<_>>().join(", ");
+    let chosen = id.filter(|id| !id.eq_ignore_ascii_case("new")).map(|id| format!("gateway id {id}"));
+    let text = text.chain(chosen).collect::<Vec<_>>().join(", ");
     if let Some(known) = similar.iter().find(is_same) {
+        let (typed, recorded) =
+            (value(Field::Allergies).unwrap_or_default(), known.facts.all_allergies().unwrap_or_default());
+        if !further_allergies(&typed, &recorded).is_empty() {
+            return Planned::error(format!(
+                "{text}: {} is already admitted without these allergies; edit that record first",
+                known.id
+            ));
+        }
         return Planned::skip(format!(
             "{text}: already admitted as {}, whose record is not changed",
             known.id
@@ -241,12 +259,17 @@ impl Api {
                 Some(joined(&[Field::Name, Field::Born, Field::Room, Field::HospitalNumber])),
                 fields.get(&Field::HospitalNumber).map(|_| joined(&[Field::HospitalNumber, Field::Issuer])),
                 id.map(str::to_lowercase).filter(|id| id != "new"),
+                fields
+                    .get(&Field::Born)
+                    .filter(|_| id.is_none())
+                    .map(|_| joined(&[Field::Name, Field::Born])),
             ];
             let earlier = keys.into_iter().flatten().filter_map(|key| seen.insert(key, row.line)).min();
             let mut planned = plan_admission(fields, id, &similar);
             if let Some(line) = earlier {
-                planned =
-                    Planned::error(format!("this repeats the patient, id or hospital number of line {line}"));
+                planned = Planned::error(format!(
+                    "this repeats the patient, id or hospital number of line {line}; for a namesake, put \"new\" in a column \"patient\""
+                ));
             } else if let Some(Request::AdmitPatient { patient: Some(id), .. }) = &planned.request
                 && similar.iter().all(|known| known.id != *id || known.discharged.is_none())
                 && let Some(why) = self.why_not_free(id).await
@@ -330,7 +353,10 @@ impl Api {
                 .map_err(|_| format!("{times:?} or its day cannot be read; write a shift as 07:00-19:30"))?;
             // A start written with four digits, as in 08:00-08:00, is on the 24-hour clock.
             let is_certain = times.starts_with('0') || times.to_lowercase().ends_with('m');
-            hours.doubt().filter(|_| !is_certain).map_or(Ok((member.name, Some(hours.to_string()))), Err)
+            hours
+                .doubt()
+                .filter(|_| !is_certain)
+                .map_or_else(|| Ok((member.name, Some(hours.to_string()))), Err)
         };
         let (mut plan, mut rotas) = (Vec::new(), BTreeMap::<String, (usize, Vec<String>)>::new());
         for row in table.rows() {
@@ -341,7 +367,9 @@ impl Api {
                     all.push(hours.clone());
                     Planned::import(format!("{name}: {hours}"), None)
                 }
-                Ok((name, None)) => Planned::skip(format!("{name}: no shift")),
+                Ok((name, None)) => {
+                    Planned::skip(format!("{name}: no shift; this row alone cancels nothing"))
+                }
                 Err(why) => Planned::error(why),
             });
         }
@@ -351,12 +379,16 @@ impl Api {
             let before = current
                 .iter()
                 .find(|known| known.kind == HoursKind::Rota && known.who == name && known.hours != hours);
-            notices
-                .extend(before.map(|before| format!("this replaces the rota of {name}: {}", before.hours)));
+            notices.extend(before.map(|before| {
+                format!(
+                    "this replaces the rota of {name}, including any shift that is running now: {}",
+                    before.hours
+                )
+            }));
             match hours.parse::<Hours>() {
                 Ok(_) => row.request = Some(Request::Rota { name, hours }),
                 Err(_) => {
-                    *row = Planned::error(format!("{name} has more than 21 weekly or 400 dated shifts"))
+                    *row = Planned::error(format!("{name} has more than 21 weekly or 400 dated shifts"));
                 }
             }
         }

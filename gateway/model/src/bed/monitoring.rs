@@ -67,6 +67,18 @@ impl Bed<'_> {
         }
     }
 
+    /// A vital sign's column: its current value, or else its last spot reading, marked as in the BP column.
+    pub fn cell(&self, sign: super::Sign) -> String {
+        let (current, spots) = (self.number(sign), &self.patient.monitoring.spot);
+        let spot = spots.iter().find(|spot| {
+            spot.sign == sign.alarm_sign() && current.value.is_none() && current.why_not.is_none()
+        });
+        spot.map_or_else(
+            || current.short(),
+            |spot| format!("{}{}", spot.value, if spot.beyond { '!' } else { '@' }),
+        )
+    }
+
     /// The last spot blood pressure, such as `60/30`, and whether it is outside its limits.
     pub fn spot_pressure(&self) -> Option<(String, bool)> {
         let all = &self.patient.monitoring.spot;

@@ -143,6 +143,7 @@ pub enum Advice {
 impl Advice {
     pub fn of(alarm: &AlarmView) -> Option<Self> {
         match (alarm.condition, alarm.state) {
+            _ if alarm.course.latch == Some(Latch::WrongPatient) => None,
             _ if alarm.course.latch.is_some() => Some(Self::Check),
             (Condition::Rhythm(_), _) if !alarm.is_ongoing() => Some(Self::Ended),
             (Condition::Help, State::Latched) => Some(Self::Withdrawn),
@@ -511,6 +512,7 @@ fn what(alarm: &Alarm, device: Option<&str>, without: Option<NoVitalsReason>) ->
 fn advice(alarm: &Alarm, what: &str) -> Option<String> {
     let value = format_level(alarm.value, alarm);
     let over = match alarm.condition {
+        _ if alarm.latch == Some(Latch::WrongPatient) => return None,
         _ if alarm.latch.is_some() => {
             return (alarm.state() == State::Latched).then(|| format!("{what}: check the patient"));
         }

@@ -18,7 +18,7 @@ const MAX_PARAMETER_BYTES: usize = 1_000;
 
 /// FHIR's filters for these resource types that the gateway lacks, or offers only for another type. Ignoring one would
 /// return more than was requested.
-const OTHER_FILTERS: &str = "_content _filter _has _lastUpdated _list _profile _query _security _source _tag _text _type action \
+const OTHER_FILTERS: &str = "_content _filter _has _lastUpdated _list _profile _query _security _since _source _tag _text _type action \
     address agent altid based-on category code combo component data-absent-reason date derived-from device encounter entity focus \
     has-member identifier instantiates location manufacturer medium method model organization outcome part-of performer policy \
     received recipient sender sent site source specimen status subject subtype type udi url value";
@@ -171,7 +171,7 @@ impl Query {
             ("subject:Patient" | "patient:Patient", _) if of_kind("subject").is_some() => self.refer(one()?),
             (_, Some("token")) => self.filter(name, value, false),
             _ if name.strip_suffix(":not").and_then(of_kind) == Some("token") => {
-                self.filter(name.trim_end_matches(":not"), value, true)
+                self.filter(name.trim_end_matches(":not"), value, true);
             }
             (_, Some(_)) => {
                 let span = span(value).ok_or_else(|| {

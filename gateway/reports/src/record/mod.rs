@@ -189,7 +189,7 @@ impl Part {
         mut each: impl FnMut(&Entry) -> io::Result<()>,
     ) -> io::Result<()> {
         self.additions.iter().chain(&self.entries).try_for_each(&mut each)?;
-        let kinds: [(_, fn(StoredSample) -> Entry); 2] =
+        let kinds: [(_, Wrap); 2] =
             [(self.samples, Entry::Sample), (self.samples_in_error, Entry::SampleInError)];
         for (samples, entry) in kinds {
             let samples = STANDARD.decode(samples).map_err(io::Error::other)?;
@@ -205,6 +205,8 @@ impl Part {
         if self.export.is_none() { each(&Entry::End {}) } else { Ok(()) }
     }
 }
+
+type Wrap = fn(StoredSample) -> Entry;
 
 /// Writes record entries in one file format. The output is complete after [`Entry::End`].
 pub trait Writer {

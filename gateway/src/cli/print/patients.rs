@@ -44,8 +44,7 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
     }
 
     let rows = patients.iter().map(|patient| {
-        let [heart, oxygen, respiration, temperature] =
-            Sign::ALL.map(|sign| bed(patient).number(sign).short());
+        let [heart, oxygen, respiration, temperature] = Sign::ALL.map(|sign| bed(patient).cell(sign));
         let (id, name, room) = (patient.id.clone(), or_dash(&patient.name), or_dash(&patient.room));
         let age = or_dash(&bed(patient).age().map(Readable));
         [id, name, room, heart, oxygen, respiration, temperature, age, computer(patient).into()]
@@ -63,6 +62,8 @@ pub(in crate::cli) fn patients(patients: &[PatientView], is_wide: bool) -> Strin
     } else {
         table(head, rows)
     };
+    let table =
+        if table.contains("@ ") { table + "\n@ a spot reading, typed or measured earlier" } else { table };
     table + &if below.is_empty() { below } else { format!("\n{}\n", below) }
 }
 

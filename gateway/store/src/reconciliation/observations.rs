@@ -34,6 +34,9 @@ pub struct ForeignObservation {
     details: ObservationDetails,
 }
 
+/// A row's number, and its content unless that is unreadable.
+type NumberedObservation = (u64, Option<(PatientId, ForeignObservation)>);
+
 impl ReadTx<'_> {
     pub(super) fn observation_mark(&self) -> Result<ObservationMark> {
         let sql = "SELECT n, time FROM observations WHERE n = (SELECT max(n) FROM observations)";
@@ -48,11 +51,7 @@ impl ReadTx<'_> {
     ///
     /// # Errors
     /// If the store fails.
-    pub fn observations_since(
-        &self,
-        mark: ObservationMark,
-        after: u64,
-    ) -> Result<Vec<(u64, Option<(PatientId, ForeignObservation)>)>> {
+    pub fn observations_since(&self, mark: ObservationMark, after: u64) -> Result<Vec<NumberedObservation>> {
         let sql = "SELECT * FROM observed WHERE n > ?1 AND (n > ?2 OR coalesce(entered, time) > ?3 OR withdrawn_by IS NOT NULL) ORDER BY n LIMIT ?4";
         let rows = self.all(
             sql,

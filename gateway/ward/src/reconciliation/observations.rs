@@ -34,7 +34,10 @@ impl FailoverService<'_> {
                 match record {
                     Some((patient, observation)) => by_patient.entry(patient).or_default().push(observation),
                     None => {
-                        tracing::error!(number, "an unreadable observation cannot be sent to the new primary")
+                        tracing::error!(
+                            number,
+                            "an unreadable observation cannot be sent to the new primary"
+                        );
                     }
                 }
             }

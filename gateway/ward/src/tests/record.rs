@@ -46,7 +46,9 @@ async fn late_normal_round_neither_lowers_the_score_nor_ends_its_alarm() {
     assert_eq!(observe(&bed.ward, round(26.0, 115.0, 95.0), 0).await.unwrap().total, Some(7));
     let score = observe(&bed.ward, round(16.0, 70.0, 120.0), 120).await.unwrap();
     assert_eq!((score.total, score_alarms(&bed.ward).await), (Some(7), 1));
-    let listed: Vec<_> = score.observed.iter().map(|one| (one.total, one.entered.is_some())).collect();
+    let all =
+        bed.ward.observations().observed_between(&id("P001"), UnixMillis(0)..UnixMillis(u64::MAX)).await;
+    let listed: Vec<_> = all.unwrap().iter().map(|one| (one.total, one.entered.is_some())).collect();
     assert_eq!(listed, [(Some(7), false), (Some(0), true)]);
     bed.ward.write_journal().await.unwrap();
     bed.ward = restarted(&bed.ward).await;
@@ -127,7 +129,7 @@ async fn another_devices_last_reading_stays_in_the_score() {
 }
 
 #[tokio::test]
-async fn late_round_counts_only_in_its_own_stay() {
+async fn late_round_of_the_previous_stay_alarms_without_being_scored() {
     let bed = Bed::new().await;
     let (patient, name) = (id("P001"), Fields::from([(Field::Name, "A".to_owned())]));
     observe(&bed.ward, round(26.0, 70.0, 120.0), 0).await.unwrap();
@@ -138,7 +140,7 @@ async fn late_round_counts_only_in_its_own_stay() {
     bed.wait(60);
     bed.ward.admissions().admit_with(Some(patient), name, &by()).await.unwrap();
     observe(&bed.ward, round(26.0, 115.0, 95.0), 3).await.unwrap();
-    assert_eq!(score_alarms(&bed.ward).await, 0);
+    assert_eq!((beds(&bed.ward).await[0].news2.is_none(), score_alarms(&bed.ward).await), (true, 1));
 }
 
 #[tokio::test]
@@ -160,7 +162,7 @@ async fn entries_of_a_superseded_primary_are_merged_once() {
     admit_patient(&old, "A").await;
     let note = old.admissions().add_note(&patient, "Nil by mouth", &by()).await.unwrap();
     let merge = async || {
-        new.failover().merge_entries(old.failover().export_entries(0).await.unwrap().unwrap()).await.unwrap()
+        new.failover().merge_entries(old.failover().export_entries(0).await.unwrap().unwrap()).await.unwrap();
     };
     merge().await;
     for (ward, text) in [(&old, "latex"), (&new, "iodine")] {

@@ -373,6 +373,7 @@ async fn waveforms_require_access_to_the_patient() {
         assert_eq!(at_socket(&api, &login, ask).await.is_ok(), is_theirs);
         assert_eq!(filter(serde_json::from_value(signal.clone()).unwrap()).is_some(), is_theirs);
         execute_as_owner(&api, json!({ "verb": "grant_access", "name": "other", "patient": "P001" })).await;
+        execute_as_owner(&api, json!({ "verb": "duty", "name": "nurse", "on": false })).await;
     }
 }
 

@@ -288,7 +288,7 @@ impl Monitor {
     }
 
     /// Charts an observation that was entered late. `all` includes it if it belongs to this stay. If later values have
-    /// superseded a dangerous one, its worst finding raises a latched alarm, because staff may not have acted on it.
+    /// superseded a dangerous one, or it is a recent one of the previous stay, its worst finding raises a latched alarm, because staff may not have acted on it.
     pub(crate) fn observe_late(
         &mut self,
         cx: Context<'_>,
@@ -298,11 +298,19 @@ impl Monitor {
     ) {
         let ObservationRecord { patient, observation, at, .. } = late;
         let is_of_stay = all.iter().any(|(_, one)| one.at == *at && one.observation == *observation);
-        let Some(person) = cx.directory.get(patient).filter(|_| is_of_stay) else { return };
+        let Some(person) = cx
+            .directory
+            .get(patient)
+            .filter(|_| is_of_stay || now.wall.since(*at) < gateway_model::news2::LONGEST)
+        else {
+            return;
+        };
         self.load_chart(cx, patient, all, now);
         // Loading drops the normal values that a device may have superseded. Without a floor from before a restart, the
         // chart still has those readings, so the newer value can win.
-        if let Some(chart) = self.charts.get_mut(patient).filter(|chart| chart.floor.points == 0) {
+        if let Some(chart) =
+            self.charts.get_mut(patient).filter(|chart| is_of_stay && chart.floor.points == 0)
+        {
             let mut own = Chart::default();
             own.observe(observation, Moment::ago(now, now.wall.since(*at)), &late.by);
             own.shorten_validity(late.score.unwrap_or_default());
