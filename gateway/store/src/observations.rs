@@ -84,8 +84,8 @@ impl ReadTx<'_> {
     /// If the store fails.
     pub fn observation_updated(&self, number: u64) -> Result<[UnixMillis; 2]> {
         let sql = "SELECT max(coalesce(stored, time), coalesce((SELECT time FROM withdrawals WHERE observation = one.n), 0)) AS own,
-                       (SELECT coalesce(max(withdrawals.time), 0) FROM observations AS wrong CROSS JOIN withdrawals ON observation = wrong.n
-                        WHERE wrong.patient = one.patient AND wrong.time BETWEEN one.time - 12 * 3600000 AND one.time) AS score
+                       (SELECT coalesce(max(time), 0) FROM (SELECT withdrawals.time FROM observations AS wrong CROSS JOIN withdrawals ON observation = wrong.n
+                        WHERE wrong.patient = one.patient AND wrong.time BETWEEN one.time - 12 * 3600000 AND one.time LIMIT 1000)) AS score
                    FROM observations AS one WHERE n = ?1";
         let times = self.first(sql, [integer(number)], |row| Ok([time(row, "own")?, time(row, "score")?]))?;
         Ok(times.unwrap_or([UnixMillis(0); 2]))

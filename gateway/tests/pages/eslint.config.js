@@ -3,7 +3,7 @@ import js from "@eslint/js";
 
 const browser = ["document", "window", "location", "history", "navigator", "localStorage", "fetch", "console", "setTimeout", "setInterval", "performance",
   "requestAnimationFrame", "matchMedia", "getComputedStyle", "addEventListener", "removeEventListener", "scrollTo", "scrollY", "innerHeight", "innerWidth",
-  "devicePixelRatio", "EventSource", "WebSocket", "AudioContext", "OscillatorNode", "GainNode", "FormData", "URLSearchParams", "Element", "Node", "process",
+  "devicePixelRatio", "EventSource", "WebSocket", "AudioContext", "OscillatorNode", "GainNode", "FormData", "URLSearchParams", "btoa", "Element", "Node", "process",
   "AbortSignal", "clearInterval", "postMessage", "Worker", "ResizeObserver", "HTMLElement", "URL", "dispatchEvent", "PopStateEvent", "Intl", "Blob",
   "crypto", "clearTimeout", "FileReader", "IntersectionObserver", "TextEncoder", "Notification", "TextDecoder", "WebAssembly", "indexedDB", "atob",
   "BroadcastChannel", "AbortController", "queueMicrotask", "Comment", "self", "caches", "Request"];

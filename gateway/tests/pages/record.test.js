@@ -1,6 +1,7 @@
 // Follows one SIMULATED patient through two stays, and compares the screens with the handover and with other programs.
 import { AxeBuilder } from "@axe-core/playwright";
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { execFileSync, spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -20,6 +21,7 @@ async function open(t) {
   t.after(() => Promise.all([opened.close(), ward.close()]));
   const page = await openPage(opened, { viewport: { width: 1280, height: 900 } }, pageErrors);
   await page.goto(JSON.parse(ward.ask("web", "--json")).link);
+  await page.getByRole("navigation").first().waitFor();
   const dialog = page.getByRole("dialog").last();
   const press = async (name) => ((await page.getByRole("dialog").count()) > 0 ? dialog : page).getByRole("button", { name, exact: true }).first().click();
   return {
@@ -30,7 +32,8 @@ async function open(t) {
       await page.goto(ward.at.web + path);
       await page.locator("h1").first().waitFor();
     },
-    shows: (text) => until(`the page shows ${text}`, async () => text.test(await page.locator("body").innerText()), 40_000),
+    shows: (text) => until(`the page shows ${text}`, async () => text.test(await page.locator("body").innerText()))
+      .catch(async () => assert.match(await page.locator("body").innerText(), text)),
     closed: () => page.getByRole("dialog").first().waitFor({ state: "detached" }),
     async submit(button, values, last = "OK") {
       await page.getByRole("button", { name: button, exact: true }).first().click();
@@ -55,13 +58,17 @@ test("two stays, a namesake, a late round and a wrong device agree everywhere", 
     await closed();
   };
 
-  // The first stay.
+  // The first stay. An earlier round is entered late, and replaces no value.
   await visit("/patients");
   await submit("Admit a patient", { Name: NAME, Room: "12a", "Date of birth": "1950-02-01", "Hospital number": "0042", "Number issued by": "North", Allergies: "penicillin", Resuscitation: "dnacpr" });
   await closed();
   await visit("/bed/P001");
   await shows(/P001 · born 1950-02-01 · 0042 \(North\)\s+Allergies: penicillin\s+Resuscitation: DNACPR/);
   await round("120/80", "70");
+  const earlier = local(Date.now() - 2 * 3_600_000);
+  await round("130/85", "72", { "Time taken": earlier });
+  await page.getByRole("row", { name: /blood pressure 130\/85.*entered \d\d:\d\d/ }).waitFor();
+  await shows(/BP 120\/80.*systolic blood pressure\s+120 mmHg/s);
   await submit("Discharge", { "Discharge reason or destination": "home" }, "Discharge");
   await closed();
 
@@ -90,15 +97,12 @@ test("two stays, a namesake, a late round and a wrong device agree everywhere", 
   await visit("/bed/P001");
   await shows(/WRONG PATIENT.*Readings of W1 .* were entered in error/s);
 
-  // Her own round scores 7. The earlier, normal round is entered afterwards.
+  // Her own round scores 7.
   await round("95/60", "115", { "On oxygen": "yes", "Oxygen flow L/min": "4", "SpO₂ %": "95" });
-  const earlier = local(Date.now() - 2 * 3_600_000);
-  await round("130/85", "72", { "Time taken": earlier });
   await submit("Add a note", { Note: NOTE });
   await closed();
   await visit("/bed/P001");
-  await shows(/BP 95\/60.*NEWS2 7.*on oxygen 4 L\/min.*<b>daughter<\/b>/s);
-  await page.getByRole("row", { name: /blood pressure 130\/85.*entered \d\d:\d\d/ }).waitFor();
+  await shows(/BP 95\/60.*NEWS2: 7.*on oxygen 4 L\/min.*<b>daughter<\/b>/s);
   await look("bed");
 
   const files = [];
@@ -114,7 +118,7 @@ test("two stays, a namesake, a late round and a wrong device agree everywhere", 
   files.push(join(ward.home, "first.xlsx"));
   await (await saved).saveAs(files.at(-1));
 
-  const { token } = JSON.parse(ward.ask("token", "create", "--role", "doctor", "--json"));
+  const { token } = JSON.parse(ward.ask("token", "create", "--role", "doctor", "--expires", "1h", "--json"));
   const read = JSON.parse(execFileSync(python, [join(import.meta.dirname, "record_readers.py"), ward.at.web, token, "P001", ...files], { env: { ...process.env, NO_PROXY: "*" }, encoding: "utf8" }));
   const first = read.tables.pop();
   assert.deepEqual([first.samples, first.rounds.at(-1)], [0, [120, 70, 36.8, null, 0]]);

@@ -20,7 +20,7 @@ const LABELS = /** @type {Record<string, string>} */ ({ "heart rate": "HR", SpO2
 export function chart(patient) {
   const isLight = matchMedia("(prefers-color-scheme: light)").matches;
   const picture = h("img", { alt: t("chart.alt"), draggable: "false" });
-  const [line, part, said, files] = [h("div", { class: "line" }), h("div", { class: "part" }), h("output"), h("span", { class: "buttons" })];
+  const [line, part, said, files] = [h("div", { class: "line" }), h("div", { class: "part" }), h("output"), h("span", { class: "files" })];
   const area = h("div", { class: "drawing" }, picture, line, part);
   const spans = SPANS.map((span) => h("button", { type: "button", onclick: () => show(Date.now() - span, Date.now()) }, t(`span.${span / HOUR}`)));
   const [earlier, later] = [-0.5, 0.5].map((by) => h("button", { type: "button", onclick: () => show(since + by * (until - since), until + by * (until - since)) }, t(by < 0 ? "earlier" : "later")));

@@ -53,9 +53,10 @@ export function record(id) {
   let wanted = SHOWN;
   const reload = async () => { await attempt(load); };
 
-  /** @param {Entry} entry */
-  function row({ number, time, by, content, withdrawn_by: name }) {
-    const text = h("bdi", {}, describe(content));
+  /** @param {Entry} entry @param {string} admitted */
+  function row({ number, time, by, content, withdrawn_by: name }, admitted) {
+    // An earlier stay's resuscitation status must not be read as current.
+    const text = h("bdi", {}, Date.parse(time) < Date.parse(admitted) && `${t("entry.earlier")}: `, describe(content));
     if (name) return [moment(time), [h("s", {}, text), " ", h("strong", {}, t("entry.withdrawn", { name }))], by];
     const action = t(`entry.withdraw.${content.kind}`);
     const withdraw = () => request(`${action}?`, [], action, () => ask("withdraw_entry", { patient: id, number }).then(reload), [h("b", {}, describe(content)), " ", t("entry.withdraw.hint")]);
@@ -86,7 +87,7 @@ export function record(id) {
     element.hidden = found.stays.length === 0;
     refill(element, [found, wanted], () => [h("h2", {}, t("record")),
       h("div", { class: "buttons" }, may("observe") && h("button", { onclick: () => addNote(found) }, t("note.add")), may("admit") && h("button", { onclick: () => link(found).then(reload) }, t("link"))),
-      found.entries.length > 0 && table([t("entry.time"), t("what"), t("who")], found.entries.slice(0, wanted).map(row)),
+      found.entries.length > 0 && table([t("entry.time"), t("what"), t("who")], found.entries.slice(0, wanted).map((entry) => row(entry, found.admitted))),
       found.entries.length > wanted && h("button", { onclick: more }, t("entry.more")),
       h("h2", {}, t("stays")), table([t("stay.admitted"), t("stay.discharged"), t("person.room"), ""], found.stays.map(stayRow).reverse())]);
     return found;
