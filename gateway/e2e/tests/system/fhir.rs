@@ -120,6 +120,13 @@ fn values(one: &Value) -> Vec<(f64, f64)> {
     all.filter_map(|(at, value)| Some((start + f64::from(at) * period, value.parse().ok()?))).collect()
 }
 
+/// A resource without `meta.lastUpdated`, which only searches report for observations.
+fn undated(resource: &Value) -> Value {
+    let mut resource = resource.clone();
+    resource["meta"]["lastUpdated"] = Value::Null;
+    resource
+}
+
 #[test]
 fn exported_and_served_fhir_passes_both_validators() {
     let mut ward = Ward::open_with(&WEB);
@@ -198,7 +205,10 @@ fn exported_and_served_fhir_passes_both_validators() {
         let (kind, id) = (one["resourceType"].as_str().unwrap(), one["id"].as_str().unwrap());
         assert_eq!(get(&format!("{kind}/{id}"), 200), one);
         assert!(
-            kind == "AuditEvent" || one["device"].is_object() || id.starts_with("bed") || all.contains(&one),
+            kind == "AuditEvent"
+                || one["device"].is_object()
+                || id.starts_with("bed")
+                || all.iter().any(|exported| exported["id"] == id && undated(exported) == undated(&one)),
             "{one}"
         );
         served.extend([one, bundle]);
