@@ -163,6 +163,7 @@ fn alarm_reaches_phone_in_5_s_and_is_accepted_on_a_full_disk() {
     ward.cli_json(&["patient", "add", "Other Person", "--room", "13"]);
     ward.pair_wearable("W2", "P002", &[]).kill();
     ward.cli_json(&["access", "grant", "Bob", "P002"]);
+    ward.cli_json(&["access", "duty", "P002", "off"]);
     phones.send_text("message", ANN, "/bed 13");
     phones.wait_for_message(ANN, "no such bed, or you do not have access");
 
