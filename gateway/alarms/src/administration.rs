@@ -39,10 +39,9 @@ impl Alarms {
         now: Now,
     ) {
         let is_affected = |alarm: &&Alarm| {
-            alarm.device.map_or_else(
-                || is_source(alarm.condition) && alarm.began.wall <= *period.end(),
-                |own| own == device,
-            ) && alarm.condition.is_physiological()
+            alarm.device.map_or_else(|| is_source(alarm.condition), |own| own == device)
+                && alarm.began.wall <= *period.end()
+                && alarm.condition.is_physiological()
                 && alarm.is_called()
                 && alarm.latch != Some(Latch::WrongPatient)
                 && alarm.gone.is_none_or(|gone| gone.wall >= *period.start())

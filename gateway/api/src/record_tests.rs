@@ -263,6 +263,33 @@ async fn rota_import_names_doubtful_shifts() {
     assert!(!is_applied && rows[0].starts_with("2 error") && rows[1].contains("Bob is not"), "{rows:?}");
     assert!(rows[2].ends_with("07:00-15:00"), "{rows:?}");
     assert!(clinic.import("rota", "Name,Date,Shift\nAnn,2031-01-05,0700-1930\nAnn,2031-01-06,off\n").await.0);
+    for (times, is_accepted) in
+        [("09:00-05:00", false), ("8-8", false), ("10:00-10:00", true), ("9am-5am", true)]
+    {
+        let table = format!("Name,Date,Shift\nAnn,2031-01-07,{times}\n");
+        assert_eq!(clinic.import("rota", &table).await.0, is_accepted, "{times}");
+    }
+    assert!(clinic.import("rota", "Name,Date,Shift\nAnn,2031-01-07,off\n").await.0);
+    assert_eq!(clinic.api.ward.personnel().timetables()[0].hours, "2031-01-05 07:00-19:30");
+}
+
+#[tokio::test]
+async fn handover_counts_the_patients_that_its_first_page_omits() {
+    let clinic = Clinic::new().await;
+    for number in 2..=33 {
+        clinic.ask("admit_patient", json!({"fields": {"name": format!("Patient {number}")}})).await;
+    }
+    for name in ["Ann", "Bea"] {
+        clinic.ask("add_staff", json!({"name": name, "role": "nurse"})).await;
+    }
+    clinic.ask("grant_access", json!({"name": "Bea", "patient": "P001"})).await;
+    let shift = json!({"since_ms": clinic.api.ward.now().wall.0 - 3_600_000});
+    let page = clinic.try_as(&member("Ann", Role::Nurse), "handover", shift).await.unwrap().to_string();
+    let summary = page.split_once(r#"class=\"summary\""#).unwrap().1.split_once("</div>").unwrap().0;
+    let warnings: Vec<_> = summary.split(r#"<p class=\"urgent\">"#).skip(1).collect();
+    let count = |text: &&str| text.split("</p>").next().unwrap().replace(|c: char| !c.is_ascii_digit(), "");
+    assert_eq!(Vec::from_iter(warnings.iter().map(count)), ["1", "2"], "{summary}");
+    assert!(summary.matches("<tr>").count() == 31 && !page.contains("Erika"));
 }
 
 #[tokio::test]

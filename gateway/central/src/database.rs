@@ -17,9 +17,10 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use crate::settings::Settings;
 
 /// Schema migrations. Never change one that has been released.
-const MIGRATIONS: [(&str, &str); 2] = [
+const MIGRATIONS: [(&str, &str); 3] = [
     ("V1__first", include_str!("migrations/V1__first.sql")),
     ("V2__access", include_str!("migrations/V2__access.sql")),
+    ("V3__wrong_patient", include_str!("migrations/V3__wrong_patient.sql")),
 ];
 
 /// Total connection timeout across all configured PostgreSQL servers.

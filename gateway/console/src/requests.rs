@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gateway_model::{
+    person::Details,
     request::{Request, operations as op},
     time::millis,
     view::{
@@ -38,6 +39,8 @@ pub(crate) enum ConsoleRequest {
     Trend { patient: String, span: Span, until: UnixMillis, overview: bool },
     /// Fetches a patient's latest observation, so that the user can confirm its withdrawal.
     LastObserved { patient: String },
+    /// Admits a new patient, unless a former patient may be the same person.
+    AdmitIfNew { person: Details },
     /// Verifies a staff member's PIN to sign them in at this console.
     SignIn,
     /// Performs an action in the conversation with a patient.
@@ -184,8 +187,11 @@ pub(crate) enum ConsoleResponse {
     },
     TakenOff,
     Admitted(PersonView),
-    /// A patient was admitted as new, although the record with this id may be theirs.
-    MayBeReturning(PersonView, String),
+    /// The patient was not admitted, because they may be one of these former patients.
+    MayBeReturning {
+        person: Details,
+        former: Vec<PersonView>,
+    },
     Changed(PersonView),
     Observed(Box<News2View>),
     LastObserved {
@@ -255,6 +261,17 @@ pub(crate) async fn execute_request(
         ConsoleRequest::Talk { patient, deed } => {
             conversations::execute_action(client, patient, deed).await?
         }
+        ConsoleRequest::AdmitIfNew { person } => {
+            // An older gateway lacks this operation.
+            let similar = client.call(op::SimilarPatients { fields: person.clone().into_fields() }).await;
+            let mut former = similar.unwrap_or_default();
+            former.retain(|known| known.discharged.is_some());
+            if former.is_empty() {
+                ConsoleResponse::Admitted(client.call(op::Admit { patient: None, person }).await?)
+            } else {
+                ConsoleResponse::MayBeReturning { person, former }
+            }
+        }
         ConsoleRequest::SignIn => {
             // Any harmless request verifies the PIN, because the gateway authenticates first.
             client.call(op::Clinic { name: None, phone: None }).await?;
@@ -284,14 +301,8 @@ async fn execute(client: &mut Client, request: &Request) -> Result<ConsoleRespon
         Request::Revoke { .. } => {
             client.request::<String>(request).await.map(|_| ConsoleResponse::TakenOff)?
         }
-        Request::Admit { person, .. } => {
-            let admitted: PersonView = client.request(request).await?;
-            let similar = Request::SimilarPatients { fields: person.clone().into_fields() };
-            let similar: Vec<PersonView> = client.request(&similar).await.unwrap_or_default();
-            match similar.into_iter().find(|known| known.discharged.is_some()) {
-                Some(known) => ConsoleResponse::MayBeReturning(admitted, known.id),
-                None => ConsoleResponse::Admitted(admitted),
-            }
+        Request::Admit { .. } | Request::AdmitPatient { .. } => {
+            ConsoleResponse::Admitted(client.request(request).await?)
         }
         Request::EditRecord { .. } | Request::Standby { .. } | Request::Discharge { .. } => {
             ConsoleResponse::Changed(client.request(request).await?)

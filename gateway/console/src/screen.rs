@@ -239,6 +239,8 @@ pub(crate) enum Confirmation {
     Forget,
     /// Admit a patient with the same name and room as an existing one.
     Again { person: Details },
+    /// Readmit the first of these former patients. Declining the last admits a new patient.
+    Returning { person: Details, former: Vec<gateway_model::view::PersonView> },
     /// Replace a patient's paired app.
     Replace { patient: String },
     /// Discharge a patient, which ends monitoring.

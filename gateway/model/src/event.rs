@@ -248,6 +248,9 @@ pub struct SampleView {
     pub origin: Option<String>,
     /// Each quantity that the device measures, with its value or the reason why it has none.
     pub quantities: Vec<QuantityView>,
+    /// In the sample stream, the quantities of a sample that was taken from the wrong patient. `quantities` is then empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub entered_in_error: Vec<QuantityView>,
     /// The sample's increasing position in the store, for paging. Present only when stored samples are read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<u64>,
@@ -266,6 +269,7 @@ impl SampleView {
             simulated: sample.simulated,
             origin: sample.insecure_origin().map(|origin| origin.to_string()),
             quantities: sample.quantities.iter().map(QuantityView::new).collect(),
+            entered_in_error: Vec::new(),
             cursor: None,
         }
     }

@@ -73,6 +73,7 @@ pub fn sample(seq: u64, now: Now) -> SampleView {
             quantity("respiration", "14", "/min"),
             quantity("body temperature", "36.83", "Cel"),
         ],
+        entered_in_error: Vec::new(),
         cursor: None,
     }
 }

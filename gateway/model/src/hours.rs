@@ -3,6 +3,7 @@
 use std::{fmt, str::FromStr};
 
 use jiff::{
+    ToSpan,
     civil::{Date, DateTime},
     fmt::strtime,
 };
@@ -63,35 +64,90 @@ impl Hours {
         Some(format!("{} is a shift of {hours} hours; write an afternoon as 17:00 or 5pm", Self(vec![*span])))
     }
 
-    /// The hours of the week that none of `all` includes, if there are any. `None` also if `all` is empty or has dated
-    /// spans, because their weeks differ.
-    pub fn uncovered<'a>(all: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
+    /// The schedule after an import: `new` replaces the shifts that start in `period`. Weekly shifts become dated
+    /// ones up to the period, and end there. Without a period, `new` replaces all but the shift that is running.
+    /// Returns `None` if no shift remains.
+    pub fn replaced(
+        old: Option<&Self>,
+        new: &[Self],
+        period: Option<(Date, Date)>,
+        now: DateTime,
+    ) -> Option<Self> {
+        let new = Self(new.iter().flat_map(|hours| hours.0.iter().copied()).collect());
+        let is_kept = |span: &Span| match (period, span.date) {
+            (Some((first, last)), Some(date)) => !(first..=last).contains(&date),
+            _ => Self(vec![*span]).began(now).is_some() && new.began(now).is_none(),
+        };
+        let weekly_until = period.map_or(now.date(), |(first, _)| first);
+        let mut spans: Vec<Span> =
+            old.iter().flat_map(|old| old.dated(now.date(), weekly_until)).filter(is_kept).collect();
+        spans.extend(&new.0);
+        spans.sort_by_key(|span| span.date);
+        (!spans.is_empty()).then_some(Self(spans))
+    }
+
+    pub fn is_weekly(&self) -> bool {
+        self.0.iter().any(|span| span.date.is_none())
+    }
+
+    /// The shifts from the day before `today` on, each with its date. Weekly shifts are listed up to `last`.
+    fn dated(&self, today: Date, last: Date) -> impl Iterator<Item = Span> {
+        let first = today.yesterday().unwrap_or(today);
+        self.0.iter().flat_map(move |span| {
+            let days = span
+                .date
+                .unwrap_or(first)
+                .series(1.day())
+                .take_while(move |day| *day <= span.date.unwrap_or(last));
+            days.filter(move |day| {
+                *day >= first && span.begins_on(day.weekday().to_monday_zero_offset().unsigned_abs().into())
+            })
+            .take(MAX_SPANS + 1)
+            .map(|day| Span { days: (0, 6), date: Some(day), ..*span })
+        })
+    }
+
+    /// The hours that none of `all` includes, if there are any and `all` is not empty. For weekly schedules, these are
+    /// hours of the week. If any shift is dated, they are the dated gaps of the next seven days.
+    pub fn uncovered(all: &[&Self], now: DateTime) -> Option<Self> {
+        let has_dates =
+            |hours: &&Self| !hours.is_weekly() || hours.0.iter().any(|span| span.date >= Some(now.date()));
+        if all.iter().any(has_dates) { Self::coming_gaps(all, now) } else { Self::weekly_gaps(all) }
+    }
+
+    fn coming_gaps(all: &[&Self], now: DateTime) -> Option<Self> {
+        let (today, minute) = (now.date(), i16::from(now.hour()) * 60 + i16::from(now.minute()));
+        let last = today.checked_add(6.days()).ok()?;
+        let mut covered = vec![(7 * DAY, 7 * DAY)];
+        for span in
+            all.iter().flat_map(|hours| hours.dated(today, last)).filter(|span| span.date <= Some(last))
+        {
+            let midnight = i16::try_from((span.date? - today).get_days()).ok()? * DAY;
+            covered.push((midnight + span.from, midnight + span.end()));
+        }
+        let dated = gaps(covered, 0).into_iter().filter(|(_, end)| *end > minute).map(|(start, end)| {
+            Some(Span {
+                date: Some(today.checked_add((start / DAY).days()).ok()?),
+                ..Span::between((0, 6), start, end)
+            })
+        });
+        dated.collect::<Option<Vec<_>>>().filter(|gaps| !gaps.is_empty()).map(Self)
+    }
+
+    fn weekly_gaps(all: &[&Self]) -> Option<Self> {
         let mut covered = Vec::new();
-        for span in all.into_iter().flat_map(|hours| &hours.0) {
-            span.date.is_none().then_some(())?;
+        for span in all.iter().flat_map(|hours| &hours.0).filter(|span| span.date.is_none()) {
             let midnights =
                 (0..7).zip(0_i16..).filter(|(day, _)| span.begins_on(*day)).map(|(_, day)| day * DAY);
             covered.extend(midnights.map(|midnight| (midnight + span.from, midnight + span.end())));
         }
-        covered.sort_unstable();
         // The schedule wraps around, so start where the previous week's last shift ends.
-        let mut reached = covered.iter().map(|(_, end)| end - 7 * DAY).max()?;
-        let mut gaps = Vec::new();
-        for (start, end) in covered {
-            let is_long = start - reached >= DAY;
-            while reached < start {
-                let day = usize::try_from(reached.div_euclid(DAY).rem_euclid(7)).ok()?;
-                let from = reached.rem_euclid(DAY);
-                reached = if is_long { start.min(reached - from + DAY) } else { start };
-                gaps.push(Span {
-                    days: (day, day),
-                    date: None,
-                    from,
-                    until: (reached - 1).rem_euclid(DAY) + 1,
-                });
-            }
-            reached = reached.max(end);
-        }
+        let reached = covered.iter().map(|(_, end)| end - 7 * DAY).max()?;
+        let weekly = gaps(covered, reached).into_iter().map(|(start, end)| {
+            let day = start.div_euclid(DAY).rem_euclid(7).unsigned_abs().into();
+            Span::between((day, day), start, end)
+        });
+        let mut gaps: Vec<Span> = weekly.collect();
         gaps.sort_by_key(|gap| (gap.from, gap.until, gap.days));
         gaps.dedup_by(|next, gap| {
             let continues = (next.from, next.until, next.days.0) == (gap.from, gap.until, gap.days.1 + 1);
@@ -103,7 +159,27 @@ impl Hours {
     }
 }
 
+/// The periods from `reached` on that lie before or between the `covered` ones, in minutes since a midnight. A gap of a
+/// day or more is split at midnights.
+fn gaps(mut covered: Vec<(i16, i16)>, mut reached: i16) -> Vec<(i16, i16)> {
+    covered.sort_unstable();
+    let mut gaps = Vec::new();
+    for (start, end) in covered {
+        let is_long = start - reached >= DAY;
+        while reached < start {
+            let until = if is_long { start.min(reached - reached.rem_euclid(DAY) + DAY) } else { start };
+            gaps.push((std::mem::replace(&mut reached, until), until));
+        }
+        reached = reached.max(end);
+    }
+    gaps
+}
+
 impl Span {
+    const fn between(days: (usize, usize), start: i16, end: i16) -> Self {
+        Self { days, date: None, from: start.rem_euclid(DAY), until: (end - 1).rem_euclid(DAY) + 1 }
+    }
+
     const fn begins_on(&self, weekday: usize) -> bool {
         let (first, last) = self.days;
         (weekday + 7 - first) % 7 <= (last + 7 - first) % 7
@@ -248,7 +324,46 @@ mod tests {
             ),
         ] {
             let rotas: Vec<Hours> = rotas.iter().map(|rota| rota.parse().unwrap()).collect();
-            assert_eq!(Hours::uncovered(&rotas).map(|gaps| gaps.to_string()).as_deref(), gaps);
+            let found = Hours::uncovered(&Vec::from_iter(&rotas), "2027-01-11T10:00".parse().unwrap());
+            assert_eq!(found.map(|gaps| gaps.to_string()).as_deref(), gaps);
+        }
+    }
+
+    #[test]
+    fn dated_shifts_are_checked_for_the_coming_week() {
+        let nights: Hours = "18-6".parse().unwrap();
+        let days: Hours = "Thu-Sun 6-18, 2027-01-11 8-18, 2027-01-13 6-17".parse().unwrap();
+        let gaps = Hours::uncovered(&[&nights, &days], "2027-01-11T10:00".parse().unwrap()).unwrap();
+        assert_eq!(gaps.to_string(), "2027-01-12 06:00-18:00, 2027-01-13 17:00-18:00");
+        let expired: Hours = "2026-12-01 6-18".parse().unwrap();
+        assert_eq!(Hours::uncovered(&[&expired], "2027-01-11T10:00".parse().unwrap()).unwrap().0.len(), 7);
+    }
+
+    #[test]
+    fn import_replaces_only_its_period_and_keeps_the_running_shift() {
+        // A Monday, during a night shift.
+        let (now, day) = ("2027-01-11T03:00".parse().unwrap(), |day| jiff::civil::date(2027, 1, day));
+        for (old, new, period, expected) in [
+            (
+                "Sun-Mon 22-6",
+                "2027-01-13 6-14",
+                Some((13, 20)),
+                "2027-01-10 22:00-06:00, 2027-01-11 22:00-06:00, 2027-01-13 06:00-14:00",
+            ),
+            (
+                "2027-01-02 6-14, 2027-01-12 6-14, 2027-01-13 6-14",
+                "",
+                Some((12, 12)),
+                "2027-01-13 06:00-14:00",
+            ),
+            ("Sun-Mon 22-6", "Tue 6-14", None, "Tue 06:00-14:00, 2027-01-10 22:00-06:00"),
+            ("Sun 22-6", "Sun 22-6", None, "Sun 22:00-06:00"),
+            ("2027-01-12 6-14", "", Some((12, 12)), ""),
+        ] {
+            let (new, period) =
+                (Vec::from_iter(new.parse().ok()), period.map(|(first, last)| (day(first), day(last))));
+            let result = Hours::replaced(Some(&old.parse().unwrap()), &new, period, now);
+            assert_eq!(result.map(|hours| hours.to_string()).unwrap_or_default(), expected);
         }
     }
 

@@ -237,6 +237,19 @@ pub fn further_allergies<'a>(list: &'a str, known: &str) -> Vec<&'a str> {
     list.split([';', '\n']).map(str::trim).filter(|entry| !is_known(entry)).collect()
 }
 
+/// Adds the further allergies in `list` to `known`. A statement that there are none is dropped beside an allergy.
+pub fn combined_allergies(known: &str, list: &str) -> String {
+    const NONE: [&str; 7] = ["", "none", "none known", "no known allergies", "nka", "keine", "keine bekannt"];
+    let all = [vec![known], further_allergies(list, known)].concat();
+    let named =
+        Vec::from_iter(all.iter().copied().filter(|item| !NONE.contains(&item.to_lowercase().as_str())));
+    if named.is_empty() {
+        all.into_iter().find(|item| !item.is_empty()).unwrap_or_default().into()
+    } else {
+        named.join("; ")
+    }
+}
+
 /// Whether two records may describe one person. Staff must confirm it: a name alone never identifies a person, and
 /// different birth dates rule a match out.
 pub fn may_be_same(one: &Details, other: &Details) -> bool {
@@ -269,6 +282,18 @@ mod tests {
             (("Erika", ""), false),
         ] {
             assert_eq!(may_be_same(&known, &person(typed)), expected, "{typed:?}");
+        }
+    }
+
+    #[test]
+    fn an_allergy_replaces_none_known() {
+        for (known, list, expected) in [
+            ("None known", "latex", "latex"),
+            ("latex", "none", "latex"),
+            ("NKDA", "latex", "NKDA; latex"),
+            ("", "none", "none"),
+        ] {
+            assert_eq!(combined_allergies(known, list), expected);
         }
     }
 

@@ -34,8 +34,8 @@ use serde::{Deserialize, Serialize};
 
 pub use self::records::RetentionView;
 pub use self::stays::{
-    FactsView, ImportOutcome, ImportRowView, RecordEntryView, RecordView, StayView, TableImportView,
-    WRONG_PATIENT,
+    AssignmentView, FactsView, ImportOutcome, ImportRowView, RecordEntryView, RecordView, StayView,
+    TableImportView, WRONG_PATIENT,
 };
 pub use self::{
     alarms::{

@@ -267,8 +267,8 @@ fn observations(observed: &[ObservedView], translator: Translator, until: UnixMi
         @if !observed.is_empty() {
             table {
                 thead { tr { th { (translator.t("observed")) } th { "NEWS2" } th { (translator.t("what")) } th { (translator.t("who")) } } }
-                tbody { @for observation @ ObservedView { time, entered, total, by, withdrawn_by, .. } in observed { tr {
-                    td { (translator.moment(time, until)) @if let Some(entered) = entered { " (" (translator.with_time("observed.entered", entered, until)) ")" } }
+                tbody { @for observation @ ObservedView { time, entered, total, by, withdrawn_by, earlier_stay, .. } in observed { tr {
+                    td { @if *earlier_stay { b { (translator.t("entry.earlier")) } ": " } (translator.moment(time, until)) @if let Some(entered) = entered { " (" (translator.with_time("observed.entered", entered, until)) ")" } }
                     @if let Some(name) = withdrawn_by {
                         td { "--" }
                         td { s { (translator.observation(observation)) } " " b { (translator.fill("observed.withdrawn", "{name}", name)) } }

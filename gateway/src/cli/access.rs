@@ -70,7 +70,8 @@ pub enum AccessCommand {
         /// The patient id, such as P001.
         patient: String,
         /// Whether they can.
-        switch: super::Switch,
+        #[arg(value_parser = ["on", "off"])]
+        switch: String,
     },
 }
 
@@ -102,7 +103,7 @@ impl AccessCommand {
                 };
             }
             Self::Duty { common, patient, switch } => {
-                (common, Request::DutyAccess { patient, allowed: matches!(switch, super::Switch::On) })
+                (common, Request::DutyAccess { patient, allowed: switch == "on" })
             }
         };
         change(&common, &request).await

@@ -290,9 +290,17 @@ impl ExportArgs {
         }
         progress("");
         let is_damaged = all.iter().any(|exported| exported.damaged);
-        for exported in all.into_iter().map(|exported| ExportSummary { bytes, ..exported }) {
-            self.common.output(&exported, &exported.describe())?;
-        }
+        let total = ExportSummary {
+            patient: Vec::from_iter(all.iter().map(|one| one.patient.as_str())).join(", "),
+            file: self.out.display().to_string(),
+            format: Some(Format::FhirBulk),
+            bytes,
+            entries: all.iter().map(|one| one.entries).sum(),
+            samples: all.iter().map(|one| one.samples).sum(),
+            left_out: Vec::from_iter(BTreeSet::from_iter(all.iter().flat_map(|one| one.left_out.clone()))),
+            damaged: is_damaged,
+        };
+        self.common.output(&total, &total.describe())?;
         Ok(if is_damaged { Exit::InPart } else { Exit::Done })
     }
 

@@ -274,7 +274,7 @@ pub(super) async fn patient(command: PatientCommand) -> Result<(), ExitError> {
         PatientCommand::Find { common, text } => {
             let render = |found: &Vec<PersonView>| match &found[..] {
                 [] => "no patient was found".into(),
-                found => found.iter().map(record::identify).collect::<Vec<_>>().join("\n"),
+                found => found.iter().map(PersonView::identify).collect::<Vec<_>>().join("\n"),
             };
             return common.print(op::FindPatients { text }, render).await;
         }
@@ -313,10 +313,11 @@ pub(super) async fn patient(command: PatientCommand) -> Result<(), ExitError> {
             if let Ok(person) = &person {
                 open_alarms(&common, &person.id).await.iter().for_each(|warning| warn(warning));
             }
+            let has_left = person.as_ref().is_ok_and(|person| person.discharged.is_some());
             if !yes {
                 require_confirmation(false, &consequences(&common, &person?).await?)?;
             }
-            if let Some(reason) = &common.added.discharge_reason {
+            if let Some(reason) = common.added.discharge_reason.as_ref().filter(|_| !has_left) {
                 let changes = [(Field::DischargeReason, reason.clone())].into();
                 common
                     .call(op::EditRecord { patient: patient.clone(), changes, expected: Fields::new() })

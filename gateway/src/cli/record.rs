@@ -16,17 +16,6 @@ use super::{
     print::{or_dash, or_empty},
 };
 
-/// Describes a patient with the identifiers that distinguish namesakes.
-pub(super) fn identify(person: &PersonView) -> String {
-    let born = person.born.as_ref().map_or_else(|| "no date of birth".into(), |born| format!("born {born}"));
-    let number = or_empty(person.facts.full_number(), |number| format!(", hospital number {number}"));
-    let state = person
-        .discharged
-        .as_deref()
-        .map_or_else(|| "admitted now".into(), |when| format!("discharged {}", time::exactly(when)));
-    format!("{}, {born}{number}, {state}", patient_label(person))
-}
-
 /// Offers the records that may be this person's, and returns the one that the user confirms. A script gets a warning
 /// and a new record, which can be linked later.
 pub(super) async fn returning_patient(
@@ -39,7 +28,7 @@ pub(super) async fn returning_patient(
         .iter()
         .filter(|known| known.discharged.is_some() || known.name.as_ref() != fields.get(&Field::Name))
     {
-        let (id, who) = (&known.id, host::plain::printable(&identify(known)));
+        let (id, who) = (&known.id, host::plain::printable(&known.identify()));
         if !can_ask() || common.json || known.discharged.is_none() {
             warn(&format!(
                 "this may be {who}. If it is the same person, link the records: gateway patient link NEW-ID {id}"
@@ -87,10 +76,16 @@ pub(super) async fn show(common: &CommonArgs, patient: String) -> Result<(), Exi
         // An older gateway has only the details.
         Err(error) => {
             let person = common.call(op::Person { patient }).await.map_err(|_| error)?;
-            RecordView { person, stays: Vec::new(), entries: Vec::new(), before: None }
+            RecordView {
+                person,
+                stays: Vec::new(),
+                assignments: Vec::new(),
+                entries: Vec::new(),
+                before: None,
+            }
         }
     };
-    let RecordView { person, stays, entries, before } = &record;
+    let RecordView { person, stays, entries, before, .. } = &record;
     let computer = if person.has_computer { "yes" } else { "none: messages do not reach this patient" };
     let devices =
         if person.wearables.is_empty() { "none: nothing is measured" } else { &person.wearables.join(", ") };

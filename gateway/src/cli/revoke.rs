@@ -39,6 +39,10 @@ pub struct RevokeArgs {
     /// works for a device that is already revoked.
     #[arg(long, conflicts_with_all = ["lost", "patient"])]
     wrong_patient: bool,
+    /// With --wrong-patient, the patient whose record has the readings, if the device has been paired with another
+    /// patient since [default: its latest patient].
+    #[arg(long, value_name = "PATIENT", requires = "wrong_patient")]
+    of: Option<PatientId>,
     /// With --wrong-patient, mark only the readings from this time on: 2h (ago), 14:00 [default: the whole assignment].
     #[arg(long, value_name = "T", value_parser = parse_moment, requires = "wrong_patient")]
     since: Option<Moment>,
@@ -49,29 +53,11 @@ pub struct RevokeArgs {
 
 impl RevokeArgs {
     pub(super) async fn execute(self) -> Result<(), ExitError> {
-        let Self { common, whom, patient, wearable, lost, wrong_patient, since, yes } = self;
+        let Self { common, whom, patient, wearable, lost, wrong_patient, of, since, yes } = self;
         if wrong_patient {
-            let name = whom.or(wearable).unwrap_or_default();
-            warn_of_wearers(&common, std::slice::from_ref(&name)).await;
-            let (worn, people) = (common.call(op::Wearables {}).await?, PatientNames::fetch(&common).await);
-            let whose = find_wearable(&worn, &name)
-                .map_or_else(|| "its last patient".into(), |one| people.of(&one.patient));
-            confirm_if_interactive(
-                yes,
-                &format!(
-                    "Revoke {name}, and mark its readings in the record of {whose} as entered in error?"
-                ),
-            )?;
-            let render = |entry: &RecordEntryView| {
-                let patient = &entry.patient;
-                format!(
-                    "{}\nFind and check the person who wore it. This device no longer monitors {patient}.",
-                    describe_entry(entry)
-                )
-            };
-            return common
-                .print(op::RevokeWrongPatient { name, since_ms: since.map(|since| since.at.0) }, render)
-                .await;
+            let (name, patient) = (whom.or(wearable).unwrap_or_default(), of.map(|id| id.to_string()));
+            let request = op::RevokeWrongPatient { name, patient, since_ms: since.map(|since| since.at.0) };
+            return mark_wrong_patient(&common, request, yes).await;
         }
         let (kind, name) = match (whom, patient, wearable) {
             (Some(target), ..) => selectors::client(&common, target, lost).await?,
@@ -141,4 +127,29 @@ impl RevokeArgs {
             _ => stop,
         })
     }
+}
+
+async fn mark_wrong_patient(
+    common: &CommonArgs,
+    request: op::RevokeWrongPatient,
+    yes: bool,
+) -> Result<(), ExitError> {
+    let (worn, people) = (common.call(op::Wearables {}).await?, PatientNames::fetch(common).await);
+    let (name, wearer) = (&request.name, find_wearable(&worn, &request.name).map(|one| &one.patient));
+    let whose =
+        request.patient.as_ref().or(wearer).map_or_else(|| "its last patient".into(), |id| people.of(id));
+    let consequence = if request.patient.is_none() {
+        warn_of_wearers(common, std::slice::from_ref(name)).await;
+        "This revokes it. For an earlier patient's record, answer no and add --of PATIENT."
+    } else {
+        "If that assignment has not ended, this revokes it."
+    };
+    let question =
+        format!("Mark the readings of {name} in the record of {whose} as entered in error? {consequence}");
+    confirm_if_interactive(yes, &question)?;
+    let render = |entry: &RecordEntryView| {
+        let (marked, patient) = (describe_entry(entry), &entry.patient);
+        format!("{marked}\nFind and check the person who wore it, and check that {patient} is monitored.")
+    };
+    common.print(request, render).await
 }

@@ -112,6 +112,11 @@ pub(super) async fn vitals(common: &CommonArgs, asked: &VitalsQuery) -> Result<(
             VitalsFormat::Json => write_json(&mut out, &samples, is_first),
             VitalsFormat::Csv => out.write_all(csv(&samples, is_first).as_bytes()),
             _ if wanted > 0 && is_first && samples.is_empty() && damaged.is_empty() => {
+                let typed =
+                    common.call(op::Observations { patient: asked.patient.to_string(), since_ms, until_ms });
+                if typed.await.is_ok_and(|typed| !typed.is_empty()) {
+                    super::ask::warn("staff have entered observations; to list them, add --format csv-utf8");
+                }
                 writeln!(out, "{}", if has_time { "no vitals in that time range" } else { "no vitals yet" })
             }
             VitalsFormat::Short => {

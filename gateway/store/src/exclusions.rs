@@ -1,10 +1,13 @@
 //! Samples that were taken from the wrong patient. They stay stored, and a record entry marks them as entered in error.
 
+use std::collections::BTreeMap;
+
 use alarms::{Alarm, Latch};
-use gateway_model::record::RecordItem;
+use gateway_model::{record::RecordItem, view::Row};
 use protocol::{
     id::{DeviceId, PatientId},
     time::UnixMillis,
+    vitals::KnownQuantity,
 };
 use rusqlite::params;
 
@@ -14,12 +17,18 @@ use crate::{
     column::{Text, damaged, integer},
     entries::RecordEntry,
     vitals::StoredSample,
+    wearers::WearPeriod,
 };
+
+/// How close to an alarm's start another device must have sent a heart rate to count as its possible source.
+const SOURCE_WINDOW_MS: u64 = 30_000;
 
 #[derive(Debug, Clone)]
 struct Exclusion {
     device: DeviceId,
     since: u64,
+    /// The end of the period that the journal reports.
+    reported_until: u64,
     /// When the device was paired again. Until then, its backlog is still attributed to this patient.
     until: u64,
     is_whole: bool,
@@ -65,7 +74,64 @@ impl Exclusions {
     }
 }
 
+/// The exclusions of the patients in a page of the sample stream.
+#[derive(Debug, Default)]
+pub struct StreamExclusions(BTreeMap<PatientId, Exclusions>);
+
+impl StreamExclusions {
+    pub fn is_in_error(&self, sample: &StoredSample) -> bool {
+        self.0.get(&sample.patient).is_some_and(|own| own.is_in_error(sample))
+    }
+
+    /// Whether a sample is in error although the journal's period does not cover it: the device took it after it was
+    /// revoked, and uploaded it when it was paired again.
+    pub fn is_unreported(&self, sample: &StoredSample) -> bool {
+        let marks = self.0.get(&sample.patient).into_iter().flat_map(|own| &own.0);
+        marks.filter(|one| !one.is_withdrawn).any(|one| {
+            one.covers(sample.device, sample.taken(), sample.received)
+                && sample.taken().min(sample.received).0 > one.reported_until
+        })
+    }
+
+    pub fn row(&self, sample: &StoredSample) -> Row {
+        stream_row(sample, self.is_in_error(sample))
+    }
+}
+
+/// A sample as a row of the stream. Values that are in error move to their own field, so that no reader can use them by
+/// overlooking a flag.
+pub fn stream_row(stored: &StoredSample, is_in_error: bool) -> Row {
+    let mut row = Row::from(stored);
+    if is_in_error && let Row::Sample { sample, .. } = &mut row {
+        sample.entered_in_error = std::mem::take(&mut sample.quantities);
+    }
+    row
+}
+
+/// A continuous period in which a device was assigned to one patient.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Assignment {
+    pub patient: PatientId,
+    pub since: UnixMillis,
+    /// When the device was revoked or reassigned.
+    pub until: Option<UnixMillis>,
+    /// When the device's next assignment began.
+    pub next: Option<UnixMillis>,
+}
+
 impl ReadTx<'_> {
+    /// # Errors
+    /// If the store fails.
+    pub fn stream_exclusions(&self, samples: &[StoredSample]) -> Result<StreamExclusions> {
+        let mut all = BTreeMap::new();
+        for StoredSample { patient, .. } in samples {
+            if !all.contains_key(patient) {
+                all.insert(patient.clone(), self.exclusions(patient)?);
+            }
+        }
+        Ok(StreamExclusions(all))
+    }
+
     /// # Errors
     /// If the store fails.
     pub fn exclusions(&self, patient: &PatientId) -> Result<Exclusions> {
@@ -83,6 +149,7 @@ impl ReadTx<'_> {
             all.push(Exclusion {
                 device,
                 since: since_ms,
+                reported_until: until_ms,
                 until: paired_again.unwrap_or(u64::MAX),
                 is_whole: whole,
                 is_withdrawn: withdrawn.is_some(),
@@ -103,23 +170,45 @@ impl ReadTx<'_> {
         };
         let (exclusions, began) = (self.exclusions(patient)?, alarm.began.wall);
         let is_marked = |device| exclusions.cover(device, began, began);
-        let is_score_marked = || exclusions.0.iter().any(|one| is_marked(one.device));
-        Ok(alarm
-            .device
-            .map_or_else(|| alarm.latch == Some(Latch::WrongPatient) && is_score_marked(), is_marked))
+        if let Some(device) = alarm.device {
+            return Ok(is_marked(device));
+        }
+        if !exclusions.0.iter().any(|one| is_marked(one.device)) {
+            return Ok(false);
+        }
+        Ok(alarm.latch == Some(Latch::WrongPatient)
+            || alarm.condition.is_cardiac() && !self.may_have_own_ecg(patient, began))
     }
 
-    /// When a device's latest assignment to its patient began, and when it ended. Pairing it again with the same
-    /// patient continues the assignment only if it was not revoked in between.
+    /// Whether a device that is not marked sent a heart rate around this time. True if the samples are unreadable.
+    fn may_have_own_ecg(&self, patient: &PatientId, time: UnixMillis) -> bool {
+        let (since, until) = (time.0.saturating_sub(SOURCE_WINDOW_MS), time.0 + SOURCE_WINDOW_MS);
+        let own = self.vitals_between(patient, UnixMillis(since), (UnixMillis(until), 0), 5_000);
+        own.ok().is_none_or(|own| {
+            let mut quantities = own.iter().flat_map(|stored| &stored.sample.quantities);
+            quantities.any(|quantity| quantity.code == KnownQuantity::HEART_RATE.code)
+        })
+    }
+
+    /// A device's assignments, oldest first. Pairing it again with the same patient continues the assignment only if
+    /// it was not revoked in between.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn latest_assignment(&self, device: DeviceId) -> Result<Option<(UnixMillis, Option<UnixMillis>)>> {
-        let wearers = self.wearers(device)?;
-        let mut runs = wearers.chunk_by(|one, next| {
-            one.patient == next.patient && one.until.is_none_or(|until| until >= next.since)
-        });
-        Ok(runs.next_back().and_then(|run| Some((run.first()?.since, run.last()?.until))))
+    pub fn assignments(&self, device: DeviceId) -> Result<Vec<Assignment>> {
+        let mut all = Vec::<Assignment>::new();
+        for WearPeriod { patient, since, until, .. } in self.wearers(device)? {
+            match all.last_mut() {
+                Some(last) if last.patient == patient && last.until.is_none_or(|end| end >= since) => {
+                    last.until = until;
+                }
+                last => {
+                    last.into_iter().for_each(|last| last.next = Some(since));
+                    all.push(Assignment { patient, since, until, next: None });
+                }
+            }
+        }
+        Ok(all)
     }
 
     /// Changes whenever a patient's exclusions do.

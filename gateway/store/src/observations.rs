@@ -74,7 +74,18 @@ impl ReadTx<'_> {
         let ObservationDetails { entered, oxygen_flow, .. } = self.observation_details(number)?;
         let (total, risk) = (score.map(|total| total.points), score.map_or(Risk::Incomplete, Total::risk));
         let (time, entered) = (rfc3339(at), entered.map(rfc3339));
-        Ok(ObservedView { number, time, entered, oxygen_flow, by, observation, total, risk, withdrawn_by })
+        Ok(ObservedView {
+            earlier_stay: false,
+            number,
+            time,
+            entered,
+            oxygen_flow,
+            by,
+            observation,
+            total,
+            risk,
+            withdrawn_by,
+        })
     }
 
     /// When an observation was stored or withdrawn, and when the withdrawal of an earlier one last may have changed its

@@ -143,7 +143,23 @@ test("two stays, a namesake, a late round and a wrong device agree everywhere", 
   await press("Restore readings");
   await shows(/Withdrawn by/);
   assert.ok(JSON.parse(ward.ask("vitals", "P001", "--json")).length > 0);
+  // The record offers an ended assignment too.
+  await page.getByText("Device assignments").click();
+  await submit("Mark as wrong patient", {}, "Mark as wrong patient");
+  await page.getByRole("button", { name: "Restore readings" }).waitFor();
   assert.deepEqual(errors(), []);
+});
+
+test("the handover's first page holds 30 patients with long texts", async (t) => {
+  const { ward, page, visit } = await open(t);
+  const row = (number) => `${"Wolfeschlegelsteinhausen ".repeat(3)}${number},1950-02-01,Intensive care ${number},4857773456${number},"${"penicillin (anaphylaxis), ".repeat(5)}"`;
+  const table = ["name,born,room,hospital number,allergies,patient", ...Array.from({ length: 31 }, (_, number) => `${row(number)},new`)];
+  const imported = await page.request.post(`${ward.at.web}/api/import`, { headers: { Origin: ward.at.web }, data: { kind: "patients", data: Buffer.from(table.join("\n")).toString("base64"), apply: true } });
+  assert.ok((await imported.json()).applied);
+  await visit("/handover?hours=8&german=false");
+  assert.equal(await page.locator(".summary tbody tr").count(), 30);
+  await page.evaluate(() => document.querySelectorAll(".summary ~ *").forEach((detail) => detail.remove()));
+  for (const format of ["A4", "Letter"]) assert.equal((await page.pdf({ format })).toString("latin1").match(/\/Type \/Page\b/g).length, 1, format);
 });
 
 test("a stale edit is refused, and a former patient is found, linked and readmitted", async (t) => {

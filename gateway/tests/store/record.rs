@@ -87,6 +87,30 @@ async fn export_reads_each_sample_once_despite_concurrent_writes() {
 }
 
 #[tokio::test]
+async fn sample_files_of_an_earlier_release_are_indexed() {
+    let folder = Folder::new();
+    let store = with_wearable(&folder).await;
+    send(&store, 1, 1..=200).await;
+    pack(&store).await;
+    store.close().await;
+    let index = || {
+        let sql = "SELECT coalesce(group_concat(hex(quantity) || first || last), '') FROM measured";
+        folder.raw_connection().query_row(sql, [], |row| row.get::<_, String>(0)).unwrap()
+    };
+    let original = index();
+    let downgrade = format!("{} PRAGMA user_version = 36", crate::migration::WITHOUT_RECORD);
+    folder.raw_connection().execute_batch(&downgrade).unwrap();
+    let store = folder.open();
+    while let Some((run, patient)) = store.read(|view| view.next_unindexed(None)).await.unwrap() {
+        let indexed = store
+            .write(move |ledger| ledger.index_quantities(run, &patient, &ledger.measured_in(run, &patient)?));
+        indexed.await.unwrap();
+    }
+    store.close().await;
+    assert!(!original.is_empty() && index() == original);
+}
+
+#[tokio::test]
 async fn erasure_removes_only_that_patients_samples() {
     let both = StoreWithBackup::new().await;
     let StoreWithBackup { folder, store, .. } = &both;

@@ -282,7 +282,9 @@ impl AuditService<'_> {
                     Ok(entries.map(EntryView::new).map(Row::Happened).collect::<Vec<_>>())
                 }
                 Stream::Samples => {
-                    Ok(view.outbox_after(after, limit.min(PAGE))?.iter().map(Row::from).collect())
+                    let samples = view.outbox_after(after, limit.min(PAGE))?;
+                    let exclusions = view.stream_exclusions(&samples)?;
+                    Ok(samples.iter().map(|sample| exclusions.row(sample)).collect())
                 }
             });
             let rows = rows.await?;

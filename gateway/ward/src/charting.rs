@@ -7,7 +7,9 @@ use gateway_model::{
     actor::Actor,
     journal::JournalEvent,
     observation::BadObservation,
+    observation::LATEST_ENTRY,
     person::Person,
+    time,
     view::{News2View, ObservedView},
 };
 use gateway_store::StoreError;
@@ -35,14 +37,33 @@ impl ObservationService<'_> {
         Ok(())
     }
 
-    /// Returns a patient's observations since admission, newest first.
+    /// Returns the observations that were entered since a patient's admission, newest first. A late round may belong to
+    /// an earlier stay.
     ///
     /// # Errors
     /// [`PeopleError::Store`].
     pub async fn observed(self, patient: &PatientId) -> Result<Vec<ObservedView>, PeopleError> {
-        let (id, since) = (patient.clone(), self.admitted(patient));
+        self.observed_in_shift(patient, UnixMillis(u64::MAX)).await
+    }
+
+    /// Like [`Self::observed`], with an earlier stay's observations from `shift` on.
+    pub(crate) async fn observed_in_shift(
+        self,
+        patient: &PatientId,
+        shift: UnixMillis,
+    ) -> Result<Vec<ObservedView>, PeopleError> {
+        let (id, admitted) = (patient.clone(), self.admitted(patient));
         let observed = self.ward.store.list(move |view| {
-            view.observed_since(&id, since)?.into_iter().rev().map(|row| view.observed_view(row)).collect()
+            let own = view.observed_since(&id, admitted)?.into_iter().rev();
+            let mut all = own.map(|row| view.observed_view(row)).collect::<Result<Vec<_>, _>>()?;
+            let since = UnixMillis(admitted.0.saturating_sub(time::millis(LATEST_ENTRY))).min(shift);
+            for row in view.observed_up_to(&id, since, (admitted, 0), PAGE)? {
+                let (at, earlier) = (row.1.at, view.observed_view(row)?);
+                if at >= shift || earlier.entered.as_deref().and_then(time::parsed) >= Some(admitted) {
+                    all.push(ObservedView { earlier_stay: true, ..earlier });
+                }
+            }
+            Ok(all)
         });
         Ok(observed.await?)
     }

@@ -255,6 +255,6 @@ impl Clinic {
     }
 
     pub fn coverage(&self) -> Coverage {
-        self.ward.state().coverage()
+        self.ward.state().coverage(self.ward.now())
     }
 }

@@ -58,7 +58,7 @@ pub async fn page(
             ward.records().trend(&id, since, until, step).await.map(|trend| translated(trend, language));
         let person = ward.admissions().known(&id);
         let admitted = person.as_ref().map_or(since, |person| person.admitted);
-        let observed = ward.observations().observed(&id).await;
+        let observed = ward.observations().observed_in_shift(&id, since).await;
         let oldest = observed.as_ref().ok().and_then(|all| all.get(RECENT_LIMIT as usize - 1));
         let is_observed_cut = oldest.is_some_and(|oldest| time::parsed(&oldest.time) >= Some(since));
         let observed = observed.map(|all| relevant_observations(all, since));

@@ -82,6 +82,7 @@ impl MaintenanceService<'_> {
                     .write(move |ledger| ledger.index_quantities(run, &patient, &measured))
                     .await?;
             }
+            // Pause for as long as the work took, as in `maintain_store`.
             tokio::time::sleep(self.ward.now().mono.since(step)).await;
         }
         Ok(())

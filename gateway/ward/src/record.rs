@@ -6,14 +6,18 @@ use gateway_model::{
     actor::Actor,
     journal::{JournalEvent, RecordStep},
     person::{Details, Person, paragraphs},
-    record::{Field, Fields, RecordItem, further_allergies, may_be_same, name_key},
-    view::{PersonView, RecordEntryView, RecordView},
+    record::{Field, Fields, RecordItem, combined_allergies, may_be_same, name_key},
+    view::{AssignmentView, PersonView, RecordEntryView, RecordView},
 };
 use gateway_store::{
     ReadTx, StoreError, WriteTx,
     entries::{MAX_LINKED, PAGE, RecordEntry},
+    record::DeviceAssignment,
 };
-use protocol::{id::PatientId, time::UnixMillis};
+use protocol::{
+    id::{ClientId, PatientId},
+    time::UnixMillis,
+};
 
 use crate::{pairing::PeopleError, people::StayError, services::PatientService};
 
@@ -28,13 +32,26 @@ impl PatientService<'_> {
     pub async fn record(self, patient: &PatientId, before: Option<u64>) -> Result<RecordView, PeopleError> {
         let (person, stored) = (self.refresh(patient).await?, self.stored(patient).await?);
         let read = self.ward.store.list(move |view| {
-            Ok((view.stays(&stored)?, view.entries_before(&stored.patient, before.unwrap_or(u64::MAX))?))
+            let entries = view.entries_before(&stored.patient, before.unwrap_or(u64::MAX))?;
+            Ok((view.stays(&stored)?, view.device_assignments(&stored.patient)?, entries))
         });
-        let (stays, entries) = read.await?;
+        let (stays, paired, entries) = read.await?;
+        let assignments = paired.into_iter().filter_map(|DeviceAssignment { client, name, since, until }| {
+            let ClientId::Wearable(device) = client else { return None };
+            let (device, until_ms) = (device.to_string(), until.map(|until| until.0));
+            Some(AssignmentView { device, name, since_ms: since.0, until_ms })
+        });
+        let assignments = assignments.collect();
         let before = entries.get(PAGE - 1).map(|last| last.number);
         let entries = entries.iter().filter(|entry| !matches!(entry.item, RecordItem::Stay { .. }));
         let stays = stays.into_iter().map(|(stay, _)| stay).collect();
-        Ok(RecordView { person, stays, entries: entries.map(RecordEntry::view).collect(), before })
+        Ok(RecordView {
+            person,
+            stays,
+            assignments,
+            entries: entries.map(RecordEntry::view).collect(),
+            before,
+        })
     }
 
     /// Finds current and former patients by id, date of birth, hospital number, or the start of each word of their name.
@@ -240,15 +257,20 @@ impl PatientService<'_> {
     }
 }
 
-fn entry_event(entry: &RecordEntry, by: &Actor) -> JournalEvent {
-    let step = match &entry.item {
-        _ if entry.withdrawn.is_some() => RecordStep::Withdrawn {},
-        RecordItem::Link { .. } => RecordStep::Link {},
-        RecordItem::WrongPatient { device, since_ms, until_ms, .. } => RecordStep::WrongPatient {
-            device: device.clone(),
-            since: gateway_model::event::rfc3339(UnixMillis(*since_ms)),
-            until: gateway_model::event::rfc3339(UnixMillis(*until_ms)),
-        },
+pub(crate) fn entry_event(entry: &RecordEntry, by: &Actor) -> JournalEvent {
+    let step = match (&entry.item, entry.withdrawn.is_some()) {
+        (RecordItem::WrongPatient { device, since_ms, until_ms, whole, .. }, is_withdrawn) => {
+            let [since, until] =
+                [since_ms, until_ms].map(|ms| gateway_model::event::rfc3339(UnixMillis(*ms)));
+            let (device, whole) = (device.clone(), *whole);
+            if is_withdrawn {
+                RecordStep::ReadingsRestored { device, since }
+            } else {
+                RecordStep::WrongPatient { device, since, until, whole }
+            }
+        }
+        (_, true) => RecordStep::Withdrawn {},
+        (RecordItem::Link { .. }, _) => RecordStep::Link {},
         _ => RecordStep::Note {},
     };
     JournalEvent::RecordEntry { patient: entry.patient.clone(), number: entry.number, step, by: by.clone() }
@@ -324,11 +346,7 @@ pub(crate) fn check_returning(
         }
     }
     if let Some(allergies) = typed.get_mut(&Field::Allergies) {
-        let recorded = view.value_of(known, Field::Allergies)?;
-        if !recorded.is_empty() {
-            *allergies =
-                [vec![recorded.as_str()], further_allergies(allergies, &recorded)].concat().join("; ");
-        }
+        *allergies = combined_allergies(&view.value_of(known, Field::Allergies)?, allergies);
     }
     check_number(view, known, typed)
 }

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, time::Duration};
 use gateway_model::{
     arguments::Stream,
     journal::{JournalEvent, SampleFileStep},
-    view::{IntactRows, IntactVitals, Row},
+    view::{IntactRows, IntactVitals},
 };
 use gateway_store::{
     StoreError,
@@ -119,8 +119,9 @@ impl RecordService<'_> {
                 let after = done.map_or_else(|| view.reader(&reader, Stream::Samples), Ok)?;
                 let (samples, skipped) = view.intact_outbox_after(after, limit)?;
                 let last = samples.get(limit as usize - 1).map(|last| last.cursor);
+                let exclusions = view.stream_exclusions(&samples)?;
                 Ok(IntactRows {
-                    rows: samples.iter().map(Row::from).collect(),
+                    rows: samples.iter().map(|sample| exclusions.row(sample)).collect(),
                     done: last.map_or_else(|| view.end_of(Stream::Samples), Ok)?,
                     damaged_files: skipped.into_keys().collect(),
                 })

@@ -228,7 +228,7 @@ impl OverviewService<'_> {
                         && (!state.directory.is_open_to_duty(patient)
                             || state.directory.on_duty(Some(patient)).is_empty())
             }),
-            coverage: state.coverage(),
+            coverage: state.coverage(now),
             liveness: state.liveness_view(now),
             legacy,
             hospital,

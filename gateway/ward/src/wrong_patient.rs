@@ -1,7 +1,11 @@
 //! Corrects the record after a device was on another person than its patient.
 
 use gateway_model::{actor::Actor, record::RecordItem, view::RecordEntryView};
-use gateway_store::clients::BindingState;
+use gateway_store::{
+    clients::{BindingState, EnrolledClient},
+    entries::RecordEntry,
+    exclusions::Assignment,
+};
 use protocol::{
     credential::ClientKind,
     id::{ClientId, PatientId},
@@ -11,47 +15,27 @@ use protocol::{
 use crate::{pairing::PeopleError, people::StayError, services::PairingService, state::State};
 
 impl PairingService<'_> {
-    /// Revokes a device, and marks its readings as entered in error: from `since`, or for its whole latest assignment.
-    /// The open alarms that they raised stay latched.
+    /// Marks a device's readings as entered in error: from `since`, or for a whole assignment. `patient` defaults to the
+    /// device's latest one. If the assignment has not ended, the device is revoked. The open alarms that the readings
+    /// raised stay latched.
     ///
     /// # Errors
     /// See [`PeopleError`] for the possible causes. After a failed write, the device is revoked; call this again.
     pub async fn revoke_wrong_patient(
         self,
         name: &str,
+        patient: Option<PatientId>,
         since: Option<UnixMillis>,
         by: &Actor,
     ) -> Result<RecordEntryView, PeopleError> {
         let client = self.find_active_or_revoked(ClientKind::Wearable, name).await?;
-        let (ClientId::Wearable(device), patient) = (client.id.clone(), client.patient.clone()) else {
-            return Err(PeopleError::NoPatient(client.patient));
-        };
-        let (name, now) = (client.name.as_ref().map(ToString::to_string), self.ward.now());
-        let assignment = self.ward.store.read(move |view| view.latest_assignment(device)).await?;
-        let (began, ended) = assignment.unwrap_or((now.wall, None));
-        if since.is_some_and(|since| since > ended.unwrap_or(now.wall)) {
-            return Err(StayError::Entry(
-                "the device sent no readings after that time; enter an earlier one".into(),
-            )
-            .into());
-        }
-        let since = since.filter(|since| *since > began);
-        let disown = |state: &mut State| {
-            let (monitor, cx) = state.split();
-            // The chart's last values may be dated a moment after the device was revoked.
-            let end = ended.map_or(UnixMillis(u64::MAX), |ended| UnixMillis(ended.0 + 1_000));
-            monitor.disown(cx, &patient, device, &(since.unwrap_or(began)..=end), by, now);
-        };
-        if client.standing == BindingState::Active {
-            self.revoke_client_after(client, false, by, disown).await?;
-        } else {
-            let mut state = self.ward.state();
-            disown(&mut state);
-            self.ward.publish_alarms(state);
-        }
-        let until_ms = ended.unwrap_or_else(|| self.ward.now().wall).0;
-        let (since_ms, whole) = (since.unwrap_or(began).0, since.is_none());
-        let item = RecordItem::WrongPatient { device: device.to_string(), name, since_ms, until_ms, whole };
+        let patient = patient.unwrap_or_else(|| client.patient.clone());
+        let (device, name) = (client.id.to_string(), client.name.as_ref().map(ToString::to_string));
+        let assignment = self.disown(client, &patient, since, by).await?;
+        let since = since.filter(|since| *since > assignment.since);
+        let until_ms = assignment.next.or(assignment.until).unwrap_or_else(|| self.ward.now().wall).0;
+        let (since_ms, whole) = (since.unwrap_or(assignment.since).0, since.is_none());
+        let item = RecordItem::WrongPatient { device, name, since_ms, until_ms, whole };
         let marked = self.ward.admissions().write_entries(&patient, by, |ledger, person, by, now| {
             // Withdrawing one of two equal marks would undo nothing.
             let marks = ledger.entries_about(&person.patient, &item.topic(), 1_000)?;
@@ -72,6 +56,60 @@ impl PairingService<'_> {
         let entry = marked.await?;
         self.ward.observations().reload_chart(&patient).await?;
         Ok(entry)
+    }
+
+    /// Removes the readings of one of a device's assignments to a patient from live monitoring, and returns that
+    /// assignment. It is the latest, unless `since` lies in an earlier one.
+    async fn disown(
+        self,
+        client: EnrolledClient,
+        patient: &PatientId,
+        since: Option<UnixMillis>,
+        by: &Actor,
+    ) -> Result<Assignment, PeopleError> {
+        let ClientId::Wearable(device) = client.id else {
+            return Err(PeopleError::NoPatient(client.patient));
+        };
+        let (mut all, now) =
+            (self.ward.store.read(move |view| view.assignments(device)).await?, self.ward.now());
+        all.retain(|one| one.patient == *patient);
+        let refusal = |why: String| Err(StayError::Entry(why).into());
+        let has_since = |one: &&Assignment| {
+            since.is_some_and(|since| (one.since..=one.until.unwrap_or(now.wall)).contains(&since))
+        };
+        let Some(assignment) = all.iter().rfind(has_since).or(all.last()) else {
+            return refusal(format!("this device was never assigned to {patient}"));
+        };
+        if since > Some(assignment.until.unwrap_or(now.wall)) {
+            return refusal("the device sent no readings after that time; enter an earlier one".into());
+        }
+        // The chart's last values may be dated a moment after the device was revoked.
+        let end = assignment.until.map_or(u64::MAX, |until| until.0 + 1_000);
+        let end = assignment.next.map_or(end, |next| end.min(next.0.saturating_sub(1)));
+        let period = since.unwrap_or(assignment.since).max(assignment.since)..=UnixMillis(end);
+        let disown = |state: &mut State| {
+            let (monitor, cx) = state.split();
+            monitor.disown(cx, patient, (device, assignment.next.is_none()), &period, by, now);
+        };
+        if client.standing == BindingState::Active && assignment.next.is_none() {
+            self.revoke_client_after(client, false, by, disown).await?;
+        } else {
+            let mut state = self.ward.state();
+            disown(&mut state);
+            self.ward.publish_alarms(state);
+        }
+        Ok(assignment.clone())
+    }
+
+    /// Applies a mark, or its withdrawal, that was imported from a superseded primary.
+    pub(crate) async fn apply_imported_mark(self, mark: &RecordEntry, by: &Actor) -> Result<(), PeopleError> {
+        let RecordItem::WrongPatient { device, since_ms, .. } = &mark.item else { return Ok(()) };
+        if mark.withdrawn.is_some() {
+            return self.reclaim(&mark.patient).await;
+        }
+        let client = self.find_active_or_revoked(ClientKind::Wearable, device).await?;
+        self.disown(client, &mark.patient, Some(UnixMillis(*since_ms)), by).await?;
+        Ok(self.ward.observations().reload_chart(&mark.patient).await?)
     }
 
     /// Returns the open alarms and the score to the patient after a wrong-patient mark was withdrawn.

@@ -57,7 +57,7 @@ function describe({ observation, oxygen_flow: flow }) {
  */
 export function pastRow(patient, who, past, reload) {
   const { number, time, entered, risk, total, by, withdrawn_by: name } = past;
-  const [when, what] = [moment(time), describe(past)];
+  const [when, what] = [past.earlier_stay ? `${t("entry.earlier")}: ${moment(time)}` : moment(time), describe(past)];
   const author = entered ? `${by}, ${t("observed.entered", { time: moment(entered) })}` : by;
   if (name) return [when, "--", [h("s", {}, what), ` · ${author} `, h("strong", {}, t("observed.withdrawn", { name }))]];
   const withdraw = () => request(t("observed.withdraw.sure", { who }), [], t("observed.withdraw"), async () => {

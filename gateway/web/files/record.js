@@ -71,6 +71,17 @@ export function record(id) {
   const stayRow = ({ admitted, discharged, room, discharge_reason: reason, since_ms: since, until_ms: until }) =>
     [moment(admitted), [moment(discharged), reason && h("small", {}, reason)], room, may("record") && h("div", { class: "buttons" }, downloads("/record", { patient: id, since, until }))];
 
+  /** @param {Schemas["AssignmentView"]} assignment @param {Person} person */
+  function assignmentRow({ device, name, since_ms: began, until_ms: ended }, person) {
+    const mark = () => request(t("assignment.wrong.sure", { name: name ?? device, who: person.name ?? id }),
+      [{ name: "since", label: t("revoke.since"), type: "datetime-local", hint: t("revoke.since.hint"), isSecondary: true }], t("assignment.wrong"), async ({ since }) => {
+        // The gateway selects the assignment by this time, so it must not precede the chosen one.
+        await ask("revoke_wrong_patient", { name: device, patient: id, since_ms: Math.max(began, since ? Date.parse(since) : 0) });
+        await reload();
+      }, [t("revoke.wrong.hint"), !ended && h("b", {}, ` ${t("assignment.wrong.revokes")}`)]);
+    return [h("bdi", {}, name ?? device), moment(began), ended ? moment(ended) : "", may("observe") && h("div", { class: "buttons" }, h("button", { onclick: mark }, t("assignment.wrong")))];
+  }
+
   async function load() {
     /** @type {Schemas["RecordView"]} */
     const found = await ask("record", { patient: id });
@@ -89,7 +100,9 @@ export function record(id) {
       h("div", { class: "buttons" }, may("observe") && h("button", { onclick: () => addNote(found) }, t("note.add")), may("admit") && h("button", { onclick: () => link(found).then(reload) }, t("link"))),
       found.entries.length > 0 && table([t("entry.time"), t("what"), t("who")], found.entries.slice(0, wanted).map((entry) => row(entry, found.admitted))),
       found.entries.length > wanted && h("button", { onclick: more }, t("entry.more")),
-      h("h2", {}, t("stays")), table([t("stay.admitted"), t("stay.discharged"), t("person.room"), ""], found.stays.map(stayRow).reverse())]);
+      h("h2", {}, t("stays")), table([t("stay.admitted"), t("stay.discharged"), t("person.room"), ""], found.stays.map(stayRow).reverse()),
+      found.assignments.length > 0 && h("details", {}, h("summary", {}, t("assignments")),
+        table([t("part.devices"), t("since"), t("assignment.until"), ""], found.assignments.map((one) => assignmentRow(one, found)).reverse()))]);
     return found;
   }
   return { banner, element, load };

@@ -186,6 +186,15 @@ async fn oversized_bodies_and_signed_out_cookies_are_rejected() {
     browser.post("/enter", &json!({ "name": "nurse", "pin": "4071" })).await;
     let long = json!({ "text": "x".repeat(MAX_BODY_BYTES) });
     assert_eq!(browser.post("/api/alert", &long).await.0, StatusCode::PAYLOAD_TOO_LARGE);
+    // The declared length alone is enough, so the gateway need not receive the body.
+    let (source, local) = ("127.0.0.1".parse().unwrap(), HERE.parse().unwrap());
+    let declared = Request::post("/api/alert")
+        .extension(ConnectionInfo { source, local, is_known: Arc::default() })
+        .header(HOST, HERE)
+        .header(ORIGIN, format!("https://{HERE}"))
+        .header("content-length", MAX_BODY_BYTES + 1);
+    let response = browser.routes.clone().oneshot(declared.body(Body::empty()).unwrap()).await.unwrap();
+    assert_eq!(response.status(), StatusCode::PAYLOAD_TOO_LARGE);
     let kept = browser.cookie.clone();
     assert_eq!(browser.post("/leave", &json!({})).await.0, StatusCode::NO_CONTENT);
     browser.cookie = kept;

@@ -1,6 +1,8 @@
 //! Imports tables of patients, staff and shifts. Each row is planned first; the plan is the preview, and it is carried
 //! out only if no row has an error. Importing a file again skips what exists.
 
+mod rota;
+
 use std::collections::BTreeMap;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -8,12 +10,11 @@ use gateway_model::{
     actor::{Actor, Role},
     arguments::ImportKind,
     errors::{summary, usage},
-    hours::Hours,
     person,
     record::{Field, Fields, further_allergies, name_key},
     request::{Handle, Request, operations as op},
     table::{Column, Row, UserTable},
-    view::{HoursKind, ImportOutcome, ImportRowView, PersonView, TableImportView},
+    view::{ImportOutcome, ImportRowView, PersonView, TableImportView},
 };
 use gateway_store::staff::key;
 use protocol::{id::PatientId, time::UnixMillis};
@@ -47,16 +48,6 @@ const PATIENTS: [Column; 11] = [
 ];
 const STAFF: [Column; 4] =
     [STAFF_NAME, GIVEN_NAME, FAMILY_NAME, Column::required("role", "job jobtitle position rolle")];
-const ROTA: [Column; 8] = [
-    STAFF_NAME,
-    GIVEN_NAME,
-    FAMILY_NAME,
-    Column::optional("date", "shiftdate datum"),
-    Column::optional("days", "day weekday weekdays"),
-    Column::optional("start", "from starttime begin von beginn"),
-    Column::optional("end", "to until endtime finish bis ende"),
-    Column::optional("hours", "shift time times rota"),
-];
 
 /// A row as it was understood, and the request that imports it. Several rows may share one request.
 struct Planned {
@@ -92,7 +83,7 @@ impl Handle<op::Import> for Api {
         let (columns, most) = match kind {
             ImportKind::Patients => (&PATIENTS[..], MAX_ROWS),
             ImportKind::Staff => (&STAFF[..], MAX_STAFF),
-            ImportKind::Rota => (&ROTA[..], MAX_ROWS),
+            ImportKind::Rota => (&rota::COLUMNS[..], MAX_ROWS),
         };
         let table = UserTable::read(&bytes, columns).map_err(|error| usage(format!("the file: {error}")))?;
         if !table.has("name") && !table.has("family name") {
@@ -298,7 +289,9 @@ impl Api {
             let (name, typed) = (name_of(&row)?, row.get("role").unwrap_or_default().to_lowercase());
             let role = match typed.as_str() {
                 "rn" | "staff nurse" | "registered nurse" | "pflegekraft" => "nurse",
-                "physician" | "dr" | "arzt" | "ärztin" => "doctor",
+                "physician" | "consultant" | "registrar" | "resident" | "gp" | "dr" | "arzt" | "ärztin" => {
+                    "doctor"
+                }
                 "admin" => "administrator",
                 other => other,
             };
@@ -327,71 +320,5 @@ impl Api {
             }
         };
         table.rows().map(|row| plan(row).unwrap_or_else(Planned::error)).collect()
-    }
-
-    /// All of a member's rows together replace their rota, so their last row carries the request.
-    fn plan_rota(&self, table: &UserTable, notices: &mut Vec<String>) -> Vec<Planned> {
-        let shift = |row: &Row<'_>| {
-            let name = name_of(row)?;
-            let member = self.ward.personnel().member(&name).filter(|member| member.role.is_clinical());
-            let member = member.ok_or_else(|| format!("{name} is not a nurse or doctor on the staff"))?;
-            let days =
-                row.date("date")?.map(|date| date.to_string()).or_else(|| row.get("days").map(Into::into));
-            let times = match (row.get("start"), row.get("end"), row.get("hours")) {
-                (Some(start), Some(end), _) => format!("{start}-{end}"),
-                (None, None, Some(hours)) if !hours.eq_ignore_ascii_case("off") => hours.into(),
-                (None, None, _) if table.has("hours") || table.has("start") => {
-                    return Ok((member.name, None));
-                }
-                _ => return Err("a shift needs a start and an end".into()),
-            };
-            if days.is_none() && (table.has("date") || table.has("days")) {
-                return Err("the shift has no date or day".into());
-            }
-            let hours: Hours = format!("{} {times}", days.unwrap_or_default())
-                .parse()
-                .map_err(|_| format!("{times:?} or its day cannot be read; write a shift as 07:00-19:30"))?;
-            // A start written with four digits, as in 08:00-08:00, is on the 24-hour clock.
-            let is_certain = times.starts_with('0') || times.to_lowercase().ends_with('m');
-            hours
-                .doubt()
-                .filter(|_| !is_certain)
-                .map_or_else(|| Ok((member.name, Some(hours.to_string()))), Err)
-        };
-        let (mut plan, mut rotas) = (Vec::new(), BTreeMap::<String, (usize, Vec<String>)>::new());
-        for row in table.rows() {
-            plan.push(match shift(&row) {
-                Ok((name, Some(hours))) => {
-                    let (last, all) = rotas.entry(name.clone()).or_default();
-                    *last = plan.len();
-                    all.push(hours.clone());
-                    Planned::import(format!("{name}: {hours}"), None)
-                }
-                Ok((name, None)) => {
-                    Planned::skip(format!("{name}: no shift; this row alone cancels nothing"))
-                }
-                Err(why) => Planned::error(why),
-            });
-        }
-        let current = self.ward.personnel().timetables();
-        for (name, (last, all)) in rotas {
-            let (hours, Some(row)) = (all.join(", "), plan.get_mut(last)) else { continue };
-            let before = current
-                .iter()
-                .find(|known| known.kind == HoursKind::Rota && known.who == name && known.hours != hours);
-            notices.extend(before.map(|before| {
-                format!(
-                    "this replaces the rota of {name}, including any shift that is running now: {}",
-                    before.hours
-                )
-            }));
-            match hours.parse::<Hours>() {
-                Ok(_) => row.request = Some(Request::Rota { name, hours }),
-                Err(_) => {
-                    *row = Planned::error(format!("{name} has more than 21 weekly or 400 dated shifts"));
-                }
-            }
-        }
-        plan
     }
 }

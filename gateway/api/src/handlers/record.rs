@@ -5,7 +5,7 @@ use gateway_model::{
     request::{Handle, Request, operations as op},
     view::{News2View, ObservedView, PersonView, RecordEntryView, RecordView},
 };
-use protocol::time::UnixMillis;
+use protocol::{credential::ClientKind, time::UnixMillis};
 
 use super::Reply;
 use crate::{Api, access::reads_notes};
@@ -48,6 +48,7 @@ impl Handle<op::Record> for Api {
         Ok(RecordView {
             person: record.person.without_clinical_details(),
             stays: Vec::new(),
+            assignments: Vec::new(),
             entries: Vec::new(),
             before: None,
         })
@@ -92,9 +93,12 @@ impl Handle<op::WithdrawEntry> for Api {
 
 impl Handle<op::RevokeWrongPatient> for Api {
     async fn handle(&self, op: op::RevokeWrongPatient, by: &Actor) -> Reply<RecordEntryView> {
-        self.authorise(&Request::Revoke { kind: "wearable".into(), name: op.name.clone(), lost: false }, by)
-            .await?;
-        Ok(self.ward.pairing().revoke_wrong_patient(&op.name, op.since_ms.map(UnixMillis), by).await?)
+        let (pairing, patient) = (self.ward.pairing(), self.resolve_optional_patient(op.patient).await?);
+        if patient.is_none() || patient == pairing.owner_of(ClientKind::Wearable, &op.name).await {
+            let revoke = Request::Revoke { kind: "wearable".into(), name: op.name.clone(), lost: false };
+            self.authorise(&revoke, by).await?;
+        }
+        Ok(pairing.revoke_wrong_patient(&op.name, patient, op.since_ms.map(UnixMillis), by).await?)
     }
 }
 

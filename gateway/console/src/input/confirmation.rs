@@ -4,8 +4,10 @@ use crossterm::event::{KeyCode, KeyEvent};
 use gateway_model::{
     bed::alarm_warnings,
     discharge,
+    person::Details,
     request::operations as op,
     text, time,
+    view::PersonView,
     view::{PatientView, PhoneState},
 };
 use protocol::time::Now;
@@ -16,7 +18,7 @@ use crate::{
     messages::broadcast_lifetime,
     names,
     requests::ConsoleRequest,
-    screen::{Confirmation, Draft},
+    screen::{Confirmation, Draft, Screen},
     state::State,
 };
 
@@ -30,6 +32,16 @@ const MAX_NAMES: usize = 6;
 pub(super) fn decide(state: &mut State, question: Confirmation, key: KeyEvent, now: Now) -> KeyOutcome {
     // Esc opens the discard dialog, so a second Esc confirms it; otherwise repeated Esc would never reach the ward.
     let leaves = question == Confirmation::Forget && key.code == KeyCode::Esc;
+    if let Confirmation::Returning { person, former } = &question
+        && is_letter(key, 'n')
+    {
+        let (person, former) = (person.clone(), Vec::from_iter(former.iter().skip(1).cloned()));
+        if former.is_empty() {
+            return submit_request(state, ConsoleRequest::call(op::Admit { patient: None, person }), now);
+        }
+        state.screens.push(Screen::ask(Confirmation::Returning { person, former }));
+        return KeyOutcome::Nothing;
+    }
     if !is_letter(key, 'y') && !leaves {
         let description = match question {
             // Point out that the draft is still editable: the user may have cancelled to correct a typo.
@@ -37,6 +49,7 @@ pub(super) fn decide(state: &mut State, question: Confirmation, key: KeyEvent, n
                 "Not sent. Change the text, or Esc to leave."
             }
             Confirmation::Forget => "Your input was kept.",
+            Confirmation::Returning { .. } => "NOT ADMITTED yet. Press Enter to decide, or Esc to leave.",
             Confirmation::CallOff { .. } => "The message was not cancelled.",
             Confirmation::PutAway { .. } => "The message was not hidden.",
             Confirmation::TakeBack { .. } => "The pairing code is still valid.",
@@ -56,7 +69,12 @@ pub(super) fn decide(state: &mut State, question: Confirmation, key: KeyEvent, n
             state.put_away.insert(message);
             return hint(state, "Message hidden; press l to find it.", now);
         }
-        Confirmation::Again { person } => ConsoleRequest::call(op::Admit { patient: None, person }),
+        Confirmation::Again { person } => ConsoleRequest::AdmitIfNew { person },
+        Confirmation::Returning { person, former } => {
+            let known = former.into_iter().next().unwrap_or_default();
+            let fields = Details { name: known.name, ..person }.into_fields();
+            ConsoleRequest::call(op::AdmitPatient { patient: Some(known.id), fields })
+        }
         Confirmation::Send(mut draft) => {
             // Drop discharged recipients, or the gateway would reject the whole broadcast.
             let here: Vec<String> =
@@ -150,6 +168,16 @@ pub(crate) fn wording(question: &Confirmation, state: &State, now: Now) -> (Stri
                 "This patient may already be admitted. To pair their device or app, press n, then c.";
             (format!("Admit a second {name} {room}? y/N"), one(description))
         }
+        Confirmation::Returning { former, .. } => (
+            "Is this a returning patient? y/n".into(),
+            former
+                .first()
+                .map(PersonView::identify)
+                .into_iter()
+                .chain(["Check the date of birth. y: readmit this record. n: a different person. Esc: back."
+                    .into()])
+                .collect(),
+        ),
         Confirmation::Replace { patient } => (
             format!("Replace the patient app of {}? y/N", state.names.get(patient)),
             one("An app is already paired. It stops receiving messages when the new one connects."),

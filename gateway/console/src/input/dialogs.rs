@@ -334,7 +334,7 @@ fn fill(state: &mut State, mut form: Form, key: KeyEvent, now: Now) -> KeyOutcom
             }
             if person.name.is_some() || !is_new && person != Details::default() {
                 let ask = match form.about.clone() {
-                    FormKind::Newcomer => ConsoleRequest::call(op::Admit { patient: None, person }),
+                    FormKind::Newcomer => ConsoleRequest::AdmitIfNew { person },
                     FormKind::Patient(patient) | FormKind::Observed(patient) => {
                         let mut seen = form.lines.iter().map(|line| Some(line.was.clone()));
                         let mut next = || seen.next().flatten();

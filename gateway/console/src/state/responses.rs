@@ -51,6 +51,12 @@ impl State {
                 self.refused.push((Screen::pin(ask.clone().by(None), name), why.clone()));
             }
             (ConsoleResponse::Refused(why), Some(typed), _) => self.refused.push((typed, why.clone())),
+            (ConsoleResponse::MayBeReturning { .. }, Some(typed), _) if self.is_busy() => {
+                self.refused
+                    .push((typed, "NOT ADMITTED yet: this may be a former patient. Submit again.".into()));
+                return None;
+            }
+            (ConsoleResponse::MayBeReturning { .. }, typed, _) => self.screens.extend(typed),
             _ => {}
         }
         self.apply_response(answer, now)
@@ -128,13 +134,8 @@ impl State {
                 self.show_notice(Tone::Good, text, now);
             }
             ConsoleResponse::TakenOff => self.show_notice(Tone::Good, "The device is now unassigned.", now),
-            ConsoleResponse::MayBeReturning(person, known) => {
-                let text = format!(
-                    "Admitted. If this is the former patient {known}: gateway patient link {} {known}",
-                    person.id
-                );
-                self.apply_response(ConsoleResponse::Admitted(person), now);
-                self.show_notice(Tone::Warning, text, now);
+            ConsoleResponse::MayBeReturning { person, former } => {
+                self.screens.push(Screen::ask(Confirmation::Returning { person, former }));
             }
             ConsoleResponse::Admitted(person) => {
                 let name = person.name.clone().unwrap_or_else(|| person.id.clone());

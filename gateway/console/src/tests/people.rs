@@ -14,10 +14,7 @@ fn admission_leads_to_pairing() {
     };
     assert_eq!(
         keys(&mut state, " Dora Eng \n4\n\n"),
-        KeyOutcome::Ask(ConsoleRequest::call(op::Admit {
-            patient: None,
-            person: details(Some("Dora Eng"), Some("4"))
-        }))
+        KeyOutcome::Ask(ConsoleRequest::AdmitIfNew { person: details(Some("Dora Eng"), Some("4")) })
     );
     let person = PersonView { id: "P004".into(), name: Some("Dora Eng".into()), ..PersonView::default() };
     state.apply_response(ConsoleResponse::Admitted(person), START);
@@ -194,8 +191,36 @@ fn duplicate_admission_needs_confirmation() {
     let mut state = three_patients();
     keys(&mut state, "npanna berg\n12\n\n");
     assert_eq!(question(&state).0, "Admit a second anna berg in room 12? y/N");
-    assert!(matches!(sent(keys(&mut state, "y")), Request::Admit { .. }));
-    assert!(matches!(sent(keys(&mut state, "npAnna Berg\n4\n\n")), Request::Admit { .. }), "another room");
+    let is_admission = |outcome| matches!(outcome, KeyOutcome::Ask(ConsoleRequest::AdmitIfNew { .. }));
+    assert!(is_admission(keys(&mut state, "y")));
+    assert!(is_admission(keys(&mut state, "npAnna Berg\n4\n\n")), "another room");
+}
+
+#[test]
+fn returning_patient_is_confirmed_before_admission() {
+    let asked = || {
+        let mut state = three_patients();
+        let KeyOutcome::Ask(ask) = keys(&mut state, "npdora eng\n4\n\n") else { panic!() };
+        let ConsoleRequest::AdmitIfNew { person } = ask.clone() else { panic!() };
+        let former = [("P007", "1950-02-01"), ("P008", "1981-07-09")].map(|(id, born)| PersonView {
+            id: id.into(),
+            name: Some("Dora Eng".into()),
+            born: Some(born.into()),
+            ..PersonView::default()
+        });
+        state.answered(&ask, ConsoleResponse::MayBeReturning { person, former: former.into() }, START);
+        state
+    };
+    assert!(question(&asked()).1.contains("Dora Eng (P007), born 1950-02-01"));
+    assert!(
+        matches!(sent(keys(&mut asked(), "ny")), Request::AdmitPatient { patient: Some(id), .. } if id == "P008")
+    );
+    assert!(matches!(sent(keys(&mut asked(), "nn")), Request::Admit { patient: None, .. }));
+    let mut state = asked();
+    assert_eq!(keys(&mut state, "x"), KeyOutcome::Nothing);
+    assert!(
+        notice(&state).starts_with("NOT ADMITTED") && matches!(state.screens.last(), Some(Screen::Form(_)))
+    );
 }
 
 #[test]

@@ -146,6 +146,14 @@ fn central_shows_alarms_without_names_or_erased_patients() {
     });
     drop(another);
 
+    let readings =
+        |patient| region.number(&format!("SELECT count(*) FROM readings WHERE patient = '{patient}'"));
+    let (all, mark) = (readings("P002"), north.ward.cli_json(&["revoke", "W2", "--wrong-patient"]));
+    north.until("the readings are excluded", || (readings("P002") == 0).then_some(()));
+    assert!(all > 0 && readings("P001") > 0);
+    north.ward.cli_json(&["patient", "withdraw", "P002", &mark["number"].to_string()]);
+    north.until("the readings are restored", || (readings("P002") == all).then_some(()));
+
     north.ward.cli_json(&["patient", "discharge", "P002", "--yes"]);
     north.ward.cli_json(&["erase", "P002", "--yes"]);
     region.central().wait(&json!({"event": "erased", "clinic": "north", "patient": "P002", "samples": 301}));

@@ -149,6 +149,36 @@ fn discharged_patient_is_exported_in_every_format() {
 }
 
 #[test]
+fn bulk_export_has_one_type_per_file_and_identifiers_unique_across_gateways() {
+    let systems = [(); 2].map(|()| {
+        let ward = Ward::open();
+        for (name, id) in [("A", "P001"), ("B", "P002")] {
+            ward.cli_json(&["patient", "add", name]);
+            ward.cli_json(&["observe", id, "--pulse", "83"]);
+        }
+        ward.cli(&["patients"]).assert_exit(0, &["83@"]);
+        let folder = ward.spot.path().join("bulk");
+        let summary =
+            ward.cli_json(&["export", "--all", "--format", "fhir-bulk", "--out", folder.to_str().unwrap()]);
+        assert_eq!(summary["patient"], "P001, P002");
+        let [patients, _] = ["Patient", "Observation"].map(|kind| {
+            let text = fs::read_to_string(folder.join(format!("{kind}.ndjson"))).unwrap();
+            let all: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+            assert!(all.len() >= 2 && all.iter().all(|one| one["resourceType"] == kind), "{text}");
+            all
+        });
+        let identifiers = &patients[0]["identifier"];
+        assert_eq!(identifiers[0], json!({"system": "urn:vitalward:patient", "value": "P001"}));
+        assert!(
+            identifiers[1]["value"] == "P001"
+                && identifiers[1]["system"] == patients[1]["identifier"][1]["system"]
+        );
+        identifiers[1]["system"].clone()
+    });
+    assert_ne!(systems[0], systems[1]);
+}
+
+#[test]
 fn failed_export_neither_overwrites_nor_leaves_files() {
     let ward = Ward::open();
     let _stay = populate_record(&ward);

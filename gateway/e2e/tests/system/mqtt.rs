@@ -277,6 +277,23 @@ fn ward_topics_publish_samples_alarms_and_staleness() {
     all.json(STATE, &temperature(json!({"value": null, "reason": "stale"})));
     all.json("vitalward/D001/alarms", &json!({"patient": "P001", "condition": "no_data", "step": "began"}));
     all.until(r#""alarms":[{"alarm""#);
+    let mark = ward.cli_json(&["revoke", "W1", "--wrong-patient"]);
+    let corrected = |step| {
+        all.json(
+            "vitalward/D001/beds/P002/corrections",
+            &json!({"correction": {"step": step, "device": mark["content"]["device"]}}),
+        )
+    };
+    corrected("wrong_patient");
+    let replay =
+        ward.cli(&["follow", "--reader", "r", "--stream", "samples", "--after", "0", "--once"]).lines;
+    for row in &replay {
+        let has_values = [&row["quantities"], &row["entered_in_error"]].map(|values| values[0].is_object());
+        assert_eq!(has_values, [row["patient"] == "P001", row["patient"] == "P002"], "{row}");
+    }
+    assert!(replay.iter().any(|row| row["patient"] == "P002"));
+    ward.cli_json(&["patient", "withdraw", "P002", &mark["number"].to_string()]);
+    corrected("readings_restored");
     ward.cli_json(&["patient", "discharge", "P001", "--yes"]);
     assert!(!all.until(&format!("{STATE}||q1|r1")).concat().contains("Secret"));
 }

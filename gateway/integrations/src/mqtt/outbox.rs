@@ -21,8 +21,12 @@ const PAGE: u32 = 20_000;
 /// Publishing delay for legacy records, long enough for a healthy disk to store them and read them back.
 const DELAY_MS: u64 = 1_750;
 
-/// A queued sample and, for legacy samples on the `pico` topics, its source connection.
-type QueuedSample = (StoredSample, Option<Arc<Source>>);
+pub(super) struct QueuedSample {
+    pub(super) stored: StoredSample,
+    /// For a legacy sample on the `pico` topics, its connection.
+    pub(super) source: Option<Arc<Source>>,
+    pub(super) is_in_error: bool,
+}
 
 /// A page of samples read from the store.
 pub(super) struct Page {
@@ -43,6 +47,7 @@ impl Page {
             _ => view.end_of(Stream::Samples)?,
         };
         let mut sources = HashMap::<_, Option<Arc<Source>>>::new();
+        let exclusions = view.stream_exclusions(&samples)?;
         let with_source = |stored: StoredSample| {
             let source = match sources.entry((stored.device, stored.sample.boot)) {
                 _ if topics != Topics::Pico => None,
@@ -51,7 +56,7 @@ impl Page {
                     .insert(view.legacy_connection(stored.device, stored.sample.boot)?.map(Arc::new))
                     .clone(),
             };
-            Ok((stored, source))
+            Ok(QueuedSample { is_in_error: exclusions.is_in_error(&stored), stored, source })
         };
         let samples = samples.into_iter().map(with_source).collect::<Result<_, StoreError>>()?;
         Ok(Self { samples, end, has_more })
@@ -78,10 +83,11 @@ impl Outbox {
 
     pub(super) fn push_page(&mut self, Page { samples, end, has_more }: Page) {
         (self.end, self.has_more) = (end, has_more);
-        self.waiting.extend(samples.into_iter().map(|(stored, source)| {
+        self.waiting.extend(samples.into_iter().map(|queued| {
+            let QueuedSample { stored, source, .. } = &queued;
             let is_paced = source.is_some() && stored.cursor > self.started;
             let due = Monotonic(if is_paced { stored.sample.taken.since_boot_ms + DELAY_MS } else { 0 });
-            (due, (stored, source))
+            (due, queued)
         }));
     }
 
@@ -108,14 +114,14 @@ impl Outbox {
     /// are confirmed.
     pub(super) fn confirm(&mut self, last: Option<u64>, now: Monotonic) -> u64 {
         if let Some(last) = last {
-            self.waiting.retain(|(due, (stored, _))| *due > now || stored.cursor > last);
+            self.waiting.retain(|(due, queued)| *due > now || queued.stored.cursor > last);
             self.highest = self.highest.max(last);
         }
         self.confirmed_cursor()
     }
 
     fn confirmed_cursor(&self) -> u64 {
-        self.waiting.front().map_or(self.end, |(_, (next, _))| next.cursor - 1)
+        self.waiting.front().map_or(self.end, |(_, next)| next.stored.cursor - 1)
     }
 }
 
@@ -144,7 +150,11 @@ mod tests {
             sample,
         };
         let connection = LegacyConnection { device, boot, first: seq, source: address, server: address };
-        (stored, Some(Arc::new(("box".parse().unwrap(), connection))))
+        QueuedSample {
+            stored,
+            source: Some(Arc::new(("box".parse().unwrap(), connection))),
+            is_in_error: false,
+        }
     }
 
     #[test]
@@ -154,7 +164,7 @@ mod tests {
         let samples = [(1, 9_000_000), (2, 0), (3, 50), (4, 10), (5, 60)].map(queued_sample).into();
         outbox.push_page(Page { samples, end: 7, has_more: false });
         let mut send = |now| {
-            let sent: Vec<u64> = outbox.due(Monotonic(now)).map(|(stored, _)| stored.cursor).collect();
+            let sent: Vec<u64> = outbox.due(Monotonic(now)).map(|queued| queued.stored.cursor).collect();
             let done = outbox.confirm(sent.last().copied(), Monotonic(now));
             (sent, done, outbox.has_holes())
         };

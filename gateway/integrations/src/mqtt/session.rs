@@ -15,7 +15,7 @@ use tokio::{
 
 use super::{
     Bridge,
-    outbox::{Outbox, Page},
+    outbox::{Outbox, Page, QueuedSample},
     pico,
     reconnect::refuse_if_replaced,
     tree::{OFFLINE, ONLINE, TopicTree},
@@ -187,11 +187,14 @@ impl<'a> Session<'a> {
             }
         }
         let mut last = None;
-        for (stored, source) in self.outbox.due(now).take(BATCH_SIZE.into()) {
+        for QueuedSample { stored, source, is_in_error } in self.outbox.due(now).take(BATCH_SIZE.into()) {
             match (&self.tree, source) {
-                (Some(tree), _) => tree.sample(&mut self.link, stored),
-                (None, Some(source)) => pico::publish(&mut self.link, broker, source, &stored.sample),
-                (None, None) => {}
+                (Some(tree), _) => tree.sample(&mut self.link, stored, *is_in_error),
+                // The `pico` topics cannot mark a value.
+                (None, Some(source)) if !is_in_error => {
+                    pico::publish(&mut self.link, broker, source, &stored.sample)
+                }
+                (None, _) => {}
             }
             last = Some(stored.cursor);
             if self.link.is_full() {

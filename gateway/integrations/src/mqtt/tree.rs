@@ -12,10 +12,10 @@ use std::{
 use alarms::{Priority, Step};
 use gateway_model::{
     event::rfc3339,
-    journal::{Entry, JournalEvent, Stay},
-    view::{AlarmView, PatientView, Reading, Row},
+    journal::{Entry, JournalEvent, RecordStep, Stay},
+    view::{AlarmView, PatientView, Reading},
 };
-use gateway_store::vitals::StoredSample;
+use gateway_store::{exclusions::stream_row, vitals::StoredSample};
 use mqtt::{Delivery, LastWill, Link, QoS};
 use protocol::{
     credential::GatewayIdentity,
@@ -92,9 +92,13 @@ impl TopicTree {
     }
 
     /// Publishes a sample in the JSON format of `gateway follow`.
-    pub(super) fn sample(&self, link: &mut Link, stored: &StoredSample) {
+    pub(super) fn sample(&self, link: &mut Link, stored: &StoredSample, is_in_error: bool) {
         let topic = format!("{}/beds/{}/samples", self.root, stored.patient);
-        link.publish(topic, serde_json::to_vec(&Row::from(stored)).unwrap_or_default(), Delivery::Queued);
+        link.publish(
+            topic,
+            serde_json::to_vec(&stream_row(stored, is_in_error)).unwrap_or_default(),
+            Delivery::Queued,
+        );
     }
 
     pub(super) fn publish_event(&mut self, link: &mut Link, Entry { n, time, happening }: &Entry) {
@@ -107,6 +111,15 @@ impl TopicTree {
                     "condition": condition, "priority": priority, "step": json!(step).get("step"),
                 });
                 link.publish(format!("{}/alarms", self.root), payload.to_string(), Delivery::Queued);
+            }
+            JournalEvent::RecordEntry {
+                patient,
+                step: step @ (RecordStep::WrongPatient { .. } | RecordStep::ReadingsRestored { .. }),
+                ..
+            } => {
+                let payload = json!({"n": n, "time": rfc3339(*time), "patient": patient, "correction": step});
+                let topic = format!("{}/beds/{patient}/corrections", self.root);
+                link.publish(topic, payload.to_string(), Delivery::Queued);
             }
             JournalEvent::Patient { step: Stay::Discharged { .. }, patient, .. } => self.clear(link, patient),
             _ => {}

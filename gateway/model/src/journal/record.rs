@@ -17,10 +17,19 @@ pub enum RecordStep {
         device: String,
         /// The start of the readings, in RFC 3339.
         since: String,
-        /// When the device was revoked, in RFC 3339.
+        /// The end of the readings, in RFC 3339.
         until: String,
+        /// Whether samples that arrived in the period count whatever their own time.
+        whole: bool,
     },
-    /// An earlier entry was withdrawn.
+    /// A wrong-patient mark was withdrawn.
+    ReadingsRestored {
+        /// The device's UUID.
+        device: String,
+        /// The start of the withdrawn mark, in RFC 3339.
+        since: String,
+    },
+    /// A note or link was withdrawn.
     Withdrawn {},
 }
 
@@ -32,6 +41,7 @@ impl RecordStep {
             Self::WrongPatient { since, .. } => {
                 format!("marked a device's readings since {since} as entered in error: wrong patient")
             }
+            Self::ReadingsRestored { since, .. } => format!("restored a device's readings since {since}"),
             Self::Withdrawn {} => format!("withdrew record entry {entry}"),
         }
     }

@@ -1174,11 +1174,15 @@ operations! {
     RevokeWrongPatient {
         /// The device's name or UUID prefix. It may already be revoked.
         name: String,
+        /// The patient whose record has the readings. Defaults to the device's latest patient. A later assignment of
+        /// the device is not affected.
+        patient: Option<String>,
         /// Mark only the readings from this time on, in milliseconds since 1970. Defaults to the whole assignment.
         since_ms: Option<u64>,
     } -> view::RecordEntryView {
-        permission: Permission::Observe, scope: Scope::Client { kind: "wearable", name }, audit: Handler,
-        exposure: Browser, example: { "name": "W" },
+        permission: Permission::Observe,
+        scope: patient.as_deref().map_or(Scope::Client { kind: "wearable", name }, Patient),
+        audit: Handler, exposure: Browser, example: { "name": "W" },
     }
     /// Like `observe`, with the time of the observation and the oxygen flow.
     RecordObservation {

@@ -83,6 +83,9 @@ pub struct ObservedView {
     /// When they were entered, in RFC 3339; absent unless that was later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entered: Option<String>,
+    /// Whether they were made before the current stay. Set only in lists of the current stay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub earlier_stay: bool,
     /// The oxygen flow in litres per minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oxygen_flow: Option<f64>,

@@ -55,6 +55,21 @@ impl FactsView {
 }
 
 impl PersonView {
+    /// Describes the patient with the identifiers that distinguish namesakes.
+    pub fn identify(&self) -> String {
+        let name = self.name.as_ref().map_or_else(|| self.id.clone(), |name| format!("{name} ({})", self.id));
+        let born =
+            self.born.as_ref().map_or_else(|| "no date of birth".into(), |born| format!("born {born}"));
+        let number = self.facts.full_number().map(|number| format!(", hospital number {number}"));
+        let state =
+            self.discharged.as_deref().map(|when| format!("discharged {}", crate::time::exactly(when)));
+        format!(
+            "{name}, {born}{}, {}",
+            number.unwrap_or_default(),
+            state.as_deref().unwrap_or("admitted now")
+        )
+    }
+
     /// Removes what only clinical staff and administrators may read.
     pub fn without_clinical_details(self) -> Self {
         let facts = FactsView {
@@ -100,6 +115,17 @@ pub struct RecordEntryView {
     pub withdrawn: Option<String>,
 }
 
+/// A period in which a device was assigned to a patient.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AssignmentView {
+    /// The device's UUID.
+    pub device: String,
+    pub name: Option<String>,
+    /// The period, in milliseconds since 1970. It has no end while the device is assigned.
+    pub since_ms: u64,
+    pub until_ms: Option<u64>,
+}
+
 /// A patient with their stays and a page of their record's entries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RecordView {
@@ -107,6 +133,8 @@ pub struct RecordView {
     pub person: PersonView,
     /// The stays, oldest first.
     pub stays: Vec<StayView>,
+    /// The patient's device assignments, oldest first.
+    pub assignments: Vec<AssignmentView>,
     /// The entries, newest first.
     pub entries: Vec<RecordEntryView>,
     /// The value to pass as `before` for older entries, if there may be any.

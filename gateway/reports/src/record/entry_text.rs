@@ -51,6 +51,7 @@ impl EntryFormatter {
         };
         let (entered, oxygen_flow) = self.details.remove(&number).unwrap_or_default();
         Some(ObservedView {
+            earlier_stay: false,
             number,
             time,
             entered,

@@ -228,6 +228,7 @@ mod tests {
             ]
             .map(|(known, reading)| quantity(known, reading))
             .into(),
+            entered_in_error: Vec::new(),
             cursor: None,
         };
         let reading = |quantity: &QuantityView| Reading {

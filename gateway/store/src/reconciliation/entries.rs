@@ -1,6 +1,6 @@
 //! Exchanges the record entries that staff made or withdrew on another copy of the gateway.
 
-use gateway_model::record::{Field, RecordItem};
+use gateway_model::record::{Field, RecordItem, combined_allergies};
 use protocol::{id::PatientId, time::UnixMillis};
 
 use crate::{
@@ -20,13 +20,18 @@ impl ReadTx<'_> {
 }
 
 impl WriteTx<'_> {
-    /// Stores another copy's entry and its withdrawal, and returns whether either was new here. Of two changes to a
+    /// Stores another copy's entry and its withdrawal, and returns the entry if either was new here. Of two changes to a
     /// field, the later one counts; differing allergies are combined.
     ///
     /// # Errors
     /// If the store fails.
-    pub fn import_entry(&self, patient: &PatientId, foreign: RecordEntry, now: UnixMillis) -> Result<bool> {
-        let Some(mut person) = self.person(patient)? else { return Ok(false) };
+    pub fn import_entry(
+        &self,
+        patient: &PatientId,
+        foreign: RecordEntry,
+        now: UnixMillis,
+    ) -> Result<Option<RecordEntry>> {
+        let Some(mut person) = self.person(patient)? else { return Ok(None) };
         let known = self.first("SELECT * FROM record_entries WHERE id = ?1", [&foreign.id], entry)?;
         let (is_new, withdrawal) = (known.is_none(), foreign.withdrawn.clone());
         let allergies = self.value_of(&person, Field::Allergies)?;
@@ -42,14 +47,13 @@ impl WriteTx<'_> {
                     self.keep_person(&person)?;
                 }
             } else if *field == Field::Allergies && allergies != *previous && allergies != *value {
-                let both = [allergies.as_str(), value].into_iter().filter(|text| !text.is_empty());
-                let both = [(Field::Allergies, both.collect::<Vec<_>>().join("; "))].into();
+                let both = [(Field::Allergies, combined_allergies(&allergies, value))].into();
                 self.change_fields(&mut person, both, "the former primary", now)?;
             }
         }
         match withdrawal.filter(|_| stored.withdrawn.is_none()) {
-            Some((time, by)) => self.withdraw_entry(stored, &by, time.max(now)).map(|_| true),
-            None => Ok(is_new),
+            Some((time, by)) => self.withdraw_entry(stored, &by, time.max(now)).map(Some),
+            None => Ok(is_new.then_some(stored)),
         }
     }
 }

@@ -2,13 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gateway_model::record::RecordItem;
+use gateway_model::{actor::Actor, record::RecordItem};
 use gateway_store::{StoreError, entries::RecordEntry};
 use host::exit::ExitError;
 use protocol::id::PatientId;
 
 use super::EntryPage;
-use crate::{pairing::PeopleError, services::FailoverService};
+use crate::{pairing::PeopleError, record::entry_event, services::FailoverService};
+
+fn former_primary() -> Actor {
+    Actor::program("the former primary")
+}
 
 /// The patient whom a link names, whether or not it is withdrawn.
 fn other(entry: &RecordEntry) -> Option<PatientId> {
@@ -46,7 +50,7 @@ impl FailoverService<'_> {
         self.import_patients(patients.clone()).await?;
         let now = self.ward.now().wall;
         let merged = self.ward.store.write(move |ledger| {
-            let (mut ids, mut changed) = (BTreeMap::new(), BTreeSet::new());
+            let (mut ids, mut changed, mut marks) = (BTreeMap::new(), BTreeSet::new(), Vec::new());
             for patient in patients {
                 ids.extend(ledger.patient_with(&patient.identity)?.map(|own| (patient.id, own)));
             }
@@ -56,14 +60,26 @@ impl FailoverService<'_> {
                     let Some(other) = ids.get(&other) else { continue };
                     entry.item = RecordItem::Link { other: other.to_string() };
                 }
-                if ledger.import_entry(patient, entry, now)? {
+                if let Some(entry) = ledger.import_entry(patient, entry, now)? {
                     changed.insert(patient.clone());
+                    marks.extend(matches!(entry.item, RecordItem::WrongPatient { .. }).then_some(entry));
                 }
             }
-            Ok(changed)
+            // Other systems learn of a mark from the journal.
+            let events: Vec<_> = marks.iter().map(|mark| entry_event(mark, &former_primary())).collect();
+            ledger.append_events(&events, now)?;
+            Ok((changed, marks, events))
         });
-        for patient in merged.await.map_err(PeopleError::from)? {
+        let (changed, marks, events) = merged.await.map_err(PeopleError::from)?;
+        for patient in changed {
             self.ward.admissions().refresh_with_linked(&patient, None).await?;
+        }
+        events.into_iter().for_each(|event| self.ward.publish(event));
+        for mark in marks {
+            // A device that only the former primary knew has no live readings here.
+            if let Err(error) = self.ward.pairing().apply_imported_mark(&mark, &former_primary()).await {
+                tracing::warn!(%error, patient = %mark.patient, "an imported wrong-patient mark changed no live readings");
+            }
         }
         Ok(())
     }

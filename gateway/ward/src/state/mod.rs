@@ -262,8 +262,8 @@ impl State {
         }
     }
 
-    pub(crate) fn coverage(&self) -> Coverage {
-        self.directory.coverage(self.health.has_phones())
+    pub(crate) fn coverage(&self, now: Now) -> Coverage {
+        self.directory.coverage(self.health.has_phones(), now.wall)
     }
 
     pub(crate) fn liveness_view(&self, now: Now) -> LivenessView {

@@ -15,7 +15,7 @@ use super::{
     people::{admit_patient, beds, id},
     *,
 };
-use crate::fixtures::{by, restarted, started};
+use crate::fixtures::{admitted, by, restarted, started};
 
 fn round(respiration: f64, pulse: f64, systolic: f64) -> Observation {
     Observation {
@@ -75,7 +75,7 @@ async fn wrong_patient_readings_leave_the_score_but_their_alarm_calls_again() {
     }
     assert_eq!(beds(&bed.ward).await[0].news2.as_ref().unwrap().shown, 3);
     bed.accept_calls();
-    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, &by()).await.unwrap();
+    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
     for _restart in 0..2 {
         bed.wait(600);
         let seen = beds(&bed.ward).await.remove(0);
@@ -110,10 +110,100 @@ async fn accepted_asystole_of_the_wrong_patient_calls_again() {
     let mut bed = Bed::new().await;
     bed.send_readings(BODY, &[(HEART, Err(Reason::NO_BEAT))]).await;
     bed.accept_calls();
-    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, &by()).await.unwrap();
+    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
     let needs = beds(&bed.ward).await.remove(0).needs;
     let alarm = needs.iter().find(|alarm| alarm.condition == Condition::NoHeartbeat).unwrap();
     assert_eq!((alarm.course.latch, &alarm.owner), (Some(Latch::WrongPatient), &None));
+}
+
+/// Stores a sample with this heart rate, and evaluates it.
+async fn store_heart_rate(bed: &mut Bed, rate: i32) {
+    let samples = vec![bed.sample(0, &[(HEART, Ok(rate))])];
+    bed.ward.show_vitals(BODY, &id("P001"), UnixMillis(0), &samples, true);
+    let batch = VitalsBatch { previous: [0; 32], samples };
+    bed.ward.commit_vitals(BODY, Arc::new(vec![batch])).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn earlier_assignment_is_marked_without_touching_the_current_one() {
+    let (mut bed, name, patient) = (Bed::new().await, BODY.to_string(), id("P001"));
+    store_heart_rate(&mut bed, 61).await;
+    bed.wait(600);
+    let since = bed.ward.now().wall;
+    store_heart_rate(&mut bed, 62).await;
+    bed.wait(600);
+    bed.ward.pairing().revoke(ClientKind::Wearable, &name, &by()).await.unwrap();
+    bed.wait(600);
+    bed.session = admitted(&bed.ward, "ABC-DEF-GH3").await;
+    for _ in 0..12 {
+        bed.wait(5);
+        store_heart_rate(&mut bed, 190).await;
+    }
+    let never = bed.ward.pairing().revoke_wrong_patient(&name, Some(id("P002")), None, &by()).await;
+    assert!(never.unwrap_err().to_string().contains("never assigned to P002"));
+    bed.ward.pairing().revoke_wrong_patient(&name, Some(patient.clone()), Some(since), &by()).await.unwrap();
+    let kept = bed.ward.records().vitals(&patient, None, 99).await.unwrap();
+    assert_eq!(Vec::from_iter(kept.iter().rev().take(2).map(|sample| sample.seq)), [1, 3]);
+    let seen = beds(&bed.ward).await.remove(0);
+    let alarm =
+        seen.needs.iter().find(|alarm| alarm.condition == Condition::TooHigh(Sign::HeartRate)).unwrap();
+    assert!(alarm.course.latch.is_none() && !seen.readings.is_empty(), "{seen:?}");
+    assert!(bed.ward.pairing().find(ClientKind::Wearable, &name).await.is_ok());
+}
+
+#[tokio::test]
+async fn ended_asystole_is_in_error_unless_another_device_had_an_ecg() {
+    let mut bed = Bed::new().await;
+    store_heart_rate(&mut bed, 70).await;
+    bed.send_readings(BODY, &[(HEART, Err(Reason::NO_BEAT))]).await;
+    let alarm =
+        bed.ward.state().monitor.alarms().get(Some(&id("P001")), Condition::NoHeartbeat).unwrap().clone();
+    let is_wrong = async || {
+        let alarm = alarm.clone();
+        bed.ward.store.read(move |view| view.is_of_wrong_patient(&alarm)).await.unwrap()
+    };
+    assert!(!is_wrong().await);
+    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
+    assert!(is_wrong().await);
+    let (own, sample) = (DeviceId::from_bytes([2; 16]), bed.sample(0, &[(HEART, Ok(70))]));
+    let (patient, now) = (id("P001"), UnixMillis(bed.ward.now().wall.0 - 60_000));
+    let stored = bed.ward.store.write(move |ledger| {
+        ledger.bind_sender(
+            own,
+            &"own".parse().unwrap(),
+            protocol::id::KeyId::from_bytes([2; 16]),
+            &patient,
+            now,
+        )?;
+        let batch = VitalsBatch { previous: [0; 32], samples: vec![sample] };
+        ledger.append_vitals(own, &batch, None, now + Duration::from_secs(60))?;
+        ledger.is_of_wrong_patient(&alarm)
+    });
+    assert!(!stored.await.unwrap());
+}
+
+#[tokio::test]
+async fn mark_of_a_superseded_primary_changes_the_live_alarms() {
+    let (old, mut new, patient) = (Bed::new().await, Bed::new().await, id("P001"));
+    new.send_readings(BODY, &[(HEART, Err(Reason::NO_BEAT))]).await;
+    new.accept_calls();
+    let mark = old.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
+    let exported = patient.clone();
+    let own = new.ward.store.read(move |view| view.export_patient(&exported)).await.unwrap();
+    let latch = async || {
+        let page = old.ward.failover().export_entries(0).await.unwrap().unwrap();
+        // Real copies share their patients' identities.
+        let mut page = serde_json::json!(page);
+        page["patients"] = serde_json::json!([own]);
+        new.ward.failover().merge_entries(serde_json::from_value(page).unwrap()).await.unwrap();
+        let needs = beds(&new.ward).await.remove(0).needs;
+        needs.iter().find(|alarm| alarm.condition == Condition::NoHeartbeat).unwrap().course.latch
+    };
+    assert_eq!(latch().await, Some(Latch::WrongPatient));
+    old.ward.admissions().withdraw_entry(&patient, mark.number, &by()).await.unwrap();
+    assert_eq!(latch().await, Some(Latch::DeviceRemoved));
+    let events = journal_messages(&new.ward, |event| matches!(event, JournalEvent::RecordEntry { .. })).await;
+    assert_eq!(events.len(), 2, "{events:?}");
 }
 
 #[tokio::test]
@@ -124,7 +214,7 @@ async fn another_devices_last_reading_stays_in_the_score() {
         bed.send_readings(oximeter, &[(KnownQuantity::SPO2, reading)]).await;
         bed.wait(1);
     }
-    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, &by()).await.unwrap();
+    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
     assert_eq!(beds(&bed.ward).await[0].news2.as_ref().unwrap().shown, 3);
 }
 
@@ -141,6 +231,12 @@ async fn late_round_of_the_previous_stay_alarms_without_being_scored() {
     bed.ward.admissions().admit_with(Some(patient), name, &by()).await.unwrap();
     observe(&bed.ward, round(26.0, 115.0, 95.0), 3).await.unwrap();
     assert_eq!((beds(&bed.ward).await[0].news2.is_none(), score_alarms(&bed.ward).await), (true, 1));
+    let listed = async |shift| {
+        let all = bed.ward.observations().observed_in_shift(&id("P001"), UnixMillis(shift)).await.unwrap();
+        Vec::from_iter(all.iter().map(|one| (one.observation.pulse, one.earlier_stay)))
+    };
+    assert_eq!(listed(u64::MAX).await, [(Some(115.0), true)]);
+    assert_eq!(listed(0).await, [115.0, 70.0, 70.0].map(|pulse| (Some(pulse), true)));
 }
 
 #[tokio::test]

@@ -50,12 +50,14 @@ impl Directory {
         off_duty
     }
 
-    pub(crate) fn coverage(&self, has_phones: bool) -> Coverage {
+    pub(crate) fn coverage(&self, has_phones: bool, now: UnixMillis) -> Coverage {
         let mut for_ward = self.staff.duties.iter().filter(|duty| duty.patient.is_none()).peekable();
         let is_vacant = for_ward.peek().is_none();
         // A member without a rota stays on duty at all hours.
         let is_covered = for_ward.any(|duty| self.rotas().all(|rota| rota.member != duty.member));
-        let uncovered = Hours::uncovered(self.rotas().map(|rota| &rota.hours)).filter(|_| !is_covered);
+        let rotas: Vec<&Hours> = self.rotas().map(|rota| &rota.hours).collect();
+        let uncovered =
+            local(now).filter(|_| !is_covered).and_then(|now| Hours::uncovered(&rotas, now.datetime()));
         let clinicians = self.clinicians();
         let has_channel =
             |name: &String| self.staff.contacts.iter().any(|contact| contact.member == key(name));

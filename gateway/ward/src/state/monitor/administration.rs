@@ -4,11 +4,7 @@
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
 use alarms::{Condition, Coverage, Latch, Sign};
-use gateway_model::{
-    actor::Actor,
-    news2::{Part, Total},
-    person::Person,
-};
+use gateway_model::{actor::Actor, news2::Total, person::Person};
 use protocol::{
     id::{ClientId, DeviceId, PatientId},
     time::{Now, UnixMillis},
@@ -18,6 +14,7 @@ use protocol::{
 use super::{
     LastSeen, Monitor,
     monitoring::{ECG_LOST, Monitoring},
+    score::SOURCES,
 };
 use crate::state::context::Context;
 
@@ -139,23 +136,26 @@ impl Monitor {
     }
 
     /// Discards what a device that was on another person during `period` has contributed, and latches its alarms.
+    /// Unless this was its latest assignment, its current readings are valid.
     pub(crate) fn disown(
         &mut self,
         cx: Context<'_>,
         patient: &PatientId,
-        device: DeviceId,
+        (device, is_latest): (DeviceId, bool),
         period: &RangeInclusive<UnixMillis>,
         by: &Actor,
         now: Now,
     ) {
         self.administer(cx, patient, Latch::WrongPatient, Some(by), now, |monitor| {
             let Self { charts, watches, alarms, monitoring, beds, .. } = monitor;
-            beds.forget(&ClientId::Wearable(device));
+            if is_latest {
+                beds.forget(&ClientId::Wearable(device));
+            }
             // The chart does not record which device measured a value, so it keeps those that another one may have.
             let others = beds.readings(patient, now.mono);
-            let is_shared = |part| {
-                others.iter().any(|other| sources(part).iter().any(|known| other.quantity.code == known.code))
-            };
+            let is_measured =
+                |known: &KnownQuantity| others.iter().any(|other| other.quantity.code == known.code);
+            let is_shared = |part| SOURCES.iter().any(|(fed, known)| *fed == part && is_measured(known));
             let is_wrong = |part, at| period.contains(&at) && !is_shared(part);
             let has_scored = charts.get_mut(patient).is_some_and(|chart| {
                 chart.forget_readings(cx.directory.scale(patient), is_wrong, others.is_empty())
@@ -164,16 +164,21 @@ impl Monitor {
                 Condition::Score => has_scored,
                 other => {
                     (other.is_cardiac() || other == Condition::HeartbeatUnconfirmed)
-                        && !is_shared(Part::Pulse)
+                        && !is_measured(&KnownQuantity::HEART_RATE)
                 }
             };
             alarms.disown(patient, device, period, is_source, now);
             alarms.expect(patient, Condition::Score, now);
-            watches
-                .get_mut(patient)
-                .into_iter()
-                .for_each(|watch| alarms.remove_device(patient, watch, device, now));
-            monitoring.get_mut(patient).into_iter().for_each(|monitoring| monitoring.spots.remove(device));
+            if is_latest {
+                watches
+                    .get_mut(patient)
+                    .into_iter()
+                    .for_each(|watch| alarms.remove_device(patient, watch, device, now));
+                monitoring
+                    .get_mut(patient)
+                    .into_iter()
+                    .for_each(|monitoring| monitoring.spots.remove(device));
+            }
         });
     }
 
@@ -251,17 +256,5 @@ impl Monitor {
         let owners = self.alarms.iter().filter_map(|alarm| alarm.call.owner().map(str::to_owned));
         let strangers: BTreeSet<String> = owners.filter(|owner| !all.contains(owner)).collect();
         strangers.iter().for_each(|stranger| self.alarms.release(stranger, |_| false, now));
-    }
-}
-
-/// The quantities from which a NEWS2 parameter is measured.
-const fn sources(part: Part) -> &'static [KnownQuantity] {
-    match part {
-        Part::Respiration => &[KnownQuantity::RESPIRATION],
-        Part::SpO2 => &[KnownQuantity::SPO2],
-        Part::Pulse => &[KnownQuantity::HEART_RATE, KnownQuantity::PULSE_RATE],
-        Part::Systolic => &[KnownQuantity::SYSTOLIC],
-        Part::Oxygen => &[KnownQuantity::FIO2],
-        Part::Consciousness | Part::Temperature => &[],
     }
 }

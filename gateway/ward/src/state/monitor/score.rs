@@ -24,6 +24,15 @@ use crate::state::context::Context;
 
 /// The inspired oxygen percentage from which a patient counts as on supplemental oxygen. Room air has 21 %.
 const SUPPLEMENTAL_OXYGEN_FIO2: f64 = 21.5;
+/// The quantities from which NEWS2 parameters are measured. Of two for one parameter, the later takes precedence.
+pub(super) const SOURCES: [(Part, KnownQuantity); 6] = [
+    (Part::Oxygen, KnownQuantity::FIO2),
+    (Part::Respiration, KnownQuantity::RESPIRATION),
+    (Part::SpO2, KnownQuantity::SPO2),
+    (Part::Systolic, KnownQuantity::SYSTOLIC),
+    (Part::Pulse, KnownQuantity::PULSE_RATE),
+    (Part::Pulse, KnownQuantity::HEART_RATE),
+];
 
 impl Monitor {
     pub(super) fn check_score(&mut self, cx: Context<'_>, patient: &PatientId, now: Now) {
@@ -421,13 +430,7 @@ pub(crate) fn scored_signs<'a>(
     // Only staff can record "air", because a device cannot detect a nasal cannula.
     let has_oxygen = value(KnownQuantity::FIO2).is_some_and(|percent| percent >= SUPPLEMENTAL_OXYGEN_FIO2);
     let mut signs = Signs::default().with(Part::Oxygen, has_oxygen.then_some(1));
-    for (part, known) in [
-        (Part::Respiration, KnownQuantity::RESPIRATION),
-        (Part::SpO2, KnownQuantity::SPO2),
-        (Part::Systolic, KnownQuantity::SYSTOLIC),
-        (Part::Pulse, KnownQuantity::PULSE_RATE),
-        (Part::Pulse, KnownQuantity::HEART_RATE),
-    ] {
+    for (part, known) in SOURCES.into_iter().filter(|(part, _)| *part != Part::Oxygen) {
         let cuff = cuff.filter(|_| part == Part::Systolic);
         if let Some(value) = cuff.map(Level::to_f64).or_else(|| value(known)) {
             // Clamp instead of rejecting: a value that would be a typing error from staff is a worst-case reading from

@@ -468,7 +468,7 @@ fn check_ranges(readings: &Readings) -> Result<(), TestCaseError> {
             || rate.is_ok_and(|rate| tenths.contains(&rate.value.tenths()) && rate.delay_ms <= 60_000)
     };
     prop_assert!(within(readings.heart_rate, 200..=3000), "{readings:?}");
-    let is_moving = readings.pulse_rate.is_ok_and(|rate| rate.method == crate::dsp::Method::PulseSpectrum);
+    let is_moving = readings.pulse_rate.is_ok_and(|rate| rate.method == Method::PulseSpectrum);
     let pulse_range = if is_moving { 290..=2400 } else { 30..=3000 };
     prop_assert!(within(readings.pulse_rate, pulse_range), "{readings:?}");
     prop_assert!(within(readings.respiration, 30..=700), "{readings:?}");
