@@ -154,6 +154,7 @@ async fn earlier_assignment_is_marked_without_touching_the_current_one() {
 #[tokio::test]
 async fn ended_asystole_is_in_error_unless_another_device_had_an_ecg() {
     let mut bed = Bed::new().await;
+    bed.wait(60);
     store_heart_rate(&mut bed, 70).await;
     bed.send_readings(BODY, &[(HEART, Err(Reason::NO_BEAT))]).await;
     let alarm =
