@@ -157,6 +157,22 @@ async fn linked_records_share_allergies_until_they_are_unlinked() {
 }
 
 #[tokio::test]
+async fn alarm_outcome_is_recorded_without_accepting_the_alarm() {
+    let clinic = Clinic::new().await;
+    clinic.ask("observe", json!({"patient": "P001", "observation": {"systolic": 60}})).await;
+    let alarm = clinic.ask("alarms", json!({})).await[0].clone();
+    let outcome = json!({"alarm": alarm["alarm"], "outcome": "treated", "text": "Fluids given"});
+    let entry = clinic.ask("add_alarm_outcome", outcome.clone()).await;
+    assert_eq!(
+        [&entry["content"]["condition"], &entry["content"]["since"]],
+        [&alarm["condition"], &alarm["since"]]
+    );
+    assert_eq!(clinic.ask("alarms", json!({})).await[0]["owner"], Value::Null);
+    assert!(clinic.try_as(&member("Tom", Role::Technician), "add_alarm_outcome", outcome).await.is_err());
+    clinic.ask("withdraw_entry", json!({"patient": "P001", "number": entry["number"]})).await;
+}
+
+#[tokio::test]
 async fn technician_reads_no_clinical_text() {
     let clinic = Clinic::new().await;
     clinic.ask("add_note", json!({"patient": "P001", "text": "COPD is worse"})).await;
@@ -271,6 +287,12 @@ async fn rota_import_names_doubtful_shifts() {
     }
     assert!(clinic.import("rota", "Name,Date,Shift\nAnn,2031-01-07,off\n").await.0);
     assert_eq!(clinic.api.ward.personnel().timetables()[0].hours, "2031-01-05 07:00-19:30");
+    for (shift, is_on_duty) in [("00:00-24:00", true), ("off", false)] {
+        let today = host::plain::local(clinic.api.ward.now().wall).unwrap().date();
+        let table = format!("Name,Date,Shift\nAnn,{today},{shift}\nAnn,2031-01-05,off\n");
+        assert!(clinic.import("rota", &table).await.0);
+        assert_eq!(clinic.api.ward.personnel().is_on_duty("Ann", None), is_on_duty);
+    }
 }
 
 #[tokio::test]

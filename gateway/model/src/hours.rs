@@ -1,6 +1,6 @@
 //! Schedules in local time, such as `Mon-Fri 06:00-14:00, Sat 22:00-06:00, 2027-01-11 06:00-14:00`.
 
-use std::{fmt, str::FromStr};
+use std::{collections::BTreeSet, fmt, str::FromStr};
 
 use jiff::{
     ToSpan,
@@ -64,21 +64,16 @@ impl Hours {
         Some(format!("{} is a shift of {hours} hours; write an afternoon as 17:00 or 5pm", Self(vec![*span])))
     }
 
-    /// The schedule after an import: `new` replaces the shifts that start in `period`. Weekly shifts become dated
-    /// ones up to the period, and end there. Without a period, `new` replaces all but the shift that is running.
+    /// The schedule after an import: `new` replaces the shifts that start on `dates`. Weekly shifts become dated
+    /// ones up to the first of them, and end there. Without dates, `new` replaces all but the shift that is running.
     /// Returns `None` if no shift remains.
-    pub fn replaced(
-        old: Option<&Self>,
-        new: &[Self],
-        period: Option<(Date, Date)>,
-        now: DateTime,
-    ) -> Option<Self> {
+    pub fn replaced(old: Option<&Self>, new: &[Self], dates: &BTreeSet<Date>, now: DateTime) -> Option<Self> {
         let new = Self(new.iter().flat_map(|hours| hours.0.iter().copied()).collect());
-        let is_kept = |span: &Span| match (period, span.date) {
-            (Some((first, last)), Some(date)) => !(first..=last).contains(&date),
+        let is_kept = |span: &Span| match span.date {
+            Some(date) if !dates.is_empty() => !dates.contains(&date),
             _ => Self(vec![*span]).began(now).is_some() && new.began(now).is_none(),
         };
-        let weekly_until = period.map_or(now.date(), |(first, _)| first);
+        let weekly_until = dates.first().copied().unwrap_or(now.date());
         let mut spans: Vec<Span> =
             old.iter().flat_map(|old| old.dated(now.date(), weekly_until)).filter(is_kept).collect();
         spans.extend(&new.0);
@@ -340,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn import_replaces_only_its_period_and_keeps_the_running_shift() {
+    fn import_replaces_only_its_dates_and_keeps_the_running_shift() {
         // A Monday, during a night shift.
         let (now, day) = ("2027-01-11T03:00".parse().unwrap(), |day| jiff::civil::date(2027, 1, day));
         for (old, new, period, expected) in [
@@ -360,9 +355,11 @@ mod tests {
             ("Sun 22-6", "Sun 22-6", None, "Sun 22:00-06:00"),
             ("2027-01-12 6-14", "", Some((12, 12)), ""),
         ] {
-            let (new, period) =
-                (Vec::from_iter(new.parse().ok()), period.map(|(first, last)| (day(first), day(last))));
-            let result = Hours::replaced(Some(&old.parse().unwrap()), &new, period, now);
+            let (new, period) = (
+                Vec::from_iter(new.parse().ok()),
+                period.iter().flat_map(|&(first, last)| [day(first), day(last)]).collect(),
+            );
+            let result = Hours::replaced(Some(&old.parse().unwrap()), &new, &period, now);
             assert_eq!(result.map(|hours| hours.to_string()).unwrap_or_default(), expected);
         }
     }

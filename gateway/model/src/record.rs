@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use alarms::Limits;
+use alarms::{Condition, Limits};
 use protocol::time::UnixMillis;
 use serde::{Deserialize, Serialize};
 
@@ -141,6 +141,29 @@ impl fmt::Display for Resuscitation {
     }
 }
 
+/// Whether an alarm was true, and what it led to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum AlarmOutcome {
+    /// The alarm was true, and staff intervened.
+    Treated,
+    /// The alarm was true, but needed no intervention.
+    NoAction,
+    /// The alarm was false: an artefact or a sensor fault.
+    Artefact,
+}
+
+impl fmt::Display for AlarmOutcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Treated => "true alarm, treated",
+            Self::NoAction => "true alarm, no action needed",
+            Self::Artefact => "false alarm",
+        })
+    }
+}
+
 /// The content of a record entry. It is stored as JSON, so names must stay stable.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
@@ -162,6 +185,16 @@ pub enum RecordItem {
         /// Whether the period is the whole assignment.
         whole: bool,
     },
+    /// What staff found when they answered an alarm. Its condition and start identify the alarm, because its number may
+    /// change in a failover.
+    AlarmOutcome {
+        #[schema(value_type = String)]
+        condition: Condition,
+        /// When the alarm began, in RFC 3339.
+        since: String,
+        outcome: AlarmOutcome,
+        text: String,
+    },
     /// A past stay's last settings. The entry's time is that of the discharge.
     Stay {
         room: Option<String>,
@@ -180,12 +213,16 @@ impl RecordItem {
             Self::Note { .. } => "note".into(),
             Self::Link { .. } => "link".into(),
             Self::WrongPatient { .. } => "wrong_patient".into(),
+            Self::AlarmOutcome { .. } => "alarm_outcome".into(),
             Self::Stay { .. } => "stay".into(),
         }
     }
 
     pub const fn can_be_withdrawn(&self) -> bool {
-        matches!(self, Self::Note { .. } | Self::Link { .. } | Self::WrongPatient { .. })
+        matches!(
+            self,
+            Self::Note { .. } | Self::Link { .. } | Self::WrongPatient { .. } | Self::AlarmOutcome { .. }
+        )
     }
 }
 
@@ -201,6 +238,10 @@ impl fmt::Display for RecordItem {
                 let [since, until] = [since_ms, until_ms].map(|ms| exactly(&rfc3339(UnixMillis(*ms))));
                 let device = name.as_ref().unwrap_or(device);
                 write!(f, "readings of {device} from {since} to {until} were entered in error: wrong patient")
+            }
+            Self::AlarmOutcome { condition, since, outcome, text } => {
+                write!(f, "outcome of the alarm \"{}\" of {}: {outcome}", condition.said(), exactly(since))?;
+                if text.is_empty() { Ok(()) } else { write!(f, ". {text}") }
             }
             Self::Stay { room: Some(room), .. } => write!(f, "end of a stay in room {room}"),
             Self::Stay { .. } => f.write_str("end of a stay"),

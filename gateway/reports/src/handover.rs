@@ -326,7 +326,7 @@ fn gaps(trend: &TrendView, since: UnixMillis, until: UnixMillis) -> Vec<String> 
         .filter(|at| is_measured(*at))
         .map(|at| trend.since_ms + at as u64 * trend.step_ms)
         .collect();
-    let begins = [since.0].into_iter().chain(measured.iter().map(|at| at + trend.step_ms));
+    let begins = [since.0].into_iter().chain(measured.iter().map(|at| since.0.max(at + trend.step_ms)));
     let pairs = begins.zip(measured.iter().copied().chain([until.0]));
     let long = pairs.filter(|(from, to)| Duration::from_millis(to.saturating_sub(*from)) >= GAP);
     long.map(|(from, to)| format!("{} – {}", time::clock(UnixMillis(from)), time::clock(UnixMillis(to))))

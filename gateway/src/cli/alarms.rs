@@ -60,6 +60,19 @@ pub enum AlarmCommand {
         #[arg(long, conflicts_with = "json")]
         csv: bool,
     },
+    /// Record whether an alarm was true, in its patient's record. This does not accept the alarm.
+    Outcome {
+        /// Gateway selection, login and output options.
+        #[command(flatten)]
+        common: CommonArgs,
+        /// The number of a current or past alarm.
+        alarm: u64,
+        /// What the alarm led to.
+        #[arg(value_parser = ["treated", "no_action", "artefact"])]
+        outcome: String,
+        /// What you found and did.
+        text: Option<String>,
+    },
     /// Show or change the escalation times.
     #[command(arg = added_flags::duration(added_flags::REMIND_HIGH, "Remind the owner of an accepted high-priority alarm after this time; at most 1h"))]
     #[command(arg = added_flags::duration(added_flags::REMIND_MEDIUM, "Remind the owner of an accepted medium-priority alarm after this time; at most 4h"))]
@@ -230,6 +243,10 @@ pub(super) async fn alarm(command: AlarmCommand) -> Result<(), ExitError> {
                 return super::waveform::print_strip(&episode, format);
             }
             line(if csv { ecg_table(episode.ecg.as_ref())? } else { format_episode(&episode) }.trim_end())
+        }
+        AlarmCommand::Outcome { common, alarm, outcome, text } => {
+            let outcome = serde_json::from_value(outcome.into()).map_err(exit::usage)?;
+            common.print(op::AddAlarmOutcome { alarm, outcome, text }, super::record::describe_entry).await
         }
         AlarmCommand::Times { common, next, all, nobody, no_data, question } => {
             let AddedFlags { remind_high, remind_medium, .. } = common.added;

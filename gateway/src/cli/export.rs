@@ -281,7 +281,19 @@ impl ExportArgs {
         }
         files.flush().map_err(failed)?;
         let path = |kind: &String| self.out.join(format!("{kind}.ndjson"));
-        files.outputs.keys().try_for_each(|kind| self.check_output_path(&path(kind)))?;
+        // A file of a type that this export lacks would keep an earlier export's patients.
+        let stale = gateway_model::arguments::Kind::ALL
+            .map(|kind| format!("{kind:?}"))
+            .into_iter()
+            .filter(|kind| !files.outputs.contains_key(kind));
+        let stale: Vec<_> = stale.map(|kind| path(&kind)).filter(|file| file.exists()).collect();
+        files
+            .outputs
+            .keys()
+            .map(path)
+            .chain(stale.clone())
+            .try_for_each(|file| self.check_output_path(&file))?;
+        stale.iter().try_for_each(std::fs::remove_file).map_err(failed)?;
         let mut bytes = 0;
         for (kind, draft) in files.outputs {
             bytes += self

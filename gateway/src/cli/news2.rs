@@ -159,7 +159,7 @@ fn observations(score: &News2View) -> String {
             (Some(name), what) => ("--".into(), format!("WITHDRAWN by {name}: {what}")),
             (None, what) => (observed.total.map_or_else(|| "?".into(), |total| total.to_string()), what),
         };
-        let what = what
+        let what = if observed.earlier_stay { format!("EARLIER STAY: {what}") } else { what }
             + &or_empty(observed.entered.as_deref(), |time| format!(" (entered {})", time::exactly(time)));
         [observed.number.to_string(), time::exactly(&observed.time), total, what, observed.by.clone()]
     });

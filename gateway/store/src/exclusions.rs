@@ -54,6 +54,13 @@ impl Exclusions {
         self.0.iter().any(|one| !one.is_withdrawn && one.covers(device, taken, received))
     }
 
+    /// Whether any marked device was sending at this time. Its last values may be dated a moment after its revocation.
+    pub fn cover_live(&self, time: UnixMillis) -> bool {
+        self.0.iter().any(|one| {
+            !one.is_withdrawn && one.covers(one.device, time, time) && time.0 <= one.reported_until + 1_000
+        })
+    }
+
     pub fn is_in_error(&self, sample: &StoredSample) -> bool {
         self.cover(sample.device, sample.taken(), sample.received)
     }
@@ -169,11 +176,10 @@ impl ReadTx<'_> {
             return Ok(false);
         };
         let (exclusions, began) = (self.exclusions(patient)?, alarm.began.wall);
-        let is_marked = |device| exclusions.cover(device, began, began);
         if let Some(device) = alarm.device {
-            return Ok(is_marked(device));
+            return Ok(exclusions.cover(device, began, began));
         }
-        if !exclusions.0.iter().any(|one| is_marked(one.device)) {
+        if !exclusions.cover_live(began) {
             return Ok(false);
         }
         Ok(alarm.latch == Some(Latch::WrongPatient)

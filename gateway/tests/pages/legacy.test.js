@@ -6,7 +6,7 @@ import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { browser, openPage, pictures, until, Ward } from "./support.js";
+import { browser, navigate, openPage, pictures, until, Ward } from "./support.js";
 
 const KEY = { id: "box1", key: "k7Qw2mZp9XcV4bNt", iv: "r5Ty8uLs3DfG6hJe" };
 const ward = new Ward();
@@ -106,7 +106,7 @@ test("a fever alarm names the insecure link on a phone and in the handover", asy
 
 test("Devices lists refused legacy devices and offers only Unassign", async () => {
   send({ ...KEY, key: KEY.iv });
-  await page.getByRole("link", { name: "Devices" }).click();
+  await navigate(page, "Devices");
   await page.getByText(/the device's key is unknown/).waitFor();
   const buttons = page.getByRole("row", { name: /box1 \(insecure link\)/ }).getByRole("button");
   assert.deepEqual(await buttons.allTextContents(), ["Unassign"]);

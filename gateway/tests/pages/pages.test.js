@@ -6,9 +6,9 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { browser, openPage, pictures, until, Ward } from "./support.js";
+import { browser, navigate, openPage, pictures, until, Ward } from "./support.js";
 
-const PARTS = ["/", "/bed/P002", "/messages", "/patients", "/access", "/devices", "/staff", "/events", "/gateway", "/settings"];
+const PARTS = ["/ward", "/worklist", "/alarms", "/alarms/history", "/bed/P002", "/messages", "/patients", "/access", "/devices", "/staff", "/events", "/gateway", "/settings"];
 let ward;
 let opened;
 const pageErrors = [];
@@ -319,7 +319,7 @@ test("an off-duty nurse sees guidance instead of duty buttons", async () => {
   await page.getByLabel("Name").fill("Ann");
   await page.getByLabel("PIN").fill(pin);
   await page.getByRole("button", { name: "Sign in" }).first().click();
-  await page.getByRole("link", { name: "Staff" }).click();
+  await navigate(page, "Staff");
   await page.getByText(/^You are not on duty for the ward\. Ask/).waitFor();
   assert.equal(await page.getByRole("button", { name: /duty/ }).count(), 0);
   await page.screenshot({ path: join(pictures, "staff-off-duty.png") });

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
-import { browser, openPage, pictures, until, Ward } from "./support.js";
+import { browser, navigate, openPage, pictures, until, Ward } from "./support.js";
 import { record } from "./video.js";
 
 const PAGE = "/settings/network/provisioning";
@@ -62,7 +62,7 @@ async function checkAccessibility(page, name) {
 
 test("scanning a wearable's QR code provisions it and shows its vitals", async (t) => {
   const page = await phone("technician", { permissions: ["camera"] }, "/");
-  await page.getByRole("link", { name: "Settings" }).click();
+  await navigate(page, "Settings");
   await page.getByLabel("Assign to").selectOption("P002");
   await wearable("W1");
   record(video, drawn("W1"));

@@ -111,6 +111,14 @@ export const launchOptions = (flags = []) => ({
 
 export const browser = (flags = []) => chromium.launch(launchOptions(flags));
 
+/** Opens a page through the main navigation, whether or not it is under More. */
+export async function navigate(page, name) {
+  const link = page.locator("header nav a", { hasText: name });
+  await link.waitFor({ state: "attached" });
+  if (!(await link.isVisible())) await page.locator("header nav summary").click();
+  await link.click();
+}
+
 /** Opens a page that records its script and console errors in `pageErrors`. */
 export async function openPage(opened, options, pageErrors) {
   const context = await opened.newContext({ ignoreHTTPSErrors: true, ...options });

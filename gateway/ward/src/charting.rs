@@ -59,7 +59,9 @@ impl ObservationService<'_> {
             let since = UnixMillis(admitted.0.saturating_sub(time::millis(LATEST_ENTRY))).min(shift);
             for row in view.observed_up_to(&id, since, (admitted, 0), PAGE)? {
                 let (at, earlier) = (row.1.at, view.observed_view(row)?);
-                if at >= shift || earlier.entered.as_deref().and_then(time::parsed) >= Some(admitted) {
+                let is_late = earlier.entered.as_deref().and_then(time::parsed) >= Some(admitted);
+                // A round from just before the admission belongs to this stay, and is already listed.
+                if (at >= shift || is_late) && all.iter().all(|own| own.number != earlier.number) {
                     all.push(ObservedView { earlier_stay: true, ..earlier });
                 }
             }

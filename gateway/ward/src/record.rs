@@ -6,12 +6,13 @@ use gateway_model::{
     actor::Actor,
     journal::{JournalEvent, RecordStep},
     person::{Details, Person, paragraphs},
-    record::{Field, Fields, RecordItem, combined_allergies, may_be_same, name_key},
-    view::{AssignmentView, PersonView, RecordEntryView, RecordView},
+    record::{AlarmOutcome, Field, Fields, RecordItem, combined_allergies, may_be_same, name_key},
+    view::{AlarmView, AssignmentView, PersonView, RecordEntryView, RecordView},
 };
 use gateway_store::{
     ReadTx, StoreError, WriteTx,
     entries::{MAX_LINKED, PAGE, RecordEntry},
+    exclusions::Assignment,
     record::DeviceAssignment,
 };
 use protocol::{
@@ -33,15 +34,9 @@ impl PatientService<'_> {
         let (person, stored) = (self.refresh(patient).await?, self.stored(patient).await?);
         let read = self.ward.store.list(move |view| {
             let entries = view.entries_before(&stored.patient, before.unwrap_or(u64::MAX))?;
-            Ok((view.stays(&stored)?, view.device_assignments(&stored.patient)?, entries))
+            Ok((view.stays(&stored)?, assignments(view, &stored.patient)?, entries))
         });
-        let (stays, paired, entries) = read.await?;
-        let assignments = paired.into_iter().filter_map(|DeviceAssignment { client, name, since, until }| {
-            let ClientId::Wearable(device) = client else { return None };
-            let (device, until_ms) = (device.to_string(), until.map(|until| until.0));
-            Some(AssignmentView { device, name, since_ms: since.0, until_ms })
-        });
-        let assignments = assignments.collect();
+        let (stays, assignments, entries) = read.await?;
         let before = entries.get(PAGE - 1).map(|last| last.number);
         let entries = entries.iter().filter(|entry| !matches!(entry.item, RecordItem::Stay { .. }));
         let stays = stays.into_iter().map(|(stay, _)| stay).collect();
@@ -125,6 +120,26 @@ impl PatientService<'_> {
         people.sort_by_key(|person| Reverse(person.admitted));
         people.truncate(MAX_FOUND);
         self.stored_views(people).await
+    }
+
+    /// Appends an alarm's outcome.
+    ///
+    /// # Errors
+    /// [`PeopleError::NoPatient`], [`PeopleError::Stay`], [`PeopleError::Store`].
+    pub async fn add_alarm_outcome(
+        self,
+        patient: &PatientId,
+        AlarmView { condition, since, .. }: AlarmView,
+        outcome: AlarmOutcome,
+        text: &str,
+        by: &Actor,
+    ) -> Result<RecordEntryView, PeopleError> {
+        let text = paragraphs(text, "outcome").map_err(StayError::from)?;
+        let item = RecordItem::AlarmOutcome { condition, since, outcome, text };
+        self.write_entries(patient, by, |ledger, person, by, now| {
+            Ok(Ok(vec![ledger.add_entry(&person, item, by, now)?]))
+        })
+        .await
     }
 
     /// Appends a clinical note. The patient may be discharged.
@@ -255,6 +270,24 @@ impl PatientService<'_> {
         events.into_iter().for_each(|event| self.ward.publish(event));
         entries.first().map(RecordEntry::view).ok_or_else(|| PeopleError::NoPatient(patient.clone()))
     }
+}
+
+/// A patient's device assignments, oldest first, as a wrong-patient mark selects them.
+fn assignments(view: &ReadTx<'_>, patient: &PatientId) -> Result<Vec<AssignmentView>, StoreError> {
+    let mut all = Vec::new();
+    for DeviceAssignment { client, name, since, .. } in view.device_assignments(patient)? {
+        let ClientId::Wearable(device) = client else { continue };
+        // A pairing that only continues an assignment starts none.
+        let started =
+            view.assignments(device)?.into_iter().find(|one| one.since == since && one.patient == *patient);
+        all.extend(started.map(|Assignment { until, .. }| AssignmentView {
+            device: device.to_string(),
+            name,
+            since_ms: since.0,
+            until_ms: until.map(|until| until.0),
+        }));
+    }
+    Ok(all)
 }
 
 pub(crate) fn entry_event(entry: &RecordEntry, by: &Actor) -> JournalEvent {

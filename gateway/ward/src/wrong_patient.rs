@@ -31,7 +31,7 @@ impl PairingService<'_> {
         let client = self.find_active_or_revoked(ClientKind::Wearable, name).await?;
         let patient = patient.unwrap_or_else(|| client.patient.clone());
         let (device, name) = (client.id.to_string(), client.name.as_ref().map(ToString::to_string));
-        let assignment = self.disown(client, &patient, since, by).await?;
+        let assignment = self.disown(client, &patient, (since, None), by).await?;
         let since = since.filter(|since| *since > assignment.since);
         let until_ms = assignment.next.or(assignment.until).unwrap_or_else(|| self.ward.now().wall).0;
         let (since_ms, whole) = (since.unwrap_or(assignment.since).0, since.is_none());
@@ -59,12 +59,12 @@ impl PairingService<'_> {
     }
 
     /// Removes the readings of one of a device's assignments to a patient from live monitoring, and returns that
-    /// assignment. It is the latest, unless `since` lies in an earlier one.
+    /// assignment. It is the one that overlaps the period, or without a period the latest.
     async fn disown(
         self,
         client: EnrolledClient,
         patient: &PatientId,
-        since: Option<UnixMillis>,
+        (since, until): (Option<UnixMillis>, Option<UnixMillis>),
         by: &Actor,
     ) -> Result<Assignment, PeopleError> {
         let ClientId::Wearable(device) = client.id else {
@@ -73,16 +73,23 @@ impl PairingService<'_> {
         let (mut all, now) =
             (self.ward.store.read(move |view| view.assignments(device)).await?, self.ward.now());
         all.retain(|one| one.patient == *patient);
-        let refusal = |why: String| Err(StayError::Entry(why).into());
-        let has_since = |one: &&Assignment| {
-            since.is_some_and(|since| (one.since..=one.until.unwrap_or(now.wall)).contains(&since))
+        let overlaps = |one: &&Assignment| {
+            since.is_none_or(|since| {
+                since <= one.until.unwrap_or(now.wall) && (one.since <= since || Some(one.since) < until)
+            })
         };
-        let Some(assignment) = all.iter().rfind(has_since).or(all.last()) else {
-            return refusal(format!("this device was never assigned to {patient}"));
+        // A time before the only assignment selects all of it.
+        let only = all.first().filter(|only| all.len() == 1 && until.is_none() && since < Some(only.since));
+        let Some(assignment) = all.iter().rfind(overlaps).or(only) else {
+            let why = if all.is_empty() {
+                format!("this device was never assigned to {patient}")
+            } else {
+                format!(
+                    "this device was not assigned to {patient} at that time; enter a time at which it was"
+                )
+            };
+            return Err(StayError::Entry(why).into());
         };
-        if since > Some(assignment.until.unwrap_or(now.wall)) {
-            return refusal("the device sent no readings after that time; enter an earlier one".into());
-        }
         // The chart's last values may be dated a moment after the device was revoked.
         let end = assignment.until.map_or(u64::MAX, |until| until.0 + 1_000);
         let end = assignment.next.map_or(end, |next| end.min(next.0.saturating_sub(1)));
@@ -103,12 +110,13 @@ impl PairingService<'_> {
 
     /// Applies a mark, or its withdrawal, that was imported from a superseded primary.
     pub(crate) async fn apply_imported_mark(self, mark: &RecordEntry, by: &Actor) -> Result<(), PeopleError> {
-        let RecordItem::WrongPatient { device, since_ms, .. } = &mark.item else { return Ok(()) };
+        let RecordItem::WrongPatient { device, since_ms, until_ms, .. } = &mark.item else { return Ok(()) };
         if mark.withdrawn.is_some() {
             return self.reclaim(&mark.patient).await;
         }
         let client = self.find_active_or_revoked(ClientKind::Wearable, device).await?;
-        self.disown(client, &mark.patient, Some(UnixMillis(*since_ms)), by).await?;
+        self.disown(client, &mark.patient, (Some(UnixMillis(*since_ms)), Some(UnixMillis(*until_ms))), by)
+            .await?;
         Ok(self.ward.observations().reload_chart(&mark.patient).await?)
     }
 
@@ -121,7 +129,10 @@ impl PairingService<'_> {
             marked.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()
         });
         let still_wrong = marked.await?;
-        self.ward.with_monitor(|monitor, _, now| monitor.reclaim(patient, &still_wrong, now));
+        let id = patient.clone();
+        let exclusions = self.ward.store.read(move |view| view.exclusions(&id)).await?;
+        self.ward
+            .with_monitor(|monitor, cx, now| monitor.reclaim(cx, patient, &still_wrong, &exclusions, now));
         self.ward.monitoring().check_patients(std::slice::from_ref(patient));
         Ok(())
     }

@@ -3,7 +3,7 @@
 import { ask, Refused } from "./api.js";
 import { isOngoing, said, escalationText } from "./bed.js";
 import { attempt, cancel, notice, request, show } from "./dialog.js";
-import { h, setText } from "./dom.js";
+import { h, keyedList, setText } from "./dom.js";
 import * as live from "./live.js";
 import { duration, t } from "./words.js";
 
@@ -29,7 +29,7 @@ export const telephone = ({ phone }) => (phone ? `${t("person.phone")} ${phone}`
  * Whether an alarm belongs in the banner and the alarm count. A high-priority alarm does even after it is accepted.
  * @param {Alarm} alarm
  */
-const isUrgent = ({ owner, priority }) => priority === "high" || (priority === "medium" && !owner);
+export const isUrgent = ({ owner, priority }) => priority === "high" || (priority === "medium" && !owner);
 
 /**
  * The label "Asystole" for a "no heartbeat" alarm, if that is the bed's current rhythm. The alarm alone is not enough,
@@ -65,51 +65,48 @@ function answerButton(label, act) {
   return { button, hold };
 }
 
+/** The marks that distinguish alarm priorities without colour. */
+export const MARKS = { high: "!!!", medium: "!!", low: "!" };
+
+/** The address of an alarm's page. @param {Alarm} alarm */
+export const alarmPath = ({ alarm }) => `/alarms/${alarm}`;
+
+/** How long an alarm's condition has lasted; empty if it has ended. @param {Alarm} alarm */
+export const lasting = (alarm) => (isOngoing(alarm) ? t("for", { age: duration(alarm.for_ms + live.now() - live.alarmsUpdatedAt) }) : "");
+
+/** @typedef {{text: string, priority: string | null, alarm?: Alarm, detail?: string}} Need */
+
 /**
- * Returns a renderer for a list of alarms with Accept and Escalate buttons. It reuses each alarm's elements.
+ * Returns a renderer for a list of alarms, each with a link to its page, and Accept and Escalate buttons.
  * @param {HTMLElement} list
  */
-export function needsList(list) {
-  /** @type {Map<string, {element: HTMLElement, text: HTMLElement, hold: (alarm: Alarm | undefined) => void}>} */
-  const lines = new Map();
-  /** @param {{text: string, priority: string | null, alarm?: Alarm}[]} all */
-  return (all) => {
-    const keys = all.map(({ text, alarm }) => (alarm ? String(alarm.alarm) : text));
-    for (const [at, { text: words, priority, alarm }] of all.entries()) {
-      const key = keys[at] ?? "";
-      let line = lines.get(key);
-      if (!line) {
-        const text = h("span");
-        const take = answerButton(t("alarm.take"), (taken) => answer(taken, "take_alarm"));
-        const pass = answerButton(t("alarm.pass"), (passed) => answer(passed, "pass_alarm"));
-        const stop = answerButton(t("unmonitor"), unmonitor);
-        /** @param {Alarm | undefined} held */
-        const hold = (held) => {
-          take.hold(held?.owner ? undefined : held);
-          pass.hold(held?.owner && held.call ? held : undefined);
-          stop.hold(held?.missing_sign && may("limits") ? held : undefined);
-        };
-        line = { element: h("li", {}, text, " ", take.button, pass.button, stop.button), text, hold };
-        lines.set(key, line);
-      }
-      setText(line.text, [words, alarm && telephone(alarm), alarm?.owner && alarm.condition === "help" && t("alarm.help.ends")].filter(Boolean).join(" · "));
-      line.element.className = priority ?? "";
-      line.hold(alarm);
-    }
-    for (const key of lines.keys()) if (!keys.includes(key)) lines.delete(key);
-    const wanted = keys.map((key) => lines.get(key)?.element).filter((element) => element !== undefined);
-    if (wanted.some((element, at) => list.children[at] !== element) || list.children.length !== wanted.length) list.replaceChildren(...wanted);
+export const needsList = (list) => keyedList(list, (/** @type {Need} */ { text, alarm }) => alarm?.alarm ?? text, (first) => {
+  const [text, more] = [h(first.alarm ? "a" : "span", { class: "finding", href: first.alarm && alarmPath(first.alarm) }), h("span", { class: "detail" })];
+  const take = answerButton(t("alarm.take"), (taken) => answer(taken, "take_alarm"));
+  const pass = answerButton(t("alarm.pass"), (passed) => answer(passed, "pass_alarm"));
+  const stop = answerButton(t("unmonitor"), unmonitor);
+  const element = h("li", {}, text, " ", more, " ", take.button, pass.button, stop.button);
+  /** @param {Need} need */
+  const draw = ({ text: words, priority, alarm, detail }) => {
+    setText(text, words);
+    text.dataset["mark"] = alarm ? MARKS[alarm.priority] : "";
+    setText(more, [detail, alarm && telephone(alarm), alarm?.owner && alarm.condition === "help" && t("alarm.help.ends")].filter(Boolean).join(" · "));
+    element.className = priority ?? "";
+    take.hold(alarm?.owner ? undefined : alarm);
+    pass.hold(alarm?.owner && alarm.call ? alarm : undefined);
+    stop.hold(alarm?.missing_sign && may("limits") ? alarm : undefined);
   };
-}
+  return { element, draw };
+});
 
 /** @returns {HTMLElement} */
 export function alarmLine() {
   // Keep the duration outside the live region, or screen readers would repeat the alarm every second.
-  const [text, more] = [h("p", { role: "alert" }), h("p")];
+  const [text, more, all] = [h("a"), h("span"), h("a", { href: "/alarms" })];
   const [take, pass] = [answerButton(t("alarm.take"), (alarm) => answer(alarm, "take_alarm")), answerButton(t("alarm.pass"), (alarm) => answer(alarm, "pass_alarm"))];
   take.button.className = "main";
   const silence = h("button", { type: "button", hidden: !may("alarms"), onclick: () => attempt(() => ask("silence", { time_ms: live.calls.silent_ms ? 0 : 120_000 })) });
-  const line = h("section", { class: "alarm-line", "aria-label": t("alarm.line") }, h("div", {}, text, more), h("div", { class: "buttons" }, take.button, pass.button, silence));
+  const line = h("section", { class: "alarm-line", "aria-label": t("alarm.line") }, h("div", {}, h("p", { role: "alert" }, text), h("p", {}, more, all)), h("div", { class: "buttons" }, take.button, pass.button, silence));
   live.watch(() => {
     const { alarms, silent_ms: silent } = live.calls;
     const open = alarms.filter(isUrgent);
@@ -119,12 +116,16 @@ export function alarmLine() {
     line.hidden = !next && !silent;
     line.dataset["priority"] = next && isUrgent(next) ? (next.owner ? "accepted" : next.priority) : "";
     setText(text, next ? `${place(next)}: ${said(next)}` : "");
-    const age = next && isOngoing(next) ? t("for", { age: duration(next.for_ms + live.now() - live.alarmsUpdatedAt) }) : "";
+    text.hidden = !next;
+    if (next) text.setAttribute("href", alarmPath(next));
     const unanswered = open.filter((alarm) => alarm !== next && alarm.call?.with === "unanswered").length;
     // A less urgent call must not hide an accepted high-priority alarm.
     const hidden = next?.priority === "high" ? undefined : open.find((alarm) => alarm.priority === "high");
     const others = [open.length > 1 && t("alarm.more", { count: open.length - 1 }), hidden && `${place(hidden)}: ${said(hidden)} (${escalationText(hidden)})`, unanswered && `${t("call.unanswered")} (${unanswered})`];
-    setText(more, next ? [term(next), age, escalationText(next), telephone(next), ...others].filter(Boolean).join(" · ") : "");
+    setText(all, others.filter(Boolean).join(" · "));
+    all.hidden = !all.textContent;
+    const details = next ? [term(next), lasting(next), escalationText(next), telephone(next)].filter(Boolean).join(" · ") : "";
+    setText(more, details + (details && !all.hidden ? " · " : ""));
     take.hold(next?.owner ? undefined : next);
     pass.hold(next?.call ? next : undefined);
     setText(silence, silent ? t("alarm.sound_again", { age: duration(Math.ceil((silent - (live.now() - live.alarmsUpdatedAt)) / 60_000) * 60_000) }) : t("alarm.silence"));

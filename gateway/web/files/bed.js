@@ -56,6 +56,17 @@ export function number(bed, { limit }) {
   return { text: tile?.text ?? "--", mark: tile?.mark ?? "", why, isSkin: quantity?.name === "skin temperature" && quantity.value !== undefined };
 }
 
+/**
+ * A sign's alarm limits as the range that raises no alarm, such as `50–120` or `≥90`. `*` marks the patient's own limits.
+ * @param {Patient | undefined} bed
+ * @param {{limit: Schemas["Sign"]}} sign
+ */
+export function limitsOf(bed, { limit }) {
+  const [low, high] = bed?.limits?.[limit]?.split("..") ?? [];
+  if (high === undefined) return "";
+  return (low && high ? `${low}–${high}` : low ? `≥${low}` : `≤${high}`) + (bed?.own_limits?.some((own) => own.sign === limit) ? "*" : "");
+}
+
 /** Whether an alarm's condition is present now. @param {Alarm} alarm */
 export const isOngoing = ({ state, settling }) => state !== "latched" && !settling;
 

@@ -1,10 +1,11 @@
 // The bed page: large vital signs, live waveforms, trends and patient details.
 
 import { editPerson } from "./admission.js";
+import { alarmLink } from "./alarmlist.js";
 import { ask, Refused } from "./api.js";
-import { alarmOf, appState, current, hasNoSignals, hasOnlyTemperature, heartDevice, needs, number, oldest, originOf, scoreInWords, sign as signName, SIGNS, pastAlarmText, originSuffix, escalationText, formatReading } from "./bed.js";
+import { alarmOf, appState, current, hasNoSignals, hasOnlyTemperature, heartDevice, limitsOf, needs, number, oldest, originOf, scoreInWords, sign as signName, SIGNS, originSuffix, escalationText, formatReading } from "./bed.js";
 import { chart, table } from "./chart.js";
-import { may, needsList, withAlarm } from "./alarms.js";
+import { may, me, needsList, withAlarm } from "./alarms.js";
 import { conversation } from "./conversation.js";
 import { attempt, notice, request } from "./dialog.js";
 import { fill, h, refill, setText } from "./dom.js";
@@ -18,6 +19,7 @@ import { discharge, pairing } from "./people.js";
 import { record } from "./record.js";
 import { sweep } from "./waves.js";
 import { duration, moment, t } from "./words.js";
+import { ownPatients } from "./worklist.js";
 
 /** @import { Alarm, News2 } from "./types.js" */
 
@@ -103,7 +105,7 @@ export function bedPage(main, id) {
       const now = bed ? number(bed, sign) : { text: "--", mark: "", why: "", isSkin: false };
       setText(value, now.text + now.mark);
       value.dataset["alarm"] = alarmOf(bed, sign);
-      setText(why, [now.isSkin && t("skin"), now.why, now.mark.includes("!") && t("beyond"), bed?.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
+      setText(why, [now.isSkin ? t("skin") : limitsOf(bed, sign), now.why, now.mark.includes("!") && t("beyond"), bed?.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
     }
     if (bed) showValues(bed);
     showOld(bed);
@@ -167,12 +169,12 @@ export function bedPage(main, id) {
     const isCut = past.splice(30).length > 0;
     if (!alarms) return;
     fill(alarms, h("h2", {}, t("alarms")), table([t("since"), t("what"), t("lasted"), t("who")], past.map((alarm) =>
-      [moment(alarm.since), pastAlarmText(alarm), duration(alarm.for_ms), alarm.owner ?? escalationText(alarm)])),
+      [moment(alarm.since), alarmLink(alarm), duration(alarm.for_ms), alarm.owner ?? escalationText(alarm)])),
     isCut && h("p", { class: "quiet" }, t("list.cut", { count: past.length })));
   }
 
   async function showPerson() {
-    const [known, sent] = await Promise.all([entries.load(), ask("valid_alerts", {})]);
+    const [known, sent, own] = await Promise.all([entries.load(), ask("valid_alerts", {}), ownPatients()]);
     const unread = sent.filter((/** @type {import("./messages.js").Report} */ one) => !one.cancelled_by && one.unread.some(({ patient }) => patient === id));
     const bed = live.patients.get(id);
     linked = known.linked ?? [];
@@ -184,6 +186,9 @@ export function bedPage(main, id) {
     unread.length > 0 && h("p", {}, `${t("not_read")}: `, unread.map((/** @type {import("./messages.js").Report} */ { text, created }) => `${moment(created)} "${text}"`).join("; ")),
     h("div", { class: "buttons" },
       may("admit") && h("button", { onclick: () => editPerson(id).then(showPerson) }, t("edit")),
+      may("duty") && ["nurse", "doctor"].includes(live.calls.staff[me.name] ?? "") && h("button", {
+        onclick: () => attempt(() => ask("duty", { name: me.name, on: !own.has(id), patient: id }).then(showPerson)),
+      }, t(own.has(id) ? "duty.return" : "duty.take")),
       may("pair") && [h("button", { onclick: () => pairing(id, "patient") }, t("pair.computer")), h("button", { onclick: () => pairing(id, "wearable") }, t("pair.wearable"))],
       may("unwatch") && h("button", { onclick: () => standby(known.standby_until !== null) }, t(known.standby_until ? "standby.end" : "standby")),
       may("unwatch") && h("button", { onclick: leave }, t("discharge"))));

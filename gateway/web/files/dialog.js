@@ -1,6 +1,6 @@
 // Modal dialogs, forms and notices. Esc cancels a dialog.
 
-import { fill, h } from "./dom.js";
+import { fill, h, refill } from "./dom.js";
 import { t } from "./words.js";
 
 /** @import { Child } from "./dom.js" */
@@ -173,4 +173,28 @@ export async function attempt(act) {
     notice(error instanceof Error ? error.message : String(error), true);
     return undefined;
   }
+}
+
+/**
+ * Returns a function that fills an element with loaded content. It shows that the first load is under way, and an error
+ * with a button to retry. Unchanged data keeps the content, with its focus and scroll positions.
+ * @template T
+ * @param {HTMLElement} element
+ * @param {() => Promise<T>} load
+ * @param {(data: T) => (Child | Child[])[]} render
+ */
+export function loader(element, load, render) {
+  let latest = 0;
+  fill(element, h("p", { class: "empty" }, t("loading")));
+  const run = async () => {
+    const own = ++latest;
+    try {
+      const data = await load();
+      if (own === latest) refill(element, data, () => render(data));
+    } catch (error) {
+      const message = error instanceof Error ? error.message : String(error);
+      if (own === latest) refill(element, message, () => [h("p", { class: "empty", role: "alert" }, message, " ", h("button", { onclick: run }, t("retry")))]);
+    }
+  };
+  return run;
 }

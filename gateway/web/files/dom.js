@@ -62,3 +62,51 @@ export function refill(element, from, make) {
   keys.set(element, key);
   fill(element, ...make());
 }
+
+/**
+ * Makes `children` the element's children, in this order. The focused child is never moved, so it keeps the focus.
+ * @param {Element} element
+ * @param {Element[]} children
+ */
+export function arrange(element, children) {
+  const wanted = new Set(children);
+  for (const child of [...element.children]) if (!wanted.has(child)) child.remove();
+  let next = element.firstElementChild;
+  for (const child of children) {
+    if (child === next || (child.parentElement === element && child.contains(document.activeElement))) next = child.nextElementSibling;
+    else element.insertBefore(child, next);
+  }
+}
+
+/**
+ * Returns a renderer for a list whose items keep their elements between updates.
+ * @template T
+ * @param {Element} element
+ * @param {(item: T) => string | number} keyOf
+ * @param {(item: T) => {element: Element, draw: (item: T) => void}} create
+ */
+export function keyedList(element, keyOf, create) {
+  /** @type {Map<string | number, ReturnType<typeof create>>} */
+  let rows = new Map();
+  return (/** @type {T[]} */ items) => {
+    rows = new Map(items.map((item) => {
+      const row = rows.get(keyOf(item)) ?? create(item);
+      row.draw(item);
+      return [keyOf(item), row];
+    }));
+    arrange(element, [...rows.values()].map((row) => row.element));
+  };
+}
+
+/**
+ * Creates an SVG element.
+ * @param {string} tag
+ * @param {Record<string, string | number>} attributes
+ * @param {(Child | Child[])[]} children
+ */
+export function svg(tag, attributes, ...children) {
+  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, String(value));
+  element.append(...nodes(children.flat()));
+  return element;
+}

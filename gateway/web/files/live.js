@@ -121,9 +121,11 @@ function place(beds, told) {
     || compare(a.name ?? a.id, b.name ?? b.id) || compare(a.id, b.id));
   patients = new Map(kept.map((bed) => [bed.id, bed]));
   // Append the id to duplicate patient names.
-  const called = kept.map(({ name }) => name?.toLowerCase());
+  /** @type {Map<string, number>} */
+  const counts = new Map();
+  for (const { name } of kept) counts.set(name?.toLowerCase(), (counts.get(name?.toLowerCase()) ?? 0) + 1);
   for (const { id, name } of kept) {
-    const isOne = called.indexOf(name?.toLowerCase()) === called.lastIndexOf(name?.toLowerCase());
+    const isOne = counts.get(name?.toLowerCase()) === 1;
     names.set(id, name ? name + (isOne ? "" : ` (${id})`) : id);
   }
 }

@@ -1,27 +1,31 @@
-// The web interface's entry point: sign-in, the header and routing.
+// The web interface's entry point: sign-in and routing.
 
 import { access } from "./access.js";
-import { alarmLine, counts, may, me } from "./alarms.js";
+import { alarmList } from "./alarmlist.js";
+import { alarmPage } from "./alarmpage.js";
+import { may, me } from "./alarms.js";
 import { setReauthentication, call, Refused } from "./api.js";
-import { allowNotifications, headline, maySleep, stayAwake } from "./awake.js";
+import { headline, stayAwake } from "./awake.js";
 import { reportAudible } from "./audible.js";
 import { form, request } from "./dialog.js";
-import { fill, h, setText } from "./dom.js";
+import { fill, h } from "./dom.js";
 import { guardedBedPage } from "./bedaccess.js";
 import { events } from "./events.js";
 import { gateway } from "./gateway.js";
+import { header, markCurrent, WALL_DISPLAY } from "./header.js";
 import * as live from "./live.js";
 import { messages } from "./messages.js";
 import { status as networkStatus } from "./network.js";
-import { discardWarning, lastAlarms } from "./outage.js";
+import { lastAlarms } from "./outage.js";
 import { people } from "./people.js";
 import { provisioning } from "./provisioning.js";
-import { isOn, label, prepare, quiet, ring, switchOn } from "./sound.js";
+import { isOn, prepare, quiet, ring } from "./sound.js";
 import { staff } from "./staff.js";
 import { trust } from "./trust.js";
 import { wall } from "./wall.js";
 import { devices } from "./wearables.js";
-import { counted, duration, language, loadCatalogue, setLanguage, t } from "./words.js";
+import { loadCatalogue, t } from "./words.js";
+import { worklist } from "./worklist.js";
 
 /**
  * Renders a page into `main`, and may return a clean-up function.
@@ -31,11 +35,13 @@ import { counted, duration, language, loadCatalogue, setLanguage, t } from "./wo
 /** The Settings page, which opens Provisioning by default for users who may provision devices. @type {Part} */
 const settings = (place, rest) => (rest === "network/provisioning" || (rest !== "network/status" && may("equip")) ? provisioning : networkStatus)(place);
 
-/** The pages by first path segment, which `src/page.rs` must list too. @type {Record<string, Part>} */
-const PARTS = { "": wall, bed: guardedBedPage, messages, patients: people, access, devices, staff, events, gateway, settings };
+/** The alarm lists, or one alarm by its number. @type {Part} */
+const alarms = (place, rest) => (/^\d+$/.test(rest) ? alarmPage(place, Number(rest)) : alarmList(place, rest));
 
-/** The storage key that marks a wall display, which must sound if it restarts unattended without a session. */
-const WALL_DISPLAY = "wall-display";
+/** The pages by first path segment, which `src/page.rs` must list too. @type {Record<string, Part>} */
+const PARTS = { ward: wall, worklist, alarms, bed: guardedBedPage, messages, patients: people, access, devices, staff, events, gateway, settings };
+
+const SIGN_IN_LINK = /^[0-9a-f]{32}$/;
 
 const main = h("main", { id: "main", tabindex: "-1" });
 const notices = h("div", { id: "notice", role: "status" });
@@ -51,16 +57,15 @@ function showTitle() {
 
 /** Renders the page for the current URL. @param {boolean} [isFirst] */
 function route(isFirst = false) {
-  const [name = "", ...rest] = location.pathname.slice(1).split("/");
+  const [first, ...rest] = location.pathname.slice(1).split("/");
+  // A phone has no room for the ward overview, so it starts with the worklist.
+  const name = first || (matchMedia("(width < 700px)").matches ? "worklist" : "ward");
   end?.();
   const part = PARTS[name] ?? wall;
   end = part(main, decodeURIComponent(rest.join("/")));
   pageName = main.querySelector("h1")?.textContent ?? "";
   showTitle();
-  for (const link of document.querySelectorAll("header nav a")) {
-    if (link.getAttribute("href") === `/${name}`) link.setAttribute("aria-current", "page");
-    else link.removeAttribute("aria-current");
-  }
+  markCurrent(name);
   if (!isFirst) main.focus({ preventScroll: true });
 }
 
@@ -78,51 +83,6 @@ document.addEventListener("click", (event) => {
   event.preventDefault();
   go(link.pathname);
 });
-
-/** @returns {HTMLElement} */
-function header() {
-  const [clinic, beds, urgent, looks, reach, simulated, clock, silent] = [
-    h("a", { class: "clinic", href: "/" }), h("span"), h("span", { class: "badge high" }), h("span", { class: "badge" }),
-    h("span"), h("span", { class: "badge" }, "SIMULATED"), h("span", { class: "clock" }), h("p", { class: "silent", role: "alert" })];
-  const phones = h("a", { class: "badge", href: "/gateway" }, t("phones.down"));
-  const sound = h("button", { onclick: () => (!live.isMonitoring() && isOn() ? quiet(live.now()) : switchOn().then(draw)) });
-  sound.addEventListener("click", allowNotifications);
-  const sleep = h("span", { class: "badge", title: t("sleep.hint") }, t("sleep"));
-  const who = h("span", {}, me.name);
-  const out = h("button", { onclick: async () => { await call("/leave", {}); localStorage.removeItem(WALL_DISPLAY); location.reload(); } }, t("sign_out"));
-  const other = language === "de" ? ["en", "English"] : ["de", "Deutsch"];
-  const tongue = h("button", { lang: other[0], onclick: () => setLanguage(other[0] ?? "en") }, other[1]);
-  const names = ["", "messages", "patients", "access", "devices", "settings", "staff", "events", "gateway"];
-  const nav = h("nav", { "aria-label": t("parts") }, names.map((name) => h("a", { href: `/${name}` }, t(`part.${name}`))));
-  const top = h("header", {}, h("div", { class: "state" }, clinic, beds, urgent, looks, phones, sleep, simulated, reach, clock),
-    h("div", { class: "who" }, nav, sound, h("details", { class: "menu" }, h("summary", {}, who), h("div", {}, tongue, out))));
-
-  function draw() {
-    const [status, silence] = [live.status, live.silence()];
-    const { alarms, looks: low } = counts();
-    setText(clinic, status?.clinic?.name ?? status?.doctor ?? "Vitalward");
-    setText(beds, counted("patients.count", live.patients.size));
-    setText(urgent, counted("alarms.count", alarms));
-    urgent.hidden = alarms === 0;
-    setText(looks, t("looks.count", { count: low }));
-    looks.hidden = low === 0;
-    simulated.hidden = ![...live.patients.values()].some((bed) => bed.readings.some((reading) => reading.simulated));
-    phones.hidden = !status?.channels?.some((/** @type {{ kind: string, trouble: ?string }} */ one) => one.trouble && one.kind !== "webhook");
-    const reached = status?.reach;
-    // Hide the count of online patient apps while the gateway is unreachable, as it may be stale.
-    setText(reach, reached?.patients && silence === null ? t(reached.asleep ? "reached.asleep" : "reached", { proved: reached.proved, patients: reached.patients, asleep: reached.asleep }) : "");
-    setText(clock, new Date().toLocaleTimeString(language, { hourCycle: "h23" }));
-    setText(sound, label());
-    sound.classList.toggle("off", !isOn());
-    sleep.hidden = !maySleep;
-    setText(who, me.name);
-    document.body.classList.toggle("deaf", silence !== null);
-    setText(silent, status?.replaced_since ? t("superseded") : silence === null ? "" : t("silent", { age: duration(silence) }));
-    silent.hidden = live.isMonitoring();
-  }
-  live.watch(draw);
-  return h("div", { class: "above" }, top, discardWarning(), silent, alarmLine());
-}
 
 /** Shows the sign-in page, with an optional error message. @param {string} [why] */
 function signIn(why) {
@@ -180,9 +140,11 @@ async function start() {
   await loadCatalogue();
   if (location.pathname === "/trust") return trust(document.body);
   const link = location.hash.slice(1);
+  // A sign-in link that is opened in this tab changes only the fragment, which does not load the page again.
+  addEventListener("hashchange", () => SIGN_IN_LINK.test(location.hash.slice(1)) && location.reload());
   history.replaceState(null, "", location.pathname);
   try {
-    if (/^[0-9a-f]{32}$/.test(link)) await call("/enter", { link });
+    if (SIGN_IN_LINK.test(link)) await call("/enter", { link });
     Object.assign(me, await call("/me"));
   } catch (error) {
     const isOut = error instanceof Refused && error.code === "signed_out";

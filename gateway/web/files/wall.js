@@ -1,13 +1,14 @@
 // The ward overview: one tile per bed, each in a fixed position.
 
 import { admit } from "./admission.js";
-import { may, me, needsList, place as placeOf } from "./alarms.js";
-import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, hasMqttMonitor, needs, number, oldest, originOf, rank, said, score, scoreInWords, SIGNS } from "./bed.js";
+import { isUrgent, MARKS, may } from "./alarms.js";
+import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, hasMqttMonitor, isOngoing, limitsOf, needs, number, oldest, originOf, rank, score, scoreInWords, SIGNS } from "./bed.js";
 import { fill, h, refill, setText } from "./dom.js";
 import { anomaly, naming, pressure, pressureAlarm, wantsName } from "./hospital.js";
 import { pulseSignal, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
 import { showMonitoring } from "./monitoring.js";
+import { departedAlarms, showWarnings } from "./wardnotices.js";
 import { sweep } from "./waves.js";
 import { duration, t } from "./words.js";
 
@@ -15,8 +16,12 @@ import { duration, t } from "./words.js";
 
 /** Maximum number of tiles that show waveforms at once. */
 const MAX_WAVEFORMS = 16;
-/** Maximum number of gateway warnings shown above the beds. */
-const MAX_WARNINGS = 3;
+/** Maximum number of further tiles that show a waveform because of a cardiac alarm. */
+const MAX_ALARM_WAVEFORMS = 8;
+/** The alarms that staff judge by the ECG. */
+const CARDIAC = /^(no_heartbeat|no_pulse|heart_rate_(low|high)|ventricular_|extreme_|pause|pulse_lost|heartbeat_unconfirmed)/;
+/** Maximum number of pointers to alarms that are out of view. */
+const MAX_POINTERS = 4;
 /** Minimum tile size, in pixels. */
 const MIN_TILE = { width: 230, height: 118 };
 
@@ -26,35 +31,20 @@ const chosen = () => JSON.parse(localStorage.getItem("waves") ?? "[]");
 /** The "awaiting reply" note for a bed, unless the question has already raised an alarm. @param {Patient} bed */
 const question = (bed) => (bed.question_since && !bed.needs.some(({ condition }) => condition === "question") ? t("question.waits") : "");
 
-/** Shows gateway warnings above the beds, because ward staff rarely open the Gateway page. @param {HTMLElement} place */
-function showWarnings(place) {
-  /** @type {{text: string, needs_terminal: boolean}[]} */
-  const warnings = live.status?.ward_warnings ?? [];
-  const all = warnings.map(({ text, needs_terminal }) => (needs_terminal && !may("backup") ? `${t("worries.tell")} ` : "") + live.named(text));
-  if (live.calls.staff[me.name] === "nurse" && !live.calls.on_duty.includes(me.name)) all.unshift(t("duty.not"));
-  place.hidden = all.length === 0;
-  refill(place, all, () => [...all.slice(0, MAX_WARNINGS).map((worry) => h("li", {}, worry)),
-    all.length > MAX_WARNINGS && h("li", {}, h("a", { href: "/gateway" }, t("worries.more", { count: all.length - MAX_WARNINGS })))]);
-}
-
 /** @param {HTMLElement} main */
 export function wall(main) {
   const list = h("ul", { class: "wall" });
   const empty = h("p", { class: "empty" }, t("wall.empty"), " ", may("admit") && h("button", { class: "main", onclick: admit }, t("admit")));
   const [waiting, worries] = [h("p", { class: "waiting" }), h("ul", { class: "worries" })];
-  // Latched alarms of discharged patients, who have no tile.
-  const departed = h("ul", { class: "needs" });
-  const showDeparted = needsList(departed);
-  fill(main, h("h1", { class: "unseen" }, t("wall")), worries, waiting, departed, empty, list);
+  const [departed, pointers] = [departedAlarms(), h("section", { class: "pointers", "aria-label": t("wall.pointers") })];
+  fill(main, h("h1", { class: "unseen" }, t("wall")), worries, waiting, departed.element, empty, list, pointers);
   /** @type {Map<string, ReturnType<typeof tile>>} */
   const tiles = new Map();
   let places = "";
   const draw = () => {
     showWarnings(worries);
     showWaiting(waiting);
-    const alarms = live.calls.alarms.filter(({ patient }) => patient && !live.patients.has(patient));
-    showDeparted(alarms.map((alarm) => ({ text: `${placeOf(alarm)}: ${said(alarm)}`, priority: alarm.priority, alarm })));
-    departed.hidden = alarms.length === 0;
+    departed.draw();
     const ids = [...live.patients.keys()];
     empty.hidden = ids.length > 0 || live.status === null;
     if (ids.join(" ") !== places) {
@@ -64,10 +54,27 @@ export function wall(main) {
       fill(list, ids.map((id) => tiles.get(id)?.element));
       fit();
     }
+    const cardiac = [...new Set(live.calls.alarms.filter((alarm) => isOngoing(alarm) && CARDIAC.test(alarm.condition)).map(({ patient }) => patient))].slice(0, MAX_ALARM_WAVEFORMS);
     for (const [id, { draw: drawTile }] of tiles) {
       const bed = live.patients.get(id);
-      if (bed) drawTile(bed);
+      if (bed) drawTile(bed, cardiac.includes(id));
     }
+    point();
+  };
+  /** Points to the beds with urgent alarms that are scrolled out of view. */
+  const point = () => {
+    const urgent = live.calls.alarms.filter(isUrgent).filter(({ patient }, at, all) => all.findIndex((first) => first.patient === patient) === at);
+    const top = Math.max(0, ...[...document.querySelectorAll(".above, .above > .alarm-line")].map((part) => part.getBoundingClientRect().bottom));
+    const unseen = urgent.flatMap(({ patient, priority }) => {
+      const box = tiles.get(patient ?? "")?.element.getBoundingClientRect();
+      const side = box && (box.top + box.height / 2 < top ? "above" : box.bottom - box.height / 4 > innerHeight && "below");
+      return side && patient ? { id: patient, priority, side, text: live.nameAndRoom(patient) } : [];
+    });
+    pointers.hidden = unseen.length === 0;
+    refill(pointers, unseen, () => [...unseen.slice(0, MAX_POINTERS).map(({ id, priority, side, text }) =>
+      h("button", { class: priority, type: "button", onclick: () => tiles.get(id)?.element.scrollIntoView({ block: "center" }) },
+        h("span", { "aria-hidden": "true" }, `${side === "above" ? "↑" : "↓"} ${MARKS[priority]} `), h("span", { class: "unseen" }, t(`wall.${side}`)), h("bdi", {}, text))),
+    unseen.length > MAX_POINTERS && h("a", { class: "button", href: "/alarms" }, t("alarm.more", { count: unseen.length - MAX_POINTERS }))]);
   };
   /** Chooses the number of columns that makes the tiles largest. */
   const fit = () => {
@@ -82,11 +89,13 @@ export function wall(main) {
   };
   const end = live.watch(draw);
   const above = new ResizeObserver(fit);
-  for (const part of [worries, waiting, departed, ...document.querySelectorAll(".above, .last-alarms")]) above.observe(part);
+  for (const part of [worries, waiting, departed.element, ...document.querySelectorAll(".above, .last-alarms")]) above.observe(part);
   addEventListener("resize", fit);
+  addEventListener("scroll", point);
   return () => {
     end();
     removeEventListener("resize", fit);
+    removeEventListener("scroll", point);
     above.disconnect();
     for (const { end: endTile } of tiles.values()) endTile();
   };
@@ -94,12 +103,12 @@ export function wall(main) {
 
 /** @param {string} id */
 function tile(id) {
-  const [name, room, points, need, age] = [h("a", { href: `/bed/${encodeURIComponent(id)}` }), h("span", { class: "room" }),
+  const [name, room, points, need, age] = [h("a", { href: `/bed/${encodeURIComponent(id)}`, dir: "auto" }), h("span", { class: "room" }),
     h("span", { class: "score" }), h("p", { class: "need" }), h("span", { class: "age" })];
   const numbers = SIGNS.map(({ sign, label }) => {
     const [value, mark] = [h("span", { class: "value" }), h("span", { class: "mark" })];
-    const [off, skin] = [h("small", {}, t("no_alarm")), h("span")];
-    return { value, mark, off, skin, element: h("div", { class: sign }, h("dt", {}, label, skin, " ", off), h("dd", {}, value, mark)) };
+    const [off, skin, limits] = [h("small", {}, t("no_alarm")), h("span"), h("dd", { class: "limits" })];
+    return { value, mark, off, skin, limits, element: h("div", { class: sign }, h("dt", {}, label, skin, " ", off), h("dd", {}, value, mark), limits) };
   });
   const canvas = h("canvas", { "aria-hidden": "true" });
   const [signal, origin] = [h("canvas", { "aria-hidden": "true" }), h("p", { class: "origin" })];
@@ -137,8 +146,10 @@ function tile(id) {
     nameless.hidden = !wantsName(bed) || needs(bed).length > 0 || question(bed) !== "";
   }
 
-  /** @param {Patient} bed */
-  function draw(bed) {
+  let isCardiac = false;
+  /** @param {Patient} bed @param {boolean} [hasCardiacAlarm] */
+  function draw(bed, hasCardiacAlarm = isCardiac) {
+    isCardiac = hasCardiacAlarm;
     drawHospital(bed);
     showMonitoring(notes, bed, true);
     setText(name, live.nameOf(bed.id));
@@ -157,6 +168,7 @@ function tile(id) {
       setText(shown.skin, isSkin ? `\u00a0${t("skin")}` : "");
       shown.value.dataset["alarm"] = alarmOf(bed, sign);
       if (text === "--" && why && !hasOnlyTemperature(bed)) missing.push(`${sign.label}: ${why}`);
+      setText(shown.limits, isSkin ? "" : limitsOf(bed, sign));
       shown.element.title = why;
       shown.off.hidden = !bed.no_alarm?.includes(sign.limit);
     });
@@ -169,7 +181,7 @@ function tile(id) {
     signal.hidden = !showSignal(chosen().includes(id) ? bed : undefined);
     const link = originOf(bed);
     setText(origin, link && [hasOnlyTemperature(bed) ? t("only_temperature.short") : !hasMqttMonitor(bed) && "TEMP", !signal.hidden && t("pulse_signal"), link].filter(Boolean).join(" · "));
-    const device = chosen().includes(id) ? heartDevice(bed) : undefined;
+    const device = isCardiac || chosen().includes(id) ? heartDevice(bed) : undefined;
     waves.setAttribute("aria-pressed", String(chosen().includes(id)));
     canvas.hidden = device === undefined;
     if (device === shown?.device) return;

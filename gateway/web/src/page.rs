@@ -23,8 +23,9 @@ use crate::request::{HttpError, WebCaller};
 pub(crate) struct Files;
 
 /// The first path segments that `files/main.js` routes.
-const PAGES: [&str; 11] = [
-    "", "access", "bed", "devices", "events", "gateway", "messages", "patients", "settings", "staff", "trust",
+const PAGES: [&str; 14] = [
+    "", "access", "alarms", "bed", "devices", "events", "gateway", "messages", "patients", "settings",
+    "staff", "trust", "ward", "worklist",
 ];
 
 /// Serves the HTML shell. Other paths get 404, so that a misdirected health check fails.
@@ -44,6 +45,7 @@ pub(crate) async fn page(uri: Uri) -> Response {
                 title { "Vitalward" }
                 link rel="icon" href="/files/icon.svg";
                 link rel="stylesheet" href="/files/style.css";
+                link rel="stylesheet" href="/files/triage.css";
                 script type="module" src="/files/main.js" {}
             }
             body {

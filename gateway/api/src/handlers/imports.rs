@@ -54,19 +54,21 @@ struct Planned {
     outcome: ImportOutcome,
     text: String,
     request: Option<Request>,
+    /// A request that completes `request`.
+    follow_up: Option<Request>,
 }
 
 impl Planned {
     fn import(text: String, request: Option<Request>) -> Self {
-        Self { outcome: ImportOutcome::Import, text, request }
+        Self { outcome: ImportOutcome::Import, text, request, follow_up: None }
     }
 
     const fn skip(text: String) -> Self {
-        Self { outcome: ImportOutcome::Skip, text, request: None }
+        Self { outcome: ImportOutcome::Skip, text, request: None, follow_up: None }
     }
 
     const fn error(text: String) -> Self {
-        Self { outcome: ImportOutcome::Error, text, request: None }
+        Self { outcome: ImportOutcome::Error, text, request: None, follow_up: None }
     }
 }
 
@@ -101,9 +103,9 @@ impl Handle<op::Import> for Api {
         };
         let applied = apply && plan.iter().all(|row| row.outcome != ImportOutcome::Error);
         let mut rows = Vec::new();
-        for (Row { line, .. }, Planned { outcome, text, request }) in table.rows().zip(plan) {
+        for (Row { line, .. }, Planned { outcome, text, request, follow_up }) in table.rows().zip(plan) {
             let mut row = ImportRowView { line, outcome, text, patient: None, pin: None };
-            if let Some(request) = request.filter(|_| applied) {
+            for request in request.into_iter().chain(follow_up).filter(|_| applied) {
                 match self.carry_out(request, by).await {
                     Ok(done) => {
                         [row.patient, row.pin] =

@@ -2,6 +2,7 @@
 
 use gateway_model::{
     actor::Actor,
+    errors::usage,
     request::{Handle, Request, operations as op},
     view::{News2View, ObservedView, PersonView, RecordEntryView, RecordView},
 };
@@ -58,6 +59,19 @@ impl Handle<op::Record> for Api {
 impl Handle<op::AddNote> for Api {
     async fn handle(&self, op: op::AddNote, by: &Actor) -> Reply<RecordEntryView> {
         Ok(self.ward.admissions().add_note(&self.resolve_patient(&op.patient).await?, &op.text, by).await?)
+    }
+}
+
+impl Handle<op::AddAlarmOutcome> for Api {
+    async fn handle(&self, op: op::AddAlarmOutcome, by: &Actor) -> Reply<RecordEntryView> {
+        let alarm = self.ward.monitoring().alarm(op.alarm).await?.alarm;
+        let Some(patient) = alarm.patient.clone() else {
+            return Err(usage("only a patient's alarm can have an outcome"));
+        };
+        // The request's scope covers only open alarms. An outcome needs the same access as a note.
+        self.authorise(&Request::AddNote { patient: patient.clone(), text: String::new() }, by).await?;
+        let (patient, text) = (self.resolve_patient(&patient).await?, op.text.unwrap_or_default());
+        Ok(self.ward.admissions().add_alarm_outcome(&patient, alarm, op.outcome, &text, by).await?)
     }
 }
 

@@ -174,8 +174,7 @@ pub(crate) fn wording(question: &Confirmation, state: &State, now: Now) -> (Stri
                 .first()
                 .map(PersonView::identify)
                 .into_iter()
-                .chain(["Check the date of birth. y: readmit this record. n: a different person. Esc: back."
-                    .into()])
+                .chain(["Check the date of birth before you readmit this record.".into()])
                 .collect(),
         ),
         Confirmation::Replace { patient } => (

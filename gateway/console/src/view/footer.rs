@@ -145,6 +145,9 @@ fn keys(state: &State, now: Now) -> Vec<(&'static str, &'static str)> {
         Some(Screen::Ask { question: Confirmation::Forget, .. }) => {
             vec![("y Esc", "yes"), ("any other key", "no")]
         }
+        Some(Screen::Ask { question: Confirmation::Returning { .. }, .. }) => {
+            vec![("y", "readmit"), ("n", "a different person"), back]
+        }
         Some(Screen::Ask { .. }) => vec![("y", "yes"), ("Up Down", "scroll"), ("any other key", "no")],
         Some(Screen::OldDevices { devices, chosen }) => {
             let is_worn = devices.get(*chosen).is_some_and(|device| device.patient.is_some());

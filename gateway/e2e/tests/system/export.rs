@@ -173,6 +173,17 @@ fn bulk_export_has_one_type_per_file_and_identifiers_unique_across_gateways() {
             identifiers[1]["value"] == "P001"
                 && identifiers[1]["system"] == patients[1]["identifier"][1]["system"]
         );
+        ward.cli_json(&["patient", "add", "C"]);
+        ward.cli_json(&[
+            "export",
+            "P003",
+            "--format",
+            "fhir-bulk",
+            "--overwrite",
+            "--out",
+            folder.to_str().unwrap(),
+        ]);
+        assert!(!folder.join("Observation.ndjson").exists(), "the earlier export's observations remain");
         identifiers[1]["system"].clone()
     });
     assert_ne!(systems[0], systems[1]);

@@ -1160,6 +1160,16 @@ operations! {
         permission: Permission::Observe, scope: Patient(patient), audit: Handler, exposure: Browser,
         example: { "patient": "P001", "text": "x" },
     }
+    /// Records an alarm's outcome in its patient's record. This neither accepts nor ends the alarm.
+    AddAlarmOutcome {
+        alarm: u64,
+        outcome: crate::record::AlarmOutcome,
+        /// What staff found and did.
+        text: Option<String>,
+    } -> view::RecordEntryView {
+        permission: Permission::Observe, scope: Scope::Alarm(*alarm), audit: Handler, exposure: Browser,
+        example: { "alarm": 9, "outcome": "treated" },
+    }
     /// Links two records of the same person. Each then shows the other's allergies; no data is moved.
     LinkPatients { patient: String, other: String } -> view::RecordEntryView {
         permission: Permission::Admit, scope: Patient(patient), audit: Handler, exposure: Browser,

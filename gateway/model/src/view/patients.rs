@@ -1,6 +1,6 @@
 //! Views of patients: beds, details and trends.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use alarms::{LimitRisk, Range, Sign};
 use protocol::time::{Readable, UnixMillis};
@@ -100,6 +100,10 @@ pub struct MonitoringView {
     /// The newest spot reading of each sign, measured or typed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub spot: Vec<SpotView>,
+    /// The alarm limits of heart rate, SpO2, respiration and temperature, such as `50..120`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(value_type = BTreeMap<String, String>)]
+    pub limits: BTreeMap<Sign, Range>,
     /// The limits that were prescribed or are risky.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub own_limits: Vec<OwnLimit>,

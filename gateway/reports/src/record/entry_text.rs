@@ -127,7 +127,7 @@ impl EntryFormatter {
             }
             Entry::RecordEntry(RecordEntryView { time, by, content, withdrawn_by, .. }) => {
                 let kind = match content {
-                    RecordItem::Note { .. } => "note",
+                    RecordItem::Note { .. } | RecordItem::AlarmOutcome { .. } => "note",
                     RecordItem::Stay { .. } => "stay",
                     _ => "change",
                 };

@@ -76,7 +76,7 @@ impl FailoverService<'_> {
         }
         events.into_iter().for_each(|event| self.ward.publish(event));
         for mark in marks {
-            // A device that only the former primary knew has no live readings here.
+            // An assignment that only the former primary knew has no live readings here.
             if let Err(error) = self.ward.pairing().apply_imported_mark(&mark, &former_primary()).await {
                 tracing::warn!(%error, patient = %mark.patient, "an imported wrong-patient mark changed no live readings");
             }

@@ -62,6 +62,10 @@ async fn late_dangerous_round_alarms_if_it_is_the_latest() {
     bed.wait(3 * 3_600);
     observe(&bed.ward, round(26.0, 115.0, 95.0), 120).await.unwrap();
     assert_eq!(score_alarms(&bed.ward).await, 1);
+    // A round from before the first admission belongs to this stay.
+    observe(&bed.ward, round(16.0, 70.0, 120.0), 200).await.unwrap();
+    let listed = bed.ward.observations().observed(&id("P001")).await.unwrap();
+    assert_eq!(Vec::from_iter(listed.iter().map(|one| one.earlier_stay)), [false, false]);
 }
 
 #[tokio::test]
@@ -139,6 +143,8 @@ async fn earlier_assignment_is_marked_without_touching_the_current_one() {
         bed.wait(5);
         store_heart_rate(&mut bed, 190).await;
     }
+    let between = Some(UnixMillis(since.0 + 900_000));
+    assert!(bed.ward.pairing().revoke_wrong_patient(&name, None, between, &by()).await.is_err());
     let never = bed.ward.pairing().revoke_wrong_patient(&name, Some(id("P002")), None, &by()).await;
     assert!(never.unwrap_err().to_string().contains("never assigned to P002"));
     bed.ward.pairing().revoke_wrong_patient(&name, Some(patient.clone()), Some(since), &by()).await.unwrap();
@@ -166,6 +172,9 @@ async fn ended_asystole_is_in_error_unless_another_device_had_an_ecg() {
     assert!(!is_wrong().await);
     bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
     assert!(is_wrong().await);
+    let mut of_later_stay = alarm.clone();
+    of_later_stay.began.wall = alarm.began.wall + Duration::from_secs(86_400);
+    assert!(!bed.ward.store.read(move |view| view.is_of_wrong_patient(&of_later_stay)).await.unwrap());
     let (own, sample) = (DeviceId::from_bytes([2; 16]), bed.sample(0, &[(HEART, Ok(70))]));
     let (patient, now) = (id("P001"), UnixMillis(bed.ward.now().wall.0 - 60_000));
     let stored = bed.ward.store.write(move |ledger| {
@@ -188,6 +197,7 @@ async fn mark_of_a_superseded_primary_changes_the_live_alarms() {
     let (old, mut new, patient) = (Bed::new().await, Bed::new().await, id("P001"));
     new.send_readings(BODY, &[(HEART, Err(Reason::NO_BEAT))]).await;
     new.accept_calls();
+    old.wait(3);
     let mark = old.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
     let exported = patient.clone();
     let own = new.ward.store.read(move |view| view.export_patient(&exported)).await.unwrap();
@@ -205,6 +215,18 @@ async fn mark_of_a_superseded_primary_changes_the_live_alarms() {
     assert_eq!(latch().await, Some(Latch::DeviceRemoved));
     let events = journal_messages(&new.ward, |event| matches!(event, JournalEvent::RecordEntry { .. })).await;
     assert_eq!(events.len(), 2, "{events:?}");
+}
+
+#[tokio::test]
+async fn withdrawn_mark_restores_the_last_readings_to_the_score() {
+    let (mut bed, patient) = (Bed::new().await, id("P001"));
+    observe(&bed.ward, Observation { spo2: None, ..round(16.0, 70.0, 120.0) }, 0).await.unwrap();
+    bed.send_readings(BODY, &[(KnownQuantity::SPO2, Ok(93))]).await;
+    let shown = async || beds(&bed.ward).await[0].news2.as_ref().unwrap().shown;
+    let mark = bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
+    assert_eq!(shown().await, 0);
+    bed.ward.admissions().withdraw_entry(&patient, mark.number, &by()).await.unwrap();
+    assert_eq!(shown().await, 2);
 }
 
 #[tokio::test]

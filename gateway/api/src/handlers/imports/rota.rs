@@ -1,6 +1,6 @@
 //! Plans the import of a rota.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use gateway_model::{
     hours::Hours,
@@ -49,7 +49,7 @@ fn shift_of(table: &UserTable, row: &Row<'_>) -> Result<Option<Hours>, String> {
 }
 
 impl Api {
-    /// A member's rows together replace their shifts in the file's period, so their last row carries the request.
+    /// A member's rows together replace their shifts on the file's dates, so their last row carries the request.
     pub(super) fn plan_rota(&self, table: &UserTable, notices: &mut Vec<String>) -> Vec<Planned> {
         let (mut plan, mut rotas) = (Vec::new(), BTreeMap::<String, (usize, Vec<Hours>)>::new());
         let mut read = |row: &Row<'_>, place| {
@@ -66,27 +66,34 @@ impl Api {
         plan.extend(
             table.rows().enumerate().map(|(place, row)| read(&row, place).unwrap_or_else(Planned::error)),
         );
-        let dates = || table.rows().filter_map(|row| row.date("date").ok().flatten());
-        let (period, current) = (dates().min().zip(dates().max()), self.ward.personnel().timetables());
+        let dates: BTreeSet<_> = table.rows().filter_map(|row| row.date("date").ok().flatten()).collect();
+        let current = self.ward.personnel().timetables();
         let now = host::plain::local(self.ward.now().wall).unwrap_or_default().datetime();
         for (name, (last, new)) in rotas {
             let old = current.iter().find(|known| known.kind == HoursKind::Rota && known.who == name);
             let old = old.and_then(|old| old.hours.parse::<Hours>().ok());
-            let hours = Hours::replaced(old.as_ref(), &new, period, now);
+            if let Some(row) = plan.get_mut(last).filter(|_| new.is_empty() && !dates.is_empty())
+                && old.as_ref().is_some_and(Hours::is_weekly)
+            {
+                *row = Planned::error(format!(
+                    "{name} has a weekly rota, from which single days cannot be removed; import their dated shifts instead"
+                ));
+                continue;
+            }
+            let hours = Hours::replaced(old.as_ref(), &new, &dates, now);
+            let is_working =
+                |hours: &Option<Hours>| hours.as_ref().and_then(|hours| hours.began(now)).is_some();
+            let ends_duty = is_working(&old) && !is_working(&hours);
             if let Some(old) = old.filter(|old| Some(old) != hours.as_ref()) {
-                notices.push(match period {
-                    Some((first, _)) if old.is_weekly() => {
+                notices.push(match dates.first() {
+                    Some(first) if old.is_weekly() => {
                         format!("the weekly rota of {name} ends before {first}: {old}")
                     }
-                    Some((first, last)) => {
-                        format!("this replaces the shifts of {name} from {first} to {last}")
-                    }
+                    Some(_) => format!("this replaces the shifts of {name} on the file's dates"),
                     None => format!("this replaces the rota of {name}: {old}"),
                 });
-                if old.began(now).is_some() && hours.as_ref().is_none_or(|hours| hours.began(now).is_none()) {
-                    notices.push(format!(
-                        "this cancels the shift that {name} is working now; check who is on duty"
-                    ));
+                if ends_duty {
+                    notices.push(format!("this takes {name} off duty now"));
                 }
             }
             let (hours, Some(row)) =
@@ -95,6 +102,12 @@ impl Api {
                 continue;
             };
             if hours == "off" || hours.parse::<Hours>().is_ok() {
+                // Clearing a rota leaves its member on duty, and no shift's end would change that.
+                row.follow_up = (ends_duty && hours == "off").then(|| Request::Duty {
+                    name: name.clone(),
+                    on: false,
+                    patient: None,
+                });
                 row.request = Some(Request::Rota { name, hours });
             } else {
                 *row = Planned::error(format!("{name} would have more than 21 weekly or 400 dated shifts"));

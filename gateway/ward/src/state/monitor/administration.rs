@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 
 use alarms::{Condition, Coverage, Latch, Sign};
 use gateway_model::{actor::Actor, news2::Total, person::Person};
+use gateway_store::exclusions::Exclusions;
 use protocol::{
     id::{ClientId, DeviceId, PatientId},
     time::{Now, UnixMillis},
@@ -183,7 +184,17 @@ impl Monitor {
     }
 
     /// Undoes [`Self::disown`]. NEWS2 stays at its alarm's value until staff have observed every parameter again.
-    pub(crate) fn reclaim(&mut self, patient: &PatientId, still_wrong: &[u64], now: Now) {
+    pub(crate) fn reclaim(
+        &mut self,
+        cx: Context<'_>,
+        patient: &PatientId,
+        still_wrong: &[u64],
+        exclusions: &Exclusions,
+        now: Now,
+    ) {
+        if let Some(chart) = self.charts.get_mut(patient) {
+            chart.restore_readings(|time| exclusions.cover_live(time), cx.directory.scale(patient), now.mono);
+        }
         let score = self.alarms.get(Some(patient), Condition::Score);
         let score = score
             .filter(|alarm| alarm.latch == Some(Latch::WrongPatient) && !still_wrong.contains(&alarm.number));

@@ -58,6 +58,8 @@ pub(crate) struct Chart {
     /// The score of the NEWS2 alarm that was open before a restart. The displayed score does not drop below it until
     /// all parameters are known again.
     pub(crate) floor: Total,
+    /// The device readings that a wrong-patient mark removed. Withdrawing the mark restores them.
+    disowned: BTreeMap<Part, ChartValue>,
     /// The last NEWS2 score of each hour.
     pub(crate) hours: VecDeque<(u64, u8)>,
 }
@@ -179,16 +181,28 @@ impl Chart {
         is_sole_device: bool,
     ) -> bool {
         let is_wrong = |part: Part, known: &ChartValue| known.by.is_none() && is_wrong(part, known.at.wall);
-        let mut readings =
-            self.known.extract_if(.., |part, known| is_wrong(*part, known)).collect::<Vec<_>>().into_iter();
+        let readings: Vec<_> = self.known.extract_if(.., |part, known| is_wrong(*part, known)).collect();
+        self.disowned.extend(readings.iter().cloned());
         self.replaced
             .iter_mut()
             .for_each(|(part, (_, before))| drop(before.take_if(|known| is_wrong(*part, known))));
         self.hours.clear();
         let had_floor = is_sole_device && std::mem::take(&mut self.floor).points > 0;
-        readings.any(|(part, known)| {
+        readings.into_iter().any(|(part, known)| {
             Signs::default().with(part, Some(known.value)).score(scale).points(part) > Some(0)
         }) || had_floor
+    }
+
+    /// Restores the readings that [`Self::forget_readings`] removed, unless they are still wrong or have been superseded.
+    pub(crate) fn restore_readings(
+        &mut self,
+        is_wrong: impl Fn(UnixMillis) -> bool,
+        scale: Scale,
+        now: Monotonic,
+    ) {
+        let restored = self.disowned.extract_if(.., |_, reading| !is_wrong(reading.at.wall)).collect();
+        let current = std::mem::replace(&mut self.known, restored);
+        self.merge(Self { known: current, ..Self::default() }, scale, now);
     }
 
     /// Iterates over all manually observed values in the chart.

@@ -164,6 +164,10 @@ impl Monitor {
         let known = self.monitoring.get(patient);
         MonitoringView {
             spot: self.spot_views(cx, patient, now),
+            limits: [Sign::HeartRate, Sign::SpO2, Sign::Respiration, Sign::Temperature]
+                .into_iter()
+                .filter_map(|sign| Some((sign, limits.rule(sign)?.range)))
+                .collect(),
             own_limits: Sign::ALL.into_iter().filter_map(own).collect(),
             not_monitored: known.into_iter().flat_map(|known| known.coverage.stopped()).collect(),
             adult_limits: limits.own.is_empty() && cx.directory.is_child(patient, now),

@@ -1,0 +1,159 @@
+// The worklist and the alarm pages, on a SIMULATED ward with 30 patients and seven alarms.
+import { AxeBuilder } from "@axe-core/playwright";
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { browser, navigate, openPage, pictures, until, Ward } from "./support.js";
+
+const SIZES = [[390, 844], [1366, 768], [1920, 1080]];
+const [LONG, ARABIC, ARREST] = ["Maximiliane Wolfeschlegelsteinhausen-Bergerdorff", "مريض تجريبي", "Zoë Sample"];
+const pageErrors = [];
+let ward;
+let opened;
+let pin;
+
+const openAlarms = () => JSON.parse(ward.ask("alarms", "--json"));
+
+before(async () => {
+  ward = await Ward.open([{ name: "Patient 1" }, { name: LONG, scenario: "hypoxia" }, { name: ARABIC }]);
+  ({ pin } = JSON.parse(ward.ask("staff", "add", "Nurse A", "--role", "nurse", "--json")));
+  ward.ask("duty", "Nurse A", "on");
+  for (let room = 4; room <= 30; room += 1) ward.ask("patient", "add", room === 29 ? ARREST : `Patient ${room}`, "--room", String(room), "--born", `${1930 + room}-02-01`);
+  const { code } = JSON.parse(ward.ask("pair", "--wearable", "P029", "--json"));
+  await ward.run("wearable", ["--name", "W029", "--create", "--headless", "--gateway", ward.at.wearables, "--pair", code]).line('"session"');
+  const normal = "--bp 120/80 --acvpu A --oxygen no --temp 37 --rr 16 --spo2 97".split(" ");
+  ward.ask("observe", "P010", ...normal, "--pulse", "95");
+  ward.ask("observe", "P011", "--temp", "39.6");
+  ward.ask("observe", "P020", "--bp", "78/40", "--rr", "28", "--acvpu", "V");
+  ward.wearable("W003", "battery", "9");
+  await until("the last wearable measures", () => /Zoë Sample +29 +\d+/.test(ward.ask("patients")), 60_000);
+  ward.wearable("W029", "heart", "stop");
+  await until("seven alarms are open", () => openAlarms().length >= 7 && openAlarms()[0].condition === "no_heartbeat", 90_000);
+  opened = await browser();
+});
+after(async () => {
+  await opened?.close();
+  await ward?.close();
+  assert.deepEqual(pageErrors.filter((error) => !/status of 4\d\d/.test(error)), []);
+});
+
+/** Opens the first page as Nurse A. */
+async function nurse(t, [width, height], options = {}) {
+  const page = await openPage(opened, { baseURL: ward.at.web, viewport: { width, height }, ...options }, pageErrors);
+  t.after(() => page.context().close());
+  await page.request.post("/enter", { headers: { Origin: ward.at.web }, data: { name: "Nurse A", pin } });
+  await page.goto("/");
+  await page.locator(".alarm-line", { hasText: ARREST }).waitFor();
+  return page;
+}
+
+async function look(page, name) {
+  const { violations } = await new AxeBuilder({ page }).analyze();
+  assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), [], name);
+  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than the screen`);
+  await page.screenshot({ path: join(pictures, `triage-${name}.png`) });
+}
+
+/** Whether the element is on the screen, with nothing on top of its centre. */
+const isInView = (element) => element.evaluate((own) => {
+  const { x, y, width, height } = own.getBoundingClientRect();
+  return own.contains(document.elementFromPoint(x + width / 2, y + height / 2));
+});
+
+for (const [at, size] of SIZES.entries()) {
+  test(`at ${size.join("x")}, the most urgent patient is in view and the strip is two presses away`, async (t) => {
+    const page = await nurse(t, size, { colorScheme: at === 1 ? "dark" : "light" });
+    assert.equal(await page.locator("h1").textContent(), at === 0 ? "Worklist" : "Ward overview");
+    await navigate(page, "Worklist");
+    const rows = page.locator(".worklist tbody tr");
+    assert.match(await rows.first().innerText(), /Zoë Sample.*room 29 · P029.*NO HEARTBEAT/s);
+    assert.ok(await isInView(rows.first()));
+    await look(page, `worklist-${size[0]}`);
+    await navigate(page, "Ward");
+    await page.locator("li.bed", { hasText: ARREST }).locator("canvas:visible").waitFor();
+    await look(page, `ward-${size[0]}`);
+    await navigate(page, "Alarms");
+    assert.equal(await page.locator(".alarm-groups .needs li").count(), openAlarms().length);
+    await look(page, `alarms-${size[0]}`);
+    await page.locator(".alarm-groups").getByRole("link", { name: /NO HEARTBEAT/ }).click();
+    await page.locator(".strip figcaption", { hasText: /SIMULATED.*25 mm\/s, 10 mm\/mV/ }).first().waitFor({ timeout: 60_000 });
+    await look(page, `alarm-${size[0]}`);
+  });
+}
+
+test("the ward overview points to an alarm that is out of view", async (t) => {
+  const page = await nurse(t, SIZES[0]);
+  await navigate(page, "Ward");
+  const pointer = page.getByRole("button", { name: /Alarm below:.*Zoë Sample, room 29/ });
+  await pointer.click();
+  await pointer.waitFor({ state: "detached" });
+  assert.ok(await isInView(page.locator("li.bed", { hasText: ARREST })));
+  assert.equal(await page.locator("li.bed .hr .limits").first().textContent(), "50–120");
+});
+
+test("a search or filter says that it hides urgent patients", async (t) => {
+  const page = await nurse(t, SIZES[1]);
+  await page.goto("/bed/P010");
+  await page.getByRole("button", { name: "Assign to me" }).click();
+  await page.getByRole("button", { name: "End my assignment" }).waitFor();
+  await navigate(page, "Worklist");
+  const names = () => page.locator(".worklist tbody th a").allTextContents();
+  await page.getByRole("searchbox").fill("zoe 29");
+  assert.deepEqual(await names(), [ARREST]);
+  await page.getByRole("searchbox").fill("no such name");
+  await look(page, "worklist-empty");
+  await page.getByRole("button", { name: /urgent alarms outside this filter: [3-9]/ }).click();
+  assert.equal((await names()).length, 30);
+  await page.getByRole("button", { name: "Mine" }).click();
+  await until("the assigned patient is listed", async () => (await names()).includes("Patient 10"));
+  assert.ok(!(await names()).includes("Patient 12"));
+});
+
+test("a strip is drawn to scale, and lost samples leave a gap", async (t) => {
+  const page = await nurse(t, SIZES[2]);
+  const [box, calibration, trace, gap] = await page.evaluate(async () => {
+    // One second at 1 mV, in microvolts, and then half a second of lost samples.
+    const samples = [0, ...Array(100).fill(500), 0, ...Array(50).fill(null), 0, 0];
+    const figure = (await import("/files/strip.js")).strip({ samples, rate_hz: 100, scale: 2, unit: "uV", simulated: true, time: null });
+    document.body.append(figure);
+    const millimetres = (part) => ["width", "height"].map((side) => Math.round((figure.querySelector(part).getBoundingClientRect()[side] * 25.4) / 96));
+    return [millimetres("svg"), millimetres(".calibration"), figure.querySelector(".trace").getAttribute("d"), millimetres(".gap")];
+  });
+  assert.deepEqual([box, calibration[1], gap], [[160, 30], 10, [12, 30]]);
+  assert.match(trace, /^M10.00 20.00L10.25 10.00.*L35.00 10.00L35.25 20.00M48.00 20.00L48.25 20.00$/);
+});
+
+test("an outcome is recorded by keyboard, and stays with the ended alarm", async (t) => {
+  const page = await nurse(t, SIZES[1]);
+  const { alarm } = openAlarms()[0];
+  await page.goto(`/alarms/${alarm}`);
+  await page.getByRole("button", { name: "Record the outcome" }).press("Enter");
+  await page.getByRole("combobox").selectOption("treated");
+  await page.getByLabel("What you found and did").fill("CPR <b>started</b>");
+  await page.getByRole("button", { name: "OK" }).press("Enter");
+  await page.getByText("CPR <b>started</b>", { exact: true }).waitFor();
+  await page.locator(".episode").getByRole("button", { name: "Accept" }).click();
+  await page.locator("ol").getByText("accepted by Nurse A").waitFor();
+  await page.pdf({ path: join(pictures, "triage-alarm.pdf"), format: "A4" });
+  ward.ask("revoke", "W029");
+  ward.ask("patient", "discharge", "P029", "--yes");
+  await until("the alarm has ended", () => openAlarms().every((open) => open.alarm !== alarm));
+  await page.goto("/alarms/history");
+  await page.locator("main").getByRole("link", { name: /NO HEARTBEAT/ }).waitFor();
+  await look(page, "history");
+  await page.locator("main").getByRole("link", { name: /NO HEARTBEAT/ }).click();
+  await page.getByText("True alarm, treated").waitFor();
+  assert.match(ward.ask("alarm", "outcome", String(alarm), "artefact"), /false alarm/);
+  await page.goto("/alarms/99999");
+  await page.getByRole("button", { name: "Try again" }).waitFor();
+  await look(page, "error");
+});
+
+test("the sign-in link works in a tab that shows the sign-in page", async (t) => {
+  const page = await openPage(opened, {}, pageErrors);
+  t.after(() => page.context().close());
+  await page.goto(ward.at.web);
+  await page.getByLabel("PIN").waitFor();
+  await page.goto(JSON.parse(ward.ask("web", "--json")).link);
+  await page.getByRole("link", { name: "Worklist" }).waitFor();
+});

@@ -1,0 +1,105 @@
+// The header of every page: the ward's state, the navigation for the user's role, and the alarm banner.
+
+import { alarmLine, counts, may, me } from "./alarms.js";
+import { call } from "./api.js";
+import { allowNotifications, maySleep } from "./awake.js";
+import { h, setText, svg } from "./dom.js";
+import * as live from "./live.js";
+import { discardWarning } from "./outage.js";
+import { isOn, label, quiet, switchOn } from "./sound.js";
+import { counted, duration, language, setLanguage, t } from "./words.js";
+
+/** The storage key that marks a wall display, which must sound if it restarts unattended without a session. */
+export const WALL_DISPLAY = "wall-display";
+
+/** The pages in menu order, each with its icon's path on a 24-unit grid if it can be a main page. @type {Record<string, string>} */
+const PAGES = {
+  worklist: "M9 6h12M9 12h12M9 18h12M4 6h.1M4 12h.1M4 18h.1",
+  ward: "M3 4h8v7H3zM13 4h8v7h-8zM3 13h8v7H3zM13 13h8v7h-8z",
+  alarms: "M4 18h16l-2-3v-5a6 6 0 0 0-12 0v5zM10 21h4",
+  messages: "M3 5h18v12H9l-4 4v-4H3z",
+  patients: "M8 8a4 4 0 1 0 8 0a4 4 0 1 0-8 0M4 21c1-8 15-8 16 0",
+  access: "",
+  devices: "M6 7h12v10H6zM9 7V3h6v4M9 17v4h6v-4",
+  settings: "M3 7h18M3 17h18M9 4v6M15 14v6",
+  staff: "",
+  events: "",
+  gateway: "M3 4h18v7H3zM3 13h18v7H3zM7 7.5h.1M7 16.5h.1",
+};
+/** The pages that a role uses most. The others are under More. */
+const MAIN = { clinical: ["worklist", "ward", "alarms", "messages", "patients"], technician: ["ward", "alarms", "devices", "settings", "gateway"] };
+
+/** @param {string} path */
+const icon = (path) => svg("svg", { class: "icon", viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d: path }));
+
+function navigation() {
+  const main = me.role === "technician" ? MAIN.technician : MAIN.clinical;
+  const others = Object.keys(PAGES).filter((name) => !main.includes(name) && (name !== "settings" || may("equip")));
+  const link = (/** @type {string} */ name) => h("a", { href: `/${name}` }, main.includes(name) && icon(PAGES[name] ?? ""), t(`part.${name}`));
+  return h("nav", { "aria-label": t("parts") }, main.map(link),
+    h("details", { class: "menu" }, h("summary", {}, icon("M5 12h.1M12 12h.1M19 12h.1"), t("part.more")), h("div", {}, others.map(link))));
+}
+
+/** Marks a page's link as current. @param {string} name */
+export function markCurrent(name) {
+  for (const link of document.querySelectorAll("header nav a")) {
+    if (link.getAttribute("href") === `/${name}`) link.setAttribute("aria-current", "page");
+    else link.removeAttribute("aria-current");
+  }
+}
+
+/** Closes the open menus, except one that the user is opening or closing. @param {Event} event */
+function closeMenus({ target }) {
+  const toggled = target instanceof Element && target.closest("summary")?.parentElement;
+  for (const menu of document.querySelectorAll("header details[open]")) if (menu !== toggled) menu.removeAttribute("open");
+}
+document.addEventListener("click", closeMenus);
+document.addEventListener("keydown", ({ key }) => {
+  const summary = document.querySelector("header details[open] > summary");
+  if (key !== "Escape" || !(summary instanceof HTMLElement)) return;
+  summary.focus();
+  summary.click();
+});
+
+/** @returns {HTMLElement} */
+export function header() {
+  const [clinic, beds, urgent, looks, reach, simulated, clock, silent] = [
+    h("a", { class: "clinic", href: "/" }), h("span", { class: "minor" }), h("a", { class: "badge high", href: "/alarms" }), h("a", { class: "badge", href: "/alarms" }),
+    h("span", { class: "minor" }), h("span", { class: "badge" }, "SIMULATED"), h("span", { class: "clock minor" }), h("p", { class: "silent", role: "alert" })];
+  const phones = h("a", { class: "badge", href: "/gateway" }, t("phones.down"));
+  const sound = h("button", { onclick: () => (!live.isMonitoring() && isOn() ? quiet(live.now()) : switchOn().then(draw)) });
+  sound.addEventListener("click", allowNotifications);
+  const sleep = h("span", { class: "badge", title: t("sleep.hint") }, t("sleep"));
+  const who = h("span", {}, me.name);
+  const out = h("button", { onclick: async () => { await call("/leave", {}); localStorage.removeItem(WALL_DISPLAY); location.reload(); } }, t("sign_out"));
+  const other = language === "de" ? ["en", "English"] : ["de", "Deutsch"];
+  const tongue = h("button", { lang: other[0], onclick: () => setLanguage(other[0] ?? "en") }, other[1]);
+  const top = h("header", {}, h("div", { class: "state" }, clinic, beds, urgent, looks, phones, sleep, simulated, reach, clock),
+    h("div", { class: "who" }, navigation(), sound, h("details", { class: "menu" }, h("summary", {}, who), h("div", {}, tongue, out))));
+
+  function draw() {
+    const [status, silence] = [live.status, live.silence()];
+    const { alarms, looks: low } = counts();
+    setText(clinic, status?.clinic?.name ?? status?.doctor ?? "Vitalward");
+    setText(beds, counted("patients.count", live.patients.size));
+    setText(urgent, counted("alarms.count", alarms));
+    urgent.hidden = alarms === 0;
+    setText(looks, t("looks.count", { count: low }));
+    looks.hidden = low === 0;
+    simulated.hidden = ![...live.patients.values()].some((bed) => bed.readings.some((reading) => reading.simulated));
+    phones.hidden = !status?.channels?.some((/** @type {{ kind: string, trouble: ?string }} */ one) => one.trouble && one.kind !== "webhook");
+    const reached = status?.reach;
+    // Hide the count of online patient apps while the gateway is unreachable, as it may be stale.
+    setText(reach, reached?.patients && silence === null ? t(reached.asleep ? "reached.asleep" : "reached", { proved: reached.proved, patients: reached.patients, asleep: reached.asleep }) : "");
+    setText(clock, new Date().toLocaleTimeString(language, { hourCycle: "h23" }));
+    setText(sound, label());
+    sound.classList.toggle("off", !isOn());
+    sleep.hidden = !maySleep;
+    setText(who, me.name);
+    document.body.classList.toggle("deaf", silence !== null);
+    setText(silent, status?.replaced_since ? t("superseded") : silence === null ? "" : t("silent", { age: duration(silence) }));
+    silent.hidden = live.isMonitoring();
+  }
+  live.watch(draw);
+  return h("div", { class: "above" }, top, discardWarning(), silent, alarmLine());
+}
