@@ -396,6 +396,9 @@ pub struct Status {
 #[non_exhaustive]
 pub struct WardWarning {
     pub text: String,
+    /// The text without its command, for staff who cannot run it.
+    #[serde(default)]
+    pub summary: String,
     /// Whether the remedy is a command on the gateway's machine.
     pub needs_terminal: bool,
 }
@@ -408,6 +411,7 @@ impl Status {
         let unassigned = self.legacy.as_ref().and_then(LegacyStatus::unassigned);
         let warning = |text: &String| WardWarning {
             text: text.clone(),
+            summary: crate::errors::split_command(text).0.trim_end_matches(", then").into(),
             needs_terminal: !crate::errors::split_command(text).1.is_empty(),
         };
         self.ward_warnings =

@@ -46,7 +46,7 @@ async function inspect(name) {
 }
 
 test("a risky limit needs confirmation and marks the bed", async () => {
-  await open("/bed/P001", { viewport: { width: 390, height: 800 } });
+  await open("/bed/P001/alarms", { viewport: { width: 390, height: 800 } });
   await press("Change limits");
   await page.getByRole("group", { name: "SpO₂ %" }).getByLabel("Low").fill("58");
   await inspect("limits");
@@ -55,7 +55,7 @@ test("a risky limit needs confirmation and marks the bed", async () => {
   assert.equal(json("limits", "P001").limits.sp_o2.range, "90..");
   await press("Yes, set these limits");
   await shows(".monitoring", "RISKY SpO₂ limit: below 58");
-  await visit("/");
+  await visit("/ward");
   await shows("li.bed", "RISKY SpO₂ limit: below 58");
 });
 
@@ -83,7 +83,7 @@ test("a child is admitted with a warning and observed without a score", async ()
   await press("OK");
   await shows(".card", /pressure 60\/30/);
   await shows(".monitoring", /BP 60\/30! \(\d+ s ago\)/);
-  assert.doesNotMatch(await page.locator(".cards").innerText(), /(?<!Children get no )NEWS2/);
+  assert.doesNotMatch(await page.locator("#panel-overview .cards").innerText(), /(?<!Children get no )NEWS2/);
   await visit("/");
   await shows("li.bed", /BP 60\/30! \(\d+ s ago\)/);
   await shows("li.bed", "Child with ADULT limits");

@@ -110,11 +110,11 @@ test("staff open, read and answer a patient's question", async () => {
   await message(page, "Withdrawn").waitFor();
   assert.equal(await page.getByText("It is harmless.").count(), 0);
   await checkAccessibility(page, "light-1280");
-  await checkAccessibility(await open(await signedIn("Day", "/bed/P001", { colorScheme: "dark", locale: "de-DE", viewport: { width: 360, height: 740 } })), "dark-360");
+  await checkAccessibility(await open(await signedIn("Day", "/bed/P001/messages", { colorScheme: "dark", locale: "de-DE", viewport: { width: 360, height: 740 } })), "dark-360");
 });
 
 test("an upload resumes after lost responses without duplicates", async () => {
-  const page = await open(await signedIn("Day", "/bed/P002"));
+  const page = await open(await signedIn("Day", "/bed/P002/messages"));
   await page.getByText(/No patient app is paired/).waitFor();
   const choose = (name, buffer) => page.getByLabel("Picture or document").setInputFiles({ name, mimeType: "application/octet-stream", buffer });
   const large = join(ward.home, "large.pdf");
@@ -148,7 +148,7 @@ test("an upload resumes after lost responses without duplicates", async () => {
 
 test("messages load only on demand and while the page is visible", async () => {
   for (let number = 1; number <= 52; number += 1) await write("P003", `Note ${number}.`);
-  const page = await open(await signedIn("Day", "/bed/P003"));
+  const page = await open(await signedIn("Day", "/bed/P003/messages"));
   assert.equal(await page.locator(".thread li").count(), 50);
   await waitForJournalEvent(page, "Day read messages 3 to 52");
   await press(page, "Older messages");
@@ -171,6 +171,7 @@ test("messages load only on demand and while the page is visible", async () => {
   assert.ok(await page.getByRole("log").evaluate((log) => log.scrollHeight - log.scrollTop - log.clientHeight < 2), "a message marked as read must be scrolled into view");
   await page.getByRole("link", { name: "Ward", exact: true }).click();
   await page.getByRole("link", { name: "Patient C" }).click();
+  await page.getByRole("tab", { name: /^Messages/ }).click();
   await page.getByRole("button", { name: "Open messages" }).waitFor();
   assert.equal(await page.getByRole("log").count(), 0);
 });
@@ -179,7 +180,7 @@ test("conversations close on idle screens and wall displays", async () => {
   await write("P002", "Confidential.");
   const page = await signedIn("Day", "/");
   await page.clock.install();
-  await page.goto(`${ward.at.web}/bed/P002`);
+  await page.goto(`${ward.at.web}/bed/P002/messages`);
   await open(page);
   await page.getByLabel("Your message").fill("Half a sentence");
   await page.route("**/api/conversations", (route) => route.fulfill({ status: 401, json: { code: "show_again", error: "" } }), { times: 1 });
@@ -191,7 +192,7 @@ test("conversations close on idle screens and wall displays", async () => {
 
   const wall = await signedIn(await owner("create_token", { role: "nurse", label: "corridor", valid_ms: 3_600_000 }).then(({ token }) => ({ token })), "/");
   await wall.clock.install();
-  await wall.goto(`${ward.at.web}/bed/P002`);
+  await wall.goto(`${ward.at.web}/bed/P002/messages`);
   await press(wall, "Open messages");
   await wall.getByLabel("Name", { exact: true }).fill("Nurse");
   await wall.getByLabel("PIN", { exact: true }).fill(pins.Nurse);
@@ -215,7 +216,7 @@ test("a message to one patient is confidential, not an announcement", async () =
 });
 
 test("staff outside a care team need emergency access", async () => {
-  const nurse = await open(await signedIn("Nurse", "/bed/P002", { viewport: { width: 360, height: 740 } }));
+  const nurse = await open(await signedIn("Nurse", "/bed/P002/messages", { viewport: { width: 360, height: 740 } }));
   const doctor = await signedIn("Day", "/access", { colorScheme: "dark" });
   const [row, dialog] = [doctor.locator("tr", { hasText: "P002" }), doctor.getByRole("dialog")];
   await press(row, "Grant access");
@@ -250,7 +251,7 @@ test("staff outside a care team need emergency access", async () => {
 
 test("a call for help reveals a restricted bed but not its conversation", async () => {
   await owner("grant_access", { name: "Day", patient: "P001" });
-  const page = await signedIn("Nurse", "/bed/P001");
+  const page = await signedIn("Nurse", "/bed/P001/messages");
   await page.getByText("You have no access to P001.").waitFor();
   computer.child.stdin.write("help\n");
   await page.getByRole("heading", { name: "Patient A" }).waitFor();

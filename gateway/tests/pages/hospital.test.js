@@ -50,6 +50,7 @@ test("MQTT monitor beds show only current values and supported actions", { skip 
   const shows = (text) => until(`the page shows ${text}`, async () => text.test(await page.locator("main").innerText()), 40_000);
   const visit = (path) => page.goto(new URL(path, page.url()).href);
 
+  await page.getByRole("link", { name: "Ward", exact: true }).click();
   await shows(/patient_2.*BP 121\/78\s+Anomaly [01]\.\d\d\s+no rhythm analysis\s+insecure link.*patient_10.*Anomaly --/s);
   await page.locator(".waves").first().waitFor({ state: "hidden" });
   await checkAccessibility(page, "wall");
@@ -76,10 +77,13 @@ test("MQTT monitor beds show only current values and supported actions", { skip 
   await shows(/Noch ohne Namen\s+Gerät: unsichere Verbindung\.\s+HR \d+ .*Blutdruck 121\/78 mmHg · gemessen .*ersetzt weder NEWS2.*SYS mmHg/s);
 
   await visit("/bed/patient_2");
-  await shows(/121\/78.*never replaces NEWS2 or an alarm.*38 mmHg.*7\.2 × 10⁹\/L/s);
+  await page.getByRole("tab", { name: "Devices" }).click();
+  await shows(/38 mmHg.*7\.2 × 10⁹\/L/s);
+  await page.getByRole("tab", { name: "Overview" }).click();
+  await shows(/121\/78.*never replaces NEWS2 or an alarm/s);
   assert.equal(await page.locator("canvas:visible").count(), 0);
   await checkAccessibility(page, "bed");
   clearInterval(sending);
-  await shows(/BP mmHg\s+--\s+no rhythm analysis\s+Anomaly --/);
+  await shows(/no rhythm analysis.*BP mmHg\s+--\s+Anomaly --/s);
   assert.deepEqual(pageErrors, []);
 });

@@ -77,9 +77,11 @@ test("an unassigned legacy device is assigned from the ward overview", async () 
 test("a legacy device's values and history are marked as insecure", async () => {
   await page.getByRole("link", { name: "Patient B" }).click();
   await page.getByText(/^Only temperature is monitored/).waitFor();
+  await page.getByRole("tab", { name: "Devices" }).click();
   const values = page.getByRole("region", { name: "All values" });
   await values.getByText("36.6 °C").waitFor();
   assert.equal(await values.getByText("box1 (insecure link)").count(), 7);
+  await page.getByRole("tab", { name: "Overview" }).click();
   assert.equal(await page.getByRole("img", { name: /ECG/ }).count(), 0);
   await until("the pulse waveform fills half of the canvas height", () => page.getByRole("img", { name: "pulse signal" }).evaluate((canvas) => {
     const { data, width, height } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
@@ -97,7 +99,7 @@ test("a fever alarm names the insecure link on a phone and in the handover", asy
   await phone.locator(".alarm-line").getByText("39.5 > 38.5 (unsichere Verbindung)").waitFor();
   assert.ok(await phone.locator("header nav").evaluate((nav) => nav.scrollWidth <= nav.clientWidth), "no tab is cut off");
   await checkAccessibility(phone, "phone-wall");
-  await phone.getByRole("link", { name: "Patient B" }).click();
+  await phone.getByRole("link", { name: "Patient B", exact: true }).click();
   await phone.getByText("Pulssignal · unsichere Verbindung").waitFor();
   await checkAccessibility(phone, "phone-bed");
   await phone.context().close();

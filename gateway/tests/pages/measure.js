@@ -1,10 +1,11 @@
 // Measures the resource use and display latency of the ward overview in a real browser: 64 beds, 16 of them with two
-// waveforms. Run it with `.ci/pages measure`.
+// waveforms. Then it searches a worklist of 2,000 patients. Run it with `.ci/pages measure`.
 import { execFileSync, spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { browser, openPage, start, until, Ward } from "./support.js";
 
-const [BEDS, WAVES, SECONDS] = [64, 16, 30];
+const [BEDS, WAVES, SECONDS, LISTED] = [64, 16, 30, 2_000];
 const ticks = Number(execFileSync("getconf", ["CLK_TCK"]));
 /** Returns a process's CPU time in seconds and resident memory in MB. */
 const cost = (pid) => {
@@ -75,6 +76,24 @@ const { late, frames, longest } = await page.evaluate(() => {
 });
 if (process.env.VITALWARD_PICTURES) await page.screenshot({ path: `${process.env.VITALWARD_PICTURES}/wall-64.png` });
 const memoryWatched = cost(pid).memory;
+
+// The worklist, from a key press to the frame that shows its result.
+const table = ["name,room", ...Array.from({ length: LISTED - BEDS }, (_, number) => `Resident${number},H${number}`)].join("\n");
+writeFileSync(join(ward.home, "patients.csv"), table);
+await page.goto(`${ward.at.web}/worklist`);
+ward.ask("import", "patients", join(ward.home, "patients.csv"), "--yes");
+await page.getByText(`${LISTED} patients`, { exact: true }).waitFor({ timeout: 120_000 });
+const searches = await page.evaluate(async () => {
+  const [field, times] = [document.querySelector("[type=search]"), []];
+  for (const text of Array(5).fill(["r", "resident1", "resident19", "h7", "patient", ""]).flat()) {
+    const began = performance.now();
+    field.value = text;
+    field.dispatchEvent(new globalThis.Event("input"));
+    await new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve)));
+    times.push(performance.now() - began);
+  }
+  return times.sort((a, b) => a - b);
+});
 await opened.close();
 await ward.close();
 
@@ -83,6 +102,7 @@ const at = (part) => late[Math.floor(late.length * part)]?.toFixed(0);
 const { stdout } = spawnSync("nproc", { encoding: "utf8" });
 console.log(`${BEDS} beds, ${WAVES} with two waveforms, ${stdout.trim()} processors, ${SECONDS} s
 sample to pixel           p50 ${at(0.5)} ms, p99 ${at(0.99)} ms (${late.length} values)
+worklist search           p50 ${searches[searches.length / 2].toFixed(0)} ms, at most ${searches.at(-1).toFixed(0)} ms (${LISTED} patients)
 frames                    ${frames.toFixed(0)} a second, the longest wait ${longest.toFixed(0)} ms
 gateway CPU               ${alone.toFixed(1)} % of one core without a page, ${watched.toFixed(1)} % with it
 gateway memory            ${memoryOff.toFixed(0)} MB with --web off, ${memoryOn.toFixed(0)} MB with it on, ${memoryWatched.toFixed(0)} MB with a page`);

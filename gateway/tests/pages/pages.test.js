@@ -96,7 +96,7 @@ test("gateway warnings, timestamps and limits are shown readably", async () => {
   await page.locator(".worries").getByText(/NO BACKUP is set up/).waitFor();
   const said = await page.evaluate(async () => new (await import("/files/api.js")).Refused("failed", "since 2020-03-04T12:00:00Z").message);
   assert.match(said, /^since Mar \d, 2020 \d\d:\d\d$/);
-  await go(page, "/bed/P001");
+  await go(page, "/bed/P001/alarms");
   await page.getByRole("cell", { name: "below 90" }).waitFor();
   await page.context().close();
 });
@@ -260,7 +260,7 @@ test("discharging from the bed page returns to the ward overview", async () => {
 
 test("trends, CSV, handover and event log show a patient's history", async () => {
   const page = await owner({ viewport: { width: 1280, height: 900 } });
-  await go(page, "/bed/P002");
+  await go(page, "/bed/P002/trends");
   const [area, picture, said] = [page.locator(".drawing"), page.locator(".drawing img"), page.locator(".chart output")];
   await until("the chart is drawn", () => picture.evaluate((drawn) => drawn.naturalWidth > 0));
   const shown = async () => {
@@ -354,7 +354,7 @@ test("every page is accessible in both themes and languages, and on a phone", as
 
 test("switching an alarm off needs confirmation and marks the bed", async () => {
   const page = await owner();
-  await go(page, "/bed/P002");
+  await go(page, "/bed/P002/alarms");
   await page.getByRole("button", { name: "Change limits" }).click();
   const form = page.getByRole("dialog", { name: /^Change limits: Ben/ });
   const oxygen = form.getByRole("group", { name: "SpO₂ %" });

@@ -94,7 +94,7 @@ test("two stays, a namesake, a late round and a wrong device agree everywhere", 
   await visit("/devices");
   await submit("Revoke", { "The device was on another person": true }, "Revoke");
   await closed();
-  await visit("/bed/P001");
+  await visit("/bed/P001/notes");
   await shows(/WRONG PATIENT.*Readings of W1 .* were entered in error/s);
 
   // Her own round scores 7.
@@ -102,7 +102,9 @@ test("two stays, a namesake, a late round and a wrong device agree everywhere", 
   await submit("Add a note", { Note: NOTE });
   await closed();
   await visit("/bed/P001");
-  await shows(/BP 95\/60.*NEWS2: 7.*on oxygen 4 L\/min.*<b>daughter<\/b>/s);
+  await shows(/BP 95\/60.*NEWS2: 7.*on oxygen 4 L\/min/s);
+  await page.getByRole("tab", { name: "Notes" }).click();
+  await shows(/<b>daughter<\/b>/);
   await look("bed");
 
   const files = [];
@@ -138,7 +140,7 @@ test("two stays, a namesake, a late round and a wrong device agree everywhere", 
   await page.pdf({ path: join(pictures, "record-handover.pdf") });
 
   // Undoing the correction restores the readings.
-  await visit("/bed/P001");
+  await visit("/bed/P001/notes");
   await page.getByRole("button", { name: "Restore readings" }).click();
   await press("Restore readings");
   await shows(/Withdrawn by/);
@@ -175,11 +177,13 @@ test("a stale edit is refused, and a former patient is found, linked and readmit
   assert.equal(await dialog.getByLabel("Notes").inputValue(), "COPD. Daughter rang");
   await dialog.getByLabel("Notes").fill("COPD. Nil by mouth. Daughter rang");
   await press("OK");
+  await closed();
+  await page.getByRole("tab", { name: "Notes" }).click();
   await shows(/Notes: "COPD. Nil by mouth. Daughter rang" \(was "COPD. Nil by mouth"\)/);
 
   ward.ask("patient", "discharge", "P001", "--yes");
   ward.ask("patient", "add", NAME, "--patient", "P002");
-  await visit("/bed/P002");
+  await visit("/bed/P002/notes");
   await submit("Link a duplicate record", { "Id of the other record": "p001" });
   await dialog.getByText("Are these the same person?").waitFor();
   await press("Link a duplicate record");

@@ -71,6 +71,7 @@ for (const [at, size] of SIZES.entries()) {
     await look(page, `worklist-${size[0]}`);
     await navigate(page, "Ward");
     await page.locator("li.bed", { hasText: ARREST }).locator("canvas:visible").waitFor();
+    assert.match(await page.locator(".worries").innerText(), /^Inform your administrator: NO BACKUP(?!.*gateway backup)/);
     await look(page, `ward-${size[0]}`);
     await navigate(page, "Alarms");
     assert.equal(await page.locator(".alarm-groups .needs li").count(), openAlarms().length);
@@ -84,11 +85,41 @@ for (const [at, size] of SIZES.entries()) {
 test("the ward overview points to an alarm that is out of view", async (t) => {
   const page = await nurse(t, SIZES[0]);
   await navigate(page, "Ward");
-  const pointer = page.getByRole("button", { name: /Alarm below:.*Zoë Sample, room 29/ });
+  const pointer = page.getByRole("button", { name: /Alarm below:.*room 29, Zoë Sample/ });
   await pointer.click();
   await pointer.waitFor({ state: "detached" });
   assert.ok(await isInView(page.locator("li.bed", { hasText: ARREST })));
   assert.equal(await page.locator("li.bed .hr .limits").first().textContent(), "50–120");
+});
+
+test("a discharge moves no tile, and the next patient takes the place", async (t) => {
+  const page = await nurse(t, SIZES[2]);
+  const order = () => page.locator(".wall > li").evaluateAll((all) => all.map((tile) => tile.querySelector("h2 a")?.textContent ?? tile.textContent));
+  await page.locator("li.bed").nth(29).waitFor();
+  const original = await order();
+  ward.ask("patient", "discharge", "P005", "--yes");
+  await page.locator("li.vacant").waitFor();
+  assert.deepEqual(await order(), original.with(4, "room 5"));
+  ward.ask("patient", "add", "Patient 31", "--room", "5");
+  await page.locator("li.vacant").waitFor({ state: "detached" });
+  assert.deepEqual(await order(), original.with(4, "Patient 31"));
+});
+
+test("a patient's tabs work by keyboard, and one round needs one acceptance", async (t) => {
+  const page = await nurse(t, SIZES[1]);
+  await page.goto("/bed/P020");
+  await page.locator(".needs li").nth(4).waitFor();
+  assert.equal(await page.locator(".needs").getByRole("button", { name: "Accept" }).count(), 1);
+  await page.goto("/bed/P029");
+  await page.getByRole("tab", { name: "Overview" }).focus();
+  for (const tab of ["overview", "trends", "alarms", "messages", "notes", "devices"]) {
+    await page.locator(`#panel-${tab} .card`).first().waitFor();
+    await look(page, `patient-${tab}`);
+    await page.keyboard.press("ArrowRight");
+  }
+  assert.equal(new URL(page.url()).pathname, "/bed/P029");
+  await page.setViewportSize({ width: 390, height: 844 });
+  await look(page, "patient-390");
 });
 
 test("a search or filter says that it hides urgent patients", async (t) => {

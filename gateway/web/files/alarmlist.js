@@ -52,6 +52,7 @@ function openAlarms(content) {
 /** @param {HTMLElement} content */
 function history(content) {
   let wanted = PAGE;
+  /** @type {() => Promise<void>} */
   const load = loader(content, () => ask("alarms", { past: wanted }), (/** @type {Alarm[]} */ all) => {
     const rows = all.filter(({ ended }) => ended).map((alarm) => [moment(alarm.since), h("bdi", {}, place(alarm)), alarmLink(alarm), duration(alarm.for_ms), alarm.owner ?? ""]);
     return [rows.length > 0 ? table([t("since"), t("patient"), t("what"), t("lasted"), t("who")], rows) : h("p", { class: "empty" }, t("alarms.none.past")),

@@ -54,7 +54,7 @@ function outcomes(alarm, record, reload) {
 export function alarmPage(main, number) {
   const [content, actions] = [h("div", { class: "episode" }), h("ul", { class: "needs" })];
   fill(main, h("div", { class: "toolbar" }, h("h1", {}, t("alarm.number", { number })),
-    h("div", { class: "buttons" }, h("a", { class: "button", href: "/alarms" }, t("alarms.all")), h("button", { onclick: () => print() }, t("print")))), content);
+    h("div", { class: "buttons" }, h("a", { class: "button", href: "/alarms" }, t("alarms.all")), h("button", { onclick: () => globalThis.print() }, t("print")))), content);
   const open = () => live.calls.alarms.filter(({ alarm }) => alarm === number);
   const fetched = async () => {
     /** @type {Episode} */
@@ -62,6 +62,7 @@ export function alarmPage(main, number) {
     // An open alarm's duration changes all the time, and its live line shows it.
     return { alarm: alarm.ended ? alarm : { ...alarm, for_ms: 0 }, record: await recordSince(alarm) };
   };
+  /** @type {() => Promise<void>} */
   const load = loader(content, fetched, ({ alarm, record }) => {
     const strips = alarm.ecg ? [alarm.ecg, ...alarm.ecg.later ?? []] : [];
     const began = new Date(alarm.since).toLocaleString(language, { dateStyle: "medium", timeStyle: "medium", hourCycle: "h23" });
@@ -70,7 +71,7 @@ export function alarmPage(main, number) {
       h("h2", {}, record ? h("a", { href: `/bed/${encodeURIComponent(record.id)}` }, h("bdi", {}, record.name ?? record.id)) : place(alarm)),
       record && h("p", { class: "quiet" }, [identifiers(record), !alarm.ended && alarm.room && t("room", { room: alarm.room })].filter(Boolean).join(" · ")),
       h("p", {}, h("b", {}, pastAlarmText(alarm)), ` · ${course.filter(Boolean).join(" · ")}`), actions),
-    record && h("section", { class: "card strips" }, h("h2", {}, t("strip")), strips.map(strip),
+    record && h("section", { class: "card strips" }, h("h2", {}, t("strip")), strips.map((ecg) => strip(ecg, identifiers(record))),
       h("p", { class: "quiet" }, t(strips.length > 0 ? "strip.print" : alarm.ended ? "strip.none" : "strip.none.yet"))),
     h("div", { class: "cards" }, h("section", { class: "card" }, h("h2", {}, t("alarms.history")), h("ol", { class: "plain" }, alarm.history.map((step) =>
       h("li", {}, h("time", {}, new Date(step.time).toLocaleTimeString(language, { hourCycle: "h23" })), stepText(step))))),

@@ -74,6 +74,10 @@ export const alarmPath = ({ alarm }) => `/alarms/${alarm}`;
 /** How long an alarm's condition has lasted; empty if it has ended. @param {Alarm} alarm */
 export const lasting = (alarm) => (isOngoing(alarm) ? t("for", { age: duration(alarm.for_ms + live.now() - live.alarmsUpdatedAt) }) : "");
 
+/** Whether an alarm is answered with another one of its patient, as a round's findings are with its NEWS2 alarm. @param {Alarm} alarm */
+const isIncluded = ({ patient, call, priority, state }) =>
+  !call && priority !== "low" && state === "on" && live.calls.alarms.some((other) => other.patient === patient && other.call && !other.owner);
+
 /** @typedef {{text: string, priority: string | null, alarm?: Alarm, detail?: string}} Need */
 
 /**
@@ -92,7 +96,7 @@ export const needsList = (list) => keyedList(list, (/** @type {Need} */ { text, 
     text.dataset["mark"] = alarm ? MARKS[alarm.priority] : "";
     setText(more, [detail, alarm && telephone(alarm), alarm?.owner && alarm.condition === "help" && t("alarm.help.ends")].filter(Boolean).join(" · "));
     element.className = priority ?? "";
-    take.hold(alarm?.owner ? undefined : alarm);
+    take.hold(!alarm || alarm.owner || isIncluded(alarm) ? undefined : alarm);
     pass.hold(alarm?.owner && alarm.call ? alarm : undefined);
     stop.hold(alarm?.missing_sign && may("limits") ? alarm : undefined);
   };

@@ -7,8 +7,9 @@ import { fill, h } from "./dom.js";
 import * as live from "./live.js";
 import { pastPatientPage } from "./pastpatient.js";
 
-/** @param {HTMLElement} main @param {string} id */
-export function guardedBedPage(main, id) {
+/** @param {HTMLElement} main @param {string} path the patient's id, and optionally a tab */
+export function guardedBedPage(main, path) {
+  const [id = "", tab] = path.split("/");
   /** The access list; `null` until loaded. @type {import("./types.js").Access[] | null} */
   let all = null;
   /** @type {(() => void) | null} */
@@ -23,7 +24,7 @@ export function guardedBedPage(main, id) {
     if (now === shown) return;
     shown = now;
     leave?.();
-    leave = now === "bed" ? bedPage(main, id) : now === "past" ? pastPatientPage(main, id) : null;
+    leave = now === "bed" ? bedPage(main, id, tab) : now === "past" ? pastPatientPage(main, id) : null;
     if (!leave) fill(main, h("h1", {}, id), closed && h("section", { class: "card refusal" }, refusal(closed)));
     document.title = `${main.querySelector("h1")?.textContent} - Vitalward`;
   };

@@ -1,4 +1,4 @@
-// The bed page: large vital signs, live waveforms, trends and patient details.
+// The bed page: a patient's banner and alarms, above tabs for their vital signs, trends, messages, record and devices.
 
 import { editPerson } from "./admission.js";
 import { alarmLink } from "./alarmlist.js";
@@ -17,6 +17,7 @@ import { inWords, showMonitoring } from "./monitoring.js";
 import { observe, parseNumber, pastRow } from "./observations.js";
 import { discharge, pairing } from "./people.js";
 import { record } from "./record.js";
+import { tabs } from "./tabs.js";
 import { sweep } from "./waves.js";
 import { duration, moment, t } from "./words.js";
 import { ownPatients } from "./worklist.js";
@@ -32,8 +33,8 @@ function ofScore(part, value) {
 /** Maximum number of past observations listed. */
 const SHOWN = 10;
 
-/** @param {HTMLElement} main @param {string} id */
-export function bedPage(main, id) {
+/** @param {HTMLElement} main @param {string} id @param {string} [tab] */
+export function bedPage(main, id, tab) {
   const [name, place, need] = [h("h1"), h("p", { class: "quiet" }), h("ul", { class: "needs" })];
   const numbers = SIGNS.map((sign) => {
     const [value, why] = [h("span"), h("small")];
@@ -47,8 +48,20 @@ export function bedPage(main, id) {
   const [both, unusual, nameless] = [h("span"), h("p", { class: "anomaly" }), naming(id)];
   const blood = h("div", { class: "pressure" }, h("dt", {}, `${t("pressure.short")} mmHg`), h("dd", {}, both));
   const [trend, talk, entries, notes] = [chart(id), conversation(id), record(id), h("p", { class: "monitoring" })];
-  fill(main, h("div", { class: "title" }, name, nameless, place, may("observe") && h("button", { class: "main", onclick: () => observe(id, live.nameAndRoom(id)).then(() => attempt(showScore)) }, t("observe"))), entries.banner, only, need, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), notes, unusual, talk.element, strips, figure, trend.element,
-    h("div", { class: "cards" }, score ?? null, entries.element, limits ?? null, alarms ?? null, person ?? null, values ?? null));
+  const equipment = h("section", { class: "card", "aria-label": t("part.devices") });
+  const cards = (/** @type {(HTMLElement | undefined)[]} */ ...all) => h("div", { class: "cards" }, all);
+  let hasTrend = false;
+  const sections = tabs(`/bed/${encodeURIComponent(id)}`, {
+    overview: [only, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), unusual, strips, figure, cards(score, person)],
+    trends: [trend.element], alarms: [cards(alarms, limits)], messages: [talk.element], notes: [entries.element], devices: [cards(equipment, values)],
+  }, (chosen) => {
+    // The chart needs its width, which it has only while it is visible.
+    if (chosen === "trends" && !hasTrend) trend.show(Date.now() - 3_600_000, Date.now());
+    hasTrend ||= chosen === "trends";
+  });
+  const observation = may("observe") && h("button", { class: "main", onclick: () => observe(id, live.nameAndRoom(id)).then(() => attempt(showScore)) }, t("observe"));
+  fill(main, h("div", { class: "patient-banner" }, h("div", { class: "title" }, name, nameless, place, observation), entries.banner), need, notes, sections.list, sections.panels);
+  sections.select(tab);
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
   let points = "";
@@ -76,6 +89,12 @@ export function bedPage(main, id) {
     only.hidden = !(bed && origin && hasOnlyTemperature(bed));
   };
 
+  /** @param {import("./types.js").Patient | undefined} bed */
+  const showQuestion = (bed) => {
+    const messages = sections.tab("messages");
+    if (messages) setText(messages, t("tab.messages") + (bed?.question_since ? ` (${t("question.waits")})` : ""));
+  };
+
   /** Awaits reloads, ignoring the "unknown patient" error that follows a discharge. @param {Promise<void>[]} asked */
   const quietly = (asked) => attempt(() => Promise.all(asked).catch((error) => {
     if (!(error instanceof Refused && error.code === "unknown")) throw error;
@@ -101,11 +120,12 @@ export function bedPage(main, id) {
     const age = bed ? oldest(bed) : null;
     setText(place, bed ? [bed.room && t("room", { room: bed.room }), age !== null && t("measured", { age: duration(age) }), bed.readings.some(({ simulated }) => simulated) && "SIMULATED"].filter(Boolean).join(" · ") : id);
     showNeeds(bed ? needs(bed) : []);
+    showQuestion(bed);
     for (const { sign, value, why } of numbers) {
       const now = bed ? number(bed, sign) : { text: "--", mark: "", why: "", isSkin: false };
       setText(value, now.text + now.mark);
       value.dataset["alarm"] = alarmOf(bed, sign);
-      setText(why, [now.isSkin ? t("skin") : limitsOf(bed, sign), now.why, now.mark.includes("!") && t("beyond"), bed?.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
+      setText(why, [now.isSkin && t("skin"), now.why || (!now.isSkin && limitsOf(bed, sign)), now.mark.includes("!") && t("beyond"), bed?.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
     }
     if (bed) showValues(bed);
     showOld(bed);
@@ -178,18 +198,20 @@ export function bedPage(main, id) {
     const unread = sent.filter((/** @type {import("./messages.js").Report} */ one) => !one.cancelled_by && one.unread.some(({ patient }) => patient === id));
     const bed = live.patients.get(id);
     linked = known.linked ?? [];
+    fill(equipment, h("h2", {}, t("part.devices")), h("dl", { class: "facts" }, h("dt", {}, t("computer")), h("dd", {}, appState(known.has_computer, bed)),
+      h("dt", {}, t("part.devices")), h("dd", {}, known.wearables.join(", ") || t("nothing"))),
+    may("pair") && h("div", { class: "buttons" }, h("button", { onclick: () => pairing(id, "patient") }, t("pair.computer")), h("button", { onclick: () => pairing(id, "wearable") }, t("pair.wearable"))));
+    // A technician receives no entries.
+    sections.tab("notes")?.toggleAttribute("hidden", entries.element.hidden);
     if (!person) return;
     const lines = /** @type {const} */ (["room", "phone", "notes"]).filter((key) => known[key]).map((key) => [t(`person.${key}`), known[key]]);
-    fill(person, h("h2", {}, t("person")), h("dl", { class: "facts" }, lines.flatMap(([key, value]) => [h("dt", {}, key), h("dd", {}, value)]),
-      h("dt", {}, t("computer")), h("dd", {}, appState(known.has_computer, bed)),
-      h("dt", {}, t("part.devices")), h("dd", {}, known.wearables.join(", ") || t("nothing"))),
+    fill(person, h("h2", {}, t("person")), h("dl", { class: "facts" }, lines.flatMap(([key, value]) => [h("dt", {}, key), h("dd", {}, value)])),
     unread.length > 0 && h("p", {}, `${t("not_read")}: `, unread.map((/** @type {import("./messages.js").Report} */ { text, created }) => `${moment(created)} "${text}"`).join("; ")),
     h("div", { class: "buttons" },
       may("admit") && h("button", { onclick: () => editPerson(id).then(showPerson) }, t("edit")),
       may("duty") && ["nurse", "doctor"].includes(live.calls.staff[me.name] ?? "") && h("button", {
         onclick: () => attempt(() => ask("duty", { name: me.name, on: !own.has(id), patient: id }).then(showPerson)),
       }, t(own.has(id) ? "duty.return" : "duty.take")),
-      may("pair") && [h("button", { onclick: () => pairing(id, "patient") }, t("pair.computer")), h("button", { onclick: () => pairing(id, "wearable") }, t("pair.wearable"))],
       may("unwatch") && h("button", { onclick: () => standby(known.standby_until !== null) }, t(known.standby_until ? "standby.end" : "standby")),
       may("unwatch") && h("button", { onclick: leave }, t("discharge"))));
   }
@@ -214,7 +236,7 @@ export function bedPage(main, id) {
   }
 
   const end = live.watch(draw);
-  attempt(() => Promise.all([trend.show(Date.now() - 3_600_000, Date.now()), showLimits(), showPerson()]));
+  attempt(() => Promise.all([showLimits(), showPerson()]));
   // Refresh NEWS2 periodically, because it depends on live readings.
   const again = setInterval(() => live.patients.has(id) && showScore().catch(() => undefined), 30_000);
   return () => {

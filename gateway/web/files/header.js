@@ -101,5 +101,8 @@ export function header() {
     silent.hidden = live.isMonitoring();
   }
   live.watch(draw);
-  return h("div", { class: "above" }, top, discardWarning(), silent, alarmLine());
+  const above = h("div", { class: "above" }, top, discardWarning(), silent, alarmLine());
+  // A patient's banner sticks below the header, whose height varies.
+  new ResizeObserver(() => document.documentElement.style.setProperty("--above", `${above.offsetHeight}px`)).observe(above);
+  return above;
 }

@@ -114,11 +114,13 @@ function sentAt(uptime) {
 /** Compares strings in natural order: 2 comes before 10. */
 export const compare = new Intl.Collator(undefined, { numeric: true }).compare;
 
-/** Stores the beds sorted by room, name and id, so that alarms never move a bed. @param {any[]} beds @param {number} told */
+/** @typedef {{id: string, room?: string | null, name?: string | null}} Place */
+/** Orders beds by room, name and id, so that alarms never move a bed. @param {Place} a @param {Place} b */
+export const byPlace = (a, b) => Number(!a.room) - Number(!b.room) || compare(a.room ?? "", b.room ?? "") || compare(a.name ?? a.id, b.name ?? b.id) || compare(a.id, b.id);
+
+/** Stores the beds in display order. @param {any[]} beds @param {number} told */
 function place(beds, told) {
-  const kept = beds.map((bed) => ({ ...bed, told }));
-  kept.sort((a, b) => Number(!a.room) - Number(!b.room) || compare(a.room ?? "", b.room ?? "")
-    || compare(a.name ?? a.id, b.name ?? b.id) || compare(a.id, b.id));
+  const kept = beds.map((bed) => ({ ...bed, told })).sort(byPlace);
   patients = new Map(kept.map((bed) => [bed.id, bed]));
   // Append the id to duplicate patient names.
   /** @type {Map<string, number>} */

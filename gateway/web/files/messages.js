@@ -44,7 +44,7 @@ function showQuestions(place) {
   all.sort((a, b) => Date.parse(a.since) - Date.parse(b.since));
   place.hidden = all.length === 0;
   refill(place, all, () => [h("h2", {}, t("questions")), h("ul", { class: "plain" }, all.map(({ id, since, who }) =>
-    h("li", {}, h("time", {}, moment(since)), h("a", { href: `/bed/${encodeURIComponent(id)}` }, who))))]);
+    h("li", {}, h("time", {}, moment(since)), h("a", { href: `/bed/${encodeURIComponent(id)}/messages` }, who))))]);
 }
 
 /** Why a patient has not read an alert. @param {Report["unread"][number]["cause"]} cause */

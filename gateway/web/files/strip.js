@@ -36,8 +36,12 @@ function rowsOf({ samples, rate_hz: rate, scale, unit }) {
   });
 }
 
-/** One recording, with its time and scale. Samples are not filtered. @param {Ecg} ecg */
-export function strip(ecg) {
+/**
+ * One recording, with its time and scale. Samples are not filtered.
+ * @param {Ecg} ecg
+ * @param {string} patient labels each row, so that every printed sheet identifies its patient
+ */
+export function strip(ecg, patient) {
   const [rows, isCalibrated] = [rowsOf(ecg), MILLIVOLTS.has(ecg.unit)];
   // The median row sets the gain, so that a few disturbed rows are clipped instead.
   const range = rows.map((row) => row.range).sort((a, b) => a - b)[Math.floor(rows.length / 2)] ?? 0;
@@ -65,9 +69,9 @@ export function strip(ecg) {
       isCalibrated && svg("path", { class: "calibration", d: `M1 20h1.5v${-gain}h5v${gain}h1.5` }), svg("path", { class: "trace", d: trace }),
       Math.floor(onset / ROW_SECONDS) === row && [svg("path", { class: "onset", d: `M${x(onset)} 0V${HEIGHT}` }),
         svg("text", { x: Math.min(Number(x(onset)) + 1, WIDTH - 22), y: HEIGHT - 1 }, t("strip.onset"))],
-      svg("text", { x: 1, y: 3.5 }, label));
+      svg("text", { x: 1, y: 3.5 }, label), svg("text", { class: "whose", x: WIDTH - 1, y: 3.5, "text-anchor": "end" }, ecg.simulated && "SIMULATED · ", patient));
   });
   const caption = [ecg.simulated && "SIMULATED", ecg.time ? new Date(ecg.time).toLocaleString(language, { dateStyle: "medium", timeStyle: "medium", hourCycle: "h23" }) : t("strip.undated"),
     isCalibrated ? t("strip.scale", { gain }) : t("strip.uncalibrated"), isClipped && t("strip.clipped"), ecg.samples.includes(null) && t("strip.gaps")];
-  return h("figure", { class: "strip" }, h("figcaption", {}, caption.filter(Boolean).join(" · ")), h("div", { tabindex: "0", role: "group", "aria-label": t("strip") }, drawn));
+  return h("figure", { class: "strip" }, h("figcaption", {}, caption.filter(Boolean).join(" · ")), h("div", {}, drawn));
 }

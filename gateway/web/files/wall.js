@@ -1,7 +1,7 @@
 // The ward overview: one tile per bed, each in a fixed position.
 
 import { admit } from "./admission.js";
-import { isUrgent, MARKS, may } from "./alarms.js";
+import { isUrgent, MARKS, may, place as placeOf } from "./alarms.js";
 import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, hasMqttMonitor, isOngoing, limitsOf, needs, number, oldest, originOf, rank, score, scoreInWords, SIGNS } from "./bed.js";
 import { fill, h, refill, setText } from "./dom.js";
 import { anomaly, naming, pressure, pressureAlarm, wantsName } from "./hospital.js";
@@ -21,7 +21,11 @@ const MAX_ALARM_WAVEFORMS = 8;
 /** The alarms that staff judge by the ECG. */
 const CARDIAC = /^(no_heartbeat|no_pulse|heart_rate_(low|high)|ventricular_|extreme_|pause|pulse_lost|heartbeat_unconfirmed)/;
 /** Maximum number of pointers to alarms that are out of view. */
-const MAX_POINTERS = 4;
+const MAX_POINTERS = 3;
+/** How long a vacated bed keeps its place, in milliseconds. */
+const VACANT_MS = 12 * 3_600_000;
+/** The height at the bottom of the window that the pointers may cover, in pixels. */
+const POINTERS_HEIGHT = 60;
 /** Minimum tile size, in pixels. */
 const MIN_TILE = { width: 230, height: 118 };
 
@@ -30,6 +34,23 @@ const chosen = () => JSON.parse(localStorage.getItem("waves") ?? "[]");
 
 /** The "awaiting reply" note for a bed, unless the question has already raised an alarm. @param {Patient} bed */
 const question = (bed) => (bed.question_since && !bed.needs.some(({ condition }) => condition === "question") ? t("question.waits") : "");
+
+/** The tiles' places in order. `vacated` is when the patient left. @type {{id: string, room?: string | null, name?: string | null, vacated?: number}[]} */
+let slots = [];
+
+/** Updates the places. A bed that was vacated stays empty for a time or until its room is used again, so that no tile moves. */
+function arrangeSlots() {
+  const beds = [...live.patients.values()];
+  const rooms = new Map(slots.filter(({ vacated }) => !vacated).map(({ id, room }) => [id, room]));
+  const vacant = slots.filter(({ id, room, vacated }) => (vacated ? live.now() - vacated < VACANT_MS : live.patients.get(id)?.room !== room || !live.patients.has(id)))
+    .map((slot) => ({ ...slot, vacated: slot.vacated ?? live.now() }));
+  for (const { room } of beds.filter(({ id, room: now }) => !rooms.has(id) || rooms.get(id) !== now)) {
+    const at = vacant.findIndex((slot) => slot.room === room);
+    if (at >= 0) vacant.splice(at, 1);
+  }
+  slots = beds.length > 0 ? [...beds.map(({ id, room, name }) => ({ id, room, name })), ...vacant] : [];
+  if (vacant.length > 0) slots.sort(live.byPlace);
+}
 
 /** @param {HTMLElement} main */
 export function wall(main) {
@@ -45,13 +66,14 @@ export function wall(main) {
     showWarnings(worries);
     showWaiting(waiting);
     departed.draw();
-    const ids = [...live.patients.keys()];
-    empty.hidden = ids.length > 0 || live.status === null;
-    if (ids.join(" ") !== places) {
-      places = ids.join(" ");
+    arrangeSlots();
+    empty.hidden = live.patients.size > 0 || live.status === null;
+    const layout = slots.map(({ id, room, vacated }) => (vacated ? `(${room})` : id)).join(" ");
+    if (layout !== places) {
+      places = layout;
       for (const [id, old] of tiles) if (!live.patients.has(id)) [old.end(), tiles.delete(id)];
-      for (const id of ids) if (!tiles.has(id)) tiles.set(id, tile(id));
-      fill(list, ids.map((id) => tiles.get(id)?.element));
+      for (const id of live.patients.keys()) if (!tiles.has(id)) tiles.set(id, tile(id));
+      fill(list, slots.map(({ id, room, vacated }) => (vacated ? h("li", { class: "vacant" }, room && t("room", { room })) : tiles.get(id)?.element)));
       fit();
     }
     const cardiac = [...new Set(live.calls.alarms.filter((alarm) => isOngoing(alarm) && CARDIAC.test(alarm.condition)).map(({ patient }) => patient))].slice(0, MAX_ALARM_WAVEFORMS);
@@ -65,10 +87,11 @@ export function wall(main) {
   const point = () => {
     const urgent = live.calls.alarms.filter(isUrgent).filter(({ patient }, at, all) => all.findIndex((first) => first.patient === patient) === at);
     const top = Math.max(0, ...[...document.querySelectorAll(".above, .above > .alarm-line")].map((part) => part.getBoundingClientRect().bottom));
-    const unseen = urgent.flatMap(({ patient, priority }) => {
+    const unseen = urgent.flatMap((alarm) => {
+      const { patient, priority } = alarm;
       const box = tiles.get(patient ?? "")?.element.getBoundingClientRect();
-      const side = box && (box.top + box.height / 2 < top ? "above" : box.bottom - box.height / 4 > innerHeight && "below");
-      return side && patient ? { id: patient, priority, side, text: live.nameAndRoom(patient) } : [];
+      const side = box && (box.top + box.height / 2 < top ? "above" : box.bottom > innerHeight && box.top + box.height * 0.75 > innerHeight - POINTERS_HEIGHT && "below");
+      return side && patient ? { id: patient, priority, side, text: placeOf(alarm) } : [];
     });
     pointers.hidden = unseen.length === 0;
     refill(pointers, unseen, () => [...unseen.slice(0, MAX_POINTERS).map(({ id, priority, side, text }) =>
@@ -79,13 +102,13 @@ export function wall(main) {
   /** Chooses the number of columns that makes the tiles largest. */
   const fit = () => {
     const [width, height] = [list.clientWidth, Math.max(MIN_TILE.height, innerHeight - list.getBoundingClientRect().top - scrollY - 8)];
-    const sizes = [...Array(tiles.size + 1).keys()].slice(1).map((columns) => {
-      const rows = Math.ceil(tiles.size / columns);
+    const sizes = [...Array(list.children.length + 1).keys()].slice(1).map((columns) => {
+      const rows = Math.ceil(list.children.length / columns);
       return { columns, size: width / columns < MIN_TILE.width && columns > 1 ? 0 : Math.min(width / columns / 1.9, height / rows) };
     });
     const best = sizes.reduce((a, b) => (b.size > a.size ? b : a), { columns: 1, size: -1 });
     list.style.setProperty("--columns", String(best.columns));
-    list.style.setProperty("--height", `${Math.max(MIN_TILE.height, Math.floor(height / Math.ceil(tiles.size / best.columns)) - 6)}px`);
+    list.style.setProperty("--height", `${Math.max(MIN_TILE.height, Math.floor(height / Math.ceil(list.children.length / best.columns)) - 6)}px`);
   };
   const end = live.watch(draw);
   const above = new ResizeObserver(fit);
@@ -131,7 +154,7 @@ function tile(id) {
     const now = chosen().includes(id) ? others : [...others, id].slice(-MAX_WAVEFORMS);
     localStorage.setItem("waves", JSON.stringify(now));
     const bed = live.patients.get(id);
-    if (bed) draw(bed);
+    if (bed) draw(bed, isCardiac);
   }
 
   /** @param {Patient} bed */
@@ -141,14 +164,14 @@ function tile(id) {
     setText(unusual, anomaly(bed));
     blood.hidden = !both.textContent;
     further.hidden = blood.hidden && !unusual.textContent;
-    waves.hidden = hasNoSignals(id);
+    waves.hidden = hasNoSignals(id) || bed.without === "no_wearable";
     // The "no name" label shares its space with alarm text, which takes priority.
     nameless.hidden = !wantsName(bed) || needs(bed).length > 0 || question(bed) !== "";
   }
 
   let isCardiac = false;
-  /** @param {Patient} bed @param {boolean} [hasCardiacAlarm] */
-  function draw(bed, hasCardiacAlarm = isCardiac) {
+  /** @param {Patient} bed @param {boolean} hasCardiacAlarm */
+  function draw(bed, hasCardiacAlarm) {
     isCardiac = hasCardiacAlarm;
     drawHospital(bed);
     showMonitoring(notes, bed, true);
@@ -168,7 +191,7 @@ function tile(id) {
       setText(shown.skin, isSkin ? `\u00a0${t("skin")}` : "");
       shown.value.dataset["alarm"] = alarmOf(bed, sign);
       if (text === "--" && why && !hasOnlyTemperature(bed)) missing.push(`${sign.label}: ${why}`);
-      setText(shown.limits, isSkin ? "" : limitsOf(bed, sign));
+      setText(shown.limits, isSkin || bed.without === "no_wearable" ? "" : limitsOf(bed, sign));
       shown.element.title = why;
       shown.off.hidden = !bed.no_alarm?.includes(sign.limit);
     });

@@ -11,9 +11,9 @@ const MAX_WARNINGS = 3;
 
 /** Shows and returns the gateway's warnings, because ward staff rarely open the Gateway page. @param {HTMLElement} place */
 export function showWarnings(place) {
-  /** @type {{text: string, needs_terminal: boolean}[]} */
+  /** @type {{text: string, summary: string, needs_terminal: boolean}[]} */
   const warnings = live.status?.ward_warnings ?? [];
-  const all = warnings.map(({ text, needs_terminal }) => (needs_terminal && !may("backup") ? `${t("worries.tell")} ` : "") + live.named(text));
+  const all = warnings.map(({ text, summary, needs_terminal }) => live.named(needs_terminal && !may("backup") ? `${t("worries.tell")} ${summary}` : text));
   if (live.calls.staff[me.name] === "nurse" && !live.calls.on_duty.includes(me.name)) all.unshift(t("duty.not"));
   place.hidden = all.length === 0;
   refill(place, all, () => [...all.slice(0, MAX_WARNINGS).map((worry) => h("li", {}, worry)),

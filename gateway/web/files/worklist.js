@@ -29,7 +29,7 @@ const folded = (text) => text.normalize("NFD").replace(/\p{M}/gu, "").toLowerCas
  * @param {Patient[]} beds
  * @param {Alarm[]} alarms the open alarms, most urgent first
  */
-export function byAcuity(beds, alarms) {
+function byAcuity(beds, alarms) {
   const places = new Map(alarms.filter(({ priority }) => priority !== "low").map(({ patient }, at) => /** @type {const} */ ([patient, at])).reverse());
   const keyed = beds.map((bed) => ({
     bed, place: places.get(bed.id) ?? alarms.length, points: bed.news2?.shown ?? 0, work: Number(bed.needs.length > 0 || isDue(bed) || Boolean(bed.question_since)),
@@ -67,16 +67,20 @@ function row({ id }) {
     setText(points, score(bed));
     points.title = bed.news2 ? scoreInWords(bed.news2) : "";
     points.dataset["risk"] = bed.news2?.shown_risk ?? "";
+    let spots = bed.spot ?? [];
     for (const { sign, value, note } of values) {
       const { text, mark, isSkin } = number(bed, sign);
-      setText(value, text + mark);
-      value.dataset["alarm"] = alarmOf(bed, sign);
-      setText(note, [isSkin && t("skin"), bed.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
+      // A spot reading fills the column only if no device measures the sign, so that it cannot hide a lost signal.
+      const spot = text === "--" && bed.without === "no_wearable" ? spots.find((one) => one.sign === sign.limit) : undefined;
+      spots = spots.filter((one) => one !== spot);
+      setText(value, spot ? `${spot.value}${spot.beyond ? "!" : ""}` : text + mark);
+      value.dataset["alarm"] = spot?.beyond ? "beyond" : alarmOf(bed, sign);
+      setText(note, [spot && t("ago", { age: duration(spot.age_ms + live.now() - bed.told) }), isSkin && t("skin"), bed.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
     }
     setText(age, old === null ? "" : duration(old));
     refill(alarms, all.map(({ text, priority, alarm }) => [text, priority, alarm?.alarm]), () => all.map(({ text, priority, alarm }) =>
       h("span", { class: priority }, h(alarm ? "a" : "span", { class: "finding", href: alarm && alarmPath(alarm), "data-mark": alarm && MARKS[alarm.priority] }, text))));
-    showMonitoring(notes, bed, true);
+    showMonitoring(notes, { ...bed, spot: spots }, true);
     setText(due, [blood && `${t("pressure.short")} ${blood}`, originOf(bed), tasks(bed)].filter(Boolean).join(" · "));
   };
   return { element, draw };
