@@ -2,11 +2,11 @@
 
 use std::{error::Error, ops::Range};
 
-use alarms::Priority;
+use alarms::{Priority, Sign};
 use gateway_model::{
     messages::Language,
     time,
-    view::{AlarmView, SignTrend, TrendView},
+    view::{AlarmView, LimitsView, SignTrend, TrendView},
 };
 use host::plain::local;
 use jiff::{Timestamp, ToSpan, tz::TimeZone};
@@ -19,6 +19,7 @@ use plotters::{
         ChartBuilder, Circle, Color, DrawingArea, IntoDrawingArea, IntoFont, PathElement, Polygon, RGBAColor,
         RGBColor, Rectangle, SVGBackend, TRANSPARENT,
     },
+    series::DashedLineSeries,
 };
 use protocol::time::UnixMillis;
 
@@ -38,23 +39,55 @@ struct SignStyle {
     label: &'static str,
     /// Minimum range of the value axis, so that noise does not look like a change.
     span: f32,
-    /// The sign's conventional monitor colour, for dark and light backgrounds.
+    /// The sign's colour, as in the web interface, for dark and light backgrounds.
     colours: [RGBColor; 2],
+    /// The sign whose alarm limits apply.
+    limit: Option<Sign>,
 }
 
 impl SignStyle {
-    const fn new(sign: &'static str, label: &'static str, span: f32, colours: [RGBColor; 2]) -> Self {
-        Self { sign, label, span, colours }
+    const fn new(
+        sign: &'static str,
+        label: &'static str,
+        span: f32,
+        limit: Option<Sign>,
+        colours: [RGBColor; 2],
+    ) -> Self {
+        Self { sign, label, span, colours, limit }
     }
 }
 
 const SIGN_STYLES: [SignStyle; 6] = [
-    SignStyle::new("heart rate", "HR /min", 40.0, [RGBColor(76, 217, 100), RGBColor(21, 115, 43)]),
-    SignStyle::new("SpO2", "SpO2 %", 10.0, [RGBColor(90, 200, 250), RGBColor(0, 98, 148)]),
-    SignStyle::new("respiration", "RESP /min", 15.0, [RGBColor(255, 214, 10), RGBColor(128, 92, 0)]),
-    SignStyle::new("body temperature", "TEMP °C", 2.0, [RGBColor(230, 230, 235), RGBColor(70, 70, 80)]),
-    SignStyle::new("systolic pressure", "SYS mmHg", 40.0, [RGBColor(255, 255, 255), RGBColor(28, 33, 40)]),
-    SignStyle::new(crate::signs::NEWS2, "NEWS2", 6.0, [RGBColor(200, 170, 255), RGBColor(95, 60, 170)]),
+    SignStyle::new(
+        "heart rate",
+        "HR /min",
+        40.0,
+        Some(Sign::HeartRate),
+        [RGBColor(76, 217, 100), RGBColor(21, 115, 43)],
+    ),
+    SignStyle::new("SpO2", "SpO2 %", 10.0, Some(Sign::SpO2), [RGBColor(90, 200, 250), RGBColor(0, 98, 148)]),
+    SignStyle::new(
+        "respiration",
+        "RESP /min",
+        15.0,
+        Some(Sign::Respiration),
+        [RGBColor(201, 167, 255), RGBColor(98, 54, 176)],
+    ),
+    SignStyle::new(
+        "body temperature",
+        "TEMP °C",
+        2.0,
+        Some(Sign::Temperature),
+        [RGBColor(230, 230, 235), RGBColor(70, 70, 80)],
+    ),
+    SignStyle::new(
+        "systolic pressure",
+        "SYS mmHg",
+        40.0,
+        Some(Sign::Systolic),
+        [RGBColor(255, 255, 255), RGBColor(28, 33, 40)],
+    ),
+    SignStyle::new(crate::signs::NEWS2, "NEWS2", 6.0, None, [RGBColor(142, 199, 255), RGBColor(10, 87, 164)]),
 ];
 
 /// Draws one panel per measured vital sign, leaving gaps where there is no data. Dots mark typed values.
@@ -69,6 +102,22 @@ pub fn draw(
     light: bool,
     language: Language,
 ) -> Result<String, String> {
+    draw_with_limits(trend, alarms, None, time, size, light, language)
+}
+
+/// Like [`draw`], with a dashed line at each alarm limit.
+///
+/// # Errors
+/// A message if drawing fails.
+pub fn draw_with_limits(
+    trend: &TrendView,
+    alarms: &[AlarmView],
+    limits: Option<&LimitsView>,
+    time: Range<u64>,
+    size: (u32, u32),
+    light: bool,
+    language: Language,
+) -> Result<String, String> {
     let mut drawn = String::new();
     {
         let area = SVGBackend::with_string(&mut drawn, size).into_drawing_area();
@@ -77,7 +126,7 @@ pub fn draw(
         let ticks = (ticks, if are_days { time::day(language) } else { CLOCK });
         for (at, (panel, sign)) in panels.iter().zip(&trend.signs).enumerate() {
             let is_last = at + 1 == trend.signs.len();
-            let chart = Chart { trend, sign, alarms, time: &time, ticks: &ticks, light, is_last };
+            let chart = Chart { trend, sign, alarms, limits, time: &time, ticks: &ticks, light, is_last };
             chart.draw(panel).map_err(|error| error.to_string())?;
         }
         area.present().map_err(|error| error.to_string())?;
@@ -90,6 +139,7 @@ struct Chart<'a> {
     trend: &'a TrendView,
     sign: &'a SignTrend,
     alarms: &'a [AlarmView],
+    limits: Option<&'a LimitsView>,
     time: &'a Range<u64>,
     /// Positions of the time-axis ticks, and the format of their labels.
     ticks: &'a (Vec<f64>, &'a str),
@@ -107,9 +157,17 @@ impl Chart<'_> {
         let SignStyle { label: name, span, colours: [dark, bright], .. } = *look;
         let colour = if *light { bright } else { dark };
         let text = if *light { RGBColor(60, 66, 74) } else { RGBColor(170, 178, 188) };
-        let values = sign.points.iter().flatten();
-        let (low, high) = values
-            .fold((f32::MAX, f32::MIN), |(low, high), (least, most)| (low.min(*least), high.max(*most)));
+        let rule = self.limits.zip(look.limit).and_then(|(all, limit)| all.limits.get(&limit));
+        #[expect(clippy::cast_possible_truncation, reason = "a limit has at most four digits")]
+        let limits = rule
+            .iter()
+            .flat_map(|rule| [rule.range.low, rule.range.high])
+            .flatten()
+            .map(|level| level.to_f64() as f32);
+        let limits: Vec<f32> = limits.collect();
+        let values = sign.points.iter().flatten().copied().chain(limits.iter().map(|limit| (*limit, *limit)));
+        let (low, high) =
+            values.fold((f32::MAX, f32::MIN), |(low, high), (least, most)| (low.min(least), high.max(most)));
         let spare = ((span - (high - low)) / 2.0).max((high - low) * 0.05);
         // A score is never negative.
         let lift = if sign.name == crate::signs::NEWS2 { (spare - low - 0.4).max(0.0) } else { 0.0 };
@@ -140,6 +198,14 @@ impl Chart<'_> {
         chart.draw_series(alarms.map(|(since, until, colour)| {
             Rectangle::new([(since, low - spare), (until, high + spare)], colour.filled())
         }))?;
+        for limit in limits {
+            chart.draw_series(DashedLineSeries::new(
+                [(from, limit), (to, limit)],
+                6,
+                6,
+                colour.mix(0.8).into(),
+            ))?;
+        }
         for run in runs(trend, sign) {
             let (least, most): (Vec<_>, Vec<_>) =
                 run.iter().map(|(at, (least, most))| ((*at, *least), (*at, *most))).unzip();
@@ -256,6 +322,27 @@ pub fn format_time(at: f64, form: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn axis_reaches_the_alarm_limits() {
+        let points = vec![Some((75.0, 80.0)); 7];
+        let sign = SignTrend {
+            name: "heart rate".into(),
+            unit: "/min".into(),
+            origin: None,
+            points,
+            typed: Vec::new(),
+        };
+        let trend = TrendView { since_ms: 0, step_ms: 1_000, damaged: false, signs: vec![sign] };
+        let limits = LimitsView::new(&alarms::Limits::default());
+        let [without, with] = [None, Some(&limits)].map(|limits| {
+            draw_with_limits(&trend, &[], limits, 0..7_000, (900, 300), true, Language::English).unwrap()
+        });
+        assert_eq!(
+            [&without, &with].map(|drawn| (drawn.contains("\n120\n"), drawn.contains("opacity=\"0.8\""))),
+            [(false, false), (true, true)]
+        );
+    }
 
     #[test]
     fn german_chart_has_no_english_months() {

@@ -29,6 +29,8 @@ struct Exclusion {
     since: u64,
     /// The end of the period that the journal reports.
     reported_until: u64,
+    /// When the device stopped sending live readings.
+    revoked: u64,
     /// When the device was paired again. Until then, its backlog is still attributed to this patient.
     until: u64,
     is_whole: bool,
@@ -57,7 +59,7 @@ impl Exclusions {
     /// Whether any marked device was sending at this time. Its last values may be dated a moment after its revocation.
     pub fn cover_live(&self, time: UnixMillis) -> bool {
         self.0.iter().any(|one| {
-            !one.is_withdrawn && one.covers(one.device, time, time) && time.0 <= one.reported_until + 1_000
+            !one.is_withdrawn && one.covers(one.device, time, time) && time.0 <= one.revoked + 1_000
         })
     }
 
@@ -148,15 +150,15 @@ impl ReadTx<'_> {
         {
             let RecordItem::WrongPatient { device, since_ms, until_ms, whole, .. } = item else { continue };
             let device = device.parse().map_err(damaged)?;
-            let paired_again = self
-                .wearers(device)?
-                .into_iter()
-                .map(|worn| worn.since.0)
-                .find(|since| *since >= until_ms && *since > since_ms);
+            let wearers = self.wearers(device)?;
+            let paired_again =
+                wearers.iter().map(|worn| worn.since.0).find(|since| *since >= until_ms && *since > since_ms);
+            let revoked = wearers.iter().rfind(|worn| worn.since.0 < until_ms).and_then(|worn| worn.until);
             all.push(Exclusion {
                 device,
                 since: since_ms,
                 reported_until: until_ms,
+                revoked: revoked.map_or(until_ms, |revoked| revoked.0.min(until_ms)),
                 until: paired_again.unwrap_or(u64::MAX),
                 is_whole: whole,
                 is_withdrawn: withdrawn.is_some(),

@@ -338,7 +338,7 @@ test("every page is accessible in both themes and languages, and on a phone", as
       await go(page, part);
       await page.locator("main h1").first().waitFor({ state: "attached" });
       // Wait for the page's data to load.
-      if (part.startsWith("/bed")) await page.locator(".card tbody").nth(2).waitFor();
+      if (part.startsWith("/bed")) await page.locator(".card tbody").nth(2).waitFor({ state: "attached" });
       else await page.waitForLoadState("networkidle", { timeout: 700 }).catch(() => undefined);
       const { violations } = await new AxeBuilder({ page }).analyze();
       assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`), [], `${part} ${colorScheme}`);

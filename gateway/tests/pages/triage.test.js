@@ -150,8 +150,39 @@ test("a strip is drawn to scale, and lost samples leave a gap", async (t) => {
     const millimetres = (part) => ["width", "height"].map((side) => Math.round((figure.querySelector(part).getBoundingClientRect()[side] * 25.4) / 96));
     return [millimetres("svg"), millimetres(".calibration"), figure.querySelector(".trace").getAttribute("d"), millimetres(".gap")];
   });
-  assert.deepEqual([box, calibration[1], gap], [[160, 30], 10, [12, 30]]);
-  assert.match(trace, /^M10.00 20.00L10.25 10.00.*L35.00 10.00L35.25 20.00M48.00 20.00L48.25 20.00$/);
+  assert.deepEqual([box, calibration[1], gap], [[160, 40], 10, [12, 40]]);
+  assert.match(trace, /^M10.00 25.00L10.25 15.00.*L35.00 15.00L35.25 25.00M48.00 25.00L48.25 25.00$/);
+});
+
+test("a mostly flat strip does not clip the rhythm before the arrest", async (t) => {
+  const page = await nurse(t, SIZES[2]);
+  const caption = await page.evaluate(async () => {
+    const samples = Array.from({ length: 3_000 }, (_, at) => (at < 1_200 ? 2_500 * Math.sin(at / 5) : 0));
+    return (await import("/files/strip.js")).strip({ samples, rate_hz: 100, scale: 1, unit: "uV", time: null }, "").querySelector("figcaption").textContent;
+  });
+  assert.match(caption, / 5 mm\/mV$/);
+});
+
+test("an Accept button that has moved ignores clicks for a moment", async (t) => {
+  const page = await nurse(t, SIZES[2]);
+  await navigate(page, "Alarms");
+  const button = page.locator(".alarm-groups > li", { hasText: "room 3," }).getByRole("button", { name: "Accept" });
+  await button.click({ trial: true });
+  const wasDisabled = button.evaluate((own) => new Promise((resolve) => {
+    const top = own.offsetTop;
+    const check = () => (own.offsetTop === top ? requestAnimationFrame(check) : resolve(own.disabled));
+    check();
+  }));
+  await page.request.post("/api/observe", { headers: { Origin: ward.at.web }, data: { patient: "P012", observation: { temperature: 39.9 } } });
+  assert.ok(await wasDisabled);
+});
+
+test("the banner does not change the page behind a form", async (t) => {
+  const page = await nurse(t, SIZES[1]);
+  await page.goto("/bed/P006");
+  await page.getByRole("button", { name: "Record observations" }).click();
+  await page.getByRole("dialog").getByRole("link", { name: /NO HEARTBEAT/ }).click();
+  assert.equal(await page.locator("h1").textContent(), "Patient 6");
 });
 
 test("an outcome is recorded by keyboard, and stays with the ended alarm", async (t) => {

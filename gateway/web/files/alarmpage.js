@@ -1,9 +1,10 @@
 // One alarm: its patient, ECG strips, history and outcome. The page is printable.
 
+import { watchAccess } from "./access.js";
 import { identifiers } from "./admission.js";
-import { lasting, may, needsList, place } from "./alarms.js";
+import { isIncluded, lasting, may, needsList, place } from "./alarms.js";
 import { ask } from "./api.js";
-import { escalationText, pastAlarmText, said } from "./bed.js";
+import { escalationText, isWrongPatient, pastAlarmText, said } from "./bed.js";
 import { loader, request } from "./dialog.js";
 import { fill, h } from "./dom.js";
 import * as live from "./live.js";
@@ -47,14 +48,15 @@ function outcomes(alarm, record, reload) {
     [{ name: "outcome", label: t("outcome"), type: "select", options, required: true }, { name: "text", label: t("outcome.text"), type: "textarea" }], t("ok"),
     (values) => ask("add_alarm_outcome", { alarm: alarm.alarm, ...values }).then(reload), [h("b", {}, pastAlarmText(alarm)), h("br"), t("outcome.hint")]);
   return h("section", { class: "card" }, h("h2", {}, t("outcome")), recorded.length > 0 ? h("ul", { class: "plain" }, recorded) : h("p", { class: "quiet" }, t("outcome.none")),
-    may("observe") && h("div", { class: "buttons" }, h("button", { onclick: add }, t("outcome.add"))));
+    may("observe") && !isWrongPatient(alarm) && h("div", { class: "buttons" }, h("button", { onclick: add }, t("outcome.add"))));
 }
 
 /** @param {HTMLElement} main @param {number} number */
 export function alarmPage(main, number) {
-  const [content, actions] = [h("div", { class: "episode" }), h("ul", { class: "needs" })];
+  const [content, actions] = [h("div"), h("ul", { class: "needs card" })];
   fill(main, h("div", { class: "toolbar" }, h("h1", {}, t("alarm.number", { number })),
-    h("div", { class: "buttons" }, h("a", { class: "button", href: "/alarms" }, t("alarms.all")), h("button", { onclick: () => globalThis.print() }, t("print")))), content);
+    h("div", { class: "buttons" }, h("a", { class: "button", href: "/alarms" }, t("alarms.all")), h("button", { onclick: () => globalThis.print() }, t("print")))),
+  h("div", { class: "episode" }, actions, content));
   const open = () => live.calls.alarms.filter(({ alarm }) => alarm === number);
   const fetched = async () => {
     /** @type {Episode} */
@@ -70,8 +72,8 @@ export function alarmPage(main, number) {
     return [h("section", { class: "card" },
       h("h2", {}, record ? h("a", { href: `/bed/${encodeURIComponent(record.id)}` }, h("bdi", {}, record.name ?? record.id)) : place(alarm)),
       record && h("p", { class: "quiet" }, [identifiers(record), !alarm.ended && alarm.room && t("room", { room: alarm.room })].filter(Boolean).join(" · ")),
-      h("p", {}, h("b", {}, pastAlarmText(alarm)), ` · ${course.filter(Boolean).join(" · ")}`), actions),
-    record && h("section", { class: "card strips" }, h("h2", {}, t("strip")), strips.map((ecg) => strip(ecg, identifiers(record))),
+      h("p", {}, h("b", {}, pastAlarmText(alarm)), ` · ${course.filter(Boolean).join(" · ")}`)),
+    record && h("section", { class: "card strips" }, h("h2", {}, t("strip")), isWrongPatient(alarm) && h("p", {}, h("strong", { class: "caution" }, t("strip.wrong"))), strips.map((ecg) => strip(ecg, isWrongPatient(alarm) ? t("strip.wrong") : identifiers(record))),
       h("p", { class: "quiet" }, t(strips.length > 0 ? "strip.print" : alarm.ended ? "strip.none" : "strip.none.yet"))),
     h("div", { class: "cards" }, h("section", { class: "card" }, h("h2", {}, t("alarms.history")), h("ol", { class: "plain" }, alarm.history.map((step) =>
       h("li", {}, h("time", {}, new Date(step.time).toLocaleTimeString(language, { hourCycle: "h23" })), stepText(step))))),
@@ -81,8 +83,17 @@ export function alarmPage(main, number) {
   const showActions = needsList(actions);
   load();
   const timer = setInterval(() => open().length > 0 && live.isMonitoring() && load(), RELOAD_MS);
-  const ends = [() => clearInterval(timer), live.subscribe(({ event, alarm }) => ((event === "alarm" && alarm === number) || event === "missed") && load()), live.watch(() => {
-    const current = live.isMonitoring() ? open() : [];
+  let access = "";
+  // Reload when access changes, so that the page closes if the user has lost it.
+  const unfollow = watchAccess((all) => {
+    const now = JSON.stringify([all, [...live.patients.keys()]]);
+    if (access !== "" && now !== access) load();
+    access = now;
+  });
+  const ends = [() => clearInterval(timer), unfollow, live.subscribe(({ event, alarm }) => ((event === "alarm" && alarm === number) || event === "missed") && load()), live.watch(() => {
+    const own = live.isMonitoring() ? open() : [];
+    // An included alarm has no button, so list the alarm with which it is accepted.
+    const current = [...own, ...live.calls.alarms.filter(({ patient, call, owner }) => call && !owner && own.some((one) => one.patient === patient && isIncluded(one)))];
     showActions(current.map((alarm) => ({ alarm, text: said(alarm), priority: alarm.priority, detail: [lasting(alarm), escalationText(alarm)].filter(Boolean).join(" · ") })));
     actions.hidden = current.length === 0;
   })];

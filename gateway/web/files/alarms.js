@@ -11,6 +11,8 @@ import { duration, t } from "./words.js";
 
 /** Milliseconds for which a button is disabled after its alarm changes, so that a click cannot hit the wrong alarm. */
 const CLICK_GUARD_MS = 1_500;
+/** A button that moves further than this may have replaced another one under the pointer. */
+const MOVED_PIXELS = 12;
 
 /** The signed-in user. @type {{name: string, role: string, may: string[]}} */
 export const me = { name: "", role: "", may: [] };
@@ -46,21 +48,26 @@ function unmonitor(alarm) {
 }
 
 /**
- * An alarm action button that is briefly disabled whenever its alarm changes.
+ * An alarm action button that is briefly disabled whenever its alarm changes, or it moves to where another button was.
  * @param {string} label
  * @param {(alarm: Alarm) => unknown} act
  */
 function answerButton(label, act) {
   /** @type {Alarm | undefined} */
   let alarm;
-  let since = live.now();
+  let [since, top] = [live.now(), 0];
   const button = h("button", { type: "button", onclick: () => alarm && act(alarm) }, label);
   /** @param {Alarm | undefined} next */
   const hold = (next) => {
     if (next?.alarm !== alarm?.alarm) since = live.now();
     alarm = next;
     button.hidden = !next || !may("alarms");
-    button.disabled = live.now() - since < CLICK_GUARD_MS;
+    // Its position is known once the whole page is updated, which is still before it is painted.
+    globalThis.queueMicrotask(() => {
+      const place = button.closest(".needs") ? button.offsetTop : top;
+      if (Math.abs(place - top) > MOVED_PIXELS) [since, top] = [live.now(), place];
+      button.disabled = live.now() - since < CLICK_GUARD_MS;
+    });
   };
   return { button, hold };
 }
@@ -75,7 +82,7 @@ export const alarmPath = ({ alarm }) => `/alarms/${alarm}`;
 export const lasting = (alarm) => (isOngoing(alarm) ? t("for", { age: duration(alarm.for_ms + live.now() - live.alarmsUpdatedAt) }) : "");
 
 /** Whether an alarm is answered with another one of its patient, as a round's findings are with its NEWS2 alarm. @param {Alarm} alarm */
-const isIncluded = ({ patient, call, priority, state }) =>
+export const isIncluded = ({ patient, call, priority, state }) =>
   !call && priority !== "low" && state === "on" && live.calls.alarms.some((other) => other.patient === patient && other.call && !other.owner);
 
 /** @typedef {{text: string, priority: string | null, alarm?: Alarm, detail?: string}} Need */

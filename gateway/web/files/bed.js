@@ -176,6 +176,9 @@ function course({ since, lasted_ms, count, latch, latched_by }) {
     count && ` (${t("course.count", { count })})`, latch && `, ${word(`latch.${latch}`, latch)}`, latched_by && ` ${t("course.by", { name: latched_by })}`].filter(Boolean).join("");
 }
 
+/** Whether an alarm came from a device that was on another person. @param {Alarm} alarm */
+export const isWrongPatient = ({ origin }) => origin === "entered in error: wrong patient";
+
 /** @param {Alarm} alarm */
 const hasWorst = ({ condition }) => /_(low|high)$/.test(condition) || ARRHYTHMIAS.includes(condition);
 

@@ -46,7 +46,9 @@ export function chart(patient) {
     since = Math.round(until - Math.max(60_000, ends - begins));
     drawnFor = area.clientWidth;
     const width = Math.max(200, Math.min(4_000, Math.round(area.clientWidth)));
-    const wanted = { patient, since, until, width, height: Math.round(Math.max(360, innerHeight * 0.5)) };
+    // Earlier limits may have differed, so only a chart that ends now shows the current ones.
+    const hasLimits = isLive && live.patients.has(patient);
+    const wanted = { patient, since, until, with_limits: hasLimits, width, height: Math.round(Math.max(360, innerHeight * 0.5)) };
     const query = new URLSearchParams(Object.entries({ ...wanted, light: isLight, german: language === "de" }).map(([key, value]) => [key, String(value)]));
     spans.forEach((button, at) => button.setAttribute("aria-pressed", String(Math.abs((SPANS[at] ?? 0) - (until - since)) < 1_000)));
     if (later) later.disabled = isLive;
@@ -60,6 +62,7 @@ export function chart(patient) {
       if (number !== asked) return;
       trend = found;
       setText(said, trend?.signs.length ? `${moment(since)} – ${moment(until)}` : t("chart.nothing", { since: moment(since), until: moment(until) }));
+      if (hasLimits && trend?.signs.length) setText(said, `${said.textContent} · ${t("chart.limits")}`);
       if (trend?.damaged) setText(said, `${said.textContent} ${t("chart.damaged")}`);
       picture.alt = t("chart.alt") + originSuffix(trend?.signs.find(({ origin }) => origin)?.origin);
       picture.hidden = !trend?.signs.length;

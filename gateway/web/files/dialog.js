@@ -184,14 +184,20 @@ export async function attempt(act) {
  * @param {(data: T) => (Child | Child[])[]} render
  */
 export function loader(element, load, render) {
-  let latest = 0;
+  let [latest, hasContent] = [0, false];
   fill(element, h("p", { class: "empty" }, t("loading")));
   const run = async () => {
     const own = ++latest;
     try {
       const data = await load();
-      if (own === latest) refill(element, data, () => render(data));
+      if (own !== latest) return;
+      const focused = element.contains(document.activeElement) ? document.activeElement?.textContent : undefined;
+      refill(element, data, () => render(data));
+      hasContent = true;
+      if (focused && !element.contains(document.activeElement)) [...element.querySelectorAll("button")].find(({ textContent }) => textContent === focused)?.focus();
     } catch (error) {
+      // The header reports an outage, and the last content is still of use.
+      if (hasContent && error instanceof Error && "code" in error && error.code === "not_reached") return;
       const message = error instanceof Error ? error.message : String(error);
       if (own === latest) refill(element, message, () => [h("p", { class: "empty", role: "alert" }, message, " ", h("button", { onclick: run }, t("retry")))]);
     }

@@ -14,6 +14,7 @@ import { events } from "./events.js";
 import { gateway } from "./gateway.js";
 import { header, markCurrent, WALL_DISPLAY } from "./header.js";
 import * as live from "./live.js";
+import { memberPage } from "./member.js";
 import { messages } from "./messages.js";
 import { status as networkStatus } from "./network.js";
 import { lastAlarms } from "./outage.js";
@@ -39,7 +40,7 @@ const settings = (place, rest) => (rest === "network/provisioning" || (rest !== 
 const alarms = (place, rest) => (/^\d+$/.test(rest) ? alarmPage(place, Number(rest)) : alarmList(place, rest));
 
 /** The pages by first path segment, which `src/page.rs` must list too. @type {Record<string, Part>} */
-const PARTS = { ward: wall, worklist, alarms, bed: guardedBedPage, messages, patients: people, access, devices, staff, events, gateway, settings };
+const PARTS = { ward: wall, worklist, alarms, bed: guardedBedPage, messages, patients: people, access, devices, staff: (place, rest) => (rest ? memberPage(place, rest) : staff(place)), events, gateway, settings };
 
 const SIGN_IN_LINK = /^[0-9a-f]{32}$/;
 
@@ -81,7 +82,8 @@ document.addEventListener("click", (event) => {
   if (!link || event.ctrlKey || event.metaKey || event.shiftKey || event.button !== 0) return;
   if (link.origin !== location.origin || link.target || link.hasAttribute("download")) return;
   event.preventDefault();
-  go(link.pathname);
+  // The banner must not change the patient behind an open form.
+  if (!link.closest("dialog .alarm-line")) go(link.pathname);
 });
 
 /** Shows the sign-in page, with an optional error message. @param {string} [why] */

@@ -3,7 +3,7 @@
 import { fieldLabel, fieldText, identifiers, whereabouts } from "./admission.js";
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
-import { pastAlarmText } from "./bed.js";
+import { isWrongPatient, pastAlarmText } from "./bed.js";
 import { table } from "./chart.js";
 import { attempt, request, show } from "./dialog.js";
 import { h, refill } from "./dom.js";
@@ -54,10 +54,10 @@ const link = (person) => request(t("link"), [{ name: "other", label: t("link.oth
  * @param {{name: string, patient?: string, since_ms: number | null}} fields
  */
 export async function markWrongPatient(fields) {
-  const { patient } = await ask("revoke_wrong_patient", fields);
+  const { patient, content } = await ask("revoke_wrong_patient", fields);
   /** @type {import("./types.js").Alarm[]} */
   const past = await ask("alarms", { patient, past: 100 }).catch(() => []);
-  const ended = past.filter(({ origin, state }) => state === "off" && origin === "entered in error: wrong patient");
+  const ended = past.filter((alarm) => alarm.state === "off" && isWrongPatient(alarm) && Date.parse(alarm.since) >= content.since_ms && Date.parse(alarm.since) <= content.until_ms);
   if (ended.length === 0) return;
   await show(t("alarms"), (close) => [h("p", { class: "warning" }, t("assignment.alarms")),
     h("ul", { class: "plain" }, ended.map((alarm) => h("li", {}, h("time", {}, moment(alarm.since)), pastAlarmText(alarm)))), h("button", { class: "main", onclick: close }, t("ok"))]);

@@ -46,7 +46,7 @@ export function staff(main) {
     const isOffDuty = me.role === "nurse" && !(own && hasWard(own));
     fill(list, own && isOffDuty && h("p", { class: "quiet" }, t("duty.ask")), table([t("name"), t("role"), t("duty"), ""], all.map((/** @type {any} */ member) => {
       const [isOn, { name }] = [hasWard(member), member];
-      return [name, t(`role.${member.role}`), isOn ? t("on_duty") : "", h("div", { class: "buttons" },
+      return [["nurse", "doctor"].includes(member.role) ? h("a", { href: `/staff/${encodeURIComponent(name)}` }, name) : name, t(`role.${member.role}`), isOn ? t("on_duty") : "", h("div", { class: "buttons" },
         ["nurse", "doctor"].includes(member.role) && may("duty") && !isOffDuty && h("button", { onclick: () => duty(name, !isOn) }, t(isOn ? "duty.end" : "duty.begin")),
         may("staff") && h("button", { onclick: () => request(t("pin.new", { name }), [], t("ok"), async () => { await showSecret(t("pin.of", { name }), (await ask("change_pin", { name })).pin); }) }, t("pin.change")),
         may("staff") && h("button", { onclick: () => request(t("staff.remove.sure", { name }), [], t("staff.remove"), async () => { await ask("remove_staff", { name }); await draw(); }) }, t("staff.remove")))];

@@ -9,10 +9,12 @@ const MM_PER_SECOND = 25;
 /** Seconds per row. With the calibration pulse, a row fits the width of an A4 or Letter page. */
 const ROW_SECONDS = 6;
 /** The height of a row, and the width of the calibration pulse before it. */
-const [HEIGHT, MARGIN] = [30, 10];
+const [HEIGHT, MARGIN] = [40, 10];
 const WIDTH = MARGIN + ROW_SECONDS * MM_PER_SECOND;
 /** The standard gains in mm/mV. The first at which the signal fits is used. */
 const GAINS = [10, 5, 2.5];
+/** A row whose range is below this many millivolts is flat. */
+const FLAT_MV = 0.2;
 const MILLIVOLTS = new Map([["V", 1_000], ["mV", 1], ["uV", 0.001]]);
 
 /** The path of grid lines that are `step` apart. @param {number} step */
@@ -43,8 +45,10 @@ function rowsOf({ samples, rate_hz: rate, scale, unit }) {
  */
 export function strip(ecg, patient) {
   const [rows, isCalibrated] = [rowsOf(ecg), MILLIVOLTS.has(ecg.unit)];
-  // The median row sets the gain, so that a few disturbed rows are clipped instead.
-  const range = rows.map((row) => row.range).sort((a, b) => a - b)[Math.floor(rows.length / 2)] ?? 0;
+  // The rhythm before the alarm must fit. Of the other rows, a few disturbed ones are clipped instead, and flat ones do not count.
+  const ranges = rows.map((row) => row.range).filter((range) => !isCalibrated || range > FLAT_MV).sort((a, b) => a - b);
+  const before = rows.slice(0, Math.floor((ecg.onset_s ?? -1) / ROW_SECONDS) + 1).map((row) => row.range);
+  const range = Math.max(ranges[Math.floor(ranges.length / 2)] ?? 0, ...before);
   const gain = isCalibrated ? GAINS.find((one) => range * one <= HEIGHT) ?? Math.min(...GAINS) : HEIGHT / 2 / (range || 1);
   let isClipped = false;
   const drawn = rows.map(({ first, values, middle }, row) => {
@@ -66,7 +70,7 @@ export function strip(ecg, patient) {
     const label = ecg.time ? new Date(Date.parse(ecg.time) + row * ROW_SECONDS * 1_000).toLocaleTimeString(language, { hourCycle: "h23" }) : `${row * ROW_SECONDS} s`;
     return svg("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, width: `${WIDTH}mm`, height: `${HEIGHT}mm`, role: "img", "aria-label": `${t("strip")} ${label}` },
       svg("path", { class: "minor", d: grid(1) }), svg("path", { class: "major", d: grid(5) }), svg("path", { class: "gap", d: gaps }),
-      isCalibrated && svg("path", { class: "calibration", d: `M1 20h1.5v${-gain}h5v${gain}h1.5` }), svg("path", { class: "trace", d: trace }),
+      isCalibrated && svg("path", { class: "calibration", d: `M1 25h1.5v${-gain}h5v${gain}h1.5` }), svg("path", { class: "trace", d: trace }),
       Math.floor(onset / ROW_SECONDS) === row && [svg("path", { class: "onset", d: `M${x(onset)} 0V${HEIGHT}` }),
         svg("text", { x: Math.min(Number(x(onset)) + 1, WIDTH - 22), y: HEIGHT - 1 }, t("strip.onset"))],
       svg("text", { x: 1, y: 3.5 }, label), svg("text", { class: "whose", x: WIDTH - 1, y: 3.5, "text-anchor": "end" }, ecg.simulated && "SIMULATED · ", patient));

@@ -4,13 +4,14 @@ import { admit } from "./admission.js";
 import { alarmPath, isUrgent, MARKS, may, me } from "./alarms.js";
 import { ask } from "./api.js";
 import { alarmOf, needs, number, oldest, originOf, score, scoreInWords, SIGNS } from "./bed.js";
-import { fill, h, keyedList, refill, setText } from "./dom.js";
+import { fill, h, keyedList, setText } from "./dom.js";
 import { pressure } from "./hospital.js";
 import * as live from "./live.js";
 import { showMonitoring } from "./monitoring.js";
 import { departedAlarms, showWarnings } from "./wardnotices.js";
 import { counted, duration, moment, t } from "./words.js";
 
+/** @import { Need } from "./alarms.js" */
 /** @import { Alarm, Patient } from "./types.js" */
 
 /** The number of rows that are added at a time. */
@@ -51,6 +52,18 @@ function tasks({ news2, question_since: asked, last_unread: unread, needs: alarm
     asked && !has("question") && t("question.waits"), unread && t("worklist.unread")].filter(Boolean).join(" · ");
 }
 
+/** One of a row's alarms, or its note on missing data. @param {Need} first */
+function finding({ alarm: first }) {
+  const link = h(first ? "a" : "span", { class: "finding", href: first && alarmPath(first) });
+  const element = h("span", {}, link);
+  /** @param {Need} need */
+  const draw = ({ text, priority, alarm }) => {
+    setText(link, text);
+    [element.className, link.dataset["mark"]] = [priority ?? "", alarm ? MARKS[alarm.priority] : ""];
+  };
+  return { element, draw };
+}
+
 /** @param {Patient} first */
 function row({ id }) {
   const [name, where, points, age] = [h("a", { href: `/bed/${encodeURIComponent(id)}`, dir: "auto" }), h("small"), h("span", { class: "score" }), h("td", { class: "age" })];
@@ -58,6 +71,7 @@ function row({ id }) {
   const [alarms, due, notes] = [h("p", { class: "findings" }), h("p", { class: "quiet" }), h("p", { class: "monitoring" })];
   const element = h("tr", {}, h("th", { scope: "row" }, name, where), h("td", { class: "news2" }, points),
     values.map(({ sign, value, note }) => h("td", { class: `sign ${sign.sign}`, "data-label": sign.label }, value, note)), age, h("td", { class: "work" }, alarms, notes, due));
+  const showFindings = keyedList(alarms, (/** @type {Need} */ { alarm }) => alarm?.alarm ?? "", finding);
   /** @param {Patient} bed */
   const draw = (bed) => {
     const [all, old, blood] = [needs(bed), oldest(bed), pressure(bed)];
@@ -78,8 +92,7 @@ function row({ id }) {
       setText(note, [spot && t("ago", { age: duration(spot.age_ms + live.now() - bed.told) }), isSkin && t("skin"), bed.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
     }
     setText(age, old === null ? "" : duration(old));
-    refill(alarms, all.map(({ text, priority, alarm }) => [text, priority, alarm?.alarm]), () => all.map(({ text, priority, alarm }) =>
-      h("span", { class: priority }, h(alarm ? "a" : "span", { class: "finding", href: alarm && alarmPath(alarm), "data-mark": alarm && MARKS[alarm.priority] }, text))));
+    showFindings(all);
     showMonitoring(notes, { ...bed, spot: spots }, true);
     setText(due, [blood && `${t("pressure.short")} ${blood}`, originOf(bed), tasks(bed)].filter(Boolean).join(" · "));
   };

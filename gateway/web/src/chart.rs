@@ -6,7 +6,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use gateway_model::{errors::usage, exit, messages::Language, request::Request, view::AlarmView};
-use gateway_reports::{chart::draw, handover::translated};
+use gateway_reports::{chart::draw_with_limits, handover::translated};
 use serde::Deserialize;
 use tokio::task::spawn_blocking;
 
@@ -31,13 +31,16 @@ pub(crate) struct ChartQuery {
     light: bool,
     #[serde(default)]
     german: bool,
+    /// Whether to draw the current alarm limits.
+    #[serde(default)]
+    with_limits: bool,
 }
 
 pub(crate) async fn chart(
     mut visitor: WebCaller,
     Query(wanted): Query<ChartQuery>,
 ) -> Result<Response, HttpError> {
-    let ChartQuery { patient, since, until, width, height, light, german } = wanted;
+    let ChartQuery { patient, since, until, width, height, light, german, with_limits } = wanted;
 
     if since >= until || !(200..=4_000).contains(&width) || !(80..=4_000).contains(&height) {
         return Err(usage(
@@ -55,10 +58,14 @@ pub(crate) async fn chart(
         overview: false,
     };
     let trend = visitor.execute(trend).await?;
+    let limits = Request::Limits { patient: patient.clone(), profile: None, own: None };
+    let limits = if with_limits { serde_json::from_value(visitor.execute(limits).await?).ok() } else { None };
     let alarms = visitor.execute(Request::Alarms { past: Some(ALARMS), patient: Some(patient) }).await?;
     let trend = translated(serde_json::from_value(trend).map_err(exit::failed)?, language);
     let alarms: Vec<AlarmView> = serde_json::from_value(alarms).map_err(exit::failed)?;
-    let drawn = spawn_blocking(move || draw(&trend, &alarms, since..until, (width, height), light, language));
+    let drawn = spawn_blocking(move || {
+        draw_with_limits(&trend, &alarms, limits.as_ref(), since..until, (width, height), light, language)
+    });
     let drawn = drawn.await.map_err(|error| error.to_string()).flatten();
     let drawn = drawn.map_err(|error| exit::failed(format!("the chart cannot be drawn: {error}")))?;
     Ok(([(CONTENT_TYPE, "image/svg+xml")], drawn).into_response())

@@ -111,7 +111,10 @@ impl Handle<op::Import> for Api {
                         [row.patient, row.pin] =
                             ["id", "pin"].map(|field| Some(done.get(field)?.as_str()?.into()));
                     }
-                    Err(error) => (row.outcome, row.text) = (ImportOutcome::Error, summary(&error)),
+                    Err(error) => {
+                        (row.outcome, row.text) = (ImportOutcome::Error, summary(&error));
+                        break;
+                    }
                 }
             }
             rows.push(row);

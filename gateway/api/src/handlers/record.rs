@@ -70,6 +70,11 @@ impl Handle<op::AddAlarmOutcome> for Api {
         };
         // The request's scope covers only open alarms. An outcome needs the same access as a note.
         self.authorise(&Request::AddNote { patient: patient.clone(), text: String::new() }, by).await?;
+        if alarm.origin.as_deref() == Some(gateway_model::view::WRONG_PATIENT) {
+            return Err(usage(
+                "this alarm came from another person; add a note to that person's record instead",
+            ));
+        }
         let (patient, text) = (self.resolve_patient(&patient).await?, op.text.unwrap_or_default());
         Ok(self.ward.admissions().add_alarm_outcome(&patient, alarm, op.outcome, &text, by).await?)
     }
