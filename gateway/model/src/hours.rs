@@ -73,7 +73,7 @@ impl Hours {
             Some(date) if !dates.is_empty() => !dates.contains(&date),
             _ => Self(vec![*span]).began(now).is_some() && new.began(now).is_none(),
         };
-        let weekly_until = dates.first().copied().unwrap_or(now.date());
+        let weekly_until = dates.first().copied().unwrap_or_else(|| now.date());
         let mut spans: Vec<Span> =
             old.iter().flat_map(|old| old.dated(now.date(), weekly_until)).filter(is_kept).collect();
         spans.extend(&new.0);

@@ -192,7 +192,7 @@ impl<'a> Session<'a> {
                 (Some(tree), _) => tree.sample(&mut self.link, stored, *is_in_error),
                 // The `pico` topics cannot mark a value.
                 (None, Some(source)) if !is_in_error => {
-                    pico::publish(&mut self.link, broker, source, &stored.sample)
+                    pico::publish(&mut self.link, broker, source, &stored.sample);
                 }
                 (None, _) => {}
             }
