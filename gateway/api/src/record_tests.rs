@@ -161,6 +161,7 @@ async fn alarm_outcome_is_recorded_without_accepting_the_alarm() {
     let clinic = Clinic::new().await;
     clinic.ask("observe", json!({"patient": "P001", "observation": {"systolic": 60}})).await;
     let alarm = clinic.ask("alarms", json!({})).await[0].clone();
+    clinic.api.ward.write_journal().await.unwrap();
     let outcome = json!({"alarm": alarm["alarm"], "outcome": "treated", "text": "Fluids given"});
     let entry = clinic.ask("add_alarm_outcome", outcome.clone()).await;
     assert_eq!(

@@ -133,10 +133,10 @@ test("a wall display without a session sounds, also after a reload, unless a use
     };
   });
   await page.reload();
-  await page.locator(".menu summary").waitFor();
+  await page.locator(".who > .menu summary").waitFor();
   assert.equal(await page.evaluate(() => globalThis.sessionStorage.getItem("failed")), "yes");
 
-  await page.locator(".menu summary").click();
+  await page.locator(".who > .menu summary").click();
   await page.getByRole("button", { name: "Sign out" }).click();
   await titled("Sign in");
   await page.getByText("SIGNED OUT").waitFor({ state: "detached" });

@@ -168,13 +168,13 @@ test("an Accept button that has moved ignores clicks for a moment", async (t) =>
   await navigate(page, "Alarms");
   const button = page.locator(".alarm-groups > li", { hasText: "room 3," }).getByRole("button", { name: "Accept" });
   await button.click({ trial: true });
-  const wasDisabled = button.evaluate((own) => new Promise((resolve) => {
+  await button.evaluate((own) => {
     const top = own.offsetTop;
-    const check = () => (own.offsetTop === top ? requestAnimationFrame(check) : resolve(own.disabled));
+    const check = () => (own.offsetTop === top ? requestAnimationFrame(check) : own.setAttribute("data-moved", own.disabled ? "disabled" : "enabled"));
     check();
-  }));
-  await page.request.post("/api/observe", { headers: { Origin: ward.at.web }, data: { patient: "P012", observation: { temperature: 39.9 } } });
-  assert.ok(await wasDisabled);
+  });
+  ward.ask("observe", "P012", "--temp", "39.9");
+  assert.equal(await page.locator("[data-moved]").getAttribute("data-moved"), "disabled");
 });
 
 test("the banner does not change the page behind a form", async (t) => {

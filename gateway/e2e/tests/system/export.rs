@@ -156,7 +156,8 @@ fn bulk_export_has_one_type_per_file_and_identifiers_unique_across_gateways() {
             ward.cli_json(&["patient", "add", name]);
             ward.cli_json(&["observe", id, "--pulse", "83"]);
         }
-        ward.cli(&["patients"]).assert_exit(0, &["83@"]);
+        let table = ward.cli(&["patients"]).lines;
+        assert!(table[1].to_string().contains("83@"), "{table:?}");
         let folder = ward.spot.path().join("bulk");
         let summary =
             ward.cli_json(&["export", "--all", "--format", "fhir-bulk", "--out", folder.to_str().unwrap()]);
