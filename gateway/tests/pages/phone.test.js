@@ -285,16 +285,15 @@ test("notifications count as working only for 8 days after one arrived", async (
 });
 
 test("the trend shows what this phone has received", async () => {
-  // Leave the app first, or it could overwrite the trend with its own.
-  const home = page.url();
-  await page.goto(new URL("/storage.js", home).href);
   await page.evaluate(async () => {
     const storage = await import("/storage.js");
     const point = (minutes, pulse) => ({ time: Date.now() - minutes * 60_000, simulated: true, values: [["pulse", pulse * 10]] });
     const value = JSON.stringify([[1500, 200], [60, 40], [57, 62], [54, 70], [30, 160], [27, 95], [24, 84]].map((pair) => point(...pair)));
     await storage.apply([{ op: "put", key: "trend", value }]);
+    // Hold back the running app's further writes, which could replace this trend before the reload.
+    globalThis.IDBDatabase.prototype.transaction = () => ({ objectStore: () => ({ put() {}, delete() {} }), addEventListener() {} });
   });
-  await page.goto(home);
+  await page.reload();
   await press("My readings");
   await page.getByText("Lowest 40, highest 160").waitFor();
   await page.locator(".reading").first().waitFor();
