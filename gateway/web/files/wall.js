@@ -133,7 +133,7 @@ function tile(id) {
     const [off, skin, limits] = [h("small", {}, t("no_alarm")), h("span"), h("dd", { class: "limits" })];
     return { value, mark, off, skin, limits, element: h("div", { class: sign }, h("dt", {}, label, skin, " ", off), h("dd", {}, value, mark), limits) };
   });
-  const canvas = h("canvas", { "aria-hidden": "true" });
+  const canvas = h("canvas", { "aria-hidden": "true", hidden: true });
   const [signal, origin] = [h("canvas", { "aria-hidden": "true" }), h("p", { class: "origin" })];
   const showSignal = pulseSignal(signal);
   const waves = h("button", { class: "waves", type: "button", "aria-pressed": "false", onclick: toggle }, t("waves"));
@@ -191,7 +191,8 @@ function tile(id) {
       setText(shown.skin, isSkin ? `\u00a0${t("skin")}` : "");
       shown.value.dataset["alarm"] = alarmOf(bed, sign);
       if (text === "--" && why && !hasOnlyTemperature(bed)) missing.push(`${sign.label}: ${why}`);
-      setText(shown.limits, isSkin || bed.without === "no_wearable" ? "" : limitsOf(bed, sign));
+      // A waveform needs the space of the limits.
+      setText(shown.limits, isSkin || !canvas.hidden || bed.without === "no_wearable" ? "" : limitsOf(bed, sign));
       shown.element.title = why;
       shown.off.hidden = !bed.no_alarm?.includes(sign.limit);
     });
