@@ -68,6 +68,7 @@ for (const [at, size] of SIZES.entries()) {
     const rows = page.locator(".worklist tbody tr");
     assert.match(await rows.first().innerText(), /Zoë Sample.*room 29 · P029.*NO HEARTBEAT/s);
     assert.ok(await isInView(rows.first()));
+    assert.ok(await isInView(page.locator(".worries li").first()));
     await look(page, `worklist-${size[0]}`);
     await navigate(page, "Ward");
     await page.locator("li.bed", { hasText: ARREST }).locator("canvas:visible").waitFor();

@@ -9,7 +9,7 @@ import { t } from "./words.js";
 /** Maximum number of gateway warnings shown above the beds. */
 const MAX_WARNINGS = 3;
 
-/** Shows and returns the gateway's warnings, because ward staff rarely open the Gateway page. @param {HTMLElement} place */
+/** Shows the gateway's warnings, because ward staff rarely open the Gateway page. @param {HTMLElement} place */
 export function showWarnings(place) {
   /** @type {{text: string, summary: string, needs_terminal: boolean}[]} */
   const warnings = live.status?.ward_warnings ?? [];
@@ -18,7 +18,6 @@ export function showWarnings(place) {
   place.hidden = all.length === 0;
   refill(place, all, () => [...all.slice(0, MAX_WARNINGS).map((worry) => h("li", {}, worry)),
     all.length > MAX_WARNINGS && h("li", {}, h("a", { href: "/gateway" }, t("worries.more", { count: all.length - MAX_WARNINGS })))]);
-  return all;
 }
 
 /** The latched alarms of discharged patients, who have no tile or row. */

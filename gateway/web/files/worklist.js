@@ -9,7 +9,7 @@ import { pressure } from "./hospital.js";
 import * as live from "./live.js";
 import { showMonitoring } from "./monitoring.js";
 import { departedAlarms, showWarnings } from "./wardnotices.js";
-import { counted, duration, moment, t } from "./words.js";
+import { duration, moment, t } from "./words.js";
 
 /** @import { Need } from "./alarms.js" */
 /** @import { Alarm, Patient } from "./types.js" */
@@ -117,10 +117,10 @@ export function worklist(main) {
   const outside = h("button", { class: "outside", type: "button", onclick: () => { search.value = ""; choose("all"); } });
   const more = h("button", { type: "button", onclick: () => { limit += PAGE; draw(); } });
   const [body, why, add] = [h("tbody"), h("span"), h("button", { class: "main", onclick: admit }, t("admit"))];
-  const [worries, count, departed] = [h("ul", { class: "worries" }), h("summary"), departedAlarms()];
+  const [warnings, departed] = [h("ul", { class: "worries" }), departedAlarms()];
   const heads = [t("patient"), t("news2"), ...SIGNS.map(({ label }) => label), t("worklist.age"), t("worklist.next")];
   const table = h("table", { class: "worklist" }, h("thead", {}, h("tr", {}, heads.map((head) => h("th", { scope: "col" }, head)))), body);
-  const [empty, warnings] = [h("p", { class: "empty" }, why, " ", add), h("details", { class: "warnings" }, count, worries)];
+  const empty = h("p", { class: "empty" }, why, " ", add);
   fill(main, h("div", { class: "toolbar" }, h("h1", {}, t("part.worklist")), search, h("div", { class: "segments", role: "group", "aria-label": t("worklist.show") }, buttons)),
     warnings, departed.element, outside, table, empty, more);
   const showRows = keyedList(body, (/** @type {Patient} */ { id }) => id, row);
@@ -142,9 +142,7 @@ export function worklist(main) {
     const isVacant = live.status !== null && live.patients.size === 0;
     setText(why, t(live.status === null ? "loading" : isVacant ? "wall.empty" : filter === "mine" && words.length === 0 ? "worklist.none.mine" : "worklist.none"));
     [outside.hidden, more.hidden, table.hidden, empty.hidden, add.hidden] = [hidden.size === 0, found.length <= limit, found.length === 0, found.length > 0, !isVacant || !may("admit")];
-    const warned = showWarnings(worries);
-    warnings.hidden = warned.length === 0;
-    setText(count, warned[0] === t("duty.not") ? t("duty.not") : counted("worries.count", warned.length));
+    showWarnings(warnings);
     departed.draw();
   }
   const loadOwn = () => filters["mine"] && ownPatients().then((found) => { own = found; }, () => undefined);
