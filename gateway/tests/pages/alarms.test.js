@@ -168,7 +168,7 @@ test("a rhythm is shown by name, and only while it is current", async () => {
     if (rhythm === vf) readings[1].tile = { sign: "heart_rate", text: "VF", mark: "" };
     assert.deepEqual(await page.evaluate(async (sent) => {
       const [{ number, SIGNS }, { showMonitoring }, { now }] = await Promise.all(["bed", "monitoring", "live"].map((name) => import(`/files/${name}.js`)));
-      const [bed, notes] = [{ ...sent, told: now() }, document.createElement("p")];
+      const [bed, notes] = [{ ...sent, sentAt: now() }, document.createElement("p")];
       showMonitoring(notes, bed);
       return [number(bed, SIGNS[0]).text, notes.textContent];
     }, { rhythm, readings }), expected);
@@ -180,7 +180,7 @@ test("VF on standby and a blood pressure with a MAP alarm are highlighted", asyn
   assert.deepEqual(await page.evaluate(async () => {
     const [{ alarmOf, SIGNS }, { pressureAlarm }, { now }] = await Promise.all(["bed", "hospital", "live"].map((name) => import(`/files/${name}.js`)));
     const bed = {
-      told: now(),
+      sentAt: now(),
       rhythm: { status: "analysed", finding: "ventricular fibrillation" },
       readings: [{ quantity: { name: "rhythm" }, age_ms: 0, current: true, limit_ms: 60_000 }],
       needs: [{ condition: "mean_pressure_low", priority: "medium" }],

@@ -65,7 +65,7 @@ await page.evaluate(async () => {
       const isFirst = !seen.has(bed.id);
       seen.set(bed.id, newest.seq);
       // Measure up to the animation frame that displays the value.
-      if (!isFirst) requestAnimationFrame(() => late.push(newest.age_ms + way + live.now() - bed.told));
+      if (!isFirst) requestAnimationFrame(() => late.push(newest.age_ms + way + live.now() - bed.sentAt));
     }
   });
 });

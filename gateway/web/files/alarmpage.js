@@ -8,6 +8,7 @@ import { escalationText, isWrongPatient, pastAlarmText, said } from "./bed.js";
 import { loader, request } from "./dialog.js";
 import { fill, h } from "./dom.js";
 import * as live from "./live.js";
+import { loadRecord } from "./record.js";
 import { strip } from "./strip.js";
 import { duration, language, moment, t } from "./words.js";
 
@@ -26,16 +27,9 @@ function stepText(step) {
   return t(`step.${step.left ? "left" : step.step}`, { ...step, left: "", reason });
 }
 
-/** The patient's record with the entries since an alarm began. @param {Alarm} alarm @returns {Promise<Schemas["RecordView"] | null>} */
-async function recordSince({ patient, since }) {
-  if (!patient) return null;
-  const found = await ask("record", { patient });
-  while (found.before && Date.parse(found.entries.at(-1)?.time ?? since) >= Date.parse(since)) {
-    const older = await ask("record", { patient, before: found.before });
-    [found.entries, found.before] = [[...found.entries, ...older.entries], older.before];
-  }
-  return found;
-}
+/** The patient's record with the entries since an alarm began. @param {Alarm} alarm */
+const recordSince = ({ patient, since }) =>
+  (patient ? loadRecord(patient, (entries) => Date.parse(entries.at(-1)?.time ?? since) >= Date.parse(since)) : null);
 
 /** @param {Alarm} alarm @param {Schemas["RecordView"]} record @param {() => Promise<void>} reload */
 function outcomes(alarm, record, reload) {

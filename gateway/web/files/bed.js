@@ -16,9 +16,9 @@ export const SIGNS = [
   { sign: "temp", limit: "temperature", label: "TEMP", unit: "°C" },
 ];
 
-/** @param {Patient} bed @param {Reading} reading */
-function age(bed, reading) {
-  return reading.age_ms + now() - bed.told;
+/** The current age of a live or spot reading, in milliseconds. @param {Patient} bed @param {{age_ms: number}} reading */
+export function age(bed, reading) {
+  return reading.age_ms + now() - bed.sentAt;
 }
 
 /** The readings that are recent enough to display as current. @param {Patient} bed */
@@ -117,7 +117,7 @@ export function hasNoSignals(id) {
 export function oldest(bed) {
   const ages = current(bed).map((reading) => age(bed, reading));
   if (ages.length > 0) return Math.max(...ages);
-  return bed.vitals_age_ms === null ? null : bed.vitals_age_ms + now() - bed.told;
+  return bed.vitals_age_ms === null ? null : bed.vitals_age_ms + now() - bed.sentAt;
 }
 
 /** @param {string} key @param {string} otherwise */

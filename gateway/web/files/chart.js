@@ -108,14 +108,13 @@ export function chart(patient) {
   });
   // A chart in a hidden tab has no width. It is redrawn when it is shown again.
   const redraw = () => from === null && area.clientWidth > 0 && (isLive ? show(Date.now() - (until - since), Date.now()) : show(since, until));
-  const again = setInterval(() => isLive && redraw(), 60_000);
-  // Redraw when the width changes, as when a phone is rotated, or the chart would stretch and pointer positions would
+  // Redraw a live chart every minute. Also redraw when the width changes, as when a phone is rotated, or the chart would stretch and pointer positions would
   // be wrong.
-  const turned = setInterval(() => asked > 0 && (drawnFor !== area.clientWidth || (isLive && Date.now() - until > 61_000)) && redraw(), 500);
+  const timer = setInterval(() => asked > 0 && (drawnFor !== area.clientWidth || (isLive && Date.now() - until > 60_000)) && redraw(), 500);
   // Retry a failed chart after reconnecting to the gateway.
   const unsubscribe = live.subscribe(({ event }) => event === "missed" && hasFailed && redraw());
   function end() {
-    [again, turned].forEach(clearInterval);
+    clearInterval(timer);
     unsubscribe();
   }
   return { element, show, end };

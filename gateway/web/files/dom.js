@@ -68,7 +68,7 @@ export function refill(element, from, make) {
  * @param {Element} element
  * @param {Element[]} children
  */
-export function arrange(element, children) {
+function arrange(element, children) {
   const wanted = new Set(children);
   for (const child of [...element.children]) if (!wanted.has(child)) child.remove();
   let next = element.firstElementChild;

@@ -99,7 +99,7 @@ const clockOffset = { uptime: 0, ahead: Infinity };
  * Estimates when the gateway sent an event, by `now()`, so that network delay counts towards a reading's age.
  * @param {number | undefined} uptime
  */
-function sentAt(uptime) {
+function estimateSendTime(uptime) {
   if (uptime === undefined) return now();
   // A large drop in uptime means that the gateway restarted; a small one only that events were reordered.
   if (uptime < clockOffset.uptime - OUTAGE_MS) clockOffset.ahead = Infinity;
@@ -118,15 +118,15 @@ export const compare = new Intl.Collator(undefined, { numeric: true }).compare;
 /** Orders beds by room, name and id, so that alarms never move a bed. @param {Place} a @param {Place} b */
 export const byPlace = (a, b) => Number(!a.room) - Number(!b.room) || compare(a.room ?? "", b.room ?? "") || compare(a.name ?? a.id, b.name ?? b.id) || compare(a.id, b.id);
 
-/** Stores the beds in display order. @param {any[]} beds @param {number} told */
-function place(beds, told) {
-  const kept = beds.map((bed) => ({ ...bed, told })).sort(byPlace);
-  patients = new Map(kept.map((bed) => [bed.id, bed]));
+/** Stores the beds in display order. @param {any[]} beds @param {number} sentAt */
+function place(beds, sentAt) {
+  const sorted = beds.map((bed) => ({ ...bed, sentAt })).sort(byPlace);
+  patients = new Map(sorted.map((bed) => [bed.id, bed]));
   // Append the id to duplicate patient names.
   /** @type {Map<string, number>} */
   const counts = new Map();
-  for (const { name } of kept) counts.set(name?.toLowerCase(), (counts.get(name?.toLowerCase()) ?? 0) + 1);
-  for (const { id, name } of kept) {
+  for (const { name } of sorted) counts.set(name?.toLowerCase(), (counts.get(name?.toLowerCase()) ?? 0) + 1);
+  for (const { id, name } of sorted) {
     const isOne = counts.get(name?.toLowerCase()) === 1;
     names.set(id, name ? name + (isOne ? "" : ` (${id})`) : id);
   }
@@ -159,16 +159,16 @@ function applyEvent(event) {
       return;
     case "picture":
       if (event.before === parts.length) {
-        alarmsUpdatedAt = sentAt(event.status.uptime_ms);
+        alarmsUpdatedAt = estimateSendTime(event.status.uptime_ms);
         place([...parts, ...event.patients], alarmsUpdatedAt);
         ({ status, wearables, calls } = event);
       }
       parts = [];
       break;
     case "values": {
-      const told = sentAt(event.uptime_ms);
+      const sentAt = estimateSendTime(event.uptime_ms);
       // Ignore values that are older than the ones already held.
-      for (const bed of event.patients) if ((patients.get(bed.id)?.told ?? Infinity) <= told) patients.set(bed.id, { ...bed, told });
+      for (const bed of event.patients) if ((patients.get(bed.id)?.sentAt ?? Infinity) <= sentAt) patients.set(bed.id, { ...bed, sentAt });
       break;
     }
     case "alarms":

@@ -35,12 +35,12 @@ function marks({ own_limits = [], not_monitored = [], adult_limits, alarm_delay_
 }
 
 /** Notes for a bed's spot readings, such as `BP 60/30! (5 min ago)`. @param {Patient} bed @returns {Note[]} */
-function spots({ spot = [], told }) {
+function spots({ spot = [], sentAt }) {
   const pressures = spot.some(({ sign }) => sign === "systolic") ? spot.filter(({ sign }) => PRESSURES.has(sign)) : [];
   const both = pressures.filter(({ sign }) => sign !== "mean_pressure").map(({ value }) => value.toFixed(0)).join("/");
   return spot.filter((one) => one.sign === "systolic" || !pressures.includes(one)).map(({ sign, value, beyond, age_ms }) => {
     const [text, isBeyond] = sign === "systolic" ? [`${t("pressure.short")} ${both}`, pressures.some((one) => one.beyond)] : [`${label(sign)} ${value}`, beyond];
-    return { text: t("spot", { value: text + (isBeyond ? "!" : ""), age: duration(age_ms + now() - told) }), look: isBeyond ? "caution" : "" };
+    return { text: t("spot", { value: text + (isBeyond ? "!" : ""), age: duration(age_ms + now() - sentAt) }), look: isBeyond ? "caution" : "" };
   });
 }
 

@@ -63,6 +63,21 @@ export async function markWrongPatient(fields) {
     h("ul", { class: "plain" }, ended.map((alarm) => h("li", {}, h("time", {}, moment(alarm.since)), pastAlarmText(alarm)))), h("button", { class: "main", onclick: close }, t("ok"))]);
 }
 
+/**
+ * Loads a patient's record, with older pages of entries for as long as `needsOlder` holds.
+ * @param {string} patient
+ * @param {(entries: Entry[]) => boolean} needsOlder
+ */
+export async function loadRecord(patient, needsOlder) {
+  /** @type {Schemas["RecordView"]} */
+  const found = await ask("record", { patient });
+  while (found.before && needsOlder(found.entries)) {
+    const older = await ask("record", { patient, before: found.before });
+    [found.entries, found.before] = [[...found.entries, ...older.entries], older.before];
+  }
+  return found;
+}
+
 /** The banner and the record card of one patient. `load` refreshes both and returns the patient. @param {string} id */
 export function record(id) {
   const [banner, element] = [h("p", { class: "banner" }), h("section", { class: "card record", "aria-label": t("record") })];
@@ -100,12 +115,7 @@ export function record(id) {
   }
 
   async function load() {
-    /** @type {Schemas["RecordView"]} */
-    const found = await ask("record", { patient: id });
-    while (found.before && found.entries.length <= wanted) {
-      const older = await ask("record", { patient: id, before: found.before });
-      [found.entries, found.before] = [[...found.entries, ...older.entries], older.before];
-    }
+    const found = await loadRecord(id, (entries) => entries.length <= wanted);
     refill(banner, found, () => bannerParts(found));
     const more = () => {
       wanted *= 10;

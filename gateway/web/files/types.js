@@ -37,8 +37,8 @@
 /** @typedef {NeverNull<Omit<Schemas["AlarmView"], "call">, "risk" | "sign" | "value" | "worst"> & {state: AlarmState, call?: Call | null}} Alarm */
 
 /**
- * A patient's bed. `told` is when the gateway sent the data, by `now()`.
- * @typedef {Always<Omit<Schemas["PatientView"], "needs" | "readings">, "vitals_age_ms"> & {needs: Alarm[], readings: Reading[], told: number}} Patient
+ * A patient's bed. `sentAt` is when the gateway sent the data, by `now()`.
+ * @typedef {Always<Omit<Schemas["PatientView"], "needs" | "readings">, "vitals_age_ms"> & {needs: Alarm[], readings: Reading[], sentAt: number}} Patient
  */
 
 /**

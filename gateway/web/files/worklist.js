@@ -3,7 +3,7 @@
 import { admit } from "./admission.js";
 import { alarmPath, isUrgent, MARKS, may, me } from "./alarms.js";
 import { ask } from "./api.js";
-import { alarmOf, needs, number, oldest, originOf, score, scoreInWords, SIGNS } from "./bed.js";
+import { age as ageOf, alarmOf, needs, number, oldest, originOf, score, scoreInWords, SIGNS } from "./bed.js";
 import { fill, h, keyedList, setText } from "./dom.js";
 import { pressure } from "./hospital.js";
 import * as live from "./live.js";
@@ -89,7 +89,9 @@ function row({ id }) {
       spots = spots.filter((one) => one !== spot);
       setText(value, spot ? `${spot.value}${spot.beyond ? "!" : ""}` : text + mark);
       value.dataset["alarm"] = spot?.beyond ? "beyond" : alarmOf(bed, sign);
-      setText(note, [spot && t("ago", { age: duration(spot.age_ms + live.now() - bed.told) }), isSkin && t("skin"), bed.no_alarm?.includes(sign.limit) && t("no_alarm")].filter(Boolean).join(", "));
+      const spotAge = spot && t("ago", { age: duration(ageOf(bed, spot)) });
+      const isAlarmOff = bed.no_alarm?.includes(sign.limit);
+      setText(note, [spotAge, isSkin && t("skin"), isAlarmOff && t("no_alarm")].filter(Boolean).join(", "));
     }
     setText(age, old === null ? "" : duration(old));
     showFindings(all);

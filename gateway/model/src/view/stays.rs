@@ -110,7 +110,7 @@ pub struct RecordEntryView {
     pub time: String,
     pub by: String,
     pub content: RecordItem,
-    /// Who withdrew the entry, and when. A withdrawn entry no longer counts.
+    /// The staff member who withdrew the entry. A withdrawn entry does not count.
     pub withdrawn_by: Option<String>,
     pub withdrawn: Option<String>,
 }
