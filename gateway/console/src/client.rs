@@ -198,6 +198,11 @@ pub fn is_unknown_field(stop: &ExitError, field: &str) -> bool {
     stop.to_string().starts_with(&format!("no request: unknown field `{field}`"))
 }
 
+/// Whether an older gateway rejected a request because it lacks the operation.
+pub(crate) fn is_unknown_operation(stop: &ExitError) -> bool {
+    stop.to_string().strip_prefix("no request: ").is_some_and(|why| why.starts_with("unknown variant"))
+}
+
 impl Client {
     const fn new(caller: ControlClient) -> Self {
         Self { caller, login: None, signed_in: None, elsewhere: None }

@@ -16,7 +16,7 @@ use protocol::time::{Monotonic, UnixMillis};
 use serde_json::{Value, json};
 
 use crate::{
-    client::{Client, is_unknown_field},
+    client::{Client, is_unknown_field, is_unknown_operation},
     conversations,
     conversations::{ConversationAction, ConversationResult},
     messages::broadcast_lifetime,
@@ -262,9 +262,8 @@ pub(crate) async fn execute_request(
             conversations::execute_action(client, patient, deed).await?
         }
         ConsoleRequest::AdmitIfNew { person } => {
-            // An older gateway lacks this operation.
             let similar = client.call(op::SimilarPatients { fields: person.clone().into_fields() }).await;
-            let mut former = similar.unwrap_or_default();
+            let mut former = similar.or_else(|stop| if is_unknown_operation(&stop) { Ok(Vec::new()) } else { Err(stop) })?;
             former.retain(|known| known.discharged.is_some());
             if former.is_empty() {
                 ConsoleResponse::Admitted(client.call(op::Admit { patient: None, person }).await?)
@@ -320,4 +319,32 @@ async fn execute(client: &mut Client, request: &Request) -> Result<ConsoleRespon
         }
         _ => client.request::<Value>(request).await.map(|_| ConsoleResponse::Done)?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn failed_search_for_former_patients_admits_no_one() {
+        let older = "no request: unknown variant `similar_patients`";
+        for (failure, expected) in [("the store failed", "the store failed"), (older, "admit")] {
+            let folder = tempfile::tempdir().unwrap();
+            let listener = tokio::net::UnixListener::bind(folder.path().join("control.sock")).unwrap();
+            tokio::spawn(async move {
+                let (reader, mut writer) = listener.accept().await.unwrap().0.into_split();
+                let mut lines = BufReader::new(reader).lines();
+                while let Ok(Some(line)) = lines.next_line().await {
+                    let message = if line.contains("similar_patients") { failure } else { "admit" };
+                    let refusal = json!({"refused": {"exit": 1, "message": message}});
+                    writer.write_all(format!("{refusal}\n").as_bytes()).await.unwrap();
+                }
+            });
+            let mut client = Client::connect(folder.path()).await.unwrap();
+            let request = ConsoleRequest::AdmitIfNew { person: Details::default() };
+            assert_eq!(execute_request(&mut client, request).await.err().unwrap().to_string(), expected);
+        }
+    }
 }

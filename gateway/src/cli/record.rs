@@ -7,7 +7,7 @@ use gateway_model::{
     time,
     view::{PersonView, RecordEntryView, RecordView},
 };
-use host::exit::ExitError;
+use host::exit::{Exit, ExitError};
 
 use super::{
     CommonArgs,
@@ -22,8 +22,13 @@ pub(super) async fn returning_patient(
     common: &CommonArgs,
     fields: &Fields,
 ) -> Result<Option<PersonView>, ExitError> {
-    // An older gateway lacks this operation.
-    let similar = common.call(op::SimilarPatients { fields: fields.clone() }).await.unwrap_or_default();
+    let similar = common.call(op::SimilarPatients { fields: fields.clone() }).await.unwrap_or_else(|stop| {
+        // The admission itself reports the other errors, and an older gateway cannot search.
+        if ExitError::exit_of(&stop) == Exit::Failed {
+            warn(&format!("former patients were not searched, so check for an earlier record and its allergies: {stop}"));
+        }
+        Vec::new()
+    });
     for known in similar
         .iter()
         .filter(|known| known.discharged.is_some() || known.name.as_ref() != fields.get(&Field::Name))

@@ -151,21 +151,5 @@ async fn mark_wrong_patient(
         let (marked, patient) = (describe_entry(entry), &entry.patient);
         format!("{marked}\nFind and check the person who wore it, and check that {patient} is monitored.")
     };
-    let entry = common.call(request).await?;
-    common.output(&entry, &render(&entry))?;
-    let gateway_model::record::RecordItem::WrongPatient { since_ms, until_ms, .. } = entry.content else {
-        return Ok(());
-    };
-    let is_marked = |since: &str| {
-        gateway_model::time::parsed(since).is_some_and(|since| (since_ms..=until_ms).contains(&since.0))
-    };
-    // These alarms may have ended before the mark, although their wearer was never seen.
-    let past =
-        common.call(op::Alarms { past: Some(100), patient: Some(entry.patient) }).await.unwrap_or_default();
-    for alarm in past.iter().filter(|alarm| {
-        alarm.origin.as_deref() == Some(gateway_model::view::WRONG_PATIENT) && is_marked(&alarm.since)
-    }) {
-        super::ask::warn(&format!("alarm {} belongs to the wearer: {}", alarm.alarm, alarm.text));
-    }
-    Ok(())
+    common.print(request, render).await
 }

@@ -27,8 +27,6 @@ const SOURCE_WINDOW_MS: u64 = 30_000;
 struct Exclusion {
     device: DeviceId,
     since: u64,
-    /// The end of the period that the journal reports.
-    reported_until: u64,
     /// When the device stopped sending live readings.
     revoked: u64,
     /// When the device was paired again. Until then, its backlog is still attributed to this patient.
@@ -92,16 +90,6 @@ impl StreamExclusions {
         self.0.get(&sample.patient).is_some_and(|own| own.is_in_error(sample))
     }
 
-    /// Whether a sample is in error although the journal's period does not cover it: the device took it after it was
-    /// revoked, and uploaded it when it was paired again.
-    pub fn is_unreported(&self, sample: &StoredSample) -> bool {
-        let marks = self.0.get(&sample.patient).into_iter().flat_map(|own| &own.0);
-        marks.filter(|one| !one.is_withdrawn).any(|one| {
-            one.covers(sample.device, sample.taken(), sample.received)
-                && sample.taken().min(sample.received).0 > one.reported_until
-        })
-    }
-
     pub fn row(&self, sample: &StoredSample) -> Row {
         stream_row(sample, self.is_in_error(sample))
     }
@@ -157,7 +145,6 @@ impl ReadTx<'_> {
             all.push(Exclusion {
                 device,
                 since: since_ms,
-                reported_until: until_ms,
                 revoked: revoked.map_or(until_ms, |revoked| revoked.0.min(until_ms)),
                 until: paired_again.unwrap_or(u64::MAX),
                 is_whole: whole,

@@ -1,5 +1,7 @@
 //! Corrects the record after a device was on another person than its patient.
 
+use std::ops::Range;
+
 use gateway_model::{actor::Actor, record::RecordItem, view::RecordEntryView};
 use gateway_store::{
     clients::{BindingState, EnrolledClient},
@@ -16,8 +18,8 @@ use crate::{pairing::PeopleError, people::StayError, services::PairingService, s
 
 impl PairingService<'_> {
     /// Marks a device's readings as entered in error: from `since`, or for a whole assignment. `patient` defaults to the
-    /// device's latest one. If the assignment has not ended, the device is revoked. The open alarms that the readings
-    /// raised stay latched.
+    /// device's latest one. If the assignment has not ended, the device is revoked. The alarms that the readings
+    /// raised call staff to the unknown wearer.
     ///
     /// # Errors
     /// See [`PeopleError`] for the possible causes. After a failed write, the device is revoked; call this again.
@@ -53,9 +55,31 @@ impl PairingService<'_> {
             }
             Ok(Ok(vec![ledger.add_entry(&person, item, by, now)?]))
         });
-        let entry = marked.await?;
+        let entry = marked.await;
+        // This also runs for a repeated mark, which completes one that failed here.
+        self.reopen_alarms(&patient, since_ms..until_ms, by).await?;
         self.ward.observations().reload_chart(&patient).await?;
-        Ok(entry)
+        entry
+    }
+
+    /// Reopens the closed alarms of a marked period, which is given in Unix milliseconds.
+    async fn reopen_alarms(self, patient: &PatientId, period: Range<u64>, by: &Actor) -> Result<(), PeopleError> {
+        self.ward.write_journal().await?;
+        let (patient, span) = (patient.clone(), UnixMillis(period.start)..UnixMillis(period.end + 1));
+        let marked = self.ward.store.read(move |view| {
+            let (mut marked, mut after) = (Vec::new(), 0);
+            loop {
+                let page = view.alarms_of(&patient, &span, after)?;
+                let Some((last, _)) = page.last() else { return Ok(marked) };
+                after = *last;
+                for episode in page.into_iter().filter_map(|(_, episode)| episode) {
+                    marked.extend(view.is_of_wrong_patient(&episode.alarm)?.then_some(episode.alarm));
+                }
+            }
+        });
+        let marked = marked.await?;
+        self.ward.with_alarms(|state, now| state.monitor.alarms_mut().reopen_for_wearer(marked, &by.to_string(), now));
+        Ok(())
     }
 
     /// Removes the readings of one of a device's assignments to a patient from live monitoring, and returns that
@@ -117,6 +141,7 @@ impl PairingService<'_> {
         let client = self.find_active_or_revoked(ClientKind::Wearable, device).await?;
         self.disown(client, &mark.patient, (Some(UnixMillis(*since_ms)), Some(UnixMillis(*until_ms))), by)
             .await?;
+        self.reopen_alarms(&mark.patient, *since_ms..*until_ms, by).await?;
         Ok(self.ward.observations().reload_chart(&mark.patient).await?)
     }
 

@@ -3,9 +3,8 @@
 import { fieldLabel, fieldText, identifiers, whereabouts } from "./admission.js";
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
-import { isWrongPatient, pastAlarmText } from "./bed.js";
 import { table } from "./chart.js";
-import { attempt, request, show } from "./dialog.js";
+import { attempt, request } from "./dialog.js";
 import { h, refill } from "./dom.js";
 import { downloads } from "./downloads.js";
 import { moment, t } from "./words.js";
@@ -48,20 +47,6 @@ const link = (person) => request(t("link"), [{ name: "other", label: t("link.oth
   const both = [person, other].map((one) => h("span", { class: "line" }, h("b", {}, h("bdi", {}, one.name)), ` ${identifiers(one)} · ${whereabouts(one)}`));
   if (!(await request(t("link.sure"), [], t("link"), () => ask("link_patients", { patient: person.id, other: other.id }), both))) throw new Error(t("link.not"));
 }, t("link.hint"));
-
-/**
- * Marks a device's readings as another person's, and lists the alarms that they raised: those that have ended call no one.
- * @param {{name: string, patient?: string, since_ms: number | null}} fields
- */
-export async function markWrongPatient(fields) {
-  const { patient, content } = await ask("revoke_wrong_patient", fields);
-  /** @type {import("./types.js").Alarm[]} */
-  const past = await ask("alarms", { patient, past: 100 }).catch(() => []);
-  const ended = past.filter((alarm) => alarm.state === "off" && isWrongPatient(alarm) && Date.parse(alarm.since) >= content.since_ms && Date.parse(alarm.since) <= content.until_ms);
-  if (ended.length === 0) return;
-  await show(t("alarms"), (close) => [h("p", { class: "warning" }, t("assignment.alarms")),
-    h("ul", { class: "plain" }, ended.map((alarm) => h("li", {}, h("time", {}, moment(alarm.since)), pastAlarmText(alarm)))), h("button", { class: "main", onclick: close }, t("ok"))]);
-}
 
 /**
  * Loads a patient's record, with older pages of entries for as long as `needsOlder` holds.
@@ -108,7 +93,7 @@ export function record(id) {
       [{ name: "since", label: t("revoke.since"), type: "datetime-local", hint: t("revoke.since.hint"), isSecondary: true }], t("assignment.wrong"), async ({ since }) => {
         // The gateway selects the assignment by this time, so it must lie within the chosen one.
         if (since && ended && Date.parse(since) > ended) throw new Error(t("assignment.ended", { time: moment(ended) }));
-        await markWrongPatient({ name: device, patient: id, since_ms: Math.max(began, since ? Date.parse(since) : 0) });
+        await ask("revoke_wrong_patient", { name: device, patient: id, since_ms: Math.max(began, since ? Date.parse(since) : 0) });
         await reload();
       }, [t("revoke.wrong.hint"), !ended && h("b", {}, ` ${t("assignment.wrong.revokes")}`)]);
     return [h("bdi", {}, name ?? device), moment(began), ended ? moment(ended) : "", may("observe") && h("div", { class: "buttons" }, h("button", { onclick: mark }, t("assignment.wrong")))];

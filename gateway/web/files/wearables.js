@@ -9,7 +9,6 @@ import { fill, h, refill } from "./dom.js";
 import { showRefused, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
 import { POLL_MS, poll } from "./network.js";
-import { markWrongPatient } from "./record.js";
 import { moment, t } from "./words.js";
 
 /** @import { Wearable } from "./types.js" */
@@ -112,7 +111,7 @@ export function devices(main) {
       { name: "since", label: t("revoke.since"), type: "datetime-local", hint: t("revoke.since.hint"), isSecondary: true }] : [])], t(key), async ({ lost, wrong, since }) => {
     if (since && !wrong) throw new Error(t("revoke.since.alone"));
     if (lost || !wrong) await ask("revoke", { kind: "wearable", name: id, lost: lost === "yes" });
-    if (wrong) await markWrongPatient({ name: id, since_ms: since ? Date.parse(since) : null });
+    if (wrong) await ask("revoke_wrong_patient", { name: id, since_ms: since ? Date.parse(since) : null });
   }, withAlarm(patient, t(`${key}.hint`)));
 
   /** The published firmware images, as of the last poll. @type {Image[]} */

@@ -7,16 +7,31 @@ EXCEPTION WHEN data_exception THEN
 END $$;
 
 CREATE INDEX ON journal (clinic, patient) WHERE event = 'record_entry';
+CREATE INDEX ON journal (clinic, (happening ->> 'client'), time) WHERE event = 'pairing';
+
+-- When a device was paired again after the revocation that ended a marked period. Until then, it keeps measuring the
+-- same wearer, and it uploads those samples afterwards.
+CREATE FUNCTION paired_again(of_clinic text, device text, until timestamptz) RETURNS timestamptz LANGUAGE sql STABLE AS $$
+    WITH steps AS (SELECT time, happening ->> 'step' AS step FROM journal
+                   WHERE event = 'pairing' AND clinic = of_clinic AND happening ->> 'client' = device)
+    SELECT min(time) FROM steps
+    WHERE step = 'enrolled' AND time >= (SELECT max(time) FROM steps WHERE step = 'revoked' AND time <= until)
+$$;
 
 -- The periods in which a device was on another person. A mark's latest journal row says whether it still holds.
 CREATE VIEW wrong_patient AS
-SELECT clinic, patient, happening ->> 'device' AS device, time_or_null(happening ->> 'since') AS since,
-       time_or_null(happening ->> 'until') AS until, happening -> 'whole' = 'true' AS whole
-FROM (SELECT DISTINCT ON (clinic, patient, happening ->> 'device', happening ->> 'since') clinic, patient, happening
-      FROM journal
-      WHERE event = 'record_entry' AND happening ->> 'step' IN ('wrong_patient', 'readings_restored')
-      ORDER BY clinic, patient, happening ->> 'device', happening ->> 'since', time DESC, n DESC) AS latest
-WHERE happening ->> 'step' = 'wrong_patient';
+WITH latest AS (
+    SELECT DISTINCT ON (clinic, patient, happening ->> 'device', happening ->> 'since')
+           clinic, patient, happening, happening ->> 'device' AS device, time_or_null(happening ->> 'until') AS until
+    FROM journal
+    WHERE event = 'record_entry' AND happening ->> 'step' IN ('wrong_patient', 'readings_restored')
+    ORDER BY clinic, patient, happening ->> 'device', happening ->> 'since', time DESC, n DESC
+), marks AS MATERIALIZED (
+    SELECT clinic, patient, device, time_or_null(happening ->> 'since') AS since,
+           greatest(until, paired_again(clinic, device, until)) AS until, happening -> 'whole' = 'true' AS whole
+    FROM latest WHERE happening ->> 'step' = 'wrong_patient'
+)
+SELECT * FROM marks;
 
 CREATE OR REPLACE VIEW readings AS
 SELECT clinic, patient, week, taken, device, boot, seq, simulated, code, name, unit,

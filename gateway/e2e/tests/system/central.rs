@@ -151,12 +151,20 @@ fn central_shows_alarms_without_names_or_erased_patients() {
     let (all, mark) = (readings("P002"), north.ward.cli_json(&["revoke", "W2", "--wrong-patient"]));
     north.until("the readings are excluded", || (readings("P002") == 0).then_some(()));
     assert!(all > 0 && readings("P001") > 0);
+    // The mark extends to the next pairing, because the device uploads what it measured while revoked.
+    north.ward.pair_wearable("W2", "P002", &["--speed", "0", "--samples", "1"]).end();
+    north.until("the new readings count", || (readings("P002") > 0).then_some(()));
+    let extended = "SELECT count(*) FROM wrong_patient JOIN journal ON time = until AND happening ->> 'step' = 'enrolled'";
+    north.until("the mark is extended", || (region.number(extended) == 1).then_some(()));
+    let new = readings("P002");
     north.ward.cli_json(&["patient", "withdraw", "P002", &mark["number"].to_string()]);
-    north.until("the readings are restored", || (readings("P002") == all).then_some(()));
+    north.until("the readings are restored", || (readings("P002") == all + new).then_some(()));
+    north.ward.cli_json(&["revoke", "W2", "--wrong-patient", "--of", "P002"]);
+    north.until("only the latest assignment is excluded", || (readings("P002") == all).then_some(()));
 
     north.ward.cli_json(&["patient", "discharge", "P002", "--yes"]);
     north.ward.cli_json(&["erase", "P002", "--yes"]);
-    region.central().wait(&json!({"event": "erased", "clinic": "north", "patient": "P002", "samples": 301}));
+    region.central().wait(&json!({"event": "erased", "clinic": "north", "patient": "P002", "samples": 302}));
     let left = "SELECT (SELECT count(*) FROM samples WHERE patient = 'P002') + (SELECT count(happening) FROM journal WHERE patient = 'P002')";
     assert_eq!(region.number(left), 0);
     assert!(region.number("SELECT count(*) FROM samples WHERE patient = 'P001'") > 1);

@@ -35,7 +35,7 @@ impl Page {
     }
 
     pub(super) fn read(view: &ReadTx<'_>, after: PerStream) -> Result<Self, StoreError> {
-        let ((mut samples, skipped), rows) =
+        let ((samples, skipped), rows) =
             (view.intact_outbox_after(after.samples, SAMPLES)?, view.journal_after(after.journal, ROWS)?);
         let last_sample = samples.get(SAMPLES as usize - 1).map(|last| last.cursor);
         let last_row = rows.get(ROWS as usize - 1).map(|last| last.n);
@@ -47,9 +47,6 @@ impl Page {
         let until = until.clamp(after.samples.min(end.samples), end.samples);
         let numbers = view.waiting_after(after.samples)?.saturating_sub(view.waiting_after(until)?);
         let left = samples.iter().take_while(|stored| stored.cursor <= until).count() as u64;
-        // The central server excludes only the periods that the journal reports.
-        let exclusions = view.stream_exclusions(&samples)?;
-        samples.retain(|sample| !exclusions.is_unreported(sample));
         Ok(Self {
             samples: samples.into(),
             rows: rows.into(),

@@ -120,6 +120,33 @@ async fn accepted_asystole_of_the_wrong_patient_calls_again() {
     assert_eq!((alarm.course.latch, &alarm.owner), (Some(Latch::WrongPatient), &None));
 }
 
+#[tokio::test]
+async fn closed_alarms_of_the_wrong_patient_call_once_per_condition() {
+    let mut bed = Bed::new().await;
+    let high = async |bed: &Bed| {
+        let needs = beds(&bed.ward).await.remove(0).needs.into_iter();
+        let high = needs.filter(|alarm| alarm.condition == Condition::TooHigh(Sign::HeartRate));
+        Vec::from_iter(high.map(|alarm| (alarm.alarm, alarm.course.latch, alarm.owner)))
+    };
+    let mut last = 0;
+    for rate in [190, 70, 190, 70] {
+        for _ in 0..60 {
+            bed.wait(5);
+            bed.send_readings(BODY, &[(HEART, Ok(rate))]).await;
+        }
+        last = high(&bed).await.first().map_or(last, |alarm| alarm.0);
+        bed.accept_calls();
+    }
+    assert_eq!(high(&bed).await, []);
+    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap();
+    bed.ward.write_journal().await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    assert_eq!(high(&bed).await, [(last, Some(Latch::WrongPatient), None)]);
+    bed.accept_calls();
+    bed.ward.pairing().revoke_wrong_patient(&BODY.to_string(), None, None, &by()).await.unwrap_err();
+    assert_eq!(high(&bed).await, [], "a repeated mark calls no one");
+}
+
 /// Stores a sample with this heart rate, and evaluates it.
 async fn store_heart_rate(bed: &mut Bed, rate: i32) {
     let samples = vec![bed.sample(0, &[(HEART, Ok(rate))])];
