@@ -3,6 +3,7 @@
 
 pub(crate) mod integrations;
 mod last_alive;
+mod network;
 
 use std::{
     net::SocketAddr,
@@ -16,10 +17,10 @@ use gateway_api::Api;
 use gateway_ingest::{
     context::Context,
     legacy::{LegacyPort, settings::SOCKETS_EACH},
-    listener::{Port, serve_wearables},
+    listener::{Mover, Port, serve_wearables},
     tls,
 };
-use gateway_integrations::{metrics::MetricsPort, mqtt::Bridge};
+use gateway_integrations::{metrics::MetricsPort, services::RunningBrokers};
 pub use gateway_model::settings::{DATABASE, GatewayInfo};
 use gateway_model::{
     actor::Actor,
@@ -40,7 +41,6 @@ use gateway_web::WebServer;
 use host::{
     Boxed, Clock,
     datadir::{DataDir, advice},
-    discovery,
     exit::ExitError,
 };
 use protocol::{credential::ClientKind, replay::ReplayCache, time::UnixMillis};
@@ -50,7 +50,7 @@ use tokio::{
     task::JoinSet,
 };
 
-use self::integrations::Integrations;
+use self::{integrations::Integrations, network::{Network, run_mdns}};
 use crate::{
     config::{Config, ExtraConfig},
     replication,
@@ -84,7 +84,7 @@ pub struct Gateway {
     web: Option<String>,
     legacy: Option<SocketAddr>,
     portal: Option<SocketAddr>,
-    bridges: Vec<Arc<Bridge>>,
+    brokers: Arc<RunningBrokers>,
     /// Events from integrations and replication during start-up, buffered for the first subscriber.
     first_events: Option<broadcast::Receiver<WardEvent>>,
     data_dir: DataDir,
@@ -121,7 +121,7 @@ impl Gateway {
     /// As for [`Self::start`].
     pub fn start_with(config: &Config, extra: ExtraConfig, clock: Clock) -> Boxed<'_, anyhow::Result<Self>> {
         Box::pin(async move {
-            let integrations = Integrations::validate(config, &extra)?;
+            let (integrations, services) = Integrations::validate(config, &extra)?;
             let descriptors = raise_descriptor_limit().saturating_sub(config.metrics.sockets());
             let legacy_places = config.legacy.connection_limit(descriptors);
             let limits = Limits::new(descriptors - legacy_places * SOCKETS_EACH);
@@ -155,7 +155,7 @@ impl Gateway {
             });
 
             // Open integrations before any port, so that a new bridge receives the first sample of this run.
-            let integrations = integrations.open(&ward, &identity.tls_key).await?;
+            let services = services.open(&ward, &identity.tls_key).await?;
 
             tables.await?;
             ward.load_sign_outs().await?;
@@ -166,6 +166,7 @@ impl Gateway {
             let own = (replication::inherited(config), replication::enabled_features(config, &extra));
             let second = Box::pin(gateway_replication::start_replication(&ward, &primary, own)).await?;
             spawn_essential(&mut tasks, &dead, "the replication task", second);
+            let (network, config) = &Network::resolve(config, &extra, store.read(|view| view.setting()).await?);
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
             let legacy = LegacyPort::open(&config.legacy, legacy_places, &ward).await?;
@@ -217,20 +218,20 @@ impl Gateway {
                 web: api.web_listener().borrow().url(),
                 legacy: legacy.as_ref().map(|port| port.address),
                 portal: portal.as_ref().map(|portal| portal.address),
-                bridges: Vec::new(),
+                brokers: Arc::clone(&services.brokers),
                 first_events,
                 data_dir,
             };
-            gateway.spawn_essential(
-                "the patient listener",
-                patients.serve(Arc::clone(&context), closed.clone()),
-            );
+            let [(patient_port, mut moves), (wearable_port, wearable_moves)] = [patients_address, wearables_address].map(Mover::new);
+            let (shared, closes) = (Arc::clone(&context), closed.clone());
+            gateway.spawn_essential("the patient listener", async move { patients.serve(shared, closes, &mut moves).await });
+            gateway.spawn_essential("the network settings task", network.run(Arc::clone(&api), [patient_port, wearable_port]));
             if let Some(portal) = portal {
                 gateway.spawn_essential("the patient portal", portal.serve(closed.clone()));
             }
-            gateway.spawn_essential("the wearable listener", serve_wearables(wearables, context, closed));
+            gateway.spawn_essential("the wearable listener", serve_wearables(wearables, context, closed, wearable_moves));
             if config.mdns && config.announced {
-                let announced = run_mdns(Arc::clone(&gateway.ward), patients_address, wearables_address);
+                let announced = run_mdns(Arc::clone(&gateway.ward), api.facts.subscribe());
                 gateway.spawn_essential("the mDNS responder", announced);
             }
             if let Some(legacy) = legacy {
@@ -239,7 +240,8 @@ impl Gateway {
             if let Some(metrics) = metrics {
                 gateway.spawn_essential("the metrics server", metrics.serve());
             }
-            integrations.spawn(&mut gateway, &api, config);
+            integrations.spawn(&mut gateway, &api);
+            gateway.spawn_essential("a notification or MQTT task", services.run(Arc::clone(&api)));
 
             gateway.spawn_essential("the control socket", control.serve());
             if let Some(pages) = pages {
@@ -347,8 +349,7 @@ impl Gateway {
             let late =
                 async { tokio::join!(self.ward.broadcasts().write_pending(), self.ward.write_journal()) };
             tokio::time::timeout(SHUTDOWN_TIMEOUT, late).await.ok();
-            let bridges = self.bridges.drain(..).map(|bridge| async move { bridge.stop().await });
-            bridges.collect::<JoinSet<()>>().join_all().await;
+            self.brokers.stop().await;
             self.backup.finish().await;
             self.tasks.shutdown().await;
             self.backup.stop().await;
@@ -446,29 +447,6 @@ fn spawn_essential(
         let _part = part;
         task.await;
     });
-}
-
-/// Advertises the gateway over mDNS, except while it is superseded, because clients use the first gateway that answers.
-/// Never returns.
-async fn run_mdns(ward: Arc<Ward>, patients: SocketAddr, wearables: SocketAddr) {
-    let mut events = ward.subscribe_to_journal();
-    let mut announced = None;
-    loop {
-        if ward.failover().replaced_since().is_some() {
-            announced = None;
-        } else if announced.is_none() {
-            let announcement = discovery::announce(ward.identity().gateway, patients, wearables);
-            announced = Some(announcement.inspect_err(|error| {
-                tracing::warn!("mDNS is unavailable, so clients will not find this gateway if its address changes: {error}");
-            }));
-        }
-        while events
-            .recv()
-            .await
-            .is_ok_and(|it| !matches!(it, JournalEvent::Replaced { .. } | JournalEvent::TookOver { .. }))
-        {
-        }
-    }
 }
 
 /// Saves the list of pending writes whenever it changes. Never returns.

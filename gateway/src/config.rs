@@ -219,6 +219,9 @@ pub struct ExtraConfig {
     /// `wearable_listen` override it.
     #[serde(deserialize_with = "yes_or_no")]
     pub lan: Option<bool>,
+    /// Whether a flag or the file sets a listening address, which the web interface then cannot change.
+    #[serde(skip)]
+    pub(crate) has_listen: bool,
 }
 
 impl ExtraConfig {

@@ -44,7 +44,7 @@ impl ReplicaRunner {
     ) -> Boxed<'_, Result<Option<Self>, ExitError>> {
         Box::pin(async move {
             // Validate now, so that an invalid setting is not first discovered during a failover.
-            let integrations = Integrations::validate(config, &extra)?;
+            let (_, services) = Integrations::validate(config, &extra)?;
             let replica = ReplicaConfig {
                 id: &config.id,
                 data_dir: &config.data_dir,
@@ -52,7 +52,7 @@ impl ReplicaRunner {
                 equipment: &|| enabled_features(config, &extra),
             };
             let Some(server) = ReplicaServer::start(replica, clock).await? else { return Ok(None) };
-            let notifier = [integrations.watch_primary(server.primary_watch())].into_iter().collect();
+            let notifier = [services.watch_primary(server.primary_watch())].into_iter().collect();
             Ok(Some(Self { server, notifier }))
         })
     }

@@ -18,7 +18,7 @@ use gateway_model::{
     limits::network_of,
     messages::Language,
     permission::Permission,
-    request::Request,
+    request::{Exposure, Request},
 };
 use gateway_reports::handover::Style;
 use gateway_ward::handover;
@@ -289,7 +289,8 @@ impl Api {
         session: &mut Session,
         source: IpAddr,
     ) -> Result<Value, ExitError> {
-        self.execute_if(request.is_for_browsers(), request, session, source).await
+        let is_owners = matches!(session.who, Principal::Owner(_)) && request.policy().exposure == Exposure::Owner;
+        self.execute_if(is_owners || request.is_for_browsers(), request, session, source).await
     }
 
     /// Like [`Self::execute_for_session`], but also reads the parts of a record without its files. The web server turns
@@ -407,9 +408,16 @@ impl Api {
 
     /// The host in the gateway's `address` setting.
     pub fn configured_host(&self) -> Option<String> {
-        let address = self.facts.address.as_deref();
-        let address = address.map(|text| parse_address(text).unwrap_or_else(|_| format!("{text}:1")));
+        let address = self.facts.borrow().address.clone();
+        let address = address.as_deref().map(|text| parse_address(text).unwrap_or_else(|_| format!("{text}:1")));
         address.and_then(|whole| Some(whole.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned()))
+    }
+
+    /// The URL of the web interface for browsers on the clinic's network, if they are accepted.
+    pub fn network_url(&self) -> Option<String> {
+        let served = self.web_listener().borrow().clone();
+        let reached = || Some(format!("https://{}", self.facts.borrow().reached_at(served.listen?, false)?));
+        served.wants_network.then(|| served.public_url.clone().or_else(reached))?
     }
 
     /// This machine's host names and its configured public names.
@@ -539,5 +547,20 @@ mod tests {
             Err("not_here".into())
         );
         assert!(ask(&api, &mut session, json!({ "verb": "staff" })).await.is_ok());
+        assert!(ask(&api, &mut session, json!({ "verb": "web" })).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn own_pin_changes_only_with_the_old_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let api = api(folder.path()).await;
+        let mut session = sign_in_with_staff(&api).await;
+        let change = |old| json!({ "verb": "change_own_pin", "old": old, "new": "5182" });
+        assert!(ask(&api, &mut session, change("4072")).await.is_err());
+        ask(&api, &mut session, change("4071")).await.unwrap();
+        for (pin, works) in [("4071", false), ("5182", true)] {
+            let entry = SignInCredentials::Pin { name: "Ann".into(), pin: pin.into() };
+            assert_eq!(api.open_session(&entry, LOOPBACK).await.is_ok(), works);
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, OnceLock},
+    sync::Mutex,
     time::Duration,
 };
 
@@ -31,8 +31,8 @@ pub type ChannelTestRequest = (ChannelView, oneshot::Sender<Result<String, Strin
 pub struct Chats {
     /// Pending sign-in codes by staff member, at most one each.
     codes: Mutex<BTreeMap<String, Code>>,
-    pub bot_name: OnceLock<String>,
-    pub trials: OnceLock<mpsc::Sender<ChannelTestRequest>>,
+    pub bot_name: Mutex<Option<String>>,
+    pub trials: Mutex<Option<mpsc::Sender<ChannelTestRequest>>>,
 }
 
 #[derive(Debug)]

@@ -50,6 +50,7 @@ use self::{
 };
 pub use self::{
     browser::{Session, SignInCredentials, WebListenerState},
+    handlers::configuration::{Change, Changes, Configuration},
     snapshot::Values,
     viewer::Viewer,
 };
@@ -68,7 +69,9 @@ type Simulator = fn(&Actor) -> Boxed<'_, anyhow::Result<JobView>>;
 #[derive(Debug)]
 pub struct Api {
     pub ward: Arc<Ward>,
-    facts: GatewayInfo,
+    /// The gateway's properties. Its addresses can change while it runs.
+    pub facts: watch::Sender<GatewayInfo>,
+    pub configuration: Configuration,
     limits: Limits,
     backup: Arc<Backup>,
     primary: Arc<gateway_replication::Primary>,
@@ -93,8 +96,10 @@ impl Api {
         backup: Arc<Backup>,
         primary: Arc<gateway_replication::Primary>,
     ) -> Self {
+        let facts = watch::Sender::new(facts);
         Self {
-            station: Station::new(Arc::clone(&ward), facts.clone()),
+            station: Station::following(Arc::clone(&ward), facts.subscribe()),
+            configuration: Configuration::default(),
             old_peer: None,
             exports: handlers::exports::Exports::default(),
             ward,
@@ -148,7 +153,7 @@ impl Api {
             self.audit_denial(&request, by).await;
             return Err(refusal);
         }
-        if self.facts.is_only_shown && !request.permission().only_reads() {
+        if self.facts.borrow().is_only_shown && !request.permission().only_reads() {
             let message = "this is a read-only view of a backup; nothing can be changed";
             return Err(ErrorCode::OnlyShown.error(message));
         }

@@ -181,20 +181,20 @@ impl Api {
     /// Collects the gateway's overall status.
     pub(crate) fn status(&self, paired: &PairedClients) -> Status {
         let mut status = self.ward.overview().status_of(paired);
-        status.patients_listen = self.facts.patients.to_string();
-        status.wearables_listen = self.facts.wearables.to_string();
-        status.patients_address = self.facts.reached_at(self.facts.patients, true);
-        status.wearables_address = self.facts.reached_at(self.facts.wearables, false);
+        status.patients_listen = self.facts.borrow().patients.to_string();
+        status.wearables_listen = self.facts.borrow().wearables.to_string();
+        status.patients_address = self.facts.borrow().reached_at(self.facts.borrow().patients, true);
+        status.wearables_address = self.facts.borrow().reached_at(self.facts.borrow().wearables, false);
         status.web = self.web_listener().borrow().url();
-        status.metrics = self.facts.metrics.map(|address| address.to_string());
+        status.metrics = self.facts.borrow().metrics.map(|address| address.to_string());
         status.pid = std::process::id();
-        status.data_dir = self.facts.data_dir.display().to_string();
-        status.key_protection = self.facts.key_protection.into();
-        let left = self.facts.left_unrecorded;
+        status.data_dir = self.facts.borrow().data_dir.display().to_string();
+        status.key_protection = self.facts.borrow().key_protection.into();
+        let left = self.facts.borrow().left_unrecorded;
         status.left_unrecorded = (!left.is_nothing()).then_some(left);
         let backup = self.backup.view();
         (status.last_backup, status.backup) =
-            (backup.last.clone(), (!self.facts.is_temporary).then_some(backup));
+            (backup.last.clone(), (!self.facts.borrow().is_temporary).then_some(backup));
         status.load.count(&self.limits);
         status.web_certificate_warnings.clone_from(&self.web_listener().borrow().warnings);
         status.web_trouble.clone_from(&self.web_listener().borrow().trouble);

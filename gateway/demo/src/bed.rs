@@ -67,10 +67,10 @@ impl Plan {
     /// Fails only if `number` is too large for an id.
     pub fn usual(number: usize) -> anyhow::Result<Self> {
         let index = number.saturating_sub(1);
-        let scenario = match index % 5 {
+        let scenario = match index % 16 {
             2 => "desaturation",
-            3 => "finger-off",
-            4 => "fever",
+            7 => "finger-off",
+            12 => "fever",
             _ => "normal",
         };
         Ok(Self {

@@ -11,6 +11,7 @@ pub mod cable;
 pub mod cli;
 mod cost;
 pub mod event_bus;
+mod history;
 pub mod narration;
 pub mod phone;
 pub mod script;

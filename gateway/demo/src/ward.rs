@@ -15,7 +15,6 @@ use gateway_model::{
     arguments::{DEFAULT_ALERT_LIFETIME, PAGE},
     event::WardEvent,
     journal::JournalEvent,
-    person::Details,
     view::{AlertKind, AlertReport},
 };
 use gateway_ward::{Ward as GatewayWard, alerts::AlertRequest};
@@ -31,6 +30,7 @@ use tokio::{
 use crate::{
     bed::{Bed, PairingContext, Plan},
     event_bus::{DemoEvent, DemoEventKind, EventBus},
+    history,
 };
 
 #[doc(hidden)] // Former names, kept for backward compatibility.
@@ -130,7 +130,7 @@ impl Ward {
         }));
         let mut admissions = JoinSet::new();
         for plan in plans {
-            self.admit_patient(plan.patient.clone()).await?;
+            history::admit(self.gateway(), plan.patient.clone()).await?;
             let (door, home) = (door.clone(), self.folder.path().to_owned());
             let permit = Arc::clone(&permits).acquire_owned().await?;
             admissions.spawn(async move {
@@ -145,15 +145,6 @@ impl Ward {
             self.beds.push(bed??);
         }
         self.beds.sort_by(|a, b| a.patient.id.cmp(&b.patient.id));
-        Ok(())
-    }
-
-    /// Admits the patient to the ward, as a nurse does before pairing any device.
-    async fn admit_patient(&self, patient: PatientId) -> anyhow::Result<()> {
-        let number = patient.as_str().trim_start_matches(['P', '0']).to_owned();
-        let person =
-            Details { name: Some(format!("Patient {number}")), room: Some(number), ..Details::default() };
-        self.gateway().admissions().admit_person(Some(patient), person, &Actor::program("the demo")).await?;
         Ok(())
     }
 
@@ -295,14 +286,14 @@ impl Ward {
     }
 }
 
-/// Returns the sequence numbers of all a patient's stored samples.
+/// Returns the sequence numbers of the stored samples of a patient's wearable.
 async fn stored_numbers(ward: &GatewayWard, patient: &PatientId) -> anyhow::Result<Vec<u64>> {
     let (mut numbers, mut before) = (Vec::new(), None);
     loop {
         let samples = ward.records().vitals(patient, before, PAGE).await?;
         let Some(last) = samples.last() else { return Ok(numbers) };
         before = last.cursor;
-        numbers.extend(samples.iter().map(|sample| sample.seq));
+        numbers.extend(samples.iter().filter(|sample| !history::is_source(&sample.device)).map(|sample| sample.seq));
     }
 }
 

@@ -10,7 +10,7 @@ use protocol::{
 };
 use tokio::{
     net::{TcpListener, TcpStream},
-    sync::watch,
+    sync::{mpsc, oneshot, watch},
     task::JoinSet,
     time::timeout,
 };
@@ -33,10 +33,41 @@ pub struct Port {
     pub tls: Option<Arc<rustls::ServerConfig>>,
 }
 
+/// How long a port may take to move. It does not move at all while it is closed.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+type Move = (SocketAddr, oneshot::Sender<io::Result<()>>);
+
+/// Moves a [`Port`] to another address.
+#[derive(Debug)]
+pub struct Mover(mpsc::Sender<Move>);
+
+/// A port's address, and the requests to change it.
+#[derive(Debug)]
+pub struct Moves {
+    address: SocketAddr,
+    requests: mpsc::Receiver<Move>,
+}
+
+impl Mover {
+    pub fn new(address: SocketAddr) -> (Self, Moves) {
+        let (sender, requests) = mpsc::channel(1);
+        (Self(sender), Moves { address, requests })
+    }
+
+    /// # Errors
+    /// If the address cannot be bound. The port then stays where it was.
+    pub async fn to(&self, address: SocketAddr) -> io::Result<()> {
+        let (answer, answered) = oneshot::channel();
+        self.0.try_send((address, answer)).map_err(|_| io::Error::other("the port is closed"))?;
+        timeout(MOVE_TIMEOUT, answered).await?.map_err(io::Error::other)?
+    }
+}
+
 impl Port {
     /// Accepts connections until `closing` becomes true, then continues to serve the open ones. Dropping the future
-    /// aborts their tasks.
-    pub async fn serve(self, context: Arc<Context>, mut closing: watch::Receiver<bool>) {
+    /// aborts their tasks. They survive a move to another address. Returns if the port cannot be opened again.
+    pub async fn serve(self, context: Arc<Context>, mut closing: watch::Receiver<bool>, moves: &mut Moves) {
         let Self { listener, kind, tls } = self;
         let mut listener = Some(listener);
         let acceptor = tls.map(TlsAcceptor::from);
@@ -66,6 +97,19 @@ impl Port {
                     if let Err(panic) = ended {
                         tracing::error!(%panic, "a connection's task failed");
                     }
+                }
+                Some((address, answer)) = moves.requests.recv(), if listener.is_some() => {
+                    if answer.is_closed() {
+                        continue;
+                    }
+                    // The port must be free before it can be bound on other interfaces.
+                    drop(listener.take());
+                    let bound = TcpListener::bind(address).await.map(|new| (listener, moves.address) = (Some(new), address));
+                    if bound.is_err() {
+                        let Ok(old) = TcpListener::bind(moves.address).await else { return };
+                        listener = Some(old);
+                    }
+                    answer.send(bound).ok();
                 }
                 _ = sweep.tick() => context.limits.forget_quiet_sources(),
             }
@@ -157,17 +201,16 @@ fn fault_of(error: &io::Error) -> Option<Fault> {
 
 /// Serves the wearable port, but closes it while the replica has taken over. A device whose login is refused backs off
 /// for a minute, leaving its patient unmonitored; one that finds the port closed tries another address immediately.
-pub async fn serve_wearables(mut port: Port, context: Arc<Context>, closing: watch::Receiver<bool>) {
-    let (address, kind, mut standing) =
-        (port.listener.local_addr(), port.kind, context.ward.store().mirror().watch());
-    let Ok(address) = address else { return };
+pub async fn serve_wearables(mut port: Port, context: Arc<Context>, closing: watch::Receiver<bool>, mut moves: Moves) {
+    let (kind, mut standing) = (port.kind, context.ward.store().mirror().watch());
     loop {
         tokio::select! {
             biased;
             true = async { standing.wait_for(|now| now.step == SyncState::Refused).await.is_ok() } => {}
-            () = port.serve(Arc::clone(&context), closing.clone()) => return,
+            () = port.serve(Arc::clone(&context), closing.clone(), &mut moves) => return,
         }
         standing.wait_for(|now| now.step != SyncState::Refused).await.map(drop).ok();
+        let address = moves.address;
         port = match TcpListener::bind(address).await {
             Ok(listener) => Port { listener, kind, tls: None },
             Err(error) => return tracing::error!(%error, %address, "cannot reopen the wearable port"),
@@ -208,12 +251,31 @@ mod tests {
         (Port { listener, kind: ClientKind::Patient, tls: Some(Arc::new(tls)) }, address)
     }
 
+    fn serve(port: Port, context: Arc<Context>, closed: watch::Receiver<bool>) -> (Mover, tokio::task::JoinHandle<()>) {
+        let (mover, mut moves) = Mover::new(port.listener.local_addr().unwrap());
+        (mover, tokio::spawn(async move { port.serve(context, closed, &mut moves).await }))
+    }
+
+    #[tokio::test]
+    async fn port_moves_unless_the_new_address_is_in_use() {
+        let (folder, (_closing, closed)) = (tempfile::tempdir().unwrap(), watch::channel(false));
+        let (port, old) = buggy_port().await;
+        let (mover, _serving) = serve(port, context(&ward(folder.path()), false), closed);
+        let taken = TcpListener::bind("127.0.0.2:0").await.unwrap();
+        let new = taken.local_addr().unwrap();
+        assert_eq!(mover.to(new).await.unwrap_err().kind(), io::ErrorKind::AddrInUse);
+        TcpStream::connect(old).await.unwrap();
+        drop(taken);
+        mover.to(new).await.unwrap();
+        assert!(TcpStream::connect(new).await.is_ok() && TcpStream::connect(old).await.is_err());
+    }
+
     #[tokio::test]
     async fn panic_in_one_connection_does_not_affect_others() {
         let folder = tempfile::tempdir().unwrap();
         let (port, address) = buggy_port().await;
         let (_closing, closed) = watch::channel(false);
-        let serving = tokio::spawn(port.serve(context(&ward(folder.path()), false), closed));
+        let serving = serve(port, context(&ward(folder.path()), false), closed).1;
         let client =
             ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth();
         let connector = TlsConnector::from(Arc::new(client));
@@ -239,7 +301,7 @@ mod tests {
         let (_closing, closed) = watch::channel(false);
         let ward = ward(folder.path());
         let mut events = ward.subscribe();
-        let _serving = tokio::spawn(port.serve(context(&ward, false), closed));
+        let _serving = serve(port, context(&ward, false), closed);
         let mut wearable = TcpStream::connect(address).await.unwrap();
         wearable.write_all(&frame::encode(Opcode::Hello, &[1; 80])).await.unwrap();
         events.recv().await.unwrap();

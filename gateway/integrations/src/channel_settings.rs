@@ -134,6 +134,10 @@ impl std::fmt::Debug for Url {
     }
 }
 
+pub(crate) fn webhook_reader(name: &str) -> String {
+    format!("webhook\t{name}")
+}
+
 /// The configuration of all notification channels.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChannelSettings {
@@ -146,6 +150,11 @@ pub struct ChannelSettings {
 impl ChannelSettings {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// The names under which the store saves the webhooks' cursors.
+    pub(crate) fn webhook_readers(&self) -> impl Iterator<Item = String> {
+        self.webhooks.iter().map(|webhook| webhook_reader(&webhook.name))
     }
 
     /// # Errors

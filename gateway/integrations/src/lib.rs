@@ -8,5 +8,9 @@ pub mod central_settings;
 pub mod channel_settings;
 #[cfg(feature = "chat")]
 pub mod channels;
+#[cfg(not(feature = "chat"))]
+#[path = "no_channels.rs"]
+mod channels;
 pub mod metrics;
 pub mod mqtt;
+pub mod services;

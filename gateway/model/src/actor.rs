@@ -173,6 +173,12 @@ impl Actor {
     pub const fn role(&self) -> Role {
         if self.is_at_terminal { Role::Owner } else { self.role }
     }
+
+    /// The address of the browser that made the request, if it came from one.
+    #[must_use]
+    pub const fn browser(&self) -> Option<IpAddr> {
+        if let Via::Browser(source) = self.via { Some(source) } else { None }
+    }
 }
 
 pub fn via(caller: &UCred) -> Via {

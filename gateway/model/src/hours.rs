@@ -64,6 +64,11 @@ impl Hours {
         Some(format!("{} is a shift of {hours} hours; write an afternoon as 17:00 or 5pm", Self(vec![*span])))
     }
 
+    /// Like [`Self::doubt`], for typed hours. An end in `am` or `pm` leaves no doubt.
+    pub fn doubt_about(typed: &str) -> Option<String> {
+        typed.parse::<Self>().ok()?.doubt().filter(|_| !typed.to_lowercase().trim_end().ends_with('m'))
+    }
+
     /// The schedule after an import: `new` replaces the shifts that start on `dates`. Weekly shifts become dated
     /// ones up to the first of them, and end there. Without dates, `new` replaces all but the shift that is running.
     /// Returns `None` if no shift remains.

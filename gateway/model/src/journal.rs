@@ -727,6 +727,13 @@ pub enum JournalEvent {
     },
     /// Rotated keys that had been waiting for the replica took effect.
     OwnKeysActivated {},
+    /// A setting was changed in the web interface.
+    Configured {
+        /// A description of the setting, without any secret.
+        what: String,
+        /// Who made the change.
+        by: Actor,
+    },
 }
 
 /// A client and the patient to whom it belongs.

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use gateway_model::view::ChannelKind;
+use gateway_model::{configuration::ServiceSettings, view::ChannelKind};
 use gateway_store::{StoreError, channels::Contact};
 use host::lock;
 use protocol::{id::DoctorId, time::Now};
@@ -51,6 +51,12 @@ impl PrimaryWatch {
         if self.0.link_state().failing_channels.insert(channel.into()) {
             tracing::warn!(channel, "staff could not be notified of an outage: {error}");
         }
+    }
+
+    /// Reads the notification servers that were set up in the web interface, like [`Self::contacts`].
+    pub async fn services(&self) -> Option<Vec<ServiceSettings>> {
+        self.contacts(Vec::new()).await.ok()?;
+        lock(&self.0.staff).as_ref().map(|staff| staff.services().to_vec())
     }
 
     /// Reads whom to notify on channels of these `kinds`. If the disk fails or stalls, uses the staff as last read.

@@ -91,13 +91,17 @@ pub struct SharedFiles;
 impl Style {
     /// The `head` element of a printable page.
     pub(crate) fn head(self, title: &str) -> Markup {
-        let css = SharedFiles::get("paper.css").map(|file| String::from_utf8_lossy(&file.data).into_owned());
+        self.head_with("paper.css", title)
+    }
+
+    pub(crate) fn head_with(self, stylesheet: &str, title: &str) -> Markup {
+        let css = SharedFiles::get(stylesheet).map(|file| String::from_utf8_lossy(&file.data).into_owned());
         html! {
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width";
                 title { (title) }
-                @if self == Self::Linked { link rel="stylesheet" href="/files/paper.css"; }
+                @if self == Self::Linked { link rel="stylesheet" href={ "/files/" (stylesheet) }; }
                 @else { style { (PreEscaped(css.unwrap_or_default())) } }
             }
         }

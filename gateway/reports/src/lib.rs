@@ -8,6 +8,7 @@ pub mod fhir;
 pub mod handover;
 pub mod invitation;
 mod json;
+pub mod labels;
 pub mod proof;
 pub mod record;
 pub mod search;

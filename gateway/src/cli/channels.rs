@@ -129,9 +129,8 @@ async fn list_or_set(
         all.retain(|one| name.as_ref().is_none_or(|name| key(name.trim()) == key(&one.who)));
         return common.output(&all, timetables(&all, name.as_deref(), kind).trim_end());
     };
-    let doubt = hours.parse::<gateway_model::hours::Hours>().ok().and_then(|parsed| parsed.doubt());
-    let is_certain = kind == HoursKind::Quiet || hours.to_lowercase().trim_end().ends_with('m');
-    super::ask::confirm(false, &Vec::from_iter(doubt.filter(|_| !is_certain)), "Set this rota?")?;
+    let doubt = gateway_model::hours::Hours::doubt_about(&hours).filter(|_| kind == HoursKind::Rota);
+    super::ask::confirm(false, &Vec::from_iter(doubt), "Set this rota?")?;
     let render = |set: &Option<HoursView>| match (set, kind) {
         (None, HoursKind::Rota) => {
             format!("{name} has no rota; any current duty continues until you run: gateway duty {name:?} off")

@@ -5,6 +5,7 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
+    device_table::SPARE,
     arguments::Assignment,
     exit,
     request::{Operation, Request, operations as op},
@@ -31,8 +32,6 @@ use super::{
     wearables::read_public_key,
 };
 
-/// Advice about spare devices: a provisioned device always belongs to a patient, and raises an alarm when it is off.
-pub(super) const SPARE: &str = "Provision a spare device only when a patient needs it";
 
 /// Flags for the Wi-Fi network to configure on a wearable.
 #[derive(Debug, Args)]

@@ -398,7 +398,8 @@ impl StartPlan {
     /// An [`ExitError`] if the configuration file is missing or invalid.
     pub fn extra_config(&self) -> Result<ExtraConfig, ExitError> {
         let read = self.settings.config.as_deref().map(ConfigFile::read_with_extra).transpose()?;
-        let mut extra = read.unwrap_or_default().1;
+        let (file, mut extra) = read.unwrap_or_default();
+        extra.has_listen = [&file, &self.settings.flags].iter().any(|set| set.listen.or(set.wearable_listen).is_some());
         match self.portal {
             Some(WebListen::At(address)) => extra.portal.listen = Some(address),
             Some(WebListen::Off) => extra.portal.listen = None,

@@ -55,6 +55,7 @@ pub(crate) const STEPS: &[M<'_>] = &[
     M::up(include_str!("migrations/0035-reconciliation.sql")),
     M::up(include_str!("migrations/0036-phones.sql")),
     M::up(include_str!("migrations/0037-record.sql")),
+    M::up(include_str!("migrations/0038-settings.sql")),
 ];
 const MIGRATIONS: Migrations<'_> = Migrations::from_slice(STEPS);
 

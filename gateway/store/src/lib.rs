@@ -94,6 +94,7 @@ pub mod retention;
 pub mod sample_files;
 mod sample_migration;
 pub mod search;
+pub mod settings;
 pub mod staff;
 pub mod tokens;
 mod transaction;

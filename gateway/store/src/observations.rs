@@ -76,6 +76,7 @@ impl ReadTx<'_> {
         let (time, entered) = (rfc3339(at), entered.map(rfc3339));
         Ok(ObservedView {
             earlier_stay: false,
+            points: std::collections::BTreeMap::new(),
             number,
             time,
             entered,

@@ -183,7 +183,7 @@ impl WriteTx<'_> {
     /// [`StoreError::Damaged`].
     pub fn admit(&self, patient: &PatientId, now: UnixMillis) -> Result<Person> {
         self.refuse_if_erased(patient)?;
-        let person = match self.person(patient)? {
+        let mut person = match self.person(patient)? {
             Some(person) if person.discharged.is_none() => return Ok(person),
             Some(mut known) => {
                 let (limits, low_oxygen) = (Some(known.limits.clone()), known.low_oxygen.clone());
@@ -195,6 +195,7 @@ impl WriteTx<'_> {
             }
             None => Person::new(patient.clone(), now),
         };
+        person.limits = self.setting::<Vec<Limits>>()?.pop().unwrap_or_default();
         self.keep_person(&person)?;
         for alert in self.valid_ward_alerts(now)? {
             let sql = "INSERT OR IGNORE INTO recipients VALUES (?1, ?2, ?3)";

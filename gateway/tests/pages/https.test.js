@@ -111,7 +111,7 @@ test("nginx carries sign-in, live values, waveforms and client addresses", async
   page.on("websocket", (socket) => socket.on("framereceived", () => { frames += 1; }));
   await page.goto(json("web").link.replace(ward.at.web, url));
   await page.locator(".hr .value").getByText(/^\d+$/).waitFor();
-  await page.getByRole("button", { name: "waves" }).click();
+  await page.getByRole("button", { name: "Waveform" }).click();
   await until("waveforms arrive", () => frames > 2);
   assert.deepEqual(pageErrors, []);
 

@@ -40,6 +40,11 @@ test("a nurse's phone is set up and tested, and their rota is validated", async 
   await dialog.getByLabel("Hours").fill("early");
   await confirm();
   await dialog.getByText(/write hours like/).waitFor();
+  await dialog.getByLabel("Hours").fill("9-5");
+  await confirm();
+  await dialog.getByText(/is a shift of 20 hours/).waitFor();
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+  await dialog.getByText("Nothing was changed.").waitFor();
   await dialog.getByLabel("Hours").fill("6-14");
   await confirm();
   await page.getByText("No rota covers 14:00-06:00.").waitFor();

@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { browser, navigate, openPage, pictures, until, Ward } from "./support.js";
+import { browser, navigate, openPage, pictures, programs, until, Ward } from "./support.js";
 
 const PARTS = ["/ward", "/worklist", "/alarms", "/alarms/history", "/bed/P002", "/messages", "/patients", "/access", "/devices", "/staff", "/events", "/gateway", "/settings"];
 let ward;
@@ -151,8 +151,13 @@ test("an emergency alert lists unconfirmed patients and can be withdrawn", async
   await page.getByText(/no app, so inform them yourself: Anna Berg, room 1; Ben/).waitFor();
   await page.getByLabel("Text").fill("Leave by the west stairs.");
   await page.getByRole("button", { name: /^Send EMERGENCY alert/ }).click();
+  assert.deepEqual(JSON.parse(ward.ask("alerts", "--json")).filter(({ kind }) => kind === "emergency"), [], "an emergency needs a confirmation");
+  await page.getByRole("button", { name: "Send now" }).click();
   const sent = page.locator("li.emergency").first();
-  await sent.getByText(/Cem Ak, room 3 \((?!no patient app)/).waitFor();
+  await sent.getByRole("row", { name: /Cem Ak, room 3 (?!no patient app)/ }).waitFor();
+  await page.screenshot({ path: join(pictures, "broadcast.png") });
+  const [proof] = await Promise.all([page.waitForEvent("download"), sent.getByRole("button", { name: "Download proof" }).click()]);
+  assert.equal(spawnSync(join(programs, "gateway"), ["alerts", "verify", await proof.path()]).status, 0);
   await sent.getByRole("button", { name: "Cancel alert" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Cancel alert" }).click();
   await page.locator("li.emergency").getByText("cancelled", { exact: true }).waitFor();
@@ -233,7 +238,7 @@ test("home pairing prints an invitation and hides the code once used", async (t)
   assert.equal(await page.locator("dialog .code").count(), 0);
 
   await page.getByRole("button", { name: "OK", exact: true }).click();
-  await page.getByRole("button", { name: "Pair a device" }).click();
+  await page.getByRole("button", { name: "Add device" }).click();
   await page.getByLabel("Code shown on the device").fill("ABC-DEF-GH2");
   await page.getByRole("button", { name: "Continue" }).click();
   await page.getByText("Waiting for the device that shows this code").waitFor();

@@ -301,3 +301,29 @@ test("Devices revokes a lost device and lists patients without one", async () =>
   for (const { id } of JSON.parse(ward.ask("wearables", "--json"))) ward.ask("revoke", "--wearable", id);
   await page.getByText(/^Without a device: .*Patient A/).waitFor();
 });
+
+test("Add device recognises a provisioning code, and a batch provisions and labels its devices", async () => {
+  const { id } = JSON.parse(ward.ask("patient", "add", "Patient Z", "--room", "26", "--json"));
+  ward.ask("duty", "nurse", "on");
+  const [single, listed] = [await wearable("W26"), await wearable("W27")];
+  const add = async (role) => {
+    const page = await phone(role, {}, `/bed/${id}/devices`);
+    await press(page, "Add device");
+    await page.getByLabel("Code shown on the device").fill(single.shown.pairingCode);
+    await press(page, "Continue");
+    return page;
+  };
+  await (await add("nurse")).getByText(/This is a provisioning code.*Ask a technician/).waitFor();
+  const page = await add("technician");
+  await press(page, "Provision the device");
+  await page.getByText("Pairing complete.").waitFor();
+
+  await page.goto("/admin/equipment");
+  await press(page, "Provision a batch");
+  await page.getByLabel("File").setInputFiles({ name: "devices.csv", mimeType: "text/csv", buffer: Buffer.from(`Patient;Code\r\n${id};${listed.shown.pairingCode}\r\n`) });
+  await press(page, "Preview");
+  await press(page, "Provision");
+  await page.getByText("Provisioned: 1 of 1.").waitFor();
+  await page.goto("/labels");
+  assert.equal(await page.locator("div", { hasText: `${id}, room 26` }).count(), 2);
+});

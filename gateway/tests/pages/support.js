@@ -59,10 +59,15 @@ export class Ward {
     }
   }
 
-  async begin(patients, web, flags = []) {
+  /** Starts the gateway, with nothing set up. */
+  async launch(web, flags = []) {
     this.data = join(this.home, "gateway-D001");
     this.gateway = this.run("gateway", ["--id", "D001", "--create", "--data-dir", this.data, "--listen", this.listen, "--wearable-listen", "127.0.0.1:0", "--web", web, "--headless", ...flags]);
     this.at = JSON.parse(await this.gateway.line('"listening"'));
+  }
+
+  async begin(patients, web, flags = []) {
+    await this.launch(web, flags);
     this.ask("clinic", "--name", "Clinic North", "--phone", "030 1234");
     for (const [place, { name, scenario }] of patients.entries()) {
       const id = `P00${place + 1}`;

@@ -6,6 +6,7 @@ use alarms::Latch;
 use gateway_model::{
     actor::Actor,
     journal::JournalEvent,
+    news2::{Part, Scale},
     observation::BadObservation,
     observation::LATEST_ENTRY,
     person::Person,
@@ -15,7 +16,7 @@ use gateway_model::{
 use gateway_store::StoreError;
 use protocol::{id::PatientId, time::UnixMillis};
 
-use crate::{pairing::PeopleError, services::ObservationService};
+use crate::{pairing::PeopleError, services::ObservationService, state::directory::is_child};
 
 /// The most observations that one request returns.
 const MAX_LISTED: usize = 20_000;
@@ -81,14 +82,19 @@ impl ObservationService<'_> {
     ) -> Result<Vec<ObservedView>, PeopleError> {
         let (mut all, mut next) = (Vec::new(), Some((period.end, 0)));
         while let Some(up_to) = next {
-            let id = patient.clone();
+            let (id, now) = (patient.clone(), self.ward.now().wall);
             let page = self.ward.store.list(move |view| {
                 let rows = view.observed_up_to(&id, period.start, up_to, PAGE)?;
                 let next = rows.get(PAGE as usize - 1).map(|(number, last)| (last.at, number - 1));
-                Ok((
-                    rows.into_iter().map(|row| view.observed_view(row)).collect::<Result<Vec<_>, _>>()?,
-                    next,
-                ))
+                let adult = view.person(&id)?.filter(|person| !is_child(person.details.born.as_deref(), now));
+                let scale = adult.map(|person| if person.low_oxygen.is_some() { Scale::Two } else { Scale::One });
+                let scored = |row| {
+                    let one = view.observed_view(row)?;
+                    let score = scale.map(|scale| one.observation.signs().unwrap_or_default().score(scale));
+                    let points = Part::ALL.into_iter().filter_map(|part| Some((part, score.as_ref()?.points(part)?)));
+                    Ok(ObservedView { points: points.collect(), ..one })
+                };
+                Ok((rows.into_iter().map(scored).collect::<Result<Vec<_>, StoreError>>()?, next))
             });
             let more;
             (more, next) = page.await?;

@@ -50,6 +50,7 @@ mod record;
 mod rota;
 mod sample_files;
 pub mod services;
+mod settings;
 mod shifts;
 mod sign_outs;
 pub mod snapshot;

@@ -100,8 +100,8 @@ impl MonitoringService<'_> {
             let recent = past(None, RECENT);
             let departed =
                 people.into_iter().flatten().filter(|person| person.discharged.is_some()).collect();
-            let reminders = view.alarm_reminders()?;
-            Ok(StoredAlarms { alarms, last, times, reminders, monitoring, departed, recent, of_spots })
+            let (reminders, default_limits) = (view.alarm_reminders()?, view.setting()?);
+            Ok(StoredAlarms { alarms, last, times, reminders, default_limits, monitoring, departed, recent, of_spots })
         });
         let stored = read.await?;
         self.ward.state().restore(stored, self.ward.now());

@@ -52,8 +52,15 @@ function openAlarms(content) {
 /** @param {HTMLElement} content */
 function history(content) {
   let wanted = PAGE;
+  const past = async () => {
+    /** @type {Alarm[]} */
+    const all = await ask("alarms", { past: wanted });
+    const departed = [...new Set(all.filter(({ patient, name }) => patient && !name && !live.patients.has(patient)).map(({ patient }) => patient))];
+    const names = new Map(await Promise.all(departed.map(async (patient) => /** @type {const} */ ([patient, (await ask("person", { patient }).catch(() => null))?.name]))));
+    return all.map((alarm) => ({ ...alarm, name: alarm.name ?? names.get(alarm.patient) }));
+  };
   /** @type {() => Promise<void>} */
-  const load = loader(content, () => ask("alarms", { past: wanted }), (/** @type {Alarm[]} */ all) => {
+  const load = loader(content, past, (/** @type {Alarm[]} */ all) => {
     const rows = all.filter(({ ended }) => ended).map((alarm) => [moment(alarm.since), h("bdi", {}, place(alarm)), alarmLink(alarm), duration(alarm.for_ms), alarm.owner ?? ""]);
     return [rows.length > 0 ? table([t("since"), t("patient"), t("what"), t("lasted"), t("who")], rows) : h("p", { class: "empty" }, t("alarms.none.past")),
       all.length === wanted && h("p", { class: "buttons" }, h("button", { onclick: () => { wanted += PAGE; load(); } }, t("alarms.older")))];

@@ -14,6 +14,7 @@ import { pulseSignal } from "./legacy.js";
 import { changeLimits, offerScale2Limits, previewLimits } from "./limits.js";
 import * as live from "./live.js";
 import { inWords, showMonitoring } from "./monitoring.js";
+import { newsChart } from "./newschart.js";
 import { observe, parseNumber, pastRow } from "./observations.js";
 import { discharge, pairing } from "./people.js";
 import { record } from "./record.js";
@@ -50,14 +51,16 @@ export function bedPage(main, id, tab) {
   const [trend, talk, entries, notes] = [chart(id), conversation(id), record(id), h("p", { class: "monitoring" })];
   const equipment = h("section", { class: "card", "aria-label": t("part.devices") });
   const cards = (/** @type {(HTMLElement | undefined)[]} */ ...all) => h("div", { class: "cards" }, all);
+  const rounds = newsChart(id);
   let hasTrend = false;
   const sections = tabs(`/bed/${encodeURIComponent(id)}`, {
     overview: [only, h("dl", { class: "numbers" }, numbers.map(({ element }) => element), blood), unusual, strips, figure, cards(score, person)],
-    trends: [trend.element], alarms: [cards(alarms, limits)], messages: [talk.element], notes: [entries.element], devices: [cards(equipment, values)],
+    trends: [trend.element], news2: [rounds.element], alarms: [cards(alarms, limits)], messages: [talk.element], notes: [entries.element], devices: [cards(equipment, values)],
   }, (chosen) => {
     // The chart needs its width, which it has only while it is visible.
     if (chosen === "trends" && !hasTrend) trend.show(Date.now() - 3_600_000, Date.now());
     hasTrend ||= chosen === "trends";
+    if (chosen === "news2") rounds.load();
   });
   const observation = may("observe") && h("button", { class: "main", onclick: () => observe(id, live.nameAndRoom(id)).then(() => attempt(showScore)) }, t("observe"));
   fill(main, h("div", { class: "patient-banner" }, h("div", { class: "title" }, name, nameless, place, observation), entries.banner), need, notes, sections.list, sections.panels);
@@ -149,6 +152,7 @@ export function bedPage(main, id, tab) {
       if (error instanceof Refused && error.code === "usage") return [{ child: true }];
       throw error;
     });
+    if (rounds.element.offsetParent) rounds.load();
     if (!score || !news2) return;
     const past = (news2.observed ?? []).slice(0, SHOWN).map((one) => pastRow(id, live.nameAndRoom(id), one, showScore));
     if (news2.child) {

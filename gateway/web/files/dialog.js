@@ -17,6 +17,8 @@ import { t } from "./words.js";
  * @property {string} [step] the step of a number input
  * @property {boolean} [required]
  * @property {string} [autocomplete]
+ * @property {boolean} [disabled]
+ * @property {boolean} [isAdvanced] shown only after the user opens "More settings"
  * @property {boolean} [isSecondary] an optional field of a confirmation, which does not take the focus
  */
 
@@ -66,9 +68,9 @@ export function show(title, content) {
 }
 
 /** @param {Field} field @param {string} id */
-function input({ name, type = "text", value = "", options = [], required, autocomplete, hint, step, isSecondary }, id) {
+function input({ name, type = "text", value = "", options = [], required, autocomplete, hint, step, disabled, isSecondary }, id) {
   const described = hint ? `${id}-hint` : null;
-  const common = { id, name, required: Boolean(required), "aria-describedby": described, "data-secondary": isSecondary };
+  const common = { id, name, disabled, required: Boolean(required), "aria-describedby": described, "data-secondary": isSecondary };
   if (type === "select") {
     return h("select", common, options.map(([key, said]) => h("option", { value: key, selected: key === value }, said)));
   }
@@ -102,12 +104,14 @@ function limits({ name, label, value = "" }) {
 export function form(fields, submit, act, beside) {
   const trouble = h("p", { class: "trouble", role: "alert" });
   const button = h("button", { class: "main" }, submit);
-  const lines = fields.map((field) => {
+  const line = (/** @type {Field} */ field) => {
     if (field.type === "limits") return limits(field);
     const id = `field-${++number}`;
-    const hint = field.hint && h("small", { id: `${id}-hint` }, field.hint);
+    const hint = Boolean(field.hint) && h("small", { id: `${id}-hint` }, field.hint);
     return h("div", { class: `field ${field.type ?? "text"}` }, h("label", { for: id }, field.label), input(field, id), hint);
-  });
+  };
+  const advanced = fields.filter(({ isAdvanced }) => isAdvanced).map(line);
+  const lines = [...fields.filter(({ isAdvanced }) => !isAdvanced).map(line), advanced.length > 0 && h("details", {}, h("summary", {}, t("form.advanced")), advanced)];
   const foot = [trouble, h("p", { class: "buttons" }, button, beside)];
   const element = h("form", {
     onsubmit: async (/** @type {SubmitEvent} */ event) => {
@@ -150,6 +154,9 @@ export async function request(title, fields, submit, act, before) {
   ]);
   return isDone;
 }
+
+/** The file that was chosen in the open dialog. */
+export const chosenFile = () => /** @type {HTMLInputElement | null} */ (document.querySelector('dialog input[type="file"]'))?.files?.[0];
 
 /** @param {() => void} close */
 export function cancel(close) {

@@ -110,3 +110,10 @@ export function svg(tag, attributes, ...children) {
   element.append(...nodes(children.flat()));
   return element;
 }
+
+/**
+ * A card with a heading, which also names it for screen readers.
+ * @param {string} title
+ * @param {(Child | Child[])[]} children
+ */
+export const card = (title, ...children) => h("section", { class: "card", "aria-label": title }, h("h2", {}, title), children);

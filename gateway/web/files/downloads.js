@@ -4,6 +4,13 @@ import { Refused, withReauthentication } from "./api.js";
 import { attempt } from "./dialog.js";
 import { h } from "./dom.js";
 
+/** @param {Blob} content @param {string} name */
+export function saveFile(content, name) {
+  const href = URL.createObjectURL(content);
+  h("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
 /** Fetches a file before saving it, so that a refusal such as too many rows shows its cause. @param {string} address */
 async function save(address) {
   const response = await fetch(address);
@@ -11,9 +18,7 @@ async function save(address) {
     const { code = "failed", error = response.statusText, summary } = await response.json().catch(() => ({}));
     throw new Refused(code, error, summary);
   }
-  const href = URL.createObjectURL(await response.blob());
-  h("a", { href, download: response.headers.get("content-disposition")?.split('"')[1] ?? "" }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+  saveFile(await response.blob(), response.headers.get("content-disposition")?.split('"')[1] ?? "");
 }
 
 /**

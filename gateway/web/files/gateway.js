@@ -2,40 +2,41 @@
 
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
-import { attempt, notice, request } from "./dialog.js";
+import { editBackup } from "./backup.js";
+import { attempt, request } from "./dialog.js";
 import { fill, h, refill } from "./dom.js";
 import { pendingErasures } from "./erasures.js";
 import * as live from "./live.js";
 import { POLL_MS, poll } from "./network.js";
 import { duration, moment, size, t } from "./words.js";
 
+export const editClinic = () => request(t("clinic"), [
+  { name: "name", label: t("clinic.name"), value: live.status?.clinic?.name ?? "" }, { name: "phone", label: t("clinic.phone"), value: live.status?.clinic?.phone ?? "" },
+], t("ok"), async (values) => { await ask("clinic", values); }, t("clinic.hint"));
+
+export const editTimes = async () => {
+  const now = { ...await ask("alarm_times", {}), ...await ask("alarm_reminders", {}) };
+  const units = Object.entries({ next_ms: 1_000, all_ms: 1_000, nobody_ms: 1_000, unwatched_ms: 1_000, question_ms: 60_000, remind_high_ms: 60_000, remind_medium_ms: 60_000 });
+  const fields = units.map(([name, unit]) => ({ name, label: t(`times.${name}`), type: "number", step: "any", value: String(now[name] / unit), required: true }));
+  await request(t("times"), fields, t("ok"), async (values) => {
+    const { remind_high_ms, remind_medium_ms, ...times } = Object.fromEntries(units.map(([name, unit]) => [name, Math.round(Number(values[name]) * unit)]));
+    await ask("alarm_times", { times });
+    if (remind_high_ms !== now.remind_high_ms || remind_medium_ms !== now.remind_medium_ms) await ask("alarm_reminders", { reminders: { remind_high_ms, remind_medium_ms } });
+  });
+};
+
 /** @param {HTMLElement} main */
 export function gateway(main) {
   const [facts, worries] = [h("dl", { class: "facts" }), h("ul", { class: "plain" })];
   const erasures = h("div");
-  const clinic = () => request(t("clinic"), [
-    { name: "name", label: t("clinic.name"), value: live.status?.clinic?.name ?? "" }, { name: "phone", label: t("clinic.phone"), value: live.status?.clinic?.phone ?? "" },
-  ], t("ok"), async (values) => { await ask("clinic", values); }, t("clinic.hint"));
-  const times = async () => {
-    const now = { ...await ask("alarm_times", {}), ...await ask("alarm_reminders", {}) };
-    const units = Object.entries({ next_ms: 1_000, all_ms: 1_000, nobody_ms: 1_000, unwatched_ms: 1_000, question_ms: 60_000, remind_high_ms: 60_000, remind_medium_ms: 60_000 });
-    const fields = units.map(([name, unit]) => ({ name, label: t(`times.${name}`), type: "number", step: "any", value: String(now[name] / unit), required: true }));
-    await request(t("times"), fields, t("ok"), async (values) => {
-      const { remind_high_ms, remind_medium_ms, ...times } = Object.fromEntries(units.map(([name, unit]) => [name, Math.round(Number(values[name]) * unit)]));
-      await ask("alarm_times", { times });
-      if (remind_high_ms !== now.remind_high_ms || remind_medium_ms !== now.remind_medium_ms) await ask("alarm_reminders", { reminders: { remind_high_ms, remind_medium_ms } });
-    });
-  };
-  const backup = () => request(t("backup"), [{ name: "folder", label: t("backup.folder"), value: live.status?.backup?.folder ?? "", required: true }], t("ok"), async (values) => {
-    await ask("back_up", { folder: values["folder"] });
-    notice(t("backup.runs"));
-  }, t("backup.hint"));
   fill(main, h("h1", {}, t("part.gateway")), worries, erasures, h("div", { class: "cards" }, h("section", { class: "card" }, facts)), h("div", { class: "buttons" },
-    may("staff") && h("button", { onclick: clinic }, t("clinic")), may("limits") && h("button", { onclick: () => attempt(times) }, t("times")),
-    may("backup") && h("button", { onclick: backup }, t("backup"))));
+    may("staff") && h("button", { onclick: editClinic }, t("clinic")), may("limits") && h("button", { onclick: () => attempt(editTimes) }, t("times")),
+    may("backup") && h("button", { onclick: editBackup }, t("backup"))));
   // Poll the status, because the live stream updates these statistics only when something else changes.
   const asked = poll("status", POLL_MS, (status) => {
-    refill(worries, status.worries, () => (status.worries ?? []).map((/** @type {string} */ worry) => h("li", { class: "warning" }, live.named(worry))));
+    // Only users who maintain the gateway see the commands in its warnings.
+    const all = may("maintain") ? status.worries : status.ward_warnings?.map((/** @type {{summary: string}} */ { summary }) => summary);
+    refill(worries, all, () => (all ?? []).map((/** @type {string} */ worry) => h("li", { class: "warning" }, live.named(worry))));
     const pending = status.reconciliation?.pending_erasures ?? 0;
     // A discharge can make an erasure possible, so it also reloads the list.
     refill(erasures, [pending, status.reach?.patients], () => [pending > 0 && may("forget") && pendingErasures()]);

@@ -1,8 +1,9 @@
 // The header of every page: the ward's state, the navigation for the user's role, and the alarm banner.
 
 import { alarmLine, counts, may, me } from "./alarms.js";
-import { call } from "./api.js";
+import { ask, call } from "./api.js";
 import { allowNotifications, maySleep } from "./awake.js";
+import { request } from "./dialog.js";
 import { h, setText, svg } from "./dom.js";
 import * as live from "./live.js";
 import { discardWarning } from "./outage.js";
@@ -21,20 +22,22 @@ const PAGES = {
   patients: "M8 8a4 4 0 1 0 8 0a4 4 0 1 0-8 0M4 21c1-8 15-8 16 0",
   access: "",
   devices: "M6 7h12v10H6zM9 7V3h6v4M9 17v4h6v-4",
+  admin: "M12 3l8 3v6c0 5-4 8-8 9c-4-1-8-4-8-9V6zM9 12l2 2l4-4",
   settings: "M3 7h18M3 17h18M9 4v6M15 14v6",
-  staff: "",
+  staff: "M4 5h16v15H4zM9 3v4M15 3v4M12 10v6M9 13h6",
   events: "",
   gateway: "M3 4h18v7H3zM3 13h18v7H3zM7 7.5h.1M7 16.5h.1",
 };
 /** The pages that a role uses most. The others are under More. */
-const MAIN = { clinical: ["worklist", "ward", "alarms", "messages", "patients"], technician: ["ward", "alarms", "devices", "settings", "gateway"] };
+const MAIN = /** @type {Record<string, string[]>} */ ({ technician: ["ward", "alarms", "devices", "settings", "gateway"], administrator: ["admin", "ward", "staff", "patients"] });
+const CLINICAL = ["worklist", "ward", "alarms", "messages", "patients"];
 
 /** @param {string} path */
 const icon = (path) => svg("svg", { class: "icon", viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d: path }));
 
 function navigation() {
-  const main = me.role === "technician" ? MAIN.technician : MAIN.clinical;
-  const others = Object.keys(PAGES).filter((name) => !main.includes(name) && (name !== "settings" || may("equip")));
+  const main = MAIN[me.role] ?? CLINICAL;
+  const others = Object.keys(PAGES).filter((name) => !main.includes(name) && (name !== "settings" || may("equip")) && (name !== "admin" || may("maintain")));
   const link = (/** @type {string} */ name) => h("a", { href: `/${name}` }, main.includes(name) && icon(PAGES[name] ?? ""), t(`part.${name}`));
   return h("nav", { "aria-label": t("parts") }, main.map(link),
     h("details", { class: "menu" }, h("summary", {}, icon("M5 12h.1M12 12h.1M19 12h.1"), t("part.more")), h("div", {}, others.map(link))));
@@ -61,6 +64,17 @@ document.addEventListener("keydown", ({ key }) => {
   summary.click();
 });
 
+function changeOwnPin() {
+  const field = (/** @type {string} */ name) => ({ name, label: t(`pin.own.${name}`), type: "password", required: true, autocomplete: name === "old" ? "current-password" : "new-password" });
+  return request(t("pin.own"), ["old", "pin", "again"].map(field), t("save"), async ({ old, pin, again }) => {
+    if (pin !== again) throw new Error(t("pin.own.differs"));
+    await ask("change_own_pin", { old, new: pin });
+    // The old session ends with the old PIN.
+    await call("/enter", { name: me.name, pin });
+    location.reload();
+  }, t("pin.own.hint"));
+}
+
 /** @returns {HTMLElement} */
 export function header() {
   const [clinic, beds, urgent, looks, reach, simulated, clock, silent] = [
@@ -74,8 +88,9 @@ export function header() {
   const out = h("button", { onclick: async () => { await call("/leave", {}); localStorage.removeItem(WALL_DISPLAY); location.reload(); } }, t("sign_out"));
   const other = language === "de" ? ["en", "English"] : ["de", "Deutsch"];
   const tongue = h("button", { lang: other[0], onclick: () => setLanguage(other[0] ?? "en") }, other[1]);
+  const ownPin = h("button", { onclick: changeOwnPin }, t("pin.own"));
   const top = h("header", {}, h("div", { class: "state" }, clinic, beds, urgent, looks, phones, sleep, simulated, reach, clock),
-    h("div", { class: "who" }, navigation(), sound, h("details", { class: "menu" }, h("summary", {}, who), h("div", {}, tongue, out))));
+    h("div", { class: "who" }, navigation(), sound, h("details", { class: "menu" }, h("summary", {}, who), h("div", {}, tongue, ownPin, out))));
 
   function draw() {
     const [status, silence] = [live.status, live.silence()];
@@ -95,7 +110,8 @@ export function header() {
     setText(sound, label());
     sound.classList.toggle("off", !isOn());
     sleep.hidden = !maySleep;
-    setText(who, me.name);
+    setText(who, me.role === "owner" ? t("owner") : me.name);
+    ownPin.hidden = !live.calls.staff[me.name] || me.role === "owner";
     document.body.classList.toggle("deaf", silence !== null);
     setText(silent, status?.replaced_since ? t("superseded") : silence === null ? "" : t("silent", { age: duration(silence) }));
     silent.hidden = live.isMonitoring();

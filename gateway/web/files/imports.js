@@ -2,13 +2,19 @@
 
 import { ask } from "./api.js";
 import { table } from "./chart.js";
-import { cancel, form, request, show } from "./dialog.js";
+import { cancel, chosenFile, form, request, show } from "./dialog.js";
 import { h } from "./dom.js";
 import { t } from "./words.js";
 
 /** @typedef {import("./types.js").Schemas["TableImportView"]} Result */
 
 const MAX_BYTES = 1 << 20;
+
+/** Encodes a table for upload. @param {File | undefined} file */
+export async function base64(file) {
+  if (!file || file.size > MAX_BYTES) throw new Error(t("import.large"));
+  return btoa(Array.from(new Uint8Array(await file.arrayBuffer()), (byte) => String.fromCharCode(byte)).join(""));
+}
 
 /** Lists the rows, with errors first. @param {Result} result */
 const report = ({ applied, rows, notices }) => [h("ul", {}, notices.map((text) => h("li", {}, text))),
@@ -35,9 +41,6 @@ async function preview(kind, data) {
 /** @param {"patients" | "staff" | "rota"} kind @param {() => void} reload */
 export const importButton = (kind, reload) => h("button", {
   onclick: () => request(t(`import.${kind}`), [{ name: "file", label: t("file"), type: "file", required: true, hint: t(`import.${kind}.hint`) }], t("import.preview"), async () => {
-    const file = /** @type {HTMLInputElement | null} */ (document.querySelector('dialog input[type="file"]'))?.files?.[0];
-    if (!file || file.size > MAX_BYTES) throw new Error(t("import.large"));
-    const data = btoa(Array.from(new Uint8Array(await file.arrayBuffer()), (byte) => String.fromCharCode(byte)).join(""));
-    if (!(await preview(kind, data))) throw new Error(t("import.not"));
+    if (!(await preview(kind, await base64(chosenFile())))) throw new Error(t("import.not"));
   }).then(reload),
 }, t(`import.${kind}`));

@@ -14,8 +14,11 @@ import { duration, t } from "./words.js";
 /** @param {string} sign @param {string} value */
 const field = (sign, value) => ({ name: sign, label: t(`limit.${sign}`), type: "limits", value });
 
+/** The ranges that a form offers. Blood pressures are listed even while they have no limits. @param {Rules} rules @returns {Record<string, string | null>} */
+const ranges = (rules) => ({ ...Object.fromEntries(Object.entries(rules).map(([sign, { range }]) => [sign, range])), ...Object.fromEntries(["systolic", "diastolic"].filter((sign) => !rules[sign]).map((sign) => [sign, null])) });
+
 /** @param {Rules} rules */
-const fields = (rules) => Object.entries(rules).map(([sign, { range }]) => field(sign, range));
+const fields = (rules) => Object.entries(ranges(rules)).map(([sign, range]) => field(sign, range ?? ""));
 
 /**
  * The alarm ranges entered in the form that differ from the current limits.
@@ -24,11 +27,11 @@ const fields = (rules) => Object.entries(rules).map(([sign, { range }]) => field
  * @returns {Changes}
  */
 function changes(rules, values) {
-  return Object.fromEntries(Object.entries(rules).flatMap(([sign, before]) => {
+  return Object.fromEntries(Object.entries(ranges(rules)).flatMap(([sign, before]) => {
     const [low, high, off] = ["low", "high", "off"].map((part) => values[`${sign}.${part}`]);
     if (!off && low && high && Number(low) >= Number(high)) throw new Error(t("limits.wrong", { what: t(`limit.${sign}`) }));
     const range = off ? "off" : low || high ? `${low}..${high}` : null;
-    return range === before.range ? [] : [[sign, range]];
+    return range === before ? [] : [[sign, range]];
   }));
 }
 
@@ -47,13 +50,17 @@ async function save(patient, own) {
 export const changeLimits = (patient, rules) =>
   request(`${t("limits.change")}: ${live.nameAndRoom(patient)}`, fields(rules), t("ok"), (values) => save(patient, changes(rules, values)), t("limits.hint"));
 
+/** @param {Rules} rules */
+export const changeDefaultLimits = (rules) =>
+  request(t("defaults"), fields(rules), t("save"), (values) => ask("default_limits", { own: changes(rules, values) }), t("defaults.hint"));
+
 /**
  * Offers to set SpO2 alarm limits that match NEWS2 scale 2, unless the patient already has custom SpO2 limits.
  * @param {string} patient
  */
 export async function offerScale2Limits(patient) {
   const { limits: { sp_o2 } } = await ask("limits", { patient });
-  if (sp_o2.own) return;
+  if (sp_o2.own && sp_o2.range !== (await ask("default_limits")).limits.sp_o2.range) return;
   await request(t("scale.limits", { who: live.nameAndRoom(patient) }), [field("sp_o2", "88..92")], t("limits.change"),
     (values) => save(patient, changes({ sp_o2 }, values)), t("scale.limits.hint"));
 }

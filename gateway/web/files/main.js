@@ -1,6 +1,7 @@
 // The web interface's entry point: sign-in and routing.
 
 import { access } from "./access.js";
+import { administration } from "./admin.js";
 import { alarmList } from "./alarmlist.js";
 import { alarmPage } from "./alarmpage.js";
 import { may, me } from "./alarms.js";
@@ -40,7 +41,7 @@ const settings = (place, rest) => (rest === "network/provisioning" || (rest !== 
 const alarms = (place, rest) => (/^\d+$/.test(rest) ? alarmPage(place, Number(rest)) : alarmList(place, rest));
 
 /** The pages by first path segment, which `src/page.rs` must list too. @type {Record<string, Part>} */
-const PARTS = { ward: wall, worklist, alarms, bed: guardedBedPage, messages, patients: people, access, devices, staff: (place, rest) => (rest ? memberPage(place, rest) : staff(place)), events, gateway, settings };
+const PARTS = { ward: wall, worklist, alarms, bed: guardedBedPage, messages, patients: people, access, devices, staff: (place, rest) => (rest ? memberPage(place, rest) : staff(place)), events, gateway, settings, admin: administration };
 
 const SIGN_IN_LINK = /^[0-9a-f]{32}$/;
 
@@ -113,7 +114,7 @@ async function reauthenticate(act) {
     const isSame = name.trim().toLowerCase() === me.name.toLowerCase();
     if (isSame) Object.assign(me, await call("/enter", { name, pin }));
     done = await act(isSame ? undefined : { name, pin });
-  });
+  }, me.role === "owner" && t("show_again.owner"));
   if (!isDone) throw new Refused("show_again", t("show_again"));
   return done;
 }

@@ -27,12 +27,12 @@ async function addChannel(name, kind) {
   });
 }
 
-/** @param {string} name */
-async function testChannels(name) {
+/** Tests a staff member's channels, or a server. @param {string} name @param {boolean} [isPerson] */
+export async function testChannels(name, isPerson = true) {
   /** @type {Schemas["ChannelTest"][]} */
   const results = await ask("test_channel", { name });
-  await inform(t("channel.test"), results.map(({ channel, confirmed, answer }) =>
-    h("p", { class: confirmed ? "" : "bad" }, `${channel}: ${confirmed ? t("channel.confirmed") : t("channel.failed", { why: answer })}`)));
+  await inform(t(isPerson ? "channel.test" : "setting.test"), results.map(({ channel, confirmed, answer }) =>
+    h("p", { class: confirmed ? "" : "bad" }, `${channel}: ${confirmed ? (isPerson ? t("channel.confirmed") : answer) : t("channel.failed", { why: answer })}`)));
 }
 
 /** @param {string} name @param {Schemas["ChannelView"][]} all @param {boolean} mayEdit @param {() => Promise<void>} reload */
@@ -55,7 +55,12 @@ function channels(name, all, mayEdit, reload) {
 function schedule(name, kind, all, mayEdit, reload) {
   const [title, current] = [t(`hours.${kind}`), all.find(({ who }) => who === name)?.hours];
   const change = () => request(`${title}: ${name}`, [{ name: "hours", label: t("hours.field"), type: "textarea", value: current ?? "", hint: t("hours.example") }], t("ok"),
-    ({ hours = "" }) => ask(kind === "rota" ? "rota" : "quiet_hours", { name, hours: hours.trim() || "off" }).then(reload), t(`hours.${kind}.hint`));
+    async ({ hours = "" }) => {
+      const save = () => ask(kind === "rota" ? "rota" : "quiet_hours", { name, hours: hours.trim() || "off" }).then(reload);
+      const doubt = kind === "rota" && await ask("check_rota", { hours });
+      if (!doubt) await save();
+      else if (!(await request(t("hours.sure"), [], t("hours.sure.yes"), save, doubt))) throw new Error(t("not_saved"));
+    }, t(`hours.${kind}.hint`));
   return h("section", { class: "card", "aria-label": title }, h("h2", {}, title), h("p", {}, current ?? t("nothing")), h("p", { class: "quiet" }, t(`hours.${kind}.hint`)),
     mayEdit && h("div", { class: "buttons" }, h("button", { onclick: change }, t("hours.change"))));
 }

@@ -2,8 +2,10 @@
 
 import { may } from "./alarms.js";
 import { ask } from "./api.js";
+import { table } from "./chart.js";
 import { attempt, notice, request } from "./dialog.js";
 import { fill, h, refill } from "./dom.js";
+import { saveFile } from "./downloads.js";
 import * as live from "./live.js";
 import { counted, isKnown, moment, t } from "./words.js";
 
@@ -34,7 +36,10 @@ async function write(isEmergency) {
       notice(t("message.private", { who: live.nameOf(chosen[0]) }));
       return;
     }
-    await ask("alert", { text, to: isAll ? null : chosen, wait_ms: 0, expires_ms: (isEmergency ? 24 : 7 * 24) * HOUR, cancels: null, message: !isEmergency });
+    const send = () => ask("alert", { text, to: isAll ? null : chosen, wait_ms: 0, expires_ms: (isEmergency ? 24 : 7 * 24) * HOUR, cancels: null, message: !isEmergency });
+    const whom = isAll ? counted("everybody", with_.length) : chosen.map(live.nameAndRoom).join("; ");
+    if (!isEmergency) await send();
+    else if (!(await request(t("emergency.sure"), [], t("emergency.now"), send, [h("strong", { class: "line text" }, text), `${t("to")}: ${whom}`]))) throw new Error(t("emergency.not_sent"));
   }, hints.filter(Boolean).join(" "));
 }
 
@@ -54,10 +59,10 @@ function why({ code: said, since }) {
 
 /** @param {HTMLElement} main */
 export function messages(main) {
-  const [list, questions] = [h("ul", { class: "plain" }), h("section", { class: "card", "aria-label": t("questions") })];
+  const [list, questions] = [h("ul", { class: "broadcasts" }), h("section", { class: "card", "aria-label": t("questions") })];
   /** @type {Map<string, string>} */
   let phones = new Map();
-  fill(main, h("h1", {}, t("part.messages")), questions, h("div", { class: "buttons" },
+  fill(main, h("h1", {}, t("part.messages")), questions, h("h2", {}, t("broadcasts")), h("div", { class: "buttons" },
     may("alert") && [h("button", { class: "main", onclick: () => write(false).then(draw) }, t("message")),
       h("button", { class: "danger", onclick: () => write(true).then(draw) }, t("emergency")),
       h("button", { onclick: drill }, t("drill"))]), list);
@@ -77,12 +82,18 @@ export function messages(main) {
     /** @type {Report[]} */
     const reports = await ask("alerts", { limit: 50 });
     phones = new Map((await ask("people", {})).map((/** @type {{id: string, phone: string | null}} */ { id, phone }) => [id, phone ?? ""]));
-    fill(list, reports.map((report) => h("li", { class: report.kind }, h("time", {}, moment(report.created)),
-      report.kind === "emergency" && !report.cancels && h("strong", { class: "severe" }, t("emergency")), " ", h("span", { class: "text" }, report.text), " ",
-      h("strong", {}, t("read_by", { read: report.acknowledged, all: report.addressed ?? report.recipients })),
+    refill(list, [reports, [...phones], [...live.patients.keys()]], () => (reports.length === 0 ? [h("li", { class: "empty" }, t("broadcasts.none"))] : reports.map(broadcast)));
+  }
+
+  /** @param {Report} report */
+  function broadcast(report) {
+    const [all, isOpen] = [report.addressed ?? report.recipients, !report.cancelled_by && !report.cancels];
+    const proof = async () => saveFile(new Blob([await ask("proof", { alert: report.alert })]), `proof-${report.alert}.json`);
+    return h("li", { class: `card ${report.kind}` }, h("p", {}, h("time", {}, moment(report.created)), report.kind === "emergency" && !report.cancels && h("strong", { class: "severe" }, t("emergency"))),
+      h("p", { class: "text" }, report.text), h("strong", {}, t("read_by", { read: report.acknowledged, all })), h("progress", { max: all || 1, value: report.acknowledged, "aria-hidden": "true" }),
       report.cancelled_by ? h("small", {}, t("called_off")) : waiting(report),
       report.read.length > 0 && h("small", {}, t("read_names", { names: report.read.map((id) => live.nameOf(id)).join("; ") })),
-      !report.cancelled_by && !report.cancels && may("alert") && h("button", { onclick: () => callOff(report) }, t("call_off")))));
+      h("div", { class: "buttons" }, isOpen && may("alert") && h("button", { onclick: () => callOff(report) }, t("call_off")), h("button", { onclick: () => attempt(proof) }, t("broadcasts.proof"))));
   }
 
   /** @param {Report} report */
@@ -96,10 +107,11 @@ export function messages(main) {
     const places = [...live.patients.keys()];
     const byPlace = (/** @type {{id: string, reason: string}[]} */ some) => some.sort((a, b) => places.indexOf(a.id) - places.indexOf(b.id));
     const all = [...byPlace(unread.map(({ patient, cause }) => ({ id: patient, reason: why(cause) }))), ...byPlace(none.map((id) => ({ id, reason: t("computer.none") })))];
-    const names = all.map(({ id, reason }) => `${live.nameAndRoom(id)} (${[reason, phones.get(id) ?? (kind === "emergency" && t("unread.hidden"))].filter(Boolean).join(", ")})`);
-    if (names.length === 0) return null;
-    // Staff work through an emergency's list by telephone, so it has one line per patient.
-    return kind === "emergency" ? h("div", {}, t("not_yet", { names: "" }), names.map((name) => h("p", { class: "to-call" }, name))) : h("small", {}, t("not_yet", { names: names.join("; ") }));
+    if (all.length === 0) return null;
+    if (kind !== "emergency") return h("small", {}, t("not_yet", { names: all.map(({ id, reason }) => `${live.nameAndRoom(id)} (${[reason, phones.get(id)].filter(Boolean).join(", ")})`).join("; ") }));
+    // Staff work through an emergency's list by telephone.
+    const telephone = (/** @type {string | undefined} */ number) => (number ? h("a", { href: `tel:${number.replace(/[^\d+]/g, "")}` }, number) : number === undefined ? t("unread.hidden") : "--");
+    return table([t("broadcasts.unread"), t("state"), t("person.phone")], all.map(({ id, reason }) => [h("bdi", {}, live.nameAndRoom(id)), reason, telephone(phones.get(id))]));
   }
 
   let seen = -1;

@@ -15,14 +15,14 @@ import { t } from "./words.js";
 /** The gateway returns at most this many patients, and the page lists this many observations. */
 const MOST = 100;
 
-/** A form that finds current and former patients. */
-export function search() {
+/** A form that finds current and former patients. @param {(person: Person, again: () => void) => HTMLElement} [actions] a result's buttons */
+export function search(actions) {
   const results = h("div", { role: "status" });
   return h("section", { "aria-label": t("find") }, h("h2", {}, t("find")), form([{ name: "text", label: t("find.text"), type: "search" }], t("find.go"), async ({ text }) => {
     /** @type {Person[]} */
     const found = await ask("find_patients", { text });
-    fill(results, table([t("name"), t("identifiers"), t("state")], found.map((person) =>
-      [h("a", { href: `/bed/${encodeURIComponent(person.id)}` }, person.name ?? person.id), identifiers(person), whereabouts(person)])),
+    fill(results, table([t("name"), t("identifiers"), t("state"), ...actions ? [""] : []], found.map((person) =>
+      [h("a", { href: `/bed/${encodeURIComponent(person.id)}` }, person.name ?? person.id), identifiers(person), whereabouts(person), ...actions ? [actions(person, () => results.parentElement?.querySelector("form")?.requestSubmit())] : []])),
     found.length >= MOST && h("p", { class: "quiet" }, t("list.cut", { count: MOST })));
   }), results);
 }

@@ -31,9 +31,21 @@ function appSetup(patient, code, isAtHome) {
   return [
     isAtHome && !clinic?.phone && h("p", { class: "warning" }, t("pair.no_phone")),
     (isAtHome || portal) && h("p", {}, invitation(patient, "button main")),
-    !isAtHome && (address || !portal) && h("p", {}, address ? h("code", {}, `patient --invite "${doctor}@${address} ${code}"`) : t("pair.only_here", { doctor })),
+    !isAtHome && (address || !portal) && h("p", {}, address ? h("code", {}, `patient --invite "${doctor}@${address} ${code}"`) : t("pair.only_here")),
     portal && may("consult") && restore,
   ];
+}
+
+/** Provisions the device that shows this code. Resolves to false if the code is one for pairing. @param {string} patient @param {string} code */
+async function provision(patient, code) {
+  if (!(await ask("is_provisioning_code", { patient, code }))) return false;
+  if (!may("equip")) throw new Error(t("pair.needs_technician"));
+  const who = live.nameAndRoom(patient);
+  const fields = [{ name: "ssid", label: t("provision.ssid"), isAdvanced: true }, { name: "passphrase", label: t("provision.passphrase"), type: "password", isAdvanced: true }];
+  if (!(await request(t("pair.wearable.of", { who }), fields, t("pair.provision"), ({ ssid, passphrase = "" }) =>
+    ask("provision_enter", { code, start: { patient, network: ssid ? [ssid, passphrase] : null } }), t("pair.provision.hint")))) throw new Error(t("not_saved"));
+  notice(t("pair.done"));
+  return true;
 }
 
 /**
@@ -55,7 +67,12 @@ export async function pairing(patient, kind) {
   let code = null;
   if (kind === "wearable") {
     const shown = { name: "code", label: t("pair.shown"), hint: t("pair.shown.hint") };
-    if (!(await request(t("pair.wearable.of", { who }), [shown], t("pair.go"), async (values) => { code = values["code"]?.trim() || null; }))) return;
+    let isProvisioned = false;
+    const isEntered = await request(t("pair.wearable.of", { who }), [shown], t("pair.go"), async (values) => {
+      code = values["code"]?.trim() || null;
+      isProvisioned = code !== null && await provision(patient, code);
+    });
+    if (!isEntered || isProvisioned) return;
   }
   await attempt(async () => {
     /** @type {any} */

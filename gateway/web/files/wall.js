@@ -3,11 +3,12 @@
 import { admit } from "./admission.js";
 import { isUrgent, MARKS, may, place as placeOf } from "./alarms.js";
 import { alarmOf, hasNoSignals, hasOnlyTemperature, heartDevice, hasMqttMonitor, isOngoing, limitsOf, needs, number, oldest, originOf, rank, score, scoreInWords, SIGNS } from "./bed.js";
-import { fill, h, refill, setText } from "./dom.js";
+import { fill, h, refill, setText, svg } from "./dom.js";
 import { anomaly, naming, pressure, pressureAlarm, wantsName } from "./hospital.js";
 import { pulseSignal, showWaiting } from "./legacy.js";
 import * as live from "./live.js";
 import { showMonitoring } from "./monitoring.js";
+import { sparkline } from "./sparklines.js";
 import { departedAlarms, showWarnings } from "./wardnotices.js";
 import { sweep } from "./waves.js";
 import { duration, t } from "./words.js";
@@ -28,6 +29,8 @@ const VACANT_MS = 12 * 3_600_000;
 const POINTERS_HEIGHT = 60;
 /** Minimum tile size, in pixels. */
 const MIN_TILE = { width: 230, height: 118 };
+/** The tile height from which there is room for trends, in pixels. */
+const TREND_HEIGHT = 150;
 
 /** @returns {string[]} */
 const chosen = () => JSON.parse(localStorage.getItem("waves") ?? "[]");
@@ -55,13 +58,14 @@ function arrangeSlots() {
 /** @param {HTMLElement} main */
 export function wall(main) {
   const list = h("ul", { class: "wall" });
-  const empty = h("p", { class: "empty" }, t("wall.empty"), " ", may("admit") && h("button", { class: "main", onclick: admit }, t("admit")));
+  const empty = h("p", { class: "empty" }, t("wall.empty"), " ", may("admit") && h("button", { class: "main", onclick: admit }, t("admit")),
+    may("staff") && [" ", h("a", { class: "button", href: "/admin" }, t("setup.link"))]);
   const [waiting, worries] = [h("p", { class: "waiting" }), h("ul", { class: "worries" })];
   const [departed, pointers] = [departedAlarms(), h("section", { class: "pointers", "aria-label": t("wall.pointers") })];
   fill(main, h("h1", { class: "unseen" }, t("wall")), worries, waiting, departed.element, empty, list, pointers);
   /** @type {Map<string, ReturnType<typeof tile>>} */
   const tiles = new Map();
-  let places = "";
+  let [places, columns, hasTrends] = ["", 1, false];
   const draw = () => {
     showWarnings(worries);
     showWaiting(waiting);
@@ -72,14 +76,14 @@ export function wall(main) {
     if (layout !== places) {
       places = layout;
       for (const [id, old] of tiles) if (!live.patients.has(id)) [old.end(), tiles.delete(id)];
-      for (const id of live.patients.keys()) if (!tiles.has(id)) tiles.set(id, tile(id));
+      for (const id of live.patients.keys()) if (!tiles.has(id)) tiles.set(id, tile(id, level));
       fill(list, slots.map(({ id, room, vacated }) => (vacated ? h("li", { class: "vacant" }, room && t("room", { room })) : tiles.get(id)?.element)));
       fit();
     }
     const cardiac = [...new Set(live.calls.alarms.filter((alarm) => isOngoing(alarm) && CARDIAC.test(alarm.condition)).map(({ patient }) => patient))].slice(0, MAX_ALARM_WAVEFORMS);
     for (const [id, { draw: drawTile }] of tiles) {
       const bed = live.patients.get(id);
-      if (bed) drawTile(bed, cardiac.includes(id));
+      if (bed) drawTile(bed, cardiac.includes(id), hasTrends);
     }
     point();
   };
@@ -102,13 +106,24 @@ export function wall(main) {
   /** Chooses the number of columns that makes the tiles largest. */
   const fit = () => {
     const [width, height] = [list.clientWidth, Math.max(MIN_TILE.height, innerHeight - list.getBoundingClientRect().top - scrollY - 8)];
-    const sizes = [...Array(list.children.length + 1).keys()].slice(1).map((columns) => {
-      const rows = Math.ceil(list.children.length / columns);
-      return { columns, size: width / columns < MIN_TILE.width && columns > 1 ? 0 : Math.min(width / columns / 1.9, height / rows) };
+    const sizes = [...Array(list.children.length + 1).keys()].slice(1).map((count) => {
+      const rows = Math.ceil(list.children.length / count);
+      return { count, size: width / count < MIN_TILE.width && count > 1 ? 0 : Math.min(width / count / 1.9, height / rows) };
     });
-    const best = sizes.reduce((a, b) => (b.size > a.size ? b : a), { columns: 1, size: -1 });
-    list.style.setProperty("--columns", String(best.columns));
-    list.style.setProperty("--height", `${Math.max(MIN_TILE.height, Math.floor(height / Math.ceil(list.children.length / best.columns)) - 6)}px`);
+    columns = sizes.reduce((a, b) => (b.size > a.size ? b : a), { count: 1, size: -1 }).count;
+    const each = Math.max(MIN_TILE.height, Math.floor(height / Math.ceil(list.children.length / columns)) - 6);
+    hasTrends = each >= TREND_HEIGHT;
+    list.style.setProperty("--columns", String(columns));
+    list.style.setProperty("--height", `${each}px`);
+    level();
+  };
+  /** Makes room for the longest notes in each row, so that its tiles are equally tall and none clips them. */
+  const level = () => {
+    const all = slots.map(({ id, vacated }) => (vacated ? undefined : tiles.get(id)));
+    all.forEach((one, at) => {
+      const row = all.slice(at - (at % columns), at - (at % columns) + columns);
+      one?.element.style.setProperty("--notes", `${Math.max(...row.map((other) => other?.notesHeight() ?? 0))}px`);
+    });
   };
   const end = live.watch(draw);
   const above = new ResizeObserver(fit);
@@ -124,27 +139,33 @@ export function wall(main) {
   };
 }
 
-/** @param {string} id */
-function tile(id) {
+/** @param {string} id @param {() => void} resized called when the height of the notes changes */
+function tile(id, resized) {
   const [name, room, points, need, age] = [h("a", { href: `/bed/${encodeURIComponent(id)}`, dir: "auto" }), h("span", { class: "room" }),
     h("span", { class: "score" }), h("p", { class: "need" }), h("span", { class: "age" })];
   const numbers = SIGNS.map(({ sign, label }) => {
     const [value, mark] = [h("span", { class: "value" }), h("span", { class: "mark" })];
     const [off, skin, limits] = [h("small", {}, t("no_alarm")), h("span"), h("dd", { class: "limits" })];
-    return { value, mark, off, skin, limits, element: h("div", { class: sign }, h("dt", {}, label, skin, " ", off), h("dd", {}, value, mark), limits) };
+    const trend = sparkline(id, sign);
+    return { value, mark, off, skin, limits, trend, element: h("div", { class: sign }, h("dt", {}, label, skin, " ", off), h("dd", {}, value, mark), limits, h("dd", { class: "trend" }, trend.element)) };
   });
   const canvas = h("canvas", { "aria-hidden": "true", hidden: true });
   const [signal, origin] = [h("canvas", { "aria-hidden": "true" }), h("p", { class: "origin" })];
   const showSignal = pulseSignal(signal);
-  const waves = h("button", { class: "waves", type: "button", "aria-pressed": "false", onclick: toggle }, t("waves"));
+  const waves = h("button", { class: "waves", type: "button", "aria-pressed": "false", "aria-label": t("waves"), title: t("waves"), onclick: toggle },
+    svg("svg", { class: "icon", viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d: "M2 13h5l3-8l4 14l3-6h5" })));
   const [both, unusual, nameless] = [h("b"), h("span", { class: "anomaly", title: t("anomaly.about") }), naming(id)];
   const blood = h("span", {}, t("pressure.short"), " ", both);
   const further = h("p", { class: "further" }, blood, unusual);
   const notes = h("p", { class: "monitoring" });
   const element = h("li", { class: "bed" },
     h("h2", {}, name, room, points, age), h("dl", {}, numbers.map((number) => number.element)), further, notes, canvas, signal, origin, need, nameless, waves);
-  // Track the height of the notes, so that a small tile grows to fit them instead of clipping them.
-  const growth = new ResizeObserver(() => element.style.setProperty("--notes", `${notes.offsetHeight}px`));
+  let notesHeight = 0;
+  const growth = new ResizeObserver(() => {
+    const before = notesHeight;
+    notesHeight = notes.offsetHeight;
+    if (notesHeight !== before) resized();
+  });
   growth.observe(notes);
   /** @type {{device: string, end: () => void} | null} */
   let shown = null;
@@ -154,7 +175,7 @@ function tile(id) {
     const now = chosen().includes(id) ? others : [...others, id].slice(-MAX_WAVEFORMS);
     localStorage.setItem("waves", JSON.stringify(now));
     const bed = live.patients.get(id);
-    if (bed) draw(bed, isCardiac);
+    if (bed) draw(bed, isCardiac, hasRoom);
   }
 
   /** @param {Patient} bed */
@@ -169,10 +190,11 @@ function tile(id) {
     nameless.hidden = !wantsName(bed) || needs(bed).length > 0 || question(bed) !== "";
   }
 
-  let isCardiac = false;
-  /** @param {Patient} bed @param {boolean} hasCardiacAlarm */
-  function draw(bed, hasCardiacAlarm) {
-    isCardiac = hasCardiacAlarm;
+  let [isCardiac, hasRoom] = [false, false];
+  /** @param {Patient} bed @param {boolean} hasCardiacAlarm @param {boolean} hasTrends */
+  function draw(bed, hasCardiacAlarm, hasTrends) {
+    [isCardiac, hasRoom] = [hasCardiacAlarm, hasTrends];
+    element.classList.toggle("trends", hasTrends && canvas.hidden && signal.hidden);
     drawHospital(bed);
     showMonitoring(notes, bed, true);
     setText(name, live.nameOf(bed.id));
@@ -188,6 +210,7 @@ function tile(id) {
       if (!shown) return;
       setText(shown.value, text);
       setText(shown.mark, mark);
+      if (hasTrends) shown.trend.draw(isSkin ? NaN : Number(text));
       setText(shown.skin, isSkin ? `\u00a0${t("skin")}` : "");
       shown.value.dataset["alarm"] = alarmOf(bed, sign);
       if (text === "--" && why && !hasOnlyTemperature(bed)) missing.push(`${sign.label}: ${why}`);
@@ -212,5 +235,5 @@ function tile(id) {
     shown?.end();
     shown = device === undefined ? null : { device, end: sweep(device, canvas) };
   }
-  return { element, draw, end: () => [shown?.end(), showSignal(undefined), growth.disconnect()] };
+  return { element, draw, notesHeight: () => notesHeight, end: () => [shown?.end(), showSignal(undefined), growth.disconnect()] };
 }

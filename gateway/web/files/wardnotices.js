@@ -13,11 +13,12 @@ const MAX_WARNINGS = 3;
 export function showWarnings(place) {
   /** @type {{text: string, summary: string, needs_terminal: boolean}[]} */
   const warnings = live.status?.ward_warnings ?? [];
-  const all = warnings.map(({ text, summary, needs_terminal }) => live.named(needs_terminal && !may("backup") ? `${t("worries.tell")} ${summary}` : text));
+  const all = warnings.map(({ text, summary, needs_terminal }) => live.named(needs_terminal ? `${may("backup") ? "" : t("worries.tell")} ${summary}`.trim() : text));
   if (live.calls.staff[me.name] === "nurse" && !live.calls.on_duty.includes(me.name)) all.unshift(t("duty.not"));
   place.hidden = all.length === 0;
   refill(place, all, () => [...all.slice(0, MAX_WARNINGS).map((worry) => h("li", {}, worry)),
-    all.length > MAX_WARNINGS && h("li", {}, h("a", { href: "/gateway" }, t("worries.more", { count: all.length - MAX_WARNINGS })))]);
+    all.length > MAX_WARNINGS ? h("li", {}, h("a", { href: "/gateway" }, t("worries.more", { count: all.length - MAX_WARNINGS })))
+      : may("staff") && h("li", {}, h("a", { href: "/admin" }, t("setup.link")))]);
 }
 
 /** The latched alarms of discharged patients, who have no tile or row. */

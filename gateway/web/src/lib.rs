@@ -15,7 +15,7 @@
 //! | message attachments | `attachment` |
 //! | waveforms | `signals` |
 //! | charts and CSV export | `chart`, `csv_export` |
-//! | printable patient invitations | `invitation` |
+//! | printable invitations and device labels | `invitation`, `labels` |
 //! | HTML and static files | `page`, `files/` |
 
 mod attachment;
@@ -26,6 +26,7 @@ mod download;
 mod fhir;
 mod guard;
 mod invitation;
+mod labels;
 mod live;
 mod openapi;
 mod page;
@@ -408,6 +409,7 @@ fn routes(api: Arc<Api>) -> Router {
         .route("/chart.svg", get(chart::chart))
         .route("/handover", get(page::handover))
         .route("/invitation", get(invitation::invitation))
+        .route("/labels", get(labels::labels))
         .route("/attachment", get(attachment::attachment))
         .route("/vitals.csv", get(download::vitals))
         .route("/record", get(download::record))

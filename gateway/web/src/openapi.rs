@@ -133,9 +133,14 @@ fn path(Description { verb, mut request, response, exposure, .. }: Description) 
     schema.insert("additionalProperties".into(), false.into());
     let summary = schema.remove("description")?;
     let mut post = post(&verb, summary.as_str()?, &request, &response, None);
-    if exposure == Exposure::Local {
+    let only = match exposure {
+        Exposure::Local => Some("Owner only: use the control socket. HTTPS returns 403."),
+        Exposure::Owner => Some("Owner only: use the control socket or the owner's sign-in link. Others get 403."),
+        _ => None,
+    };
+    if let Some(only) = only {
         post.insert("x-owner-only".into(), true.into());
-        post.insert("description".into(), "Owner only: use the control socket. HTTPS returns 403.".into());
+        post.insert("description".into(), only.into());
     }
     Some((format!("/api/{verb}"), json!({ "post": post })))
 }

@@ -22,9 +22,14 @@ use crate::request::{HttpError, WebCaller};
 #[folder = "files"]
 pub(crate) struct Files;
 
+/// The design tokens, which the patient app shares.
+#[derive(Embed)]
+#[folder = "../../patient/web/design"]
+struct Design;
+
 /// The first path segments that `files/main.js` routes.
-const PAGES: [&str; 14] = [
-    "", "access", "alarms", "bed", "devices", "events", "gateway", "messages", "patients", "settings",
+const PAGES: [&str; 15] = [
+    "", "access", "admin", "alarms", "bed", "devices", "events", "gateway", "messages", "patients", "settings",
     "staff", "trust", "ward", "worklist",
 ];
 
@@ -44,8 +49,9 @@ pub(crate) async fn page(uri: Uri) -> Response {
                 meta name="color-scheme" content="dark light";
                 title { "Vitalward" }
                 link rel="icon" href="/files/icon.svg";
-                link rel="stylesheet" href="/files/style.css";
-                link rel="stylesheet" href="/files/triage.css";
+                @for sheet in ["tokens", "components", "wall", "style", "triage"] {
+                    link rel="stylesheet" href={ "/files/" (sheet) ".css" };
+                }
                 script type="module" src="/files/main.js" {}
             }
             body {
@@ -62,7 +68,7 @@ pub(crate) async fn file(Path(name): Path<String>, headers: HeaderMap) -> Respon
         let head = [(header::CACHE_CONTROL, "no-cache"), (header::CONTENT_TYPE, "application/json")];
         return (head, language.catalogue()).into_response();
     }
-    let Some(file) = Files::get(&name).or_else(|| SharedFiles::get(&name)) else {
+    let Some(file) = Files::get(&name).or_else(|| SharedFiles::get(&name)).or_else(|| Design::get(&name)) else {
         return StatusCode::NOT_FOUND.into_response();
     };
     let tag = format!("\"{}\"", hex::encode(file.metadata.sha256_hash()));

@@ -246,7 +246,7 @@ async fn execute_operation(
     }
     let request: Request = serde_json::from_value(Value::Object(fields)).map_err(usage)?;
     let removes_access = request.removes_access();
-    let is_journal = matches!(request, Request::Journal { .. });
+    let is_journal = matches!(request, Request::Journal { .. } | Request::AuditList { .. });
     let asked = async move {
         let done = if let Some(login) = login {
             let session = visitor.api.open_session(&login, visitor.ends.source).await?;
@@ -262,7 +262,8 @@ async fn execute_operation(
 
 /// Adds display text to each journal entry.
 pub(crate) fn with_display_text(mut entries: Value) -> Value {
-    for entry in entries.as_array_mut().into_iter().flatten() {
+    let rows = if entries.is_array() { Some(&mut entries) } else { entries.get_mut("rows") };
+    for entry in rows.and_then(Value::as_array_mut).into_iter().flatten() {
         let Ok(EntryView { happening, .. }) = serde_json::from_value(entry.clone()) else { continue };
         live::add_display_text(&happening, entry);
     }

@@ -12,7 +12,7 @@ use gateway_model::{
 };
 use gateway_store::staff::{Member, key};
 use gateway_ward::{personal_channel_name, staff::StaffError};
-use host::exit::ExitError;
+use host::{exit::ExitError, lock};
 use tokio::sync::oneshot;
 
 use super::Reply;
@@ -51,13 +51,13 @@ impl Handle<op::AddChannel> for Api {
                 return Err(usage("enter one email address, such as ann@clinic.example"));
             }
             (ChannelKind::Webhook, _) => {
-                return Err(usage("add webhooks as [[webhook]] sections in the configuration file"));
+                return Err(usage("add webhooks under Administration, or as [[webhook]] sections in the configuration file"));
             }
         };
         let Some(server) = channels(self, by).into_iter().find(|one| one.kind == kind && one.who.is_none())
         else {
             let message = format!(
-                "the configuration file has no [{kind}] section; add it as described in docs/guides/administration/notifications.md, and restart the gateway"
+                "no [{kind}] server is set up; add it under Administration in the web interface, or see docs/guides/administration/notifications.md"
             );
             return Err(ErrorCode::NotSetUp.error(message));
         };
@@ -78,7 +78,7 @@ impl Handle<op::AddChannel> for Api {
         };
         self.ward.commit_event(offered).await?;
         let code = self.chats.issue_code(&member, names, now.mono);
-        added.link = self.chats.bot_name.get().map(|bot| format!("https://t.me/{bot}?start={code}"));
+        added.link = lock(&self.chats.bot_name).as_ref().map(|bot| format!("https://t.me/{bot}?start={code}"));
         Ok(AddedChannel { code: Some(code), expires: Some(rfc3339(now.wall + CHAT_CODE_LIFETIME)), ..added })
     }
 }
@@ -120,7 +120,7 @@ impl Handle<op::TestChannel> for Api {
                 _ => {}
             }
             let (began, (answer, answered)) = (self.ward.now().mono, oneshot::channel());
-            if let Some(trials) = self.chats.trials.get() {
+            if let Some(trials) = lock(&self.chats.trials).as_ref() {
                 trials.try_send((view.clone(), answer)).ok();
             } else {
                 drop(answer);
@@ -148,6 +148,12 @@ impl Handle<op::Hours> for Api {
 impl Handle<op::Rota> for Api {
     async fn handle(&self, op::Rota { name, hours }: op::Rota, by: &Actor) -> Reply<Option<HoursView>> {
         set_hours(self, &name, HoursKind::Rota, &hours, by).await
+    }
+}
+
+impl Handle<op::CheckRota> for Api {
+    async fn handle(&self, op::CheckRota { hours }: op::CheckRota, _: &Actor) -> Reply<Option<String>> {
+        Ok(Hours::doubt_about(&hours))
     }
 }
 

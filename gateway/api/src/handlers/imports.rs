@@ -72,16 +72,22 @@ impl Planned {
     }
 }
 
+/// Decodes an uploaded file.
+pub(super) fn decode(data: &str) -> Reply<Vec<u8>> {
+        let bytes = STANDARD.decode(data).map_err(|_| usage("the file must be sent in base64"))?;
+        if bytes.len() > MAX_BYTES {
+            return Err(usage("the file is larger than 1 MB; split it"));
+}
+Ok(bytes)
+}
+
 impl Handle<op::Import> for Api {
     async fn handle(
         &self,
         op::Import { kind, data, apply }: op::Import,
         by: &Actor,
     ) -> Reply<TableImportView> {
-        let bytes = STANDARD.decode(data).map_err(|_| usage("the file must be sent in base64"))?;
-        if bytes.len() > MAX_BYTES {
-            return Err(usage("the file is larger than 1 MB; split it"));
-        }
+        let bytes = decode(&data)?;
         let (columns, most) = match kind {
             ImportKind::Patients => (&PATIENTS[..], MAX_ROWS),
             ImportKind::Staff => (&STAFF[..], MAX_STAFF),

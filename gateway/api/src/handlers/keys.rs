@@ -85,7 +85,7 @@ impl Handle<op::OwnKeys> for Api {
             },
             noted("group", "seals broadcasts; also changes by itself"),
             noted("samples", "seal files of samples; one for each patient"),
-            noted("database", self.facts.key_protection),
+            noted("database", self.facts.borrow().key_protection),
             OwnKeyView { made: recovery_made, ..noted("recovery", "on paper; opens the backup") },
         ]);
         Ok(all)

@@ -2,6 +2,7 @@
 
 mod alarms;
 mod channels;
+pub(crate) mod configuration;
 mod devices;
 pub(crate) mod exports;
 mod imports;

@@ -4,6 +4,7 @@ use gateway_ingest::station::Target;
 use gateway_model::{
     actor::Actor,
     arguments::Assignment,
+    device_table::BatchPlan,
     errors::{ErrorCode, invalid_code_error, usage},
     exit,
     request::{Handle, operations as op},
@@ -59,6 +60,20 @@ impl Handle<op::ProvisionEnter> for Api {
     }
 }
 
+impl Handle<op::IsProvisioningCode> for Api {
+    async fn handle(&self, op: op::IsProvisioningCode, _: &Actor) -> Reply<bool> {
+        let code = op.code.parse().map_err(|error| usage(format!("invalid code: {error}")))?;
+        Ok(self.station.find(code, &[]).await.is_some())
+    }
+}
+
+impl Handle<op::PlanBatch> for Api {
+    async fn handle(&self, op::PlanBatch { data }: op::PlanBatch, by: &Actor) -> Reply<BatchPlan> {
+        let devices = <Self as Handle<op::Devices>>::handle(self, op::Devices {}, by).await?;
+        BatchPlan::read(&super::imports::decode(&data)?, &devices).map_err(usage)
+    }
+}
+
 impl Handle<op::ProvisionRetry> for Api {
     async fn handle(&self, _: op::ProvisionRetry, by: &Actor) -> Reply<view::JobView> {
         Ok(self.station.retry(by).await?)
@@ -73,7 +88,7 @@ impl Handle<op::ProvisionCancel> for Api {
 
 impl Handle<op::ProvisionSimulate> for Api {
     async fn handle(&self, _: op::ProvisionSimulate, by: &Actor) -> Reply<view::JobView> {
-        let Some(simulate) = self.simulator.filter(|_| self.facts.profile == Some(Profile::Development))
+        let Some(simulate) = self.simulator.filter(|_| self.facts.borrow().profile == Some(Profile::Development))
         else {
             let message =
                 "provisioning is simulated only by a gateway that was started with --profile development";

@@ -128,11 +128,9 @@ impl Handle<op::Web> for Api {
         let served = self.web_listener().borrow().clone();
         let url = served.url().ok_or_else(off)?;
         let link = link.then(|| self.browsers.make_link(&by.to_string(), self.ward.now().mono));
-        let reached = served.listen.and_then(|listen| self.facts.reached_at(listen, false));
-        let network = served.public_url.or_else(|| reached.map(|reached| format!("https://{reached}")));
         Ok(view::WebInterfaceView {
             link: link.map(|link| format!("{url}/#{link}")),
-            network: network.filter(|_| served.wants_network),
+            network: self.network_url(),
             authority: gateway_model::certificate::fingerprint(&served.authority),
             url,
         })

@@ -43,7 +43,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Static files. The stylesheet and icon are shared with the gateway's web interface.
-const FILES: [(&str, &str, &str); 4] = [
+const FILES: [(&str, &str, &str); 7] = [
+    ("/files/wall.css", "text/css", include_str!("../../../web/files/wall.css")),
+    ("/files/tokens.css", "text/css", include_str!("../../../../patient/web/design/tokens.css")),
+    ("/files/components.css", "text/css", include_str!("../../../web/files/components.css")),
     ("/files/style.css", "text/css", include_str!("../../../web/files/style.css")),
     ("/files/icon.svg", "image/svg+xml", include_str!("../../../web/files/icon.svg")),
     ("/files/region.css", "text/css", include_str!("region.css")),

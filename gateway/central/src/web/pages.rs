@@ -19,7 +19,9 @@ fn page(is_live: bool, body: &Markup) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { "Vitalward: the region" }
                 link rel="icon" href="/files/icon.svg";
-                link rel="stylesheet" href="/files/style.css";
+                @for sheet in ["tokens", "components", "wall", "style"] {
+                    link rel="stylesheet" href={ "/files/" (sheet) ".css" };
+                }
                 link rel="stylesheet" href="/files/region.css";
                 @if is_live { script type="module" src="/files/region.js" {} }
             }

@@ -15,7 +15,7 @@ use crate::support::{
 
 /// The test secret, used as token, password and signing key.
 const SECRET: &str = "U0lNVUxBVEVEIHNlY3JldCBvZiBhIHN0b3J5";
-const NTFY_TOKEN: &str = "tk_simulated0token0of0a0story000";
+pub(crate) const NTFY_TOKEN: &str = "tk_simulated0token0of0a0story000";
 
 #[derive(Debug, Default)]
 struct Inbox {

@@ -299,6 +299,24 @@ fn ward_topics_publish_samples_alarms_and_staleness() {
 }
 
 #[test]
+fn stored_broker_publishes_without_a_restart_until_it_is_removed() {
+    let Some(broker) = Mosquitto::new() else { return };
+    broker.open();
+    let (all, ward) = (broker.subscribe("#"), ward_with(""));
+    let url = broker.settings("ward").split('\'').nth(1).unwrap().to_owned();
+    let values = json!({"broker": url, "allow_plain": true, "topics": "ward", "user": "ward", "password": "sesame"});
+    let configure = |values: &Value| {
+        ward.request(&json!({"verb": "configure_service", "kind": "mqtt", "name": "hub", "values": values}));
+    };
+    configure(&values);
+    let _wearable = ward.pair_wearable("W1", "P002", &[]);
+    all.json("vitalward/D001/beds/P002/samples", &json!({"simulated": true}));
+    configure(&Value::Null);
+    all.until("vitalward/D001/status|offline");
+    assert_eq!(ward.cli_json(&["status"])["mqtt"].as_array().map_or(0, Vec::len), 0);
+}
+
+#[test]
 fn stopped_or_superseded_gateway_is_marked_offline() {
     let Some(broker) = Mosquitto::new() else { return };
     broker.open();

@@ -100,9 +100,9 @@ impl Station {
         let mut address = match target.address {
             Some(address) => address,
             None => {
-                let asks = self.facts.mdns && discovery::is_allowed();
+                let asks = self.facts().mdns && discovery::is_allowed();
                 let missing = if asks { ProvisionError::NotFound } else { ProvisionError::NotSought };
-                self.find(target, &wrong).await.ok_or(missing)?
+                self.find(target.shown.code, &wrong).await.ok_or(missing)?
             }
         };
         let mut pace = tokio::time::interval(ATTEMPT_INTERVAL);
@@ -124,7 +124,7 @@ impl Station {
                 // Two devices' codes can share a prefix, so look for another device.
                 Failure::CodeInvalid if !is_last && target.address.is_none() => {
                     wrong.push(address);
-                    address = self.find(target, &wrong).await.ok_or(failure)?;
+                    address = self.find(target.shown.code, &wrong).await.ok_or(failure)?;
                 }
                 _ => return Err(failure.into()),
             }
@@ -135,9 +135,10 @@ impl Station {
         }
     }
 
-    async fn find(&self, target: &Target, wrong: &[SocketAddr]) -> Option<SocketAddr> {
-        let is_alone = self.facts.patients.ip().is_loopback() && self.facts.wearables.ip().is_loopback();
-        discovery::find_device(target.shown.code.selector, wrong, is_alone || !self.facts.mdns).await
+    /// Looks for a device that waits to be provisioned with this code, except at the `wrong` addresses.
+    pub async fn find(&self, code: protocol::pairing::code::PairingCode, wrong: &[SocketAddr]) -> Option<SocketAddr> {
+        let is_alone = self.facts().patients.ip().is_loopback() && self.facts().wearables.ip().is_loopback();
+        discovery::find_device(code.selector, wrong, is_alone || !self.facts().mdns).await
     }
 
     async fn attempt(&self, job: &SharedJob, target: &Target, address: SocketAddr) -> Result<()> {
@@ -201,7 +202,7 @@ impl Station {
         target: &Target,
         at: SocketAddr,
     ) -> Result<String> {
-        if applicant.age >= self.facts.code_lifetime {
+        if applicant.age >= self.facts().code_lifetime {
             return Err(Failure::CodeExpired.into());
         }
         let found = applicant.identity.serial.to_string();
@@ -209,7 +210,7 @@ impl Station {
             return Err(ProvisionError::OtherDevice { found, wanted });
         }
         let (kind, own) = (applicant.enrolment.login().kind(), applicant.own_address);
-        let listen = if kind == ClientKind::Patient { self.facts.patients } else { self.facts.wearables };
+        let listen = if kind == ClientKind::Patient { self.facts().patients } else { self.facts().wearables };
         let reached = if listen.ip().is_unspecified() && (own.is_ipv4() || listen.is_ipv6()) {
             Some(SocketAddr::new(own, listen.port()))
         } else if listen.ip().is_loopback() && (at.ip().is_loopback() || at.ip() == own) {
@@ -217,7 +218,7 @@ impl Station {
         } else {
             discovery::reached_at(listen)
         };
-        let configured = self.facts.configured_address(listen, kind == ClientKind::Patient);
+        let configured = self.facts().configured_address(listen, kind == ClientKind::Patient);
         let address = configured.or_else(|| Some(reached?.to_string()));
         Ok(server_url(kind, &address.ok_or(ProvisionError::OnlyHere)?))
     }

@@ -60,7 +60,7 @@ impl SharedJob {
 #[derive(Debug)]
 pub struct Station {
     ward: Arc<Ward>,
-    facts: GatewayInfo,
+    facts: watch::Receiver<GatewayInfo>,
     desk: Mutex<StationState>,
 }
 
@@ -86,14 +86,23 @@ impl From<Scan> for Target {
 
 impl Station {
     pub fn new(ward: Arc<Ward>, facts: GatewayInfo) -> Arc<Self> {
+        Self::following(ward, watch::channel(facts).1)
+    }
+
+    /// Like [`Self::new`], for a gateway whose addresses can change.
+    pub fn following(ward: Arc<Ward>, facts: watch::Receiver<GatewayInfo>) -> Arc<Self> {
         Arc::new(Self { ward, facts, desk: Mutex::default() })
+    }
+
+    fn facts(&self) -> GatewayInfo {
+        self.facts.borrow().clone()
     }
 
     /// Locks the station's state and removes expired jobs and codes.
     fn lock_state(&self) -> MutexGuard<'_, StationState> {
         let now = self.ward.now().mono;
         let mut desk = lock(&self.desk);
-        desk.used.retain(|(_, since)| now.since(*since) < self.facts.code_lifetime);
+        desk.used.retain(|(_, since)| now.since(*since) < self.facts().code_lifetime);
         desk.wrong.retain(|(_, at)| now.since(*at) < MINUTE);
         let StationState { jobs, lapsed, .. } = &mut *desk;
         let over = jobs
@@ -107,7 +116,7 @@ impl Station {
     }
 
     fn view_of(&self, job: &Job) -> JobView {
-        job.view(self.ward.now().mono, self.facts.profile == Some(Profile::Development))
+        job.view(self.ward.now().mono, self.facts().profile == Some(Profile::Development))
     }
 
     /// Returns the state of the technician's provisioning job.
@@ -162,7 +171,7 @@ impl Station {
             }
             _ => (plan, has_code),
         };
-        let mut job = Job::new(plan, by.clone(), now + self.facts.code_lifetime, &mut system_rng());
+        let mut job = Job::new(plan, by.clone(), now + self.facts().code_lifetime, &mut system_rng());
         job.is_single = is_single;
         job.machine.take(Input::Start)?;
         let job = SharedJob(watch::Sender::new(job));

@@ -118,8 +118,9 @@ impl Chats {
                 "this gateway is superseded, so only the current primary uses the bot",
             ));
         }
-        if self.api.chats.bot_name.get().is_none() {
-            self.api.chats.bot_name.set(self.bot.name().await?).ok();
+        if host::lock(&self.api.chats.bot_name).is_none() {
+            let name = self.bot.name().await?;
+            *host::lock(&self.api.chats.bot_name) = Some(name);
         }
         self.bot.updates(offset, waits).await
     }
@@ -138,6 +139,7 @@ impl Chats {
             name: by.to_string(),
             names,
             kind: ChannelKind::Telegram,
+            web: None,
             now: self.api.ward.now().wall,
         };
         let member = member.map(|(by, names)| (reader(&by, names), by));

@@ -42,7 +42,7 @@ impl HttpResponse {
     /// Builds an error from the response status. `more` adds details or advice.
     pub(super) fn to_error(&self, more: &str) -> DeliveryError {
         let more = if self.status.is_redirection() {
-            "redirects are not followed; put the final URL in the configuration file"
+            "redirects are not followed; put the final URL in the settings"
         } else {
             more
         };
@@ -188,7 +188,7 @@ impl Server {
 
     fn no_answer(&self, cause: &str) -> DeliveryError {
         DeliveryError::new(format!(
-            "no answer from {} ({cause}); check the network and the configuration file",
+            "no answer from {} ({cause}); check the network and the settings",
             self.shown
         ))
     }

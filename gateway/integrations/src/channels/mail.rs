@@ -161,7 +161,7 @@ impl Mail {
         let timed_out = || DeliveryError::timed_out(&self.shown);
         let failed = |error: String| {
             DeliveryError::new(format!(
-                "{}: {}; check the network, [mail] in the configuration file, and the email address",
+                "{}: {}; check the network, the mail settings, and the email address",
                 self.shown,
                 sanitise_response(&error, &[&password])
             ))

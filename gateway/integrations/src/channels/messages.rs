@@ -42,6 +42,8 @@ pub(super) struct Recipient {
     pub(super) names: bool,
     pub(super) kind: ChannelKind,
     pub(super) now: UnixMillis,
+    /// The web interface's URL, if messages should link to it.
+    pub(super) web: Option<String>,
 }
 
 impl Recipient {
@@ -120,7 +122,8 @@ pub(super) fn alarm(call: &StaffCall, is_simulated: bool, reader: &Recipient) ->
     // A phone number identifies a patient, so include it only if names are enabled.
     let phone = if reader.names { sanitise_line(&alarm.telephone()) } else { String::new() };
     let since = time::moment_of(&alarm.since, reader.now);
-    let text = format!("{with}Alarm {}, since {since}{phone}.{how}", alarm.alarm);
+    let link = reader.web.as_ref().zip(alarm.patient.as_ref()).map(|(web, id)| format!("\n{web}/bed/{id}"));
+    let text = format!("{with}Alarm {}, since {since}{phone}.{how}{}", alarm.alarm, link.unwrap_or_default());
     Notification {
         title: format!("{head} {}", about(alarm, is_simulated, reader)),
         text,

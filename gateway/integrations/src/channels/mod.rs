@@ -189,7 +189,7 @@ impl Pagers {
     }
 }
 
-/// All notification channels in the configuration file.
+/// All notification channels.
 #[expect(missing_debug_implementations, reason = "`Debug` output could leak the channels' secrets into logs")]
 pub struct Channels {
     servers: Vec<Channel>,
@@ -231,13 +231,6 @@ impl Channels {
     /// If the store fails.
     pub async fn open(mut self, ward: &Ward) -> Result<Self, StoreError> {
         for server in &self.servers {
-            ward.report_health(|health| {
-                health.add_channel_server(
-                    &server.display_name(),
-                    server.kind_and_address().0,
-                    server.kind_and_address().1,
-                );
-            });
             if let Channel::Webhook(webhook) = server {
                 webhook.join(ward).await?;
             }
@@ -250,15 +243,38 @@ impl Channels {
         Ok(self)
     }
 
-    /// Runs all channels, and returns only if one of their tasks panics.
-    pub async fn run(mut self, api: Arc<Api>) {
+    /// Lists these servers in the ward's status, in place of any others.
+    pub(crate) fn announce(&self, ward: &Ward) {
+        ward.report_health(|health| {
+            health.clear_channel_servers();
+            for server in &self.servers {
+                let (kind, address) = server.kind_and_address();
+                health.add_channel_server(&server.display_name(), kind, address);
+            }
+        });
+    }
+
+    /// Checks that every server responds.
+    pub(crate) async fn probe(&self) -> Result<(), String> {
+        for server in &self.servers {
+            server.probe().await.map_err(|error| error.why)?;
+        }
+        Ok(())
+    }
+
+    /// Runs all channels, and returns only if one of their tasks panics. `is_start` is false after a change of settings.
+    pub async fn run(mut self, api: Arc<Api>, is_start: bool) {
+        *lock(&api.chats.bot_name) = None;
+        if self.servers.is_empty() {
+            return std::future::pending().await;
+        }
         let (ward, pagers, mut tasks) = (&api.ward, Arc::<Pagers>::default(), JoinSet::new());
         for server in &self.servers {
             tasks.spawn(server.clone().run(Arc::clone(&api), Arc::clone(&pagers)));
         }
-        tasks.spawn(outage::report_downtime(Arc::clone(ward), self.servers.clone()));
+        tasks.spawn(outage::report_downtime(Arc::clone(ward), self.servers.clone(), is_start));
         let ((asking, mut trials), mut testing) = (mpsc::channel(MAX_CONCURRENT_TESTS), JoinSet::new());
-        api.chats.trials.set(asking).ok();
+        *lock(&api.chats.trials) = Some(asking);
         let (calls, mut events) =
             (watch::Sender::<Option<Arc<[StaffCall]>>>::new(None), ward.subscribe_to_journal());
         let mut second = interval(Duration::from_secs(1));
@@ -294,7 +310,7 @@ impl Channels {
                 if let Some(pager) =
                     resumed.or_else(|| Pager::new(ward, &self.servers, contact, "")).map(Arc::new)
                 {
-                    let task = tasks.spawn(Arc::clone(&pager).run(Arc::clone(ward), calls.subscribe()));
+                    let task = tasks.spawn(Arc::clone(&pager).run(Arc::clone(&api), calls.subscribe()));
                     running.push((pager, task));
                 }
             }

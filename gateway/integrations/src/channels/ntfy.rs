@@ -95,7 +95,7 @@ impl Ntfy {
             };
             let advice = match kind {
                 FailureKind::RateLimited => "exempt the gateway from the ntfy server's rate limits",
-                _ => "check server and token_file in the configuration file",
+                _ => "check server and token_file in the settings",
             };
             DeliveryError { kind, ..answer.to_error(&format!("{error}; {advice}")) }
         })

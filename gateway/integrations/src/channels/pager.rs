@@ -53,13 +53,14 @@ impl Pager {
     }
 
     /// Sends notifications and saves their state forever.
-    pub(super) async fn run(self: Arc<Self>, ward: Arc<Ward>, calls: Calls) {
+    pub(super) async fn run(self: Arc<Self>, api: Arc<gateway_api::Api>, calls: Calls) {
         let remembered = watch::Sender::new(json_of(&*self.notified()));
-        let saving = self.save_state_loop(&ward, remembered.subscribe());
-        tokio::join!(saving, self.notify_loop(&ward, calls, &remembered));
+        let saving = self.save_state_loop(&api.ward, remembered.subscribe());
+        tokio::join!(saving, self.notify_loop(&api, calls, &remembered));
     }
 
-    async fn notify_loop(&self, ward: &Ward, mut news: Calls, remembered: &watch::Sender<String>) {
+    async fn notify_loop(&self, api: &gateway_api::Api, mut news: Calls, remembered: &watch::Sender<String>) {
+        let ward = &*api.ward;
         let Contact { member, kind, address, names, .. } = &self.contact;
         // The number of consecutive failures, and the time and error of the last one.
         let mut failed: Option<(u32, Instant, DeliveryError)> = None;
@@ -69,8 +70,9 @@ impl Pager {
                 news.changed().await.ok();
                 continue;
             };
+            let web = (*kind == gateway_model::view::ChannelKind::Mail).then(|| api.network_url()).flatten();
             let reader =
-                Recipient { name: self.name.clone(), names: *names, kind: *kind, now: ward.now().wall };
+                Recipient { name: self.name.clone(), names: *names, kind: *kind, now: ward.now().wall, web };
             let is_quiet = ward.personnel().has_quiet_hours_now(member);
             let excuse = |excuse, why: &str| {
                 let alarms = self.notified().mark_undelivered(excuse, &calls, &reader, is_quiet);

@@ -75,7 +75,7 @@ impl Bot {
             return Ok(response.get_mut("result").map(Value::take).unwrap_or_default());
         }
         let Some(code) = response.get("error_code").and_then(Value::as_u64) else {
-            return Err(answer.to_error("not a valid Telegram response; check api in the configuration file"));
+            return Err(answer.to_error("not a valid Telegram response; check api in the settings"));
         };
         let hidden = self.token.split_once(':').map_or("", |(_, secret)| secret);
         let words = sanitise_response(
@@ -108,7 +108,7 @@ impl Bot {
             |name: &&str| name.len() <= 64 && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         let name = me.get("username").and_then(Value::as_str).filter(is_name);
         name.map(str::to_owned)
-            .ok_or_else(|| DeliveryError::new("the bot has no name; check api in the configuration file"))
+            .ok_or_else(|| DeliveryError::new("the bot has no name; check api in the settings"))
     }
 
     pub(super) async fn send(&self, chat: i64, note: &Notification) -> Result<Sent, DeliveryError> {
@@ -163,7 +163,7 @@ impl Bot {
         match self.call("getUpdates", params, DELIVERY_TIMEOUT + Duration::from_secs(POLL_S.into())).await? {
             Value::Array(updates) => Ok(updates.into_iter().take(PAGE as usize).collect()),
             _ => Err(DeliveryError::new(
-                "Telegram's response is not a list of updates; check api in the configuration file",
+                "Telegram's response is not a list of updates; check api in the settings",
             )),
         }
     }

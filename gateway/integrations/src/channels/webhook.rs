@@ -82,7 +82,7 @@ impl Webhook {
     /// Returns the name of this webhook's cursor. The tab prevents clashes with `gateway follow`, which rejects tabs in
     /// names.
     fn reader(&self) -> String {
-        format!("webhook\t{}", self.name)
+        crate::channel_settings::webhook_reader(&self.name)
     }
 
     pub(super) async fn join(&self, ward: &Ward) -> Result<(), StoreError> {

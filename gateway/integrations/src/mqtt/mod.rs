@@ -56,9 +56,9 @@ pub struct Bridge {
     ward: Arc<Ward>,
     broker: Broker,
     /// The name under which the store saves this publisher's cursors.
-    reader: String,
+    pub(crate) reader: String,
     /// This broker's index in the ward's health status.
-    place: usize,
+    pub(crate) place: usize,
     confirmed: watch::Sender<Cursors>,
     /// The cursor of the last sample stored before the gateway started.
     started: u64,

@@ -47,7 +47,7 @@ pub struct Subscriber {
     preview_id: String,
     source: Source,
     /// This broker's index in the ward's health status.
-    place: usize,
+    pub(crate) place: usize,
     behind: Notify,
 }
 
@@ -59,7 +59,7 @@ impl Subscriber {
     /// can discard its queue on the broker.
     pub fn new(ward: &Arc<Ward>, subscription: Subscription, secret: &[u8]) -> Self {
         let Subscription { login, filter, source, .. } = subscription;
-        ward.mqtt().mark_subscribed();
+        ward.mqtt().set_subscribed(true);
         let place = ward.report_health(|health| health.add_broker(&source.url, &filter));
         // The ids exclude the broker's address, so that queued messages are still found after the address is changed.
         let [id, preview_id] =

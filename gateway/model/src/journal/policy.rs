@@ -115,6 +115,7 @@ impl JournalEvent {
             | Self::AlarmReminders { .. }
             | Self::ClinicNamed { .. }
             | Self::Pages { .. }
+            | Self::Configured { .. }
             | Self::WebCertificate { .. }
             | Self::Settings { .. }
             | Self::FirmwarePublished { .. }

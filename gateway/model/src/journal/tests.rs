@@ -152,6 +152,7 @@ fn all() -> Vec<JournalEvent> {
         JournalEvent::Backup { step: BackupStep::Outdated { reason: "x".into() } },
         JournalEvent::SampleFile { file: 1, step: SampleFileStep::Damaged },
         JournalEvent::OwnKeysActivated {},
+        JournalEvent::Configured { what: "the settings for mail".into(), by: by.clone() },
         JournalEvent::Backup { step: BackupStep::Damaged { found: "x".into() } },
         JournalEvent::Backup { step: BackupStep::KeyShown { by: by.clone() } },
         JournalEvent::Backup { step: BackupStep::KeyMade { by: by.clone() } },

@@ -8,7 +8,7 @@ use alarms::{EscalationTimes, Profile, Range, Reminders, Sign};
 
 use super::{
     Audit::{self, Handler, Read},
-    Exposure::{Browser, Local, Polled, Unattended},
+    Exposure::{Browser, Local, Owner, Polled, Unattended},
     Policy,
     Scope::{self, Patient, Ward},
 };
@@ -863,7 +863,7 @@ operations! {
     }
     /// Reports what an erasure would delete. With `confirmed`, deletes it permanently.
     Erase { patient: String, confirmed: bool } -> view::ErasureView {
-        permission: Permission::Forget, scope: Patient(patient), audit: Handler, exposure: Local,
+        permission: Permission::Forget, scope: Patient(patient), audit: Handler, exposure: Owner,
         wait_ms: 10 * MINUTE, example: { "patient": "P001", "confirmed": false },
     }
     /// Runs one step of the store's housekeeping.
@@ -1023,7 +1023,7 @@ operations! {
         /// Generate a new recovery key.
         new: bool,
     } -> view::RecoveryKeyView {
-        permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Local, example: { "new": false },
+        permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Owner, example: { "new": false },
     }
     /// Returns the shift handover as an HTML page.
     Handover {
@@ -1045,11 +1045,11 @@ operations! {
         network: Option<bool>,
     } -> view::WebInterfaceView {
         permission: if !link && network.is_none() { Permission::See } else { Permission::Open }, scope: Ward,
-        audit: Handler, exposure: Local, example: {},
+        audit: Handler, exposure: if *link { Local } else { Owner }, example: {},
     }
     /// Deletes the gateway's copy of the recovery key.
     ForgetRecoveryKey {} -> () {
-        permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Local, example: {},
+        permission: Permission::Backup, scope: Ward, audit: Handler, exposure: Owner, example: {},
     }
     /// Streams events, one per line, until the connection closes.
     Watch {
@@ -1232,5 +1232,60 @@ operations! {
     } -> view::TableImportView {
         permission: kind.permission(), scope: Ward, audit: Handler, exposure: Browser, wait_ms: 10 * MINUTE,
         example: { "kind": "patients", "data": "" },
+    }
+    /// Returns the network settings, notification servers, webhooks and MQTT brokers, without their secrets.
+    Configuration {} -> crate::configuration::ConfigurationView {
+        permission: Permission::Staff, scope: Ward, audit: Handler, exposure: Polled, example: {},
+    }
+    /// Tests, stores and applies the settings of a notification server, webhook or MQTT broker.
+    ConfigureService {
+        kind: crate::configuration::ServiceKind,
+        /// The name of a webhook or broker.
+        #[serde(default)]
+        name: String,
+        /// The keys of the configuration file's section, with `password`, `token`, `secret` and PEM text instead of
+        /// file names. An omitted secret is kept unless the server changes. Null removes the service.
+        #[schema(value_type = Option<BTreeMap<String, serde_json::Value>>)]
+        values: Option<serde_json::Map<String, serde_json::Value>>,
+        /// Store the settings without contacting the server.
+        #[serde(default)]
+        untested: bool,
+    } -> () {
+        permission: Permission::Staff, scope: Ward, audit: Handler, exposure: Browser, wait_ms: 3 * MINUTE,
+        example: { "kind": "webhook", "name": "none" },
+    }
+    /// Sets whether patient apps and wearables may connect from the network, and the address that they use.
+    ConfigureNetwork { lan: bool, address: Option<String> } -> () {
+        permission: Permission::Open, scope: Ward, audit: Handler, exposure: Owner, example: { "lan": false },
+    }
+    /// Returns or changes the alarm limits with which a stay begins.
+    DefaultLimits {
+        /// The ranges to change; null restores a sign's built-in limits.
+        #[schema(value_type = Option<BTreeMap<String, Option<String>>>)]
+        own: Option<BTreeMap<Sign, Option<Range>>>,
+    } -> view::LimitsView {
+        permission: if own.is_none() { Permission::See } else { Permission::Order },
+        scope: Ward, audit: Handler, exposure: Browser, example: {},
+    }
+    /// Changes the PIN of the staff member who is signed in to this browser.
+    ChangeOwnPin { old: String, new: String } -> () {
+        permission: Permission::Phone, scope: Ward, audit: Handler, exposure: Browser,
+        example: { "old": "", "new": "" },
+    }
+    /// Returns why a rota may be mistyped, or null.
+    CheckRota { hours: String } -> Option<String> {
+        permission: Permission::See, scope: Ward, audit: Handler, exposure: Browser, example: { "hours": "9-5" },
+    }
+    /// Returns whether the device that shows this code waits to be provisioned. Otherwise the code is for pairing.
+    IsProvisioningCode { patient: String, code: String } -> bool {
+        permission: Permission::Pair, scope: Patient(patient), audit: Handler, exposure: Browser,
+        example: { "patient": "P001", "code": "" },
+    }
+    /// Reads a table of devices to provision, without provisioning any.
+    PlanBatch {
+        /// The CSV file in base64.
+        data: String,
+    } -> crate::device_table::BatchPlan {
+        permission: Permission::Equip, scope: Ward, audit: Handler, exposure: Browser, example: { "data": "" },
     }
 }

@@ -75,6 +75,8 @@ impl Audit {
 pub enum Exposure {
     /// Available only on the control socket, not over HTTPS.
     Local,
+    /// Over HTTPS, available only to a browser that signed in with the owner's link.
+    Owner,
     /// Also available over HTTPS. An idle browser must sign in again, unless the permission is [`Permission::See`].
     Browser,
     /// As `Browser`, but pages repeat it automatically, so it does not count as user activity.
@@ -103,6 +105,7 @@ impl Request {
                 | Self::Discharge { .. }
                 | Self::RemoveStaff { .. }
                 | Self::ChangePin { .. }
+                | Self::ChangeOwnPin { .. }
                 | Self::RevokeToken { .. }
                 | Self::RemoveChannel { .. }
                 | Self::RevokeAccess { .. }
@@ -128,7 +131,7 @@ impl Request {
     }
 
     pub fn is_for_browsers(&self) -> bool {
-        self.policy().exposure != Exposure::Local
+        !matches!(self.policy().exposure, Exposure::Local | Exposure::Owner)
     }
 
     /// Whether an idle browser may send the request without signing in again.

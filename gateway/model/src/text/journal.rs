@@ -263,6 +263,7 @@ impl JournalEvent {
             Self::Pages { on_network: false, by } => {
                 (Plain, format!("{by} restricted the web interface to this machine"))
             }
+            Self::Configured { what, by } => (Plain, format!("{by} changed {what}")),
             Self::SessionsEnded { by } => (Plain, format!("all patients were disconnected by {by}")),
             Self::Gap { patient, device, first, last, between } => {
                 let when = between

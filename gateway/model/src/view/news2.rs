@@ -97,6 +97,9 @@ pub struct ObservedView {
     pub total: Option<u8>,
     /// The resulting clinical risk band.
     pub risk: Risk,
+    /// The NEWS2 points of each observed value, on the patient's current SpO2 scale. Only `observations` lists them.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub points: std::collections::BTreeMap<Part, u8>,
     /// Who withdrew the entry as an error. A withdrawn entry no longer counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub withdrawn_by: Option<String>,

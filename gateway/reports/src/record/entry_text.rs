@@ -52,6 +52,7 @@ impl EntryFormatter {
         let (entered, oxygen_flow) = self.details.remove(&number).unwrap_or_default();
         Some(ObservedView {
             earlier_stay: false,
+            points: BTreeMap::new(),
             number,
             time,
             entered,

@@ -154,8 +154,8 @@ impl<'a> MqttService<'a> {
     }
 
     /// Records that the gateway is configured to subscribe to an MQTT broker.
-    pub fn mark_subscribed(self) {
-        self.hospital().is_subscribed = true;
+    pub fn set_subscribed(self, is_subscribed: bool) {
+        self.hospital().is_subscribed = is_subscribed;
     }
 
     /// Periodically closes finished sessions, reports dropped messages and prunes replay markers. Never returns.

@@ -322,3 +322,24 @@ async fn entries_of_a_superseded_primary_are_merged_once() {
         assert_eq!((record.entries.len(), record.entries[3].withdrawn.is_some()), (4, true));
     }
 }
+
+#[tokio::test]
+async fn default_limits_apply_to_new_stays_and_still_warn_about_a_child() {
+    let mut bed = Bed::new().await;
+    let set = async |ward: &Ward, range: &str| {
+        let own = [(Sign::HeartRate, Some(range.parse().unwrap()))].into();
+        ward.monitoring().set_default_limits(&own, &by()).await
+    };
+    for risky in ["off", "20..220"] {
+        assert!(set(&bed.ward, risky).await.unwrap_err().to_string().contains("not safe for every patient"));
+    }
+    let first = set(&bed.ward, "45..130").await.unwrap();
+    let born = 1970 + bed.ward.now().wall.0 / (365 * 86_400_000) - 3;
+    let child = Fields::from([(Field::Name, "A".to_owned()), (Field::Born, format!("{born}-01-01"))]);
+    bed.ward.admissions().admit_with(Some(id("P009")), child, &by()).await.unwrap();
+    set(&bed.ward, "48..125").await.unwrap();
+    bed.ward = restarted(&bed.ward).await;
+    let limits = async |patient| bed.ward.admissions().stored(&id(patient)).await.unwrap().limits;
+    assert_eq!((limits("P001").await.own.len(), limits("P009").await), (0, first));
+    assert_eq!(serde_json::json!(beds(&bed.ward).await.pop())["adult_limits"], true);
+}

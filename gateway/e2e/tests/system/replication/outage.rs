@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    channels::{ntfy, settings, subscribe, ward},
+    channels::{NTFY_TOKEN, ntfy, settings, subscribe, ward},
     support::{AdjustableClock, mock_server::MockServer, site::free_port},
 };
 
@@ -50,6 +50,30 @@ fn phones_are_notified_of_a_hang_a_crash_and_the_unmonitored_periods() {
     phone.wait_for("the period before the failover", |line| {
         json_includes(line, &resumed) && line["message"].to_string().contains("(10 min")
     });
+}
+
+#[test]
+fn replica_uses_the_server_that_was_set_up_on_the_primary() {
+    let (host, replica_host, clock) = (TestHost::new(), TestHost::new(), AdjustableClock::new());
+    let Some((_server, url)) = ntfy(&host) else { return };
+    let mut ward = ward(host.clone(), "");
+    ward.cli_json(&["duty", "Ann", "on"]);
+    let follow = format!(
+        "second follow --id D001 --no-start --on 127.0.0.1:{} --listen 127.0.0.1:0 --wearable-listen 127.0.0.1:0",
+        free_port()
+    );
+    ask(&replica_host, &Vec::from_iter(follow.split(' ')));
+    let replica = Replica::start(replica_host.with(&clock));
+    replica.add_to(&ward.spot, ward.gateway());
+    ward.request(&json!({"verb": "configure_service", "kind": "ntfy", "values": {"server": url, "token": NTFY_TOKEN}}));
+    let phone = subscribe(&host, &url, &ward.cli_json(&["channel", "add", "Ann", "ntfy"])["address"]);
+    ward.take_gateway().kill();
+    let second = || replica.spot.run("gateway", &["second"]).text();
+    until("the replica to notice", second, |text| text.contains("not responding"));
+    clock.set(0, 600);
+    phone.wait(&json!({"title": "!!! GATEWAY D001 IS NOT RESPONDING"}));
+    ask(&replica.spot, &["take-over"]);
+    phone.wait(&json!({"title": "Gateway D001 is running again"}));
 }
 
 #[test]

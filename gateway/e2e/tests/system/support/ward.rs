@@ -254,6 +254,18 @@ impl Ward {
         wearable
     }
 
+    /// Sends a request that has no command, and asserts that it succeeds.
+    #[track_caller]
+    pub(crate) fn request(&self, request: &Value) {
+        use std::io::{BufRead, BufReader, Write};
+        let folder = self.cli_json(&["status"])["data_dir"].as_str().unwrap().to_owned();
+        let mut socket = std::os::unix::net::UnixStream::connect(format!("{folder}/control.sock")).unwrap();
+        socket.set_read_timeout(Some(super::program::WAIT_TIMEOUT)).unwrap();
+        writeln!(socket, "{request}").unwrap();
+        let answer = BufReader::new(socket).lines().next().unwrap().unwrap();
+        assert!(!answer.contains("\"refused\""), "{answer}");
+    }
+
     /// Runs `gateway alert` and returns its exit status and delivery report.
     #[track_caller]
     pub(crate) fn alert(&self, arguments: &[&str]) -> (i32, Value) {

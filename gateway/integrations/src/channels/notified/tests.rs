@@ -10,7 +10,7 @@ use super::*;
 
 fn ann(has_buttons: bool) -> Recipient {
     let kind = if has_buttons { ChannelKind::Telegram } else { ChannelKind::Mail };
-    Recipient { name: "Ann".into(), names: false, kind, now: UnixMillis(0) }
+    Recipient { name: "Ann".into(), names: false, kind, now: UnixMillis(0), web: None }
 }
 
 fn call(number: u64, priority: &str, with: &Value) -> StaffCall {

@@ -37,6 +37,10 @@ impl Health {
         self.servers.push((channel.into(), kind, host.into()));
     }
 
+    pub fn clear_channel_servers(&mut self) {
+        self.servers.clear();
+    }
+
     pub fn set_channel_lag(&mut self, channel: &str, rows: u64) {
         self.channels.entry(channel.into()).or_default().behind = rows;
     }
@@ -96,7 +100,7 @@ impl Health {
                 view(personal_channel_name(who, *kind), *kind, is_shown(who).then(|| address.clone()));
             if !servers.iter().any(|(_, known, _)| known == kind) {
                 view.trouble = Some(format!(
-                    "the configuration file has no [{kind}] section; add it, or: gateway channel remove {who:?} {kind}"
+                    "no [{kind}] server is set up; add it under Administration, or: gateway channel remove {who:?} {kind}"
                 ));
             }
             Some(ChannelView { who: Some(who.to_owned()), names: *names, ..view })

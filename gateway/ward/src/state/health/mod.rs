@@ -18,7 +18,8 @@ pub use self::channels::personal_channel_name;
 /// connected and disconnected are.
 #[derive(Debug, Default)]
 pub struct Health {
-    brokers: Vec<MqttStatus>,
+    /// Removed brokers leave a gap, so that the indices of the others stay valid.
+    brokers: Vec<Option<MqttStatus>>,
     central: Option<CentralStatus>,
     central_was_connected: Option<bool>,
     /// The name, kind and host of each configured notification server.
@@ -36,22 +37,26 @@ pub struct Health {
 impl Health {
     /// Registers an MQTT broker and returns its index.
     pub fn add_broker(&mut self, broker: &str, topics: &str) -> usize {
-        self.brokers.push(MqttStatus {
+        self.brokers.push(Some(MqttStatus {
             broker: broker.into(),
             topics: topics.into(),
             ..MqttStatus::default()
-        });
+        }));
         self.brokers.len() - 1
     }
 
+    pub fn remove_broker(&mut self, index: usize) {
+        self.brokers.get_mut(index).and_then(Option::take);
+    }
+
     pub fn set_broker_lag(&mut self, index: usize, samples: u64) {
-        if let Some(status) = self.brokers.get_mut(index) {
+        if let Some(Some(status)) = self.brokers.get_mut(index) {
             status.behind = samples;
         }
     }
 
     pub fn set_broker(&mut self, index: usize, connected: bool, error: Option<String>) {
-        let Some(status) = self.brokers.get_mut(index) else { return };
+        let Some(Some(status)) = self.brokers.get_mut(index) else { return };
         if status.connected != connected || status.is_untried() {
             let MqttStatus { broker, topics, .. } = status.clone();
             self.events.push(JournalEvent::Mqtt { broker, topics, connected, trouble: error.clone() });
@@ -98,7 +103,7 @@ impl Health {
     }
 
     pub(crate) fn brokers(&self) -> Vec<MqttStatus> {
-        self.brokers.clone()
+        self.brokers.iter().flatten().cloned().collect()
     }
 
     pub(crate) fn central(&self) -> Option<CentralStatus> {

@@ -66,6 +66,8 @@ pub(crate) struct Monitor {
     alarms: Alarms,
     times: EscalationTimes,
     reminders: Reminders,
+    /// The ward's default limits, oldest first.
+    pub(crate) default_limits: Vec<alarms::Limits>,
     beds: Beds,
     /// The beds with new values, for the current and the next round of screen updates; `None` if no screen is open.
     fresh: Option<[BTreeSet<PatientId>; 2]>,

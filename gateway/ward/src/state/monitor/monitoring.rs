@@ -64,6 +64,7 @@ pub(crate) struct StoredAlarms {
     pub(crate) last: u64,
     pub(crate) times: EscalationTimes,
     pub(crate) reminders: Reminders,
+    pub(crate) default_limits: Vec<Limits>,
     pub(crate) monitoring: BTreeMap<PatientId, Monitoring>,
     pub(crate) departed: Vec<Person>,
     /// The ward's most recent alarms. `of_spots` has those of patients with spot readings.
@@ -73,7 +74,8 @@ pub(crate) struct StoredAlarms {
 
 impl Monitor {
     pub(crate) fn restore(&mut self, cx: Context<'_>, loaded: StoredAlarms, now: Now) {
-        let StoredAlarms { alarms, last, times, reminders, monitoring, departed, recent, of_spots } = loaded;
+        let StoredAlarms { alarms, last, times, reminders, default_limits, monitoring, departed, recent, of_spots } = loaded;
+        self.default_limits = default_limits;
         (self.times, self.reminders, self.monitoring) = (times, reminders, monitoring);
 
         self.departed = departed.into_iter().map(|person| (person.patient.clone(), person)).collect();
@@ -159,7 +161,8 @@ impl Monitor {
         let own = |sign| {
             let (range, risk) =
                 (limits.rule(sign).map(|rule| rule.range).unwrap_or_default(), limits.risk(sign));
-            (limits.own.contains_key(&sign) || risk.is_some()).then_some(OwnLimit { sign, range, risk })
+            let is_default = self.default_limits.last().is_some_and(|ward| ward.own.get(&sign) == limits.own.get(&sign));
+            (limits.own.contains_key(&sign) && !is_default || risk.is_some()).then_some(OwnLimit { sign, range, risk })
         };
         let known = self.monitoring.get(patient);
         MonitoringView {
@@ -170,7 +173,7 @@ impl Monitor {
                 .collect(),
             own_limits: Sign::ALL.into_iter().filter_map(own).collect(),
             not_monitored: known.into_iter().flat_map(|known| known.coverage.stopped()).collect(),
-            adult_limits: limits.own.is_empty() && cx.directory.is_child(patient, now),
+            adult_limits: (limits.own.is_empty() || self.default_limits.contains(limits)) && cx.directory.is_child(patient, now),
             alarm_delay_ms: self.alarm_delay_ms(cx, patient),
         }
     }
