@@ -50,7 +50,10 @@ use tokio::{
     task::JoinSet,
 };
 
-use self::{integrations::Integrations, network::{Network, run_mdns}};
+use self::{
+    integrations::Integrations,
+    network::{Network, run_mdns},
+};
 use crate::{
     config::{Config, ExtraConfig},
     replication,
@@ -166,7 +169,8 @@ impl Gateway {
             let own = (replication::inherited(config), replication::enabled_features(config, &extra));
             let second = Box::pin(gateway_replication::start_replication(&ward, &primary, own)).await?;
             spawn_essential(&mut tasks, &dead, "the replication task", second);
-            let (network, config) = &Network::resolve(config, &extra, store.read(|view| view.setting()).await?);
+            let (network, config) =
+                &Network::resolve(config, &extra, store.read(|view| view.setting()).await?);
             let (patients, patients_address) = bind(config.listen).await?;
             let (wearables, wearables_address) = bind(config.wearable_listen).await?;
             let legacy = LegacyPort::open(&config.legacy, legacy_places, &ward).await?;
@@ -222,14 +226,23 @@ impl Gateway {
                 first_events,
                 data_dir,
             };
-            let [(patient_port, mut moves), (wearable_port, wearable_moves)] = [patients_address, wearables_address].map(Mover::new);
+            let [(patient_port, mut moves), (wearable_port, wearable_moves)] =
+                [patients_address, wearables_address].map(Mover::new);
             let (shared, closes) = (Arc::clone(&context), closed.clone());
-            gateway.spawn_essential("the patient listener", async move { patients.serve(shared, closes, &mut moves).await });
-            gateway.spawn_essential("the network settings task", network.run(Arc::clone(&api), [patient_port, wearable_port]));
+            gateway.spawn_essential("the patient listener", async move {
+                patients.serve(shared, closes, &mut moves).await
+            });
+            gateway.spawn_essential(
+                "the network settings task",
+                network.run(Arc::clone(&api), [patient_port, wearable_port]),
+            );
             if let Some(portal) = portal {
                 gateway.spawn_essential("the patient portal", portal.serve(closed.clone()));
             }
-            gateway.spawn_essential("the wearable listener", serve_wearables(wearables, context, closed, wearable_moves));
+            gateway.spawn_essential(
+                "the wearable listener",
+                serve_wearables(wearables, context, closed, wearable_moves),
+            );
             if config.mdns && config.announced {
                 let announced = run_mdns(Arc::clone(&gateway.ward), api.facts.subscribe());
                 gateway.spawn_essential("the mDNS responder", announced);

@@ -289,7 +289,8 @@ impl Api {
         session: &mut Session,
         source: IpAddr,
     ) -> Result<Value, ExitError> {
-        let is_owners = matches!(session.who, Principal::Owner(_)) && request.policy().exposure == Exposure::Owner;
+        let is_owners =
+            matches!(session.who, Principal::Owner(_)) && request.policy().exposure == Exposure::Owner;
         self.execute_if(is_owners || request.is_for_browsers(), request, session, source).await
     }
 
@@ -409,7 +410,8 @@ impl Api {
     /// The host in the gateway's `address` setting.
     pub fn configured_host(&self) -> Option<String> {
         let address = self.facts.borrow().address.clone();
-        let address = address.as_deref().map(|text| parse_address(text).unwrap_or_else(|_| format!("{text}:1")));
+        let address =
+            address.as_deref().map(|text| parse_address(text).unwrap_or_else(|_| format!("{text}:1")));
         address.and_then(|whole| Some(whole.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned()))
     }
 

@@ -1,10 +1,6 @@
 //! Telegram authentication: links a chat to a staff member when the chat sends that member's sign-in code.
 
-use std::{
-    collections::BTreeMap,
-    sync::Mutex,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
 use crypto::sha256;
 use gateway_model::{

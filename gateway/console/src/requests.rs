@@ -263,7 +263,8 @@ pub(crate) async fn execute_request(
         }
         ConsoleRequest::AdmitIfNew { person } => {
             let similar = client.call(op::SimilarPatients { fields: person.clone().into_fields() }).await;
-            let mut former = similar.or_else(|stop| if is_unknown_operation(&stop) { Ok(Vec::new()) } else { Err(stop) })?;
+            let mut former = similar
+                .or_else(|stop| if is_unknown_operation(&stop) { Ok(Vec::new()) } else { Err(stop) })?;
             former.retain(|known| known.discharged.is_some());
             if former.is_empty() {
                 ConsoleResponse::Admitted(client.call(op::Admit { patient: None, person }).await?)

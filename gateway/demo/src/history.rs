@@ -37,7 +37,9 @@ pub(crate) fn is_source(device: &str) -> bool {
 
 /// A slow, repeatable variation between `-size` and `size`, which differs between patients.
 fn drift(number: u32, minute: u32, size: i32) -> i32 {
-    let wave = |period: u32| (i32::try_from((minute + 37 * number) % period * 200 / period).unwrap_or_default() - 100).abs() - 50;
+    let wave = |period: u32| {
+        (i32::try_from((minute + 37 * number) % period * 200 / period).unwrap_or_default() - 100).abs() - 50
+    };
     (wave(97 + number % 5 * 20) * 3 + wave(13)) * size / 200
 }
 
@@ -63,15 +65,22 @@ pub(crate) async fn admit(ward: &Ward, patient: PatientId) -> anyhow::Result<()>
         let bytes = u128::from(number).to_be_bytes();
         ledger.admit(&id, admitted)?;
         ledger.bind_sender(DeviceId::from_bytes(bytes), &name, KeyId::from_bytes(bytes), &id, admitted)?;
-        let samples = (0..MINUTES).map(|minute| sample(number, minute, admitted)).collect();
-        ledger.append_vitals(DeviceId::from_bytes(bytes), &VitalsBatch { previous: [0; 32], samples }, None, now)?;
+        let samples: Vec<_> = (0..MINUTES).map(|minute| sample(number, minute, admitted)).collect();
+        for hour in samples.chunks(60) {
+            let batch = VitalsBatch { previous: [0; 32], samples: hour.into() };
+            ledger.append_vitals(DeviceId::from_bytes(bytes), &batch, None, now)?;
+        }
         ledger.revoke(&ClientId::Wearable(DeviceId::from_bytes(bytes)), now)
     });
     stored.await?;
-    let (reason, year, allergies) = CASES.into_iter().cycle().nth(number.saturating_sub(1) as usize).unwrap_or_default();
+    let (reason, year, allergies) =
+        CASES.into_iter().cycle().nth(number.saturating_sub(1) as usize).unwrap_or_default();
     let fields = Fields::from([
         (Field::Name, format!("Patient {room}")),
-        (Field::Born, format!("{}-{:02}-{:02}", year + number / 7 % 10, number * 5 % 12 + 1, number * 11 % 28 + 1)),
+        (
+            Field::Born,
+            format!("{}-{:02}-{:02}", year + number / 7 % 10, number * 5 % 12 + 1, number * 11 % 28 + 1),
+        ),
         (Field::Allergies, allergies.into()),
         (Field::Resuscitation, "for_cpr".into()),
         (Field::Notes, format!("SIMULATED. {reason}.")),
@@ -90,7 +99,9 @@ pub(crate) async fn admit(ward: &Ward, patient: PatientId) -> anyhow::Result<()>
             consciousness: Some(Consciousness::Alert),
             temperature: value(368, 4).map(|tenths| tenths / 10.0),
         };
-        ward.observations().record_observation(&patient, observation, Some(before(minutes)), None, &by).await?;
+        ward.observations()
+            .record_observation(&patient, observation, Some(before(minutes)), None, &by)
+            .await?;
     }
     Ok(())
 }

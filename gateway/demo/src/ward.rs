@@ -293,7 +293,9 @@ async fn stored_numbers(ward: &GatewayWard, patient: &PatientId) -> anyhow::Resu
         let samples = ward.records().vitals(patient, before, PAGE).await?;
         let Some(last) = samples.last() else { return Ok(numbers) };
         before = last.cursor;
-        numbers.extend(samples.iter().filter(|sample| !history::is_source(&sample.device)).map(|sample| sample.seq));
+        numbers.extend(
+            samples.iter().filter(|sample| !history::is_source(&sample.device)).map(|sample| sample.seq),
+        );
     }
 }
 

@@ -201,7 +201,12 @@ fn fault_of(error: &io::Error) -> Option<Fault> {
 
 /// Serves the wearable port, but closes it while the replica has taken over. A device whose login is refused backs off
 /// for a minute, leaving its patient unmonitored; one that finds the port closed tries another address immediately.
-pub async fn serve_wearables(mut port: Port, context: Arc<Context>, closing: watch::Receiver<bool>, mut moves: Moves) {
+pub async fn serve_wearables(
+    mut port: Port,
+    context: Arc<Context>,
+    closing: watch::Receiver<bool>,
+    mut moves: Moves,
+) {
     let (kind, mut standing) = (port.kind, context.ward.store().mirror().watch());
     loop {
         tokio::select! {
@@ -251,7 +256,11 @@ mod tests {
         (Port { listener, kind: ClientKind::Patient, tls: Some(Arc::new(tls)) }, address)
     }
 
-    fn serve(port: Port, context: Arc<Context>, closed: watch::Receiver<bool>) -> (Mover, tokio::task::JoinHandle<()>) {
+    fn serve(
+        port: Port,
+        context: Arc<Context>,
+        closed: watch::Receiver<bool>,
+    ) -> (Mover, tokio::task::JoinHandle<()>) {
         let (mover, mut moves) = Mover::new(port.listener.local_addr().unwrap());
         (mover, tokio::spawn(async move { port.serve(context, closed, &mut moves).await }))
     }

@@ -61,7 +61,8 @@ impl ServiceSettings {
         self.values.extend(omitted.clone());
         self.values.retain(|_, value| !value.is_null() && value != "");
         let is_same = |key: &&str| {
-            let [new, old] = [self.values.get(*key), old(key)].map(|value| value.filter(|value| **value != false));
+            let [new, old] =
+                [self.values.get(*key), old(key)].map(|value| value.filter(|value| **value != false));
             new == old
         };
         match omitted.first() {
@@ -80,7 +81,8 @@ impl ServiceSettings {
             format!("{scheme}://{}", authority.rsplit('@').next().unwrap_or_default())
         };
         let values = if fixed { Map::new() } else { self.values.clone() };
-        let (secrets, values): (Map<_, _>, _) = values.into_iter().partition(|(key, _)| SECRETS.contains(&key.as_str()));
+        let (secrets, values): (Map<_, _>, _) =
+            values.into_iter().partition(|(key, _)| SECRETS.contains(&key.as_str()));
         ServiceView {
             kind: self.kind,
             name: self.name.clone(),
@@ -142,14 +144,19 @@ mod tests {
     use super::*;
 
     fn mail(values: &Value) -> ServiceSettings {
-        ServiceSettings { kind: ServiceKind::Mail, name: String::new(), values: values.as_object().unwrap().clone() }
+        ServiceSettings {
+            kind: ServiceKind::Mail,
+            name: String::new(),
+            values: values.as_object().unwrap().clone(),
+        }
     }
 
     #[test]
     fn stored_secret_is_reused_only_for_the_same_destination() {
         let stored = mail(&json!({"server": "smtps://a", "user": "u", "password": "sesame"}));
         let password = |change: Value| {
-            let mut entered = mail(&json!({"server": "smtps://a", "user": "u", "allow_plain": false, "ca": ""}));
+            let mut entered =
+                mail(&json!({"server": "smtps://a", "user": "u", "allow_plain": false, "ca": ""}));
             entered.values.extend(mail(&change).values);
             entered.completed(Some(&stored)).map(|all| all.values.get("password").cloned())
         };
@@ -157,7 +164,10 @@ mod tests {
         assert_eq!(password(json!({"server": "smtps://b", "password": "new"})), Ok(Some(json!("new"))));
         assert_eq!(password(json!({"user": "", "password": ""})), Ok(None));
         for key in DESTINATION {
-            assert!(password(json!({key: "other"})).unwrap_err().starts_with("password: enter it again"), "{key}");
+            assert!(
+                password(json!({key: "other"})).unwrap_err().starts_with("password: enter it again"),
+                "{key}"
+            );
         }
     }
 

@@ -39,4 +39,3 @@ pub fn sheet(devices: &[&DeviceView], simulated: &[String], people: &[PersonView
     };
     page.into_string()
 }
-

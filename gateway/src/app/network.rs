@@ -7,7 +7,9 @@ use std::{
 
 use gateway_api::Api;
 use gateway_ingest::listener::Mover;
-use gateway_model::{actor::Actor, configuration::NetworkSettings, errors::usage, exit, settings::GatewayInfo};
+use gateway_model::{
+    actor::Actor, configuration::NetworkSettings, errors::usage, exit, settings::GatewayInfo,
+};
 use gateway_ward::Ward;
 use host::{discovery, exit::ExitError};
 use tokio::sync::watch;
@@ -64,7 +66,13 @@ impl Network {
         });
     }
 
-    async fn change(self, api: &Api, ports: &[Mover; 2], wanted: NetworkSettings, by: &Actor) -> Result<(), ExitError> {
+    async fn change(
+        self,
+        api: &Api,
+        ports: &[Mover; 2],
+        wanted: NetworkSettings,
+        by: &Actor,
+    ) -> Result<(), ExitError> {
         let (lan, before) = (wanted.lan, current(&api.facts.borrow()));
         let address = wanted.address.filter(|address| !address.trim().is_empty());
         let address = address.as_deref().map(parse_public_address).transpose().map_err(usage)?;
@@ -79,7 +87,10 @@ impl Network {
                 move_ports(api, ports, lan).await?;
             }
             let reach = if lan { "the network" } else { "this machine only" };
-            Ok(api.ward.save_setting(stored, format!("the network settings (devices connect from {reach})"), by).await?)
+            Ok(api
+                .ward
+                .save_setting(stored, format!("the network settings (devices connect from {reach})"), by)
+                .await?)
         };
         let saved: Result<(), ExitError> = saved.await;
         match saved {
@@ -117,7 +128,9 @@ pub(super) async fn run_mdns(ward: Arc<Ward>, mut facts: watch::Receiver<Gateway
                 tracing::warn!("mDNS is unavailable, so clients will not find this gateway if its address changes: {error}");
             }));
         }
-        let failover = async { while events.recv().await.is_ok_and(|it| !matches!(it, Replaced { .. } | TookOver { .. })) {} };
+        let failover = async {
+            while events.recv().await.is_ok_and(|it| !matches!(it, Replaced { .. } | TookOver { .. })) {}
+        };
         tokio::select! {
             () = failover => {}
             Ok(()) = facts.changed() => announced = None,
@@ -132,7 +145,8 @@ mod tests {
     #[test]
     fn flags_and_the_file_win_over_stored_settings() {
         let stored = || NetworkSettings { lan: true, address: Some("stored.example".into()) };
-        let (mut config, mut extra) = (Config::new("D001".parse().unwrap(), "data".into()), ExtraConfig::default());
+        let (mut config, mut extra) =
+            (Config::new("D001".parse().unwrap(), "data".into()), ExtraConfig::default());
         let resolved = |config: &Config, extra: &ExtraConfig| {
             let (fixed, all) = Network::resolve(config, extra, stored());
             (fixed.lan_fixed, fixed.address_fixed, all.wearable_listen.to_string(), all.address.unwrap())

@@ -182,4 +182,3 @@ async fn simulated(client: &mut Client, devices: &[&DeviceView]) -> Result<Vec<S
         tokio::time::sleep(FIRST_SAMPLE_TIMEOUT / 20).await;
     }
 }
-

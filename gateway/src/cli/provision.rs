@@ -5,8 +5,8 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 use clap::{Args, Subcommand};
 use gateway_console::table::table;
 use gateway_model::{
-    device_table::SPARE,
     arguments::Assignment,
+    device_table::SPARE,
     exit,
     request::{Operation, Request, operations as op},
     text::{bytes, pluralise},
@@ -31,7 +31,6 @@ use super::{
     print::{interval, or_empty},
     wearables::read_public_key,
 };
-
 
 /// Flags for the Wi-Fi network to configure on a wearable.
 #[derive(Debug, Args)]

@@ -25,7 +25,9 @@ pub(super) async fn returning_patient(
     let similar = common.call(op::SimilarPatients { fields: fields.clone() }).await.unwrap_or_else(|stop| {
         // The admission itself reports the other errors, and an older gateway cannot search.
         if ExitError::exit_of(&stop) == Exit::Failed {
-            warn(&format!("former patients were not searched, so check for an earlier record and its allergies: {stop}"));
+            warn(&format!(
+                "former patients were not searched, so check for an earlier record and its allergies: {stop}"
+            ));
         }
         Vec::new()
     });

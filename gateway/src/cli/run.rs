@@ -399,7 +399,8 @@ impl StartPlan {
     pub fn extra_config(&self) -> Result<ExtraConfig, ExitError> {
         let read = self.settings.config.as_deref().map(ConfigFile::read_with_extra).transpose()?;
         let (file, mut extra) = read.unwrap_or_default();
-        extra.has_listen = [&file, &self.settings.flags].iter().any(|set| set.listen.or(set.wearable_listen).is_some());
+        extra.has_listen =
+            [&file, &self.settings.flags].iter().any(|set| set.listen.or(set.wearable_listen).is_some());
         match self.portal {
             Some(WebListen::At(address)) => extra.portal.listen = Some(address),
             Some(WebListen::Off) => extra.portal.listen = None,

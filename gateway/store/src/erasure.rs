@@ -261,7 +261,7 @@ mod tests {
         ),
         (
             "gateway data",
-            "identity own_keys segments restores readers files in_files backup copied_files staff access channels timetables partners fork portal_secrets settings sqlite_sequence",
+            "identity own_keys segments restores readers files in_files backup copied_files staff access channels timetables partners fork portal_secrets clinic_settings sqlite_sequence",
         ),
     ];
 

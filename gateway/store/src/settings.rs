@@ -34,7 +34,8 @@ impl ReadTx<'_> {
     /// # Errors
     /// [`crate::StoreError::Damaged`].
     pub fn setting<T: Setting>(&self) -> Result<T> {
-        let stored: Option<String> = self.value("SELECT content FROM settings WHERE name = ?1", [T::NAME])?;
+        let stored: Option<String> =
+            self.value("SELECT content FROM clinic_settings WHERE name = ?1", [T::NAME])?;
         stored.map_or_else(|| Ok(T::default()), |stored| serde_json::from_str(&stored).map_err(damaged))
     }
 }
@@ -43,7 +44,7 @@ impl WriteTx<'_> {
     /// # Errors
     /// If the write fails.
     pub fn save_setting<T: Setting>(&self, setting: &T) -> Result<()> {
-        let sql = "INSERT INTO settings VALUES (?1, ?2) ON CONFLICT (name) DO UPDATE SET content = excluded.content";
+        let sql = "INSERT INTO clinic_settings VALUES (?1, ?2) ON CONFLICT (name) DO UPDATE SET content = excluded.content";
         self.run(sql, params![T::NAME, to_json(setting)?])
     }
 }

@@ -165,12 +165,12 @@ test("after a restart, a nurse runs a shift from admission to export", async () 
   await nurse.getByText("50–125").waitFor();
 
   await nurse.locator(".patient-banner").getByRole("button").last().click();
-  await dialog(nurse).getByLabel(/^Blood pressure/).fill("85/50");
+  await dialog(nurse).getByLabel(/^Blood pressure/).fill("65/40");
   await press(dialog(nurse), "OK");
   await until("the phone and the webhook get the alarm", () => [/"priority":[45].*P001|P001.*"priority":[45]/, /"event":"alarm"/].every((part) => received.some(({ body }) => part.test(body))));
   await nurse.locator(".alarm-line").getByRole("button", { name: "Accept" }).click();
   await nurse.getByRole("tab", { name: "NEWS2 chart" }).click();
-  await nurse.getByRole("cell", { name: "85/50 +3" }).waitFor();
+  await nurse.getByRole("cell", { name: "65/40 +3" }).waitFor();
   await look("news2-390", nurse);
 
   await navigate(nurse, "Messages");
@@ -179,7 +179,7 @@ test("after a restart, a nurse runs a shift from admission to export", async () 
   await press(dialog(nurse), "Cancel");
   await nurse.goto("/bed/P001/notes");
   await nurse.getByText(/^Stays/).click();
-  assert.match(await download(nurse.getByRole("button", { name: "CSV" })), /85/);
+  assert.match(await download(nurse.getByRole("button", { name: "CSV" })), /65/);
   await nurse.context().close();
 });
 

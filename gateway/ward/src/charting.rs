@@ -87,11 +87,13 @@ impl ObservationService<'_> {
                 let rows = view.observed_up_to(&id, period.start, up_to, PAGE)?;
                 let next = rows.get(PAGE as usize - 1).map(|(number, last)| (last.at, number - 1));
                 let adult = view.person(&id)?.filter(|person| !is_child(person.details.born.as_deref(), now));
-                let scale = adult.map(|person| if person.low_oxygen.is_some() { Scale::Two } else { Scale::One });
+                let scale =
+                    adult.map(|person| if person.low_oxygen.is_some() { Scale::Two } else { Scale::One });
                 let scored = |row| {
                     let one = view.observed_view(row)?;
                     let score = scale.map(|scale| one.observation.signs().unwrap_or_default().score(scale));
-                    let points = Part::ALL.into_iter().filter_map(|part| Some((part, score.as_ref()?.points(part)?)));
+                    let points =
+                        Part::ALL.into_iter().filter_map(|part| Some((part, score.as_ref()?.points(part)?)));
                     Ok(ObservedView { points: points.collect(), ..one })
                 };
                 Ok((rows.into_iter().map(scored).collect::<Result<Vec<_>, StoreError>>()?, next))

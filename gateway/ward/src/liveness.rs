@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use gateway_model::{configuration::ServiceSettings, 
+use gateway_model::{
+    configuration::ServiceSettings,
     journal::JournalEvent,
     time::millis,
     view::{ChannelKind, Downtime, LivenessView, PingView},

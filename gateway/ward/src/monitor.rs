@@ -101,7 +101,17 @@ impl MonitoringService<'_> {
             let departed =
                 people.into_iter().flatten().filter(|person| person.discharged.is_some()).collect();
             let (reminders, default_limits) = (view.alarm_reminders()?, view.setting()?);
-            Ok(StoredAlarms { alarms, last, times, reminders, default_limits, monitoring, departed, recent, of_spots })
+            Ok(StoredAlarms {
+                alarms,
+                last,
+                times,
+                reminders,
+                default_limits,
+                monitoring,
+                departed,
+                recent,
+                of_spots,
+            })
         });
         let stored = read.await?;
         self.ward.state().restore(stored, self.ward.now());

@@ -17,7 +17,12 @@ impl Ward {
     ///
     /// # Errors
     /// If the write fails.
-    pub async fn save_setting(&self, setting: impl Setting, what: String, by: &Actor) -> Result<(), StoreError> {
+    pub async fn save_setting(
+        &self,
+        setting: impl Setting,
+        what: String,
+        by: &Actor,
+    ) -> Result<(), StoreError> {
         let event = JournalEvent::Configured { what, by: by.clone() };
         self.record(&event, self.now().wall, move |ledger| ledger.save_setting(&setting)).await?;
         self.publish(event);
@@ -35,13 +40,18 @@ impl MonitoringService<'_> {
     ///
     /// # Errors
     /// If a limit is invalid or would need a confirmation for one patient, or if the write fails.
-    pub async fn set_default_limits(self, own: &BTreeMap<Sign, Option<Range>>, by: &Actor) -> Result<Limits, ExitError> {
+    pub async fn set_default_limits(
+        self,
+        own: &BTreeMap<Sign, Option<Range>>,
+        by: &Actor,
+    ) -> Result<Limits, ExitError> {
         let limits = self.default_limits().changed(None, own);
         for (sign, range) in &limits.own {
             range.check(*sign).map_err(AlarmError::from)?;
             if limits.risk(*sign).is_some() {
                 return Err(usage(format!(
-                    "{}: these limits are not safe for every patient; set them for each patient who needs them", sign.name()
+                    "{}: these limits are not safe for every patient; set them for each patient who needs them",
+                    sign.name()
                 )));
             }
         }

@@ -63,7 +63,12 @@ impl PairingService<'_> {
     }
 
     /// Reopens the closed alarms of a marked period, which is given in Unix milliseconds.
-    async fn reopen_alarms(self, patient: &PatientId, period: Range<u64>, by: &Actor) -> Result<(), PeopleError> {
+    async fn reopen_alarms(
+        self,
+        patient: &PatientId,
+        period: Range<u64>,
+        by: &Actor,
+    ) -> Result<(), PeopleError> {
         self.ward.write_journal().await?;
         let (patient, span) = (patient.clone(), UnixMillis(period.start)..UnixMillis(period.end + 1));
         let marked = self.ward.store.read(move |view| {
@@ -78,7 +83,9 @@ impl PairingService<'_> {
             }
         });
         let marked = marked.await?;
-        self.ward.with_alarms(|state, now| state.monitor.alarms_mut().reopen_for_wearer(marked, &by.to_string(), now));
+        self.ward.with_alarms(|state, now| {
+            state.monitor.alarms_mut().reopen_for_wearer(marked, &by.to_string(), now)
+        });
         Ok(())
     }
 

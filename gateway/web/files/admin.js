@@ -8,7 +8,7 @@ import { table } from "./chart.js";
 import { attempt, loader, request } from "./dialog.js";
 import { card, fill, h } from "./dom.js";
 import { equipment } from "./equipment.js";
-import { editClinic, editTimes } from "./gateway.js";
+import { editClinic, editTimes, TIMES } from "./gateway.js";
 import { changeDefaultLimits } from "./limits.js";
 import * as live from "./live.js";
 import { inWords } from "./monitoring.js";
@@ -81,7 +81,7 @@ function alarmDefaults(place) {
   const load = loader(place, fetched, ({ limits, times }) => [h("div", { class: "cards" },
     card(t("defaults"), h("p", { class: "quiet" }, t("defaults.hint")), table([t("sign"), t("limits.range"), t("limits.far")], Object.entries(limits).map(([sign, { range, far }]) => [t(`limit.${sign}`), inWords(range), far ? inWords(far) : "--"])),
       h("p", { class: "buttons" }, h("button", { onclick: () => changeDefaultLimits(limits).then(load) }, t("limits.change")))),
-    card(t("times"), table([t("what"), t("value")], Object.entries(times).map(([name, ms]) => [t(`times.${name}`).replace(/ \(.*\)$/, ""), duration(Number(ms))])),
+    card(t("times"), table([t("what"), t("value")], TIMES.map(([name]) => [t(`times.${name}`).replace(/ \(.*\)$/, ""), duration(times[name])])),
       h("p", { class: "buttons" }, h("button", { onclick: () => attempt(editTimes).then(load) }, t("change")))))]);
   return load;
 }

@@ -14,12 +14,14 @@ export const editClinic = () => request(t("clinic"), [
   { name: "name", label: t("clinic.name"), value: live.status?.clinic?.name ?? "" }, { name: "phone", label: t("clinic.phone"), value: live.status?.clinic?.phone ?? "" },
 ], t("ok"), async (values) => { await ask("clinic", values); }, t("clinic.hint"));
 
+/** The escalation times in order, each with the unit of its field in milliseconds. */
+export const TIMES = Object.entries({ next_ms: 1_000, all_ms: 1_000, nobody_ms: 1_000, unwatched_ms: 1_000, question_ms: 60_000, remind_high_ms: 60_000, remind_medium_ms: 60_000 });
+
 export const editTimes = async () => {
   const now = { ...await ask("alarm_times", {}), ...await ask("alarm_reminders", {}) };
-  const units = Object.entries({ next_ms: 1_000, all_ms: 1_000, nobody_ms: 1_000, unwatched_ms: 1_000, question_ms: 60_000, remind_high_ms: 60_000, remind_medium_ms: 60_000 });
-  const fields = units.map(([name, unit]) => ({ name, label: t(`times.${name}`), type: "number", step: "any", value: String(now[name] / unit), required: true }));
+  const fields = TIMES.map(([name, unit]) => ({ name, label: t(`times.${name}`), type: "number", step: "any", value: String(now[name] / unit), required: true }));
   await request(t("times"), fields, t("ok"), async (values) => {
-    const { remind_high_ms, remind_medium_ms, ...times } = Object.fromEntries(units.map(([name, unit]) => [name, Math.round(Number(values[name]) * unit)]));
+    const { remind_high_ms, remind_medium_ms, ...times } = Object.fromEntries(TIMES.map(([name, unit]) => [name, Math.round(Number(values[name]) * unit)]));
     await ask("alarm_times", { times });
     if (remind_high_ms !== now.remind_high_ms || remind_medium_ms !== now.remind_medium_ms) await ask("alarm_reminders", { reminders: { remind_high_ms, remind_medium_ms } });
   });

@@ -1,6 +1,6 @@
 // A bed's rhythm and spot readings, and the ways in which its monitoring differs from the defaults.
 
-import { findingName, perMinute, rhythmOf, SIGNS } from "./bed.js";
+import { findingName, number, perMinute, rhythmOf, SIGNS } from "./bed.js";
 import { h, refill } from "./dom.js";
 import { now } from "./live.js";
 import { duration, moment, t } from "./words.js";
@@ -34,14 +34,23 @@ function marks({ own_limits = [], not_monitored = [], adult_limits, alarm_delay_
   ];
 }
 
-/** Notes for a bed's spot readings, such as `BP 60/30! (5 min ago)`. @param {Patient} bed @returns {Note[]} */
-function spots({ spot = [], sentAt }) {
+/**
+ * Notes for a bed's spot readings, such as `BP 60/30! (5 min ago)`. Normal values of the same age share a note.
+ * @param {Patient} bed
+ * @param {boolean} isTile omits a normal value beside a live one of the same sign
+ * @returns {Note[]}
+ */
+function spots(bed, isTile) {
+  const isLive = (/** @type {string} */ sign) => SIGNS.filter(({ limit }) => limit === sign).map((one) => number(bed, one)).some(({ text, isSkin }) => text !== "--" && !isSkin);
+  const spot = (bed.spot ?? []).filter(({ sign, beyond }) => beyond || !isTile || !isLive(sign));
   const pressures = spot.some(({ sign }) => sign === "systolic") ? spot.filter(({ sign }) => PRESSURES.has(sign)) : [];
   const both = pressures.filter(({ sign }) => sign !== "mean_pressure").map(({ value }) => value.toFixed(0)).join("/");
-  return spot.filter((one) => one.sign === "systolic" || !pressures.includes(one)).map(({ sign, value, beyond, age_ms }) => {
+  const all = spot.filter((one) => one.sign === "systolic" || !pressures.includes(one)).map(({ sign, value, beyond, age_ms }) => {
     const [text, isBeyond] = sign === "systolic" ? [`${t("pressure.short")} ${both}`, pressures.some((one) => one.beyond)] : [`${label(sign)} ${value}`, beyond];
-    return { text: t("spot", { value: text + (isBeyond ? "!" : ""), age: duration(age_ms + now() - sentAt) }), look: isBeyond ? "caution" : "" };
+    return { text: text + (isBeyond ? "!" : ""), isBeyond, age: duration(age_ms + now() - bed.sentAt) };
   });
+  const groups = all.map((one) => (one.isBeyond ? [one] : all.filter(({ isBeyond, age }) => !isBeyond && age === one.age))).filter(([first], at) => first === all[at]);
+  return groups.map((group) => ({ text: t("spot", { value: group.map(({ text }) => text).join(", "), age: group[0]?.age ?? "" }), look: group[0]?.isBeyond ? "beyond" : "" }));
 }
 
 /**
@@ -56,11 +65,11 @@ function rhythm(bed, isTile) {
   const { status, finding, rate } = found;
   const text = t(`rhythm.${status}`, { finding: findingName(finding ?? "") }) + perMinute(rate);
   if (finding === "no finding" || status === "settling" || status === "stale") return isTile ? [] : [{ text, look: "" }];
-  return [{ text, look: finding ? "caution" : "reduced" }];
+  return [{ text, look: finding ? "beyond" : "reduced" }];
 }
 
 /** Renders a bed's rhythm, spot readings and monitoring notes. @param {HTMLElement} element @param {Patient | undefined} bed */
 export function showMonitoring(element, bed, isTile = false) {
-  const notes = bed ? [...rhythm(bed, isTile), ...spots(bed), ...marks(bed)] : [];
+  const notes = bed ? [...rhythm(bed, isTile), ...spots(bed, isTile), ...marks(bed)] : [];
   refill(element, notes, () => notes.map(({ text, look }) => h("span", { class: look }, text)));
 }

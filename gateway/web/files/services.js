@@ -52,8 +52,7 @@ function sectionOf(all, typed, old) {
   return Object.fromEntries(all.filter(({ name }) => !name.includes(".")).flatMap(({ name, type }) => {
     const text = type === "password" ? typed[name] ?? "" : typed[name]?.trim() ?? "";
     if (!text && old?.secrets.includes(name) && !typed[`${name}.clear`]) return [];
-    if (name === "events") return [[name, text.split(/[\s,]+/).filter(Boolean)]];
-    return [[name, type === "checkbox" ? text === "yes" : type === "number" && text ? Number(text) : text]];
+    return [[name, name === "events" ? text.split(/[\s,]+/).filter(Boolean) : type === "checkbox" ? text === "yes" : type === "number" && text ? Number(text) : text]];
   }));
 }
 
@@ -67,7 +66,7 @@ function edit(kind, others, old) {
     if (!old && others.some((other) => other.name.toLowerCase() === name.toLowerCase())) throw new Error(t("setting.name.taken"));
     await ask("configure_service", { kind, name, values: sectionOf(all, typed, old), untested: typed["untested"] === "yes" }).catch((error) => {
       // Name the field that the gateway's message is about.
-      throw new Error(error.message.replace(/^([a-z_]+):/, (/** @type {string} */ whole, /** @type {string} */ key) => `${all.find((field) => field.name === key)?.label ?? key}:`));
+      throw new Error(error.message.replace(/^([a-z_]+):/, (/** @type {string} */ _, /** @type {string} */ key) => `${all.find((field) => field.name === key)?.label ?? key}:`));
     });
     notice(t(isNamed(kind) ? "setting.saved" : "setting.saved.staff"));
   });

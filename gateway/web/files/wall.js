@@ -194,7 +194,6 @@ function tile(id, resized) {
   /** @param {Patient} bed @param {boolean} hasCardiacAlarm @param {boolean} hasTrends */
   function draw(bed, hasCardiacAlarm, hasTrends) {
     [isCardiac, hasRoom] = [hasCardiacAlarm, hasTrends];
-    element.classList.toggle("trends", hasTrends && canvas.hidden && signal.hidden);
     drawHospital(bed);
     showMonitoring(notes, bed, true);
     setText(name, live.nameOf(bed.id));
@@ -231,6 +230,7 @@ function tile(id, resized) {
     const device = isCardiac || chosen().includes(id) ? heartDevice(bed) : undefined;
     waves.setAttribute("aria-pressed", String(chosen().includes(id)));
     canvas.hidden = device === undefined;
+    element.classList.toggle("trends", hasTrends);
     if (device === shown?.device) return;
     shown?.end();
     shown = device === undefined ? null : { device, end: sweep(device, canvas) };

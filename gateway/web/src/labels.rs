@@ -19,7 +19,10 @@ pub(crate) struct LabelQuery {
     devices: Option<String>,
 }
 
-pub(crate) async fn labels(mut visitor: WebCaller, Query(wanted): Query<LabelQuery>) -> Result<Html<String>, HttpError> {
+pub(crate) async fn labels(
+    mut visitor: WebCaller,
+    Query(wanted): Query<LabelQuery>,
+) -> Result<Html<String>, HttpError> {
     let lists = json!([
         visitor.execute(Request::Devices {}).await?,
         visitor.execute(Request::Wearables {}).await?,

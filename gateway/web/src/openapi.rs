@@ -135,7 +135,9 @@ fn path(Description { verb, mut request, response, exposure, .. }: Description) 
     let mut post = post(&verb, summary.as_str()?, &request, &response, None);
     let only = match exposure {
         Exposure::Local => Some("Owner only: use the control socket. HTTPS returns 403."),
-        Exposure::Owner => Some("Owner only: use the control socket or the owner's sign-in link. Others get 403."),
+        Exposure::Owner => {
+            Some("Owner only: use the control socket or the owner's sign-in link. Others get 403.")
+        }
         _ => None,
     };
     if let Some(only) = only {

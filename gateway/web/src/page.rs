@@ -29,8 +29,8 @@ struct Design;
 
 /// The first path segments that `files/main.js` routes.
 const PAGES: [&str; 15] = [
-    "", "access", "admin", "alarms", "bed", "devices", "events", "gateway", "messages", "patients", "settings",
-    "staff", "trust", "ward", "worklist",
+    "", "access", "admin", "alarms", "bed", "devices", "events", "gateway", "messages", "patients",
+    "settings", "staff", "trust", "ward", "worklist",
 ];
 
 /// Serves the HTML shell. Other paths get 404, so that a misdirected health check fails.
@@ -68,7 +68,8 @@ pub(crate) async fn file(Path(name): Path<String>, headers: HeaderMap) -> Respon
         let head = [(header::CACHE_CONTROL, "no-cache"), (header::CONTENT_TYPE, "application/json")];
         return (head, language.catalogue()).into_response();
     }
-    let Some(file) = Files::get(&name).or_else(|| SharedFiles::get(&name)).or_else(|| Design::get(&name)) else {
+    let Some(file) = Files::get(&name).or_else(|| SharedFiles::get(&name)).or_else(|| Design::get(&name))
+    else {
         return StatusCode::NOT_FOUND.into_response();
     };
     let tag = format!("\"{}\"", hex::encode(file.metadata.sha256_hash()));

@@ -51,7 +51,9 @@ impl Handle<op::AddChannel> for Api {
                 return Err(usage("enter one email address, such as ann@clinic.example"));
             }
             (ChannelKind::Webhook, _) => {
-                return Err(usage("add webhooks under Administration, or as [[webhook]] sections in the configuration file"));
+                return Err(usage(
+                    "add webhooks under Administration, or as [[webhook]] sections in the configuration file",
+                ));
             }
         };
         let Some(server) = channels(self, by).into_iter().find(|one| one.kind == kind && one.who.is_none())
@@ -78,7 +80,8 @@ impl Handle<op::AddChannel> for Api {
         };
         self.ward.commit_event(offered).await?;
         let code = self.chats.issue_code(&member, names, now.mono);
-        added.link = lock(&self.chats.bot_name).as_ref().map(|bot| format!("https://t.me/{bot}?start={code}"));
+        added.link =
+            lock(&self.chats.bot_name).as_ref().map(|bot| format!("https://t.me/{bot}?start={code}"));
         Ok(AddedChannel { code: Some(code), expires: Some(rfc3339(now.wall + CHAT_CODE_LIFETIME)), ..added })
     }
 }

@@ -73,7 +73,11 @@ impl Handle<op::ConfigureService> for Api {
 }
 
 impl Handle<op::ConfigureNetwork> for Api {
-    async fn handle(&self, op::ConfigureNetwork { lan, address }: op::ConfigureNetwork, by: &Actor) -> Reply<()> {
+    async fn handle(
+        &self,
+        op::ConfigureNetwork { lan, address }: op::ConfigureNetwork,
+        by: &Actor,
+    ) -> Reply<()> {
         self.configuration.network.apply(NetworkSettings { lan, address }, by).await
     }
 }

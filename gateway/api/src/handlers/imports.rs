@@ -74,11 +74,11 @@ impl Planned {
 
 /// Decodes an uploaded file.
 pub(super) fn decode(data: &str) -> Reply<Vec<u8>> {
-        let bytes = STANDARD.decode(data).map_err(|_| usage("the file must be sent in base64"))?;
-        if bytes.len() > MAX_BYTES {
-            return Err(usage("the file is larger than 1 MB; split it"));
-}
-Ok(bytes)
+    let bytes = STANDARD.decode(data).map_err(|_| usage("the file must be sent in base64"))?;
+    if bytes.len() > MAX_BYTES {
+        return Err(usage("the file is larger than 1 MB; split it"));
+    }
+    Ok(bytes)
 }
 
 impl Handle<op::Import> for Api {

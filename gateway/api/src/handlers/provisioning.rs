@@ -88,7 +88,8 @@ impl Handle<op::ProvisionCancel> for Api {
 
 impl Handle<op::ProvisionSimulate> for Api {
     async fn handle(&self, _: op::ProvisionSimulate, by: &Actor) -> Reply<view::JobView> {
-        let Some(simulate) = self.simulator.filter(|_| self.facts.borrow().profile == Some(Profile::Development))
+        let Some(simulate) =
+            self.simulator.filter(|_| self.facts.borrow().profile == Some(Profile::Development))
         else {
             let message =
                 "provisioning is simulated only by a gateway that was started with --profile development";

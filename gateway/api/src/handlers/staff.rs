@@ -16,7 +16,10 @@ use host::exit::ExitError;
 use tokio::task::spawn_blocking;
 
 use super::Reply;
-use crate::{Api, login::{Source, new_token}};
+use crate::{
+    Api,
+    login::{Source, new_token},
+};
 
 impl Handle<op::Staff> for Api {
     async fn handle(&self, _: op::Staff, _: &Actor) -> Reply<Vec<MemberView>> {
@@ -53,10 +56,16 @@ impl Handle<op::ChangePin> for Api {
 impl Handle<op::ChangeOwnPin> for Api {
     async fn handle(&self, op::ChangeOwnPin { old, new }: op::ChangeOwnPin, by: &Actor) -> Reply<()> {
         let source = by.browser().filter(|_| by.is_member());
-        let source = source.ok_or_else(|| usage("sign in to the web interface with your name and PIN first"))?;
+        let source =
+            source.ok_or_else(|| usage("sign in to the web interface with your name and PIN first"))?;
         new.parse::<Pin>().map_err(usage)?;
         let member = self.verify_pin(by, Source::Browser(network_of(source)), &by.to_string(), &old).await?;
-        <Self as Handle<op::ChangePin>>::handle(self, op::ChangePin { name: member.name, pin: Some(new) }, by).await?;
+        <Self as Handle<op::ChangePin>>::handle(
+            self,
+            op::ChangePin { name: member.name, pin: Some(new) },
+            by,
+        )
+        .await?;
         Ok(())
     }
 }

@@ -304,7 +304,8 @@ fn stored_broker_publishes_without_a_restart_until_it_is_removed() {
     broker.open();
     let (all, ward) = (broker.subscribe("#"), ward_with(""));
     let url = broker.settings("ward").split('\'').nth(1).unwrap().to_owned();
-    let values = json!({"broker": url, "allow_plain": true, "topics": "ward", "user": "ward", "password": "sesame"});
+    let values =
+        json!({"broker": url, "allow_plain": true, "topics": "ward", "user": "ward", "password": "sesame"});
     let configure = |values: &Value| {
         ward.request(&json!({"verb": "configure_service", "kind": "mqtt", "name": "hub", "values": values}));
     };

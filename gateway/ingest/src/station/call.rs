@@ -136,7 +136,11 @@ impl Station {
     }
 
     /// Looks for a device that waits to be provisioned with this code, except at the `wrong` addresses.
-    pub async fn find(&self, code: protocol::pairing::code::PairingCode, wrong: &[SocketAddr]) -> Option<SocketAddr> {
+    pub async fn find(
+        &self,
+        code: protocol::pairing::code::PairingCode,
+        wrong: &[SocketAddr],
+    ) -> Option<SocketAddr> {
         let is_alone = self.facts().patients.ip().is_loopback() && self.facts().wearables.ip().is_loopback();
         discovery::find_device(code.selector, wrong, is_alone || !self.facts().mdns).await
     }

@@ -150,7 +150,8 @@ impl Channels {
 /// Notifies staff after an unmonitored period. The last hour's periods are added up, so that repeated short crashes are
 /// reported too. Never returns.
 pub(super) async fn report_downtime(ward: Arc<Ward>, servers: Vec<Channel>, is_start: bool) {
-    let (mut newest, mut _sending) = (ward.liveness().view().downtime.pop().filter(|_| !is_start), JoinSet::new());
+    let (mut newest, mut _sending) =
+        (ward.liveness().view().downtime.pop().filter(|_| !is_start), JoinSet::new());
     loop {
         let now = ward.liveness().next_pass().await;
         let periods = ward.liveness().view().downtime;

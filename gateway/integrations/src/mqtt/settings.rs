@@ -156,7 +156,11 @@ impl Brokers {
 
     /// Checks that every broker accepts the login.
     pub(crate) async fn probe(&self) -> Result<(), String> {
-        let logins = self.publishing.iter().map(|one| &one.login).chain(self.subscriptions.iter().map(|one| &one.login));
+        let logins = self
+            .publishing
+            .iter()
+            .map(|one| &one.login)
+            .chain(self.subscriptions.iter().map(|one| &one.login));
         for login in logins.collect::<Vec<_>>() {
             let id = super::reconnect::client_id(&host::entropy::random_bytes::<16>(), "test");
             mqtt::Link::open(login, &id, None).await.map_err(|error| error.to_string())?;

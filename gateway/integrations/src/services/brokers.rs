@@ -44,7 +44,12 @@ impl RunningBrokers {
 
     /// Adds a service's brokers, which connect once [`Self::run`] is called. Returns the names of their cursors.
     pub(super) async fn add(&self, service: &str, brokers: Brokers) -> Result<Vec<String>, StoreError> {
-        let mut own = Running { service: service.into(), bridges: Vec::new(), subscribers: Vec::new(), tasks: JoinSet::new() };
+        let mut own = Running {
+            service: service.into(),
+            bridges: Vec::new(),
+            subscribers: Vec::new(),
+            tasks: JoinSet::new(),
+        };
         for subscription in brokers.subscriptions {
             let subscriber = Subscriber::new(&self.ward, subscription, &self.secret);
             own.subscribers.push(subscriber.place);
@@ -97,7 +102,11 @@ impl RunningBrokers {
         let has_ended = |cx: &mut std::task::Context<'_>| {
             let mut all = lock(&self.all);
             let mut polled = all.iter_mut().map(|one| one.tasks.poll_join_next(cx));
-            if polled.any(|task| matches!(task, Poll::Ready(Some(_)))) { Poll::Ready(()) } else { Poll::Pending }
+            if polled.any(|task| matches!(task, Poll::Ready(Some(_)))) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
         };
         // An added service wakes `added`, so that its tasks are polled too.
         let mut changes = self.is_started.subscribe();

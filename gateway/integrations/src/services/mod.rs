@@ -125,13 +125,18 @@ impl Services {
     }
 
     fn publish(&self, api: &Api) {
-        let stored = self.stored.iter().map(|(service, section)| service.view(false, section.as_ref().err().cloned()));
+        let stored =
+            self.stored.iter().map(|(service, section)| service.view(false, section.as_ref().err().cloned()));
         let all = self.fixed.services().map(|service| service.view(true, None)).chain(stored).collect();
         api.configuration.view.send_modify(|view| view.services = all);
     }
 
     /// Validates and tests entered settings.
-    async fn prepare(&self, entered: ServiceSettings, untested: bool) -> Result<(ServiceSettings, Section), ExitError> {
+    async fn prepare(
+        &self,
+        entered: ServiceSettings,
+        untested: bool,
+    ) -> Result<(ServiceSettings, Section), ExitError> {
         let is_name = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
         let lengths = if entered.kind.is_named() { 1..=32 } else { 0..=0 };
         if !lengths.contains(&entered.name.len()) || !entered.name.chars().all(is_name) {
@@ -145,7 +150,9 @@ impl Services {
         let section = self.section(&service).map_err(usage)?;
         if !untested {
             let (channels, brokers) = section.sections.validate()?;
-            let failed = |why: String| ErrorCode::Down.error(format!("not saved, because the test failed: {}", section.reword(&why)));
+            let failed = |why: String| {
+                ErrorCode::Down.error(format!("not saved, because the test failed: {}", section.reword(&why)))
+            };
             channels.probe().await.and(brokers.probe().await).map_err(failed)?;
         }
         Ok((service, section))
@@ -185,9 +192,13 @@ impl Services {
         self.stored.extend(new.map(|(service, section)| (service, Ok(section))));
         let readers = brokers.add(&title, Brokers::of(&own.mqtt)?).await?;
         unused.extend(before.webhook_readers());
-        unused.retain(|reader| !readers.contains(reader) && all.webhook_readers().all(|used| used != *reader));
+        unused
+            .retain(|reader| !readers.contains(reader) && all.webhook_readers().all(|used| used != *reader));
         // An abandoned cursor would hold back the archiving of the journal.
-        Ok(ward.store().write(move |ledger| unused.iter().try_for_each(|reader| ledger.forget_reader(reader))).await?)
+        Ok(ward
+            .store()
+            .write(move |ledger| unused.iter().try_for_each(|reader| ledger.forget_reader(reader)))
+            .await?)
     }
 }
 
@@ -205,7 +216,8 @@ impl OpenServices {
                         Some(change) = changes.recv() => change,
                         _ = running.join_next() => return,
                     };
-                    let outcome = Box::pin(services.change(change, &by, &api, (&mut running, &brokers))).await;
+                    let outcome =
+                        Box::pin(services.change(change, &by, &api, (&mut running, &brokers))).await;
                     services.publish(&api);
                     answer.send(outcome).ok();
                 }

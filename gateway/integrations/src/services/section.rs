@@ -118,7 +118,8 @@ impl Section {
         let unfit = channels.unfit().into_iter().map(|(.., unfit)| unfit).next();
         let unfit = unfit.or_else(|| mqtt.iter().find_map(|one| one.unfit().next()));
         let unfit = unfit.filter(|_| profile == Some(Profile::Production));
-        let unfit = unfit.map(|(key, remedy)| format!("{key}: not allowed in the production profile: {remedy}"));
+        let unfit =
+            unfit.map(|(key, remedy)| format!("{key}: not allowed in the production profile: {remedy}"));
         let invalid = || own.sections.validate().err().map(|error| error.to_string());
         match read.err().map(|error| error.to_string()).or_else(invalid).or(unfit) {
             Some(why) => Err(own.reword(&why)),
@@ -128,8 +129,10 @@ impl Section {
 
     /// Rewrites a message about a section and its files for the settings that were entered.
     pub(super) fn reword(&self, message: &str) -> String {
-        let message = message.strip_prefix('[').and_then(|rest| rest.split_once(": ")).map_or(message, |(_, why)| why);
-        let named = |text: String, (key, file): &(&str, File)| text.replace(&path(file), &format!("the {key}"));
+        let message =
+            message.strip_prefix('[').and_then(|rest| rest.split_once(": ")).map_or(message, |(_, why)| why);
+        let named =
+            |text: String, (key, file): &(&str, File)| text.replace(&path(file), &format!("the {key}"));
         self.files.iter().fold(message.replace("_file", ""), named)
     }
 }

@@ -106,7 +106,7 @@ pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
         small_table("certificates", "n"),
         small_table("phones", "key_id"),
         small_table("portal_secrets", "name"),
-        small_table("settings", "name"),
+        small_table("clinic_settings", "name"),
         small_table("manifests", "serial"),
         small_table("legacy_devices", "device"),
         small_table("hospital_devices", "device"),

@@ -65,7 +65,9 @@ fn replica_uses_the_server_that_was_set_up_on_the_primary() {
     ask(&replica_host, &Vec::from_iter(follow.split(' ')));
     let replica = Replica::start(replica_host.with(&clock));
     replica.add_to(&ward.spot, ward.gateway());
-    ward.request(&json!({"verb": "configure_service", "kind": "ntfy", "values": {"server": url, "token": NTFY_TOKEN}}));
+    ward.request(
+        &json!({"verb": "configure_service", "kind": "ntfy", "values": {"server": url, "token": NTFY_TOKEN}}),
+    );
     let phone = subscribe(&host, &url, &ward.cli_json(&["channel", "add", "Ann", "ntfy"])["address"]);
     ward.take_gateway().kill();
     let second = || replica.spot.run("gateway", &["second"]).text();

@@ -74,7 +74,17 @@ pub(crate) struct StoredAlarms {
 
 impl Monitor {
     pub(crate) fn restore(&mut self, cx: Context<'_>, loaded: StoredAlarms, now: Now) {
-        let StoredAlarms { alarms, last, times, reminders, default_limits, monitoring, departed, recent, of_spots } = loaded;
+        let StoredAlarms {
+            alarms,
+            last,
+            times,
+            reminders,
+            default_limits,
+            monitoring,
+            departed,
+            recent,
+            of_spots,
+        } = loaded;
         self.default_limits = default_limits;
         (self.times, self.reminders, self.monitoring) = (times, reminders, monitoring);
 
@@ -161,8 +171,13 @@ impl Monitor {
         let own = |sign| {
             let (range, risk) =
                 (limits.rule(sign).map(|rule| rule.range).unwrap_or_default(), limits.risk(sign));
-            let is_default = self.default_limits.last().is_some_and(|ward| ward.own.get(&sign) == limits.own.get(&sign));
-            (limits.own.contains_key(&sign) && !is_default || risk.is_some()).then_some(OwnLimit { sign, range, risk })
+            let is_default =
+                self.default_limits.last().is_some_and(|ward| ward.own.get(&sign) == limits.own.get(&sign));
+            (limits.own.contains_key(&sign) && !is_default || risk.is_some()).then_some(OwnLimit {
+                sign,
+                range,
+                risk,
+            })
         };
         let known = self.monitoring.get(patient);
         MonitoringView {
@@ -173,7 +188,8 @@ impl Monitor {
                 .collect(),
             own_limits: Sign::ALL.into_iter().filter_map(own).collect(),
             not_monitored: known.into_iter().flat_map(|known| known.coverage.stopped()).collect(),
-            adult_limits: (limits.own.is_empty() || self.default_limits.contains(limits)) && cx.directory.is_child(patient, now),
+            adult_limits: (limits.own.is_empty() || self.default_limits.contains(limits))
+                && cx.directory.is_child(patient, now),
             alarm_delay_ms: self.alarm_delay_ms(cx, patient),
         }
     }
